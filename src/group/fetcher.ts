@@ -168,35 +168,34 @@ const learn = (
   }, { discard: true })
 
 /** Gives how many bytes of records it had. */
-const applyAll = (
+const applyAll = Effect.fnUntraced(function*(
   shared: Shared,
   session: FetchSession,
   asked: ReadonlyArray<Asked>,
   answer: FetchAnswer
-): Effect.Effect<number> =>
-  Effect.gen(function*() {
-    if (!session.answered(answer)) return 0
-    const now = yield* nowMs
-    const pairs: Array<readonly [Asked, PartitionAnswer]> = []
-    for (const { partitions, topic, topicId } of answer.responses) {
-      for (const part of partitions) {
-        const one = session.asker(topic, topicId, part.partitionIndex)
-        if (one !== null) pairs.push([one, part])
-      }
+): Effect.fn.Return<number> {
+  if (!session.answered(answer)) return 0
+  const now = yield* nowMs
+  const pairs: Array<readonly [Asked, PartitionAnswer]> = []
+  for (const { partitions, topic, topicId } of answer.responses) {
+    for (const part of partitions) {
+      const one = session.asker(topic, topicId, part.partitionIndex)
+      if (one !== null) pairs.push([one, part])
     }
-    yield* learn(shared, answer, pairs.map(([{ state }, part]) => [state, part]))
-    // All records of an answer lie in one piece of memory.
-    const lease = leaseOf(pairs.find(([, { records }]) => records !== null && records.length > 0)?.[1].records)
-    const bytes = pairs.reduce((sum, [, { records }]) => sum + (records?.length ?? 0), 0)
-    // Whoever waits may be done with the first partition before the next one is looked at.
-    lease?.hold()
-    for (const [one, part] of pairs) apply(shared, one, part, now, lease)
-    lease?.letGo()
-    if (answer.errorCode !== 0) {
-      for (const one of asked) onPartitionCode(shared, one.state, "Fetch", answer.errorCode, now)
-    }
-    return bytes
-  })
+  }
+  yield* learn(shared, answer, pairs.map(([{ state }, part]) => [state, part]))
+  // All records of an answer lie in one piece of memory.
+  const lease = leaseOf(pairs.find(([, { records }]) => records !== null && records.length > 0)?.[1].records)
+  const bytes = pairs.reduce((sum, [, { records }]) => sum + (records?.length ?? 0), 0)
+  // Whoever waits may be done with the first partition before the next one is looked at.
+  lease?.hold()
+  for (const [one, part] of pairs) apply(shared, one, part, now, lease)
+  lease?.letGo()
+  if (answer.errorCode !== 0) {
+    for (const one of asked) onPartitionCode(shared, one.state, "Fetch", answer.errorCode, now)
+  }
+  return bytes
+})
 
 /** Nothing that comes later would be understood, or let in. */
 const endsConsumer = (error: WireError): boolean =>
@@ -247,19 +246,18 @@ const fetchOnce = (
  * While nobody takes what came before, more of it may wait on the broker: a request costs as much as many records.
  * `littleForMs`: so long it stays little, as it comes now; `wayMs`: of a request and its answer.
  */
-const pause = (shared: Shared, littleForMs: number, wayMs: number): Effect.Effect<void> =>
-  Effect.gen(function*() {
-    yield* Effect.sleep(LITTLE_PAUSE_MS)
-    const taken = shared.fetchable.next
-    // An answer that comes late is in no poll but the one after.
-    const untilPollMs = shared.nextPollMs - (yield* nowMs) - 2 * wayMs - LITTLE_PAUSE_MS
-    const moreMs = Math.max(
-      shared.ready.length === 0 ? 0 : shared.gatherMs - LITTLE_PAUSE_MS,
-      // A shorter one saves no request, and its end may be late.
-      untilPollMs < LEAST_PAUSE_MS ? 0 : Math.min(untilPollMs, littleForMs)
-    )
-    if (moreMs > 0) yield* Effect.timeoutOption(taken, moreMs)
-  })
+const pause = Effect.fnUntraced(function*(shared: Shared, littleForMs: number, wayMs: number): Effect.fn.Return<void> {
+  yield* Effect.sleep(LITTLE_PAUSE_MS)
+  const taken = shared.fetchable.next
+  // An answer that comes late is in no poll but the one after.
+  const untilPollMs = shared.nextPollMs - (yield* nowMs) - 2 * wayMs - LITTLE_PAUSE_MS
+  const moreMs = Math.max(
+    shared.ready.length === 0 ? 0 : shared.gatherMs - LITTLE_PAUSE_MS,
+    // A shorter one saves no request, and its end may be late.
+    untilPollMs < LEAST_PAUSE_MS ? 0 : Math.min(untilPollMs, littleForMs)
+  )
+  if (moreMs > 0) yield* Effect.timeoutOption(taken, moreMs)
+})
 
 /** Fetches from one broker for as long as the consumer runs. `brokers` says how many share the bound. */
 export const runFetcher = (shared: Shared, broker: number, brokers: () => number): Effect.Effect<never> =>

@@ -180,6 +180,7 @@ const poll = (shared: Shared) =>
   return Effect.suspend(() => {
     const failed = Deferred.await(shared.failure)
     if (Deferred.isDoneUnsafe(shared.failure)) return failed
+    if (shared.ready.length > 0) return Effect.succeed(takeReady(shared, maxBytes))
     return wait.pipe(
       Effect.timeoutOption(maxWaitMs),
       Effect.raceFirst(failed),

@@ -67,21 +67,20 @@ const control = (running: Running): Effect.Effect<never, LaneSourceError> =>
     }
   })
 
-const placeOf = (
+const placeOf = Effect.fnUntraced(function*(
   { chain, clusters, config, ensureOutput, handle, markingChain, topics }: Running,
   topic: string,
   partition: number,
   topicId: string
-): Effect.Effect<Place, WireError> =>
-  Effect.gen(function*() {
-    const place = topics.placeOf(topic, topicId)
-    if (!place.ok) return place
-    const problem = yield* ensureOutput(place.target, topic, partition)
-    if (problem !== null) return { ok: false, reason: `the target has no place for it: ${problem}` } as const
-    const ordered = handle.flow.groupProtocol.value === "consumer"
-    const rulesChain = needsProvenance(config, handle.flow, clusters, topic) ? markingChain : chain
-    return { ok: true, rules: { targetTopic: place.target, chain: rulesChain, ordered } } as const
-  })
+): Effect.fn.Return<Place, WireError> {
+  const place = topics.placeOf(topic, topicId)
+  if (!place.ok) return place
+  const problem = yield* ensureOutput(place.target, topic, partition)
+  if (problem !== null) return { ok: false, reason: `the target has no place for it: ${problem}` } as const
+  const ordered = handle.flow.groupProtocol.value === "consumer"
+  const rulesChain = needsProvenance(config, handle.flow, clusters, topic) ? markingChain : chain
+  return { ok: true, rules: { targetTopic: place.target, chain: rulesChain, ordered } } as const
+})
 
 const lane = (running: Running, n: number): Effect.Effect<void, LaneError | LaneSourceError> =>
   Effect.scoped(Effect.gen(function*() {

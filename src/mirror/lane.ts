@@ -70,34 +70,33 @@ const unwritten = (
 }
 
 /** Finishes what is written of one delivery and takes care of what is not. Gives the index behind its outcomes. */
-const conclude = <E>(
+const conclude = Effect.fnUntraced(function*<E>(
   lane: LaneContext<E>,
   writing: Writing,
   { copied, delivery }: Work,
   outcomes: ReadonlyArray<WriteOutcome>,
   from: number
-) =>
-  Effect.gen(function*() {
-    let index = from
-    let behind = lane.ordered && lane.pending.has(delivery)
-    for (const unit of copied.units) {
-      const { reason, remaining } = unwritten(unit, outcomes, index)
-      index += unit.outputs.length
-      if (remaining.length === 0 && !behind) {
-        writing.finish(delivery, unitSettlements(unit, []), unit)
-        continue
-      }
-      const item: PendingUnit = { kind: "write", delivery, unit, remaining, rejected: [], reason }
-      // What is refused is taken apart at once: most often it only is too large as one batch.
-      if (behind || !(yield* writeRest(lane, writing, item))) {
-        behind = lane.ordered
-        narrow(lane, writing, item)
-        yield* hold(lane, item)
-      }
+) {
+  let index = from
+  let behind = lane.ordered && lane.pending.has(delivery)
+  for (const unit of copied.units) {
+    const { reason, remaining } = unwritten(unit, outcomes, index)
+    index += unit.outputs.length
+    if (remaining.length === 0 && !behind) {
+      writing.finish(delivery, unitSettlements(unit, []), unit)
+      continue
     }
-    yield* handleFailures(lane, writing, delivery, copied)
-    return index
-  })
+    const item: PendingUnit = { kind: "write", delivery, unit, remaining, rejected: [], reason }
+    // What is refused is taken apart at once: most often it only is too large as one batch.
+    if (behind || !(yield* writeRest(lane, writing, item))) {
+      behind = lane.ordered
+      narrow(lane, writing, item)
+      yield* hold(lane, item)
+    }
+  }
+  yield* handleFailures(lane, writing, delivery, copied)
+  return index
+})
 
 const EARLIER = "an earlier record of the partition is not written yet"
 
@@ -122,8 +121,8 @@ const finish = <E>(
 }
 
 /** `isLast`: the transaction ends with it. */
-const write = <E>(lane: LaneContext<E>, writing: Writing, given: ReadonlyArray<Work>, isLast: boolean) =>
-  Effect.gen(function*() {
+const write = Effect.fnUntraced(
+  function*<E>(lane: LaneContext<E>, writing: Writing, given: ReadonlyArray<Work>, isLast: boolean) {
     const work: Array<Work> = []
     /** Partitions where order is kept and a copy has stopped: nothing of them that came behind it may be written. */
     const stopped = new Set<string>()
@@ -146,7 +145,8 @@ const write = <E>(lane: LaneContext<E>, writing: Writing, given: ReadonlyArray<W
     let index = 0
     for (const one of work) index = yield* conclude(lane, writing, one, outcomes, index)
     for (const delivery of behind) yield* hold(lane, { kind: "copy", delivery, reason: EARLIER })
-  })
+  }
+)
 
 /** Where the outputs were dear to make, those of the next deliveries are made meanwhile. */
 const writeWhileReading = <E>(
@@ -186,56 +186,58 @@ interface Prepared {
 }
 
 /** What is there after the wait. Taken little by little, as it comes, each piece would be a request. */
-const pollMore = <E>(lane: LaneContext<E>, pollWithin: NonNullable<Source<E>["pollWithin"]>, waitMs: number) =>
-  Effect.gen(function*() {
+const pollMore = Effect.fnUntraced(
+  function*<E>(lane: LaneContext<E>, pollWithin: NonNullable<Source<E>["pollWithin"]>, waitMs: number) {
     if (waitMs > 0) {
       yield* lane.parts.source.nextPollIn?.(waitMs) ?? Effect.void
       yield* Effect.sleep(waitMs)
     }
     return yield* prepared(lane, yield* lane.ahead.next(pollWithin(0)))
-  })
+  }
+)
 
 /**
  * One transaction: what was read, and what comes while it is open. Much of it is written while more is read; little of it
  * goes together at the end, in one request.
  */
-const writeAll = <E>(lane: LaneContext<E>, gathering: Gathering, first: Prepared) =>
-  transactAhead(lane, (writing) =>
-    Effect.gen(function*() {
-      const { pollWithin } = lane.parts.source
-      gathering.begin(yield* nowMs)
-      let gathered: ReadonlyArray<Work> = []
-      const places = new Set<string>()
-      let { holds, work } = first
-      for (;;) {
-        gathered = [...gathered, ...work]
-        for (const share of sizeOf(work)) gathering.add(share)
-        for (const { delivery } of work) places.add(PendingWork.key(delivery))
-        const isWhole = holds.length > 0 || places.size >= MOST_PARTITIONS
-        const waitMs = isWhole ? null : waitForMore(lane, writing, gathering, yield* nowMs)
-        if (waitMs === null || pollWithin === undefined) break
-        if (gathering.isLarge) {
-          yield* writeWhileReading(lane, writing, gathered, false)
-          gathered = []
-        }
-        ;({ holds, work } = yield* pollMore(lane, pollWithin, waitMs))
-        if (work.length === 0) break
+const writeAll = Effect.fnUntraced(
+  function*<E>(lane: LaneContext<E>, writing: Writing, gathering: Gathering, first: Prepared) {
+    const { pollWithin } = lane.parts.source
+    gathering.begin(yield* nowMs)
+    let gathered: ReadonlyArray<Work> = []
+    const places = new Set<string>()
+    let { holds, work } = first
+    for (;;) {
+      gathered = [...gathered, ...work]
+      for (const share of sizeOf(work)) gathering.add(share)
+      for (const { delivery } of work) places.add(PendingWork.key(delivery))
+      const isWhole = holds.length > 0 || places.size >= MOST_PARTITIONS
+      const waitMs = isWhole ? null : waitForMore(lane, writing, gathering, yield* nowMs)
+      if (waitMs === null || pollWithin === undefined) break
+      if (gathering.isLarge) {
+        yield* writeWhileReading(lane, writing, gathered, false)
+        gathered = []
       }
-      gathering.end(yield* nowMs)
-      if (gathered.length > 0) yield* writeWhileReading(lane, writing, gathered, holds.length === 0)
-      for (const held of holds) yield* held
-    }))
+      ;({ holds, work } = yield* pollMore(lane, pollWithin, waitMs))
+      if (work.length === 0) break
+    }
+    gathering.end(yield* nowMs)
+    if (gathered.length > 0) yield* writeWhileReading(lane, writing, gathered, holds.length === 0)
+    for (const held of holds) yield* held
+  }
+)
 
 /** Gives the delivery reduced to what is to be mirrored now; null: nothing of it. The rest goes to `holds`. */
-const triaged = <E>(lane: LaneContext<E>, delivery: Delivery, holds: Array<Effect.Effect<void>>) =>
-  Effect.gen(function*() {
+const triaged = Effect.fnUntraced(
+  function*<E>(lane: LaneContext<E>, delivery: Delivery, holds: Array<Effect.Effect<void>>) {
     const { ours, wait } = yield* triageDelivery(lane, delivery)
     if (wait === null) return ours
     // What is held of a partition is in its order: what comes before the undecided is held before it.
     if (lane.ordered && ours !== null) holds.push(holdUndecided(lane, ours))
     holds.push(holdUndecided(lane, wait))
     return lane.ordered ? null : ours
-  })
+  }
+)
 
 /** Bytes that were damaged on the way are whole with the next delivery; near the group's limit there is none to spare. */
 const mayComeBetter = <E>(lane: LaneContext<E>, { ranges, unreadable }: Delivery): boolean =>
@@ -245,36 +247,35 @@ const giveBack = <E>(lane: LaneContext<E>, delivery: Delivery) =>
   settle(lane, delivery, delivery.ranges.map(({ first, last }) => ({ first, last, type: "release" })))
 
 /** What of the deliveries is to be written now; the rest is to be held, or given back. */
-const prepared = <E>(lane: LaneContext<E>, deliveries: ReadonlyArray<Delivery>) =>
-  Effect.gen(function*() {
-    const work: Array<Work> = []
-    const holds: Array<Effect.Effect<void>> = []
-    /** Partitions of which something is to be held: where order is kept, nothing behind it is written. */
-    const held = new Set<string>()
-    for (const given of deliveries) {
-      lane.parts.events.acquired(given)
-      const key = PendingWork.key(given)
-      const before = holds.length
-      const delivery = yield* triaged(lane, given, holds)
-      if (delivery === null) {
-        if (holds.length > before) held.add(key)
-        continue
-      }
-      if (lane.ordered && (lane.pending.has(delivery) || held.has(key))) {
-        holds.push(hold(lane, { kind: "copy", delivery, reason: EARLIER }))
-        continue
-      }
-      const copied = yield* copyOne(lane, delivery)
-      if (copied._tag === "Success") work.push({ delivery, copied: copied.success })
-      else if (mayComeBetter(lane, delivery)) yield* giveBack(lane, delivery)
-      else {
-        if (copied.failure.isUnreadable) lane.parts.events.refused(delivery)
-        holds.push(hold(lane, { kind: "copy", delivery, reason: copied.failure.reason }))
-        held.add(key)
-      }
+const prepared = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, deliveries: ReadonlyArray<Delivery>) {
+  const work: Array<Work> = []
+  const holds: Array<Effect.Effect<void>> = []
+  /** Partitions of which something is to be held: where order is kept, nothing behind it is written. */
+  const held = new Set<string>()
+  for (const given of deliveries) {
+    lane.parts.events.acquired(given)
+    const key = PendingWork.key(given)
+    const before = holds.length
+    const delivery = yield* triaged(lane, given, holds)
+    if (delivery === null) {
+      if (holds.length > before) held.add(key)
+      continue
     }
-    return { work, holds } satisfies Prepared
-  })
+    if (lane.ordered && (lane.pending.has(delivery) || held.has(key))) {
+      holds.push(hold(lane, { kind: "copy", delivery, reason: EARLIER }))
+      continue
+    }
+    const copied = yield* copyOne(lane, delivery)
+    if (copied._tag === "Success") work.push({ delivery, copied: copied.success })
+    else if (mayComeBetter(lane, delivery)) yield* giveBack(lane, delivery)
+    else {
+      if (copied.failure.isUnreadable) lane.parts.events.refused(delivery)
+      holds.push(hold(lane, { kind: "copy", delivery, reason: copied.failure.reason }))
+      held.add(key)
+    }
+  }
+  return { work, holds } satisfies Prepared
+})
 
 /** Runs until `stopping`; fails when the source or the target fails for good, or a record stops the flow. */
 export const runLane = <E>(parts: LaneParts<E>): Effect.Effect<void, E | LaneError, Scope.Scope> =>
@@ -288,7 +289,7 @@ export const runLane = <E>(parts: LaneParts<E>): Effect.Effect<void, E | LaneErr
           const deliveries = yield* lane.ahead.next(parts.source.poll)
           yield* closedBy(lane)
           const read = yield* prepared(lane, deliveries)
-          if (read.work.length > 0) yield* writeAll(lane, gathering, read)
+          if (read.work.length > 0) yield* transactAhead(lane, (writing) => writeAll(lane, writing, gathering, read))
           else for (const held of read.holds) yield* held
         } else yield* Effect.sleep("100 millis")
         if (lane.pending.size > 0) {

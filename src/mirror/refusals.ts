@@ -224,8 +224,8 @@ const retriableFailure = <E>(lane: LaneContext<E>, delivery: Delivery, failure: 
 }
 
 /** What becomes of the records that transforms did not take. */
-export const handleFailures = <E>(lane: LaneContext<E>, writing: Writing, delivery: Delivery, copied: Copied) =>
-  Effect.gen(function*() {
+export const handleFailures = Effect.fnUntraced(
+  function*<E>(lane: LaneContext<E>, writing: Writing, delivery: Delivery, copied: Copied) {
     for (const failure of copied.failures) {
       if (failure.retriable) {
         yield* retriableFailure(lane, delivery, failure)
@@ -243,4 +243,5 @@ export const handleFailures = <E>(lane: LaneContext<E>, writing: Writing, delive
       delivery: deliveryFrom(delivery, copied.stoppedAt),
       reason: wantsAnotherTry(last)
     })
-  })
+  }
+)

@@ -36,8 +36,8 @@ const placeless = (reason: string): Effect.Effect<Copying> =>
   Effect.result(Effect.fail({ reason, isUnreadable: false }))
 
 /** Copies a delivery. What cannot be copied now (no place on the target, bytes that cannot be read) is a value: it blocks its partition only. */
-export const copyOne = <E>(lane: LaneContext<E>, delivery: Delivery): Effect.Effect<Copying, WireError> =>
-  Effect.gen(function*() {
+export const copyOne = Effect.fnUntraced(
+  function*<E>(lane: LaneContext<E>, delivery: Delivery): Effect.fn.Return<Copying, WireError> {
     const made = lane.ahead.take(delivery)
     if (made !== undefined) return made
     if (delivery.unreadable !== undefined) {
@@ -57,7 +57,8 @@ export const copyOne = <E>(lane: LaneContext<E>, delivery: Delivery): Effect.Eff
       }
     }
     return copied
-  })
+  }
+)
 
 type Retried = Effect.Effect<boolean, ProducerError | BindingStopped | WireError | FlowStopped>
 

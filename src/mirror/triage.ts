@@ -37,8 +37,8 @@ export const partsOf = (delivery: Delivery, triage: Triage, ordered: boolean): P
 }
 
 /** Asks the binding; what is done is acknowledged. */
-export const triageDelivery = <E>(lane: LaneContext<E>, delivery: Delivery): Effect.Effect<Parts, BindingStopped> =>
-  Effect.gen(function*() {
+export const triageDelivery = Effect.fnUntraced(
+  function*<E>(lane: LaneContext<E>, delivery: Delivery): Effect.fn.Return<Parts, BindingStopped> {
     const parts = partsOf(
       delivery,
       yield* lane.parts.binding.triage(sourceRanges(delivery, delivery.ranges)),
@@ -49,4 +49,5 @@ export const triageDelivery = <E>(lane: LaneContext<E>, delivery: Delivery): Eff
       yield* settle(lane, delivery, parts.done.map((range) => ({ ...range, type: "accept" })))
     }
     return parts
-  })
+  }
+)

@@ -122,20 +122,18 @@ export class Writing {
    * The last of it, together with what stands for all: nothing more may be written. The notes of where all is follow, in
    * the time in which the binding judges the entry. Where not all is taken (`refused`) it can only be aborted.
    */
-  finishWith(
+  *finishWith(
     outputs: ReadonlyArray<Output>,
     ranges: ReadonlyArray<StagedRange>,
     notes: LaneNotes | undefined
-  ): Effect.Effect<void, ProducerError | BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
-      const { finish, stage } = this.transaction
-      if (finish === undefined) return yield* Effect.die(new Error("a binding that overlaps has to have finish"))
-      this.#staged = true
-      const outcomes = yield* finish(outputs, ranges)
-      const told = outcomes.map((outcome, n) => this.#told(outputs[n] as Output, outcome))
-      this.#refused = told.some(({ kind }) => kind !== "written")
-      if (!this.#refused) yield* stage([], this.placed, notes?.(ranges, this.written) ?? [])
-    })
+  ): Effect.fn.Return<void, ProducerError | BindingStopped> {
+    const { finish, stage } = this.transaction
+    if (finish === undefined) return yield* Effect.die(new Error("a binding that overlaps has to have finish"))
+    this.#staged = true
+    const outcomes = yield* finish(outputs, ranges)
+    const told = outcomes.map((outcome, n) => this.#told(outputs[n] as Output, outcome))
+    this.#refused = told.some(({ kind }) => kind !== "written")
+    if (!this.#refused) yield* stage([], this.placed, notes?.(ranges, this.written) ?? [])
   }
 
   #told(output: Output, outcome: ProduceOutcome): WriteOutcome {
@@ -164,15 +162,18 @@ const refusal = (error: ProduceFailure, exactlyOnce: boolean): WriteOutcome => {
   }
 }
 
-/** Tells the source. Not awaited: in share mode the broker's word comes with a later request. */
-export const settle = <E>(lane: LaneContext<E>, delivery: Delivery, settlements: ReadonlyArray<Settlement>) => {
-  if (settlements.length === 0) return Effect.void
-  const told = Effect.gen(function*() {
+const tellSource = Effect.fnUntraced(
+  function*<E>(lane: LaneContext<E>, delivery: Delivery, settlements: ReadonlyArray<Settlement>) {
     const settled = yield* lane.parts.source.settle(delivery, settlements)
     lane.parts.events.settled(delivery, settlements, settled, yield* Clock.currentTimeMillis)
-  })
-  return Effect.asVoid(FiberSet.run(lane.settling, told))
-}
+  }
+)
+
+/** Tells the source. Not awaited: in share mode the broker's word comes with a later request. */
+export const settle = <E>(lane: LaneContext<E>, delivery: Delivery, settlements: ReadonlyArray<Settlement>) =>
+  settlements.length === 0
+    ? Effect.void
+    : Effect.asVoid(FiberSet.run(lane.settling, tellSource(lane, delivery, settlements)))
 
 /** Source ranges as the binding names them. */
 export const sourceRanges = (
@@ -192,29 +193,28 @@ const giveMemoryBack = ({ outputs }: CopyUnit): void => {
   for (const { bytes, isMade } of outputs) if (isMade === true) recordMemory.giveBack(bytes.buffer)
 }
 
-const committed = <E>(lane: LaneContext<E>, finished: ReadonlyArray<Finished>) =>
-  Effect.gen(function*() {
-    const now = yield* Clock.currentTimeMillis
-    lane.parts.events.transaction("committed")
-    for (const { delivery, unit } of finished) {
-      if (unit === null) continue
-      lane.parts.events.mirrored(delivery, unit, now)
-      giveMemoryBack(unit)
-    }
-    const byDelivery = new Map<Delivery, Array<Settlement>>()
-    for (const { delivery, settlements } of finished) {
-      const list = byDelivery.get(delivery)
-      if (list === undefined) byDelivery.set(delivery, [...settlements])
-      else for (const settlement of settlements) list.push(settlement)
-    }
-    for (const [delivery, settlements] of byDelivery) {
-      settlements.sort((a, b) => a.first - b.first)
-      if (lane.parts.binding.settlesItself) {
-        const confirmed = size(rangeSet(settlements))
-        lane.parts.events.settled(delivery, settlements, { confirmed, refused: 0, reason: null }, now)
-      } else yield* settle(lane, delivery, settlements)
-    }
-  })
+const committed = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, finished: ReadonlyArray<Finished>) {
+  const now = yield* Clock.currentTimeMillis
+  lane.parts.events.transaction("committed")
+  for (const { delivery, unit } of finished) {
+    if (unit === null) continue
+    lane.parts.events.mirrored(delivery, unit, now)
+    giveMemoryBack(unit)
+  }
+  const byDelivery = new Map<Delivery, Array<Settlement>>()
+  for (const { delivery, settlements } of finished) {
+    const list = byDelivery.get(delivery)
+    if (list === undefined) byDelivery.set(delivery, [...settlements])
+    else for (const settlement of settlements) list.push(settlement)
+  }
+  for (const [delivery, settlements] of byDelivery) {
+    settlements.sort((a, b) => a.first - b.first)
+    if (lane.parts.binding.settlesItself) {
+      const confirmed = size(rangeSet(settlements))
+      lane.parts.events.settled(delivery, settlements, { confirmed, refused: 0, reason: null }, now)
+    } else yield* settle(lane, delivery, settlements)
+  }
+})
 
 /** Counts a transaction that was not committed. */
 const tellFailed = <E>({ parts: { events } }: LaneContext<E>, outcome: Outcome): void =>
@@ -252,8 +252,8 @@ const stagedRanges = ({ finished }: Writing): ReadonlyArray<StagedRange> =>
     }))
   )
 
-const stage = <E>(lane: LaneContext<E>, writing: Writing): Effect.Effect<void, ProducerError | BindingStopped> =>
-  Effect.gen(function*() {
+const stage = Effect.fnUntraced(
+  function*<E>(lane: LaneContext<E>, writing: Writing): Effect.fn.Return<void, ProducerError | BindingStopped> {
     const { binding, notes, source } = lane.parts
     const ranges = stagedRanges(writing)
     const staged = writing.transaction.stage(ranges, writing.placed, notes?.(ranges, writing.written) ?? [])
@@ -263,7 +263,8 @@ const stage = <E>(lane: LaneContext<E>, writing: Writing): Effect.Effect<void, P
       yield* source.forget?.(delivery, settlements) ?? Effect.void
     }
     yield* Effect.ensuring(staged, keepLeft(lane, writing))
-  })
+  }
+)
 
 /** What a transaction that settles by itself has not taken is held as before; the rest is the broker's, whatever becomes of it. */
 const keepLeft = <E>({ parts: { source } }: LaneContext<E>, writing: Writing): Effect.Effect<void> =>
@@ -282,38 +283,36 @@ const keepLeft = <E>({ parts: { source } }: LaneContext<E>, writing: Writing): E
   })
 
 /** The last outputs of a transaction, all of which were finished already: in the same request as what stands for them. */
-export const writeLast = <E>(
+export const writeLast = Effect.fnUntraced(function*<E>(
   lane: LaneContext<E>,
   writing: Writing,
   outputs: ReadonlyArray<Output>
-): Effect.Effect<void, ProducerError | BindingStopped> =>
-  Effect.gen(function*() {
-    yield* writing.finishWith(outputs, stagedRanges(writing), lane.parts.notes)
-    if (writing.refused) lane.carefulUntilMs = (yield* nowMs) + CAREFUL_MS
-  })
+): Effect.fn.Return<void, ProducerError | BindingStopped> {
+  yield* writing.finishWith(outputs, stagedRanges(writing), lane.parts.notes)
+  if (writing.refused) lane.carefulUntilMs = (yield* nowMs) + CAREFUL_MS
+})
 
 /** For a transaction that is given up with its lane. One that stays open the coordinator aborts, when its time is over. */
 const abortInTime = ({ transaction }: Writing): Effect.Effect<void> =>
   Effect.ignore(Effect.timeoutOption(transaction.abort, LAST_END_MS))
 
-const begun = <E, A, E3>(
+const begun = Effect.fnUntraced(function*<E, A, E3>(
   lane: LaneContext<E>,
   body: (writing: Writing) => Effect.Effect<A, E3>,
   ready: (writing: Writing) => Effect.Effect<void, ProducerError | BindingStopped>
-): Effect.Effect<
+): Effect.fn.Return<
   { readonly writing: Writing; readonly result: A },
   E3 | ProducerError | BindingStopped
-> =>
-  Effect.gen(function*() {
-    const { binding } = lane.parts
-    const transaction = withAnswers(yield* binding.begin, lane.parts.events.asks)
-    const writing = new Writing(transaction, binding.guarantee === "exactly-once", lane.parts.missing)
-    const result = yield* body(writing).pipe(
-      Effect.tap(() => writing.staged ? Effect.void : ready(writing)),
-      Effect.onError(() => abortInTime(writing))
-    )
-    return { writing, result }
-  })
+> {
+  const { binding } = lane.parts
+  const transaction = withAnswers(yield* binding.begin, lane.parts.events.asks)
+  const writing = new Writing(transaction, binding.guarantee === "exactly-once", lane.parts.missing)
+  const result = yield* body(writing).pipe(
+    Effect.tap(() => writing.staged ? Effect.void : ready(writing)),
+    Effect.onError(() => abortInTime(writing))
+  )
+  return { writing, result }
+})
 
 const commit = <E>(lane: LaneContext<E>, writing: Writing): Effect.Effect<Outcome, BindingStopped> =>
   Effect.tap(
@@ -322,19 +321,18 @@ const commit = <E>(lane: LaneContext<E>, writing: Writing): Effect.Effect<Outcom
   )
 
 /** A transaction that was not committed. Nothing else of the lane is open. */
-const failed = <E>(lane: LaneContext<E>, writing: Writing, outcome: Outcome) =>
-  Effect.gen(function*() {
-    if (outcome.kind === "committed") return
-    yield* Effect.logDebug(`transaction ${outcome.kind}: ${outcome.reason}`)
-    // Before `start`: a lane that was fenced again and again ends there.
-    tellFailed(lane, outcome)
-    // Unknown is resolved before anything else: after `start` the binding knows what is done.
-    if (outcome.kind === "unknown") yield* lane.parts.binding.start
-    const { binding, events } = lane.parts
-    if (!binding.settlesItself) return undone(lane, writing, outcome.reason)
-    for (const { delivery } of writing.left) events.blocked(delivery, outcome.reason)
-    undone(lane, { doomed: writing.doomed, finished: writing.left }, outcome.reason)
-  })
+const failed = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, writing: Writing, outcome: Outcome) {
+  if (outcome.kind === "committed") return
+  yield* Effect.logDebug(`transaction ${outcome.kind}: ${outcome.reason}`)
+  // Before `start`: a lane that was fenced again and again ends there.
+  tellFailed(lane, outcome)
+  // Unknown is resolved before anything else: after `start` the binding knows what is done.
+  if (outcome.kind === "unknown") yield* lane.parts.binding.start
+  const { binding, events } = lane.parts
+  if (!binding.settlesItself) return undone(lane, writing, outcome.reason)
+  for (const { delivery } of writing.left) events.blocked(delivery, outcome.reason)
+  undone(lane, { doomed: writing.doomed, finished: writing.left }, outcome.reason)
+})
 
 /** What was written behind a transaction that failed: where order is kept it must not stay, and it is done again behind that. */
 const failedBoth = <E>(lane: LaneContext<E>, before: Writing, outcome: Outcome, writing: Writing) =>
@@ -346,14 +344,13 @@ const failedBoth = <E>(lane: LaneContext<E>, before: Writing, outcome: Outcome, 
   })
 
 /** Waits for the transaction that is being committed, if there is one. After that nothing of the lane is open. */
-export const closed = <E>(lane: LaneContext<E>): Effect.Effect<void, BindingStopped> =>
-  Effect.gen(function*() {
-    const { closing } = lane
-    if (closing === null) return
-    const outcome = yield* Fiber.join(closing.fiber)
-    lane.closing = null
-    yield* failed(lane, closing.writing, outcome)
-  })
+export const closed = Effect.fnUntraced(function*<E>(lane: LaneContext<E>): Effect.fn.Return<void, BindingStopped> {
+  const { closing } = lane
+  if (closing === null) return
+  const outcome = yield* Fiber.join(closing.fiber)
+  lane.closing = null
+  yield* failed(lane, closing.writing, outcome)
+})
 
 /** The same, where it has ended in the meantime. */
 export const closedBy = <E>(lane: LaneContext<E>): Effect.Effect<void, BindingStopped> =>
@@ -363,39 +360,37 @@ export const closedBy = <E>(lane: LaneContext<E>): Effect.Effect<void, BindingSt
  * Runs `body` in one transaction of the binding. A failure or an interruption inside aborts it; what `body` finished
  * is settled after the commit, or is pending again after an abort.
  */
-export const transact = <E, A, E3>(
+export const transact = Effect.fnUntraced(function*<E, A, E3>(
   lane: LaneContext<E>,
   body: (writing: Writing) => Effect.Effect<A, E3>
-): Effect.Effect<A, E3 | ProducerError | BindingStopped> =>
-  Effect.gen(function*() {
-    yield* closed(lane)
-    const { result, writing } = yield* begun(lane, body, (one) => stage(lane, one))
-    yield* failed(lane, writing, yield* commit(lane, writing))
-    return result
-  })
+): Effect.fn.Return<A, E3 | ProducerError | BindingStopped> {
+  yield* closed(lane)
+  const { result, writing } = yield* begun(lane, body, (one) => stage(lane, one))
+  yield* failed(lane, writing, yield* commit(lane, writing))
+  return result
+})
 
 /**
  * As `transact`, but returns when all is written, where the binding can do that: the commit goes on beside (R10 of
  * docs/ledger.md: outputs behind those that were acknowledged, the commit behind a confirmed one).
  */
-export const transactAhead = <E, A, E3>(
+export const transactAhead = Effect.fnUntraced(function*<E, A, E3>(
   lane: LaneContext<E>,
   body: (writing: Writing) => Effect.Effect<A, E3>
-): Effect.Effect<void, E3 | ProducerError | BindingStopped> =>
-  Effect.gen(function*() {
-    const { binding, source } = lane.parts
-    if (binding.overlaps !== true || !source.pollsWhileHolding) return yield* Effect.asVoid(transact(lane, body))
-    // Its entry too is there before the next one writes.
-    const { writing } = yield* begun(lane, body, (one) => writeLast(lane, one, []))
-    const before = lane.closing
-    if (before !== null) {
-      const outcome = yield* Effect.onError(Fiber.join(before.fiber), () => abortInTime(writing))
-      lane.closing = null
-      if (outcome.kind !== "committed") return yield* failedBoth(lane, before.writing, outcome, writing)
-    }
-    if (writing.refused) return yield* failed(lane, writing, yield* commit(lane, writing))
-    lane.closing = {
-      writing,
-      fiber: yield* Effect.forkIn(commit(lane, writing), lane.scope, { startImmediately: true })
-    }
-  })
+): Effect.fn.Return<void, E3 | ProducerError | BindingStopped> {
+  const { binding, source } = lane.parts
+  if (binding.overlaps !== true || !source.pollsWhileHolding) return yield* Effect.asVoid(transact(lane, body))
+  // Its entry too is there before the next one writes.
+  const { writing } = yield* begun(lane, body, (one) => writeLast(lane, one, []))
+  const before = lane.closing
+  if (before !== null) {
+    const outcome = yield* Effect.onError(Fiber.join(before.fiber), () => abortInTime(writing))
+    lane.closing = null
+    if (outcome.kind !== "committed") return yield* failedBoth(lane, before.writing, outcome, writing)
+  }
+  if (writing.refused) return yield* failed(lane, writing, yield* commit(lane, writing))
+  lane.closing = {
+    writing,
+    fiber: yield* Effect.forkIn(commit(lane, writing), lane.scope, { startImmediately: true })
+  }
+})

@@ -178,8 +178,8 @@ const consumerOf = (core: ShareCore, mode: "explicit" | "implicit"): ShareConsum
   }
 }
 
-const poll = (core: ShareCore, limits: Demand): Effect.Effect<ReadonlyArray<Hold>, ShareError | WireError> =>
-  Effect.gen(function*() {
+const poll = Effect.fnUntraced(
+  function*(core: ShareCore, limits: Demand): Effect.fn.Return<ReadonlyArray<Hold>, ShareError | WireError> {
     const until = (yield* nowMs) + limits.maxWaitMs
     while (true) {
       // Before the look: what comes behind it ends the wait, wherever this fiber lets others run.
@@ -193,7 +193,9 @@ const poll = (core: ShareCore, limits: Demand): Effect.Effect<ReadonlyArray<Hold
       core.wakeAll()
       yield* core.arrived.await.pipe(Effect.timeoutOption(leftMs))
     }
-  }).pipe(Effect.ensuring(Effect.sync(() => core.demand = null)))
+  },
+  (polling, core) => Effect.ensuring(polling, Effect.sync(() => core.demand = null))
+)
 
 /** Takes what has come; what was lost while it waited is not worth delivering. While it is worked on, more is fetched. */
 const takeArrivals = (core: ShareCore, limits: Demand): ReadonlyArray<Hold> => {

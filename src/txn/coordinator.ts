@@ -46,8 +46,8 @@ const described = (api: string, code: number, transactionalId: string): string =
   new BrokerError({ api, code, subject: `transactional id ${transactionalId}`, detail: null }).message
 
 /** `why`: what an abort is for. `bumps`: version 2 of transactions, whose EndTxn brings the next identity. */
-export const endTransaction = (c: Coordinator, commit: boolean, why: string, bumps: boolean): Effect.Effect<Outcome> =>
-  Effect.gen(function*() {
+export const endTransaction = Effect.fnUntraced(
+  function*(c: Coordinator, commit: boolean, why: string, bumps: boolean): Effect.fn.Return<Outcome> {
     const identity = c.state.identity ?? { producerId: -1, epoch: -1 }
     const once = c.cluster.request(coordinatorOf(c.transactionalId), endTxn, {
       transactionalId: c.transactionalId,
@@ -86,7 +86,8 @@ export const endTransaction = (c: Coordinator, commit: boolean, why: string, bum
       yield* c.onWait(reason)
       yield* backOff(attempt, c.settings)
     }
-  })
+  }
+)
 
 const UNKNOWN_TOPIC_OR_PARTITION = 3
 

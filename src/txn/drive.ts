@@ -69,22 +69,29 @@ const learn = ({ cluster }: Engine, leaders: Leaders): Effect.Effect<void> =>
  * The short way: a call that is one request, whose answer settles it, needs no queue and no other fiber. Gives the
  * requests that are to be sent the long way; with none of them the request was answered, and what is open goes on there.
  */
-const straight = (
+const straight = Effect.fnUntraced(function*(
   engine: Engine,
   run: ProduceRun,
   leaders: Leaders
-): Effect.Effect<ReadonlyArray<OutgoingRequest>> =>
-  Effect.gen(function*() {
-    const now = yield* nowMs
-    const requests = requestsOf(run, now)
-    const [request] = requests
-    if (request === undefined || requests.length > 1 || !isUnderWay(run, now)) return requests
-    const event = yield* send(engine, request)
-    run.jitter = 0.8 + 0.4 * (yield* Random.next)
-    yield* handle(engine, run, newAsking(), event, yield* nowMs)
-    yield* learn(engine, leaders)
-    return []
-  })
+): Effect.fn.Return<ReadonlyArray<OutgoingRequest>> {
+  const now = yield* nowMs
+  const requests = requestsOf(run, now)
+  const [request] = requests
+  if (request === undefined || requests.length > 1 || !isUnderWay(run, now)) return requests
+  const event = yield* send(engine, request)
+  run.jitter = 0.8 + 0.4 * (yield* Random.next)
+  yield* handle(engine, run, newAsking(), event, yield* nowMs)
+  yield* learn(engine, leaders)
+  return []
+})
+
+const toItsEnd = Effect.fnUntraced(function*(engine: Engine, run: ProduceRun, leaders: Leaders) {
+  const begun = yield* nowMs
+  const requests = run.done ? [] : yield* straight(engine, run, leaders)
+  if (run.failed !== null) return yield* run.failed
+  if (!run.done) yield* Effect.scoped(longWay(engine, run, leaders, requests, begun))
+  return run.outcomes
+})
 
 export const drive = (
   engine: Engine,
@@ -93,45 +100,38 @@ export const drive = (
   Effect.suspend(() => {
     const leaders: Leaders = []
     const run = new ProduceRun({ ...engine, onLeader: (...leader) => leaders.push(leader) }, batches)
-    return Effect.gen(function*() {
-      const begun = yield* nowMs
-      const requests = run.done ? [] : yield* straight(engine, run, leaders)
-      if (run.failed !== null) return yield* run.failed
-      if (!run.done) yield* Effect.scoped(longWay(engine, run, leaders, requests, begun))
-      return run.outcomes
-    }).pipe(Effect.ensuring(Effect.sync(() => run.giveUp(null))))
+    return toItsEnd(engine, run, leaders).pipe(Effect.ensuring(Effect.sync(() => run.giveUp(null))))
   })
 
-const longWay = (
+const longWay = Effect.fnUntraced(function*(
   engine: Engine,
   run: ProduceRun,
   leaders: Leaders,
   requests: ReadonlyArray<OutgoingRequest>,
   begun: number
-) =>
-  Effect.gen(function*() {
-    const scope = yield* Effect.scope
-    const events = yield* Queue.unbounded<Event>()
-    const fork = <E extends Event>(effect: Effect.Effect<E>) =>
-      Effect.forkIn(Effect.flatMap(effect, (event) => Queue.offer(events, event)), scope, { startImmediately: true })
-    const after = (ms: number, event: Event) => fork(Effect.as(Effect.sleep(Math.max(0, ms)), event))
+) {
+  const scope = yield* Effect.scope
+  const events = yield* Queue.unbounded<Event>()
+  const fork = <E extends Event>(effect: Effect.Effect<E>) =>
+    Effect.forkIn(Effect.flatMap(effect, (event) => Queue.offer(events, event)), scope, { startImmediately: true })
+  const after = (ms: number, event: Event) => fork(Effect.as(Effect.sleep(Math.max(0, ms)), event))
 
-    const { deliveryTimeoutMs } = engine.settings
-    if (Number.isFinite(deliveryTimeoutMs)) {
-      yield* after(begun + deliveryTimeoutMs - (yield* nowMs), { kind: "deadline" })
-    }
-    const asking = newAsking()
-    for (const request of requests) yield* fork(send(engine, request))
-    while (!run.done) {
-      yield* pump(engine, run, asking, fork, after)
-      if (run.failed !== null) return yield* run.failed
-      if (run.done) break
-      const event = yield* Queue.take(events)
-      run.jitter = 0.8 + 0.4 * (yield* Random.next)
-      yield* handle(engine, run, asking, event, yield* nowMs)
-      yield* learn(engine, leaders)
-    }
-  })
+  const { deliveryTimeoutMs } = engine.settings
+  if (Number.isFinite(deliveryTimeoutMs)) {
+    yield* after(begun + deliveryTimeoutMs - (yield* nowMs), { kind: "deadline" })
+  }
+  const asking = newAsking()
+  for (const request of requests) yield* fork(send(engine, request))
+  while (!run.done) {
+    yield* pump(engine, run, asking, fork, after)
+    if (run.failed !== null) return yield* run.failed
+    if (run.done) break
+    const event = yield* Queue.take(events)
+    run.jitter = 0.8 + 0.4 * (yield* Random.next)
+    yield* handle(engine, run, asking, event, yield* nowMs)
+    yield* learn(engine, leaders)
+  }
+})
 
 interface Asking {
   metadata: boolean
@@ -151,33 +151,32 @@ const requestsOf = (run: ProduceRun, now: number): ReadonlyArray<OutgoingRequest
 }
 
 /** Starts whatever can be started now. */
-const pump = (
+const pump = Effect.fnUntraced(function*(
   engine: Engine,
   run: ProduceRun,
   asking: Asking,
   fork: Fork,
   after: (ms: number, event: Event) => Effect.Effect<unknown>
-) =>
-  Effect.gen(function*() {
-    const now = yield* nowMs
-    for (const request of requestsOf(run, now)) yield* fork(send(engine, request))
-    const stale = run.staleTopics(now)
-    if (stale.length > 0 && !asking.metadata) {
-      asking.metadata = true
-      yield* fork(
-        Effect.map(Effect.exit(lookUp(engine.cluster, stale)), (exit) => ({ kind: "metadata" as const, exit }))
-      )
-    }
-    if (run.needsIdentity && !asking.identity) {
-      asking.identity = true
-      yield* fork(Effect.map(Effect.exit(newIdentity(engine)), (exit) => ({ kind: "identity" as const, exit })))
-    }
-    for (const p of run.active) {
-      if (p.notBefore <= now || asking.ticks.has(p.notBefore)) continue
-      asking.ticks.add(p.notBefore)
-      yield* after(p.notBefore - now, { kind: "tick", at: p.notBefore })
-    }
-  })
+) {
+  const now = yield* nowMs
+  for (const request of requestsOf(run, now)) yield* fork(send(engine, request))
+  const stale = run.staleTopics(now)
+  if (stale.length > 0 && !asking.metadata) {
+    asking.metadata = true
+    yield* fork(
+      Effect.map(Effect.exit(lookUp(engine.cluster, stale)), (exit) => ({ kind: "metadata" as const, exit }))
+    )
+  }
+  if (run.needsIdentity && !asking.identity) {
+    asking.identity = true
+    yield* fork(Effect.map(Effect.exit(newIdentity(engine)), (exit) => ({ kind: "identity" as const, exit })))
+  }
+  for (const p of run.active) {
+    if (p.notBefore <= now || asking.ticks.has(p.notBefore)) continue
+    asking.ticks.add(p.notBefore)
+    yield* after(p.notBefore - now, { kind: "tick", at: p.notBefore })
+  }
+})
 
 /** What was asked about together, and the answer. */
 interface LookedUp {
@@ -240,8 +239,8 @@ const failureOf = (cause: Cause.Cause<WireError>): Effect.Effect<WireError> => {
   return reason === undefined ? Effect.failCause(cause as Cause.Cause<never>) : Effect.succeed(reason.error)
 }
 
-const handle = (engine: Engine, run: ProduceRun, asking: Asking, event: Event, now: number): Effect.Effect<void> =>
-  Effect.gen(function*() {
+const handle = Effect.fnUntraced(
+  function*(engine: Engine, run: ProduceRun, asking: Asking, event: Event, now: number): Effect.fn.Return<void> {
     switch (event.kind) {
       case "tick":
         // By name and not by the clock: a timer may go off a little early, and then needs another one after it.
@@ -275,4 +274,5 @@ const handle = (engine: Engine, run: ProduceRun, asking: Asking, event: Event, n
         } else run.identityFailed(error.message, now)
       }
     }
-  })
+  }
+)

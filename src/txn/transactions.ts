@@ -152,13 +152,11 @@ class Transactions {
     })
   }
 
-  get begin(): Effect.Effect<void, ProducerFenced | ProducerRefused> {
-    return Effect.gen({ self: this }, function*() {
-      if (this.#state.phase.kind !== "ready") yield* this.init
-      this.#state.begin()
-      this.#added.clear()
-    })
-  }
+  readonly begin: Effect.Effect<void, ProducerFenced | ProducerRefused> = Effect.gen({ self: this }, function*() {
+    if (this.#state.phase.kind !== "ready") yield* this.init
+    this.#state.begin()
+    this.#added.clear()
+  })
 
   /** Only partitions that are written to: of a large target a producer comes to know thousands. */
   #identify(batches: ReadonlyArray<Outgoing>): void {
@@ -170,26 +168,28 @@ class Transactions {
     }
   }
 
+  *#produce(batches: ReadonlyArray<Outgoing>): Effect.fn.Return<ReadonlyArray<ProduceOutcome>, ProducerError> {
+    const { phase } = this.#state
+    if (phase.kind !== "open") {
+      return yield* new TransactionMustAbort({
+        what: phase.kind === "mustAbort" ? phase.reason : "no transaction is open"
+      })
+    }
+    this.#state.touch()
+    const blocked = this.#version === 1 ? yield* this.#addPartitions(batches) : new Map<string, number>()
+    const open = batches.filter((batch) => !blocked.has(nameOfPlace(batch)))
+    this.#identify(open)
+    const produced = open.length === 0 ? [] : yield* drive(this.#engine(), open)
+    if (produced.some((outcome) => !outcome.ok && outcome.error.written === "unknown")) {
+      this.#state.inDoubt()
+      this.#state.fail("a batch may or may not be in the log")
+    }
+    const rest = produced[Symbol.iterator]()
+    return batches.map((batch) => blockedOutcome(batch, blocked) ?? rest.next().value as ProduceOutcome)
+  }
+
   produce(batches: ReadonlyArray<Outgoing>): Effect.Effect<ReadonlyArray<ProduceOutcome>, ProducerError> {
-    return Effect.gen({ self: this }, function*() {
-      const { phase } = this.#state
-      if (phase.kind !== "open") {
-        return yield* new TransactionMustAbort({
-          what: phase.kind === "mustAbort" ? phase.reason : "no transaction is open"
-        })
-      }
-      this.#state.touch()
-      const blocked = this.#version === 1 ? yield* this.#addPartitions(batches) : new Map<string, number>()
-      const open = batches.filter((batch) => !blocked.has(nameOfPlace(batch)))
-      this.#identify(open)
-      const produced = open.length === 0 ? [] : yield* drive(this.#engine(), open)
-      if (produced.some((outcome) => !outcome.ok && outcome.error.written === "unknown")) {
-        this.#state.inDoubt()
-        this.#state.fail("a batch may or may not be in the log")
-      }
-      const rest = produced[Symbol.iterator]()
-      return batches.map((batch) => blockedOutcome(batch, blocked) ?? rest.next().value as ProduceOutcome)
-    }).pipe(Effect.onExit((exit) =>
+    return Effect.gen(() => this.#produce(batches)).pipe(Effect.onExit((exit) =>
       Effect.sync(() => {
         if (Exit.isSuccess(exit)) return
         this.#note.giveUp(this.#partitions.all())
@@ -210,19 +210,17 @@ class Transactions {
     })
   }
 
-  #addPartitions(batches: ReadonlyArray<Outgoing>): Effect.Effect<ReadonlyMap<string, number>, ProducerError> {
-    return Effect.gen({ self: this }, function*() {
-      const missing = new Map(
-        batches.filter((batch) => !this.#added.has(nameOfPlace(batch))).map((batch) => [nameOfPlace(batch), batch])
-      )
-      if (missing.size === 0) return new Map()
-      yield* this.#asks
-      const blocked = yield* addPartitions(this.#coordinator, [...missing.values()])
-      for (const [key, { partition, topic }] of missing) {
-        if (!blocked.has(key)) this.#added.set(key, this.#partitions.of(topic, partition))
-      }
-      return blocked
-    })
+  *#addPartitions(batches: ReadonlyArray<Outgoing>): Effect.fn.Return<ReadonlyMap<string, number>, ProducerError> {
+    const missing = new Map(
+      batches.filter((batch) => !this.#added.has(nameOfPlace(batch))).map((batch) => [nameOfPlace(batch), batch])
+    )
+    if (missing.size === 0) return new Map()
+    yield* this.#asks
+    const blocked = yield* addPartitions(this.#coordinator, [...missing.values()])
+    for (const [key, { partition, topic }] of missing) {
+      if (!blocked.has(key)) this.#added.set(key, this.#partitions.of(topic, partition))
+    }
+    return blocked
   }
 
   #engine(): Engine {
@@ -282,7 +280,7 @@ export const makeTransactionalProducer = (
       version: Effect.sync(() => transactions.version),
       ready: Effect.sync(() => transactions.ready),
       init: oneAtATime.withPermit(Effect.suspend(() => transactions.init)),
-      begin: oneAtATime.withPermit(Effect.suspend(() => transactions.begin)),
+      begin: oneAtATime.withPermit(transactions.begin),
       produce: (batches) =>
         batches.length === 0 ? Effect.succeed([]) : oneAtATime.withPermit(transactions.produce(batches)),
       participate: (request) => oneAtATime.withPermit(transactions.participate(request)),

@@ -260,17 +260,20 @@ class Client {
   }
 
   leader(topic: string, partition: number) {
-    const ask = Effect.gen({ self: this }, function*() {
-      const oldest = (yield* nowMs) - this.#config.metadataMaxAgeMs
-      const known = (t: TopicMetadata | null | undefined) => t?.partitions.find((p) => p.partition === partition)
-      const cached = known(this.#cache.topic(topic, oldest))
-      if (cached !== undefined && cached.leader >= 0) return cached
-      const found = known((yield* this.#askMetadata([topic])).get(topic))
-      if (found !== undefined && found.leader >= 0) return found
-      const code = found === undefined ? UNKNOWN_TOPIC_OR_PARTITION : LEADER_NOT_AVAILABLE
-      return yield* new BrokerError({ api: metadata.name, code, subject: `${topic}-${partition}`, detail: null })
+    const led = (of: TopicMetadata | null | undefined) => of?.partitions.find((p) => p.partition === partition)
+    return Effect.flatMap(nowMs, (now) => {
+      const cached = led(this.#cache.topic(topic, now - this.#config.metadataMaxAgeMs))
+      if (cached !== undefined && cached.leader >= 0) return Effect.succeed(cached)
+      const ask = Effect.flatMap(this.#askMetadata([topic]), (topics) => {
+        const found = led(topics.get(topic))
+        if (found !== undefined && found.leader >= 0) return Effect.succeed(found)
+        const code = found === undefined ? UNKNOWN_TOPIC_OR_PARTITION : LEADER_NOT_AVAILABLE
+        return Effect.fail(
+          new BrokerError({ api: metadata.name, code, subject: `${topic}-${partition}`, detail: null })
+        )
+      })
+      return retryWithin(ask, this.#retry(this.#config.apiTimeoutMs))
     })
-    return retryWithin(ask, this.#retry(this.#config.apiTimeoutMs))
   }
 
   leaders(names: ReadonlyArray<string>) {

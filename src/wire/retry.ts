@@ -54,25 +54,24 @@ const tooLate = (options: RetryOptions): ConnectionError =>
   })
 
 /** Runs `effect` until it succeeds, fails for good, or the time is up. */
-export const retryWithin = <A, R>(
+export const retryWithin = Effect.fnUntraced(function*<A, R>(
   effect: Effect.Effect<A, WireError, R>,
   options: RetryOptions
-): Effect.Effect<A, WireError, R> =>
-  Effect.gen(function*() {
-    const deadline = (yield* nowMs) + options.timeoutMs
-    const passes = options.passes ?? passesByItself
-    let last: WireError | null = null
-    for (let attempt = 0;; attempt++) {
-      const left = deadline - (yield* nowMs)
-      const result = yield* Effect.result(effect.pipe(
-        Effect.timeoutOrElse({ duration: Math.max(1, left), orElse: () => Effect.fail(last ?? tooLate(options)) })
-      ))
-      if (result._tag === "Success") return result.success
-      last = result.failure
-      if (!passes(last)) return yield* Effect.fail(last)
-      const wait = yield* backoffMs(attempt, options.backoffMs, options.backoffMaxMs)
-      if ((yield* nowMs) + wait >= deadline) return yield* Effect.fail(last)
-      yield* Effect.sleep(wait)
-      if (options.before !== undefined) yield* options.before(last)
-    }
-  })
+): Effect.fn.Return<A, WireError, R> {
+  const deadline = (yield* nowMs) + options.timeoutMs
+  const passes = options.passes ?? passesByItself
+  let last: WireError | null = null
+  for (let attempt = 0;; attempt++) {
+    const left = deadline - (yield* nowMs)
+    const result = yield* Effect.result(effect.pipe(
+      Effect.timeoutOrElse({ duration: Math.max(1, left), orElse: () => Effect.fail(last ?? tooLate(options)) })
+    ))
+    if (result._tag === "Success") return result.success
+    last = result.failure
+    if (!passes(last)) return yield* Effect.fail(last)
+    const wait = yield* backoffMs(attempt, options.backoffMs, options.backoffMaxMs)
+    if ((yield* nowMs) + wait >= deadline) return yield* Effect.fail(last)
+    yield* Effect.sleep(wait)
+    if (options.before !== undefined) yield* options.before(last)
+  }
+})

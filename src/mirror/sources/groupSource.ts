@@ -208,8 +208,8 @@ export const makeGroupSource = (
       return Effect.as(consumer.commit(passed), deliveries)
     }
 
-    const settle = (delivery: Delivery, settlements: ReadonlyArray<Settlement>): Effect.Effect<Settled> =>
-      Effect.gen(function*() {
+    const settle = Effect.fnUntraced(
+      function*(delivery: Delivery, settlements: ReadonlyArray<Settlement>): Effect.fn.Return<Settled> {
         const piece = delivery.token as Piece
         const count = size(settlements)
         const { generation, partition, topic } = piece.fetched
@@ -219,7 +219,8 @@ export const makeGroupSource = (
         const position = flights.settle(piece, settlements)
         if (position !== null) yield* consumer.commit([{ topic, partition, generation, ...position }])
         return { confirmed: count, refused: 0, reason: null }
-      })
+      }
+    )
 
     const pollWithin = (maxWaitMs: number) =>
       Effect.flatMap(consumer.poll({ maxWaitMs, maxBytes: options.maxBytes }), deliver)

@@ -87,34 +87,33 @@ const AGAIN_CEILING_MS = 15_000
  * Acknowledges until each offset is decided or lost. What a broker refuses and leaves locked (the group's state cannot
  * be written, a right is missing) would else stay ours, renewed and never said again, for as long as this process runs.
  */
-const acknowledged = (
+const acknowledged = Effect.fnUntraced(function*(
   consumer: ShareConsumer,
   acquired: Acquired,
   settlements: ReadonlyArray<Settlement>,
   onEvent: ShareSourceOptions["onEvent"]
-): Effect.Effect<ReadonlyArray<AckResult>> =>
-  Effect.gen(function*() {
-    const decided: Array<AckResult> = []
-    let open: ReadonlyArray<Settlement> = settlements
-    for (let waitMs = AGAIN_FLOOR_MS;; waitMs = Math.min(2 * waitMs, AGAIN_CEILING_MS)) {
-      const results = yield* consumer.acknowledge(acquired, open)
-      decided.push(...results.filter(({ held }) => !held))
-      const [first, ...others] = results.filter(({ held }) => held)
-      if (first === undefined) return decided
-      if (open === settlements) {
-        const { partition, topic } = acquired
-        onEvent({
-          kind: "acknowledgementWaits",
-          topic,
-          partition,
-          records: size([first, ...others]),
-          why: first.why
-        })
-      }
-      open = [first, ...others]
-      yield* Effect.sleep(waitMs)
+): Effect.fn.Return<ReadonlyArray<AckResult>> {
+  const decided: Array<AckResult> = []
+  let open: ReadonlyArray<Settlement> = settlements
+  for (let waitMs = AGAIN_FLOOR_MS;; waitMs = Math.min(2 * waitMs, AGAIN_CEILING_MS)) {
+    const results = yield* consumer.acknowledge(acquired, open)
+    decided.push(...results.filter(({ held }) => !held))
+    const [first, ...others] = results.filter(({ held }) => held)
+    if (first === undefined) return decided
+    if (open === settlements) {
+      const { partition, topic } = acquired
+      onEvent({
+        kind: "acknowledgementWaits",
+        topic,
+        partition,
+        records: size([first, ...others]),
+        why: first.why
+      })
     }
-  })
+    open = [first, ...others]
+    yield* Effect.sleep(waitMs)
+  }
+})
 
 /** For the last acknowledgements of a lane that ends, milliseconds; the consumer's own end says what is left of them. */
 const LAST_MS = 2_000

@@ -237,8 +237,9 @@ export class Ends {
    * Before the commit of a transaction that took long: whether it lies behind a hanging one that its own marker would
    * decide too. Null, or why it must be aborted.
    */
-  behind(by: Ending): Effect.Effect<string | null> {
-    return Effect.gen({ self: this }, function*() {
+  readonly behind = Effect.fnUntraced(
+    { self: this },
+    function*(this: Ends, by: Ending): Effect.fn.Return<string | null> {
       const places = (yield* this.#doubtful(by)).filter((at) => by.first.has(nameOfPlace(at)))
       for (const at of yield* this.#hanging(places)) {
         const { before } = this.#touched.get(nameOfPlace(at)) as Touched
@@ -247,8 +248,8 @@ export class Ends {
         }
       }
       return null
-    })
-  }
+    }
+  )
 
   /**
    * Before the last transaction is aborted, or InitProducerId does it: a committed one that hangs before it in a partition

@@ -101,14 +101,13 @@ export const openTransactions = (
   purpose: string,
   asked: ReadonlyArray<Asked>
 ): Effect.Effect<Looked> =>
-  Effect.timeoutOrElse(look(cluster, purpose, asked), {
+  asked.length === 0 ? Effect.succeed({ open: [], later: [] }) : Effect.timeoutOrElse(look(cluster, purpose, asked), {
     duration: TIMEOUT_MS,
     orElse: () => Effect.succeed({ open: [], later: asked })
   })
 
-const look = (cluster: Cluster, purpose: string, asked: ReadonlyArray<Asked>): Effect.Effect<Looked> =>
-  Effect.gen(function*() {
-    if (asked.length === 0) return { open: [], later: [] }
+const look = Effect.fnUntraced(
+  function*(cluster: Cluster, purpose: string, asked: ReadonlyArray<Asked>): Effect.fn.Return<Looked> {
     const topics = yield* Effect.result(cluster.leaders([...new Set(asked.map(({ topic }) => topic))]))
     if (Result.isFailure(topics)) return { open: [], later: asked }
     const later: Array<Asked> = []
@@ -125,7 +124,8 @@ const look = (cluster: Cluster, purpose: string, asked: ReadonlyArray<Asked>): E
       open: looked.flatMap(({ open }) => open),
       later: [...later, ...looked.flatMap((one) => one.later)]
     }
-  })
+  }
+)
 
 export const hangingWords = (cluster: Cluster, at: OpenThere, transactionalId: string): string =>
   `${

@@ -135,20 +135,19 @@ class LedgerLane implements TransactionLane {
   }
 
   /** Something hangs, or its marker has not come yet: R8 waits for it, or writes it. */
-  get #lookAround(): Effect.Effect<void, BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
-      if (!(yield* this.#ends.mayHang)) return
-      for (let waitMs = MARKER_MS; waitMs < 16 * MARKER_MS; waitMs *= 2) {
-        if ((yield* this.#ends.find).length === 0) return
-        yield* Effect.sleep(waitMs)
-      }
-      yield* this.start
-    })
-  }
+  readonly #lookAround: Effect.Effect<void, BindingStopped> = Effect.gen({ self: this }, function*() {
+    if (!(yield* this.#ends.mayHang)) return
+    for (let waitMs = MARKER_MS; waitMs < 16 * MARKER_MS; waitMs *= 2) {
+      if ((yield* this.#ends.find).length === 0) return
+      yield* Effect.sleep(waitMs)
+    }
+    yield* this.start
+  })
 
   /** R3. */
-  triage(ranges: ReadonlyArray<SourceRange>): Effect.Effect<Triage, BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
+  readonly triage = Effect.fnUntraced(
+    { self: this },
+    function*(this: LedgerLane, ranges: ReadonlyArray<SourceRange>): Effect.fn.Return<Triage, BindingStopped> {
       const triage: Record<keyof Triage, Array<SourceRange>> = { done: [], wait: [], ours: [] }
       for (const claim of claimsOf(this.#worker.sourceClusterId, ranges)) {
         const reader = this.readerOf(claim.key)
@@ -156,7 +155,8 @@ class LedgerLane implements TransactionLane {
         const sorted = sortClaim(reader.tail(), claim)
         const topicId = ranges.find((range) =>
           range.topic === claim.topic && range.partition === claim.slot.partition
-        )?.topicId ?? claim.slot.topicId
+        )?.topicId ??
+          claim.slot.topicId
         for (const part of ["done", "wait", "ours"] as const) {
           for (const range of sorted[part]) {
             triage[part].push({ topic: claim.topic, topicId, partition: claim.slot.partition, ...range })
@@ -165,8 +165,8 @@ class LedgerLane implements TransactionLane {
         if (sorted.obstacles.length > 0) yield* this.consider(reader, sorted.obstacles)
       }
       return triage
-    })
-  }
+    }
+  )
 
   consider(reader: LedgerReader, entries: ReadonlyArray<OpenEntry>): Effect.Effect<number> {
     return this.#worker.fencer.consider(reader.partition, entries, reader.tail().open, this.#ids)
@@ -177,21 +177,19 @@ class LedgerLane implements TransactionLane {
     return this.#oneAtATime.withPermit(effect)
   }
 
-  get begin(): Effect.Effect<BoundTransaction, BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
-      if (yield* this.owes) yield* this.start
-      else yield* this.#lookAround
-      yield* Effect.mapError(this.#producer.begin, (error) => stopped(error.message))
-      const own = yield* this.#producer.identity
-      if (own === null) return yield* stopped("the producer has no identity after it was given one")
-      this.#worker.producerIds.add(own.producerId)
-      // Until it has ended for good: an interruption leaves this set.
-      this.#unsettled = true
-      this.#open = true
-      const version = yield* this.#producer.version
-      return new LedgerTransaction(this, own, version, yield* this.#ends.begin(own, version)).bound
-    })
-  }
+  readonly begin: Effect.Effect<BoundTransaction, BindingStopped> = Effect.gen({ self: this }, function*() {
+    if (yield* this.owes) yield* this.start
+    else yield* this.#lookAround
+    yield* Effect.mapError(this.#producer.begin, (error) => stopped(error.message))
+    const own = yield* this.#producer.identity
+    if (own === null) return yield* stopped("the producer has no identity after it was given one")
+    this.#worker.producerIds.add(own.producerId)
+    // Until it has ended for good: an interruption leaves this set.
+    this.#unsettled = true
+    this.#open = true
+    const version = yield* this.#producer.version
+    return new LedgerTransaction(this, own, version, yield* this.#ends.begin(own, version)).bound
+  })
 
   ended(outcome: Outcome): Outcome {
     this.#open = false
@@ -261,7 +259,7 @@ const inTurn = (lanes: readonly [LedgerLane, LedgerLane], overlaps: boolean): Bi
       const [now, rests] = (yield* other.owes) ? [other, turn] : [turn, other]
       last = now
       yield* rests.look
-      return yield* now.alone(Effect.suspend(() => now.begin))
+      return yield* now.alone(now.begin)
     })
   }
 }

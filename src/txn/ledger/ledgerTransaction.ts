@@ -133,7 +133,7 @@ export class LedgerTransaction {
           this.#outputs.push(...outputs)
         }),
       finish: (batches, ranges) => Effect.suspend(() => this.#finish(batches, ranges)),
-      commit: Effect.suspend(() => this.#commit),
+      commit: Effect.gen(() => this.#commit()),
       abort: Effect.suspend(() => this.#abort("given up"))
     }
   }
@@ -217,37 +217,33 @@ export class LedgerTransaction {
     return this.#lane.ended(outcome)
   }
 
-  get #commit(): Effect.Effect<Outcome, BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
-      const { mutations, producer } = this.#lane
-      if (this.#doomed !== null) return yield* this.#abort(this.#doomed)
-      if (this.#ranges.length === 0 && this.#produced) {
-        return yield* this.#abort("it has outputs that stand for no source record")
-      }
-      const problem = yield* (this.#early === null ? this.#passAll : this.#passEarly(this.#early))
-      if (problem !== null) return yield* this.#abort(problem)
-      const behind = yield* this.#lane.ends.behind(this.#ending)
-      if (behind !== null) return yield* this.#abort(behind)
-      // R6, or R8 when nobody answers.
-      const outcome = yield* producer.commit
-      if (mutations.acceptBeforeCommit === true) return this.#ended({ kind: "committed" })
-      return this.#ended(outcome)
-    })
+  *#commit(): Effect.fn.Return<Outcome, BindingStopped> {
+    const { mutations, producer } = this.#lane
+    if (this.#doomed !== null) return yield* this.#abort(this.#doomed)
+    if (this.#ranges.length === 0 && this.#produced) {
+      return yield* this.#abort("it has outputs that stand for no source record")
+    }
+    const problem = this.#early === null ? yield* this.#passAll() : yield* this.#passEarly(this.#early)
+    if (problem !== null) return yield* this.#abort(problem)
+    const behind = yield* this.#lane.ends.behind(this.#ending)
+    if (behind !== null) return yield* this.#abort(behind)
+    // R6, or R8 when nobody answers.
+    const outcome = yield* producer.commit
+    if (mutations.acceptBeforeCommit === true) return this.#ended({ kind: "committed" })
+    return this.#ended(outcome)
   }
 
   /** R4b: ascending, each partition passed before the next is written. */
-  get #passAll(): Effect.Effect<string | null, BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
-      const { worker } = this.#lane
-      const claims = claimsOf(worker.sourceClusterId, this.#ranges)
-      for (const reader of worker.readers) {
-        const here = claims.filter((claim) => this.#lane.readerOf(claim.key) === reader)
-        if (here.length === 0) continue
-        const problem = yield* this.#pass(reader, here)
-        if (problem !== null) return problem
-      }
-      return null
-    })
+  *#passAll(): Effect.fn.Return<string | null, BindingStopped> {
+    const { worker } = this.#lane
+    const claims = claimsOf(worker.sourceClusterId, this.#ranges)
+    for (const reader of worker.readers) {
+      const here = claims.filter((claim) => this.#lane.readerOf(claim.key) === reader)
+      if (here.length === 0) continue
+      const problem = yield* this.#pass(reader, here)
+      if (problem !== null) return problem
+    }
+    return null
   }
 
   /** Of a transaction whose entry is written already. */
@@ -262,7 +258,10 @@ export class LedgerTransaction {
 
   #passEarly({ entries, outcomes, ranges }: Early): Effect.Effect<string | null, BindingStopped> {
     if (ranges !== this.#ranges.length) return Effect.succeed("something was staged behind its last output")
-    const judged = Effect.flatMap(this.#placed(entries, outcomes), (written) => this.#judge(entries.reader, written))
+    const judged = Effect.flatMap(
+      Effect.gen(() => this.#placed(entries, outcomes)),
+      (written) => Effect.gen(() => this.#judge(entries.reader, written))
+    )
     return Effect.map(
       Effect.all([judged, this.#writeNotes], { concurrency: "unbounded" }),
       ([problem, notNoted]) => problem ?? notNoted
@@ -270,25 +269,21 @@ export class LedgerTransaction {
   }
 
   /** R4 and R5 in one ledger partition. Null, or why the transaction must be aborted. */
-  #pass(reader: LedgerReader, claims: ReadonlyArray<Claim>): Effect.Effect<string | null, BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
-      return yield* this.#judge(reader, yield* this.#write(this.#prepare(reader, claims)))
-    })
+  *#pass(reader: LedgerReader, claims: ReadonlyArray<Claim>): Effect.fn.Return<string | null, BindingStopped> {
+    return yield* this.#judge(reader, yield* this.#write(this.#prepare(reader, claims)))
   }
 
   /** R5 for entries that are in the log. */
-  #judge(
+  *#judge(
     reader: LedgerReader,
     written: ReadonlyArray<Written> | string
-  ): Effect.Effect<string | null, BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
-      if (typeof written === "string") return written
-      for (const one of written) {
-        const problem = yield* this.#check(reader, one)
-        if (problem !== null) return problem
-      }
-      return null
-    })
+  ): Effect.fn.Return<string | null, BindingStopped> {
+    if (typeof written === "string") return written
+    for (const one of written) {
+      const problem = yield* this.#check(reader, one)
+      if (problem !== null) return problem
+    }
+    return null
   }
 
   #prepare(reader: LedgerReader, claims: ReadonlyArray<Claim>): Entries {
@@ -322,42 +317,38 @@ export class LedgerTransaction {
     )
   }
 
-  #write(entries: Entries): Effect.Effect<ReadonlyArray<Written> | string, BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
-      const notes = this.#notes
-      this.#notes = []
-      const produced = yield* Effect.result(this.#produce([...this.#entryBatches(entries), ...notes]))
-      if (produced._tag === "Failure") return `its ledger entry could not be written: ${produced.failure.message}`
-      if (this.#doomed !== null) return this.#doomed
-      return yield* this.#placed(entries, produced.success)
-    })
+  *#write(entries: Entries): Effect.fn.Return<ReadonlyArray<Written> | string, BindingStopped> {
+    const notes = this.#notes
+    this.#notes = []
+    const produced = yield* Effect.result(this.#produce([...this.#entryBatches(entries), ...notes]))
+    if (produced._tag === "Failure") return `its ledger entry could not be written: ${produced.failure.message}`
+    if (this.#doomed !== null) return this.#doomed
+    return yield* this.#placed(entries, produced.success)
   }
 
   /** Where the entries are, by what the broker answered to them and to the notes behind them. */
-  #placed(
+  *#placed(
     { batches, claims, next, reader }: Entries,
     outcomes: ReadonlyArray<ProduceOutcome>
-  ): Effect.Effect<ReadonlyArray<Written> | string, BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
-      const written: Array<Written> = []
-      const notes = outcomes.slice(batches.length)
-      yield* assertTaken(outcomes.slice(0, batches.length), notes)
-      const noted = notes.find((outcome) => !outcome.ok)
-      if (noted?.ok === false) return notNoted(noted.error)
-      for (const [n, outcome] of outcomes.slice(0, batches.length).entries()) {
-        if (!outcome.ok) return `its ledger entry could not be written: ${outcome.error.message}`
-        const entries = batches[n]?.entries ?? []
-        // What was read does not lie below it: R5 would hold of another log.
-        if (outcome.baseOffset >= 0 && outcome.baseOffset < next) {
-          return yield* rewound(`${this.#lane.worker.topic.name}-${reader.partition}`, outcome.baseOffset, next)
-        }
-        const held = claims.filter((claim) => entries.some((entry) => sameClaim(entry, claim)))
-        const x = outcome.baseOffset >= 0 ? outcome.baseOffset : yield* this.#find(reader)
-        if (x === null) return "its ledger entry is gone: the transaction was aborted by somebody else"
-        written.push({ x, claims: held })
+  ): Effect.fn.Return<ReadonlyArray<Written> | string, BindingStopped> {
+    const written: Array<Written> = []
+    const notes = outcomes.slice(batches.length)
+    yield* assertTaken(outcomes.slice(0, batches.length), notes)
+    const noted = notes.find((outcome) => !outcome.ok)
+    if (noted?.ok === false) return notNoted(noted.error)
+    for (const [n, outcome] of outcomes.slice(0, batches.length).entries()) {
+      if (!outcome.ok) return `its ledger entry could not be written: ${outcome.error.message}`
+      const entries = batches[n]?.entries ?? []
+      // What was read does not lie below it: R5 would hold of another log.
+      if (outcome.baseOffset >= 0 && outcome.baseOffset < next) {
+        return yield* rewound(`${this.#lane.worker.topic.name}-${reader.partition}`, outcome.baseOffset, next)
       }
-      return written
-    })
+      const held = claims.filter((claim) => entries.some((entry) => sameClaim(entry, claim)))
+      const x = outcome.baseOffset >= 0 ? outcome.baseOffset : yield* this.#find(reader)
+      if (x === null) return "its ledger entry is gone: the transaction was aborted by somebody else"
+      written.push({ x, claims: held })
+    }
+    return written
   }
 
   /** Where our entry is, when the broker only knows that it has it: the highest place it can be. */
@@ -371,37 +362,33 @@ export class LedgerTransaction {
   }
 
   /** R5. */
-  #check(reader: LedgerReader, { claims, x }: Written): Effect.Effect<string | null, BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
-      const { mutations } = this.#lane
-      const generation = this.#generations[reader.partition]
-      const pruned = () => reader.generation() !== generation && mutations.goOnWhenPruned !== true
-      if (mutations.skipCheck === true) return null
-      while (true) {
-        yield* reader.until((tail) => pruned() || tail.next >= x)
-        // R11: what was pruned past us may have decided against us.
-        if (pruned()) return "the ledger was pruned past this worker while the transaction was open"
-        const verdict = checkClaims(reader.tail(), x, this.#own, claims, mutations)
-        if (verdict.kind === "commit") return null
-        if (verdict.kind === "abort") {
-          return `${verdict.claim.topic}-${verdict.claim.slot.partition}: ${
-            format(verdict.committed)
-          } is mirrored already by another transaction`
-        }
-        yield* this.#awaitOne(reader, verdict.entries)
+  *#check(reader: LedgerReader, { claims, x }: Written): Effect.fn.Return<string | null, BindingStopped> {
+    const { mutations } = this.#lane
+    const generation = this.#generations[reader.partition]
+    const pruned = () => reader.generation() !== generation && mutations.goOnWhenPruned !== true
+    if (mutations.skipCheck === true) return null
+    while (true) {
+      yield* reader.until((tail) => pruned() || tail.next >= x)
+      // R11: what was pruned past us may have decided against us.
+      if (pruned()) return "the ledger was pruned past this worker while the transaction was open"
+      const verdict = checkClaims(reader.tail(), x, this.#own, claims, mutations)
+      if (verdict.kind === "commit") return null
+      if (verdict.kind === "abort") {
+        return `${verdict.claim.topic}-${verdict.claim.slot.partition}: ${
+          format(verdict.committed)
+        } is mirrored already by another transaction`
       }
-    })
+      yield* this.#awaitOne(reader, verdict.entries)
+    }
   }
 
   /** Until one of the entries is decided, the tail was replaced, or patience should be looked at again. */
-  #awaitOne(reader: LedgerReader, entries: ReadonlyArray<OpenEntry>): Effect.Effect<void, BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
-      const leftMs = yield* this.#lane.consider(reader, entries)
-      const generation = reader.generation()
-      const decided = reader.until((tail) =>
-        reader.generation() !== generation || entries.some((entry) => !tail.open.includes(entry))
-      )
-      yield* Effect.timeoutOption(decided, leftMs)
-    })
+  *#awaitOne(reader: LedgerReader, entries: ReadonlyArray<OpenEntry>): Effect.fn.Return<void, BindingStopped> {
+    const leftMs = yield* this.#lane.consider(reader, entries)
+    const generation = reader.generation()
+    const decided = reader.until((tail) =>
+      reader.generation() !== generation || entries.some((entry) => !tail.open.includes(entry))
+    )
+    yield* Effect.timeoutOption(decided, leftMs)
   }
 }

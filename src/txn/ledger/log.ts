@@ -109,34 +109,32 @@ export const clusterLog = (options: ClusterLogOptions): LedgerLog => {
       return yield* new BrokerError({ api, code, subject, detail: null })
     })
 
-  const list = (timestamp: number): Effect.Effect<number, LogError> =>
-    Effect.gen(function*() {
-      const answer = yield* cluster.request(yield* leader, listOffsets, {
-        replicaId: -1,
-        isolationLevel: 0,
-        topics: [{ name: topic, partitions: [{ partitionIndex: partition, timestamp }] }]
-      }, { purpose: `${purpose}-control` })
-      const found = answer.topics[0]?.partitions[0]
-      if (found === undefined) return yield* new ProtocolError({ what: `ListOffsets has no answer for ${subject}` })
-      return found.errorCode === 0 ? found.offset : yield* refuse("ListOffsets", found.errorCode)
-    })
+  const list = Effect.fnUntraced(function*(timestamp: number): Effect.fn.Return<number, LogError> {
+    const answer = yield* cluster.request(yield* leader, listOffsets, {
+      replicaId: -1,
+      isolationLevel: 0,
+      topics: [{ name: topic, partitions: [{ partitionIndex: partition, timestamp }] }]
+    }, { purpose: `${purpose}-control` })
+    const found = answer.topics[0]?.partitions[0]
+    if (found === undefined) return yield* new ProtocolError({ what: `ListOffsets has no answer for ${subject}` })
+    return found.errorCode === 0 ? found.offset : yield* refuse("ListOffsets", found.errorCode)
+  })
 
-  const read = (offset: number): Effect.Effect<Read, LogError> =>
-    Effect.gen(function*() {
-      const answer = yield* sendFetch(cluster, yield* leader, {
-        maxWaitMs: MAX_WAIT_MS,
-        minBytes: 1,
-        maxBytes: MAX_BYTES,
-        isolationLevel: 0,
-        topics: [{ topic, topicId, partitions: [{ partition, fetchOffset: offset, partitionMaxBytes: MAX_BYTES }] }]
-      }, { purpose, timeoutMs: REQUEST_TIMEOUT_MS + MAX_WAIT_MS })
-      if (answer.errorCode !== 0) return yield* refuse("Fetch", answer.errorCode)
-      const found = answer.responses[0]?.partitions[0]
-      if (found === undefined) return yield* new ProtocolError({ what: `Fetch has no answer for ${subject}` })
-      if (found.errorCode === OFFSET_OUT_OF_RANGE) return { kind: "outOfRange" }
-      if (found.errorCode !== 0) return yield* refuse("Fetch", found.errorCode)
-      return { kind: "batches", batches: yield* batchesOf(found.records), lastStable: found.lastStableOffset }
-    })
+  const read = Effect.fnUntraced(function*(offset: number): Effect.fn.Return<Read, LogError> {
+    const answer = yield* sendFetch(cluster, yield* leader, {
+      maxWaitMs: MAX_WAIT_MS,
+      minBytes: 1,
+      maxBytes: MAX_BYTES,
+      isolationLevel: 0,
+      topics: [{ topic, topicId, partitions: [{ partition, fetchOffset: offset, partitionMaxBytes: MAX_BYTES }] }]
+    }, { purpose, timeoutMs: REQUEST_TIMEOUT_MS + MAX_WAIT_MS })
+    if (answer.errorCode !== 0) return yield* refuse("Fetch", answer.errorCode)
+    const found = answer.responses[0]?.partitions[0]
+    if (found === undefined) return yield* new ProtocolError({ what: `Fetch has no answer for ${subject}` })
+    if (found.errorCode === OFFSET_OUT_OF_RANGE) return { kind: "outOfRange" }
+    if (found.errorCode !== 0) return yield* refuse("Fetch", found.errorCode)
+    return { kind: "batches", batches: yield* batchesOf(found.records), lastStable: found.lastStableOffset }
+  })
 
   const deleteBelow = (offset: number): Effect.Effect<void, LogError> =>
     Effect.gen(function*() {

@@ -69,15 +69,17 @@ class Reader implements LedgerReader {
   readonly generation = (): number => this.#generation
   readonly nudge = (): void => this.#changed.notify()
 
-  readonly until = (test: (tail: LedgerTail) => boolean): Effect.Effect<void, BindingStopped> =>
-    Effect.gen({ self: this }, function*() {
+  readonly until = Effect.fnUntraced(
+    { self: this },
+    function*(this: Reader, test: (tail: LedgerTail) => boolean): Effect.fn.Return<void, BindingStopped> {
       while (true) {
         const { next } = this.#changed
         if (this.#failure !== null) return yield* this.#failure
         if (this.#generation > 0 && test(this.#tail)) return
         yield* next
       }
-    })
+    }
+  )
 
   get ended(): Effect.Effect<never, BindingStopped> {
     return Effect.andThen(this.until(() => false), Effect.never)
@@ -174,20 +176,18 @@ class Reader implements LedgerReader {
     })
   }
 
-  #patiently<A>(what: string, effect: Effect.Effect<A, LogError>): Effect.Effect<A, BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
-      for (let attempt = 0;; attempt++) {
-        const result = yield* Effect.result(effect)
-        if (result._tag === "Success") return result.success
-        if (result.failure._tag === "LedgerLost") return yield* stoppedForGood(result.failure.what)
-        if (!passesByItself(result.failure)) {
-          return yield* stopped(
-            `${what} the ledger topic ${this.#options.topic} cannot be read: ${result.failure.message}`
-          )
-        }
-        yield* backOff(attempt, BACKOFF)
+  *#patiently<A>(what: string, effect: Effect.Effect<A, LogError>): Effect.fn.Return<A, BindingStopped> {
+    for (let attempt = 0;; attempt++) {
+      const result = yield* Effect.result(effect)
+      if (result._tag === "Success") return result.success
+      if (result.failure._tag === "LedgerLost") return yield* stoppedForGood(result.failure.what)
+      if (!passesByItself(result.failure)) {
+        return yield* stopped(
+          `${what} the ledger topic ${this.#options.topic} cannot be read: ${result.failure.message}`
+        )
       }
-    })
+      yield* backOff(attempt, BACKOFF)
+    }
   }
 }
 
