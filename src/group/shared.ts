@@ -40,13 +40,18 @@ export interface Fetched extends TopicPartition {
   readonly gap: GapError | null
 }
 
-/** @see GroupConsumerOptions.startAt. `metadata`: what was committed beside the position. */
-export type StartAt = (
-  at: TopicPartition & { readonly topicId: string },
-  committed: number | null,
-  logStart: number,
-  metadata: string
-) => Effect.Effect<number | null>
+/** A partition that is to begin. */
+export interface Beginning {
+  readonly at: TopicPartition & { readonly topicId: string }
+  /** The group's position; null: it has none. */
+  readonly committed: number | null
+  /** What was committed beside the position. */
+  readonly metadata: string
+  readonly logStart: number
+}
+
+/** @see GroupConsumerOptions.startAt. One place for each, in their order. */
+export type StartAt = (beginnings: ReadonlyArray<Beginning>) => Effect.Effect<ReadonlyArray<number | null>>
 
 export interface Shared {
   readonly cluster: Cluster

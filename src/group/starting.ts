@@ -99,20 +99,15 @@ const placesOf = (
 ): Effect.Effect<ReadonlyMap<string, number | null>> =>
   Effect.gen(function*() {
     const { startAt } = shared
-    const places = new Map<string, number | null>()
-    if (startAt === null) {
-      for (const state of states) places.set(state.key, null)
-      return places
-    }
+    if (startAt === null) return new Map(states.map(({ key }) => [key, null]))
     const starts = yield* list(shared, states, EARLIEST, false)
-    for (const state of states) {
-      const logStart = starts.get(state.key)
-      if (logStart === undefined) continue
-      const committed = known.get(state.key)
-      const place = yield* startAt(state, committed?.offset ?? null, logStart.offset, committed?.metadata ?? "")
-      places.set(state.key, place)
-    }
-    return places
+    const beginnings = states.flatMap((at) => {
+      const logStart = starts.get(at.key)?.offset
+      const { metadata = "", offset: committed = null } = known.get(at.key) ?? {}
+      return logStart === undefined ? [] : [{ at, committed, metadata, logStart }]
+    })
+    const places = beginnings.length === 0 ? [] : yield* startAt(beginnings)
+    return new Map(beginnings.map(({ at }, n) => [at.key, places[n] ?? null]))
   })
 
 /** Gives the partitions their positions: by `startAt`, by what the group has committed, or by the policy. */

@@ -7,7 +7,7 @@
 import { Deferred, Effect } from "effect"
 import type { BindingStopped } from "../txn/binding.ts"
 import { ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
-import { knownIn } from "../txn/ledger/positions.ts"
+import { knowledgeIn } from "../txn/ledger/positions.ts"
 import { ProtocolError } from "../wire/bytes.ts"
 import type { WireError } from "../wire/errors.ts"
 import type { ControlLog } from "./control/controlLog.ts"
@@ -41,7 +41,7 @@ const doneByLedger = ({ binding, clusters: { sourceId, target }, flow }: MayStar
     Effect.cached(ledgerOf(target, flow.name)),
     (ledger): ProgressParts["doneIn"] => (at) =>
       Effect.flatMap(ledger, (tails) => {
-        if (tails !== null) return Effect.succeed(tails === "none" ? [] : knownIn(tails, sourceId, at).done)
+        if (tails !== null) return Effect.succeed(tails === "none" ? [] : knowledgeIn(tails, sourceId).of(at).done)
         return binding === "ledger"
           ? Effect.fail(new ProtocolError({ what: `${ledgerTopicName(flow.name)} cannot be read now` }))
           : Effect.succeed([])

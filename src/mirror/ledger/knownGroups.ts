@@ -5,7 +5,7 @@
  */
 import { Effect } from "effect"
 import { BindingStopped } from "../../txn/binding.ts"
-import { type Known, knownIn, knownOf, type SourcePartition } from "../../txn/ledger/positions.ts"
+import { type Knowledge, knowledgeIn, knowledgeNow } from "../../txn/ledger/positions.ts"
 import type { WorkerLedger } from "../../txn/ledger/worker.ts"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
@@ -26,7 +26,7 @@ interface LedgerView {
   readonly name: string
   /** Of its flow. */
   readonly notes: Notes
-  readonly knownOf: (at: SourcePartition) => Effect.Effect<Known, BindingStopped>
+  readonly knowledge: Effect.Effect<Knowledge, BindingStopped>
 }
 
 const KIND = "ledger-group"
@@ -48,15 +48,16 @@ export const noteFirstGroup = ({ groupId, notes }: KnownGroupsOptions): Effect.E
 /** Offsets that the group has done, the log still holds, and the ledger does not know. */
 const strange = (
   options: GroupOptions,
-  knownOf: LedgerView["knownOf"]
+  knowledge: LedgerView["knowledge"]
 ): Effect.Effect<number, WireError | BindingStopped> =>
   Effect.gen(function*() {
     const facts = yield* groupFacts(options)
     const begun = new Set(facts.map(({ topic }) => topic))
     const starts = yield* startOffsets(options.source, options.topics().filter(({ source }) => begun.has(source)))
+    const ledger = yield* knowledge
     let count = 0
     for (const { ranges, ...at } of facts) {
-      const { done, undecided } = yield* knownOf(at)
+      const { done, undecided } = ledger.of(at)
       const start = starts.get(partitionName(at.topic, at.partition)) ?? 0
       const known = union(union(done, rangeSet(undecided.flat())), rangeSet([{ first: 0, last: start - 1 }]))
       count += size(subtract(ranges, known))
@@ -73,13 +74,13 @@ const isKnown = (notes: Notes, groupId: string): boolean => {
 /** Why a ledger that has entries cannot be used with this group; null: it can. */
 const unknownGroup = (
   options: GroupOptions,
-  { knownOf, name, notes }: LedgerView
+  { knowledge, name, notes }: LedgerView
 ): Effect.Effect<string | null, WireError | BindingStopped> =>
   Effect.gen(function*() {
     const { groupId } = options
     const known = notedGroups(notes)
     if (isKnown(notes, groupId)) return null
-    const count = yield* strange(options, knownOf)
+    const count = yield* strange(options, knowledge)
     return count === 0 ?
       null :
       `the ledger ${name} knows the work of group ${
@@ -98,10 +99,10 @@ export const unknownGroupNow = (
     const { groupId, notes, sourceId, target } = options
     if (isKnown(notes, groupId)) return null
     const tails = yield* lookAtLedger(target, topic)
+    const known = tails === null ? null : knowledgeIn(tails, sourceId)
     // A group that works without it now has done what it does not know, of course.
-    if (tails === null || (tails[0]?.away ?? null) !== null) return null
-    const knownOf = (at: SourcePartition) => Effect.succeed(knownIn(tails, sourceId, at))
-    return yield* unknownGroup(options, { name: topic.name, notes, knownOf })
+    if (known === null || known.isAway()) return null
+    return yield* unknownGroup(options, { name: topic.name, notes, knowledge: Effect.succeed(known) })
   })
 
 /** Call where the ledger is in force and has entries; refuses a group that it does not know. */
@@ -112,7 +113,7 @@ export const assertGroupKnown = (options: KnownGroupsOptions): Effect.Effect<voi
     const what = yield* unknownGroup(options, {
       name: ledger.topic.name,
       notes,
-      knownOf: (at) => knownOf(ledger, at)
+      knowledge: knowledgeNow(ledger)
     })
     if (what !== null) return yield* new BindingStopped({ binding: "ledger", forGood: true, what })
     if (!notedGroups(notes).includes(groupId)) yield* options.notes.write([[keyOf(groupId), "true"]])

@@ -6,8 +6,7 @@ import { Effect, type Scope } from "effect"
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { StartAt } from "../../group/shared.ts"
 import type { BindingCandidate, BindingStopped } from "../../txn/binding.ts"
-import { knownOf, type SourcePartition, startPosition } from "../../txn/ledger/positions.ts"
-import { noteReader } from "../../txn/ledger/regime.ts"
+import { knowledgeNow, type SourcePartition, startPosition } from "../../txn/ledger/positions.ts"
 import type { WorkerLedger } from "../../txn/ledger/worker.ts"
 import type { WireError } from "../../wire/errors.ts"
 import type { ControlLog } from "../control/controlLog.ts"
@@ -108,6 +107,7 @@ const byLedger =
       ).filter((at) => claimed.has(nameOfPlace(at)))
       const names = new Set(asked.map(({ topic }) => topic))
       const starts = (yield* reachableStarts(source, topics.filter((topic) => names.has(topic.source)))).found
+      const known = yield* knowledgeNow(ledger)
       const progress = new Map(found)
       for (const at of asked) {
         const name = nameOfPlace(at)
@@ -117,9 +117,9 @@ const byLedger =
           progress.delete(name)
           continue
         }
-        const { done } = yield* knownOf(ledger, at)
+        const { done } = known.of(at)
         const committed = found.get(name)?.position ?? null
-        const away = noteReader(ledger.readers).tail().away !== null
+        const away = known.isAway()
         const place = startPosition({ done, committed, logStart, away, begins: begins(at) })
         if (place !== null) progress.set(name, { position: place, left: null })
       }

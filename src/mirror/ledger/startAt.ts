@@ -2,8 +2,8 @@
 import { Effect } from "effect"
 import { parseCommitMetadata } from "../../group/commitMetadata.ts"
 import type { StartAt } from "../../group/shared.ts"
-import { type Known, knownOf, type SourcePartition, startPosition } from "../../txn/ledger/positions.ts"
-import { type DecidedAt, noteReader } from "../../txn/ledger/regime.ts"
+import { type Known, knowledgeNow, type SourcePartition, startPosition } from "../../txn/ledger/positions.ts"
+import type { DecidedAt } from "../../txn/ledger/regime.ts"
 import type { WorkerLedger } from "../../txn/ledger/worker.ts"
 import { rangeSet, type RangeSet, subtract, union } from "../../wire/ranges.ts"
 import type { Log } from "../report.ts"
@@ -37,22 +37,26 @@ export const ledgerStart = (
   adopt: Adopt,
   log: Log
 ): StartAt =>
-({ partition, topic, topicId }, committed, logStart, metadata) =>
+(beginnings) =>
   Effect.gen(function*() {
-    const at = { topic, topicId, partition }
-    const known = yield* knownOf(ledger, at)
-    const notes = noteReader(ledger.readers)
-    yield* notes.toEnd
-    const away = notes.tail().away !== null
-    const ranges = away ? [] : doneWithout(known, committed, metadata, at)
-    if (ranges.length > 0) yield* adopt([{ ...at, ranges }])
-    const done = union(known.done, ranges)
-    const place = startPosition({ done, committed, logStart, away, begins: begins(at) })
-    if (place !== null && committed !== null && place !== committed) {
-      log(
-        place < committed ? "warn" : "info",
-        `${topic}-${partition}: the group's position is ${committed}, the ledger knows all below ${place} to be mirrored: it begins at ${place}`
-      )
-    }
-    return place
+    const knowledge = yield* knowledgeNow(ledger)
+    const away = knowledge.isAway()
+    const adopted: Array<DecidedAt> = []
+    const places = beginnings.map(({ at: { partition, topic, topicId }, committed, logStart, metadata }) => {
+      const at = { topic, topicId, partition }
+      const known = knowledge.of(at)
+      const ranges = away ? [] : doneWithout(known, committed, metadata, at)
+      if (ranges.length > 0) adopted.push({ ...at, ranges })
+      const done = union(known.done, ranges)
+      const place = startPosition({ done, committed, logStart, away, begins: begins(at) })
+      if (place !== null && committed !== null && place !== committed) {
+        log(
+          place < committed ? "warn" : "info",
+          `${topic}-${partition}: the group's position is ${committed}, the ledger knows all below ${place} to be mirrored: it begins at ${place}`
+        )
+      }
+      return place
+    })
+    if (adopted.length > 0) yield* adopt(adopted)
+    return places
   }).pipe(Effect.catch(() => Effect.never))

@@ -1,8 +1,7 @@
 /** Repair (R12) for a flow that runs on a ledger and a share group: what it asks and whom it tells. */
 import { Effect, type Scope } from "effect"
 import type { BindingStopped } from "../../txn/binding.ts"
-import { knownOf } from "../../txn/ledger/positions.ts"
-import { noteReader } from "../../txn/ledger/regime.ts"
+import { knowledgeNow } from "../../txn/ledger/positions.ts"
 import { decidedIn } from "../../share/decided.ts"
 import { type ShareStart, shareStartOffsets } from "../../share/startOffsets.ts"
 import type { WireError } from "../../wire/errors.ts"
@@ -10,7 +9,6 @@ import { rangeSet, union } from "../../wire/ranges.ts"
 import { bothEnds, type Ends, nothingUndone } from "../control/ends.ts"
 import { reachableStarts } from "../control/logOffsets.ts"
 import { beginWithLedger, type LedgerBeginOptions } from "../ledger/begin.ts"
-import type { HoleAt } from "./fetchHole.ts"
 import { makeRepairs, type Repairs, type Standing } from "./repairs.ts"
 import { partitionName } from "../../wire/partitionName.ts"
 
@@ -84,14 +82,6 @@ export const makeFlowRepairs = (
     const { ledger } = options
     const seen = new Map<string, string>()
     const { inForce } = yield* beginWithLedger({ ...options, mode: "share" })
-    const known = (at: HoleAt) =>
-      Effect.gen(function*() {
-        const knows = yield* knownOf(ledger, at)
-        // Read after the group was asked: whoever works without the ledger has said so before its first record.
-        const reader = noteReader(ledger.readers)
-        yield* reader.toEnd
-        return reader.tail().away === null ? knows : null
-      })
     return yield* makeRepairs({
       cluster: options.source,
       purpose: `repair-${options.flow}`,
@@ -100,7 +90,7 @@ export const makeFlowRepairs = (
       maxBytes: MAX_BYTES,
       intervalMs: options.intervalMs ?? INTERVAL_MS,
       standings: Effect.flatMap(inForce, (alone) => alone ? standings(options, seen) : Effect.succeed([])),
-      known,
+      knowledge: knowledgeNow(ledger),
       onRepaired: options.onRepaired,
       log: options.log
     })

@@ -5,7 +5,7 @@
  */
 import { Deferred, Effect, Queue, type Scope } from "effect"
 import type { BindingStopped } from "../../txn/binding.ts"
-import type { Known } from "../../txn/ledger/positions.ts"
+import type { Knowledge } from "../../txn/ledger/positions.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionName } from "../../wire/partitionName.ts"
@@ -36,8 +36,8 @@ export interface RepairOptions {
   readonly intervalMs: number
   /** Asked at each look. */
   readonly standings: Effect.Effect<ReadonlyArray<Standing>, WireError | BindingStopped>
-  /** null: nothing may be concluded now, as records are dealt with without the ledger too. */
-  readonly known: (at: HoleAt) => Effect.Effect<Known | null, BindingStopped>
+  /** Asked after the group: whoever works without the ledger has said so before its first record. */
+  readonly knowledge: Effect.Effect<Knowledge, BindingStopped>
   readonly onRepaired: (records: number) => void
   readonly log: (level: "info" | "warn", message: string) => void
 }
@@ -122,14 +122,14 @@ class Repairing implements Repairs {
   }
 
   /** One partition: at most one delivery of it is under way. Gives whether nothing is missing there. */
-  #look(standing: Standing): Effect.Effect<boolean, WireError | BindingStopped> {
+  #look(standing: Standing, known: Knowledge): Effect.Effect<boolean, WireError> {
     return Effect.gen({ self: this }, function*() {
-      const { known, log } = this.#options
+      const { log } = this.#options
       const { decided, logStart, ...at } = standing
       const begins = this.#options.begins(at)
       if (this.#under.has(keyOf(at))) return false
-      const knows = decided.length === 0 ? null : yield* known(at)
-      if (knows === null) return true
+      if (decided.length === 0 || known.isAway()) return true
+      const knows = known.of(at)
       const { missing, gone } = holesOf({ begins, decided, logStart, ...knows })
       const words = format(gone)
       if (words !== "" && this.#told.get(keyOf(at)) !== words) {
@@ -165,9 +165,8 @@ class Repairing implements Repairs {
   }
 
   /** A partition that cannot be read now (no leader, deleted meanwhile) keeps no other from its repair. */
-  #lookOrTell(standing: Standing): Effect.Effect<boolean, BindingStopped> {
-    return Effect.catch(this.#look(standing), (error) => {
-      if (error._tag === "BindingStopped") return Effect.fail(error)
+  #lookOrTell(standing: Standing, known: Knowledge): Effect.Effect<boolean> {
+    return Effect.catch(this.#look(standing, known), (error) => {
       const { partition, topic } = standing
       this.#options.log(
         "info",
@@ -181,7 +180,8 @@ class Repairing implements Repairs {
     return Effect.gen({ self: this }, function*() {
       const waiting = this.#waiting
       const all = yield* this.#options.standings
-      const clean = yield* Effect.forEach(all, (one) => this.#lookOrTell(one), { concurrency: AT_ONCE })
+      const known = yield* this.#options.knowledge
+      const clean = yield* Effect.forEach(all, (one) => this.#lookOrTell(one, known), { concurrency: AT_ONCE })
       const open = all.filter((_, n) => !clean[n]).map(({ partition, topic }) => partitionName(topic, partition))
       const now = yield* nowMs
       for (const one of waiting) {

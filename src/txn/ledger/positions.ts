@@ -32,23 +32,31 @@ const slotOf = (worker: WorkerLedger, at: SourcePartition) => {
   return { key, reader }
 }
 
-const knownBy = (tail: LedgerTail, key: string): Known => ({
-  done: tail.done(key),
-  undecided: tail.openOf(key).map((entry) => entry.done.ranges)
-})
-
-/** What a ledger that was read before knows of a source partition. `tails`: by partition of its topic. */
-export const knownIn = (tails: ReadonlyArray<LedgerTail>, sourceClusterId: string, at: SourcePartition): Known => {
-  const { key, partition: tail } = slotIn(tails, sourceClusterId, at)
-  return knownBy(tail, key)
+/** A ledger that was read to its end: it has all that was written before, and may have more. Asks no broker. */
+export interface Knowledge {
+  readonly of: (at: SourcePartition) => Known
+  /** R13: records are dealt with without the ledger too. */
+  readonly isAway: () => boolean
 }
 
-/** What the ledger knows of a source partition, read to its end now. */
-export const knownOf = (worker: WorkerLedger, at: SourcePartition): Effect.Effect<Known, BindingStopped> =>
-  Effect.suspend(() => {
-    const { key, reader } = slotOf(worker, at)
-    return Effect.map(reader.toEnd, () => knownBy(reader.tail(), key))
-  })
+/** `tails`: by partition of the ledger's topic; the first has the notes (regime.ts). */
+export const knowledgeIn = (tails: ReadonlyArray<LedgerTail>, sourceClusterId: string): Knowledge => ({
+  of: (at) => {
+    const { key, partition: tail } = slotIn(tails, sourceClusterId, at)
+    return { done: tail.done(key), undecided: tail.openOf(key).map((entry) => entry.done.ranges) }
+  },
+  isAway: () => (tails[0]?.away ?? null) !== null
+})
+
+/**
+ * Reads the ledger to its end: a round trip, so once for all source partitions. The tails of this moment are kept, as one that
+ * takes the place of another (R11) knows nothing at first.
+ */
+export const knowledgeNow = ({ readers, sourceClusterId }: WorkerLedger): Effect.Effect<Knowledge, BindingStopped> =>
+  Effect.map(
+    Effect.forEach(readers, (reader) => Effect.map(reader.toEnd, reader.tail)),
+    (tails) => knowledgeIn(tails, sourceClusterId)
+  )
 
 /** The offset after the last that the ledger knows to be done, as far as it has been read; 0: none. */
 export const doneEnd = (worker: WorkerLedger, at: SourcePartition): number => {

@@ -29,7 +29,7 @@ it.effect("a look that finds a hole, or one that another's open transaction hold
         looks++
         return [standing]
       }),
-      known: () => Effect.succeed(known),
+      knowledge: Effect.succeed({ of: () => known, isAway: () => false }),
       onRepaired: () => {},
       log: () => {}
     })
@@ -63,7 +63,7 @@ it.effect("offsets that hold nothing at the end of the log keep nobody waiting",
       standings: Effect.succeed([
         { topic: "t", topicId: topic.id, partition: 0, decided: [{ first: 0, last: 0 }], logStart: 0 }
       ]),
-      known: () => Effect.succeed({ done: [], undecided: [] }),
+      knowledge: Effect.succeed({ of: () => ({ done: [], undecided: [] }), isAway: () => false }),
       onRepaired: () => {},
       log: () => {}
     })
@@ -89,7 +89,7 @@ it.effect("what a lane holds because the target refuses it keeps nobody waiting 
       standings: Effect.succeed([
         { topic: "t", topicId: topic.id, partition: 0, decided: [{ first: 0, last: 0 }], logStart: 0 }
       ]),
-      known: () => Effect.succeed({ done: [], undecided: [] }),
+      knowledge: Effect.succeed({ of: () => ({ done: [], undecided: [] }), isAway: () => false }),
       onRepaired: () => {},
       log: () => {}
     })

@@ -29,7 +29,7 @@ describe("looking for what the group gave up", () => {
         maxBytes: 1_000_000,
         intervalMs: 30_000,
         standings: Effect.sync(() => [standing("gone"), standing("t")]),
-        known: () => Effect.succeed({ done: [], undecided: [] }),
+        knowledge: Effect.succeed({ of: () => ({ done: [], undecided: [] }), isAway: () => false }),
         onRepaired: () => {},
         log: () => {}
       })
@@ -65,7 +65,7 @@ describe("looking for what the group gave up", () => {
         maxBytes: 1_000_000,
         intervalMs: 30_000,
         standings: Effect.succeed([{ ...at, decided: [{ first: 0, last: 58 }], logStart: 0 }]),
-        known: () => Effect.sync(() => ({ done, undecided: [] })),
+        knowledge: Effect.succeed({ of: () => ({ done, undecided: [] }), isAway: () => false }),
         onRepaired: () => {},
         log: () => {}
       })

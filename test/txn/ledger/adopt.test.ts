@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { makeEmbedded } from "../../../src/embedded/embedded.ts"
 import { adoptProgress } from "../../../src/txn/ledger/adopt.ts"
-import { knownOf } from "../../../src/txn/ledger/positions.ts"
+import { knowledgeNow } from "../../../src/txn/ledger/positions.ts"
 import type { DecidedAt } from "../../../src/txn/ledger/regime.ts"
 import { openWorker } from "../../../src/txn/ledger/worker.ts"
 import { makeProducer } from "../../../src/txn/producer.ts"
@@ -36,7 +36,7 @@ const starts = (partitions: number, ...progress: ReadonlyArray<ReadonlyArray<Dec
           log: () => {}
         })
         const adopted = yield* adoptProgress(worker, yield* makeProducer({ cluster: target, purpose: "adopt" }), one)
-        const { done } = yield* knownOf(worker, at(0))
+        const { done } = (yield* knowledgeNow(worker)).of(at(0))
         found.push([adopted, done.map(({ first, last }) => `${first}-${last}`)])
       })
       yield* soon(Effect.scoped(start))

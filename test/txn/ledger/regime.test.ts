@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { makeEmbedded } from "../../../src/embedded/embedded.ts"
 import type { LedgerEntry, Slot } from "../../../src/txn/ledger/entry.ts"
-import { knownOf } from "../../../src/txn/ledger/positions.ts"
+import { knowledgeNow } from "../../../src/txn/ledger/positions.ts"
 import { comeBack, type DecidedAt, writeEntries } from "../../../src/txn/ledger/regime.ts"
 import { LedgerTail } from "../../../src/txn/ledger/tail.ts"
 import { openWorker } from "../../../src/txn/ledger/worker.ts"
@@ -81,7 +81,7 @@ const world = Effect.gen(function*() {
   const producer = yield* makeProducer({ cluster: target, purpose: "notes" })
   const write = (entry: LedgerEntry) =>
     Effect.map(writeEntries(producer, ledger.topic.name, 0, [entry]), (problem) => assert.isNull(problem))
-  const done = Effect.map(knownOf(ledger, AT), (known) => format(known.done))
+  const done = Effect.map(knowledgeNow(ledger), (known) => format(known.of(AT).done))
   return { ledger, producer, write, done }
 })
 
