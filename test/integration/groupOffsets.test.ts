@@ -95,6 +95,7 @@ describe("the offsets of groups on the target", () => {
   const name = `${place.topic}-1`
   const [active, ahead] = [idOf(first, "active"), idOf(first, "ahead")]
   const offsetOf = async (group: string) => (await committedOffsets(target, group, [place])).get(name)
+  const tail = () => (mirror?.output() ?? "").slice(-3_000)
   let leave = async () => {}
 
   beforeAll(async () => {
@@ -123,27 +124,29 @@ describe("the offsets of groups on the target", () => {
   it.for(cases)("let a member read what the group had not consumed ($mode, $guarantee)", async (one) => {
     const all = await records(one)
     const at = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: `east.${one.topic}`, partition }))
-    await until(async () => (await readTopics(target, [`east.${one.topic}`])).length >= all.length, {
-      everyMs: 300,
-      what: () => `all records on the target\n${(mirror?.output() ?? "").slice(-3_000)}`
-    })
+    const copies = await until(async () => {
+      const found = await readTopics(target, [`east.${one.topic}`])
+      return found.length >= all.length && found
+    }, { everyMs: 300, what: () => `all records on the target\n${tail()}` })
     for (const [group, positions] of Object.entries(GROUPS)) {
       const id = idOf(one, group)
-      await until(async () => (await committedOffsets(target, id, at)).size === PARTITIONS, {
-        what: () => `offsets of ${id} on the target\n${(mirror?.output() ?? "").slice(-3_000)}`
-      })
       const wanted = all.filter((record) => record.offset >= (positions[record.partition] ?? 0)).map(identityOf)
         .sort()
-      const read = async () => (await readAsGroup(target, id, `east.${one.topic}`, PARTITIONS)).map(identityOf).sort()
-      let got = await read()
-      assert.deepStrictEqual(wanted.filter((record) => !got.includes(record)), [], `${id} would never see these`)
-      if (one.mode === "share") continue
-      // Where the mirror was behind the group when it looked first, the place is corrected when it has come there.
-      await until(async () => got.length === wanted.length || (got = await read()).length === wanted.length, {
-        timeoutMs: 20_000,
-        what: `${id} to begin behind what it has consumed`
-      })
-      assert.deepStrictEqual(got, wanted)
+      let offsets: ReadonlyArray<number | undefined> = []
+      const left = () => copies.filter((record) => record.offset >= (offsets[record.partition] ?? 0)).length
+      const standing = () =>
+        `source [${positions.join()}] leaves ${wanted.length} records, target [${offsets.join()}] ${left()}\n${tail()}`
+      // Where the mirror was behind the group when it looked first, the place is corrected when it has come there, but
+      // not while the group has a member: so none joins before.
+      await until(async () => {
+        const committed = await committedOffsets(target, id, at)
+        offsets = at.map(({ partition, topic }) => committed.get(`${topic}-${partition}`))
+        return committed.size === PARTITIONS && (one.mode === "share" || left() <= wanted.length)
+      }, { everyMs: 200, what: () => `${id} to have its place: ${standing()}` })
+      const got = (await readAsGroup(target, id, `east.${one.topic}`, PARTITIONS)).map(identityOf).sort()
+      const skipped = wanted.filter((record) => !got.includes(record))
+      assert.deepStrictEqual(skipped, [], `${id} would never see these: ${standing()}`)
+      if (one.mode === "consumer") assert.deepStrictEqual(got, wanted, `${id}: ${standing()}`)
     }
   })
 
@@ -179,7 +182,7 @@ describe("the offsets of groups on the target", () => {
         (cluster) => Effect.map(positionsOf(cluster, group, "share"), (found) => found.get(name)?.offset)
       )
     await until(async () => (await position()) === 123, {
-      what: () => `the share group on the target\n${(mirror?.output() ?? "").slice(-3_000)}`
+      what: () => `the share group on the target\n${tail()}`
     })
   })
 

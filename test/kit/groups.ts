@@ -64,7 +64,11 @@ export const committedOffsets = (
     )
   })
 
-/** Joins the group and reads from where it stands to the end of each partition. */
+/**
+ * Joins the group and reads from where it stands to the end of each partition.
+ *
+ * Gotcha: a mirror does not move a group that has a member. Wait for it with `committedOffsets`, which does not join.
+ */
 export const readAsGroup = (
   cluster: Bootstrap,
   group: string,
