@@ -65,7 +65,11 @@ export interface TestRun {
   readonly chosen: boolean
 }
 
-const vitest = (name: string, args: ReadonlyArray<string>, timeout: number) => {
+/**
+ * Vitest's own numbers. A run that failed without a failed test (a file that does not load, an error outside of a
+ * test), or that ran none, counts as one failure.
+ */
+export const tests = ({ args, chosen, name, timeout }: TestRun): Count => {
   const folder = join(root, ".work")
   const results = join(folder, `vitest-${process.pid}.json`)
   mkdirSync(folder, { recursive: true })
@@ -78,54 +82,16 @@ const vitest = (name: string, args: ReadonlyArray<string>, timeout: number) => {
   ], timeout)
   const report = existsSync(results) ? JSON.parse(readFileSync(results, "utf8")) as Report : undefined
   rmSync(results, { force: true })
-  return { ended, report }
-}
-
-/** Files whose worker ended in the middle: nothing failed in them, and not all was run. */
-const brokenOff = ({ testResults }: Report): ReadonlyArray<string> =>
-  testResults.filter(({ assertionResults, message, status }) =>
-    status === "failed" && message === "" && assertionResults.every((test) => test.status !== "failed")
-  ).map(({ name }) => name)
-
-const withoutFiles = (report: Report, files: ReadonlyArray<string>): Report => {
-  const testResults = report.testResults.filter(({ name }) => !files.includes(name))
-  const all = testResults.flatMap(({ assertionResults }) => assertionResults)
-  const count = (status: string): number => all.filter((test) => test.status === status).length
-  return { testResults, numPassedTests: count("passed"), numFailedTests: count("failed"), numTotalTests: all.length }
-}
-
-const countOf = (report: Report, ended: boolean, chosen: boolean): Count => {
+  if (report === undefined || report.numTotalTests === 0) {
+    console.error("vitest ran no test.")
+    return { passed: 0, failed: 1 }
+  }
   const { numFailedTests, numPassedTests } = report
   for (const line of failures(report)) console.log(`failed: ${line}`)
   const skipped = report.numTotalTests - numPassedTests - numFailedTests
   if (skipped > 0 && !chosen) console.error(`${skipped} tests did not run: none may be skipped.`)
   const sound = ended && (skipped === 0 || chosen)
   return { passed: numPassedTests, failed: sound ? numFailedTests : Math.max(1, numFailedTests) }
-}
-
-/**
- * Vitest's own numbers. A run that failed without a failed test (a file that does not load, an error outside of a
- * test), or that ran none, counts as one failure.
- *
- * A file whose worker was ended by a signal is run once more, and that is said: the tests judge with librdkafka's add-on in
- * their own process, and once in some thousands of clients it ends that process. What is tested runs in others.
- */
-export const tests = ({ args, chosen, name, timeout }: TestRun): Count => {
-  const { ended, report } = vitest(name, args, timeout)
-  if (report === undefined || report.numTotalTests === 0) {
-    console.error("vitest ran no test.")
-    return { passed: 0, failed: 1 }
-  }
-  const broken = brokenOff(report)
-  if (broken.length === 0 || broken.length > 2) return countOf(report, ended, chosen)
-  console.error(`\nThe worker of these ended in the middle, and they are run again: ${broken.join(", ")}`)
-  const again = vitest(`${name}, again`, [...args.filter((arg) => !arg.includes("/")), ...broken], timeout)
-  if (again.report === undefined || again.report.numTotalTests === 0) return countOf(report, ended, chosen)
-  const others = withoutFiles(report, broken)
-  // The first run's only complaint was the worker.
-  const first = countOf(others, others.numFailedTests === 0, chosen)
-  const second = countOf(again.report, again.ended, chosen)
-  return { passed: first.passed + second.passed, failed: first.failed + second.failed }
 }
 
 /** Prints "N passed, N failed" and sets the exit code. */

@@ -35,4 +35,9 @@ export const connect = async (client: Consumer | Sender): Promise<void> => {
 }
 
 export const disconnect = (client: Consumer | Sender): Promise<unknown> =>
-  new Promise((resolve) => client.disconnect(() => resolve(undefined)))
+  new Promise((resolve) => {
+    // The add-on (1.10.1) frees a producer on another thread and stops its timer only afterwards. A poll takes no lock:
+    // one that falls in between ends the process. What is outstanding is served by the flush that comes first.
+    if (client instanceof Producer) client.setPollInterval(0)
+    client.disconnect(() => resolve(undefined))
+  })
