@@ -278,7 +278,8 @@ const makeBinding = (
     const transactionalId = options.transactionalId(lane)
     const ids = [transactionalId, `${transactionalId}${SECOND}`] as const
     const first = yield* openLane(options, worker, purpose, ids[0], ids)
-    const second = yield* openLane(options, worker, purpose, ids[1], ids)
+    // A broker answers the requests of a connection in turn: a commit is not to wait behind the records of the next transaction.
+    const second = yield* openLane(options, worker, `${purpose}${SECOND}`, ids[1], ids)
     // Readers of the target wait for an open transaction: none is left behind by an orderly stop. Both before either of
     // them gives its connections back.
     yield* Effect.addFinalizer(() =>
