@@ -68,6 +68,7 @@ export const sendAcknowledge = Effect.fnUntraced(
     if (renewed.size > 0) yield* renew(core, link, renewed)
     if (!link.session.isOpen || link.acks.isEmpty || link.retryAtMs > (yield* nowMs)) return
     const acks = link.acks.next()
+    const askedMs = yield* nowMs
     const answer = yield* Effect.result(request(core, link, link.session.epoch, false, ackEntries(acks), onLeaving))
     if (Result.isFailure(answer)) return yield* afterFailure(core, link, acks, answer.failure)
     if (
@@ -75,7 +76,9 @@ export const sendAcknowledge = Effect.fnUntraced(
     ) return
     link.session.acknowledged()
     link.lockedOutUntilMs = 0
-    settleAnswer(core, link, acks, answer.success, yield* nowMs)
+    const answeredMs = yield* nowMs
+    link.reach.roundTrip(answeredMs - askedMs)
+    settleAnswer(core, link, acks, answer.success, answeredMs)
   }
 )
 

@@ -9,9 +9,13 @@ const FAR_MS = 50
 const THIN_MS = 5_000
 /** What a near broker sends in a millisecond at least. */
 const BYTES_PER_MS = 400_000
+/** What has come back within this is near, milliseconds; and for how many large answers that holds. */
+const NEAR_MS = 15
+const NEAR_ANSWERS = 32
 
 export class Reach {
   #isFar = false
+  #nearFor = 0
 
   /** Whether a wait for an answer costs more than what is in it. */
   get isFar(): boolean {
@@ -25,6 +29,20 @@ export class Reach {
 
   /** An answer of `bytes` has taken `tookMs`, where so much was `asked` for. A small one may have waited for its records. */
   answered(asked: number, bytes: number, tookMs: number): void {
-    if (bytes >= asked / 2) this.#isFar = tookMs - bytes / BYTES_PER_MS > FAR_MS && tookMs < THIN_MS
+    if (bytes < asked / 2) return
+    const wayMs = tookMs - bytes / BYTES_PER_MS
+    this.#nearFor = Math.max(0, this.#nearFor - 1)
+    this.roundTrip(tookMs)
+    this.#isFar = this.#nearFor === 0 && wayMs > FAR_MS && tookMs < THIN_MS
+  }
+
+  /**
+   * A request without records has taken so long. Large answers are slow also where the broker or this process is busy, and more
+   * at once is only memory then; but nothing comes back quickly from far away.
+   */
+  roundTrip(tookMs: number): void {
+    if (tookMs >= NEAR_MS) return
+    this.#nearFor = NEAR_ANSWERS
+    this.#isFar = false
   }
 }

@@ -94,11 +94,18 @@ describe("a member's fetches", () => {
       assert.strictEqual(consumer.holding().length, 2)
     })))
 
-  it.effect("from far away twice as much comes with each", () =>
+  it.effect.each([
+    { claim: "from far away twice as much comes with each", slow: ["ShareFetch", "ShareAcknowledge"], batches: 4 },
+    {
+      claim: "no more comes from a broker that is near, where large answers take long: it is only memory",
+      slow: ["ShareFetch"],
+      batches: 2
+    }
+  ])("$claim", ({ batches, slow }) =>
     Effect.scoped(Effect.gen(function*() {
       const embedded = yield* filled({ partitions: 1, batches: 20, batchBytes: LARGE })
       const { accept, poll } = yield* memberOf(embedded, 2 * LARGE + 1_000)
-      embedded.faults(({ apiName }) => apiName === "ShareFetch" ? { kind: "delay", requestMs: 40, answerMs: 40 } : null)
+      embedded.faults(({ apiName }) => slow.includes(apiName) ? { kind: "delay", requestMs: 40, answerMs: 40 } : null)
       const counts: Array<number> = []
       for (let n = 0; n < 4; n++) {
         const got = yield* passing(poll, 10, 1_000)
@@ -107,7 +114,7 @@ describe("a member's fetches", () => {
       }
       // Its end is not to wait for time that stands.
       embedded.faults(() => null)
-      assert.deepStrictEqual([counts[0], counts.at(-1)], [2, 4])
+      assert.deepStrictEqual([counts[0], counts.at(-1)], [2, batches])
     })))
 
   it.effect("from far away the next fetch does not wait for the word on what was acknowledged, and nothing comes twice", () =>

@@ -14,6 +14,18 @@ describe("what is asked of a broker at once", () => {
     assert.strictEqual(reach.of(8 * MB), 8 * MB)
   })
 
+  it("is no more while brief questions are answered at once, and again when that was long ago", () => {
+    const reach = new Reach()
+    reach.roundTrip(2)
+    reach.answered(8 * MB, 8 * MB, 100)
+    assert.strictEqual(reach.of(8 * MB), 8 * MB)
+    for (let n = 0; n < 100; n++) {
+      reach.roundTrip(80)
+      reach.answered(8 * MB, 8 * MB, 100)
+    }
+    assert.strictEqual(reach.of(8 * MB), 16 * MB)
+  })
+
   it("is no more over a thin line, which an answer fills for seconds", () => {
     const reach = new Reach()
     reach.answered(8 * MB, 8 * MB, 12_000)
