@@ -2,7 +2,10 @@
  * Which of a broker's partitions a fetch asks for. A broker shares the bytes of an answer out evenly among them and gives
  * whole batches only: where these are larger than such a share, an answer holds one batch of one partition, however much
  * there is to read (Kafka 4.4.0, DelayedShareFetch). So where that is seen, only as many are asked for as there is room for
- * their batches, in turns; where an answer leaves room, more of them the next time, and so soon all again. Pure.
+ * their batches, in turns; where an answer leaves room, more of them the next time, and so soon all again.
+ *
+ * Fewer are asked for also where a full answer holds a little of hundreds. Each partition of a transaction costs an entry, a
+ * marker and an acknowledgement, however little of it there is. Pure.
  */
 import type { TopicIdPartition } from "./session.ts"
 
@@ -18,6 +21,9 @@ export interface Given {
   readonly bytes: number
   readonly batchBytes: number
 }
+
+/** Partitions that a full answer is to hold, about: of 8 MiB, 256 KiB each. */
+const IN_A_FULL_ANSWER = 32
 
 export class Portions {
   #size = Infinity
@@ -40,6 +46,13 @@ export class Portions {
     maxBytes: number
   ): void {
     const { size } = asked.partitions
+    const isFull = given.reduce((sum, { bytes }) => sum + bytes, 0) >= maxBytes / 2
+    if (isFull && given.length > IN_A_FULL_ANSWER) {
+      // Half of the way: fewer of them may not have enough to fill it.
+      this.#size = Math.floor(size * Math.sqrt(IN_A_FULL_ANSWER / given.length))
+      this.#from += size
+      return
+    }
     const [first, ...others] = given
     if (first !== undefined) {
       const largest = others.reduce((a, b) => b.batchBytes > a.batchBytes ? b : a, first)
@@ -52,6 +65,6 @@ export class Portions {
     }
     if (!asked.isPart) return
     this.#from += size
-    if (given.reduce((sum, { bytes }) => sum + bytes, 0) < maxBytes / 2) this.#size = 2 * size
+    if (!isFull) this.#size = 2 * size
   }
 }

@@ -86,6 +86,22 @@ describe("a member's fetches", () => {
       assert.isBelow(fetches(), partitions * batches / 3)
     })))
 
+  it.effect("a backlog of many partitions comes in large pieces of few at a time, and none waits until others are done", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const [partitions, batches] = [400, 60]
+      const { accept, poll } = yield* memberOn({ partitions, batches, batchBytes: 100, maxBytes: 80_000 })
+      const counts = Array<number>(partitions).fill(0)
+      let pieces = 0
+      while (counts.some((count) => count < batches)) {
+        const got = yield* passing(poll)
+        pieces += got.length
+        for (const one of got) counts[one.partition] = (counts[one.partition] ?? 0) + countOf(one)
+        assert.isBelow(Math.max(...counts) - Math.min(...counts), batches / 2)
+        yield* passing(Effect.forEach(got, accept, { discard: true, concurrency: "unbounded" }))
+      }
+      assert.isBelow(pieces, partitions * batches / 6)
+    })))
+
   it.effect("while a large answer is worked on the next one comes, and no more than that", () =>
     Effect.scoped(Effect.gen(function*() {
       const { consumer, poll } = yield* memberOn({ partitions: 1, batches: 5, batchBytes: LARGE, maxBytes: LARGE })

@@ -52,8 +52,8 @@ const logsOf = (logs: ReadonlyArray<ReadonlyArray<number>>): Logs => {
 }
 
 describe("which partitions a fetch asks for", () => {
-  it("is all of them while their batches are small", () => {
-    const logs = logsOf(Array.from({ length: 64 }, () => Array.from({ length: 100 }, () => 100)))
+  it("is all of them while they are some dozens and their batches are small", () => {
+    const logs = logsOf(Array.from({ length: 32 }, () => Array.from({ length: 200 }, () => 100)))
     assert.deepStrictEqual(drain(logs), { fetches: 100, mostEmpty: 0 })
   })
 
