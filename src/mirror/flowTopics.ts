@@ -22,6 +22,7 @@ import type { ReplacedTargets } from "./replacedTargets.ts"
 import type { Log } from "./report.ts"
 import type { FlowState } from "./state.ts"
 import type { TransformChain } from "./transforms/chain.ts"
+import { TopicIndex } from "./topicIndex.ts"
 
 export interface FlowTopicsOptions {
   readonly flow: ResolvedFlow
@@ -63,13 +64,13 @@ export class FlowTopics {
   readonly places: Places
   readonly rules: SettingRules
   /** Mirrored now. */
-  list: ReadonlyArray<MirroredTopic> = []
+  #placed = new TopicIndex()
   /** Names of all topics of the source at the last look. */
   onSource: ReadonlySet<string> = new Set()
   /** The list, or what is on the source, has changed. */
   readonly changed = new Signal()
   /** Also those whose place could not be made. */
-  #all: ReadonlyArray<MirroredTopic> = []
+  #all = new TopicIndex()
   #found: TopicsFound | null = null
   /** Problems that were said already: said once, and again when they change. */
   readonly #said = new Map<string, string>()
@@ -99,7 +100,7 @@ export class FlowTopics {
         leads: options.leads,
         creation: settings,
         onPlaces: (topics) => {
-          this.#all = topics
+          this.#all = new TopicIndex(topics)
         }
       })
     )
@@ -137,6 +138,10 @@ export class FlowTopics {
     tell()
   }
 
+  get list(): ReadonlyArray<MirroredTopic> {
+    return this.#placed.list
+  }
+
   get names(): ReadonlyArray<string> {
     return this.list.map((topic) => topic.source)
   }
@@ -166,21 +171,21 @@ export class FlowTopics {
   }
 
   find(source: string): MirroredTopic | undefined {
-    return this.list.find((topic) => topic.source === source)
+    return this.#placed.bySource.get(source)
   }
 
   sourceOf(target: string): string | undefined {
-    return this.#all.find((topic) => topic.target === target)?.source
+    return this.#all.byTarget.get(target)?.source
   }
 
   /** The target's name of a topic, for people and metrics. */
   targetOf(source: string): string {
-    return (this.find(source) ?? this.#all.find((topic) => topic.source === source))?.target ?? source
+    return (this.find(source) ?? this.#all.bySource.get(source))?.target ?? source
   }
 
   /** Where the records of a topic of the source go, by its id. */
   placeOf(source: string, id: string): TopicPlace {
-    const now = this.#all.find((topic) => topic.source === source)
+    const now = this.#all.bySource.get(source)
     if (now !== undefined && !isAnotherTopic(id, now.sourceId)) {
       return { ok: true, target: now.target }
     }
@@ -209,7 +214,7 @@ export class FlowTopics {
       const before = new Map(this.list.map((topic) => [topic.source, topic]))
       this.#tell(found, before)
       this.#found = found
-      this.list = found.topics
+      this.#placed = new TopicIndex(found.topics)
       this.#options.state.meets(found.topics)
       this.onSource = found.onSource
       if (found.topics.length !== before.size || found.topics.some((topic) => !same(topic, before.get(topic.source)))) {

@@ -140,14 +140,15 @@ export class Ends {
       const places = [...this.#touched.values()]
       const { later, open } = yield* openTransactions(cluster, purpose, places.map(asked))
       if (later.length > 0) this.#againMs = (yield* nowMs) + AGAIN_MS
+      const [silent, hanging] = [new Set(later.map(nameOfPlace)), new Set(open.map(nameOfPlace))]
       for (const at of places) {
         const key = nameOfPlace(at)
-        if (later.some((one) => nameOfPlace(one) === key)) {
+        if (silent.has(key)) {
           this.#touched.set(key, { ...at, suspect: true })
           continue
         }
         this.#known.add(key)
-        if (!open.some((one) => nameOfPlace(one) === key)) this.#touched.delete(key)
+        if (!hanging.has(key)) this.#touched.delete(key)
       }
       return open
     })

@@ -15,7 +15,7 @@ import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { describeProducers } from "../../wire/messages/describeProducers.ts"
 import { describeTransactions } from "../../wire/messages/describeTransactions.ts"
 import { writeTxnMarkers } from "../../wire/messages/writeTxnMarkers.ts"
-import { nameOfPlace } from "../../wire/partitionName.ts"
+import { nameOfPlace, partitionName } from "../../wire/partitionName.ts"
 import { coordinatorOf } from "../takeOver.ts"
 import type { TopicPartition } from "../coordinator.ts"
 
@@ -50,8 +50,6 @@ const byTopic = (partitions: ReadonlyArray<TopicPartition>) =>
     partitionIndexes: list.map(({ partition }) => partition)
   }))
 
-const same = (a: TopicPartition, b: TopicPartition): boolean => a.topic === b.topic && a.partition === b.partition
-
 /** Of one leader. A partition that it may not or does not tell of (no right, an older broker) is taken for clean. */
 const askLeader = (cluster: Cluster, purpose: string, leader: number, asked: ReadonlyArray<Asked>) =>
   Effect.gen(function*() {
@@ -67,9 +65,10 @@ const askLeader = (cluster: Cluster, purpose: string, leader: number, asked: Rea
     }
     const open: Array<OpenThere> = []
     const later: Array<Asked> = []
+    const byName = Map.groupBy(asked, nameOfPlace)
     for (const { name, partitions } of answer.success.topics) {
       for (const { activeProducers, errorCode, partitionIndex } of partitions) {
-        const one = asked.find((at) => same(at, { topic: name, partition: partitionIndex }))
+        const one = byName.get(partitionName(name, partitionIndex))?.[0]
         if (one === undefined) continue
         if (errorCode !== 0) {
           const error = new BrokerError({ api: describeProducers.name, code: errorCode, subject: name, detail: null })
@@ -110,13 +109,11 @@ const look = Effect.fnUntraced(
   function*(cluster: Cluster, purpose: string, asked: ReadonlyArray<Asked>): Effect.fn.Return<Looked> {
     const topics = yield* Effect.result(cluster.leaders([...new Set(asked.map(({ topic }) => topic))]))
     if (Result.isFailure(topics)) return { open: [], later: asked }
-    const later: Array<Asked> = []
-    const byLeader = new Map<number, Array<Asked>>()
-    for (const at of asked) {
-      const leader = topics.success.get(at.topic)?.partitions.find((p) => p.partition === at.partition)?.leader ?? -1
-      if (leader < 0) later.push(at)
-      else byLeader.set(leader, [...byLeader.get(leader) ?? [], at])
-    }
+    const leaderOf = (at: Asked) =>
+      topics.success.get(at.topic)?.partitions.find((p) => p.partition === at.partition)?.leader ?? -1
+    const byLeader = Map.groupBy(asked, (at) => Math.max(-1, leaderOf(at)))
+    const later = byLeader.get(-1) ?? []
+    byLeader.delete(-1)
     const looked = yield* Effect.forEach(byLeader, ([leader, list]) => askLeader(cluster, purpose, leader, list), {
       concurrency: "unbounded"
     })

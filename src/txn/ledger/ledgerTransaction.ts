@@ -8,7 +8,7 @@
  *    overlaps is committed or undecided.
  */
 import { Effect } from "effect"
-import { format } from "../../wire/ranges.ts"
+import { format, rangeSet, size } from "../../wire/ranges.ts"
 import {
   BindingStopped,
   type BoundTransaction,
@@ -64,19 +64,8 @@ const assertTaken = (
   return stopped === null ? Effect.void : Effect.fail(stopped)
 }
 
-const sameClaim = (entry: DoneEntry, claim: Claim): boolean => entry.slot === claim.slot
-
-const isTwice = (ranges: ReadonlyArray<SourceRange>): boolean => {
-  const sorted = ranges.toSorted((a, b) =>
-    a.topicId.localeCompare(b.topicId) || a.topic.localeCompare(b.topic) || a.partition - b.partition ||
-    a.first - b.first
-  )
-  return sorted.some((range, n) => {
-    const before = sorted[n - 1]
-    return before !== undefined && before.topicId === range.topicId && before.topic === range.topic &&
-      before.partition === range.partition && before.last >= range.first
-  })
-}
+const isTwice = (ranges: ReadonlyArray<SourceRange>): boolean =>
+  Map.groupBy(ranges, (at) => `${at.topicId}/${nameOfPlace(at)}`).values().some((of) => size(rangeSet(of)) < size(of))
 
 /** Entries as they are sent, and how far the log was read before. */
 interface Entries {
@@ -338,12 +327,12 @@ export class LedgerTransaction {
     if (noted?.ok === false) return notNoted(noted.error)
     for (const [n, outcome] of outcomes.slice(0, batches.length).entries()) {
       if (!outcome.ok) return `its ledger entry could not be written: ${outcome.error.message}`
-      const entries = batches[n]?.entries ?? []
+      const slots = new Set(batches[n]?.entries.map(({ slot }) => slot))
       // What was read does not lie below it: R5 would hold of another log.
       if (outcome.baseOffset >= 0 && outcome.baseOffset < next) {
         return yield* rewound(`${this.#lane.worker.topic.name}-${reader.partition}`, outcome.baseOffset, next)
       }
-      const held = claims.filter((claim) => entries.some((entry) => sameClaim(entry, claim)))
+      const held = claims.filter(({ slot }) => slots.has(slot))
       const x = outcome.baseOffset >= 0 ? outcome.baseOffset : yield* this.#find(reader)
       if (x === null) return "its ledger entry is gone: the transaction was aborted by somebody else"
       written.push({ x, claims: held })
