@@ -4,7 +4,7 @@
  *
  * Arguments: bootstrap, header that the transform adds, which share of the partitions ("0/2": the first of two), topics.
  */
-import { call, connect, disconnect, KafkaConsumer, type Message } from "../test/kit/rdkafka.ts"
+import { call, connect, disconnect, KafkaConsumer, type Message, TO_THE_END } from "../test/kit/rdkafka.ts"
 import { until } from "../test/kit/until.ts"
 import { makePrinter } from "./belief.ts"
 
@@ -16,7 +16,7 @@ const consumer = new KafkaConsumer({
   "bootstrap.servers": bootstrap,
   "group.id": `fingerprint-${process.pid}`,
   "enable.auto.commit": false,
-  "enable.partition.eof": true,
+  ...TO_THE_END,
   "isolation.level": "read_committed",
   "fetch.message.max.bytes": 4_000_000,
   "queued.max.messages.kbytes": 131_072

@@ -14,7 +14,8 @@ import {
   type Consumer,
   disconnect,
   KafkaConsumer,
-  type Message
+  type Message,
+  TO_THE_END
 } from "./rdkafka.ts"
 import { type Bootstrap, identityHeader } from "./loader.ts"
 import { unique } from "./names.ts"
@@ -67,7 +68,7 @@ const readPartitions = async (
   const open = new Set(parts.map(({ partition, topic }) => `${topic}-${partition}`))
   consumer.on("partition.eof", ({ partition, topic }) => void open.delete(`${topic}-${partition}`))
   consumer.assign(parts.map((part) => ({ ...part, offset: -2 })))
-  consumer.setDefaultConsumeTimeout(200)
+  consumer.setDefaultConsumeTimeout(50)
   await until(async () => {
     if (open.size === 0) return true
     const messages = await call<ReadonlyArray<Message>>("consume", (done) => consumer.consume(5_000, done as never))
@@ -87,7 +88,7 @@ export const readTopics = async (
     "bootstrap.servers": cluster.bootstrap,
     "group.id": unique("auditor"),
     "enable.auto.commit": false,
-    "enable.partition.eof": true,
+    ...TO_THE_END,
     "isolation.level": options.isolation ?? "read_committed",
     "fetch.message.max.bytes": 10_000_000,
     ...options.properties

@@ -10,6 +10,16 @@ export type Failure = RdKafka.LibrdKafkaError
 /** Settings in Kafka's names: security and the like. */
 export type ClientProperties = Readonly<Record<string, string | number | boolean>>
 
+/**
+ * For a consumer that reads up to the ends of its partitions. An end is told by a fetch that has waited in vain, half a second
+ * unless told otherwise; and each time that its queue is full it would rest for a whole one.
+ */
+export const TO_THE_END = {
+  "enable.partition.eof": true,
+  "fetch.wait.max.ms": 20,
+  "fetch.queue.backoff.ms": 10
+} as const
+
 type Callback<A> = (error: Failure | null | undefined, value: A) => void
 
 /** An Error with the client's words and code, from whatever it hands over. */
