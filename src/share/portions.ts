@@ -5,7 +5,10 @@
  * their batches, in turns; where an answer leaves room, more of them the next time, and so soon all again.
  *
  * Fewer are asked for also where a full answer holds a little of hundreds. Each partition of a transaction costs an entry, a
- * marker and an acknowledgement, however little of it there is. Pure.
+ * marker and an acknowledgement, however little of it there is.
+ *
+ * A batch that is larger than its share comes only where its partition is the first to give anything, which among busy others
+ * may never be, and nothing tells of it. So now and then those that have given nothing are asked by themselves. Pure.
  */
 import type { TopicIdPartition } from "./session.ts"
 
@@ -13,6 +16,8 @@ export interface Portion {
   readonly partitions: ReadonlyMap<string, TopicIdPartition>
   /** There are others: nothing here is no reason to wait. */
   readonly isPart: boolean
+  /** It is those that have given nothing for long. */
+  readonly isOfSilent?: true
 }
 
 /** What one of the partitions has given: bytes in all, and those of its first batch. */
@@ -24,13 +29,23 @@ export interface Given {
 
 /** Partitions that a full answer is to hold, about: of 8 MiB, 256 KiB each. */
 const IN_A_FULL_ANSWER = 32
+/** Answers with records after which the silent ones are asked; and again, for as long as one of them has something. */
+const ROUND = 64
+const AGAIN = 4
 
 export class Portions {
   #size = Infinity
   /** Of the partitions in their order: where the next portion begins. */
   #from = 0
+  /** Those that have given nothing in this round, and the answers that it has had. */
+  #silent = new Set<string>()
+  #answers = 0
 
   next(ready: ReadonlyMap<string, TopicIdPartition>): Portion {
+    if (this.#answers >= ROUND) {
+      const silent = new Map([...ready].filter(([key]) => this.#silent.has(key)))
+      if (silent.size > 0) return { partitions: silent, isPart: true, isOfSilent: true }
+    }
     if (this.#size >= ready.size) return { partitions: ready, isPart: false }
     const all = [...ready]
     const from = this.#from % all.length
@@ -45,14 +60,15 @@ export class Portions {
     given: ReadonlyArray<Given>,
     maxBytes: number
   ): void {
-    const { size } = asked.partitions
-    const isFull = given.reduce((sum, { bytes }) => sum + bytes, 0) >= maxBytes / 2
-    if (isFull && given.length > IN_A_FULL_ANSWER) {
-      // Half of the way: fewer of them may not have enough to fill it.
-      this.#size = Math.floor(size * Math.sqrt(IN_A_FULL_ANSWER / given.length))
-      this.#from += size
+    if (this.#answers === 0 && given.length > 0) this.#silent = new Set(ready.keys())
+    for (const { key } of given) this.#silent.delete(key)
+    if (asked.isOfSilent === true) {
+      this.#answers = given.length === 0 ? 0 : ROUND - AGAIN
       return
     }
+    if (given.length > 0) this.#answers = (this.#answers + 1) % (ROUND + 1)
+    const { size } = asked.partitions
+    const isFull = given.reduce((sum, { bytes }) => sum + bytes, 0) >= maxBytes / 2
     const [first, ...others] = given
     if (first !== undefined) {
       const largest = others.reduce((a, b) => b.batchBytes > a.batchBytes ? b : a, first)
@@ -60,6 +76,14 @@ export class Portions {
         this.#size = Math.max(1, Math.floor(maxBytes / largest.batchBytes))
         // Of one that has just had its turn there may be more, and of all others too.
         this.#from = [...ready.keys()].indexOf(largest.key) + (asked.isPart ? 1 : 0)
+        return
+      }
+      if (isFull && given.length > IN_A_FULL_ANSWER) {
+        // Half of the way: fewer of them may not have enough to fill it. A share is so many whole batches.
+        const share = maxBytes / Math.floor(size * Math.sqrt(IN_A_FULL_ANSWER / given.length))
+        const batch = Math.max(1, largest.batchBytes)
+        this.#size = Math.max(1, Math.floor(maxBytes / (batch * Math.ceil(share / batch))))
+        this.#from += size
         return
       }
     }

@@ -68,6 +68,30 @@ describe("which partitions a fetch asks for", () => {
     assert.isAtMost(drain(logs).mostEmpty, 8)
   })
 
+  it.for([10, 64, 320])(
+    "leaves none of %i out for long whose batches are larger than the share that busy others leave it",
+    (count) => {
+      const ready = partitionsOf(count)
+      const large = [...ready.keys()][5]
+      const portions = new Portions()
+      for (let fetches = 0, waited = 0; fetches < 500; fetches++) {
+        const logs = logsOf(Array.from({ length: count }, (_, n) => Array<number>(50).fill(n === 5 ? 1_000 : 16)))
+        const asked = portions.next(ready)
+        // Which of them a broker looks at first is not ours to say.
+        const given = fetch(logs, new Map([...ready].filter(([key]) => asked.partitions.has(key))))
+        portions.answered(ready, asked, given, MAX_BYTES)
+        waited = given.some(({ key }) => key === large) ? 0 : waited + 1
+        assert.isBelow(waited, 140)
+      }
+    }
+  )
+
+  it("leaves no room that is nearly a batch in each share", () => {
+    // 3,000 batches, of which 61 have room.
+    const logs = logsOf(Array.from({ length: 60 }, () => Array.from({ length: 50 }, () => 130)))
+    assert.isBelow(drain(logs).fetches, 60)
+  })
+
   it("brings something after a few fetches at most, whatever the sizes", () => {
     const sizes = fc.array(fc.array(fc.integer({ min: 1, max: 2 * MAX_BYTES }), { maxLength: 10 }), {
       minLength: 1,
@@ -75,7 +99,8 @@ describe("which partitions a fetch asks for", () => {
     })
     fc.assert(fc.property(sizes, (all) => {
       const { mostEmpty } = drain(logsOf(all))
-      assert.isAtMost(mostEmpty, Math.ceil(Math.log2(all.length)) + 1)
+      // One of them may be for those that were silent.
+      assert.isAtMost(mostEmpty, Math.ceil(Math.log2(all.length)) + 2)
     }))
   })
 })
