@@ -59,22 +59,31 @@ export const toRecord = (message: Message): AuditRecord => ({
   )
 })
 
+/** A commit is confirmed before its markers are written: so long an end before an open transaction is not believed, milliseconds. */
+const MARKER_MS = 1_000
+
 const readPartitions = async (
   consumer: Consumer,
   parts: ReadonlyArray<{ readonly topic: string; readonly partition: number }>,
   timeoutMs: number
 ): Promise<ReadonlyArray<AuditRecord>> => {
   const records: Array<AuditRecord> = []
-  const open = new Set(parts.map(({ partition, topic }) => `${topic}-${partition}`))
-  consumer.on("partition.eof", ({ partition, topic }) => void open.delete(`${topic}-${partition}`))
+  /** From when on each counts as read. */
+  const ends = new Map(parts.map(({ partition, topic }) => [`${topic}-${partition}`, Infinity]))
+  const open = () => [...ends].flatMap(([name, atMs]) => atMs > performance.now() ? [name] : [])
+  consumer.on("partition.eof", ({ offset, partition, topic }) => {
+    const name = `${topic}-${partition}`
+    const waitMs = offset < consumer.getWatermarkOffsets(topic, partition).highOffset ? MARKER_MS : 0
+    ends.set(name, Math.min(ends.get(name) ?? Infinity, performance.now() + waitMs))
+  })
   consumer.assign(parts.map((part) => ({ ...part, offset: -2 })))
   consumer.setDefaultConsumeTimeout(50)
   await until(async () => {
-    if (open.size === 0) return true
+    if (open().length === 0) return true
     const messages = await call<ReadonlyArray<Message>>("consume", (done) => consumer.consume(5_000, done as never))
     for (const message of messages) records.push(toRecord(message))
-    return open.size === 0
-  }, { timeoutMs, everyMs: 1, what: () => `the end of ${[...open].join(", ")} after ${records.length} records` })
+    return open().length === 0
+  }, { timeoutMs, everyMs: 1, what: () => `the end of ${open().join(", ")} after ${records.length} records` })
   return records
 }
 
