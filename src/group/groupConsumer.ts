@@ -57,8 +57,8 @@ export interface GroupConsumerOptions {
   /** Called when partitions are gone already: drop everything. */
   readonly onLost?: (partitions: ReadonlyArray<TopicPartition>) => Effect.Effect<void>
   /**
-   * Where a partition begins that is assigned to us, by another word than the group's committed position (null: it has
-   * none) and auto.offset.reset: a ledger's. null: as the group says. Asked once for each assignment.
+   * Where partitions begin that are assigned to us, by another word than the group's committed positions and
+   * auto.offset.reset: a ledger's. null: as the group says. Asked once for all that come together.
    */
   readonly startAt?: StartAt
   /** Called for each gap that is gone over (on.source.gap: continue). */

@@ -10,7 +10,7 @@ import { Clock, Effect, type Scope } from "effect"
 import { acquireAny } from "./anyBroker.ts"
 import { type BrokerPool, makeBrokerPool, type Ready, unsentWithin } from "./brokerPool.ts"
 import { ProtocolError } from "./bytes.ts"
-import type { BrokerNode, Cluster, Destination, RequestOptions, TopicMetadata } from "./cluster.ts"
+import type { BrokerNode, Cluster, Destination, PartitionMetadata, RequestOptions, TopicMetadata } from "./cluster.ts"
 import { BrokerError, ConnectionError, type WireError } from "./errors.ts"
 import { findCoordinator } from "./messages/findCoordinator.ts"
 import { metadata } from "./messages/metadata.ts"
@@ -261,19 +261,20 @@ class Client {
 
   leader(topic: string, partition: number) {
     const led = (of: TopicMetadata | null | undefined) => of?.partitions.find((p) => p.partition === partition)
-    return Effect.flatMap(nowMs, (now) => {
-      const cached = led(this.#cache.topic(topic, now - this.#config.metadataMaxAgeMs))
-      if (cached !== undefined && cached.leader >= 0) return Effect.succeed(cached)
-      const ask = Effect.flatMap(this.#askMetadata([topic]), (topics) => {
+    const cachedOr = (ask: () => Effect.Effect<PartitionMetadata, WireError>) =>
+      Effect.flatMap(nowMs, (now) => {
+        const cached = led(this.#cache.topic(topic, now - this.#config.metadataMaxAgeMs))
+        return cached !== undefined && cached.leader >= 0 ? Effect.succeed(cached) : ask()
+      })
+    const ask = () =>
+      Effect.flatMap(this.#askMetadata([topic]), (topics) => {
         const found = led(topics.get(topic))
         if (found !== undefined && found.leader >= 0) return Effect.succeed(found)
         const code = found === undefined ? UNKNOWN_TOPIC_OR_PARTITION : LEADER_NOT_AVAILABLE
-        return Effect.fail(
-          new BrokerError({ api: metadata.name, code, subject: `${topic}-${partition}`, detail: null })
-        )
+        return new BrokerError({ api: metadata.name, code, subject: `${topic}-${partition}`, detail: null })
       })
-      return retryWithin(ask, this.#retry(this.#config.apiTimeoutMs))
-    })
+    // What is known needs no timer; and between two tries somebody else may have learnt it.
+    return cachedOr(() => retryWithin(cachedOr(ask), this.#retry(this.#config.apiTimeoutMs)))
   }
 
   leaders(names: ReadonlyArray<string>) {

@@ -29,15 +29,15 @@ export class Reach {
 
   /** An answer of `bytes` has taken `tookMs`, where so much was `asked` for. A small one may have waited for its records. */
   answered(asked: number, bytes: number, tookMs: number): void {
+    this.roundTrip(tookMs)
     if (bytes < asked / 2) return
     const wayMs = tookMs - bytes / BYTES_PER_MS
     this.#nearFor = Math.max(0, this.#nearFor - 1)
-    this.roundTrip(tookMs)
     this.#isFar = this.#nearFor === 0 && wayMs > FAR_MS && tookMs < THIN_MS
   }
 
   /**
-   * A request without records has taken so long. Large answers are slow also where the broker or this process is busy, and more
+   * A request of any kind has taken so long. Large answers are slow also where the broker or this process is busy, and more
    * at once is only memory then; but nothing comes back quickly from far away.
    */
   roundTrip(tookMs: number): void {

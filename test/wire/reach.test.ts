@@ -37,7 +37,7 @@ describe("what is asked of a broker at once", () => {
     reach.answered(8 * MB, 1 * MB, 500)
     assert.strictEqual(reach.of(8 * MB), 8 * MB)
     reach.answered(8 * MB, 8 * MB, 100)
-    reach.answered(16 * MB, 1_000, 1)
+    reach.answered(16 * MB, 1_000, 40)
     assert.strictEqual(reach.of(8 * MB), 16 * MB)
   })
 })

@@ -1,11 +1,22 @@
 /** The looks for what a share group gave up, on the cluster in this process. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Function } from "effect"
 import { TestClock } from "effect/testing"
 import { makeEmbedded } from "../../../src/embedded/embedded.ts"
 import type { Delivery } from "../../../src/mirror/delivery.ts"
 import { makeRepairs } from "../../../src/mirror/repair/repairs.ts"
 import { type RangeSet, rangeSet, union } from "../../../src/wire/ranges.ts"
+import { passing } from "../../kit/passing.ts"
+
+const USUAL = {
+  purpose: "repair",
+  readCommitted: true,
+  begins: () => 0,
+  maxBytes: 1_000_000,
+  intervalMs: 30_000,
+  onRepaired: () => {},
+  log: () => {}
+}
 
 describe("looking for what the group gave up", () => {
   it.effect("a partition that cannot be read now keeps no other from its repair", () =>
@@ -22,16 +33,10 @@ describe("looking for what the group gave up", () => {
         logStart: 0
       })
       const repairs = yield* makeRepairs({
+        ...USUAL,
         cluster,
-        purpose: "repair",
-        readCommitted: true,
-        begins: () => 0,
-        maxBytes: 1_000_000,
-        intervalMs: 30_000,
         standings: Effect.sync(() => [standing("gone"), standing("t")]),
-        knowledge: Effect.succeed({ of: () => ({ done: [], undecided: [] }), isAway: () => false }),
-        onRepaired: () => {},
-        log: () => {}
+        knowledge: Effect.succeed({ of: () => ({ done: [], undecided: [] }), isAway: () => false })
       })
       yield* Effect.forkScoped(repairs.run)
       const found: Array<Delivery> = []
@@ -46,6 +51,26 @@ describe("looking for what the group gave up", () => {
       ]])
     })))
 
+  it.effect("nothing is a hole where somebody began to work without the ledger while the group was asked (R13)", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const embedded = yield* makeEmbedded()
+      const { id: topicId } = embedded.createTopic("t")
+      embedded.append("t", 0, [{ value: "a" }])
+      let away = false
+      const repairs = yield* makeRepairs({
+        ...USUAL,
+        cluster: yield* embedded.cluster("repair"),
+        standings: Effect.sync(() => {
+          away = true
+          return [{ topic: "t", topicId, partition: 0, decided: [{ first: 0, last: 0 }], logStart: 0 }]
+        }),
+        knowledge: Effect.sync(() => ({ of: () => ({ done: [], undecided: [] }), isAway: Function.constant(away) }))
+      })
+      yield* Effect.forkScoped(repairs.run)
+      yield* passing(repairs.clean(() => "it is being repaired"))
+      assert.isEmpty(yield* repairs.take)
+    })))
+
   it.effect("holes that one fetch reaches are closed together, with the batches that hold records of them", () =>
     Effect.scoped(Effect.gen(function*() {
       const embedded = yield* makeEmbedded()
@@ -58,16 +83,10 @@ describe("looking for what the group gave up", () => {
       let done: RangeSet = Array.from({ length: 30 }, (_, n) => ({ first: 2 * n, last: 2 * n }))
       const at = { topic: "t", topicId: embedded.state.topics.get("t")?.id ?? "", partition: 0 }
       const repairs = yield* makeRepairs({
+        ...USUAL,
         cluster,
-        purpose: "repair",
-        readCommitted: true,
-        begins: () => 0,
-        maxBytes: 1_000_000,
-        intervalMs: 30_000,
         standings: Effect.succeed([{ ...at, decided: [{ first: 0, last: 58 }], logStart: 0 }]),
-        knowledge: Effect.succeed({ of: () => ({ done, undecided: [] }), isAway: () => false }),
-        onRepaired: () => {},
-        log: () => {}
+        knowledge: Effect.succeed({ of: () => ({ done, undecided: [] }), isAway: () => false })
       })
       yield* Effect.forkScoped(repairs.run)
       const looks: Array<Delivery> = []
