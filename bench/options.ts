@@ -22,7 +22,7 @@ export interface Options {
   readonly suites: ReadonlyArray<SuiteName>
   readonly rounds: number
   /** Of the suite cells. */
-  readonly cellRounds: number
+  readonly cellRounds: count("cell-rounds", values["cell-rounds"], rounds, rounds),
   readonly cells: ReadonlyArray<string>
   /** Record bytes of a run of the cost suite, MB: the same for all peers, whatever they cost falls as a run gets longer. */
   readonly megabytes: number
@@ -49,15 +49,15 @@ export const HELP = `npm run bench -- [OPTIONS]
 
   --suite NAMES       which, with commas: ${SUITES.join(", ")}; or all (default: all, with some of the cells)
   --cells NAMES       which cells, with commas, or all (default: ${someCells.join(", ")})
-  --rounds N          how often each peer runs, in turns (2)
+  --rounds N          how often each peer runs, in turns (3)
   --megabytes N       record bytes of a run of cost (1500); of transform, distance, memory and peak a third
-  --cell-megabytes N  record bytes of a cell (800), which runs --cell-rounds N times (1)
+  --cell-megabytes N  record bytes of a cell (800), which runs --cell-rounds N times (as --rounds)
   --latency-seconds N measured seconds of latency (10)
   --latency-rate N    records a second of latency (1000)
   --idle-seconds N    quiet seconds before memory is read (20)
   --topics N          topics of the suite topics (1000), with --partitions N each (10)
   --ledger-entries N  entries of the suite ledger (10000000)
-  --minutes N         begin nothing after so many (35; give more for all cells: 90)
+  --minutes N         begin nothing after so many (90; give more for all cells: 150)
   --quick             one round of less; a few minutes, for a look at whether all works
   --merge             keep what .work/bench/latest.json has of other suites and cells
   --publish           write docs/performance.json, the plots and the tables in docs/performance.md;
@@ -90,7 +90,7 @@ export const parseOptions = (args: ReadonlyArray<string>): Options => {
       rounds: { type: "string" },
       megabytes: { type: "string" },
       "cell-megabytes": { type: "string" },
-      "cell-rounds": { type: "string", default: "1" },
+      "cell-rounds": { type: "string" },
       "latency-seconds": { type: "string" },
       "latency-rate": { type: "string", default: "1000" },
       "idle-seconds": { type: "string" },
@@ -109,20 +109,21 @@ export const parseOptions = (args: ReadonlyArray<string>): Options => {
   const count = (name: string, text: string | undefined, usual: number, short: number) =>
     number(name, text ?? String(quick ? short : usual), 1)
   const megabytes = count("megabytes", values.megabytes, 1_500, 150)
+  const rounds = count("rounds", values.rounds, 3, 1)
   return {
     suites: names("suite", values.suite, SUITES),
-    rounds: count("rounds", values.rounds, 2, 1),
+    rounds,
     cells: values.cells === undefined
       ? (quick ? ["1KB-lz4", "100B-lz4"] : someCells)
       : names("cells", values.cells, allNames),
-    cellRounds: number("cell-rounds", values["cell-rounds"], 1),
+    cellRounds: count("cell-rounds", values["cell-rounds"], rounds, rounds),
     megabytes,
     shortMegabytes: Math.ceil(megabytes / 3),
     cellMegabytes: count("cell-megabytes", values["cell-megabytes"], 800, 50),
     latencySeconds: count("latency-seconds", values["latency-seconds"], 10, 5),
     latencyRate: number("latency-rate", values["latency-rate"], 1),
     idleSeconds: count("idle-seconds", values["idle-seconds"], 20, 5),
-    minutes: count("minutes", values.minutes, 35, 10),
+    minutes: count("minutes", values.minutes, 90, 10),
     topics: count("topics", values.topics, 1_000, 100),
     partitions: number("partitions", values.partitions, 1),
     ledgerEntries: count("ledger-entries", values["ledger-entries"], 10_000_000, 100_000),

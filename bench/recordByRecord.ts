@@ -11,7 +11,9 @@ const consumer = new kafka.KafkaConsumer(
     "bootstrap.servers": sourceBootstrap,
     "group.id": `bench-${process.pid}`,
     "enable.auto.commit": true,
-    "queued.max.messages.kbytes": 65_536
+    "queued.max.messages.kbytes": 65_536,
+    // Else it rests for a second each time that its queue is full.
+    "fetch.queue.backoff.ms": 10
   },
   { "auto.offset.reset": "earliest" }
 )

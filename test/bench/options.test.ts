@@ -5,8 +5,8 @@ import { allCells, recordBytes } from "../../bench/shape.ts"
 import { consumerRate, producerRate } from "../../bench/suites/peak.ts"
 
 describe("options of the benchmark", () => {
-  it("default to every suite and two rounds; a word that is given wins over --quick", () => {
-    assert.strictEqual(parseOptions([]).rounds, 2)
+  it("default to every suite and three rounds; a word that is given wins over --quick", () => {
+    assert.strictEqual(parseOptions([]).rounds, 3)
     assert.include(parseOptions([]).suites, "latency")
     assert.strictEqual(parseOptions(["--quick"]).rounds, 1)
     assert.strictEqual(parseOptions(["--quick", "--rounds", "3"]).rounds, 3)
