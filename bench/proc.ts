@@ -39,6 +39,12 @@ export const parseStatus = (text: string): Memory | null => {
   return Number.isFinite(memory.rssMb) && Number.isFinite(memory.peakMb) ? memory : null
 }
 
+/**
+ * What a process has taken itself, MB, by /proc/PID/status. Pages of files (Node's code) are resident too, but the system takes
+ * them away and brings them back as it likes: tens of megabytes, which would hide a growth or feign one.
+ */
+export const parseAnonymous = (text: string): number => kilobytes(text, "RssAnon") + kilobytes(text, "VmSwap")
+
 /** The first line of /proc/stat: seconds that all cores together were busy since the start of the machine. */
 export const parseBusy = (text: string): number => {
   // user nice system idle iowait irq softirq steal; what is idle or waits for a disk is not work.
@@ -103,5 +109,8 @@ export const usageOf = (pids: ReadonlyArray<number>): Usage => {
 export const processesWith = (word: string): ReadonlyArray<number> =>
   readdirSync("/proc").filter((name) => /^\d+$/.test(name) && (read(`/proc/${name}/cmdline`) ?? "").includes(word))
     .map(Number)
+
+/** See `parseAnonymous`; NaN when it is gone. */
+export const anonymousMb = (pid: number): number => parseAnonymous(read(`/proc/${pid}/status`) ?? "")
 
 export const machineBusy = (): number => parseBusy(read("/proc/stat") ?? "")

@@ -10,6 +10,7 @@ import { grows, growthOf, perMinute, type Resident, saysSomething, WARM_MINUTES 
 import { commit, load, processor } from "./machine.ts"
 import { onceover } from "./peers/onceover.ts"
 import { type Job, type Mirror, type Peer, targetTopic } from "./peers/peer.ts"
+import { anonymousMb } from "./proc.ts"
 import { type Soak, SOAK_NAME, type Soaked, writeSoak } from "./results.ts"
 import { makeJob, watchTree } from "./run.ts"
 import { openSession, type Session } from "./session.ts"
@@ -36,6 +37,8 @@ interface Soaking {
   readonly job: Job
   readonly mirror: Mirror
   readonly points: Array<Resident>
+  /** Without pages of files: growth is judged by these. */
+  readonly anonymous: Array<Resident>
 }
 
 const watch = async (all: ReadonlyArray<Soaking>): Promise<void> => {
@@ -46,10 +49,11 @@ const watch = async (all: ReadonlyArray<Soaking>): Promise<void> => {
     await delay(SAMPLE_MS)
     minute = (performance.now() - begun) / 60_000
     const words: Array<string> = []
-    for (const { mirror, peer, points, usage } of watched) {
+    for (const { anonymous, mirror, peer, points, usage } of watched) {
       if (!mirror.running()) throw new Error(`${peer.name} ended by itself: ${mirror.output().slice(-3_000)}`)
       const { cpuSeconds, rssMb } = usage()
       points.push([minute, rssMb])
+      anonymous.push([minute, anonymousMb(mirror.pid)])
       words.push(`${peer.name} ${rssMb.toFixed(1)} MB, ${cpuSeconds.toFixed(1)} CPU s so far`)
     }
     if (minute >= told + 1) say(`  minute ${++told}: ${words.join("; ")}`)
@@ -75,7 +79,7 @@ const soak = async (session: Session): Promise<number> => {
     const job = makeJob({ session, source, target }, shape, peer)
     if (all.length === 0) await createMany(source, job.topics, PARTITIONS)
     await createMany(target, job.topics.map((topic) => targetTopic(job.run, topic)), PARTITIONS)
-    all.push({ peer, job, mirror: await peer.start(job), points: [] })
+    all.push({ peer, job, mirror: await peer.start(job), points: [], anonymous: [] })
   }
   const records = await startLoad({
     cluster: source,
@@ -88,10 +92,10 @@ const soak = async (session: Session): Promise<number> => {
   await records.stop()
   const failures: Array<string> = []
   const measured: Array<Soaked> = []
-  for (const { job, mirror, peer, points } of all) {
+  for (const { anonymous, job, mirror, peer, points } of all) {
     const doubts = await doubtsAfter(job, records.sent())
     await mirror.stop()
-    const found = { peer: peer.name, ...growthOf(points), residentMb: perMinute(points) }
+    const found = { peer: peer.name, ...growthOf(anonymous), residentMb: perMinute(points) }
     if (doubts.length > 0) failures.push(`${peer.name} is not believed: ${doubts.slice(0, 3).join("; ")}`)
     else measured.push(found)
     const last = found.residentMb.at(-1) ?? Number.NaN

@@ -1,6 +1,6 @@
 /** What /proc says, read rightly. */
 import { assert, describe, it } from "vitest"
-import { parseBusy, parseStat, parseStatus, treeOf, usageOf } from "../../bench/proc.ts"
+import { parseAnonymous, parseBusy, parseStat, parseStatus, treeOf, usageOf } from "../../bench/proc.ts"
 
 /** Fields 3 to 20 of proc(5), with recognizable times: utime 700, stime 50, cutime 6, cstime 4. */
 const fields = "S 42 1 1 0 -1 4194304 10 20 30 40 700 50 6 4 20 0 11 0 5000"
@@ -17,6 +17,13 @@ describe("/proc", () => {
   it("has nothing to say of what it cannot read", () => {
     assert.isNull(parseStat(""))
     assert.isNull(parseStatus("Name:\tzombie\nState:\tZ (zombie)\n"))
+  })
+
+  it("counts as a process's own what is swapped out, and no pages of files", () => {
+    assert.strictEqual(
+      parseAnonymous("VmRSS:\t 90000 kB\nRssAnon:\t 50000 kB\nRssFile:\t 40000 kB\nVmSwap:\t 50000 kB\n"),
+      102.4
+    )
   })
 
   it("gives memory in MB of a million bytes, now and at most", () => {
