@@ -22,7 +22,7 @@ export interface Options {
   readonly suites: ReadonlyArray<SuiteName>
   readonly rounds: number
   /** Of the suite cells. */
-  readonly cellRounds: count("cell-rounds", values["cell-rounds"], rounds, rounds),
+  readonly cellRounds: number
   readonly cells: ReadonlyArray<string>
   /** Record bytes of a run of the cost suite, MB: the same for all peers, whatever they cost falls as a run gets longer. */
   readonly megabytes: number
