@@ -16,9 +16,9 @@ export default defineConfig({
           include: ["test/**/*.test.ts"],
           exclude: ["test/integration/**"],
           // Many wait most of their time, for clusters in their own process: more at once than there are cores.
-          maxWorkers: 3,
+          maxWorkers: 5,
           sequence: { groupOrder: 0 },
-          testTimeout: 60_000
+          testTimeout: 120_000
         }
       },
       {
