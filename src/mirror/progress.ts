@@ -256,11 +256,15 @@ const emptyTails = (
 ): Effect.Effect<ReadonlyArray<string>, WireError> =>
   Effect.gen(function*() {
     const empty: Array<string> = []
-    for (const topic of parts.topics()) {
-      const names = Array.from({ length: topic.partitions }, (_, p) => partitionName(topic.source, p))
-      const strange = names.some((name) => open.has(name) && !progress.has(name))
-      const starts = strange ? (yield* reachableStarts(parts.cluster, [topic])).found : new Map<string, number>()
-      for (const [partition, name] of names.entries()) {
+    const topics = parts.topics()
+    const unbegun = new Set([...open].filter((name) => !progress.has(name)).map(topicIn))
+    const strange = topics.filter(({ source }) => unbegun.has(source))
+    const starts = strange.length > 0
+      ? (yield* reachableStarts(parts.cluster, strange)).found
+      : new Map<string, number>()
+    for (const topic of topics) {
+      for (let partition = 0; partition < topic.partitions; partition++) {
+        const name = partitionName(topic.source, partition)
         const { end, topicId } = goal.get(name) ?? { end: Infinity, topicId: "" }
         const position = progress.get(name)?.position ?? starts.get(name)
         if (!open.has(name) || end === Infinity || position === undefined) continue

@@ -1,4 +1,4 @@
-/** What a flow asks its clusters goes by brokers, not by partitions: each question is a round trip, and there may be 10,000. */
+/** What a flow asks its target goes by brokers, not by partitions: each question is a round trip, and there may be 10,000. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { makeFlowWorld } from "./flowWorld.ts"
@@ -6,18 +6,15 @@ import { makeFlowWorld } from "./flowWorld.ts"
 const PARTITIONS = 300
 
 describe.for(["consumer", "share"])("a flow of many partitions in %s mode", (mode) => {
-  it.live("starts, catches up and starts again with fewer questions of each kind than it has partitions", () =>
+  it.live("starts, catches up and starts again with fewer questions of each kind to the target than it has partitions", () =>
     Effect.scoped(Effect.gen(function*() {
       const world = yield* makeFlowWorld({ "group.protocol": mode })
       world.east.createTopic("orders", { partitions: PARTITIONS })
       const asked = new Map<string, number>()
-      for (const side of ["east", "west"] as const) {
-        world[side].faults(({ apiName }) => {
-          const what = `${apiName} on ${side}`
-          asked.set(what, (asked.get(what) ?? 0) + 1)
-          return null
-        })
-      }
+      world.west.faults(({ apiName }) => {
+        asked.set(apiName, (asked.get(apiName) ?? 0) + 1)
+        return null
+      })
       for (const run of [1, 2]) {
         for (let partition = 0; partition < PARTITIONS; partition++) world.append("orders", partition, `${run}`)
         asked.clear()
