@@ -123,7 +123,7 @@ const suite = (name: string, target: Target) => {
     )
   const numbers = (first: number, last: number): ReadonlyArray<number> =>
     Array.from({ length: last - first + 1 }, (_, n) => first + n)
-  /** Triage once nothing of it is undecided. */
+  /** Triage once nothing of it is undecided: a coordinator answers EndTxn before it writes the markers. */
   const sorted = (binding: Binding, ranges: ReadonlyArray<SourceRange>) =>
     Effect.promise(() =>
       until(async () => {
@@ -147,8 +147,8 @@ const suite = (name: string, target: Target) => {
         assert.deepStrictEqual(yield* mirror(of, first, range(0, 4)), { kind: "committed" })
         assert.deepStrictEqual(yield* mirror(of, first, range(7, 9)), { kind: "committed" })
         const second = yield* lane(of, "b")
-        const triage = yield* second.triage([range(0, 12)])
-        assert.deepStrictEqual([triage.done, triage.wait, triage.ours], [[range(0, 4), range(7, 9)], [], [
+        const triage = yield* sorted(second, [range(0, 12)])
+        assert.deepStrictEqual([triage.done, triage.ours], [[range(0, 4), range(7, 9)], [
           range(5, 6),
           range(10, 12)
         ]])
@@ -252,9 +252,8 @@ const suite = (name: string, target: Target) => {
         })
         while (!(yield* cut)) assert.isBelow(n, 500, "the ledger is never cut")
         const b = yield* lane(of, "b")
-        const triage = yield* b.triage([range(0, n * 10 - 2)])
+        const triage = yield* sorted(b, [range(0, n * 10 - 2)])
         assert.deepStrictEqual(triage.done, Array.from({ length: n }, (_, i) => range(i * 10, i * 10 + 8)))
-        assert.lengthOf(triage.wait, 0)
       }).pipe(Effect.scoped))
 
     it.live("several ledger partitions hold the slots of one transaction", () =>
@@ -267,7 +266,7 @@ const suite = (name: string, target: Target) => {
         yield* transaction.stage(slots, [])
         assert.deepStrictEqual(yield* transaction.commit, { kind: "committed" })
         const b = yield* lane(of, "b", { partitions: 3 })
-        const { done, ours } = yield* b.triage(slots)
+        const { done, ours } = yield* sorted(b, slots)
         assert.deepStrictEqual([done.map(({ partition }) => partition), ours], [numbers(0, 11), []])
       }).pipe(Effect.scoped))
 
