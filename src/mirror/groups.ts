@@ -3,10 +3,11 @@
  * takes one batch of a partition in a request, so what its producers have sent record by record would go on at the pace of
  * requests. Pure.
  */
-import { at, type Codec } from "../wire/batch/recordBatch.ts"
+import { at, type BatchView } from "../wire/batch/recordBatch.ts"
 import { passThroughVerdict } from "../wire/batch/passThrough.ts"
 import { type OffsetRange, rangeSet } from "../wire/ranges.ts"
 import { type DeliveredBatch, type Delivery, lastOffsetOf } from "./delivery.ts"
+import { smallAmong } from "./smallBatches.ts"
 
 /** A batch, and which of its offsets are ours: ascending and disjoint, one range at least. */
 export interface Part {
@@ -25,17 +26,6 @@ export interface Group {
   bytes: number
 }
 
-/**
- * A batch of this size, as stored, that passes as bytes is worth a place in a request of its own: that costs as much as to unfold
- * and compress about 16 KB with the quick codecs. A Java producer's batches have 16 KB unless told otherwise.
- */
-const LARGE_BYTES: Readonly<Record<Codec, number>> = {
-  none: 64 * 1024,
-  lz4: 24 * 1024,
-  snappy: 24 * 1024,
-  zstd: 24 * 1024,
-  gzip: 8 * 1024
-}
 /** How large batches get that are made of small ones, as stored before: what topics take by default (max.message.bytes), with room to grow. */
 export const JOIN_BYTES = 900 * 1024
 /** What small batches may unfold to when they are put together, bytes; those that unfold to more go one by one. */
@@ -69,9 +59,11 @@ class Cursor {
 class Groups {
   readonly all: Array<Group> = []
   readonly #joinBytes: number
+  readonly #isSmall: (view: BatchView) => boolean
   #open: Group | null = null
 
-  constructor(joinBytes: number) {
+  constructor(joinBytes: number, isSmall: (view: BatchView) => boolean) {
+    this.#isSmall = isSmall
     this.#joinBytes = joinBytes
   }
 
@@ -84,7 +76,7 @@ class Groups {
   add(kind: "pass" | "decode", part: Part): void {
     const { codec, sizeInBytes } = part.batch.view
     // What is encoded anew in any case costs nothing more where it is put together.
-    const small = sizeInBytes < (kind === "decode" ? this.#joinBytes : Math.min(LARGE_BYTES[codec], this.#joinBytes))
+    const small = sizeInBytes < this.#joinBytes && (kind === "decode" || this.#isSmall(part.batch.view))
     const open = this.#open
     const more = sizeInBytes - at.records
     if (
@@ -106,7 +98,7 @@ class Groups {
  * joined may be, bytes; 0: nothing is joined.
  */
 export const groupsOf = (delivery: Delivery, decodes: boolean, joinBytes: number): ReadonlyArray<Group> => {
-  const groups = new Groups(joinBytes)
+  const groups = new Groups(joinBytes, smallAmong(decodes ? [] : delivery.batches))
   // Ranges that touch become one: two deliveries' worth of one batch may have different delivery counts.
   const ranges = rangeSet(delivery.ranges)
   const cursor = new Cursor(ranges)
