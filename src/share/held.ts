@@ -234,7 +234,7 @@ export class HeldBook {
       hold.lose(ranges, GIVEN_AGAIN)
       lost.push({ hold, ranges })
     }
-    this.sweep()
+    if (lost.length > 0) this.sweep()
     return lost
   }
   /** All is lost (`only`: of one partition). */

@@ -10,25 +10,17 @@
  * A batch that is larger than its share comes only where its partition is the first to give anything, which among busy others
  * may never be, and nothing tells of it. So now and then those that have given nothing are asked by themselves. Pure.
  */
+import { Behind, type Given, IN_A_FULL_ANSWER, isFull } from "./behind.ts"
 import type { TopicIdPartition } from "./session.ts"
 
 export interface Portion {
   readonly partitions: ReadonlyMap<string, TopicIdPartition>
   /** There are others: nothing here is no reason to wait. */
   readonly isPart: boolean
-  /** It is those that have given nothing for long. */
-  readonly isOfSilent?: true
+  /** Out of turn: those that have given nothing for long, or those that are behind (behind.ts). */
+  readonly of?: "silent" | "behind"
 }
 
-/** What one of the partitions has given: bytes in all, and those of its first batch. */
-export interface Given {
-  readonly key: string
-  readonly bytes: number
-  readonly batchBytes: number
-}
-
-/** Partitions that a full answer is to hold, about: of 8 MiB, 256 KiB each. */
-const IN_A_FULL_ANSWER = 32
 /** Answers with records after which the silent ones are asked; and again, for as long as one of them has something. */
 const ROUND = 64
 const AGAIN = 4
@@ -40,17 +32,24 @@ export class Portions {
   /** Those that have given nothing in this round, and the answers that it has had. */
   #silent = new Set<string>()
   #answers = 0
+  readonly #behind = new Behind()
 
   next(ready: ReadonlyMap<string, TopicIdPartition>): Portion {
     if (this.#answers >= ROUND) {
       const silent = new Map([...ready].filter(([key]) => this.#silent.has(key)))
-      if (silent.size > 0) return { partitions: silent, isPart: true, isOfSilent: true }
+      if (silent.size > 0) return { partitions: silent, isPart: true, of: "silent" }
     }
-    if (this.#size >= ready.size) return { partitions: ready, isPart: false }
+    const behind = this.#behind.next(ready)
+    if (behind.size > 0) return { partitions: behind, isPart: true, of: "behind" }
+    const partitions = this.#behind.others(this.#inTurn(ready))
+    return { partitions, isPart: partitions.size < ready.size }
+  }
+
+  #inTurn(ready: ReadonlyMap<string, TopicIdPartition>): ReadonlyMap<string, TopicIdPartition> {
+    if (this.#size >= ready.size) return ready
     const all = [...ready]
     const from = this.#from % all.length
-    const some = [...all.slice(from), ...all.slice(0, from)].slice(0, this.#size)
-    return { partitions: new Map(some), isPart: true }
+    return new Map([...all.slice(from), ...all.slice(0, from)].slice(0, this.#size))
   }
 
   /** What came of a fetch that had room for `maxBytes`. */
@@ -62,14 +61,18 @@ export class Portions {
   ): void {
     if (this.#answers === 0 && given.length > 0) this.#silent = new Set(ready.keys())
     for (const { key } of given) this.#silent.delete(key)
-    if (asked.isOfSilent === true) {
+    if (asked.of === "behind") this.#behind.answeredAlone(ready, asked.partitions, given, maxBytes)
+    else this.#behind.answered(ready, asked.partitions, given, maxBytes)
+    if (asked.of === "silent") {
       this.#answers = given.length === 0 ? 0 : ROUND - AGAIN
       return
     }
     if (given.length > 0) this.#answers = (this.#answers + 1) % (ROUND + 1)
+    if (asked.of === "behind") return
     const { size } = asked.partitions
-    const isFull = given.reduce((sum, { bytes }) => sum + bytes, 0) >= maxBytes / 2
-    const [first, ...others] = given
+    const full = isFull(given, maxBytes)
+    // Those that are fetched by themselves need no room among the others.
+    const [first, ...others] = given.filter(({ key }) => !this.#behind.has(key))
     if (first !== undefined) {
       const largest = others.reduce((a, b) => b.batchBytes > a.batchBytes ? b : a, first)
       if (largest.batchBytes > maxBytes / size) {
@@ -78,7 +81,7 @@ export class Portions {
         this.#from = [...ready.keys()].indexOf(largest.key) + (asked.isPart ? 1 : 0)
         return
       }
-      if (isFull && given.length > IN_A_FULL_ANSWER) {
+      if (full && given.length > IN_A_FULL_ANSWER) {
         // Half of the way: fewer of them may not have enough to fill it. A share is so many whole batches.
         const share = maxBytes / Math.floor(size * Math.sqrt(IN_A_FULL_ANSWER / given.length))
         const batch = Math.max(1, largest.batchBytes)
@@ -89,6 +92,6 @@ export class Portions {
     }
     if (!asked.isPart) return
     this.#from += size
-    if (!isFull) this.#size = 2 * size
+    if (!full) this.#size = 2 * size
   }
 }

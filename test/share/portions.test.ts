@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import fc from "fast-check"
-import { type Given, Portions } from "../../src/share/portions.ts"
+import type { Given } from "../../src/share/behind.ts"
+import { Portions } from "../../src/share/portions.ts"
 import { partitionKey, type TopicIdPartition } from "../../src/share/session.ts"
 
 const MAX_BYTES = 8_000
@@ -85,6 +86,39 @@ describe("which partitions a fetch asks for", () => {
       }
     }
   )
+
+  it.for([[1, 4], [5, 4], [1, 500], [5, 500]] as const)(
+    "gives its room to %i that are behind among a thousand quiet ones, with batches of %i",
+    ([busy, batch]) => {
+      // What 50 answers have room for.
+      const log = Array<number>(50 * MAX_BYTES / batch / busy).fill(batch)
+      const logs = logsOf(Array.from({ length: 1_000 }, (_, n) => n % 200 === 7 && n < 200 * busy ? log : []))
+      assert.isBelow(drain(logs).fetches, 110)
+    }
+  )
+
+  it.for([4, 500])("comes to a quiet one soon while another is behind for good, with batches of %i", (batch) => {
+    const ready = partitionsOf(1_000)
+    const [busy, quiet] = [[...ready.keys()][7], [...ready.keys()][3]] as [string, string]
+    const portions = new Portions()
+    for (let fetches = 0, waited = 0; fetches < 300; fetches++) {
+      const asked = portions.next(ready)
+      const logs = new Map([[busy, Array<number>(MAX_BYTES).fill(batch)]])
+      portions.answered(ready, asked, fetch(logs, asked.partitions), MAX_BYTES)
+      waited = asked.partitions.has(quiet) ? 0 : waited + 1
+      if (fetches > 50) assert.isBelow(waited, 6)
+    }
+  })
+
+  it("stays all of them where each fetch finds a record in another one", () => {
+    const ready = partitionsOf(1_000)
+    const portions = new Portions()
+    for (const key of [...ready.keys()].slice(0, 50)) {
+      const asked = portions.next(ready)
+      assert.isFalse(asked.isPart)
+      portions.answered(ready, asked, [{ key, bytes: 7, batchBytes: 7 }], MAX_BYTES)
+    }
+  })
 
   it("leaves no room that is nearly a batch in each share", () => {
     // 3,000 batches, of which 61 have room.

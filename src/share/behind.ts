@@ -1,0 +1,108 @@
+/**
+ * Share partitions that have more to give than their share of an answer, while others leave theirs unused. A broker shares the
+ * room out evenly, also among those that have nothing: one busy partition of a thousand gets 8 KiB of 8 MiB. Such partitions
+ * are fetched by themselves, between the fetches for all. Pure.
+ */
+import type { TopicIdPartition } from "./session.ts"
+
+/** What one of the partitions has given: bytes in all, and those of its first batch. */
+export interface Given {
+  readonly key: string
+  readonly bytes: number
+  readonly batchBytes: number
+}
+
+type Partitions = ReadonlyMap<string, TopicIdPartition>
+
+/** Partitions that a full answer is to hold, about: of 8 MiB, 256 KiB each. */
+export const IN_A_FULL_ANSWER = 32
+/** Among so few a share is large enough. */
+const FEW = 8
+/** Full answers for which the others wait. */
+const IN_A_ROW = 3
+/** Fetches that one may give little in, and count as behind: it may only be short of locks. */
+const PATIENCE = 2
+
+/** Whether an answer that had room for `maxBytes` was worth its request. */
+export const isFull = (given: ReadonlyArray<Given>, maxBytes: number): boolean =>
+  given.reduce((sum, { bytes }) => sum + bytes, 0) >= maxBytes / 2
+
+interface Member {
+  /** How many of its batches an answer has room for. */
+  readonly batches: number
+  /** Fetches in a row in which it has given no more than it could have among all. */
+  readonly modest: number
+}
+
+const memberOf = ({ batchBytes }: Given, maxBytes: number): Member => ({
+  batches: Math.max(1, Math.floor(maxBytes / Math.max(1, batchBytes))),
+  modest: 0
+})
+
+export class Behind {
+  /** Those that filled their share when they were last asked. Once is no sign: to ask for fewer changes the whole session. */
+  readonly #filled = new Set<string>()
+  /** In turn. */
+  readonly #members = new Map<string, Member>()
+  /** Of `IN_A_ROW`. */
+  #left = IN_A_ROW
+  /** Whether the last fetch was theirs, and brought something. */
+  #haveGiven = false
+
+  has(key: string): boolean {
+    return this.#members.has(key)
+  }
+
+  /** Those to be fetched by themselves now; none: it is the turn of the others. */
+  next(ready: Partitions): Partitions {
+    const some = new Map<string, TopicIdPartition>()
+    let room = this.#left > 0 ? IN_A_FULL_ANSWER : 0
+    for (const [key, { batches }] of this.#members) {
+      const partition = ready.get(key)
+      if (partition === undefined) continue
+      room = Math.min(room, batches)
+      if (some.size >= room) break
+      some.set(key, partition)
+    }
+    return some
+  }
+
+  /**
+   * Which of these to ask for when it is the turn of the others; one at least. An answer has only one batch that is larger than its
+   * share, and that is not to be of those that have just been served.
+   */
+  others(partitions: Partitions): Partitions {
+    if (!this.#haveGiven) return partitions
+    const others = new Map([...partitions].filter(([key]) => !this.has(key)))
+    return others.size > 0 ? others : partitions
+  }
+
+  /** What came of those that `next` gave. */
+  answeredAlone(ready: Partitions, asked: Partitions, given: ReadonlyArray<Given>, maxBytes: number): void {
+    this.#left = isFull(given, maxBytes) ? this.#left - 1 : 0
+    this.#haveGiven = given.length > 0
+    for (const key of asked.keys()) {
+      const member = this.#members.get(key)
+      const one = given.find((of) => of.key === key)
+      this.#members.delete(key)
+      if (one !== undefined && one.bytes > maxBytes / ready.size) this.#members.set(key, memberOf(one, maxBytes))
+      else if (member !== undefined && member.modest < PATIENCE) {
+        this.#members.set(key, { ...member, modest: member.modest + 1 })
+      }
+    }
+  }
+
+  /** What came of any other fetch. */
+  answered(ready: Partitions, asked: Partitions, given: ReadonlyArray<Given>, maxBytes: number): void {
+    this.#left = IN_A_ROW
+    this.#haveGiven = false
+    const filling = given.filter(({ batchBytes, bytes }) => bytes + batchBytes > maxBytes / asked.size)
+    const again = asked.size > FEW ? filling.filter(({ key }) => this.#filled.has(key)) : []
+    // Where all are busy, each has its turn anyway.
+    if (isFull(given, maxBytes)) this.#members.clear()
+    else for (const one of again) this.#members.set(one.key, memberOf(one, maxBytes))
+    for (const key of this.#members.keys()) if (!ready.has(key)) this.#members.delete(key)
+    for (const key of this.#filled) if (asked.has(key) || !ready.has(key)) this.#filled.delete(key)
+    for (const { key } of filling) this.#filled.add(key)
+  }
+}
