@@ -18,7 +18,7 @@ export interface FlowRepairOptions extends Omit<LedgerBeginOptions, "mode"> {
   readonly intervalMs?: number
 }
 
-/** A look costs two or three requests, and what it finds has waited for as long as the group did not tell. */
+/** What a look finds has waited for as long as the group did not tell. */
 const INTERVAL_MS = 30_000
 const MAX_BYTES = 4 * 1024 * 1024
 
@@ -89,6 +89,7 @@ export const makeFlowRepairs = (
       begins: options.begins,
       maxBytes: MAX_BYTES,
       intervalMs: options.intervalMs ?? INTERVAL_MS,
+      partitions: () => options.topics().reduce((sum, { partitions }) => sum + partitions, 0),
       standings: Effect.flatMap(inForce, (alone) => alone ? standings(options, seen) : Effect.succeed([])),
       knowledge: knowledgeNow(ledger),
       onRepaired: options.onRepaired,

@@ -34,6 +34,8 @@ export interface RepairOptions {
   readonly begins: (at: HoleAt) => number | null
   readonly maxBytes: number
   readonly intervalMs: number
+  /** How many a look asks about. */
+  readonly partitions: () => number
   /** Asked at each look. */
   readonly standings: Effect.Effect<ReadonlyArray<Standing>, WireError | BindingStopped>
   /** Asked after the group: whoever works without the ledger has said so before its first record. */
@@ -70,6 +72,8 @@ const keyOf = ({ partition, topicId }: HoleAt): string => `${topicId}-${partitio
 
 /** Milliseconds; also between two looks while there is something to repair. */
 const FIRST_WAIT_MS = 500
+/** While nothing is to be repaired, milliseconds: a look may ask the share coordinator about each partition by itself. */
+const WAIT_MS_A_PARTITION = 20
 /** Partitions that are looked at together: one without a leader is waited for as long as default.api.timeout.ms. */
 const AT_ONCE = 8
 
@@ -195,7 +199,7 @@ class Repairing implements Repairs {
 
   get run(): Effect.Effect<never, BindingStopped> {
     return Effect.gen({ self: this }, function*() {
-      const { intervalMs, log } = this.#options
+      const { intervalMs, log, partitions } = this.#options
       // Often in the beginning: the first looks may come before the group tells anything.
       for (let waitMs = FIRST_WAIT_MS;; waitMs = Math.min(2 * waitMs, intervalMs)) {
         const wanted = this.#wanted.next
@@ -205,6 +209,7 @@ class Repairing implements Repairs {
           log("info", `records that the share group gave up cannot be looked for now: ${looked.failure.message}`)
         }
         if (this.#under.size > 0 || this.#waiting.length > 0) waitMs = FIRST_WAIT_MS
+        else waitMs = Math.max(waitMs, Math.min(intervalMs, partitions() * WAIT_MS_A_PARTITION))
         yield* Effect.timeoutOption(wanted, waitMs)
       }
     })

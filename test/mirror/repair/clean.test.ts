@@ -25,6 +25,7 @@ it.effect("a look that finds a hole, or one that another's open transaction hold
       begins: () => 0,
       maxBytes: 1_000,
       intervalMs: 3_600_000,
+      partitions: () => 1,
       standings: Effect.sync(() => {
         looks++
         return [standing]
@@ -60,6 +61,7 @@ it.effect("offsets that hold nothing at the end of the log keep nobody waiting",
       begins: () => 0,
       maxBytes: 1_000,
       intervalMs: 3_600_000,
+      partitions: () => 1,
       standings: Effect.succeed([
         { topic: "t", topicId: topic.id, partition: 0, decided: [{ first: 0, last: 0 }], logStart: 0 }
       ]),
@@ -86,6 +88,7 @@ it.effect("what a lane holds because the target refuses it keeps nobody waiting 
       begins: () => 0,
       maxBytes: 1_000,
       intervalMs: 3_600_000,
+      partitions: () => 1,
       standings: Effect.succeed([
         { topic: "t", topicId: topic.id, partition: 0, decided: [{ first: 0, last: 0 }], logStart: 0 }
       ]),

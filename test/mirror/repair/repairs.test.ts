@@ -14,6 +14,7 @@ const USUAL = {
   begins: () => 0,
   maxBytes: 1_000_000,
   intervalMs: 30_000,
+  partitions: () => 1,
   onRepaired: () => {},
   log: () => {}
 }
