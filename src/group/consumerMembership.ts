@@ -23,6 +23,7 @@ import {
 import { consumerGroupHeartbeat } from "../wire/messages/consumerGroupHeartbeat.ts"
 import { backoffCeilingMs, nowMs, passesByItself } from "../wire/retry.ts"
 import type { ResponseOf } from "../wire/schema.ts"
+import { type Assignment, sameAssignment, topicsOf } from "./assignment.ts"
 import { brokenHandler, membershipError, type MembershipError } from "./errors.ts"
 import {
   OWN_TRACES,
@@ -90,8 +91,10 @@ class Member implements MemberOf {
   readonly moved = new Signal()
   topics: ReadonlyArray<string> = []
   readonly owned = new Map<string, Place>()
-  /** By topic id, as the coordinator said last; null: nothing yet. */
-  assignment: ReadonlyMap<string, ReadonlyArray<number>> | null = null
+  /** As the coordinator said last; null: nothing yet. */
+  assignment: Assignment | null = null
+  /** The one that `owned` was last found to match: thousands of partitions are not compared at each heartbeat. */
+  adopted: Assignment | null = null
   /** What the coordinator has heard; null: it must be told anew. */
   toldTopics: ReadonlyArray<string> | null = null
   /** How often in a row the topics were refused, and when they are told again for all that. */
@@ -125,12 +128,6 @@ class Member implements MemberOf {
     this.moved.notify()
   }
 }
-
-const topicsOf = (places: Iterable<Place>) =>
-  [...Map.groupBy(places, ({ topicId }) => topicId)].map(([topicId, of]) => ({
-    topicId,
-    partitions: of.map(({ partition }) => partition)
-  }))
 
 /** An empty list is never told: who subscribes to nothing leaves. */
 const isTold = ({ toldTopics, topics }: Member): boolean =>
@@ -211,6 +208,8 @@ const adopt = (
   Effect.gen(function*() {
     const { assignment, owned } = member
     if (member.isRevoking || assignment === null) return false
+    if (member.adopted === assignment && member.topics.length > 0) return false
+    member.adopted = null
     const listed = new Map<string, Omit<Place, "topic">>()
     if (member.topics.length > 0) {
       for (const [topicId, partitions] of assignment) {
@@ -224,7 +223,10 @@ const adopt = (
       return false
     }
     const fresh = [...listed].filter(([key]) => !owned.has(key)).map(([, place]) => place)
-    if (fresh.length === 0) return false
+    if (fresh.length === 0) {
+      if (member.topics.length > 0) member.adopted = assignment
+      return false
+    }
     // While answers are missing, one of them may have taken back what this list gives.
     if (member.failures > 0) return true
     const taken = yield* named(member, fresh)
@@ -235,11 +237,6 @@ const adopt = (
     }
     return taken.length < fresh.length
   })
-
-const sameAssignment = (
-  a: ReadonlyMap<string, ReadonlyArray<number>>,
-  b: ReadonlyMap<string, ReadonlyArray<number>>
-): boolean => a.size === b.size && [...a].every(([topicId, partitions]) => partitions.join() === b.get(topicId)?.join())
 
 const apply = (member: Member, answer: Heartbeat): void => {
   member.id = answer.memberId ?? member.id

@@ -14,6 +14,7 @@
  */
 import type { fetch } from "../wire/messages/fetch.ts"
 import { type RequestOf, ZERO_UUID } from "../wire/schema.ts"
+import { isTopicId } from "../wire/topicId.ts"
 import type { PartitionState } from "./partition.ts"
 import { partitionKey } from "./position.ts"
 
@@ -27,9 +28,11 @@ export interface Asked {
 interface Held {
   readonly topic: string
   readonly topicId: string
+  readonly hasId: boolean
   readonly partition: number
-  position: number
-  leaderEpoch: number
+  readonly position: number
+  readonly leaderEpoch: number
+  readonly fetchBytes: number
   /** The last request that it was asked for in. */
   round: number
   asked: Asked
@@ -76,40 +79,61 @@ export class FetchSession {
   /** Of topics by their ids. */
   readonly #names = new Map<string, string>()
 
+  /** Those of the last request, in its order: most often the next one asks for the same, and need not look them up. */
+  readonly #lately: Array<Held> = []
+  #hasIds = true
+
   constructor(partitionMaxBytes: number) {
     this.#partitionMaxBytes = partitionMaxBytes
   }
 
-  /** What is to be asked for now, in this order where the request is full. */
+  /** Whether all topics of the last request have ids. */
+  get hasIds(): boolean {
+    return this.#hasIds
+  }
+
+  /** What is to be asked for now. Those that the request names stand by their turns. */
   request(asked: ReadonlyArray<Asked>): SessionPart {
     if (this.#epoch === 0) {
       this.#held.clear()
       this.#names.clear()
+      this.#lately.length = 0
     }
     const round = ++this.#round
-    const changed = new Topics<Request["topics"][number]["partitions"][number]>()
+    const changed: Array<Held> = []
     const forgotten = new Topics<number>()
-    for (const one of asked) {
-      const { state } = one
-      const { key, leaderEpoch, partition, position, topic } = state
-      const topicId = idOf(state)
-      const held = this.#held.get(key)
-      const same = held !== undefined && held.topicId === topicId
-      if (held !== undefined && !same) forgotten.add(held, partition)
-      if (same && held.position === position && held.leaderEpoch === leaderEpoch) {
-        held.round = round
-        held.asked = one
-        continue
+    this.#hasIds = true
+    for (let n = 0; n < asked.length; n++) {
+      const one = asked[n] as Asked
+      const { fetchBytes, key, leaderEpoch, partition, position, topic } = one.state
+      const topicId = idOf(one.state)
+      let held = this.#lately[n]?.asked === one ? this.#lately[n] : this.#held.get(key)
+      if (
+        held?.topicId !== topicId || held.position !== position || held.leaderEpoch !== leaderEpoch ||
+        held.fetchBytes !== fetchBytes
+      ) {
+        if (held !== undefined && held.topicId !== topicId) forgotten.add(held, partition)
+        held = {
+          topic,
+          topicId,
+          hasId: isTopicId(topicId),
+          partition,
+          position,
+          leaderEpoch,
+          fetchBytes,
+          round,
+          asked: one
+        }
+        this.#held.set(key, held)
+        this.#names.set(topicId, topic)
+        changed.push(held)
       }
-      this.#held.set(key, { topic, topicId, partition, position, leaderEpoch, round, asked: one })
-      this.#names.set(topicId, topic)
-      changed.add({ topic, topicId }, {
-        partition,
-        currentLeaderEpoch: leaderEpoch,
-        fetchOffset: position,
-        partitionMaxBytes: this.#partitionMaxBytes
-      })
+      held.round = round
+      held.asked = one
+      this.#lately[n] = held
+      this.#hasIds &&= held.hasId
     }
+    this.#lately.length = asked.length
     if (this.#held.size > asked.length) {
       for (const [key, held] of this.#held) {
         if (held.round === round) continue
@@ -120,9 +144,19 @@ export class FetchSession {
     return {
       sessionId: this.#id,
       sessionEpoch: this.#epoch,
-      topics: changed.all,
+      topics: this.#named(changed),
       forgottenTopicsData: forgotten.all
     }
+  }
+
+  #named(changed: ReadonlyArray<Held>): Request["topics"] {
+    const topics = new Topics<Request["topics"][number]["partitions"][number]>()
+    for (const held of changed.toSorted((a, b) => a.asked.state.turn - b.asked.state.turn)) {
+      const { leaderEpoch: currentLeaderEpoch, partition, position: fetchOffset } = held
+      const partitionMaxBytes = Math.min(this.#partitionMaxBytes, held.fetchBytes)
+      topics.add(held, { partition, currentLeaderEpoch, fetchOffset, partitionMaxBytes })
+    }
+    return topics.all
   }
 
   /** Takes the answer's word of the session. False: it is lost, nothing was fetched, and the next request is a full one. */

@@ -20,6 +20,7 @@ import { SourceRecordError } from "./errors.ts"
 import { adoptLeader, backOff, fetchFrom, moveTo, type PartitionState, recovered, stop } from "./partition.ts"
 import { type Asked, FetchSession } from "./fetchSession.ts"
 import { enqueue, fail, isCurrent, type Shared } from "./shared.ts"
+import { spreadBytes } from "./spread.ts"
 import { visibleBatches } from "./visibleBatches.ts"
 
 type FetchAnswer = ResponseOf<typeof fetch>
@@ -32,28 +33,41 @@ const LITTLE_BYTES = 32 * 1024
 const LITTLE_PAUSE_MS = 3
 const LEAST_PAUSE_MS = 10
 
-const choose = (shared: Shared, broker: number, now: number): ReadonlyArray<Asked> => {
+interface Survey {
+  /** What this broker can be asked for now. */
+  readonly asked: ReadonlyArray<Asked>
+  /** What has come from it and waits in the queue, bytes. */
+  readonly buffered: number
+  /** How many share the byte bound; one at least. */
+  readonly brokers: number
+  /** How many of those asked are known to have records. */
+  readonly behind: number
+}
+
+/** Before each request, so with thousands of partitions it is one walk, and takes over from `before` what has not changed. */
+const survey = (shared: Shared, broker: number, now: number, before: ReadonlyArray<Asked>): Survey => {
   const asked: Array<Asked> = []
+  const others = new Set<number>()
+  let buffered = 0
+  let behind = 0
   for (const state of shared.partitions.values()) {
     // The leader is asked anew from time to time: the follower may have fallen behind, or another be nearer.
     if (state.replica >= 0 && state.replicaUntil <= now) {
       state.replica = -1
       shared.fetchable.notify()
     }
-    if (
-      state.stage === "ready" && !state.paused && !state.inFlight && state.notBefore <= now &&
-      fetchFrom(state) === broker
-    ) {
-      asked.push({ state, token: state.token })
+    const from = fetchFrom(state)
+    if (from !== broker) {
+      if (from >= 0) others.add(from)
+      continue
     }
+    buffered += state.buffered
+    if (state.stage !== "ready" || state.paused || state.inFlight || state.notBefore > now) continue
+    if (state.position < (shared.settings.readCommitted ? state.lastStableOffset : state.highWatermark)) behind++
+    const known = before[asked.length]
+    asked.push(known?.state === state && known.token === state.token ? known : { state, token: state.token })
   }
-  return asked.sort((a, b) => a.state.turn - b.state.turn)
-}
-
-const bufferedOf = (shared: Shared, broker: number): number => {
-  let bytes = 0
-  for (const state of shared.partitions.values()) if (fetchFrom(state) === broker) bytes += state.buffered
-  return bytes
+  return { asked, behind, buffered, brokers: others.size + 1 }
 }
 
 const buildRequest = (
@@ -70,13 +84,20 @@ const buildRequest = (
   ...session.request(asked)
 })
 
+/** What holds for all partitions of an answer. */
+interface Arrival {
+  readonly now: number
+  readonly lease: Lease | null
+  /** See `spreadBytes`. */
+  readonly shareBytes: number
+}
+
 /** Data: what may be copied goes into the queue, the position moves. */
 const take = (
   shared: Shared,
   state: PartitionState,
   answer: PartitionAnswer,
-  now: number,
-  lease: Lease | null
+  { lease, now, shareBytes }: Arrival
 ): void => {
   recovered(state)
   state.highWatermark = answer.highWatermark
@@ -89,8 +110,10 @@ const take = (
   }
   const records = answer.records
   if (records === null || records.length === 0) return
+  const batches = splitBatches(records)
+  state.fetchBytes = spreadBytes(shareBytes, records.length, batches.length)
   const visible = visibleBatches(
-    splitBatches(records),
+    batches,
     answer.abortedTransactions ?? [],
     state.position,
     shared.settings.readCommitted
@@ -129,13 +152,12 @@ const apply = (
   shared: Shared,
   { state, token }: Asked,
   answer: PartitionAnswer,
-  now: number,
-  lease: Lease | null
+  arrival: Arrival
 ): void => {
   if (!isCurrent(shared, state) || state.token !== token) return
-  if (answer.errorCode !== 0) return refused(shared, state, answer, now)
+  if (answer.errorCode !== 0) return refused(shared, state, answer, arrival.now)
   try {
-    take(shared, state, answer, now, lease)
+    take(shared, state, answer, arrival)
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error
     stop(
@@ -172,7 +194,8 @@ const applyAll = Effect.fnUntraced(function*(
   shared: Shared,
   session: FetchSession,
   asked: ReadonlyArray<Asked>,
-  answer: FetchAnswer
+  answer: FetchAnswer,
+  shareBytes: number
 ): Effect.fn.Return<number> {
   if (!session.answered(answer)) return 0
   const now = yield* nowMs
@@ -189,7 +212,7 @@ const applyAll = Effect.fnUntraced(function*(
   const bytes = pairs.reduce((sum, [, { records }]) => sum + (records?.length ?? 0), 0)
   // Whoever waits may be done with the first partition before the next one is looked at.
   lease?.hold()
-  for (const [one, part] of pairs) apply(shared, one, part, now, lease)
+  for (const [one, part] of pairs) apply(shared, one, part, { now, lease, shareBytes })
   lease?.letGo()
   if (answer.errorCode !== 0) {
     for (const one of asked) onPartitionCode(shared, one.state, "Fetch", answer.errorCode, now)
@@ -207,7 +230,7 @@ const fetchOnce = (
   shared: Shared,
   broker: number,
   session: FetchSession,
-  asked: ReadonlyArray<Asked>,
+  { asked, behind }: Survey,
   maxBytes: number
 ): Effect.Effect<number> =>
   Effect.suspend(() => {
@@ -217,10 +240,9 @@ const fetchOnce = (
       purpose: shared.purpose,
       timeoutMs: shared.requestTimeoutMs + shared.settings.fetchMaxWaitMs
     }
-    const topicIds = asked.map(({ state }) => state.topicId)
-    return sendFetch(shared.cluster, { kind: "broker", id: broker }, request, options, topicIds).pipe(
+    return sendFetch(shared.cluster, { kind: "broker", id: broker }, request, options, session.hasIds).pipe(
       Effect.onError(() => Effect.sync(() => session.failed())),
-      Effect.flatMap((answer) => applyAll(shared, session, asked, answer)),
+      Effect.flatMap((answer) => applyAll(shared, session, asked, answer, maxBytes / Math.max(1, behind))),
       Effect.catch((error) =>
         Effect.gen(function*() {
           if (endsConsumer(error)) {
@@ -235,9 +257,13 @@ const fetchOnce = (
         })
       ),
       Effect.ensuring(Effect.sync(() => {
-        for (const { state } of asked) state.inFlight = false
+        let hasMoved = false
+        for (const { state } of asked) {
+          state.inFlight = false
+          hasMoved ||= fetchFrom(state) !== broker
+        }
         // Another broker's by now: its loop has looked while this request was under way, and waits to be told.
-        if (asked.some(({ state }) => fetchFrom(state) !== broker)) shared.fetchable.notify()
+        if (hasMoved) shared.fetchable.notify()
       }))
     )
   })
@@ -259,21 +285,24 @@ const pause = Effect.fnUntraced(function*(shared: Shared, littleForMs: number, w
   if (moreMs > 0) yield* Effect.timeoutOption(taken, moreMs)
 })
 
-/** Fetches from one broker for as long as the consumer runs. `brokers` says how many share the bound. */
-export const runFetcher = (shared: Shared, broker: number, brokers: () => number): Effect.Effect<never> =>
+/** Fetches from one broker for as long as the consumer runs. */
+export const runFetcher = (shared: Shared, broker: number): Effect.Effect<never> =>
   Effect.suspend(() => {
     const session = new FetchSession(shared.settings.partitionMaxBytes)
     const reach = new Reach()
     let answeredMs = Number.NEGATIVE_INFINITY
     let wayMs = Infinity
+    let before: ReadonlyArray<Asked> = []
     return Effect.gen(function*() {
       const changed = shared.fetchable.next
       const now = yield* nowMs
-      const share = reach.of(Math.floor(shared.maxBufferedBytes / Math.max(1, brokers())))
-      const asked = bufferedOf(shared, broker) < share ? choose(shared, broker, now) : []
-      if (asked.length === 0) return yield* changed
+      const found = survey(shared, broker, now, before)
+      const { asked, brokers, buffered } = found
+      before = asked
+      const share = reach.of(Math.floor(shared.maxBufferedBytes / brokers))
+      if (asked.length === 0 || buffered >= share) return yield* changed
       const maxBytes = Math.max(1, Math.min(shared.settings.fetchMaxBytes, Math.ceil(share / 2)))
-      const bytes = yield* fetchOnce(shared, broker, session, asked, maxBytes)
+      const bytes = yield* fetchOnce(shared, broker, session, found, maxBytes)
       const answered = yield* nowMs
       reach.answered(maxBytes, bytes, answered - now)
       // An answer may have waited for its records: the quickest of the last ones counts.

@@ -99,6 +99,8 @@ export interface PartitionView extends TopicPartition {
   readonly generation: number
 }
 
+export type Among = (state: Readonly<Pick<PartitionState, "key" | "problem" | "waiting">>) => boolean
+
 export type GroupError = MembershipError | WireError
 
 export interface GroupConsumer {
@@ -126,6 +128,8 @@ export interface GroupConsumer {
   readonly resume: (partitions: ReadonlyArray<TopicPartition>) => Effect.Effect<void>
   /** What is assigned now, with positions, ends and problems. */
   readonly partitions: Effect.Effect<ReadonlyArray<PartitionView>>
+  /** The same of some of them, for who looks often. */
+  readonly partitionsAmong: (wanted: Among) => Effect.Effect<ReadonlyArray<PartitionView>>
 }
 
 const COMMIT_TIMEOUT_MS = 10_000
@@ -146,6 +150,9 @@ const view = (shared: Shared, state: PartitionState): PartitionView => ({
   waiting: state.waiting,
   generation: state.generation
 })
+
+const views = (shared: Shared, wanted: Among): Effect.Effect<ReadonlyArray<PartitionView>> =>
+  Effect.sync(() => [...shared.partitions.values()].filter(wanted).map((state) => view(shared, state)))
 
 const takeReady = (shared: Shared, maxBytes: number): ReadonlyArray<Fetched> => {
   const taken: Array<Fetched> = []
@@ -368,7 +375,7 @@ export const makeGroupConsumer = (
     const settled = Effect.suspend(() => {
       shared.fetchable.notify()
       return Effect.forEach(brokers(), (id) =>
-        FiberMap.run(fetchers, id, guard(runFetcher(shared, id, () => brokers().size)), { onlyIfMissing: true }), {
+        FiberMap.run(fetchers, id, guard(runFetcher(shared, id)), { onlyIfMissing: true }), {
         discard: true
       })
     })
@@ -391,6 +398,7 @@ export const makeGroupConsumer = (
       flush: commitNow(COMMIT_TIMEOUT_MS),
       pause: setPaused(shared, true),
       resume: setPaused(shared, false),
-      partitions: Effect.sync(() => [...shared.partitions.values()].map((state) => view(shared, state)))
+      partitions: views(shared, () => true),
+      partitionsAmong: (wanted) => views(shared, wanted)
     }
   })

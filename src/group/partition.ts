@@ -42,6 +42,8 @@ export interface PartitionState extends TopicPartition {
   token: number
   /** Bytes in the queue. */
   buffered: number
+  /** The most to ask for with the next fetch, below max.partition.fetch.bytes (spread.ts). */
+  fetchBytes: number
   highWatermark: number
   lastStableOffset: number
   logStart: number
@@ -74,6 +76,7 @@ export const newPartition = (at: TopicPartition, generation: number): PartitionS
   inFlight: false,
   token: 0,
   buffered: 0,
+  fetchBytes: Infinity,
   highWatermark: -1,
   lastStableOffset: -1,
   logStart: -1,

@@ -11,6 +11,7 @@
 import { Effect } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
 import { offsetForLeaderEpoch } from "../wire/messages/offsetForLeaderEpoch.ts"
+import { nameOfPlace } from "../wire/partitionName.ts"
 import { isAnotherTopic } from "../wire/topicId.ts"
 
 export interface Truncation {
@@ -78,7 +79,7 @@ export class TruncationWatch {
     return Effect.gen({ self: this }, function*() {
       const cut: Array<Truncation> = []
       for (const now of ends) {
-        const name = `${now.topic}-${now.partition}`
+        const name = nameOfPlace(now)
         const before = this.#seen.get(name)
         const known = before !== undefined && !isAnotherTopic(before.topicId, now.topicId)
         const changed = known && before.leaderEpoch >= 0 && now.leaderEpoch > before.leaderEpoch
@@ -108,7 +109,7 @@ export class TruncationWatch {
   above(end: EndNow, position: number): Effect.Effect<Truncation | null> {
     return Effect.gen({ self: this }, function*() {
       const { highWatermark, partition, topic } = end
-      const name = `${topic}-${partition}`
+      const name = nameOfPlace(end)
       if (position <= highWatermark || (this.#told.get(name) ?? -1) >= position) return null
       const again = this.#above.get(name) === position
       this.#above.set(name, position)

@@ -61,11 +61,12 @@ export class ByteReader {
   }
   /** The nearest number, where it is beyond 2^53. */
   rounded64(): number {
-    return Number(this.buffer.readBigInt64BE(this.#take(8)))
+    const at = this.#take(8)
+    return this.buffer.readInt32BE(at) * 0x1_0000_0000 + this.buffer.readUInt32BE(at + 4)
   }
   int64(): number {
-    const at = this.#take(8)
-    const value = this.buffer.readInt32BE(at) * 0x1_0000_0000 + this.buffer.readUInt32BE(at + 4)
+    const at = this.position
+    const value = this.rounded64()
     if (!Number.isSafeInteger(value)) {
       throw new ProtocolError({
         what: `a 64-bit value of ${this.buffer.readBigInt64BE(at)} is beyond what an offset can be`
@@ -80,9 +81,9 @@ export class ByteReader {
   }
   uvarint(): number {
     let value = 0
-    for (let shift = 0; shift < 35; shift += 7) {
+    for (let scale = 1; scale <= 2 ** 28; scale *= 128) {
       const byte = this.buffer[this.#take(1)] as number
-      value += (byte & 0x7f) * 2 ** shift
+      value += (byte & 0x7f) * scale
       if ((byte & 0x80) === 0) {
         if (value > 0xffff_ffff) break
         return value
@@ -193,6 +194,11 @@ export class ByteWriter {
       value = Math.floor(value / 128)
     }
     this.#buffer[at] = value
+  }
+  /** `length`: its bytes in UTF-8. */
+  text(value: string, length: number): void {
+    const at = this.#room(length)
+    this.#buffer.write(value, at, length)
   }
   /** Short bytes: copied. */
   raw(bytes: Buffer): void {

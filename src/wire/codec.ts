@@ -168,10 +168,10 @@ const stringWriter = (at: Place, nullable: boolean): Write => {
       isNull(at, nullable)
       return length(w, -1)
     }
-    const text = Buffer.from(v as string, "utf8")
-    if (text.length > MAX_STRING) throw tooLong(at, text.length)
-    length(w, text.length)
-    w.raw(text)
+    const bytes = Buffer.byteLength(v as string)
+    if (bytes > MAX_STRING) throw tooLong(at, bytes)
+    length(w, bytes)
+    w.text(v as string, bytes)
   }
 }
 
@@ -243,6 +243,7 @@ interface Slot {
 
 /** Kafka's rule: a field that equals its default stays out, and tags are in ascending order. */
 const writeTagged = (w: ByteWriter, slots: ReadonlyArray<Slot>, value: Record<string, unknown>): void => {
+  if (slots.length === 0) return w.uvarint(0)
   const present = slots.filter((slot) => !isDefault(value[slot.key], slot.field))
   w.uvarint(present.length)
   for (const slot of present) {

@@ -24,10 +24,20 @@ interface CachedTopic {
   readonly atMs: number
 }
 
-const newer = (before: PartitionMetadata | undefined, now: PartitionMetadata): PartitionMetadata =>
-  before !== undefined && before.leaderEpoch >= 0 && now.leaderEpoch >= 0 && now.leaderEpoch < before.leaderEpoch
-    ? before
-    : now
+const sameNodes = (a: ReadonlyArray<number>, b: ReadonlyArray<number>): boolean =>
+  a.length === b.length && a.every((node, n) => node === b[n])
+
+const isSame = (a: PartitionMetadata, b: PartitionMetadata): boolean =>
+  a.leader === b.leader && a.leaderEpoch === b.leaderEpoch && sameNodes(a.replicas, b.replicas) &&
+  sameNodes(a.isr, b.isr)
+
+/** What has not changed stays: else each look at thousands of partitions leaves as much old garbage. */
+const newer = ({ partitions }: TopicMetadata, now: PartitionMetadata): PartitionMetadata => {
+  const inPlace = partitions[now.partition]
+  const before = inPlace?.partition === now.partition ? inPlace : partitions.find((p) => p.partition === now.partition)
+  if (before === undefined) return now
+  return (now.leaderEpoch >= 0 && now.leaderEpoch < before.leaderEpoch) || isSame(before, now) ? before : now
+}
 
 /** A topic of an answer, be it there or not. */
 const topicOf = (answer: MetadataAnswer["topics"][number]): TopicMetadata => ({
@@ -103,7 +113,7 @@ export class MetadataCache {
     const kept = before === undefined || isAnotherTopic(before.id, topic.id) ? topic : {
       ...topic,
       id: topic.id === ZERO_UUID ? before.id : topic.id,
-      partitions: topic.partitions.map((p) => newer(before.partitions.find((b) => b.partition === p.partition), p))
+      partitions: topic.partitions.map((p) => newer(before, p))
     }
     if (before !== undefined && before.id !== kept.id) this.#names.delete(before.id)
     this.#topics.set(kept.name, { topic: kept, atMs })

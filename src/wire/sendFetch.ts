@@ -11,13 +11,13 @@ const BY_NAME = 12
 
 /**
  * Sends a Fetch, once. Brokers may offer versions with topic ids where topics have none yet: these are asked for by name.
- * `topicIds`: of all topics that it is about, where a session has more than the request names.
+ * `hasIds`: whether all topics that it is about have one, where a session has more than the request names.
  */
 export const sendFetch = (
   cluster: Cluster,
   to: Destination,
   request: RequestOf<typeof fetch>,
   options: RequestOptions,
-  topicIds: ReadonlyArray<string> = request.topics.map(({ topicId = ZERO_UUID }) => topicId)
+  hasIds = request.topics.every(({ topicId = ZERO_UUID }) => isTopicId(topicId))
 ): Effect.Effect<ResponseOf<typeof fetch>, WireError> =>
-  cluster.request(to, fetch, request, topicIds.every(isTopicId) ? options : { ...options, maxVersion: BY_NAME })
+  cluster.request(to, fetch, request, hasIds ? options : { ...options, maxVersion: BY_NAME })

@@ -9,7 +9,7 @@ import { Effect } from "effect"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { EARLIEST, LATEST, listOffsets } from "../../wire/messages/listOffsets.ts"
-import type { TopicPartition } from "./offsets.ts"
+import type { ResponseOf } from "../../wire/schema.ts"
 import type { MirroredTopic } from "./topics.ts"
 import { partitionName } from "../../wire/partitionName.ts"
 
@@ -38,89 +38,100 @@ export const countsOf = (topics: ReadonlyMap<string, TopicMetadata>): ReadonlyMa
 export const logsOf = (counts: ReadonlyMap<string, number>): ReadonlyArray<MirroredTopic> =>
   [...counts].map(([name, partitions]) => ({ source: name, sourceId: "", target: name, partitions }))
 
-const partitionsOf = (topics: ReadonlyArray<MirroredTopic>): ReadonlyArray<TopicPartition> =>
-  topics.flatMap((t) => Array.from({ length: t.partitions }, (_, partition) => ({ topic: t.source, partition })))
+/** Numbers of partitions, by topic. There may be ten thousand, asked for every few seconds: none has an object of its own. */
+type Logs = ReadonlyMap<string, ReadonlyArray<number>>
 
-const namesOf = (partitions: ReadonlyArray<TopicPartition>): ReadonlyArray<string> => [
-  ...new Set(partitions.map((at) => at.topic))
-]
+const partitionsOf = (topics: ReadonlyArray<MirroredTopic>): Logs => {
+  const logs = new Map<string, Array<number>>()
+  for (const { partitions, source } of topics) {
+    const numbers = logs.get(source) ?? []
+    while (numbers.length < partitions) numbers.push(numbers.length)
+    if (numbers.length > 0) logs.set(source, numbers)
+  }
+  return logs
+}
 
-const noLeader = (at: TopicPartition, topic: TopicMetadata | undefined): WireError =>
+const among = (logs: Logs, wanted: (name: string) => boolean): Logs =>
+  new Map(
+    [...logs]
+      .map(([topic, numbers]) => [topic, numbers.filter((n) => wanted(partitionName(topic, n)))] as const)
+      .filter(([, numbers]) => numbers.length > 0)
+  )
+
+const NOBODY = -1
+
+const byLeader = (logs: Logs, topics: ReadonlyMap<string, TopicMetadata>): ReadonlyMap<number, Logs> => {
+  const led = new Map<number, Map<string, ReadonlyArray<number>>>()
+  for (const [topic, numbers] of logs) {
+    const known = topics.get(topic)?.partitions
+    for (const [leader, some] of Map.groupBy(numbers, (n) => Math.max(NOBODY, known?.[n]?.leader ?? NOBODY))) {
+      led.set(leader, (led.get(leader) ?? new Map<string, ReadonlyArray<number>>()).set(topic, some))
+    }
+  }
+  return led
+}
+
+const noLeader = (name: string, partition: number, topic: TopicMetadata | undefined): WireError =>
   new BrokerError({
     api: "Metadata",
-    code: topic?.partitions[at.partition] === undefined ? UNKNOWN_TOPIC_OR_PARTITION : LEADER_NOT_AVAILABLE,
-    subject: partitionName(at.topic, at.partition),
+    code: topic?.partitions[partition] === undefined ? UNKNOWN_TOPIC_OR_PARTITION : LEADER_NOT_AVAILABLE,
+    subject: partitionName(name, partition),
     detail: null
   })
 
 /** One leader about its partitions. */
-const askLeader = (cluster: Cluster, id: number, of: ReadonlyArray<TopicPartition>, question: Question) =>
-  Effect.map(
-    cluster.request({ kind: "broker", id }, listOffsets, {
-      replicaId: -1,
-      isolationLevel: question.committed ? 1 : 0,
-      topics: [...Map.groupBy(of, ({ topic }) => topic)].map(([name, partitions]) => ({
-        name,
-        partitions: partitions.map(({ partition }) => ({ partitionIndex: partition, timestamp: question.timestamp }))
-      }))
-    }),
-    (answer) => answer.topics.flatMap(({ name, partitions }) => partitions.map((part) => ({ ...part, topic: name })))
-  )
+const askLeader = (cluster: Cluster, id: number, logs: Logs, { committed, timestamp }: Question) =>
+  cluster.request({ kind: "broker", id }, listOffsets, () => ({
+    replicaId: -1,
+    isolationLevel: committed ? 1 : 0,
+    topics: [...logs].map(([name, numbers]) => ({
+      name,
+      partitions: numbers.map((partitionIndex) => ({ partitionIndex, timestamp }))
+    }))
+  }))
 
 /** Every leader once, all at the same time. */
-const askOnce = (
-  cluster: Cluster,
-  partitions: ReadonlyArray<TopicPartition>,
-  question: Question
-): Effect.Effect<LogOffsets, WireError> =>
-  Effect.gen(function*() {
-    const topics = yield* cluster.leaders(namesOf(partitions))
+const askOnce = Effect.fnUntraced(
+  function*(cluster: Cluster, logs: Logs, question: Question): Effect.fn.Return<LogOffsets, WireError> {
+    const topics = yield* cluster.leaders([...logs.keys()])
     const found = new Map<string, number>()
     const epochs = new Map<string, number>()
     const missing = new Map<string, WireError>()
-    const leaderOf = (at: TopicPartition) => topics.get(at.topic)?.partitions[at.partition]?.leader ?? -1
-    const byLeader = Map.groupBy(partitions, (at) => Math.max(-1, leaderOf(at)))
-    for (const at of byLeader.get(-1) ?? []) {
-      missing.set(partitionName(at.topic, at.partition), noLeader(at, topics.get(at.topic)))
+    const miss = (some: Logs, why: (topic: string, partition: number) => WireError): void => {
+      for (const [topic, numbers] of some) for (const n of numbers) missing.set(partitionName(topic, n), why(topic, n))
     }
-    byLeader.delete(-1)
-    yield* Effect.forEach(byLeader, ([leader, of]) =>
-      Effect.gen(function*() {
-        const answer = yield* Effect.result(askLeader(cluster, leader, of, question))
-        if (answer._tag === "Failure") {
-          for (const at of of) missing.set(partitionName(at.topic, at.partition), answer.failure)
-          return
-        }
-        for (const { errorCode, leaderEpoch, offset, partitionIndex, topic } of answer.success) {
+    const take = (answer: ResponseOf<typeof listOffsets>): void => {
+      for (const { name: topic, partitions } of answer.topics) {
+        for (const { errorCode: code, leaderEpoch, offset, partitionIndex } of partitions) {
           const name = partitionName(topic, partitionIndex)
-          if (errorCode === 0) {
+          if (code === 0) {
             found.set(name, offset)
             epochs.set(name, leaderEpoch)
-          } else {missing.set(
-              name,
-              new BrokerError({ api: "ListOffsets", code: errorCode, subject: name, detail: null })
-            )}
+          } else missing.set(name, new BrokerError({ api: "ListOffsets", code, subject: name, detail: null }))
         }
-      }), { concurrency: "unbounded", discard: true })
+      }
+    }
+    yield* Effect.forEach(byLeader(logs, topics), ([leader, some]) =>
+      leader === NOBODY
+        ? Effect.sync(() => miss(some, (topic, n) => noLeader(topic, n, topics.get(topic))))
+        : Effect.match(askLeader(cluster, leader, some, question), {
+          onSuccess: take,
+          onFailure: (error) => miss(some, () => error)
+        }), { concurrency: "unbounded", discard: true })
     return { found, epochs, missing }
-  })
+  }
+)
 
 /** Fails where nothing of the cluster can be reached. A leader that has moved is asked where it is now. */
-const reachable = (
-  cluster: Cluster,
-  partitions: ReadonlyArray<TopicPartition>,
-  question: Question
-): Effect.Effect<LogOffsets, WireError> =>
+const reachable = (cluster: Cluster, logs: Logs, question: Question): Effect.Effect<LogOffsets, WireError> =>
   Effect.gen(function*() {
-    const first = yield* askOnce(cluster, partitions, question)
-    const failed = partitions.filter((at) => first.missing.has(partitionName(at.topic, at.partition)))
-    if (failed.length === 0) return first
-    for (const name of namesOf(failed)) yield* cluster.invalidate(name)
+    const first = yield* askOnce(cluster, logs, question)
+    if (first.missing.size === 0) return first
+    const failed = among(logs, (name) => first.missing.has(name))
+    for (const topic of failed.keys()) yield* cluster.invalidate(topic)
     // A broker that does not answer would have been waited for twice.
-    const answered = failed.filter((at) =>
-      first.missing.get(partitionName(at.topic, at.partition))?._tag !== "ConnectionError"
-    )
-    const second = answered.length === 0 ? null : yield* askOnce(cluster, answered, question)
+    const answered = among(failed, (name) => first.missing.get(name)?._tag !== "ConnectionError")
+    const second = answered.size === 0 ? null : yield* askOnce(cluster, answered, question)
     const found = new Map([...first.found, ...second?.found ?? []])
     const epochs = new Map([...first.epochs, ...second?.epochs ?? []])
     const missing = new Map([...first.missing, ...second?.missing ?? []])

@@ -4,6 +4,7 @@
  */
 import { Effect, type Scope } from "effect"
 import {
+  type Among,
   type GroupConsumer,
   type GroupConsumerOptions,
   type GroupError,
@@ -13,6 +14,7 @@ import {
 import type { Fetched } from "../../group/shared.ts"
 import type { TopicPartition } from "../../group/position.ts"
 import type { SettingsError } from "../../wire/settings.ts"
+import { nameOfPlace } from "../../wire/partitionName.ts"
 import type { GapError } from "../../group/errors.ts"
 import { type OffsetRange, rangeSet, type RangeSet, size, subtract, union } from "../../wire/ranges.ts"
 import type { Lease } from "../../wire/recordMemory.ts"
@@ -47,14 +49,12 @@ interface Flight {
   paused: boolean
 }
 
-const keyOf = (at: TopicPartition): string => `${at.topic}-${at.partition}`
-
 /** The pieces of each partition that are not settled whole yet, in order. Pure. */
 export class Flights {
   readonly #flights = new Map<string, Flight>()
 
   add(fetched: Fetched): Piece {
-    const key = keyOf(fetched)
+    const key = nameOfPlace(fetched)
     let flight = this.#flights.get(key)
     if (flight === undefined || flight.generation !== fetched.generation) {
       flight = { generation: fetched.generation, pieces: [], paused: false }
@@ -76,7 +76,7 @@ export class Flights {
   }
 
   owns(piece: Piece): boolean {
-    return this.#flights.get(keyOf(piece.fetched))?.pieces.includes(piece) === true
+    return this.#flights.get(nameOfPlace(piece.fetched))?.pieces.includes(piece) === true
   }
 
   /** The position that may be committed after a settlement: the end of the settled part without a hole; null when it does not move. */
@@ -87,7 +87,7 @@ export class Flights {
     piece.settled = union(piece.settled, rangeSet(settlements))
     // It is on the target, or was given up.
     this.letGo(piece, settlements)
-    const flight = this.#flights.get(keyOf(piece.fetched))
+    const flight = this.#flights.get(nameOfPlace(piece.fetched))
     if (flight === undefined || flight.pieces[0] !== piece) return null
     let offset: number | null = null
     let leaderEpoch = -1
@@ -107,18 +107,18 @@ export class Flights {
   }
 
   setPaused(at: TopicPartition, paused: boolean): void {
-    const flight = this.#flights.get(keyOf(at))
+    const flight = this.#flights.get(nameOfPlace(at))
     if (flight !== undefined) flight.paused = paused
   }
 
   forget(partitions: ReadonlyArray<TopicPartition>): void {
-    for (const at of partitions) this.#flights.delete(keyOf(at))
+    for (const at of partitions) this.#flights.delete(nameOfPlace(at))
   }
 
   /** Whether anything of these is being written now; what is blocked (paused) does not count: it would not end. */
   busy(partitions: ReadonlyArray<TopicPartition>): boolean {
     return partitions.some((at) => {
-      const flight = this.#flights.get(keyOf(at))
+      const flight = this.#flights.get(nameOfPlace(at))
       return flight !== undefined && !flight.paused && flight.pieces.length > 0
     })
   }
@@ -140,15 +140,17 @@ const watchTrouble = (
   const look = (state: PartitionView): void => {
     // It is being given up, and forgotten already.
     if (state.stage === "revoked") return
-    const key = keyOf(state)
+    const key = nameOfPlace(state)
     const before = troubles.get(key) ?? { waits: 0, told: null }
     const waits = state.waiting === null ? 0 : before.waits + 1
     const reason = state.problem?.message ?? (waits >= PATIENCE ? state.waiting : null)
-    troubles.set(key, { waits, told: reason })
+    if (waits === 0 && reason === null) troubles.delete(key)
+    else troubles.set(key, { waits, told: reason })
     if (reason === before.told) return
     onTrouble(state, reason, state.problem?._tag === "GapError" ? state.problem : null)
   }
-  return consumer.partitions.pipe(
+  const isTroubled: Among = ({ key, problem, waiting }) => problem !== null || waiting !== null || troubles.has(key)
+  return consumer.partitionsAmong(isTroubled).pipe(
     Effect.map((states) => states.forEach(look)),
     Effect.andThen(Effect.sleep(WATCH_INTERVAL)),
     Effect.forever
@@ -165,7 +167,7 @@ export const makeGroupSource = (
     const forget = (partitions: ReadonlyArray<TopicPartition>): void => {
       flights.forget(partitions)
       // One that comes back as it was is told again.
-      for (const at of partitions) troubles.delete(keyOf(at))
+      for (const at of partitions) troubles.delete(nameOfPlace(at))
       options.onForget(partitions)
     }
     // The lane's round ends by itself; the consumer bounds this wait.
