@@ -38,7 +38,7 @@ export const fill = async (cluster: Bootstrap, shape: Shape): Promise<void> => {
   producer.setPollInterval(5)
   const produce = (n: number): boolean => {
     try {
-      const topic = topics[Math.floor(n / shape.partitions) % topics.length] as string
+      const topic = topics[Math.floor(n / shape.partitions) % (shape.busyTopics ?? topics.length)] as string
       producer.produce(topic, n % shape.partitions, valueOf(n, shape.valueBytes), `k${n}`)
       return true
     } catch (error) {

@@ -14,7 +14,7 @@ import { machineBusy, processesWith, processTree, usageOf } from "./proc.ts"
 import { openProgress, type Progress } from "./progress.ts"
 import type { Session } from "./session.ts"
 import { recordBytes, type Shape, topicsOf } from "./shape.ts"
-import { createMany, deleteMany } from "./topics.ts"
+import { createMany, deleteMany, forgetRun } from "./topics.ts"
 
 export interface Clusters {
   readonly session: Session
@@ -130,6 +130,16 @@ export const makeJob = (clusters: Clusters, shape: Shape, peer: Peer): Job => ({
   run: `r${count++}-${peer.id}`
 })
 
+/** Removes what a run has left on both clusters: `topics` of the target, groups, the ledger. */
+export const tidyUp = async (
+  { source, target }: Clusters,
+  { run }: Job,
+  topics: ReadonlyArray<string>
+): Promise<void> => {
+  await deleteMany(target, topics)
+  await Promise.all([forgetRun(source, run), forgetRun(target, run)])
+}
+
 /** Brokers that have just started take several gigabytes until they are as fast as they get. */
 const WARM_MS = 8_000
 
@@ -153,7 +163,7 @@ const warmTurn = async (clusters: Clusters, shape: Shape, peer: Peer, forMs: num
   } finally {
     await mirror.stop()
     await progress.close()
-    await deleteMany(target, topics)
+    await tidyUp(clusters, job, topics)
   }
 }
 
@@ -189,6 +199,6 @@ export const measureRun = async (spec: RunSpec): Promise<Run> => {
     return { peer: peer.name, shape: shape.name, ...figures, doubts, load }
   } finally {
     await progress.close()
-    await deleteMany(target, topics)
+    await tidyUp(spec, job, topics)
   }
 }

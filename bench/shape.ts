@@ -10,6 +10,8 @@ export interface Shape {
   readonly valueBytes: number
   readonly codec: Codec
   readonly topics: number
+  /** So many of them get the records; without it, all. */
+  readonly busyTopics?: number
   /** Of each topic. */
   readonly partitions: number
   /** The most that the producer of the source puts into one batch, bytes. */
@@ -61,6 +63,7 @@ export const allCells = (megabytes: number): ReadonlyArray<Shape> => [
   makeShape({ name: "partitions-64", partitions: 64 }, megabytes),
   makeShape({ name: "topics-100", topics: 100, partitions: 1 }, megabytes),
   makeShape({ name: "topics-1000", topics: 1_000, partitions: 1 }, megabytes),
+  makeShape({ name: "busy-4-of-1000", topics: 1_000, busyTopics: 4, partitions: 1 }, megabytes),
   makeShape({ name: "batches-16KB", batchBytes: 16_384 }, megabytes)
 ]
 

@@ -44,5 +44,17 @@ export const deleteMany = (cluster: Bootstrap, topics: ReadonlyArray<string>): P
     }
   })
 
-export const topicsWithPrefix = (cluster: Bootstrap, prefix: string): Promise<ReadonlyArray<string>> =>
-  withAdmin(cluster, async (admin) => (await admin.listTopics()).filter((topic) => topic.startsWith(prefix)))
+/**
+ * Removes the groups of a run, and onceover's own topics of it. onceover keeps the offsets of every group that it finds, so each run
+ * would pay for all before it. A group whose members have not left stays.
+ */
+export const forgetRun = async (cluster: Bootstrap, run: string): Promise<void> => {
+  const isOfRun = (name: string): boolean => name.includes(run)
+  const own = await withAdmin(cluster, async (admin) => {
+    const groups = await admin.listGroups({ states: ["Empty"], types: ["classic", "consumer", "share"] })
+    const ids = [...groups.keys()].filter(isOfRun)
+    if (ids.length > 0) await admin.deleteGroups({ groups: ids })
+    return (await admin.listTopics()).filter((topic) => topic.startsWith("__onceover_") && isOfRun(topic))
+  })
+  await deleteMany(cluster, own)
+}

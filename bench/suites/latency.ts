@@ -6,7 +6,7 @@ import { mirrorMaker } from "../peers/mirrorMaker.ts"
 import { onceover } from "../peers/onceover.ts"
 import { type Mirror, type Peer, targetTopic } from "../peers/peer.ts"
 import type { Latencies, Latency, Measured } from "../results.ts"
-import { makeJob } from "../run.ts"
+import { makeJob, tidyUp } from "../run.ts"
 import { makeShape } from "../shape.ts"
 import { histogram, percentile } from "../stats.ts"
 import { createMany, deleteMany } from "../topics.ts"
@@ -87,7 +87,7 @@ const measureOne = async (context: Context, peer: Peer | undefined, seconds: num
   } finally {
     await mirror?.stop()
     await deleteMany(source, [topic])
-    await deleteMany(target, [mirrored])
+    await tidyUp(context, job, [mirrored])
   }
 }
 

@@ -9,7 +9,7 @@ import { onceover } from "../peers/onceover.ts"
 import { type Mirror, targetTopic } from "../peers/peer.ts"
 import { openProgress } from "../progress.ts"
 import type { Measured, ScalePoint, Scales } from "../results.ts"
-import { makeJob, watchTree } from "../run.ts"
+import { makeJob, tidyUp, watchTree } from "../run.ts"
 import { makeShape } from "../shape.ts"
 import { median } from "../stats.ts"
 import { doubtsAfter, type Load, startLoad } from "../steadyLoad.ts"
@@ -70,7 +70,7 @@ const measurePoint = async (context: Context, mode: "consumer" | "share", place:
   } finally {
     await load?.stop()
     await started?.stop()
-    await Promise.all([deleteMany(source, job.topics), deleteMany(target, mirrored)])
+    await Promise.all([deleteMany(source, job.topics), tidyUp(context, job, mirrored)])
   }
 }
 

@@ -6,7 +6,7 @@ import { mirrorMaker } from "../peers/mirrorMaker.ts"
 import { onceover } from "../peers/onceover.ts"
 import { type Mirror, type Peer, targetTopic } from "../peers/peer.ts"
 import type { Measured, Starts } from "../results.ts"
-import { makeJob } from "../run.ts"
+import { makeJob, tidyUp } from "../run.ts"
 import { makeShape } from "../shape.ts"
 import { createMany, deleteMany, withAdmin } from "../topics.ts"
 import type { Context } from "./context.ts"
@@ -56,7 +56,7 @@ export const measureStart = async (context: Context, peer: Peer, run?: string): 
   } finally {
     await mirror.stop()
     await deleteMany(source, [topic])
-    await deleteMany(target, [targetTopic(job.run, topic)])
+    await tidyUp(context, job, [targetTopic(job.run, topic)])
   }
 }
 
