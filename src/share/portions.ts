@@ -69,7 +69,8 @@ export class Portions {
     }
     if (given.length > 0) this.#answers = (this.#answers + 1) % (ROUND + 1)
     if (asked.of === "behind") return
-    const { size } = asked.partitions
+    // Of the turn, with those that were left out of it.
+    const size = Math.min(this.#size, ready.size)
     const full = isFull(given, maxBytes)
     // Those that are fetched by themselves need no room among the others.
     const [first, ...others] = given.filter(({ key }) => !this.#behind.has(key))
