@@ -109,6 +109,8 @@ describe("a fetch session", () => {
       const session = new FetchSession(1_000)
       const broker = new Broker()
       const states = [0, 1, 2, 3, 4, 5].map((n) => partition(n))
+      // The same objects from request to request, as the fetcher gives them.
+      const all = asking(states)
       let made = 0
       for (const { anew, asked, fate, moved } of steps) {
         for (const n of moved) (states[n] as PartitionState).position++
@@ -117,7 +119,7 @@ describe("a fetch session", () => {
           for (const n of [anew, anew + 2, anew + 4]) (states[n] as PartitionState).topicId = `topic ${made}`
         }
         const now = asked.map((n) => states[n] as PartitionState)
-        const request = session.request(asking(now))
+        const request = session.request(asked.map((n) => all[n] as Asked))
         if (fate === "lost") {
           session.failed()
           continue

@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto"
 import fc from "fast-check"
 import { assert, describe, it } from "vitest"
 import { copyDelivery } from "../../src/mirror/copy.ts"
@@ -173,6 +174,23 @@ describe("small batches that follow each other", () => {
     assert.deepStrictEqual(await counts(61 + 4 * (size - 61)), [4, 2])
     assert.deepStrictEqual(await counts(0), [1, 1, 1, 1, 1, 1])
   })
+
+  it.for(["zstd", "gzip", "lz4"] as const)(
+    "go as they came where they are small only as stored, in %s",
+    async (codec) => {
+      const outputsOf = async (unfolded: number) => {
+        const value = randomBytes(4_000).toString("base64").padEnd(unfolded)
+        const batches = Array.from({ length: 6 }, (_, n) => storedBatch([rec(n, value)], codec))
+        const { units } = await copyDelivery(delivery([[0, 5]], batches), plain)
+        return { batches, outputs: units.flatMap(({ outputs }) => outputs.map(({ bytes }) => bytes)) }
+      }
+      assert.lengthOf((await outputsOf(16_000)).outputs, 1)
+      for (const unfolded of [100_000, 500_000]) {
+        const { batches, outputs } = await outputsOf(unfolded)
+        assert.deepStrictEqual(outputs, batches)
+      }
+    }
+  )
 
   it("are several batches where they unfold to much: none of what a reader has to hold is larger for it", async () => {
     const large = "x".repeat(1_400_000)

@@ -23,4 +23,23 @@ describe.for(["consumer", "share"])("a flow of many partitions in %s mode", (mod
         assert.deepStrictEqual([...asked].filter(([, times]) => times >= PARTITIONS), [])
       }
     })))
+
+  it.live("takes the backlog of one among quiet ones in a few fetches", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const world = yield* makeFlowWorld({ "group.protocol": mode })
+      world.east.createTopic("orders", { partitions: PARTITIONS })
+      // An even share of an answer has room for one of them.
+      const values = Array.from({ length: 200 }, (_, n) => `${n}`.padEnd(20_000))
+      for (const value of values) world.append("orders", 7, value)
+      let fetches = 0
+      world.east.faults(({ apiName }) => {
+        const mirrored = world.west.state.topics.get("east.orders")?.partitions[7]?.log.batches.at(-1)?.view.lastOffset
+        const isUnderWay = mirrored !== undefined && mirrored < values.length - 1
+        if (isUnderWay && ["Fetch", "ShareFetch"].includes(apiName)) fetches++
+        return null
+      })
+      yield* world.runAs({}, { untilCaughtUp: true })
+      assert.deepStrictEqual(world.values("east.orders"), values.toSorted())
+      assert.isBelow(fetches, 50)
+    })))
 })

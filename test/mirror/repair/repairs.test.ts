@@ -20,6 +20,24 @@ const USUAL = {
 }
 
 describe("looking for what the group gave up", () => {
+  it.effect.each([[1, 6], [10_000, 2]] as const)(
+    "with %i partitions is done %i times in the first half minute",
+    ([partitions, times]) =>
+      Effect.scoped(Effect.gen(function*() {
+        let looks = 0
+        const repairs = yield* makeRepairs({
+          ...USUAL,
+          partitions: () => partitions,
+          cluster: yield* (yield* makeEmbedded()).cluster("repair"),
+          standings: Effect.as(Effect.sync(() => looks++), []),
+          knowledge: Effect.succeed({ of: () => ({ done: [], undecided: [] }), isAway: () => false })
+        })
+        yield* Effect.forkScoped(repairs.run, { startImmediately: true })
+        yield* TestClock.adjust("31 seconds")
+        assert.strictEqual(looks, times)
+      }))
+  )
+
   it.effect("a partition that cannot be read now keeps no other from its repair", () =>
     Effect.scoped(Effect.gen(function*() {
       const embedded = yield* makeEmbedded()

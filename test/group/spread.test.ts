@@ -1,0 +1,33 @@
+/** How much of each partition an answer holds, from a fake cluster, in virtual time. */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { at, reads, world } from "./world.ts"
+
+const MIB = 1024 * 1024
+
+/** Reads partitions that each hold batches of these sizes. Gives the bytes of partition 0 in the answers after its first. */
+const piecesOf = (partitions: number, sizes: ReadonlyArray<number>) =>
+  Effect.gen(function*() {
+    const w = yield* world({ topics: { t: partitions }, brokers: 1 }, { maxBufferedBytes: 8 * MIB })
+    const all = Array.from({ length: partitions }, (_, n) => n)
+    for (const n of all) sizes.forEach((size, offset) => w.cluster.append("t", n, [`${offset}`.padEnd(size)]))
+    yield* w.group.assign(...all.map((n) => at(n)))
+    for (const n of all) {
+      yield* reads(w, `t-${n}`, sizes.length)
+      assert.deepStrictEqual(w.seen.get(`t-${n}`)?.map(Number), [...sizes.keys()])
+    }
+    return w.pieces.filter(({ partition }) => partition === 0).slice(1).map(({ bytes }) => bytes)
+  })
+
+const batches = (count: number, bytes: number) => Array<number>(count).fill(bytes)
+
+describe("an answer's room", () => {
+  it.effect("is shared among partitions that are behind", () =>
+    Effect.map(piecesOf(4, batches(130, 100_000)), ([, second = Infinity]) => assert.isAtMost(second, 1.1 * MIB)))
+
+  it.effect("is all for one that is behind alone", () =>
+    Effect.map(piecesOf(1, batches(130, 100_000)), ([, second = 0]) => assert.isAbove(second, 3 * MIB)))
+
+  it.effect("is not cut into parts of one large batch and a half", () =>
+    Effect.map(piecesOf(4, batches(18, 700_000)), ([, second = 0]) => assert.isAbove(second, 3 * MIB)))
+})
