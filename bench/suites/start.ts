@@ -56,7 +56,9 @@ export const measureStart = async (context: Context, peer: Peer, run?: string): 
   } finally {
     await mirror.stop()
     await deleteMany(source, [topic])
-    await tidyUp(context, job, [targetTopic(job.run, topic)])
+    const mirrored = [targetTopic(job.run, topic)]
+    // The ledger of a flow that was there before is what the next start is measured with.
+    await (run === undefined ? tidyUp(context, job, mirrored) : deleteMany(target, mirrored))
   }
 }
 

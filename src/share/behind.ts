@@ -27,6 +27,13 @@ const PATIENCE = 2
 export const isFull = (given: ReadonlyArray<Given>, maxBytes: number): boolean =>
   given.reduce((sum, { bytes }) => sum + bytes, 0) >= maxBytes / 2
 
+/**
+ * How often in a row a partition has to fill its share: to ask for fewer changes the whole session. A lone batch that fits says
+ * little, since one that keeps up gives the same.
+ */
+const signsNeeded = ({ batchBytes, bytes }: Given, share: number): number =>
+  bytes === batchBytes && bytes <= share ? 16 : 2
+
 interface Member {
   /** How many of its batches an answer has room for. */
   readonly batches: number
@@ -40,8 +47,8 @@ const memberOf = ({ batchBytes }: Given, maxBytes: number): Member => ({
 })
 
 export class Behind {
-  /** Those that filled their share when they were last asked. Once is no sign: to ask for fewer changes the whole session. */
-  readonly #filled = new Set<string>()
+  /** How often in a row partitions have filled their share. */
+  readonly #filled = new Map<string, number>()
   /** In turn. */
   readonly #members = new Map<string, Member>()
   /** Of `IN_A_ROW`. */
@@ -73,7 +80,9 @@ export class Behind {
    */
   others(partitions: Partitions): Partitions {
     if (!this.#haveGiven) return partitions
-    const others = new Map([...partitions].filter(([key]) => !this.has(key)))
+    const others = new Map(
+      [...partitions].filter(([key]) => (this.#members.get(key)?.batches ?? Infinity) >= partitions.size)
+    )
     return others.size > 0 ? others : partitions
   }
 
@@ -85,9 +94,19 @@ export class Behind {
       const member = this.#members.get(key)
       const one = given.find((of) => of.key === key)
       this.#members.delete(key)
+      this.#filled.delete(key)
       if (one !== undefined && one.bytes > maxBytes / ready.size) this.#members.set(key, memberOf(one, maxBytes))
       else if (member !== undefined && member.modest < PATIENCE) {
         this.#members.set(key, { ...member, modest: member.modest + 1 })
+      }
+    }
+  }
+
+  /** What came of those that had given nothing for long. Where that was for the size of their batches, it would go on so. */
+  answeredSilent(ready: Partitions, given: ReadonlyArray<Given>, maxBytes: number): void {
+    for (const one of given) {
+      if (ready.size > FEW && one.batchBytes > maxBytes / ready.size) {
+        this.#members.set(one.key, memberOf(one, maxBytes))
       }
     }
   }
@@ -96,13 +115,15 @@ export class Behind {
   answered(ready: Partitions, asked: Partitions, given: ReadonlyArray<Given>, maxBytes: number): void {
     this.#left = IN_A_ROW
     this.#haveGiven = false
-    const filling = given.filter(({ batchBytes, bytes }) => bytes + batchBytes > maxBytes / asked.size)
-    const again = asked.size > FEW ? filling.filter(({ key }) => this.#filled.has(key)) : []
+    const share = maxBytes / asked.size
+    const filling = given.filter(({ batchBytes, bytes }) => bytes + batchBytes > share)
+      .map((one) => ({ one, times: (this.#filled.get(one.key) ?? 0) + 1 }))
+    const again = asked.size > FEW ? filling.filter(({ one, times }) => times >= signsNeeded(one, share)) : []
     // Where all are busy, each has its turn anyway.
     if (isFull(given, maxBytes)) this.#members.clear()
-    else for (const one of again) this.#members.set(one.key, memberOf(one, maxBytes))
+    else for (const { one } of again) this.#members.set(one.key, memberOf(one, maxBytes))
     for (const key of this.#members.keys()) if (!ready.has(key)) this.#members.delete(key)
-    for (const key of this.#filled) if (asked.has(key) || !ready.has(key)) this.#filled.delete(key)
-    for (const { key } of filling) this.#filled.add(key)
+    for (const key of this.#filled.keys()) if (asked.has(key) || !ready.has(key)) this.#filled.delete(key)
+    for (const { one, times } of filling) this.#filled.set(one.key, times)
   }
 }

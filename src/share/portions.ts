@@ -61,14 +61,14 @@ export class Portions {
   ): void {
     if (this.#answers === 0 && given.length > 0) this.#silent = new Set(ready.keys())
     for (const { key } of given) this.#silent.delete(key)
-    if (asked.of === "behind") this.#behind.answeredAlone(ready, asked.partitions, given, maxBytes)
-    else this.#behind.answered(ready, asked.partitions, given, maxBytes)
     if (asked.of === "silent") {
+      this.#behind.answeredSilent(ready, given, maxBytes)
       this.#answers = given.length === 0 ? 0 : ROUND - AGAIN
       return
     }
     if (given.length > 0) this.#answers = (this.#answers + 1) % (ROUND + 1)
-    if (asked.of === "behind") return
+    if (asked.of === "behind") return this.#behind.answeredAlone(ready, asked.partitions, given, maxBytes)
+    this.#behind.answered(ready, asked.partitions, given, maxBytes)
     // Of the turn, with those that were left out of it.
     const size = Math.min(this.#size, ready.size)
     const full = isFull(given, maxBytes)

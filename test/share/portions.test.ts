@@ -52,6 +52,27 @@ const logsOf = (logs: ReadonlyArray<ReadonlyArray<number>>): Logs => {
   return new Map(logs.map((log, n) => [keys[n] as string, [...log]]))
 }
 
+/** 1,200 fetches, each of which finds the same in a partition. Counts batches by partition, fetches of a part, and empty ones. */
+const steadily = (count: number, logOf: (partition: number) => ReadonlyArray<number>) => {
+  const ready = partitionsOf(count)
+  const busy = [...ready].filter(([, { partition }]) => logOf(partition).length > 0)
+  const portions = new Portions()
+  const found = { batches: Array<number>(count).fill(0), parts: 0, empty: 0 }
+  for (let fetches = 0; fetches < 1_200; fetches++) {
+    const asked = portions.next(ready)
+    const logs = new Map(busy.map(([key, { partition }]) => [key, [...logOf(partition)]]))
+    const given = fetch(logs, new Map([...ready].filter(([key]) => asked.partitions.has(key))))
+    portions.answered(ready, asked, given, MAX_BYTES)
+    for (const { batchBytes, bytes, key } of given) {
+      const n = ready.get(key)?.partition ?? 0
+      found.batches[n] = (found.batches[n] ?? 0) + bytes / batchBytes
+    }
+    if (asked.isPart) found.parts++
+    if (given.length === 0) found.empty++
+  }
+  return found
+}
+
 describe("which partitions a fetch asks for", () => {
   it("is all of them while they are some dozens and their batches are small", () => {
     const logs = logsOf(Array.from({ length: 32 }, () => Array.from({ length: 200 }, () => 100)))
@@ -118,6 +139,19 @@ describe("which partitions a fetch asks for", () => {
       assert.isFalse(asked.isPart)
       portions.answered(ready, asked, [{ key, bytes: 7, batchBytes: 7 }], MAX_BYTES)
     }
+  })
+
+  it("is shared between two that are behind with large batches, where a third always comes first", () => {
+    const { batches } = steadily(12, (n) => n === 3 ? [16] : n === 1 || n === 5 ? Array<number>(9).fill(1_000) : [])
+    assert.isAbove(batches[5] ?? 0, (batches[1] ?? 0) / 2)
+  })
+
+  it("is seldom less than all for one that keeps up with batches of most of a share", () => {
+    assert.isBelow(steadily(1_000, (n) => n === 3 ? [5] : []).parts, 300)
+  })
+
+  it("seldom leaves out the only ones that have something, where locks let them give little at once", () => {
+    assert.isBelow(steadily(32, (n) => n < 3 ? [100, 100] : []).empty, 30)
   })
 
   it("leaves no room that is nearly a batch in each share", () => {

@@ -180,7 +180,8 @@ class Repairing implements Repairs {
     })
   }
 
-  get #lookAtAll(): Effect.Effect<void, WireError | BindingStopped> {
+  /** Gives whether nothing is missing anywhere. */
+  get #lookAtAll(): Effect.Effect<boolean, WireError | BindingStopped> {
     return Effect.gen({ self: this }, function*() {
       const waiting = this.#waiting
       const all = yield* this.#options.standings
@@ -194,6 +195,7 @@ class Repairing implements Repairs {
         this.#waiting = this.#waiting.filter((other) => other !== one)
         Deferred.doneUnsafe(one.found, Effect.succeed(reasons))
       }
+      return open.length === 0
     })
   }
 
@@ -209,7 +211,9 @@ class Repairing implements Repairs {
           log("info", `records that the share group gave up cannot be looked for now: ${looked.failure.message}`)
         }
         if (this.#under.size > 0 || this.#waiting.length > 0) waitMs = FIRST_WAIT_MS
-        else waitMs = Math.max(waitMs, Math.min(intervalMs, partitions() * WAIT_MS_A_PARTITION))
+        else if (looked._tag === "Success" && looked.success) {
+          waitMs = Math.max(waitMs, Math.min(intervalMs, partitions() * WAIT_MS_A_PARTITION))
+        }
         yield* Effect.timeoutOption(wanted, waitMs)
       }
     })
