@@ -7,6 +7,7 @@ import { at as inBatch } from "../wire/batch/recordBatch.ts"
 import { kafkaError } from "../wire/kafkaErrors.ts"
 import type { shareFetch } from "../wire/messages/shareFetch.ts"
 import type { ResponseOf } from "../wire/schema.ts"
+import { size } from "../wire/ranges.ts"
 import { leaseOf } from "../wire/recordMemory.ts"
 import { nowMs } from "../wire/retry.ts"
 import { backoffMs, type BrokerLink, type ShareCore } from "./core.ts"
@@ -179,7 +180,10 @@ const acquire = (
   })
   supersede(core, hold)
   link.book.add(hold)
-  link.waiting = true
+  link.waiting = {
+    bytes: (link.waiting?.bytes ?? 0) + (partition.records?.length ?? 0),
+    records: (link.waiting?.records ?? 0) + size(ranges)
+  }
   core.arrivals.push(hold)
 }
 

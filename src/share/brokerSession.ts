@@ -7,9 +7,10 @@
  * So a lock is never lost to a fetch, and an acknowledgement waits for one long poll at most.
  *
  * Behind a large answer one more fetch goes out before a poll asks, so that records come while others are written. To a broker
- * that is far away a fetch goes right behind acknowledgements, without their answer.
+ * that is far away a fetch goes right behind acknowledgements, without their answer. While partitions are asked in turns
+ * (portions.ts) and give little, fetches follow each other without a poll: a lane that gets little waits before it polls again.
  *
- * Not polling is how a consumer is held still: but for that one answer nothing is fetched, locks are renewed for as long
+ * Not polling is how a consumer is held still: but for these answers nothing is fetched, locks are renewed for as long
  * as it takes, and no delivery is spent. Where brokers cannot renew (before Kafka 4.2, or share.renew.acknowledge.enable=false)
  * the locks run out: releasing them just before would spend the same one delivery of each record, and might give up a
  * record whose acknowledgement was about to come.
@@ -56,6 +57,14 @@ export const readyPartitions = (
   return { ready, nextMs }
 }
 
+/** What a fetch is to ask for; null: nobody asks, or enough waits for the next poll. */
+const demandOn = (core: ShareCore, { ahead, portions, waiting }: BrokerLink): Demand | null => {
+  const demand = core.demand ?? ahead
+  if (demand === null || waiting === null) return demand
+  const isLittle = waiting.bytes < demand.maxBytes / 4 && waiting.records < demand.maxRecords
+  return portions.isInTurns && isLittle ? demand : null
+}
+
 /** What to do next. Pure but for expiring locks. */
 export const nextStep = (core: ShareCore, link: BrokerLink, nowMs: number): Step => {
   if (link.closing) return { kind: "close" }
@@ -67,8 +76,8 @@ export const nextStep = (core: ShareCore, link: BrokerLink, nowMs: number): Step
   if (renewals.length > 0) return { kind: "renew", holds: renewals }
   const { ready, nextMs: pausedUntilMs } = readyPartitions(core, link, nowMs)
   let nextMs = pausedUntilMs
-  const demand = core.demand ?? link.ahead
-  if (demand !== null && !link.waiting && ready.size > 0 && core.failure === null) {
+  const demand = demandOn(core, link)
+  if (demand !== null && ready.size > 0 && core.failure === null) {
     const portion = link.portions.next(ready)
     // A partition that is named with an acknowledgement is fetched too, and would take its share of the room. And where
     // locks are what is short, the answer would come with the first partition that has some again, and hold no other.
@@ -143,11 +152,11 @@ const acknowledgeAndFetch = Effect.fnUntraced(function*(core: ShareCore, link: B
   const said = yield* Effect.forkChild(sendAcknowledge(core, link, [], () => hasLeft = true), {
     startImmediately: true
   })
-  const demand = core.demand ?? link.ahead
+  const demand = demandOn(core, link)
   const { ready } = readyPartitions(core, link, yield* nowMs)
   // What still waits (for a quota, a connection, for where the broker is) could be overtaken, and the session be lost.
   const isUnderWay = hasLeft && said.pollUnsafe() === undefined
-  if (!isUnderWay || demand === null || link.waiting || link.closing || ready.size === 0 || core.failure !== null) {
+  if (!isUnderWay || demand === null || link.closing || ready.size === 0 || core.failure !== null) {
     return yield* Fiber.join(said)
   }
   yield* sendFetch(core, link, { kind: "fetch", demand, ready, portion: link.portions.next(ready) }, said)
@@ -191,7 +200,7 @@ const sendFetch = Effect.fnUntraced(
       maxWaitMs,
       minBytes: 1,
       maxBytes,
-      maxRecords: demand.maxRecords,
+      maxRecords: demand.maxRecords - (link.waiting?.records ?? 0),
       batchSize: demand.maxRecords,
       topics: byTopic(
         named.values(),
@@ -226,6 +235,7 @@ const sendFetch = Effect.fnUntraced(
       if (isAhead && behind === null) link.vainAhead = VAIN_AHEAD
     }
     link.portions.answered(ready, portion, given, maxBytes)
+    if (link.portions.isInTurns) link.ahead = demand
     yield* applyFetch(core, link, { plan, named, acks, requestedAtMs }, answer.success)
   }
 )

@@ -55,7 +55,8 @@ export interface ShareConsumer {
   /**
    * What brokers have for us, as soon as one has anything; empty after `maxWaitMs`. Brokers are asked in parallel.
    * `maxRecords` and `maxBytes` are per broker and may be exceeded by one batch, as brokers do not cut batches; of a broker that
-   * is far away twice the bytes are asked for (reach.ts).
+   * is far away twice the bytes are asked for (reach.ts), and where partitions are asked in turns
+   * a quarter more may come.
    */
   readonly poll: (limits: Demand) => Effect.Effect<ReadonlyArray<Acquired>, ShareError | WireError>
   /**
@@ -201,8 +202,8 @@ const poll = Effect.fnUntraced(
 const takeArrivals = (core: ShareCore, limits: Demand): ReadonlyArray<Hold> => {
   const arrived = core.arrivals.splice(0)
   for (const link of core.links.values()) {
-    if (link.waiting && link.isRich) link.ahead = limits
-    link.waiting = false
+    if (link.waiting !== null && link.isRich) link.ahead = limits
+    link.waiting = null
     // Who is woken goes on at once.
     if (link.ahead !== null) link.wake.openUnsafe()
   }
@@ -269,7 +270,7 @@ const releaseAll = (core: ShareCore): Effect.Effect<void> =>
     core.arrivals.length = 0
     const tickets: Array<AckTicket> = []
     for (const link of core.links.values()) {
-      link.waiting = false
+      link.waiting = null
       link.ahead = null
       for (const hold of link.book.holds) if (hold.held.length > 0) tickets.push(unattended(core, hold, "release"))
     }

@@ -94,8 +94,8 @@ export class BrokerLink {
   wanted: ReadonlyMap<string, TopicIdPartition> = new Map()
   /** Partitions that are left out of fetches until then, and how often in a row. */
   readonly paused = new Map<string, { untilMs: number; times: number }>()
-  /** An answer that no poll has taken yet: no further fetch until then. */
-  waiting = false
+  /** Of answers that no poll has taken yet; null: there is none. */
+  waiting: { readonly bytes: number; readonly records: number } | null = null
   /** The last records came in a large answer: more are likely to be there, and to wait for the locks of these. */
   isRich = false
   /** Nothing is fetched until then, or until an acknowledgement is answered: what is held takes all locks. */

@@ -33,6 +33,12 @@ export class Portions {
   #silent = new Set<string>()
   #answers = 0
   readonly #behind = new Behind()
+  #isInTurns = false
+
+  /** The last answer does not stand for all partitions: others may have records that only a further fetch brings. */
+  get isInTurns(): boolean {
+    return this.#isInTurns
+  }
 
   next(ready: ReadonlyMap<string, TopicIdPartition>): Portion {
     if (this.#answers >= ROUND) {
@@ -71,6 +77,7 @@ export class Portions {
     this.#behind.answered(ready, asked.partitions, given, maxBytes)
     // Of the turn, with those that were left out of it.
     const size = Math.min(this.#size, ready.size)
+    this.#isInTurns = size < ready.size
     const full = isFull(given, maxBytes)
     // Those that are fetched by themselves need no room among the others.
     const [first, ...others] = given.filter(({ key }) => !this.#behind.has(key))
@@ -78,6 +85,7 @@ export class Portions {
       const largest = others.reduce((a, b) => b.batchBytes > a.batchBytes ? b : a, first)
       if (largest.batchBytes > maxBytes / size) {
         this.#size = Math.max(1, Math.floor(maxBytes / largest.batchBytes))
+        this.#isInTurns = this.#size < ready.size
         // Of one that has just had its turn there may be more, and of all others too.
         this.#from = [...ready.keys()].indexOf(largest.key) + (asked.isPart ? 1 : 0)
         return

@@ -28,14 +28,14 @@ const filled = ({ batchBytes, batches, partitions }: Omit<Filled, "maxBytes">) =
     return embedded
   })
 
-const memberOf = (embedded: Embedded, maxBytes: number) =>
+const memberOf = (embedded: Embedded, maxBytes: number, fetchMs = 0) =>
   Effect.gen(function*() {
     let fetches = 0
     let acknowledgements = 0
     embedded.faults(({ apiName }) => {
       if (apiName === "ShareFetch") fetches++
       if (apiName === "ShareAcknowledge") acknowledgements++
-      return null
+      return fetchMs === 0 || apiName !== "ShareFetch" ? null : { kind: "delay", requestMs: 0, answerMs: fetchMs }
     })
     const cluster = yield* embedded.cluster("worker")
     const consumer = yield* makeShareConsumer({ cluster, groupId: "g", topics: ["in"], mode: "explicit" })
@@ -101,6 +101,27 @@ describe("a member's fetches", () => {
       }
       assert.isBelow(pieces, partitions * batches / 6)
     })))
+
+  it.effect.each([
+    { claim: "all of them", every: 40, maxRecords: 1_000, least: 5, most: 5 },
+    { claim: "no more records than a poll asks for", every: 40, maxRecords: 2, least: 3, most: 3 },
+    { claim: "no more bytes than about an answer", every: 1, maxRecords: 1_000, least: 2, most: 26 }
+  ])(
+    "batches that only turns bring come without further polls: $claim",
+    ({ every, least, maxRecords, most }) =>
+      Effect.scoped(Effect.gen(function*() {
+        const embedded = yield* filled({ partitions: 200, batches: 0, batchBytes: 0 })
+        for (let n = 0; n < 200; n += every) embedded.append("in", n, [{ value: "x".repeat(5_000) }])
+        const { consumer, fetches } = yield* memberOf(embedded, 0, 1)
+        assert.lengthOf(yield* passing(consumer.poll({ maxWaitMs: 500, maxBytes: 100_000, maxRecords })), 1)
+        yield* passing(Effect.sleep(5_000))
+        assert.isAtLeast(consumer.holding().length, least)
+        assert.isAtMost(consumer.holding().length, most)
+        const before = fetches()
+        yield* passing(Effect.sleep(5_000))
+        assert.strictEqual(fetches(), before, "and then the broker is left alone")
+      }))
+  )
 
   it.effect("while a large answer is worked on the next one comes, and no more than that", () =>
     Effect.scoped(Effect.gen(function*() {
