@@ -22,6 +22,7 @@ import {
 import type { CopyUnit, Output } from "./copyUnit.ts"
 import type { Delivery, Settlement } from "./delivery.ts"
 import { withAnswers } from "./answers.ts"
+import { byDelivery, type Finished } from "./finished.ts"
 import { ABORTED, BEHIND, CAREFUL_MS, type LaneContext } from "./laneContext.ts"
 import type { LaneNotes, Written } from "./offsets/laneNotes.ts"
 import { deliveryWithin } from "./pending.ts"
@@ -46,14 +47,6 @@ export const whyNot = (outcome: WriteOutcome): string => {
 
 /** How long a lane that fails, or is interrupted, waits for the end of a transaction, milliseconds: the target may be away. */
 export const LAST_END_MS = 5_000
-
-/** What is finished once the transaction is committed. */
-export interface Finished {
-  readonly delivery: Delivery
-  readonly settlements: ReadonlyArray<Settlement>
-  /** For counting; null for what was not mirrored (skipped, dead-lettered). */
-  readonly unit: CopyUnit | null
-}
 
 /** One open transaction of a lane. */
 export class Writing {
@@ -201,14 +194,7 @@ const committed = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, finished:
     lane.parts.events.mirrored(delivery, unit, now)
     giveMemoryBack(unit)
   }
-  const byDelivery = new Map<Delivery, Array<Settlement>>()
-  for (const { delivery, settlements } of finished) {
-    const list = byDelivery.get(delivery)
-    if (list === undefined) byDelivery.set(delivery, [...settlements])
-    else for (const settlement of settlements) list.push(settlement)
-  }
-  for (const [delivery, settlements] of byDelivery) {
-    settlements.sort((a, b) => a.first - b.first)
+  for (const [delivery, settlements] of byDelivery(finished)) {
     if (lane.parts.binding.settlesItself) {
       const confirmed = size(rangeSet(settlements))
       lane.parts.events.settled(delivery, settlements, { confirmed, refused: 0, reason: null }, now)
@@ -226,12 +212,8 @@ const undone = <E>(
   { doomed, finished }: Pick<Writing, "doomed" | "finished">,
   reason: string
 ): void => {
-  const byDelivery = new Map<Delivery, Array<Settlement>>()
-  for (const { delivery, settlements } of finished) {
-    byDelivery.set(delivery, [...(byDelivery.get(delivery) ?? []), ...settlements])
-  }
   // The last one first: each goes before what its partition holds, and in the end they are in their order.
-  for (const [delivery, settlements] of [...byDelivery].reverse()) {
+  for (const [delivery, settlements] of byDelivery(finished).toReversed()) {
     const again = deliveryWithin(delivery, rangeSet(settlements))
     lane.pending.addFirst({ kind: "copy", delivery: again, reason })
   }
@@ -245,7 +227,7 @@ const undone = <E>(
 const stagedType = (type: Settlement["type"]): NonNullable<StagedRange["type"]> => type === "release" ? "accept" : type
 
 const stagedRanges = ({ finished }: Writing): ReadonlyArray<StagedRange> =>
-  finished.flatMap(({ delivery, settlements }) =>
+  byDelivery(finished).flatMap(([delivery, settlements]) =>
     sourceRanges(delivery, settlements).map((range, n) => ({
       ...range,
       type: stagedType(settlements[n]?.type ?? "accept")
