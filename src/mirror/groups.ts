@@ -8,6 +8,7 @@ import { passThroughVerdict } from "../wire/batch/passThrough.ts"
 import { type OffsetRange, rangeSet } from "../wire/ranges.ts"
 import { type DeliveredBatch, type Delivery, lastOffsetOf } from "./delivery.ts"
 import { smallAmong } from "./smallBatches.ts"
+import { keepSpecimen } from "../wire/specimens.ts"
 
 /** A batch, and which of its offsets are ours: ascending and disjoint, one range at least. */
 export interface Part {
@@ -54,6 +55,7 @@ class Cursor {
     return parts
   }
 }
+keepSpecimen(new Cursor([]))
 
 /** Puts batches and gaps into groups, in their order. */
 class Groups {
@@ -92,13 +94,14 @@ class Groups {
     this.#open = small ? group : null
   }
 }
+keepSpecimen(new Groups(0, () => false))
 
 /**
  * All offsets of the delivery's ranges, in groups. `decodes`: every batch has to be decoded. `joinBytes`: how large what is
  * joined may be, bytes; 0: nothing is joined.
  */
 export const groupsOf = (delivery: Delivery, decodes: boolean, joinBytes: number): ReadonlyArray<Group> => {
-  const groups = new Groups(joinBytes, smallAmong(decodes ? [] : delivery.batches))
+  const groups = new Groups(joinBytes, smallAmong(decodes || joinBytes === 0 ? [] : delivery.batches))
   // Ranges that touch become one: two deliveries' worth of one batch may have different delivery counts.
   const ranges = rangeSet(delivery.ranges)
   const cursor = new Cursor(ranges)

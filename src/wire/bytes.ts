@@ -9,6 +9,7 @@
  * through these cursors on the pass-through path; where brokers tell one, it is rounded.)
  */
 import { Schema } from "effect"
+import { keepSpecimen } from "./specimens.ts"
 
 /** Bytes that are not what Kafka's protocol says they are, or a value that the protocol cannot carry. */
 export class ProtocolError extends Schema.TaggedError<ProtocolError>()("ProtocolError", {
@@ -116,6 +117,7 @@ export class ByteReader {
     }
   }
 }
+keepSpecimen(new ByteReader(Buffer.alloc(0)))
 
 const uvarintSize = (value: number): number => {
   let size = 1
@@ -224,3 +226,4 @@ export class ByteWriter {
     return this.#done
   }
 }
+keepSpecimen(new ByteWriter())

@@ -17,6 +17,7 @@
  */
 import { endOf, exactRun, looseRun, type Place, type Run, targetEndOf } from "./run.ts"
 import { RunTable } from "./runTable.ts"
+import { keepSpecimen } from "../../wire/specimens.ts"
 
 /** The part of a run that spans [first, last]. */
 const part = (run: Run, first: number, last: number): Run =>
@@ -222,3 +223,4 @@ export class Runs {
     this.#runs.replace(0, at, thinned)
   }
 }
+keepSpecimen(new Runs())

@@ -12,6 +12,7 @@
  */
 import { ProtocolError } from "../bytes.ts"
 import { crc32c } from "./crc32c.ts"
+import { keepSpecimen } from "../specimens.ts"
 
 /** Where each field of a batch begins, in bytes. */
 export const at = {
@@ -143,6 +144,7 @@ export class BatchView {
     return crc32c(this.buffer, this.start + at.attributes, this.start + this.sizeInBytes) === this.crc
   }
 }
+keepSpecimen(new BatchView(Buffer.alloc(0), 0))
 
 const refuseMagic = (magic: number, position: number): never => {
   throw new ProtocolError({

@@ -6,6 +6,7 @@
  * ends early is a ProtocolError. 64-bit values are exact.
  */
 import { ProtocolError } from "../bytes.ts"
+import { keepSpecimen } from "../specimens.ts"
 
 /** Reads record bodies. Byte fields are slices of the buffer. */
 export class RecordReader {
@@ -94,6 +95,7 @@ export class RecordReader {
     return length === -1 ? null : this.buffer.subarray(this.position - length, this.position)
   }
 }
+keepSpecimen(new RecordReader(Buffer.alloc(0)))
 
 /** How many bytes `value` takes, a 32-bit signed integer. */
 export const varintSize = (value: number): number => {
