@@ -12,14 +12,8 @@
 import { Effect, FiberHandle, Option, Result } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
-import {
-  LATE_RIGHT_MS,
-  newMemberId,
-  QUICK_HEARTBEATS,
-  sameNames,
-  untilNextMs,
-  untilToldAgainMs
-} from "../wire/heartbeats.ts"
+import { LATE_RIGHT_MS, newMemberId, QUICK_HEARTBEATS, untilNextMs, untilToldAgainMs } from "../wire/heartbeats.ts"
+import { sameList } from "../wire/sameList.ts"
 import { consumerGroupHeartbeat } from "../wire/messages/consumerGroupHeartbeat.ts"
 import { backoffCeilingMs, nowMs, passesByItself } from "../wire/retry.ts"
 import type { ResponseOf } from "../wire/schema.ts"
@@ -131,7 +125,7 @@ class Member implements MemberOf {
 
 /** An empty list is never told: who subscribes to nothing leaves. */
 const isTold = ({ toldTopics, topics }: Member): boolean =>
-  topics.length === 0 || (toldTopics !== null && sameNames(toldTopics, topics))
+  topics.length === 0 || (toldTopics !== null && sameList(toldTopics, topics))
 
 const send = (member: Member, epoch: number, timeoutMs = HEARTBEAT_TIMEOUT_MS): Effect.Effect<Heartbeat, WireError> => {
   const { own, topics } = member

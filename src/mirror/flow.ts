@@ -8,7 +8,7 @@ import type { ResolvedConfig } from "../config/types.ts"
 import type { BindingStopped } from "../txn/binding.ts"
 import { doneEnd, doneIn } from "../txn/ledger/positions.ts"
 import type { WireError } from "../wire/errors.ts"
-import { sameNames } from "../wire/heartbeats.ts"
+import { sameList } from "../wire/sameList.ts"
 import { nowMs } from "../wire/retry.ts"
 import { makeControlLog } from "./control/controlLog.ts"
 import { standingsOf } from "./control/groupSync.ts"
@@ -106,7 +106,7 @@ const lane = (running: Running, n: number): Effect.Effect<void, LaneError | Lane
       () => Effect.sync(() => running.sources.delete(source))
     )
     // To join may take a minute: a look at the topics that has found others meanwhile did not know of this lane.
-    if (!sameNames(topics, running.topics.names)) yield* source.subscribe(running.topics.names)
+    if (!sameList(topics, running.topics.names)) yield* source.subscribe(running.topics.names)
     // After the source, so closed before it: a transaction ends before what it stands for is given back.
     const binding = yield* running.chosen.candidate.make({ name, member: () => source.member?.() ?? null })
     const notes = running.offsets?.laneNotes() ?? null

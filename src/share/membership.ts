@@ -8,7 +8,8 @@
  */
 import { Effect, Result } from "effect"
 import { BrokerError, isOwnMistake, type WireError } from "../wire/errors.ts"
-import { LATE_RIGHT_MS, QUICK_HEARTBEATS, sameNames, untilNextMs, untilToldAgainMs } from "../wire/heartbeats.ts"
+import { LATE_RIGHT_MS, QUICK_HEARTBEATS, untilNextMs, untilToldAgainMs } from "../wire/heartbeats.ts"
+import { sameList } from "../wire/sameList.ts"
 import { shareGroupHeartbeat } from "../wire/messages/shareGroupHeartbeat.ts"
 import type { ResponseOf } from "../wire/schema.ts"
 import { nowMs } from "../wire/retry.ts"
@@ -97,7 +98,7 @@ export const heartbeat = Effect.fnUntraced(
     const epoch = core.memberEpoch
     const topics = core.subscription
     if ((yield* nowMs) >= state.tellAgainMs) state.sentTopics = null
-    const changed = epoch === 0 || state.sentTopics === null || !sameNames(state.sentTopics, topics)
+    const changed = epoch === 0 || state.sentTopics === null || !sameList(state.sentTopics, topics)
     const result = yield* Effect.result(send(core, epoch, changed ? topics : null, HEARTBEAT_TIMEOUT_MS))
     if (Result.isFailure(result)) {
       const error = result.failure

@@ -36,7 +36,3 @@ export const LATE_RIGHT_MS = 30_000
 
 /** Milliseconds until topics that were refused for a missing right are told again, after so many refusals in a row. */
 export const untilToldAgainMs = (refusals: number): number => backoffCeilingMs(refusals - 1, 1_000, 60_000)
-
-/** Whether a list of topics is the one that the coordinator has heard already. */
-export const sameNames = (a: ReadonlyArray<string>, b: ReadonlyArray<string>): boolean =>
-  a.length === b.length && a.every((name, i) => name === b[i])

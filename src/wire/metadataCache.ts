@@ -10,6 +10,7 @@
 import type { BrokerNode, PartitionMetadata, TopicMetadata } from "./cluster.ts"
 import { BrokerError } from "./errors.ts"
 import { metadata } from "./messages/metadata.ts"
+import { sameList } from "./sameList.ts"
 import { type ResponseOf, ZERO_UUID } from "./schema.ts"
 import { isAnotherTopic } from "./topicId.ts"
 
@@ -24,12 +25,9 @@ interface CachedTopic {
   readonly atMs: number
 }
 
-const sameNodes = (a: ReadonlyArray<number>, b: ReadonlyArray<number>): boolean =>
-  a.length === b.length && a.every((node, n) => node === b[n])
-
 const isSame = (a: PartitionMetadata, b: PartitionMetadata): boolean =>
-  a.leader === b.leader && a.leaderEpoch === b.leaderEpoch && sameNodes(a.replicas, b.replicas) &&
-  sameNodes(a.isr, b.isr)
+  a.leader === b.leader && a.leaderEpoch === b.leaderEpoch && sameList(a.replicas, b.replicas) &&
+  sameList(a.isr, b.isr)
 
 /** What has not changed stays: else each look at thousands of partitions leaves as much old garbage. */
 const newer = ({ partitions }: TopicMetadata, now: PartitionMetadata): PartitionMetadata => {

@@ -7,6 +7,7 @@
 import { Effect } from "effect"
 import type { BindingStopped } from "../binding.ts"
 import type { Producer } from "../producer.ts"
+import { allToEnd } from "./reader.ts"
 import { type DecidedAt, noteReader, slotsOf, writeDone, writeEntries } from "./regime.ts"
 import type { WorkerLedger } from "./worker.ts"
 
@@ -33,6 +34,6 @@ export const adoptProgress = (
     const problem = (yield* writeDone(ledger, producer, slots)) ??
       (yield* writeEntries(producer, ledger.topic.name, noteReader(ledger.readers).partition, [begun]))
     if (problem !== null) return null
-    yield* Effect.forEach(ledger.readers, (reader) => reader.toEnd, { discard: true })
+    yield* allToEnd(ledger.readers)
     return true
   })

@@ -28,7 +28,7 @@ import { Ends, MARKER_MS } from "./ends.ts"
 import { ensureLedgerTopic } from "./ledgerTopic.ts"
 import { LedgerTransaction, type TransactionLane } from "./ledgerTransaction.ts"
 import { type Mutations, NO_MUTATIONS } from "./mutations.ts"
-import type { LedgerReader } from "./reader.ts"
+import { allToEnd, type LedgerReader } from "./reader.ts"
 import { claimsOf, sortClaim } from "./rules.ts"
 import type { OpenEntry } from "./tail.ts"
 import { openWorker, partitionOfSlot, sharedWhileUsed, type WorkerLedger, type WorkerOptions } from "./worker.ts"
@@ -105,15 +105,11 @@ class LedgerLane implements TransactionLane {
       yield* this.#ends.rescue
       yield* this.#ends.ask
       yield* Effect.mapError(this.#producer.init, (error) => stopped(error.message))
-      yield* this.#toEnd
+      yield* allToEnd(this.#worker.readers)
       const settled = yield* this.#ends.settle
-      if (settled || (yield* this.#inherit)) yield* this.#toEnd
+      if (settled || (yield* this.#inherit)) yield* allToEnd(this.#worker.readers)
       this.#unsettled = false
     })
-  }
-
-  get #toEnd(): Effect.Effect<void, BindingStopped> {
-    return Effect.forEach(this.#worker.readers, (reader) => reader.toEnd, { discard: true })
   }
 
   /** All markers of this id should be in the ledger now. */

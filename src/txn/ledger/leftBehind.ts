@@ -22,6 +22,7 @@ import {
   writeMarker
 } from "./hanging.ts"
 import { knownTransactions } from "./lastRuns.ts"
+import { allToEnd } from "./reader.ts"
 import type { WorkerLedger } from "./worker.ts"
 
 export interface LeftBehindOptions {
@@ -101,7 +102,7 @@ export const endLeftBehind = (
     const { open } = yield* openTransactions(cluster, purpose, places.map((at) => ({ ...at, producerId: null })))
     if (open.length === 0) return
     const known = yield* knownTransactions(cluster, flow)
-    for (const reader of readers) yield* reader.toEnd
+    yield* allToEnd(readers)
     for (const at of open) {
       const owner = known.find(({ binding, producerId }) => binding === "ledger" && producerId === at.producerId)
       if (owner !== undefined && isLeft(at, owner.transactionalId)) yield* endOne(options, at, owner.transactionalId)

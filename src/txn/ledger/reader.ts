@@ -36,6 +36,10 @@ export interface LedgerReader {
   readonly nudge: () => void
 }
 
+/** R8 for all partitions of a ledger. */
+export const allToEnd = (readers: ReadonlyArray<LedgerReader>): Effect.Effect<void, BindingStopped> =>
+  Effect.forEach(readers, (reader) => reader.toEnd, { discard: true })
+
 export interface ReaderOptions {
   readonly log: LedgerLog
   /** For messages. */

@@ -18,7 +18,7 @@ import type { Producer } from "../producer.ts"
 import { ledgerBatches } from "./batches.ts"
 import { type LedgerEntry, type NoteEntry, slotKey } from "./entry.ts"
 import type { SourcePartition } from "./positions.ts"
-import type { LedgerReader } from "./reader.ts"
+import { allToEnd, type LedgerReader } from "./reader.ts"
 import { claimsOf } from "./rules.ts"
 import type { Away, SlotDone } from "./tail.ts"
 import { partitionOfSlot, type WorkerLedger } from "./worker.ts"
@@ -137,7 +137,7 @@ export const comeBack = <E>(parts: ReturnParts<E>): Effect.Effect<Returned, Bind
     const problem = (yield* writeDone(ledger, producer, adopted)) ??
       (yield* note(ledger, producer, { kind: "back", after: away.last }))
     if (problem !== null) return still(problem)
-    yield* Effect.forEach(ledger.readers, (one) => one.toEnd, { discard: true })
+    yield* allToEnd(ledger.readers)
     if (reader.tail().away !== null) return still("another worker has just begun without the ledger")
     return { kind: "back", adopted: sizeOf(adopted), since: away.binding } as const
   })
