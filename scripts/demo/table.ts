@@ -31,10 +31,10 @@ const rows = (result: DemoResult): ReadonlyArray<readonly [name: string, value: 
     [
       "duplicates prevented",
       number(result.duplicatesPrevented),
-      "delivered again, found mirrored, by the workers' metrics"
+      "often 0: it takes a kill between a commit and its acknowledgement"
     ],
     ["guarantee in force", guarantee.effective ?? "unknown", ""],
-    ["binding in force", guarantee.binding ?? "none", ""]
+    ["binding in force", guarantee.binding ?? "none", "what ties acknowledgements to the target's transactions"]
   ]
 }
 
