@@ -1,7 +1,8 @@
 /**
- * `npm run bench:soak -- --minutes M [--mode consumer,share] [--rate N]`: mirrors at constant load, and how their memory
- * grows; both modes side by side on the same records. Prints a line a minute, and at the end the growth in MB an hour with its
- * noise, without the first quarter of an hour. Writes .work/bench/soak.json, which `npm run bench -- --publish` puts beside its own figures.
+ * `npm run bench:soak -- --minutes M [--mode consumer,share] [--rate N] [--partitions N]`: mirrors at constant load,
+ * and how their memory grows; both modes side by side on the same records. Prints a line a minute, and at the end the growth
+ * in MB an hour with its noise, without the first quarter of an hour.
+ * Writes .work/bench/soak.json, which `npm run bench -- --publish` puts beside its own figures.
  * Ends with 1 when a mirror lost records, or grows (growth.ts).
  */
 import { setTimeout as delay } from "node:timers/promises"
@@ -21,16 +22,17 @@ import { createMany } from "./topics.ts"
 const values = scriptOptions({
   minutes: { type: "string", default: "60" },
   mode: { type: "string", default: "consumer,share" },
-  rate: { type: "string", default: "500" }
+  rate: { type: "string", default: "500" },
+  partitions: { type: "string", default: "4" }
 }, process.argv.slice(2))
 const minutes = Number(values.minutes)
 const rate = Number(values.rate)
+const partitions = Number(values.partitions)
 const modes = (["consumer", "share"] as const).filter((mode) => values.mode.split(",").includes(mode))
 
 const say = (line: string): void => void process.stdout.write(`${line}\n`)
 
 const SAMPLE_MS = 5_000
-const PARTITIONS = 4
 
 interface Soaking {
   readonly peer: Peer
@@ -53,8 +55,11 @@ const watch = async (all: ReadonlyArray<Soaking>): Promise<void> => {
       if (!mirror.running()) throw new Error(`${peer.name} ended by itself: ${mirror.output().slice(-3_000)}`)
       const { cpuSeconds, rssMb } = usage()
       points.push([minute, rssMb])
-      anonymous.push([minute, anonymousMb(mirror.pid)])
-      words.push(`${peer.name} ${rssMb.toFixed(1)} MB, ${cpuSeconds.toFixed(1)} CPU s so far`)
+      const ownMb = anonymousMb(mirror.pid)
+      anonymous.push([minute, ownMb])
+      words.push(
+        `${peer.name} ${rssMb.toFixed(1)} MB (${ownMb.toFixed(1)} without files), ${cpuSeconds.toFixed(1)} CPU s so far`
+      )
     }
     if (minute >= told + 1) say(`  minute ${++told}: ${words.join("; ")}`)
   }
@@ -72,19 +77,19 @@ const soak = async (session: Session): Promise<number> => {
   const before = { date: new Date().toISOString(), commit: commit(), cpu: processor(), load: load() }
   const begun = performance.now()
   const [source, target] = await session.clusters()
-  const shape = makeShape({ name: "soak", partitions: PARTITIONS }, 1)
+  const shape = makeShape({ name: "soak", partitions }, 1)
   const all: Array<Soaking> = []
   for (const mode of modes) {
     const peer = onceover({ mode })
     const job = makeJob({ session, source, target }, shape, peer)
-    if (all.length === 0) await createMany(source, job.topics, PARTITIONS)
-    await createMany(target, job.topics.map((topic) => targetTopic(job.run, topic)), PARTITIONS)
+    if (all.length === 0) await createMany(source, job.topics, partitions)
+    await createMany(target, job.topics.map((topic) => targetTopic(job.run, topic)), partitions)
     all.push({ peer, job, mirror: await peer.start(job), points: [], anonymous: [] })
   }
   const records = await startLoad({
     cluster: source,
     topics: all[0]?.job.topics ?? [],
-    partitions: PARTITIONS,
+    partitions,
     recordsPerSecond: rate
   })
   say(`${modes.join(" and ")} mode: ${rate} records of 1 KB a second for ${minutes} minutes`)
@@ -115,7 +120,9 @@ process.once("SIGINT", () => stop(130))
 process.once("SIGTERM", () => stop(143))
 let code = 1
 try {
-  if (modes.length === 0 || !(minutes > 0) || !(rate > 0)) throw new Error("--mode consumer,share --minutes N --rate N")
+  if (modes.length === 0 || !(minutes > 0) || !(rate > 0) || !(Number.isInteger(partitions) && partitions > 0)) {
+    throw new Error("--mode consumer,share --minutes N --rate N --partitions N")
+  }
   code = await soak(session)
 } catch (error) {
   process.stderr.write(`bench:soak: ${(error as Error).message}\n`)
