@@ -232,7 +232,8 @@ const sendFetch = Effect.fnUntraced(
       }
     } else if (isBrief && !portion.isPart) {
       link.lockedOutUntilMs = (yield* nowMs) + core.options.fetchMaxWaitHeldMs
-      if (isAhead && behind === null) link.vainAhead = VAIN_AHEAD
+      // Turns end with an answer that has nothing, however many locks there are.
+      if (isAhead && behind === null && !link.portions.isInTurns) link.vainAhead = VAIN_AHEAD
     }
     link.portions.answered(ready, portion, given, maxBytes)
     if (link.portions.isInTurns) link.ahead = demand

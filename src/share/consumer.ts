@@ -71,8 +71,6 @@ export interface ShareConsumer {
   readonly keep: (acquired: Acquired, ranges: ReadonlyArray<OffsetRange>) => Effect.Effect<void>
   /** Whether a partition is left out of fetches although it is assigned. What is held of it stays, and is renewed. */
   readonly rest: (topic: string, partition: number, resting: boolean) => Effect.Effect<void>
-  /** RELEASE for all that is held, acknowledged by the brokers; bounded by `closeTimeoutMs`. */
-  readonly releaseAll: Effect.Effect<void>
   /** All that is held, delivered or not. */
   readonly holding: () => ReadonlyArray<Acquired>
 }
@@ -174,7 +172,6 @@ const consumerOf = (core: ShareCore, mode: "explicit" | "implicit"): ShareConsum
         if (resting) core.resting.add(name)
         else if (core.resting.delete(name)) core.wakeAll()
       }),
-    releaseAll: releaseAll(core),
     holding: () => [...core.links.values()].flatMap((link) => [...link.book.holds])
   }
 }
@@ -254,28 +251,15 @@ const acknowledge = (
   Effect.suspend(() => Deferred.await(enqueue(core, holdOf(acquired), parts).done))
 
 /** Sends an acknowledgement nobody waits for; its outcome is an event. */
-const unattended = (core: ShareCore, hold: Hold, type: "accept" | "release"): AckTicket =>
+const acceptUnseen = (core: ShareCore, hold: Hold): void => {
+  if (hold.held.length === 0) return
   enqueue(
     core,
     hold,
-    hold.held.map((r) => ({ ...r, type })),
+    hold.held.map((r) => ({ ...r, type: "accept" })),
     (results) => core.emit({ kind: "acknowledged", topic: hold.topic, partition: hold.partition, results })
   )
-const acceptUnseen = (core: ShareCore, hold: Hold): void => {
-  if (hold.held.length > 0) unattended(core, hold, "accept")
 }
-
-const releaseAll = (core: ShareCore): Effect.Effect<void> =>
-  Effect.suspend(() => {
-    core.arrivals.length = 0
-    const tickets: Array<AckTicket> = []
-    for (const link of core.links.values()) {
-      link.waiting = null
-      link.ahead = null
-      for (const hold of link.book.holds) if (hold.held.length > 0) tickets.push(unattended(core, hold, "release"))
-    }
-    return Effect.forEach(tickets, (ticket) => Deferred.await(ticket.done), { discard: true, concurrency: "unbounded" })
-  }).pipe(Effect.timeoutOption(core.options.closeTimeoutMs), Effect.asVoid)
 
 /** The orderly end; a finalizer, so uninterruptible, so bounded. */
 const close = (core: ShareCore, fibers: FiberSet.FiberSet<void, never>): Effect.Effect<void> =>

@@ -31,8 +31,8 @@ export type AckBatchesInFlight = ReadonlyMap<string, ReadonlyArray<AckUnit>>
 
 /**
  * The session is gone, and with it all that was held in it. Its connection is closed: that makes the broker release
- * what it still believes to be ours, at once, instead of when the locks end. `acks`: those of the request that found
- * it out; whoever waits for one hears of it when the loss is already on record.
+ * what it still believes to be ours at once; only what is of partitions that the last fetch left out waits for its locks to end.
+ * `acks`: those of the request that found it out; whoever waits for one hears of it when the loss is already on record.
  */
 export const loseSession = Effect.fnUntraced(
   function*(

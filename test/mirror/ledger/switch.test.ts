@@ -148,7 +148,9 @@ const acceptOnly = (world: FlowWorld, first: number, last: number) =>
       acquired = yield* consumer.poll({ maxWaitMs: 1_000, maxBytes: 1_000_000, maxRecords: 100 })
     }
     for (const one of acquired) yield* consumer.acknowledge(one, [{ first, last, type: "accept" }])
-    yield* consumer.releaseAll
+    for (const got of consumer.holding()) {
+      yield* consumer.acknowledge(got, got.held.map((range) => ({ ...range, type: "release" })))
+    }
   }))
 
 describe("the first ledger of a flow whose group has come some way", () => {
