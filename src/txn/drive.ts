@@ -7,7 +7,7 @@
  */
 import { Cause, Effect, Exit, Queue, Random, Result } from "effect"
 import type { Cluster, TopicMetadata } from "../wire/cluster.ts"
-import { BrokerError, type WireError } from "../wire/errors.ts"
+import { BrokerError, type ConnectionError, type WireError } from "../wire/errors.ts"
 import { initProducerId } from "../wire/messages/initProducerId.ts"
 import { produce } from "../wire/messages/produce.ts"
 import { nowMs } from "../wire/retry.ts"
@@ -47,6 +47,8 @@ export interface Engine {
   readonly versions: { readonly min?: number; readonly max?: number }
   readonly onStall: (p: Partition, reason: string, now: number) => void
   readonly onRecover: (p: Partition) => void
+  /** Before a request, with those of its partitions whose last try failed. Where this fails, so does the request. */
+  readonly beforeRetry?: ((partitions: ReadonlyArray<Partition>) => Effect.Effect<void, ConnectionError>) | undefined
 }
 
 /** All that is open is in flight: nothing has to be asked for, or waited for, but answers. */
@@ -197,10 +199,17 @@ const lookUp = (cluster: Cluster, topics: ReadonlyArray<string>): Effect.Effect<
     )
   })
 
+const beforeSending = ({ beforeRetry, partitions }: Engine, { parts }: OutgoingRequest) => {
+  if (beforeRetry === undefined) return Effect.void
+  const failed = parts.map(({ slot: { item } }) => partitions.of(item.topic, item.partition))
+    .filter(({ attempts }) => attempts > 0)
+  return failed.length === 0 ? Effect.void : beforeRetry(failed)
+}
+
 const send = (engine: Engine, request: OutgoingRequest) => {
   const { cluster, purpose, settings: { requestTimeoutMs }, transactionalId, versions } = engine
   const highest = Math.min(versions.max ?? Infinity, request.allHaveIds ? Infinity : 12)
-  return cluster.request(
+  const sending = cluster.request(
     { kind: "broker", id: request.broker },
     produce,
     produceBody(request, transactionalId, requestTimeoutMs),
@@ -211,7 +220,11 @@ const send = (engine: Engine, request: OutgoingRequest) => {
       ...(versions.min === undefined ? {} : { minVersion: versions.min }),
       ...(Number.isFinite(highest) ? { maxVersion: highest } : {})
     }
-  ).pipe(Effect.exit, Effect.map((exit) => ({ kind: "answer" as const, request, exit })))
+  )
+  return Effect.andThen(beforeSending(engine, request), sending).pipe(
+    Effect.exit,
+    Effect.map((exit) => ({ kind: "answer" as const, request, exit }))
+  )
 }
 
 /** A fresh producer id, from any broker. The timeout in the request has no meaning without a transactional id. */

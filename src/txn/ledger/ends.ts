@@ -6,9 +6,10 @@
  * time in which a partition can have been without a leader unseen, also where the lane was busy with others. One transaction
  * close behind the other in a partition finds it alive, so the way that is hot asks nobody.
  */
-import { Effect } from "effect"
+import { Effect, Semaphore } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
-import { nowMs } from "../../wire/retry.ts"
+import { ConnectionError } from "../../wire/errors.ts"
+import { nowMs, passesByItself } from "../../wire/retry.ts"
 import { BindingStopped } from "../binding.ts"
 import type { TopicPartition } from "../coordinator.ts"
 import {
@@ -75,6 +76,8 @@ export class Ends {
   readonly #touched = new Map<string, Touched>()
   /** Looked at since this lane began. */
   readonly #known = new Set<string>()
+  /** A second marker would decide what was written behind the first. */
+  readonly #oneRetry = Semaphore.makeUnsafe(1)
   #last: Ending | null = null
   #againMs = 0
   /** The coordinator's word, before it was asked to begin anew. */
@@ -85,7 +88,7 @@ export class Ends {
   }
 
   /** Notes where a transaction writes. Gives those that are to be looked at before: `visit`. */
-  touch(by: Ending, places: ReadonlyArray<TopicPartition>): ReadonlyArray<TopicPartition> {
+  touch(by: Ending, places: ReadonlyArray<TopicPartition>, now: number): ReadonlyArray<TopicPartition> {
     const unseen: Array<TopicPartition> = []
     for (const { partition, topic } of places) {
       const at = { topic, partition }
@@ -94,7 +97,7 @@ export class Ends {
       if (touched?.by === by) continue
       const isUnseen = touched === undefined
         ? !this.#known.has(key)
-        : by.begunMs - touched.by.begunMs > CALM_MS
+        : now - touched.by.begunMs > CALM_MS
       this.#touched.set(key, {
         ...at,
         by,
@@ -187,6 +190,53 @@ export class Ends {
       return before === null ? this.#inherited(at, by.version) : this.#fateOf(before)
     }
     return Effect.asVoid(this.inherit(by.own.producerId, by.version, places, fateOf))
+  }
+
+  /**
+   * Before a first write to these is tried again: what it has waited out may be the outage that cost a committed transaction its
+   * marker. Once something lies behind that one, an abort loses the one or doubles the other (`rescue`). An aborted one is left to
+   * `behind`. Fails, with nothing sent, for as long as that cannot be seen to. Version 2 only: there the epoch tells whose records are open.
+   */
+  readonly beforeRetry = Effect.fnUntraced(
+    { self: this },
+    function*(this: Ends, places: ReadonlyArray<TopicPartition>): Effect.fn.Return<void, ConnectionError> {
+      const by = this.#last
+      if (by?.version !== 2) return
+      const names = new Set(places.map(nameOfPlace)).difference(by.first)
+      const doubtful = (yield* this.#doubtful(by)).filter((at) => names.has(nameOfPlace(at)))
+      if (doubtful.length > 0) yield* this.#oneRetry.withPermit(this.#endCommitted(by, doubtful))
+    }
+  )
+
+  #endCommitted(by: Ending, places: ReadonlyArray<Touched>): Effect.Effect<void, ConnectionError> {
+    const { cluster, log, purpose, transactionalId } = this.#options
+    const notYet = (what: string) =>
+      Effect.fail(new ConnectionError({ address: cluster.name, kind: "timeout", outcome: "unsent", what }))
+    const isCommitted = (at: OpenThere): boolean => {
+      const before = this.#touched.get(nameOfPlace(at))?.before
+      const fate = before?.own.epoch === at.epoch ? this.#fateOf(before) : this.#inherited(at, by.version)
+      return at.epoch < by.own.epoch && fate === "committed"
+    }
+    const look = Effect.flatMap(
+      Effect.suspend(() => openTransactions(cluster, purpose, places.map(asked))),
+      ({ open, silence }) => silence === undefined ? Effect.succeed(open.filter(isCommitted)) : notYet(silence)
+    )
+    return Effect.gen(function*() {
+      if ((yield* look).length === 0) return
+      const state = yield* standingOf(cluster, purpose, transactionalId)
+      if (state === null) return
+      if (state.transactionState.startsWith("Prepare")) {
+        return yield* notYet("the markers of the transaction before are still being written")
+      }
+      for (const at of yield* look) {
+        const what = `${hangingWords(cluster, at, transactionalId)}; it was committed`
+        const written = yield* Effect.result(writeMarker(cluster, purpose, at, true, by.version))
+        if (written._tag === "Success") log("warn", `${what}, which is written now`)
+        else if (passesByItself(written.failure)) return yield* notYet(written.failure.message)
+        // Without the right to it, the commit of this one is what ends both.
+        else log("warn", `${what}, and that cannot be written: ${written.failure.message}`)
+      }
+    })
   }
 
   /** Ends what the process before this one has left hanging in these. True: there was some. */

@@ -39,6 +39,8 @@ export interface Looked {
   readonly open: ReadonlyArray<OpenThere>
   /** Their leaders did not answer, or there is none now: to be asked again. */
   readonly later: ReadonlyArray<Asked>
+  /** Why, where a broker has not answered at all. */
+  readonly silence?: string | undefined
 }
 
 /** Of a question; whoever does not answer in it is asked again later. */
@@ -50,8 +52,16 @@ const byTopic = (partitions: ReadonlyArray<TopicPartition>) =>
     partitionIndexes: list.map(({ partition }) => partition)
   }))
 
+/** In words, where it is no broker's answer. */
+const silenceOf = (error: WireError): string | undefined => error._tag === "ConnectionError" ? error.message : undefined
+
 /** Of one leader. A partition that it may not or does not tell of (no right, an older broker) is taken for clean. */
-const askLeader = (cluster: Cluster, purpose: string, leader: number, asked: ReadonlyArray<Asked>) =>
+const askLeader = (
+  cluster: Cluster,
+  purpose: string,
+  leader: number,
+  asked: ReadonlyArray<Asked>
+): Effect.Effect<Looked> =>
   Effect.gen(function*() {
     const answer = yield* Effect.result(
       cluster.request({ kind: "broker", id: leader }, describeProducers, { topics: byTopic(asked) }, {
@@ -60,8 +70,8 @@ const askLeader = (cluster: Cluster, purpose: string, leader: number, asked: Rea
       })
     )
     if (Result.isFailure(answer)) {
-      const passes = answer.failure._tag === "ConnectionError"
-      return { open: [], later: passes ? asked : [] } satisfies Looked
+      const silence = silenceOf(answer.failure)
+      return { open: [], later: silence === undefined ? [] : asked, silence }
     }
     const open: Array<OpenThere> = []
     const later: Array<Asked> = []
@@ -91,7 +101,7 @@ const askLeader = (cluster: Cluster, purpose: string, leader: number, asked: Rea
         }
       }
     }
-    return { open, later } satisfies Looked
+    return { open, later }
   })
 
 /** Which of these have a transaction of that producer open. One try, of some seconds at most. */
@@ -102,13 +112,13 @@ export const openTransactions = (
 ): Effect.Effect<Looked> =>
   asked.length === 0 ? Effect.succeed({ open: [], later: [] }) : Effect.timeoutOrElse(look(cluster, purpose, asked), {
     duration: TIMEOUT_MS,
-    orElse: () => Effect.succeed({ open: [], later: asked })
+    orElse: () => Effect.succeed({ open: [], later: asked, silence: `no answer within ${TIMEOUT_MS} ms` })
   })
 
 const look = Effect.fnUntraced(
   function*(cluster: Cluster, purpose: string, asked: ReadonlyArray<Asked>): Effect.fn.Return<Looked> {
     const topics = yield* Effect.result(cluster.leaders([...new Set(asked.map(({ topic }) => topic))]))
-    if (Result.isFailure(topics)) return { open: [], later: asked }
+    if (Result.isFailure(topics)) return { open: [], later: asked, silence: silenceOf(topics.failure) }
     const leaderOf = (at: Asked) =>
       topics.success.get(at.topic)?.partitions.find((p) => p.partition === at.partition)?.leader ?? -1
     const byLeader = Map.groupBy(asked, (at) => Math.max(-1, leaderOf(at)))
@@ -119,7 +129,8 @@ const look = Effect.fnUntraced(
     })
     return {
       open: looked.flatMap(({ open }) => open),
-      later: [...later, ...looked.flatMap((one) => one.later)]
+      later: [...later, ...looked.flatMap((one) => one.later)],
+      silence: looked.find((one) => one.silence !== undefined)?.silence
     }
   }
 )

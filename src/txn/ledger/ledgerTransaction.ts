@@ -9,6 +9,7 @@
  */
 import { Effect } from "effect"
 import { format, rangeSet, size } from "../../wire/ranges.ts"
+import { nowMs } from "../../wire/retry.ts"
 import {
   BindingStopped,
   type BoundTransaction,
@@ -180,8 +181,10 @@ export class LedgerTransaction {
 
   #touch(batches: ReadonlyArray<Outgoing>): Effect.Effect<void, BindingStopped> {
     const { ends } = this.#lane
-    const unseen = ends.touch(this.#ending, batches)
-    return unseen.length === 0 ? Effect.void : ends.visit(this.#ending, unseen)
+    return Effect.flatMap(nowMs, (now) => {
+      const unseen = ends.touch(this.#ending, batches, now)
+      return unseen.length === 0 ? Effect.void : ends.visit(this.#ending, unseen)
+    })
   }
 
   #noteFirst(batches: ReadonlyArray<Outgoing>, outcomes: ReadonlyArray<ProduceOutcome>): void {
