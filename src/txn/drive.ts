@@ -10,11 +10,19 @@ import type { Cluster, TopicMetadata } from "../wire/cluster.ts"
 import { BrokerError, type ConnectionError, type WireError } from "../wire/errors.ts"
 import { initProducerId } from "../wire/messages/initProducerId.ts"
 import { produce } from "../wire/messages/produce.ts"
+import { nameOfPlace } from "../wire/partitionName.ts"
 import { nowMs } from "../wire/retry.ts"
 import type { ResponseOf } from "../wire/schema.ts"
 import type { Partition, Partitions } from "./partitions.ts"
 import { type ProducerError, ProducerRefused } from "./produceErrors.ts"
-import { type OutgoingRequest, produceBody } from "./produceRequest.ts"
+import {
+  NO_ANSWERS,
+  outgoing,
+  type OutgoingRequest,
+  produceBody,
+  type Withheld,
+  withRefusals
+} from "./produceRequest.ts"
 import { type Outgoing, type ProduceOutcome, ProduceRun } from "./produceRun.ts"
 import type { ProducerSettings } from "./producerSettings.ts"
 import type { Routes } from "./routes.ts"
@@ -30,6 +38,15 @@ type Event =
   | { readonly kind: "identity"; readonly exit: Exit.Exit<Identity, WireError> }
   | { readonly kind: "tick"; readonly at: number }
   | { readonly kind: "deadline" }
+
+/**
+ * Asked before each request, with its partitions and its timeout. Gives those that stay out of it, by name; where it fails, so does
+ * the request.
+ */
+export type BeforeWrite = (
+  partitions: ReadonlyArray<Partition>,
+  timeoutMs: number
+) => Effect.Effect<ReadonlyMap<string, Withheld>, ConnectionError>
 
 /** What a call needs of its producer. */
 export interface Engine {
@@ -47,8 +64,7 @@ export interface Engine {
   readonly versions: { readonly min?: number; readonly max?: number }
   readonly onStall: (p: Partition, reason: string, now: number) => void
   readonly onRecover: (p: Partition) => void
-  /** Before a request, with those of its partitions whose last try failed. Where this fails, so does the request. */
-  readonly beforeRetry?: ((partitions: ReadonlyArray<Partition>) => Effect.Effect<void, ConnectionError>) | undefined
+  readonly beforeWrite?: BeforeWrite | undefined
 }
 
 /** All that is open is in flight: nothing has to be asked for, or waited for, but answers. */
@@ -199,17 +215,10 @@ const lookUp = (cluster: Cluster, topics: ReadonlyArray<string>): Effect.Effect<
     )
   })
 
-const beforeSending = ({ beforeRetry, partitions }: Engine, { parts }: OutgoingRequest) => {
-  if (beforeRetry === undefined) return Effect.void
-  const failed = parts.map(({ slot: { item } }) => partitions.of(item.topic, item.partition))
-    .filter(({ attempts }) => attempts > 0)
-  return failed.length === 0 ? Effect.void : beforeRetry(failed)
-}
-
-const send = (engine: Engine, request: OutgoingRequest) => {
+const sendWhole = (engine: Engine, request: OutgoingRequest) => {
   const { cluster, purpose, settings: { requestTimeoutMs }, transactionalId, versions } = engine
   const highest = Math.min(versions.max ?? Infinity, request.allHaveIds ? Infinity : 12)
-  const sending = cluster.request(
+  return cluster.request(
     { kind: "broker", id: request.broker },
     produce,
     produceBody(request, transactionalId, requestTimeoutMs),
@@ -221,10 +230,25 @@ const send = (engine: Engine, request: OutgoingRequest) => {
       ...(Number.isFinite(highest) ? { maxVersion: highest } : {})
     }
   )
-  return Effect.andThen(beforeSending(engine, request), sending).pipe(
-    Effect.exit,
-    Effect.map((exit) => ({ kind: "answer" as const, request, exit }))
+}
+
+const sendWithout = (engine: Engine, request: OutgoingRequest, withheld: ReadonlyMap<string, Withheld>) => {
+  if (withheld.size === 0) return sendWhole(engine, request)
+  const rest = request.parts.filter(({ slot }) => !withheld.has(nameOfPlace(slot.item)))
+  const sent = rest.length === 0 ? Effect.succeed(NO_ANSWERS) : sendWhole(engine, outgoing(request.broker, rest))
+  return Effect.map(sent, (response) => withRefusals(response, request, withheld))
+}
+
+const send = (engine: Engine, request: OutgoingRequest) => {
+  const { beforeWrite, partitions, settings } = engine
+  const sent = beforeWrite === undefined ? sendWhole(engine, request) : Effect.flatMap(
+    beforeWrite(
+      request.parts.map(({ slot: { item } }) => partitions.of(item.topic, item.partition)),
+      settings.requestTimeoutMs
+    ),
+    (withheld) => sendWithout(engine, request, withheld)
   )
+  return Effect.map(Effect.exit(sent), (exit) => ({ kind: "answer" as const, request, exit }))
 }
 
 /** A fresh producer id, from any broker. The timeout in the request has no meaning without a transactional id. */

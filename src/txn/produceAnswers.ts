@@ -104,7 +104,7 @@ export const judgeProduce = (code: number): Verdict => {
   }
 }
 
-const NOT_ENOUGH_REPLICAS = 19
+export const NOT_ENOUGH_REPLICAS = 19
 export const CONCURRENT_TRANSACTIONS = 51
 
 /**

@@ -75,3 +75,36 @@ export const matchAnswers = (
     return [part, byName.get(partitionName(topic, partition)) ?? null]
   })
 }
+
+/** Why a partition's batch stays out of a request: one of Kafka's codes by which nothing was written, and words. */
+export interface Withheld {
+  readonly code: number
+  readonly detail: string
+}
+
+/** Of a request that had nothing left to send. */
+export const NO_ANSWERS: ResponseOf<typeof produce> = { responses: [], throttleTimeMs: 0, nodeEndpoints: [] }
+
+/** What was withheld is answered as by the broker, so that it is tried again, told of and left out like any refusal. */
+export const withRefusals = (
+  response: ResponseOf<typeof produce>,
+  { parts }: OutgoingRequest,
+  withheld: ReadonlyMap<string, Withheld>
+): ResponseOf<typeof produce> => {
+  const refusals = parts.flatMap(({ slot: { item: { partition, topic } }, topicId }) => {
+    const why = withheld.get(partitionName(topic, partition))
+    if (why === undefined) return []
+    const answer: Answer = {
+      index: partition,
+      errorCode: why.code,
+      errorMessage: why.detail,
+      baseOffset: -1,
+      logAppendTimeMs: -1,
+      logStartOffset: -1,
+      recordErrors: [],
+      currentLeader: { leaderId: -1, leaderEpoch: -1 }
+    }
+    return [{ name: topic, topicId, partitionResponses: [answer] }]
+  })
+  return { ...response, responses: [...response.responses, ...refusals] }
+}

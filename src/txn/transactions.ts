@@ -27,7 +27,7 @@ import { backOff, takeOver } from "./takeOver.ts"
 import { type Outcome, TransactionState } from "./transactionState.ts"
 import { nameOfPlace } from "../wire/partitionName.ts"
 
-export interface TransactionalOptions extends ProducerOptions, Pick<Engine, "beforeRetry"> {
+export interface TransactionalOptions extends ProducerOptions, Pick<Engine, "beforeWrite"> {
   /** Stable for a lane, and of no other live lane: the newer one fences the older. */
   readonly transactionalId: string
 }
@@ -77,7 +77,7 @@ class Transactions {
   readonly #added = new Map<string, Partition>()
   #version: 1 | 2 = 1
   readonly #onWaiting: (reason: string | null) => void
-  readonly #beforeRetry: Engine["beforeRetry"]
+  readonly #beforeWrite: Engine["beforeWrite"]
   /** Monotonic; when what waits was begun. */
   #sinceMs = 0
   #said: string | null = null
@@ -95,7 +95,7 @@ class Transactions {
       onWait: (reason) => this.#waits(reason)
     }
     this.#onWaiting = options.onWaiting ?? (() => {})
-    this.#beforeRetry = options.beforeRetry
+    this.#beforeWrite = options.beforeWrite
     this.#note = stallNotes(options, stalls)
   }
 
@@ -238,7 +238,7 @@ class Transactions {
       // Produce 12 and up would add partitions under version 2's rules; 11 and below would not add them at all.
       zeroFirst: this.#version === 2,
       versions: this.#version === 2 ? { min: 12 } : { max: 11 },
-      beforeRetry: this.#beforeRetry,
+      beforeWrite: this.#beforeWrite,
       ...this.#note
     }
   }

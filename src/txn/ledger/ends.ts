@@ -8,10 +8,12 @@
  */
 import { Effect, Semaphore } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
-import { ConnectionError } from "../../wire/errors.ts"
-import { nowMs, passesByItself } from "../../wire/retry.ts"
+import { nowMs } from "../../wire/retry.ts"
 import { BindingStopped } from "../binding.ts"
 import type { TopicPartition } from "../coordinator.ts"
+import type { BeforeWrite } from "../drive.ts"
+import type { Withheld } from "../produceRequest.ts"
+import { clearWay } from "./clearWay.ts"
 import {
   type Asked,
   type Decision,
@@ -53,6 +55,8 @@ interface Touched extends TopicPartition {
   readonly by: Ending
   /** The one before it, where nobody has looked since. */
   readonly before: Ending | null
+  /** The last one before it that is known to have written there: a partition that is away takes nothing of those that try. */
+  readonly writer: Ending | null
   /** It was to be looked at, and its leader did not answer. */
   readonly suspect: boolean
 }
@@ -71,13 +75,15 @@ export interface EndsOptions {
 
 type Fate = "committed" | "aborted" | null
 
+const NONE_WITHHELD = Effect.succeed<ReadonlyMap<string, Withheld>>(new Map())
+
 export class Ends {
   readonly #options: EndsOptions
   readonly #touched = new Map<string, Touched>()
   /** Looked at since this lane began. */
   readonly #known = new Set<string>()
   /** A second marker would decide what was written behind the first. */
-  readonly #oneRetry = Semaphore.makeUnsafe(1)
+  readonly #oneClearing = Semaphore.makeUnsafe(1)
   #last: Ending | null = null
   #againMs = 0
   /** The coordinator's word, before it was asked to begin anew. */
@@ -102,6 +108,7 @@ export class Ends {
         ...at,
         by,
         before: touched?.by ?? null,
+        writer: touched?.by.first.has(key) === true ? touched.by : touched?.writer ?? null,
         suspect: isUnseen || touched?.suspect === true
       })
       if (isUnseen) unseen.push(at)
@@ -163,7 +170,8 @@ export class Ends {
       const open = yield* this.find
       for (const at of open) {
         const { by } = this.#touched.get(nameOfPlace(at)) as Touched
-        yield* this.#end(at, this.#fateOf(by), by.version)
+        const writer = by.first.has(nameOfPlace(at)) ? by : this.#startedBy(at) ?? by
+        yield* this.#end(at, by.version === 2 ? this.#fateByEpoch(at) : this.#fateOf(writer), by.version)
         this.#touched.delete(nameOfPlace(at))
       }
       return open.length > 0
@@ -173,6 +181,29 @@ export class Ends {
   #fateOf(by: Ending): Fate {
     if (by.outcome === "committed" || by.outcome === "aborted") return by.outcome
     return by.entry ? this.#recorded(by.own, by.version) : "aborted"
+  }
+
+  /** Version 2: of the transaction that has written there last. */
+  #fateByEpoch(at: OpenThere): Fate {
+    const { before, by, writer } = this.#touched.get(nameOfPlace(at)) as Touched
+    const known = [by, before, writer].find((one) =>
+      one?.own.producerId === at.producerId && one.own.epoch === at.epoch
+    )
+    return known === undefined || known === null ? this.#inherited(at, 2) : this.#fateOf(known)
+  }
+
+  /** The earlier transaction whose records are the first that are open there, where their offset tells. */
+  #startedBy(at: OpenThere): Ending | null {
+    const { writer } = this.#touched.get(nameOfPlace(at)) as Touched
+    return writer?.first.get(nameOfPlace(at)) === at.start ? writer : null
+  }
+
+  /** Of what is open there since before the last transaction. */
+  #fateBefore(at: OpenThere): Fate {
+    const { before, by } = this.#touched.get(nameOfPlace(at)) as Touched
+    if (isEarlier(at, by)) return this.#fateByEpoch(at)
+    const earlier = this.#startedBy(at) ?? before
+    return earlier === null ? null : this.#fateOf(earlier)
   }
 
   #recorded(producing: Producing, version: 1 | 2): Fate {
@@ -187,56 +218,9 @@ export class Ends {
   visit(by: Ending, places: ReadonlyArray<TopicPartition>): Effect.Effect<void, BindingStopped> {
     const fateOf = (at: OpenThere): Fate => {
       const before = this.#touched.get(nameOfPlace(at))?.before ?? null
-      return before === null ? this.#inherited(at, by.version) : this.#fateOf(before)
+      return before === null ? this.#inherited(at, by.version) : this.#fateBefore(at)
     }
     return Effect.asVoid(this.inherit(by.own.producerId, by.version, places, fateOf))
-  }
-
-  /**
-   * Before a first write to these is tried again: what it has waited out may be the outage that cost a committed transaction its
-   * marker. Once something lies behind that one, an abort loses the one or doubles the other (`rescue`). An aborted one is left to
-   * `behind`. Fails, with nothing sent, for as long as that cannot be seen to. Version 2 only: there the epoch tells whose records are open.
-   */
-  readonly beforeRetry = Effect.fnUntraced(
-    { self: this },
-    function*(this: Ends, places: ReadonlyArray<TopicPartition>): Effect.fn.Return<void, ConnectionError> {
-      const by = this.#last
-      if (by?.version !== 2) return
-      const names = new Set(places.map(nameOfPlace)).difference(by.first)
-      const doubtful = (yield* this.#doubtful(by)).filter((at) => names.has(nameOfPlace(at)))
-      if (doubtful.length > 0) yield* this.#oneRetry.withPermit(this.#endCommitted(by, doubtful))
-    }
-  )
-
-  #endCommitted(by: Ending, places: ReadonlyArray<Touched>): Effect.Effect<void, ConnectionError> {
-    const { cluster, log, purpose, transactionalId } = this.#options
-    const notYet = (what: string) =>
-      Effect.fail(new ConnectionError({ address: cluster.name, kind: "timeout", outcome: "unsent", what }))
-    const isCommitted = (at: OpenThere): boolean => {
-      const before = this.#touched.get(nameOfPlace(at))?.before
-      const fate = before?.own.epoch === at.epoch ? this.#fateOf(before) : this.#inherited(at, by.version)
-      return at.epoch < by.own.epoch && fate === "committed"
-    }
-    const look = Effect.flatMap(
-      Effect.suspend(() => openTransactions(cluster, purpose, places.map(asked))),
-      ({ open, silence }) => silence === undefined ? Effect.succeed(open.filter(isCommitted)) : notYet(silence)
-    )
-    return Effect.gen(function*() {
-      if ((yield* look).length === 0) return
-      const state = yield* standingOf(cluster, purpose, transactionalId)
-      if (state === null) return
-      if (state.transactionState.startsWith("Prepare")) {
-        return yield* notYet("the markers of the transaction before are still being written")
-      }
-      for (const at of yield* look) {
-        const what = `${hangingWords(cluster, at, transactionalId)}; it was committed`
-        const written = yield* Effect.result(writeMarker(cluster, purpose, at, true, by.version))
-        if (written._tag === "Success") log("warn", `${what}, which is written now`)
-        else if (passesByItself(written.failure)) return yield* notYet(written.failure.message)
-        // Without the right to it, the commit of this one is what ends both.
-        else log("warn", `${what}, and that cannot be written: ${written.failure.message}`)
-      }
-    })
   }
 
   /** Ends what the process before this one has left hanging in these. True: there was some. */
@@ -254,15 +238,37 @@ export class Ends {
       if (first.open.length > 0 && !(yield* this.#isOver)) return false
       const { later, open } = first.open.length === 0 ? first : yield* openTransactions(cluster, purpose, all)
       for (const at of open) yield* this.#end(at, fateOf(at), version)
-      for (const at of all) {
-        if (later.includes(at)) continue
-        const touched = this.#touched.get(nameOfPlace(at))
-        this.#known.add(nameOfPlace(at))
-        if (touched !== undefined) this.#touched.set(nameOfPlace(at), { ...touched, suspect: false })
-      }
+      for (const at of all) if (!later.includes(at)) this.#seen(at)
       return open.length > 0
     })
   }
+
+  #seen(at: TopicPartition): void {
+    const touched = this.#touched.get(nameOfPlace(at))
+    this.#known.add(nameOfPlace(at))
+    if (touched !== undefined) this.#touched.set(nameOfPlace(at), { ...touched, suspect: false })
+  }
+
+  /**
+   * A first write waits where `visit` got no answer, and where it is tried again: what it has waited out may be the outage that
+   * cost a marker. An aborted transaction that hangs is left to `behind`.
+   */
+  readonly beforeWrite: BeforeWrite = (partitions, timeoutMs) =>
+    Effect.flatMap(nowMs, (now) => {
+      const by = this.#last
+      if (by?.version !== 2) return NONE_WITHHELD
+      const doubtful = () =>
+        partitions.filter(({ attempts, key }) => {
+          const at = this.#touched.get(key)
+          if (at?.by !== by || by.first.has(key)) return false
+          return at.suspect || (attempts > 0 && now - (at.before ?? by).begunMs > CALM_MS)
+        }).map(({ partition, topic }) => ({ topic, partition, producerId: by.own.producerId }))
+      if (doubtful().length === 0) return NONE_WITHHELD
+      const isCommitted = (at: OpenThere) => isEarlier(at, by) && this.#fateByEpoch(at) === "committed"
+      return this.#oneClearing.withPermit(Effect.suspend(() =>
+        clearWay({ ...this.#options, timeoutMs, isCommitted, onClear: (at) => this.#seen(at) }, doubtful())
+      ))
+    })
 
   /** Waits until the coordinator has no markers on their way. False: it does not say. */
   get #isOver(): Effect.Effect<boolean> {
@@ -293,8 +299,7 @@ export class Ends {
     function*(this: Ends, by: Ending): Effect.fn.Return<string | null> {
       const places = (yield* this.#doubtful(by)).filter((at) => by.first.has(nameOfPlace(at)))
       for (const at of yield* this.#hanging(places)) {
-        const { before } = this.#touched.get(nameOfPlace(at)) as Touched
-        if (before === null || this.#fateOf(before) !== "committed") {
+        if (this.#fateBefore(at) !== "committed") {
           return `an aborted transaction of this lane is still open in ${nameOfPlace(at)} (KAFKA-20734)`
         }
       }
@@ -312,10 +317,9 @@ export class Ends {
     return Effect.gen({ self: this }, function*() {
       const last = this.#last
       if (last === null || last.outcome === "committed" || last.outcome === "aborted") return
-      const places = (yield* this.#doubtful(last)).filter(({ before, topic }) =>
-        topic !== this.#options.ledgerTopic && before !== null && this.#fateOf(before) === "committed"
-      )
+      const places = (yield* this.#doubtful(last)).filter(({ topic }) => topic !== this.#options.ledgerTopic)
       for (const at of yield* this.#hanging(places)) {
+        if (this.#fateBefore(at) !== "committed") continue
         const { cluster, log, purpose, transactionalId } = this.#options
         const what = `${
           nameOfPlace(at)
@@ -344,8 +348,9 @@ export class Ends {
     const { cluster, purpose } = this.#options
     return Effect.map(openTransactions(cluster, purpose, places.map(asked)), ({ open }) =>
       open.filter((at) => {
-        const { before, by } = this.#touched.get(nameOfPlace(at)) as Touched
-        return at.start < (by.first.get(nameOfPlace(at)) ?? (before?.first.get(nameOfPlace(at)) ?? -1) + 1)
+        const { by, writer } = this.#touched.get(nameOfPlace(at)) as Touched
+        return isEarlier(at, by) ||
+          at.start < (by.first.get(nameOfPlace(at)) ?? (writer?.first.get(nameOfPlace(at)) ?? -1) + 1)
       }))
   }
 
@@ -371,5 +376,8 @@ export class Ends {
     })
   }
 }
+
+/** Whether the epoch shows that nothing of this transaction is there. */
+const isEarlier = (at: OpenThere, by: Ending): boolean => by.version === 2 && at.epoch < by.own.epoch
 
 const asked = ({ by, partition, topic }: Touched): Asked => ({ topic, partition, producerId: by.own.producerId })

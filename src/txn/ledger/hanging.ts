@@ -60,13 +60,14 @@ const askLeader = (
   cluster: Cluster,
   purpose: string,
   leader: number,
-  asked: ReadonlyArray<Asked>
+  asked: ReadonlyArray<Asked>,
+  timeoutMs: number
 ): Effect.Effect<Looked> =>
   Effect.gen(function*() {
     const answer = yield* Effect.result(
       cluster.request({ kind: "broker", id: leader }, describeProducers, { topics: byTopic(asked) }, {
         purpose,
-        timeoutMs: TIMEOUT_MS
+        timeoutMs
       })
     )
     if (Result.isFailure(answer)) {
@@ -104,19 +105,27 @@ const askLeader = (
     return { open, later }
   })
 
-/** Which of these have a transaction of that producer open. One try, of some seconds at most. */
+/** Which of these have a transaction of that producer open. One try, of `timeoutMs` at most. */
 export const openTransactions = (
   cluster: Cluster,
   purpose: string,
-  asked: ReadonlyArray<Asked>
+  asked: ReadonlyArray<Asked>,
+  timeoutMs = TIMEOUT_MS
 ): Effect.Effect<Looked> =>
-  asked.length === 0 ? Effect.succeed({ open: [], later: [] }) : Effect.timeoutOrElse(look(cluster, purpose, asked), {
-    duration: TIMEOUT_MS,
-    orElse: () => Effect.succeed({ open: [], later: asked, silence: `no answer within ${TIMEOUT_MS} ms` })
-  })
+  asked.length === 0 ?
+    Effect.succeed({ open: [], later: [] }) :
+    Effect.timeoutOrElse(look(cluster, purpose, asked, timeoutMs), {
+      duration: timeoutMs,
+      orElse: () => Effect.succeed({ open: [], later: asked, silence: `no answer within ${timeoutMs} ms` })
+    })
 
 const look = Effect.fnUntraced(
-  function*(cluster: Cluster, purpose: string, asked: ReadonlyArray<Asked>): Effect.fn.Return<Looked> {
+  function*(
+    cluster: Cluster,
+    purpose: string,
+    asked: ReadonlyArray<Asked>,
+    timeoutMs: number
+  ): Effect.fn.Return<Looked> {
     const topics = yield* Effect.result(cluster.leaders([...new Set(asked.map(({ topic }) => topic))]))
     if (Result.isFailure(topics)) return { open: [], later: asked, silence: silenceOf(topics.failure) }
     const leaderOf = (at: Asked) =>
@@ -124,9 +133,13 @@ const look = Effect.fnUntraced(
     const byLeader = Map.groupBy(asked, (at) => Math.max(-1, leaderOf(at)))
     const later = byLeader.get(-1) ?? []
     byLeader.delete(-1)
-    const looked = yield* Effect.forEach(byLeader, ([leader, list]) => askLeader(cluster, purpose, leader, list), {
-      concurrency: "unbounded"
-    })
+    const looked = yield* Effect.forEach(
+      byLeader,
+      ([leader, list]) => askLeader(cluster, purpose, leader, list, timeoutMs),
+      {
+        concurrency: "unbounded"
+      }
+    )
     return {
       open: looked.flatMap(({ open }) => open),
       later: [...later, ...looked.flatMap((one) => one.later)],

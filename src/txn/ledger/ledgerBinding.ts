@@ -207,7 +207,7 @@ const openLane = (
       cluster: options.target,
       purpose,
       transactionalId,
-      beforeRetry: (places) => ends.beforeRetry(places),
+      beforeWrite: (places, timeoutMs) => ends.beforeWrite(places, timeoutMs),
       onWaiting: (reason) => options.onWaiting?.(transactionalId, reason),
       ...(options.settings === undefined ? {} : { settings: options.settings }),
       ...(options.onStall === undefined ? {} : { onStall: options.onStall }),

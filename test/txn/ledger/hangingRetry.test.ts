@@ -2,15 +2,42 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
+import { describeProducers } from "../../../src/wire/messages/describeProducers.ts"
+import type { produce } from "../../../src/wire/messages/produce.ts"
+import type { RequestOf } from "../../../src/wire/schema.ts"
 import { writeTxnMarkers } from "../../../src/wire/messages/writeTxnMarkers.ts"
 import { passing } from "../../kit/passing.ts"
-import { batch, commit, losing, make, OTHER, OUT, refused, seen } from "./hangingWorld.ts"
+import { batch, commit, losing, make, OTHER, OUT, refused, seen, write } from "./hangingWorld.ts"
 
+const NOT_LEADER = 6
+const NOT_ENOUGH_REPLICAS = 19
 const FORBIDDEN = 31
 const RANGE = { topic: "orders", topicId: "AAECAwQFBgcICQoLDA0ODw", partition: 0, first: 2, last: 2 }
 
-/** v0 is committed, and hangs. The same producer's next transaction writes to `topic` while the target is away. */
-const inOutage = Effect.fnUntraced(function*(topic: string) {
+/** The answer to DescribeProducers of a broker that does not lead OUT. */
+const notLeading = (request: unknown) => {
+  const topics = (request as RequestOf<typeof describeProducers>).topics.map(({ name, partitionIndexes }) => ({
+    name,
+    partitions: partitionIndexes.map((partitionIndex) => ({
+      partitionIndex,
+      errorCode: name === OUT ? NOT_LEADER : 0,
+      errorMessage: null,
+      activeProducers: []
+    }))
+  }))
+  return { kind: "answer", response: { topics } } as const
+}
+
+const notTaking = (request: unknown) => {
+  const responses = (request as RequestOf<typeof produce>).topicData.map(({ partitionData, ...topic }) => ({
+    ...topic,
+    partitionResponses: partitionData.map(({ index }) => ({ index, errorCode: NOT_ENOUGH_REPLICAS, baseOffset: -1 }))
+  }))
+  return { kind: "answer", response: { responses } } as const
+}
+
+/** v0 is committed, and hangs. The same producer's next transaction writes to `topics` while the target is away. */
+const inOutage = Effect.fnUntraced(function*(...topics: ReadonlyArray<string>) {
   const { lane, target } = yield* make()
   target.createTopic(OTHER)
   const binding = yield* lane
@@ -18,7 +45,7 @@ const inOutage = Effect.fnUntraced(function*(topic: string) {
   yield* commit(binding, 1, OTHER)
   const transaction = yield* passing(binding.begin)
   target.faults(() => ({ kind: "refuse" }))
-  const writing = yield* Effect.forkChild(transaction.produce([batch("v2", topic)]))
+  const writing = yield* Effect.forkChild(transaction.produce(topics.map((topic) => batch("v2", topic))))
   yield* passing(Effect.sleep(5_000))
   const end = Effect.fnUntraced(function*(how: "abort" | "commit") {
     yield* transaction.stage([RANGE], [])
@@ -26,7 +53,7 @@ const inOutage = Effect.fnUntraced(function*(topic: string) {
     yield* TestClock.adjust(100)
     return seen(target)
   })
-  return { target, transaction, written: passing(Fiber.join(writing)), end }
+  return { binding, target, transaction, written: passing(Fiber.join(writing)), end }
 })
 
 describe("a transaction that waits for the target, behind a committed one whose marker was left out", () => {
@@ -54,6 +81,49 @@ describe("a transaction that waits for the target, behind a committed one whose 
         assert.deepStrictEqual(yield* end("abort"), ["v0"])
       }))
   )
+
+  it.effect.each([
+    { api: "DescribeProducers", answer: notLeading },
+    { api: "WriteTxnMarkers", answer: (request: unknown) => refused(request, NOT_ENOUGH_REPLICAS) }
+  ])(
+    "leaves the partition out, and no other, while it refuses $api",
+    ({ answer, api }) =>
+      Effect.scoped(Effect.gen(function*() {
+        const { end, target, written } = yield* inOutage(OUT, OTHER)
+        target.faults(({ apiName, request }) => apiName === api ? answer(request) : null)
+        assert.deepStrictEqual((yield* written).map((one) => one.ok || one.error._tag), ["PartitionBlocked", true])
+        target.faults(() => null)
+        assert.deepStrictEqual(yield* end("abort"), ["v0"])
+      }))
+  )
+
+  it.effect.each([0, 3])(
+    "does not pass its abort on to that one where it wrote nothing, nor do %i more",
+    (more) =>
+      Effect.scoped(Effect.gen(function*() {
+        const { binding, end, target, written } = yield* inOutage(OUT)
+        target.faults(({ apiName, request }) =>
+          apiName === "DescribeProducers" ? notLeading(request) : apiName === "Produce" ? notTaking(request) : null
+        )
+        yield* written
+        assert.strictEqual(yield* end("abort"), "readers wait at 0")
+        for (let n = 0; n < more; n++) yield* passing((yield* write(binding, 2)).abort)
+        target.faults(() => null)
+        yield* passing(Effect.sleep(15_000))
+        assert.deepStrictEqual(seen(target), ["v0"])
+      }))
+  )
+
+  it.effect("looks again where its first look gets no answer, in the next process", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { lane, target } = yield* make()
+      yield* Effect.scoped(Effect.flatMap(lane, (binding) => losing(target, [OUT], commit(binding, 0))))
+      const binding = yield* lane
+      target.control(describeProducers, () => ({ kind: "refuse" }))
+      yield* passing((yield* write(binding, 1)).abort)
+      yield* TestClock.adjust(100)
+      assert.deepStrictEqual(seen(target), ["v0"])
+    })))
 
   it.effect("looks also where it comes to the partition only afterwards", () =>
     Effect.scoped(Effect.gen(function*() {

@@ -41,6 +41,7 @@ export const make = (
         target: yield* target.cluster("worker"),
         flow: FLOW,
         patienceMs,
+        settings: { partitionPatienceMs: 3_000 },
         transactionalId: (name) => name,
         onStall,
         onRecover,
