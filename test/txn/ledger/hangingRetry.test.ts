@@ -109,7 +109,7 @@ describe("a transaction that waits for the target, behind a committed one whose 
         assert.strictEqual(yield* end("abort"), "readers wait at 0")
         for (let n = 0; n < more; n++) yield* passing((yield* write(binding, 2)).abort)
         target.faults(() => null)
-        yield* passing(Effect.sleep(15_000))
+        for (let n = 0; n < 300 && typeof seen(target) === "string"; n++) yield* TestClock.adjust(50)
         assert.deepStrictEqual(seen(target), ["v0"])
       }))
   )
