@@ -7,14 +7,15 @@
  */
 import { Cause, Effect, Exit, Queue, Random, Result } from "effect"
 import type { Cluster, TopicMetadata } from "../wire/cluster.ts"
-import { BrokerError, type ConnectionError, type WireError } from "../wire/errors.ts"
+import { BrokerError, type WireError } from "../wire/errors.ts"
 import { initProducerId } from "../wire/messages/initProducerId.ts"
 import { produce } from "../wire/messages/produce.ts"
 import { nameOfPlace } from "../wire/partitionName.ts"
 import { nowMs } from "../wire/retry.ts"
 import type { ResponseOf } from "../wire/schema.ts"
+import type { BeforeWrite } from "./gate.ts"
 import type { Partition, Partitions } from "./partitions.ts"
-import { type ProducerError, ProducerRefused } from "./produceErrors.ts"
+import { isProducerError, type ProducerError, ProducerRefused } from "./produceErrors.ts"
 import {
   NO_ANSWERS,
   outgoing,
@@ -32,21 +33,12 @@ type Event =
   | {
     readonly kind: "answer"
     readonly request: OutgoingRequest
-    readonly exit: Exit.Exit<ResponseOf<typeof produce>, WireError>
+    readonly exit: Exit.Exit<ResponseOf<typeof produce>, WireError | ProducerError>
   }
   | { readonly kind: "metadata"; readonly exit: Exit.Exit<ReadonlyArray<LookedUp>> }
   | { readonly kind: "identity"; readonly exit: Exit.Exit<Identity, WireError> }
   | { readonly kind: "tick"; readonly at: number }
   | { readonly kind: "deadline" }
-
-/**
- * Asked before each request, with its partitions and its timeout. Gives those that stay out of it, by name; where it fails, so does
- * the request.
- */
-export type BeforeWrite = (
-  partitions: ReadonlyArray<Partition>,
-  timeoutMs: number
-) => Effect.Effect<ReadonlyMap<string, Withheld>, ConnectionError>
 
 /** What a call needs of its producer. */
 export interface Engine {
@@ -240,14 +232,13 @@ const sendWithout = (engine: Engine, request: OutgoingRequest, withheld: Readonl
 }
 
 const send = (engine: Engine, request: OutgoingRequest) => {
-  const { beforeWrite, partitions, settings } = engine
-  const sent = beforeWrite === undefined ? sendWhole(engine, request) : Effect.flatMap(
-    beforeWrite(
-      request.parts.map(({ slot: { item } }) => partitions.of(item.topic, item.partition)),
-      settings.requestTimeoutMs
-    ),
-    (withheld) => sendWithout(engine, request, withheld)
-  )
+  const { beforeWrite } = engine
+  const sent: Effect.Effect<ResponseOf<typeof produce>, WireError | ProducerError> = beforeWrite === undefined ?
+    sendWhole(engine, request) :
+    Effect.flatMap(
+      beforeWrite(request.parts.map(({ slot }) => slot.item)),
+      (withheld) => sendWithout(engine, request, withheld)
+    )
   return Effect.map(Effect.exit(sent), (exit) => ({ kind: "answer" as const, request, exit }))
 }
 
@@ -271,7 +262,7 @@ const newIdentity = (engine: Engine): Effect.Effect<Identity, WireError> =>
   )
 
 /** The failure of a request; whatever else ended it (a defect) ends the call. */
-const failureOf = (cause: Cause.Cause<WireError>): Effect.Effect<WireError> => {
+const failureOf = <E>(cause: Cause.Cause<E>): Effect.Effect<E> => {
   const reason = cause.reasons.find(Cause.isFailReason)
   return reason === undefined ? Effect.failCause(cause as Cause.Cause<never>) : Effect.succeed(reason.error)
 }
@@ -285,9 +276,13 @@ const handle = Effect.fnUntraced(
         return
       case "deadline":
         return run.giveUp(engine.settings.deliveryTimeoutMs)
-      case "answer":
+      case "answer": {
         if (Exit.isSuccess(event.exit)) return run.requestAnswered(event.request, event.exit.value, now)
-        return run.requestFailed(event.request, yield* failureOf(event.exit.cause), now)
+        const error = yield* failureOf(event.exit.cause)
+        if (!isProducerError(error)) return run.requestFailed(event.request, error, now)
+        run.failed ??= error
+        return
+      }
       case "metadata":
         asking.metadata = false
         for (

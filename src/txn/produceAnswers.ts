@@ -104,6 +104,7 @@ export const judgeProduce = (code: number): Verdict => {
   }
 }
 
+export const LEADER_NOT_AVAILABLE = 5
 export const NOT_ENOUGH_REPLICAS = 19
 export const CONCURRENT_TRANSACTIONS = 51
 

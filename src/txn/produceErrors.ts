@@ -121,3 +121,6 @@ export class ProducerRefused extends Schema.TaggedError<ProducerRefused>()("Prod
 }
 
 export type ProducerError = ProducerFenced | TransactionMustAbort | ProducerRefused
+
+export const isProducerError = (error: unknown): error is ProducerError =>
+  error instanceof ProducerFenced || error instanceof TransactionMustAbort || error instanceof ProducerRefused

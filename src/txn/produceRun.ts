@@ -17,6 +17,7 @@ import {
   CONCURRENT_TRANSACTIONS,
   failuresBeforeWord,
   judgeProduce,
+  LEADER_NOT_AVAILABLE,
   takesNothing,
   type Verdict
 } from "./produceAnswers.ts"
@@ -55,7 +56,6 @@ export type ProduceOutcome =
 /** INVALID_RECORD: what a broker would answer to a batch that cannot go through as bytes. */
 const INVALID_RECORD = 87
 const UNKNOWN_TOPIC_OR_PARTITION = 3
-const LEADER_NOT_AVAILABLE = 5
 
 export interface RunContext {
   readonly settings: ProducerSettings

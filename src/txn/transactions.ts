@@ -7,8 +7,9 @@
  * cannot be placed in order makes the transaction abort, nothing is ever numbered anew inside it.
  */
 import { Effect, Exit, type Scope, Semaphore } from "effect"
-import { addPartitions, type Coordinator, endTransaction } from "./coordinator.ts"
+import { addPartitions, type Coordinator, endTransaction, type TopicPartition } from "./coordinator.ts"
 import { drive, type Engine } from "./drive.ts"
+import type { BeforeWrite, Gate } from "./gate.ts"
 import { type Partition, Partitions } from "./partitions.ts"
 import {
   PartitionBlocked,
@@ -27,7 +28,8 @@ import { backOff, takeOver } from "./takeOver.ts"
 import { type Outcome, TransactionState } from "./transactionState.ts"
 import { nameOfPlace } from "../wire/partitionName.ts"
 
-export interface TransactionalOptions extends ProducerOptions, Pick<Engine, "beforeWrite"> {
+export interface TransactionalOptions extends ProducerOptions {
+  readonly gate?: Gate
   /** Stable for a lane, and of no other live lane: the newer one fences the older. */
   readonly transactionalId: string
 }
@@ -77,7 +79,7 @@ class Transactions {
   readonly #added = new Map<string, Partition>()
   #version: 1 | 2 = 1
   readonly #onWaiting: (reason: string | null) => void
-  readonly #beforeWrite: Engine["beforeWrite"]
+  readonly #gate: Gate | undefined
   /** Monotonic; when what waits was begun. */
   #sinceMs = 0
   #said: string | null = null
@@ -95,7 +97,7 @@ class Transactions {
       onWait: (reason) => this.#waits(reason)
     }
     this.#onWaiting = options.onWaiting ?? (() => {})
-    this.#beforeWrite = options.beforeWrite
+    this.#gate = options.gate
     this.#note = stallNotes(options, stalls)
   }
 
@@ -178,10 +180,13 @@ class Transactions {
       })
     }
     this.#state.touch()
-    const blocked = this.#version === 1 ? yield* this.#addPartitions(batches) : new Map<string, number>()
+    const gate = this.#gate
+    const admitted = gate === undefined ? batches : batches.filter((batch) => gate.isOpen(batch))
+    const blocked = yield* this.#addPartitions(admitted)
+    const beforeWrite = gate === undefined || admitted.length === batches.length ? undefined : this.#through(gate)
     const open = batches.filter((batch) => !blocked.has(nameOfPlace(batch)))
     this.#identify(open)
-    const produced = open.length === 0 ? [] : yield* drive(this.#engine(), open)
+    const produced = open.length === 0 ? [] : yield* drive(this.#engine(beforeWrite), open)
     if (produced.some((outcome) => !outcome.ok && outcome.error.written === "unknown")) {
       this.#state.inDoubt()
       this.#state.fail("a batch may or may not be in the log")
@@ -212,7 +217,22 @@ class Transactions {
     })
   }
 
-  *#addPartitions(batches: ReadonlyArray<Outgoing>): Effect.fn.Return<ReadonlyMap<string, number>, ProducerError> {
+  /** For a call with partitions that are shut yet. To add one is as much as to write there: the marker will come. */
+  #through(gate: Gate): BeforeWrite {
+    const inTurn = Semaphore.makeUnsafe(1)
+    return (partitions) =>
+      inTurn.withPermit(Effect.gen({ self: this }, function*() {
+        const withheld = new Map(yield* gate.open(partitions, this.#coordinator.settings.requestTimeoutMs))
+        const blocked = yield* this.#addPartitions(partitions.filter((at) => gate.isOpen(at)))
+        for (const [key, code] of blocked) withheld.set(key, { code, detail: "it cannot be added to the transaction" })
+        return withheld
+      }))
+  }
+
+  *#addPartitions(
+    batches: ReadonlyArray<TopicPartition>
+  ): Effect.fn.Return<ReadonlyMap<string, number>, ProducerError> {
+    if (this.#version === 2) return new Map()
     const missing = new Map(
       batches.filter((batch) => !this.#added.has(nameOfPlace(batch))).map((batch) => [nameOfPlace(batch), batch])
     )
@@ -225,7 +245,7 @@ class Transactions {
     return blocked
   }
 
-  #engine(): Engine {
+  #engine(beforeWrite: BeforeWrite | undefined): Engine {
     const { cluster, purpose, settings, transactionalId } = this.#coordinator
     return {
       cluster,
@@ -238,7 +258,7 @@ class Transactions {
       // Produce 12 and up would add partitions under version 2's rules; 11 and below would not add them at all.
       zeroFirst: this.#version === 2,
       versions: this.#version === 2 ? { min: 12 } : { max: 11 },
-      beforeWrite: this.#beforeWrite,
+      beforeWrite,
       ...this.#note
     }
   }

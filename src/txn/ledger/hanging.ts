@@ -4,20 +4,27 @@
  * Kafka 4.1 to 4.4 make them (KAFKA-20734): a coordinator takes a partition that has no leader now (its only replica is
  * killed, or all of them) for one that was deleted, and leaves its marker out. Readers of the partition then wait for
  * ever; and the next transaction of the same producer there decides the old records with its own end, so that outputs
- * that were aborted come twice, and committed ones are lost. So a lane looks before it goes on where that may be, and
+ * that were aborted come twice, and committed ones are lost. So a lane looks before it goes on (ends.ts), and
  * writes the marker itself.
  *
  * Nothing here fails but for what the caller has to know: a partition that cannot be asked now is told as such.
  */
-import { Effect, Result } from "effect"
+import { Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { describeProducers } from "../../wire/messages/describeProducers.ts"
 import { describeTransactions } from "../../wire/messages/describeTransactions.ts"
 import { writeTxnMarkers } from "../../wire/messages/writeTxnMarkers.ts"
-import { nameOfPlace, partitionName } from "../../wire/partitionName.ts"
+import { nameOfPlace } from "../../wire/partitionName.ts"
+import { passesByItself } from "../../wire/retry.ts"
+import type { ResponseOf } from "../../wire/schema.ts"
 import { coordinatorOf } from "../takeOver.ts"
 import type { TopicPartition } from "../coordinator.ts"
+import { type Asking, askLeaders, type Question, requestOptions, TIMEOUT_MS, type Unanswered } from "./leaders.ts"
+
+const TRANSACTIONAL_ID_NOT_FOUND = 105
+/** What markers mostly take at most, milliseconds. */
+const MARKER_MS = 20
 
 export interface Asked extends TopicPartition {
   /** Null: whoever has one open there. */
@@ -35,118 +42,44 @@ export interface OpenThere extends TopicPartition {
   readonly start: number
 }
 
-export interface Looked {
+export interface Looked<P> extends Unanswered<P> {
   readonly open: ReadonlyArray<OpenThere>
-  /** Their leaders did not answer, or there is none now: to be asked again. */
-  readonly later: ReadonlyArray<Asked>
-  /** Why, where a broker has not answered at all. */
-  readonly silence?: string | undefined
 }
 
-/** Of a question; whoever does not answer in it is asked again later. */
-const TIMEOUT_MS = 3_000
+type Producers = ResponseOf<typeof describeProducers>["topics"][number]["partitions"][number]
 
-const byTopic = (partitions: ReadonlyArray<TopicPartition>) =>
-  [...Map.groupBy(partitions, ({ topic }) => topic)].map(([name, list]) => ({
-    name,
-    partitionIndexes: list.map(({ partition }) => partition)
+const OPEN: Question<Producers, ReadonlyArray<Omit<OpenThere, keyof TopicPartition>>> = {
+  send: (cluster, leader, topics, options) => cluster.request(leader, describeProducers, { topics }, options),
+  read: ({ activeProducers }, leader) =>
+    activeProducers.filter((one) => one.currentTxnStartOffset >= 0).map((one) => ({
+      producerId: one.producerId,
+      leader,
+      epoch: one.producerEpoch,
+      coordinatorEpoch: Math.max(0, one.coordinatorEpoch),
+      start: one.currentTxnStartOffset
+    }))
+}
+
+/**
+ * Which of these have a transaction of that producer open; one try. A partition that its leader may not or cannot tell of (no
+ * right, an older broker) is taken for clean.
+ */
+export const openTransactions = <P extends Asked>(
+  cluster: Cluster,
+  purpose: string,
+  asked: ReadonlyArray<P>,
+  timeoutMs?: number
+): Effect.Effect<Looked<P>> =>
+  Effect.map(askLeaders({ cluster, purpose, timeoutMs }, OPEN, asked), ({ found, ...unanswered }) => ({
+    ...unanswered,
+    open: found.flatMap(([{ partition, producerId, topic }, all]) =>
+      all.filter((one) => producerId === null || one.producerId === producerId).map((one) => ({
+        topic,
+        partition,
+        ...one
+      }))
+    )
   }))
-
-/** In words, where it is no broker's answer. */
-const silenceOf = (error: WireError): string | undefined => error._tag === "ConnectionError" ? error.message : undefined
-
-/** Of one leader. A partition that it may not or does not tell of (no right, an older broker) is taken for clean. */
-const askLeader = (
-  cluster: Cluster,
-  purpose: string,
-  leader: number,
-  asked: ReadonlyArray<Asked>,
-  timeoutMs: number
-): Effect.Effect<Looked> =>
-  Effect.gen(function*() {
-    const answer = yield* Effect.result(
-      cluster.request({ kind: "broker", id: leader }, describeProducers, { topics: byTopic(asked) }, {
-        purpose,
-        timeoutMs
-      })
-    )
-    if (Result.isFailure(answer)) {
-      const silence = silenceOf(answer.failure)
-      return { open: [], later: silence === undefined ? [] : asked, silence }
-    }
-    const open: Array<OpenThere> = []
-    const later: Array<Asked> = []
-    const byName = Map.groupBy(asked, nameOfPlace)
-    for (const { name, partitions } of answer.success.topics) {
-      for (const { activeProducers, errorCode, partitionIndex } of partitions) {
-        const one = byName.get(partitionName(name, partitionIndex))?.[0]
-        if (one === undefined) continue
-        if (errorCode !== 0) {
-          const error = new BrokerError({ api: describeProducers.name, code: errorCode, subject: name, detail: null })
-          if (error.class !== "retriable" && error.class !== "refresh") continue
-          yield* cluster.invalidate(name)
-          later.push(one)
-          continue
-        }
-        for (const { coordinatorEpoch, currentTxnStartOffset: start, producerEpoch, producerId } of activeProducers) {
-          if (start < 0 || (one.producerId !== null && one.producerId !== producerId)) continue
-          open.push({
-            topic: one.topic,
-            partition: one.partition,
-            producerId,
-            leader,
-            epoch: producerEpoch,
-            coordinatorEpoch: Math.max(0, coordinatorEpoch),
-            start
-          })
-        }
-      }
-    }
-    return { open, later }
-  })
-
-/** Which of these have a transaction of that producer open. One try, of `timeoutMs` at most. */
-export const openTransactions = (
-  cluster: Cluster,
-  purpose: string,
-  asked: ReadonlyArray<Asked>,
-  timeoutMs = TIMEOUT_MS
-): Effect.Effect<Looked> =>
-  asked.length === 0 ?
-    Effect.succeed({ open: [], later: [] }) :
-    Effect.timeoutOrElse(look(cluster, purpose, asked, timeoutMs), {
-      duration: timeoutMs,
-      orElse: () => Effect.succeed({ open: [], later: asked, silence: `no answer within ${timeoutMs} ms` })
-    })
-
-const look = Effect.fnUntraced(
-  function*(
-    cluster: Cluster,
-    purpose: string,
-    asked: ReadonlyArray<Asked>,
-    timeoutMs: number
-  ): Effect.fn.Return<Looked> {
-    const topics = yield* Effect.result(cluster.leaders([...new Set(asked.map(({ topic }) => topic))]))
-    if (Result.isFailure(topics)) return { open: [], later: asked, silence: silenceOf(topics.failure) }
-    const leaderOf = (at: Asked) =>
-      topics.success.get(at.topic)?.partitions.find((p) => p.partition === at.partition)?.leader ?? -1
-    const byLeader = Map.groupBy(asked, (at) => Math.max(-1, leaderOf(at)))
-    const later = byLeader.get(-1) ?? []
-    byLeader.delete(-1)
-    const looked = yield* Effect.forEach(
-      byLeader,
-      ([leader, list]) => askLeader(cluster, purpose, leader, list, timeoutMs),
-      {
-        concurrency: "unbounded"
-      }
-    )
-    return {
-      open: looked.flatMap(({ open }) => open),
-      later: [...later, ...looked.flatMap((one) => one.later)],
-      silence: looked.find((one) => one.silence !== undefined)?.silence
-    }
-  }
-)
 
 export const hangingWords = (cluster: Cluster, at: OpenThere, transactionalId: string): string =>
   `${
@@ -212,23 +145,47 @@ export interface Decision {
   readonly fate: "committed" | "aborted"
 }
 
+const describe = (asking: Asking, transactionalId: string) =>
+  asking.cluster.request(
+    coordinatorOf(transactionalId),
+    describeTransactions,
+    { transactionalIds: [transactionalId] },
+    requestOptions(asking)
+  ).pipe(Effect.flatMap(({ transactionStates: [state] }) => {
+    const code = state?.errorCode ?? 0
+    if (code === 0 || code === TRANSACTIONAL_ID_NOT_FOUND) return Effect.succeed(code === 0 ? state ?? null : null)
+    return Effect.fail(
+      new BrokerError({ api: describeTransactions.name, code, subject: transactionalId, detail: null })
+    )
+  }))
+
 /** A transactional id as its coordinator has it; null: it does not say. */
 export const standingOf = (cluster: Cluster, purpose: string, transactionalId: string) =>
-  Effect.gen(function*() {
-    const to = coordinatorOf(transactionalId)
-    const ask = cluster.request(to, describeTransactions, { transactionalIds: [transactionalId] }, {
-      purpose,
-      timeoutMs: TIMEOUT_MS
-    }).pipe(Effect.flatMap(({ transactionStates: [state] }) => {
-      const code = state?.errorCode ?? 0
-      return code === 0
-        ? Effect.succeed(state ?? null)
-        : Effect.fail(
-          new BrokerError({ api: describeTransactions.name, code, subject: transactionalId, detail: null })
-        )
-    }))
-    return yield* Effect.catch(cluster.retrying(ask, { destination: to }), () => Effect.succeed(null))
-  })
+  Effect.catch(
+    cluster.retrying(describe({ cluster, purpose }, transactionalId), { destination: coordinatorOf(transactionalId) }),
+    () => Effect.succeed(null)
+  )
+
+/**
+ * Whether the coordinator is done with the markers of this id; it is given some milliseconds for that. Untold: it never says
+ * (a broker before 3.0, which leaves none out).
+ */
+export const markersOf = Effect.fnUntraced(function*(
+  asking: Asking,
+  transactionalId: string
+): Effect.fn.Return<"sent" | "on their way" | "no answer" | "untold"> {
+  for (let waitMs = 2;; waitMs *= 2) {
+    const said = yield* Effect.result(describe(asking, transactionalId))
+    if (said._tag === "Failure") {
+      if (said.failure._tag !== "ConnectionError" && !passesByItself(said.failure)) return "untold"
+      yield* asking.cluster.invalidateCoordinator(coordinatorOf(transactionalId))
+      return "no answer"
+    }
+    if (said.success?.transactionState.startsWith("Prepare") !== true) return "sent"
+    if (waitMs > MARKER_MS) return "on their way"
+    yield* Effect.sleep(waitMs)
+  }
+})
 
 /** Null: nothing, or it does not say. To be asked before InitProducerId, which forgets it. */
 export const decisionOf = (

@@ -24,7 +24,7 @@ import { makeTransactionalProducer, type TransactionalProducer } from "../transa
 import type { WireError } from "../../wire/errors.ts"
 import { initProducerId } from "../../wire/messages/initProducerId.ts"
 import { endTxn } from "../../wire/messages/endTxn.ts"
-import { Ends, MARKER_MS } from "./ends.ts"
+import { Ends, type Writer } from "./ends.ts"
 import { ensureLedgerTopic } from "./ledgerTopic.ts"
 import { LedgerTransaction, type TransactionLane } from "./ledgerTransaction.ts"
 import { type Mutations, NO_MUTATIONS } from "./mutations.ts"
@@ -41,10 +41,10 @@ export interface LedgerOptions extends WorkerOptions, Pick<ProducerOptions, "set
 }
 
 const stopped = (what: string): BindingStopped => new BindingStopped({ binding: "ledger", what })
-/** An interrupted lane leaves its transaction to be aborted; longer than that nobody waits for it at a stop, nor for what is behind it. */
+/** An interrupted lane leaves its transaction to be aborted; longer than that nobody waits for it at a stop. */
 const CLOSE_ABORT_MS = 5_000
 /** How often a lane that has nothing to write looks whether its last transactions have ended everywhere, milliseconds. */
-const LOOK_MS = 2_000
+const LOOK_MS = 1_000
 
 /** One lane's binding. */
 class LedgerLane implements TransactionLane {
@@ -58,6 +58,8 @@ class LedgerLane implements TransactionLane {
   /** R8 is owed. */
   #unsettled = true
   #open = false
+  /** Since the last look. */
+  #hasBegun = false
 
   constructor(
     worker: WorkerLedger,
@@ -102,43 +104,34 @@ class LedgerLane implements TransactionLane {
     return Effect.gen({ self: this }, function*() {
       this.#unsettled = true
       this.#open = false
-      yield* this.#ends.rescue
       yield* this.#ends.ask
       yield* Effect.mapError(this.#producer.init, (error) => stopped(error.message))
       yield* allToEnd(this.#worker.readers)
-      const settled = yield* this.#ends.settle
-      if (settled || (yield* this.#inherit)) yield* allToEnd(this.#worker.readers)
+      const writer = yield* this.#writer()
+      const { readers, topic } = this.#worker
+      // All markers of this id should be in the ledger now.
+      const open = readers.filter((reader) =>
+        reader.tail().open.some(({ producerId }) => producerId === writer.own.producerId)
+      ).map(({ partition }) => ({ topic: topic.name, partition }))
+      if (yield* this.#ends.settle(writer, open)) yield* allToEnd(readers)
       this.#unsettled = false
     })
   }
 
-  /** All markers of this id should be in the ledger now. */
-  get #inherit(): Effect.Effect<boolean, BindingStopped> {
-    return Effect.gen({ self: this }, function*() {
-      const own = yield* this.#producer.identity
-      const { readers, topic } = this.#worker
-      const places = readers.filter((reader) =>
-        reader.tail().open.some(({ producerId }) => producerId === own?.producerId)
-      ).map(({ partition }) => ({ topic: topic.name, partition }))
-      if (own === null || places.length === 0) return false
-      return yield* this.#ends.inherit(own.producerId, yield* this.#producer.version, places)
-    })
+  *#writer(): Effect.fn.Return<Writer, BindingStopped> {
+    const own = yield* this.#producer.identity
+    if (own === null) return yield* stopped("the producer has no identity after it was given one")
+    return { own, version: yield* this.#producer.version }
   }
 
-  /** Looks, between transactions. A lane that fails here fails with its next transaction. */
-  get look(): Effect.Effect<void> {
-    return this.alone(Effect.suspend(() => this.#open ? Effect.void : Effect.ignore(this.#lookAround)))
-  }
-
-  /** Something hangs, or its marker has not come yet: R8 waits for it, or writes it. */
-  readonly #lookAround: Effect.Effect<void, BindingStopped> = Effect.gen({ self: this }, function*() {
-    if (!(yield* this.#ends.mayHang)) return
-    for (let waitMs = MARKER_MS; waitMs < 16 * MARKER_MS; waitMs *= 2) {
-      if ((yield* this.#ends.find).length === 0) return
-      yield* Effect.sleep(waitMs)
-    }
-    yield* this.start
-  })
+  /** R14 where no transaction has begun since the last time. A lane that fails here fails with its next transaction. */
+  readonly look: Effect.Effect<void> = this.alone(Effect.ignore(Effect.gen({ self: this }, function*() {
+    const isBusy = this.#open || this.#hasBegun
+    this.#hasBegun = false
+    if (isBusy) return
+    if (!(yield* this.owes)) yield* this.#ends.tidy
+    else if (yield* this.#ends.isAnyOpen) yield* this.start
+  })))
 
   /** R3. */
   readonly triage = Effect.fnUntraced(
@@ -175,16 +168,14 @@ class LedgerLane implements TransactionLane {
 
   readonly begin: Effect.Effect<BoundTransaction, BindingStopped> = Effect.gen({ self: this }, function*() {
     if (yield* this.owes) yield* this.start
-    else yield* this.#lookAround
     yield* Effect.mapError(this.#producer.begin, (error) => stopped(error.message))
-    const own = yield* this.#producer.identity
-    if (own === null) return yield* stopped("the producer has no identity after it was given one")
-    this.#worker.producerIds.add(own.producerId)
+    const writer = yield* this.#writer()
+    this.#worker.producerIds.add(writer.own.producerId)
     // Until it has ended for good: an interruption leaves this set.
     this.#unsettled = true
     this.#open = true
-    const version = yield* this.#producer.version
-    return new LedgerTransaction(this, own, version, yield* this.#ends.begin(own, version)).bound
+    this.#hasBegun = true
+    return new LedgerTransaction(this, this.#ends.begin(writer)).bound
   })
 
   ended(outcome: Outcome): Outcome {
@@ -203,27 +194,26 @@ const openLane = (
   ids: ReadonlyArray<string>
 ): Effect.Effect<LedgerLane, never, Scope.Scope> =>
   Effect.gen(function*() {
-    const producer = yield* makeTransactionalProducer({
-      cluster: options.target,
-      purpose,
-      transactionalId,
-      beforeWrite: (places, timeoutMs) => ends.beforeWrite(places, timeoutMs),
-      onWaiting: (reason) => options.onWaiting?.(transactionalId, reason),
-      ...(options.settings === undefined ? {} : { settings: options.settings }),
-      ...(options.onStall === undefined ? {} : { onStall: options.onStall }),
-      ...(options.onRecover === undefined ? {} : { onRecover: options.onRecover })
-    })
     const ends = new Ends({
       cluster: options.target,
       purpose,
       transactionalId,
-      ledgerTopic: worker.topic.name,
       recorded: ({ epoch, producerId }) => {
         const said = worker.readers.map((reader) => reader.tail().fateOf(producerId, epoch))
         return said.find((one) => one === "open") ?? said.find((one) => one !== null) ?? null
       },
       whole: () => worker.readers.every((reader) => reader.tail().whole),
       log: options.log
+    })
+    const producer = yield* makeTransactionalProducer({
+      cluster: options.target,
+      purpose,
+      transactionalId,
+      gate: ends,
+      onWaiting: (reason) => options.onWaiting?.(transactionalId, reason),
+      ...(options.settings === undefined ? {} : { settings: options.settings }),
+      ...(options.onStall === undefined ? {} : { onStall: options.onStall }),
+      ...(options.onRecover === undefined ? {} : { onRecover: options.onRecover })
     })
     const bound = new LedgerLane(worker, producer, ends, options.mutations ?? NO_MUTATIONS, ids)
     // Nobody waits for this fiber: what breaks in it is said here.
@@ -253,9 +243,8 @@ const inTurn = (lanes: readonly [LedgerLane, LedgerLane], overlaps: boolean): Bi
     begin: Effect.gen(function*() {
       const [turn, other] = last === first ? [second, first] : [first, second]
       // What the other one owes is seen to before anything else.
-      const [now, rests] = (yield* other.owes) ? [other, turn] : [turn, other]
+      const now = (yield* other.owes) ? other : turn
       last = now
-      yield* rests.look
       return yield* now.alone(now.begin)
     })
   }
@@ -282,12 +271,7 @@ const makeBinding = (
     yield* Effect.addFinalizer(() =>
       Effect.forEach(
         [first, second],
-        ({ ends, producer }) =>
-          // Looking behind it must not take the time in which it is aborted.
-          Effect.andThen(
-            Effect.timeoutOption(ends.rescue, CLOSE_ABORT_MS),
-            Effect.timeoutOption(producer.abort, CLOSE_ABORT_MS)
-          ),
+        ({ producer }) => Effect.timeoutOption(producer.abort, CLOSE_ABORT_MS),
         { concurrency: "unbounded", discard: true }
       )
     )

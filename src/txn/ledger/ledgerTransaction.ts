@@ -9,7 +9,6 @@
  */
 import { Effect } from "effect"
 import { format, rangeSet, size } from "../../wire/ranges.ts"
-import { nowMs } from "../../wire/retry.ts"
 import {
   BindingStopped,
   type BoundTransaction,
@@ -106,11 +105,11 @@ export class LedgerTransaction {
   /** Why it can only be aborted. */
   #doomed: string | null = null
 
-  constructor(lane: TransactionLane, own: Producing, version: 1 | 2, ending: Ending) {
+  constructor(lane: TransactionLane, ending: Ending) {
     this.#lane = lane
     this.#ending = ending
-    this.#own = own
-    this.#version = version
+    this.#own = ending.own
+    this.#version = ending.version
     this.#generations = lane.worker.readers.map((reader) => reader.generation())
   }
 
@@ -172,40 +171,29 @@ export class LedgerTransaction {
           this.#doomed = error.message
           return heldBack()
         })
-      return Effect.andThen(this.#touch(batches), this.#lane.producer.produce(batches)).pipe(
-        Effect.tap((outcomes) => Effect.sync(() => this.#noteFirst(batches, outcomes))),
+      return Effect.andThen(this.#lane.ends.admit(batches), this.#lane.producer.produce(batches)).pipe(
+        Effect.tap((outcomes) => Effect.sync(() => this.#noteOffsets(batches, outcomes))),
         Effect.catchTags({ TransactionMustAbort: doom, ProducerFenced: doom })
       )
     })
   }
 
-  #touch(batches: ReadonlyArray<Outgoing>): Effect.Effect<void, BindingStopped> {
-    const { ends } = this.#lane
-    return Effect.flatMap(nowMs, (now) => {
-      const unseen = ends.touch(this.#ending, batches, now)
-      return unseen.length === 0 ? Effect.void : ends.visit(this.#ending, unseen)
-    })
-  }
-
-  #noteFirst(batches: ReadonlyArray<Outgoing>, outcomes: ReadonlyArray<ProduceOutcome>): void {
+  #noteOffsets(batches: ReadonlyArray<Outgoing>, outcomes: ReadonlyArray<ProduceOutcome>): void {
     outcomes.forEach((outcome, n) => {
       const at = batches[n]
-      if (!outcome.ok || outcome.baseOffset < 0 || at === undefined) return
-      const key = nameOfPlace(at)
-      const { first } = this.#ending
-      first.set(key, Math.min(outcome.baseOffset, first.get(key) ?? Infinity))
+      if (outcome.ok && at !== undefined) this.#lane.ends.wrote(at, outcome.baseOffset)
     })
   }
 
   #abort(reason: string): Effect.Effect<Outcome> {
     return Effect.map(
-      Effect.andThen(this.#lane.ends.rescue, this.#lane.producer.abort),
+      this.#lane.producer.abort,
       (outcome) => this.#ended(outcome.kind === "aborted" ? { ...outcome, reason } : outcome)
     )
   }
 
   #ended(outcome: Outcome): Outcome {
-    this.#ending.outcome = outcome.kind
+    if (outcome.kind !== "unknown") this.#ending.fate ??= outcome.kind
     return this.#lane.ended(outcome)
   }
 
@@ -217,8 +205,7 @@ export class LedgerTransaction {
     }
     const problem = this.#early === null ? yield* this.#passAll() : yield* this.#passEarly(this.#early)
     if (problem !== null) return yield* this.#abort(problem)
-    const behind = yield* this.#lane.ends.behind(this.#ending)
-    if (behind !== null) return yield* this.#abort(behind)
+    this.#ending.fate = null
     // R6, or R8 when nobody answers.
     const outcome = yield* producer.commit
     if (mutations.acceptBeforeCommit === true) return this.#ended({ kind: "committed" })
@@ -284,7 +271,6 @@ export class LedgerTransaction {
 
   #entryBatches({ batches, reader }: Entries): ReadonlyArray<Outgoing> {
     const { name } = this.#lane.worker.topic
-    this.#ending.entry = true
     return batches.map(({ bytes }) => ({ topic: name, partition: reader.partition, bytes }))
   }
 

@@ -14,7 +14,21 @@ import { produce } from "../../../src/wire/messages/produce.ts"
 import { writeTxnMarkers } from "../../../src/wire/messages/writeTxnMarkers.ts"
 import type { RequestOf } from "../../../src/wire/schema.ts"
 import { passing } from "../../kit/passing.ts"
-import { batch, commit, FLOW, LEDGER, losing, make, OTHER, OUT, refused, seen, timeOut, write } from "./hangingWorld.ts"
+import {
+  batch,
+  commit,
+  FLOW,
+  LEDGER,
+  losing,
+  make,
+  OTHER,
+  OUT,
+  refused,
+  seen,
+  seenInTheEnd,
+  timeOut,
+  write
+} from "./hangingWorld.ts"
 
 const NOT_LEADER = 6
 const FORBIDDEN = 31
@@ -48,12 +62,8 @@ describe("a marker that was never written", () => {
       const { lane, target } = yield* make()
       const binding = yield* lane
       yield* losing(target, [OUT], commit(binding, 0))
-      // A broker that goes and comes takes longer than this.
-      yield* TestClock.adjust(1_500)
-      const next = yield* write(binding, 1)
-      yield* passing(next.abort)
-      yield* TestClock.adjust(100)
-      assert.deepStrictEqual(seen(target), ["v0"])
+      for (const offset of [1, 2]) yield* passing((yield* write(binding, offset)).abort)
+      assert.deepStrictEqual(yield* seenInTheEnd(target), ["v0"])
     })))
 
   for (const committed of [true, false]) {
@@ -93,9 +103,7 @@ describe("a marker that was never written", () => {
           if (how === "aborted") yield* passing(long.abort)
         }))
         yield* TestClock.adjust(100)
-        const all = seen(target)
-        assert.includeMembers([...all], ["v0", "v1"], `${String(all)} ${lines.join(" ")}`)
-        assert.match(lines.join("\n"), /committed transaction of 0 from offset 0 on.*nothing is lost/)
+        assert.deepStrictEqual(seen(target), ["v0", "v1"], lines.join(" "))
       })))
   }
 
@@ -231,9 +239,8 @@ describe("a marker that was never written", () => {
       assert.strictEqual(yield* losing(target, [OUT], commit(binding, 0)), "committed")
       yield* untilLook
       yield* TestClock.adjust(50)
-      for (const offset of [1, 2]) assert.strictEqual(yield* commit(binding, offset, OTHER), "committed")
       assert.notMatch(lines.join("\n"), /hanging/)
-      for (let n = 0; n < 100; n++) yield* TestClock.adjust(50)
+      for (const offset of [1, 2]) assert.strictEqual(yield* commit(binding, offset, OTHER), "committed")
       assert.match(lines.join("\n"), /on "worker" has a hanging transaction.*it was committed, which is written now/)
     })))
 

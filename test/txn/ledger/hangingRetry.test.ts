@@ -3,38 +3,26 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { describeProducers } from "../../../src/wire/messages/describeProducers.ts"
-import type { produce } from "../../../src/wire/messages/produce.ts"
-import type { RequestOf } from "../../../src/wire/schema.ts"
 import { writeTxnMarkers } from "../../../src/wire/messages/writeTxnMarkers.ts"
 import { passing } from "../../kit/passing.ts"
-import { batch, commit, losing, make, OTHER, OUT, refused, seen, write } from "./hangingWorld.ts"
+import {
+  batch,
+  commit,
+  losing,
+  make,
+  NOT_ENOUGH_REPLICAS,
+  notLeading,
+  notTaking,
+  OTHER,
+  OUT,
+  refused,
+  seen,
+  seenInTheEnd,
+  write
+} from "./hangingWorld.ts"
 
-const NOT_LEADER = 6
-const NOT_ENOUGH_REPLICAS = 19
 const FORBIDDEN = 31
 const RANGE = { topic: "orders", topicId: "AAECAwQFBgcICQoLDA0ODw", partition: 0, first: 2, last: 2 }
-
-/** The answer to DescribeProducers of a broker that does not lead OUT. */
-const notLeading = (request: unknown) => {
-  const topics = (request as RequestOf<typeof describeProducers>).topics.map(({ name, partitionIndexes }) => ({
-    name,
-    partitions: partitionIndexes.map((partitionIndex) => ({
-      partitionIndex,
-      errorCode: name === OUT ? NOT_LEADER : 0,
-      errorMessage: null,
-      activeProducers: []
-    }))
-  }))
-  return { kind: "answer", response: { topics } } as const
-}
-
-const notTaking = (request: unknown) => {
-  const responses = (request as RequestOf<typeof produce>).topicData.map(({ partitionData, ...topic }) => ({
-    ...topic,
-    partitionResponses: partitionData.map(({ index }) => ({ index, errorCode: NOT_ENOUGH_REPLICAS, baseOffset: -1 }))
-  }))
-  return { kind: "answer", response: { responses } } as const
-}
 
 /** v0 is committed, and hangs. The same producer's next transaction writes to `topics` while the target is away. */
 const inOutage = Effect.fnUntraced(function*(...topics: ReadonlyArray<string>) {
@@ -50,8 +38,7 @@ const inOutage = Effect.fnUntraced(function*(...topics: ReadonlyArray<string>) {
   const end = Effect.fnUntraced(function*(how: "abort" | "commit") {
     yield* transaction.stage([RANGE], [])
     yield* passing(transaction[how])
-    yield* TestClock.adjust(100)
-    return seen(target)
+    return yield* seenInTheEnd(target)
   })
   return { binding, target, transaction, written: passing(Fiber.join(writing)), end }
 })
@@ -109,8 +96,7 @@ describe("a transaction that waits for the target, behind a committed one whose 
         assert.strictEqual(yield* end("abort"), "readers wait at 0")
         for (let n = 0; n < more; n++) yield* passing((yield* write(binding, 2)).abort)
         target.faults(() => null)
-        for (let n = 0; n < 300 && typeof seen(target) === "string"; n++) yield* TestClock.adjust(50)
-        assert.deepStrictEqual(seen(target), ["v0"])
+        assert.deepStrictEqual(yield* seenInTheEnd(target), ["v0"])
       }))
   )
 
@@ -134,11 +120,16 @@ describe("a transaction that waits for the target, behind a committed one whose 
       assert.deepStrictEqual(yield* end("abort"), ["v0"])
     })))
 
-  it.effect("goes on where it may not write the marker: its own commit ends both", () =>
+  it.effect("stops where it may not write the marker, and loses nothing until it may", () =>
     Effect.scoped(Effect.gen(function*() {
-      const { end, target, written } = yield* inOutage(OUT)
+      const { binding, end, target, written } = yield* inOutage(OUT)
       target.faults(({ apiKey, request }) => apiKey === writeTxnMarkers.key ? refused(request, FORBIDDEN) : null)
       yield* written
-      assert.deepStrictEqual(yield* end("commit"), ["v0", "v2"])
+      assert.strictEqual(yield* end("commit"), "readers wait at 0")
+      const { message } = yield* Effect.flip(Effect.andThen(commit(binding, 2, OTHER), commit(binding, 3, OTHER)))
+      assert.match(message, /hanging transaction of 0 from offset 0 on.*it was committed, and that cannot be written/)
+      target.faults(() => null)
+      yield* passing(binding.start)
+      assert.deepStrictEqual(yield* seenInTheEnd(target), ["v0"])
     })))
 })

@@ -1,5 +1,6 @@
 /** A lane with a ledger on clusters of this process, whose target leaves out markers (KAFKA-20734). */
 import { Effect } from "effect"
+import { TestClock } from "effect/testing"
 import { type Embedded, makeEmbedded } from "../../../src/embedded/embedded.ts"
 import { abortByCoordinator } from "../../../src/embedded/model/transactions.ts"
 import { lastStableOffset } from "../../../src/embedded/model/partitionLog.ts"
@@ -8,6 +9,8 @@ import type { Binding } from "../../../src/txn/binding.ts"
 import { ledger } from "../../../src/txn/ledger/ledgerBinding.ts"
 import { ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
 import { decodeRecords, encodeBatch } from "../../../src/wire/batch/records.ts"
+import type { describeProducers } from "../../../src/wire/messages/describeProducers.ts"
+import type { produce } from "../../../src/wire/messages/produce.ts"
 import type { writeTxnMarkers } from "../../../src/wire/messages/writeTxnMarkers.ts"
 import type { RequestOf } from "../../../src/wire/schema.ts"
 import { passing } from "../../kit/passing.ts"
@@ -28,11 +31,12 @@ export const batch = (value: string, topic = OUT) => ({
 export const make = (
   onStall = () => {},
   onRecover: (topic: string, partition: number, taken: boolean) => void = () => {},
-  patienceMs = 10_000
+  patienceMs = 10_000,
+  transactionVersion: 1 | 2 = 2
 ) =>
   Effect.gen(function*() {
     const source = yield* makeEmbedded({ clusterId: "source-cluster-000" })
-    const target = yield* makeEmbedded({ clusterId: "target-cluster-000", seed: 2 })
+    const target = yield* makeEmbedded({ clusterId: "target-cluster-000", seed: 2, transactionVersion })
     target.createTopic(OUT)
     const lines: Array<string> = []
     const laneOf = Effect.fnUntraced(function*(name: string) {
@@ -76,6 +80,12 @@ export const seen = (target: Embedded): ReadonlyArray<string> | string => {
   ).flatMap(({ view }) => decodeRecords(view).map(({ value }) => value?.toString() ?? ""))
 }
 
+/** The same once nobody waits any more, or after half a minute. */
+export const seenInTheEnd = Effect.fnUntraced(function*(target: Embedded) {
+  for (let n = 0; n < 600 && typeof seen(target) === "string"; n++) yield* TestClock.adjust(50)
+  return seen(target)
+})
+
 const isOf = (topic: string) => ({ participant }: PendingMarker) =>
   participant.kind === "partition" && participant.topic === topic
 
@@ -116,3 +126,28 @@ export const commit = (binding: Binding, offset: number, topic = OUT) =>
     const transaction = yield* write(binding, offset, topic)
     return (yield* passing(transaction.commit)).kind
   })
+
+const NOT_LEADER = 6
+export const NOT_ENOUGH_REPLICAS = 19
+
+/** The answer to DescribeProducers of a broker that does not lead these. */
+export const notLeading = (request: unknown, names = [OUT]) => {
+  const topics = (request as RequestOf<typeof describeProducers>).topics.map(({ name, partitionIndexes }) => ({
+    name,
+    partitions: partitionIndexes.map((partitionIndex) => ({
+      partitionIndex,
+      errorCode: names.includes(name) ? NOT_LEADER : 0,
+      errorMessage: null,
+      activeProducers: []
+    }))
+  }))
+  return { kind: "answer", response: { topics } } as const
+}
+
+export const notTaking = (request: unknown) => {
+  const responses = (request as RequestOf<typeof produce>).topicData.map(({ partitionData, ...topic }) => ({
+    ...topic,
+    partitionResponses: partitionData.map(({ index }) => ({ index, errorCode: NOT_ENOUGH_REPLICAS, baseOffset: -1 }))
+  }))
+  return { kind: "answer", response: { responses } } as const
+}

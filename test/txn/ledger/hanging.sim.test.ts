@@ -1,0 +1,86 @@
+/** R14 over random histories: whichever markers are left out (KAFKA-20734), and whenever, readers get what was committed. */
+import { assert, it } from "@effect/vitest"
+import { Effect, Fiber } from "effect"
+import { TestClock } from "effect/testing"
+import fc from "fast-check"
+import type { Embedded } from "../../../src/embedded/embedded.ts"
+import type { Binding } from "../../../src/txn/binding.ts"
+import { passing } from "../../kit/passing.ts"
+import { batch, LEDGER, losing, make, notLeading, OTHER, OUT, seen } from "./hangingWorld.ts"
+
+const steps = fc.record({
+  pauseMs: fc.constantFrom(0, 0, 0, 1_500),
+  topics: fc.constantFrom([OUT], [OUT, OUT], [OUT, OTHER], [OTHER]),
+  /** While it writes: what gets no answer for two seconds, or a leader that is away for longer than it is waited for. */
+  trouble: fc.constantFrom(
+    "none",
+    "none",
+    "all",
+    "leader",
+    "ListOffsets",
+    "DescribeTransactions",
+    "DescribeProducers",
+    "WriteTxnMarkers"
+  ),
+  end: fc.constantFrom("commit", "abort"),
+  leftOut: fc.subarray([OUT, LEDGER])
+})
+type Step = typeof steps extends fc.Arbitrary<infer A> ? A : never
+
+const rangeOf = (offset: number) => ({
+  topic: "orders",
+  topicId: "AAECAwQFBgcICQoLDA0ODw",
+  partition: 0,
+  first: offset,
+  last: offset
+})
+
+/** One transaction. Gives what it has committed to OUT; null: it was aborted. */
+const play = Effect.fnUntraced(function*(target: Embedded, binding: Binding, step: Step, offset: number) {
+  const { end, leftOut, pauseMs, topics, trouble } = step
+  yield* TestClock.adjust(pauseMs)
+  const transaction = yield* passing(binding.begin)
+  target.faults(({ apiName, request }) => {
+    if (trouble === "leader" && apiName === "DescribeProducers") return notLeading(request, [OUT, LEDGER])
+    return trouble === "all" || trouble === apiName ? { kind: "refuse" } : null
+  })
+  const values = topics.map((_, n) => `v${offset}.${n}`)
+  const batches = topics.map((topic, n) => batch(values[n] ?? "", topic))
+  const writing = yield* Effect.forkChild(transaction.finish?.(batches, [rangeOf(offset)]) ?? Effect.die("no finish"))
+  yield* passing(Effect.timeoutOption(Fiber.await(writing), trouble === "leader" ? 10_000 : 2_000))
+  target.faults(() => null)
+  yield* passing(Fiber.join(writing))
+  const { kind } = yield* losing(target, leftOut, passing(transaction[end]))
+  if (end === "commit" && trouble === "none") assert.strictEqual(kind, "committed")
+  return kind === "committed" ? values.filter((_, n) => topics[n] === OUT) : null
+})
+
+const check = Effect.fnUntraced(function*(version: 1 | 2, history: ReadonlyArray<Step>) {
+  const { lane, target } = yield* make(undefined, undefined, undefined, version)
+  target.createTopic(OTHER)
+  const binding = yield* lane
+  const committed = yield* Effect.forEach(history, (step, offset) => play(target, binding, step, offset))
+  const ranges = history.map((_, offset) => rangeOf(offset))
+  const sorted = passing(Effect.forEach(ranges, (range) => binding.triage([range])))
+  for (let n = 0; n < 60; n++) {
+    if (typeof seen(target) !== "string" && (yield* sorted).every(({ wait }) => wait.length === 0)) break
+    yield* TestClock.adjust(500)
+  }
+  assert.deepStrictEqual(seen(target), committed.flatMap((values) => values ?? []))
+  assert.deepStrictEqual(
+    (yield* sorted).map(({ done, ours }) => [done.length, ours.length]),
+    committed.map((values) => values === null ? [0, 1] : [1, 0])
+  )
+})
+
+it.each([1, 2] as const)(
+  "transaction version %i: outputs and entries are those that were committed",
+  (version) =>
+    fc.assert(
+      fc.asyncProperty(
+        fc.array(steps, { minLength: 3, maxLength: 8 }),
+        (history) => Effect.runPromise(Effect.provide(Effect.scoped(check(version, history)), TestClock.layer()))
+      ),
+      { numRuns: 80 }
+    )
+)
