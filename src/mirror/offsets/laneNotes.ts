@@ -43,26 +43,6 @@ const runsOf = ({ offsets, recordCount }: Written["output"], baseOffset: number)
   return runs
 }
 
-/** Whether `next` goes on where the other ends, on both sides. Batches that pass through of one delivery share their `source`. */
-const goesOn = ({ baseOffset, output }: Written, next: Written): boolean =>
-  baseOffset >= 0 && next.baseOffset === baseOffset + output.recordCount &&
-  typeof output.offsets === "number" && next.output.offsets === output.offsets + output.recordCount &&
-  next.output.source === output.source && next.output.topic === output.topic &&
-  next.output.partition === output.partition
-
-/** Outputs that follow each other as one: a commit waits for its note, and has hundreds of them. */
-const stretchesOf = (written: ReadonlyArray<Written>): ReadonlyArray<Written> => {
-  const stretches: Array<Written> = []
-  for (const one of written) {
-    const before = stretches.at(-1)
-    if (before !== undefined && goesOn(before, one)) {
-      const recordCount = before.output.recordCount + one.output.recordCount
-      stretches[stretches.length - 1] = { ...before, output: { ...before.output, recordCount } }
-    } else stretches.push(one)
-  }
-  return stretches
-}
-
 interface Draft {
   readonly topicId: string
   readonly partition: number
@@ -88,7 +68,7 @@ export const noteOf = (
     return known
   }
   for (const range of ranges) draft(range.topic, range.topicId, range.partition).ranges.push(range)
-  for (const { baseOffset, output } of stretchesOf(written)) {
+  for (const { baseOffset, output } of written) {
     if (output.source === undefined) continue
     const { partition, topic, topicId } = output.source
     const slot = draft(topic, topicId, partition)
