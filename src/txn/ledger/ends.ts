@@ -231,8 +231,9 @@ export class Ends implements Gate {
 
   *#byStableOffset(asking: Asking, some: ReadonlyArray<Unseen>): Effect.fn.Return<Tried, BindingStopped> {
     const isLeft = (at: Unseen) => this.#unseen.get(nameOfPlace(at)) === at
-    const stable = yield* lastStableOffsets(asking, some.filter((at) => isLeft(at) && at.offset >= 0))
-    for (const [at, lastStable] of stable.found) if (lastStable > at.offset) this.#seen(at)
+    // Also without an offset: only a leader answers this, while any replica tells of producers.
+    const stable = yield* lastStableOffsets(asking, some.filter(isLeft))
+    for (const [at, lastStable] of stable.found) if (at.offset >= 0 && lastStable > at.offset) this.#seen(at)
     yield* this.#putOff(stable)
     const silent = new Set(stable.later)
     const rest = some.filter((at) => isLeft(at) && !silent.has(at))

@@ -32,11 +32,12 @@ export const make = (
   onStall = () => {},
   onRecover: (topic: string, partition: number, taken: boolean) => void = () => {},
   patienceMs = 10_000,
-  transactionVersion: 1 | 2 = 2
+  transactionVersion: 1 | 2 = 2,
+  brokers = 1
 ) =>
   Effect.gen(function*() {
     const source = yield* makeEmbedded({ clusterId: "source-cluster-000" })
-    const target = yield* makeEmbedded({ clusterId: "target-cluster-000", seed: 2, transactionVersion })
+    const target = yield* makeEmbedded({ clusterId: "target-cluster-000", seed: 2, transactionVersion, brokers })
     target.createTopic(OUT)
     const lines: Array<string> = []
     const laneOf = Effect.fnUntraced(function*(name: string) {

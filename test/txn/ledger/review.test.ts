@@ -1,0 +1,48 @@
+/** R14 where an answer is not what it seems: it is a follower's, an error that passes, or about a successor. */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import type { Embedded } from "../../../src/embedded/embedded.ts"
+import { describeProducers } from "../../../src/wire/messages/describeProducers.ts"
+import type { RequestOf } from "../../../src/wire/schema.ts"
+import { passing } from "../../kit/passing.ts"
+import { commit, losing, make, OUT, seenInTheEnd, write } from "./hangingWorld.ts"
+
+/** Kafka answers DescribeProducers from any replica. `isBehind`: this one has none of the records. */
+const followersAnswer = (target: Embedded, isBehind: boolean) =>
+  target.faults(({ apiKey, brokerId, request }) => {
+    if (apiKey !== describeProducers.key) return null
+    const topics = (request as RequestOf<typeof describeProducers>).topics.map(({ name, partitionIndexes }) => ({
+      name,
+      partitions: partitionIndexes.map((partitionIndex) => {
+        const leads = target.state.topics.get(name)?.partitions[partitionIndex]?.leader === brokerId
+        const producers = isBehind && !leads ? [] : [...target.log(name, partitionIndex).producers]
+        const activeProducers = producers.map(([producerId, { epoch, transactionStart }]) => ({
+          producerId,
+          producerEpoch: epoch,
+          lastSequence: -1,
+          lastTimestamp: -1,
+          coordinatorEpoch: 0,
+          currentTxnStartOffset: transactionStart ?? -1
+        }))
+        return { partitionIndex, errorCode: 0, errorMessage: null, activeProducers }
+      })
+    }))
+    return { kind: "answer", response: { topics } }
+  })
+
+describe("a committed transaction that hangs where another broker has come to lead", () => {
+  it.effect.each([false, true])(
+    "is ended there, although the one before answers (behind: %s)",
+    (isBehind) =>
+      Effect.scoped(Effect.gen(function*() {
+        const { lane, target } = yield* make(undefined, undefined, undefined, 2, 3)
+        const binding = yield* lane
+        yield* losing(target, [OUT], commit(binding, 0))
+        target.moveLeader(OUT, 0)
+        followersAnswer(target, isBehind)
+        yield* passing(binding.start)
+        if (isBehind) { for (const offset of [1, 2]) yield* passing((yield* write(binding, offset)).abort) }
+        assert.deepStrictEqual(yield* seenInTheEnd(target), ["v0"])
+      }))
+  )
+})
