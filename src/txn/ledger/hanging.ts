@@ -16,11 +16,18 @@ import { describeProducers } from "../../wire/messages/describeProducers.ts"
 import { describeTransactions } from "../../wire/messages/describeTransactions.ts"
 import { writeTxnMarkers } from "../../wire/messages/writeTxnMarkers.ts"
 import { nameOfPlace } from "../../wire/partitionName.ts"
-import { passesByItself } from "../../wire/retry.ts"
 import type { ResponseOf } from "../../wire/schema.ts"
 import { coordinatorOf } from "../takeOver.ts"
 import type { TopicPartition } from "../coordinator.ts"
-import { type Asking, askLeaders, type Question, requestOptions, TIMEOUT_MS, type Unanswered } from "./leaders.ts"
+import {
+  type Asking,
+  askLeaders,
+  mayTellLater,
+  type Question,
+  requestOptions,
+  TIMEOUT_MS,
+  type Unanswered
+} from "./leaders.ts"
 
 const TRANSACTIONAL_ID_NOT_FOUND = 105
 /** What markers mostly take at most, milliseconds. */
@@ -177,7 +184,9 @@ export const markersOf = Effect.fnUntraced(function*(
   for (let waitMs = 2;; waitMs *= 2) {
     const said = yield* Effect.result(describe(asking, transactionalId))
     if (said._tag === "Failure") {
-      if (said.failure._tag !== "ConnectionError" && !passesByItself(said.failure)) return "untold"
+      const { failure } = said
+      if (failure._tag === "UnsupportedError") return "untold"
+      if (failure._tag === "BrokerError" && !mayTellLater(failure.code)) return "untold"
       yield* asking.cluster.invalidateCoordinator(coordinatorOf(transactionalId))
       return "no answer"
     }

@@ -9,6 +9,7 @@ import type { TopicPartition } from "../coordinator.ts"
 
 /** Of a question, milliseconds; whoever does not answer in it is asked again later. */
 export const TIMEOUT_MS = 3_000
+const UNKNOWN_SERVER_ERROR = -1
 
 export interface Asking {
   readonly cluster: Cluster
@@ -51,6 +52,10 @@ export const requestOptions = ({ purpose, timeoutMs = TIMEOUT_MS }: Asking): Req
   waitsForQuota: true
 })
 
+/** Whether the same question may get an answer later. A broker's own failure says nothing of what it may or can tell. */
+export const mayTellLater = (code: number): boolean =>
+  code === UNKNOWN_SERVER_ERROR || ["retriable", "refresh", "coordinator"].includes(kafkaError(code).class)
+
 const silenceOf = (error: WireError): string | undefined => error._tag === "ConnectionError" ? error.message : undefined
 
 const askOne = Effect.fnUntraced(function*<P extends TopicPartition, R extends Part, A>(
@@ -77,7 +82,7 @@ const askOne = Effect.fnUntraced(function*<P extends TopicPartition, R extends P
       const at = left.get(key)
       if (at === undefined) continue
       if (part.errorCode === 0) found.push([at, read(part, id)])
-      else if (["retriable", "refresh"].includes(kafkaError(part.errorCode).class)) continue
+      else if (mayTellLater(part.errorCode)) continue
       left.delete(key)
     }
   }

@@ -3,9 +3,10 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import type { Embedded } from "../../../src/embedded/embedded.ts"
 import { describeProducers } from "../../../src/wire/messages/describeProducers.ts"
+import { describeTransactions } from "../../../src/wire/messages/describeTransactions.ts"
 import type { RequestOf } from "../../../src/wire/schema.ts"
 import { passing } from "../../kit/passing.ts"
-import { commit, losing, make, OUT, seenInTheEnd, write } from "./hangingWorld.ts"
+import { commit, losing, make, OTHER, OUT, seenInTheEnd, write } from "./hangingWorld.ts"
 
 /** Kafka answers DescribeProducers from any replica. `isBehind`: this one has none of the records. */
 const followersAnswer = (target: Embedded, isBehind: boolean) =>
@@ -42,6 +43,52 @@ describe("a committed transaction that hangs where another broker has come to le
         followersAnswer(target, isBehind)
         yield* passing(binding.start)
         if (isBehind) { for (const offset of [1, 2]) yield* passing((yield* write(binding, offset)).abort) }
+        assert.deepStrictEqual(yield* seenInTheEnd(target), ["v0"])
+      }))
+  )
+})
+
+describe("UNKNOWN_SERVER_ERROR, once, is no proof that a transaction has ended", () => {
+  const failing = {
+    DescribeTransactions: (target: Embedded) =>
+      target.control(describeTransactions, () => ({
+        kind: "answer",
+        response: {
+          transactionStates: [{
+            errorCode: -1,
+            transactionalId: "0",
+            transactionState: "",
+            transactionTimeoutMs: 0,
+            transactionStartTimeMs: 0,
+            producerId: 0,
+            producerEpoch: 0,
+            topics: []
+          }]
+        }
+      })),
+    DescribeProducers: (target: Embedded) =>
+      target.control(describeProducers, () => ({
+        kind: "answer",
+        response: {
+          topics: [{
+            name: OUT,
+            partitions: [{ partitionIndex: 0, errorCode: -1, errorMessage: null, activeProducers: [] }]
+          }]
+        }
+      }))
+  }
+  it.effect.each(["DescribeTransactions", "DescribeProducers"] as const)(
+    "of %s",
+    (api) =>
+      Effect.scoped(Effect.gen(function*() {
+        const { lane, target } = yield* make()
+        target.createTopic(OTHER)
+        const binding = yield* lane
+        yield* losing(target, [OUT], commit(binding, 0))
+        yield* commit(binding, 1, OTHER)
+        const fault = failing[api](target)
+        yield* passing((yield* write(binding, 2)).abort)
+        assert.isTrue(fault.used)
         assert.deepStrictEqual(yield* seenInTheEnd(target), ["v0"])
       }))
   )
