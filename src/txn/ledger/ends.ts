@@ -157,7 +157,7 @@ export class Ends implements Gate {
       const { cluster, purpose } = this.#options
       const looked = yield* openTransactions(cluster, purpose, yield* this.#due(this.#unseen.values()))
       yield* this.#putOff(looked)
-      return looked.open.length > 0
+      return looked.open.some((at) => this.#isOwn(at))
     })
   }
 
@@ -209,6 +209,12 @@ export class Ends implements Gate {
     return Effect.map(nowMs, (now) => all.filter(({ restsUntilMs }) => restsUntilMs <= now))
   }
 
+  /** One of a newer epoch is of whoever has fenced this producer, and may well be alive. */
+  #isOwn({ epoch, producerId }: OpenThere): boolean {
+    const { own } = this.#writer
+    return producerId !== own.producerId || epoch <= own.epoch
+  }
+
   #seen(at: Unseen): void {
     this.#unseen.delete(nameOfPlace(at))
     this.#known.add(nameOfPlace(at))
@@ -255,9 +261,7 @@ export class Ends implements Gate {
     const looked = yield* openTransactions(cluster, purpose, some, asking.timeoutMs)
     yield* this.#putOff(looked)
     const silent = new Set(looked.later)
-    // One of a newer epoch is of whoever has fenced this producer, and may well be alive.
-    const { own } = this.#writer
-    const hanging = looked.open.filter((at) => at.producerId !== own.producerId || at.epoch <= own.epoch)
+    const hanging = looked.open.filter((at) => this.#isOwn(at))
     const byName = new Map(hanging.map((at) => [nameOfPlace(at), at]))
     for (const at of some) {
       const open = byName.get(nameOfPlace(at))

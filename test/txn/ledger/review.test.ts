@@ -93,3 +93,15 @@ describe("UNKNOWN_SERVER_ERROR, once, is no proof that a transaction has ended",
       }))
   )
 })
+
+it.effect("a lane that was fenced and has nothing to write leaves its successor alone", () =>
+  Effect.scoped(Effect.gen(function*() {
+    const { lane } = yield* make()
+    const fenced = yield* write(yield* lane, 0)
+    const successor = yield* lane
+    assert.strictEqual((yield* passing(fenced.commit)).kind, "aborted")
+    yield* passing(Effect.sleep(10_000))
+    const transaction = yield* write(successor, 0)
+    yield* passing(Effect.sleep(3_000))
+    assert.strictEqual((yield* passing(transaction.commit)).kind, "committed")
+  })))
