@@ -23,6 +23,7 @@ import type { Outgoing, ProduceOutcome } from "./produceRun.ts"
 import { defaultProducerSettings } from "./producerSettings.ts"
 import { Routes } from "./routes.ts"
 import type { Identity } from "./sequences.ts"
+import type { ConnectionError } from "../wire/errors.ts"
 import { nowMs } from "../wire/retry.ts"
 import { backOff, takeOver } from "./takeOver.ts"
 import { type Outcome, TransactionState } from "./transactionState.ts"
@@ -220,13 +221,28 @@ class Transactions {
   /** For a call with partitions that are shut yet. To add one is as much as to write there: the marker will come. */
   #through(gate: Gate): BeforeWrite {
     const inTurn = Semaphore.makeUnsafe(1)
-    return (partitions) =>
-      inTurn.withPermit(Effect.gen({ self: this }, function*() {
-        const withheld = new Map(yield* gate.open(partitions, this.#coordinator.settings.requestTimeoutMs))
+    /** By partition, the last time that its leader did not answer. */
+    const silences = new Map<string, ConnectionError>()
+    return (partitions) => {
+      const names = partitions.map(nameOfPlace)
+      const before = names.map((name) => silences.get(name))
+      return inTurn.withPermit(Effect.gen({ self: this }, function*() {
+        // While it waited for its turn: it is bound for the same broker, and would wait as long once more.
+        const silence = names.map((name) => silences.get(name)).find((one, n) => one !== before[n])
+        if (silence !== undefined) return yield* silence
+        const opened = gate.open(partitions, this.#coordinator.settings.requestTimeoutMs)
+        const withheld = new Map(
+          yield* Effect.tapErrorTag(
+            opened,
+            "ConnectionError",
+            (error) => Effect.sync(() => names.forEach((name) => silences.set(name, error)))
+          )
+        )
         const blocked = yield* this.#addPartitions(partitions.filter((at) => gate.isOpen(at)))
         for (const [key, code] of blocked) withheld.set(key, { code, detail: "it cannot be added to the transaction" })
         return withheld
       }))
+    }
   }
 
   *#addPartitions(

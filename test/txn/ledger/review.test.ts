@@ -5,8 +5,9 @@ import type { Embedded } from "../../../src/embedded/embedded.ts"
 import { describeProducers } from "../../../src/wire/messages/describeProducers.ts"
 import { describeTransactions } from "../../../src/wire/messages/describeTransactions.ts"
 import type { RequestOf } from "../../../src/wire/schema.ts"
+import { nowMs } from "../../../src/wire/retry.ts"
 import { passing } from "../../kit/passing.ts"
-import { commit, losing, make, OTHER, OUT, seenInTheEnd, write } from "./hangingWorld.ts"
+import { batch, commit, LEDGER, losing, make, OTHER, OUT, seenInTheEnd, write } from "./hangingWorld.ts"
 
 /** Kafka answers DescribeProducers from any replica. `isBehind`: this one has none of the records. */
 const followersAnswer = (target: Embedded, isBehind: boolean) =>
@@ -104,4 +105,21 @@ it.effect("a lane that was fenced and has nothing to write leaves its successor 
     const transaction = yield* write(successor, 0)
     yield* passing(Effect.sleep(3_000))
     assert.strictEqual((yield* passing(transaction.commit)).kind, "committed")
+  })))
+
+it.effect("a frozen leader is waited for once, however many requests are bound for it", () =>
+  Effect.scoped(Effect.gen(function*() {
+    const { lane, target } = yield* make(undefined, undefined, undefined, 2, 3)
+    const binding = yield* lane
+    target.moveLeader(OUT, 0, 3)
+    target.moveLeader(LEDGER, 0, 1)
+    for (const id of ["0", "0~2"]) target.moveCoordinator("transaction", id, 1)
+    for (const offset of [0, 1, 2, 3]) yield* commit(binding, offset)
+    target.freezeBroker(3)
+    const begunMs = yield* nowMs
+    yield* Effect.forkChild(Effect.delay(Effect.sync(() => target.moveLeader(OUT, 0, 2)), 9_000))
+    const transaction = yield* passing(binding.begin)
+    const outcomes = yield* passing(transaction.produce(["a", "b", "c"].map((value) => batch(value))))
+    assert.isBelow((yield* nowMs) - begunMs, 40_000)
+    assert.isTrue(outcomes.every(({ ok }) => ok))
   })))
