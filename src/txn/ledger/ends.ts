@@ -57,6 +57,8 @@ interface Unseen extends TopicPartition {
   readonly by: Ending | null
   /** Of its last batch there; -1: none is known. */
   offset: number
+  /** It hung, and its marker was sent and not confirmed: the leader may be the only one that has it. */
+  unconfirmed: OpenThere | null
   /** What came of the last try. */
   withheld: Withheld | null
   /** Monotonic time until which it is asked about only to be written to. */
@@ -155,8 +157,10 @@ export class Ends implements Gate {
   get isAnyOpen(): Effect.Effect<boolean> {
     return Effect.gen({ self: this }, function*() {
       const { cluster, purpose } = this.#options
-      const looked = yield* openTransactions(cluster, purpose, yield* this.#due(this.#unseen.values()))
-      yield* this.#putOff(looked)
+      const due = yield* this.#due(this.#unseen.values())
+      const looked = yield* openTransactions(cluster, purpose, due)
+      // No answer to this is proof, so all stay unseen; R8 asks again.
+      yield* this.#putOff({ later: due })
       return looked.open.some((at) => this.#isOwn(at))
     })
   }
@@ -188,7 +192,16 @@ export class Ends implements Gate {
 
   #note({ partition, topic }: TopicPartition, by: Ending | null): Unseen {
     const { producerId } = this.#writer.own
-    const unseen: Unseen = { topic, partition, producerId, by, offset: -1, withheld: null, restsUntilMs: 0 }
+    const unseen: Unseen = {
+      topic,
+      partition,
+      producerId,
+      by,
+      offset: -1,
+      unconfirmed: null,
+      withheld: null,
+      restsUntilMs: 0
+    }
     this.#unseen.set(nameOfPlace(unseen), unseen)
     return unseen
   }
@@ -263,12 +276,15 @@ export class Ends implements Gate {
     const silent = new Set(looked.later)
     const hanging = looked.open.filter((at) => this.#isOwn(at))
     const byName = new Map(hanging.map((at) => [nameOfPlace(at), at]))
+    let marked = false
     for (const at of some) {
-      const open = byName.get(nameOfPlace(at))
-      if (open !== undefined) yield* this.#end(at, open)
-      else if (!silent.has(at)) this.#seen(at)
+      if (silent.has(at)) continue
+      const open = byName.get(nameOfPlace(at)) ?? at.unconfirmed
+      if (open === null) this.#seen(at)
+      else yield* this.#end(at, open)
+      marked ||= open !== null
     }
-    return { silence: looked.silence, marked: hanging.length > 0 }
+    return { silence: looked.silence, marked }
   }
 
   *#end(at: Unseen, open: OpenThere): Effect.fn.Return<void, BindingStopped> {
@@ -280,14 +296,20 @@ export class Ends implements Gate {
     if (fate === null) {
       return yield* new BindingStopped({ binding: "ledger", what: `${what}, ${untold(open, version)}` })
     }
+    const before = at.unconfirmed
+    at.unconfirmed = open
     const written = yield* Effect.result(writeMarker(cluster, purpose, open, fate === "committed", version))
     if (written._tag === "Success") {
       this.#seen(at)
       return log("warn", `${what}; it was ${fate}, which is written now`)
     }
     const detail = `${what}; ${unwritten(open, version, fate, written.failure.message)}`
-    if (!passesByItself(written.failure)) return yield* new BindingStopped({ binding: "ledger", what: detail })
-    yield* this.#putOff({ later: [at] }, { code: NOT_ENOUGH_REPLICAS, detail })
+    if (passesByItself(written.failure)) {
+      return yield* this.#putOff({ later: [at] }, { code: NOT_ENOUGH_REPLICAS, detail })
+    }
+    // Not written: somebody who may will end it.
+    at.unconfirmed = before
+    return yield* new BindingStopped({ binding: "ledger", what: detail })
   }
 
   #recorded({ own, version }: Writer): Fate {

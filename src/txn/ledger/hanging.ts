@@ -41,7 +41,6 @@ export interface Asked extends TopicPartition {
 /** A transaction that a partition's leader has open. */
 export interface OpenThere extends TopicPartition {
   readonly producerId: number
-  readonly leader: number
   /** Under which its records are. */
   readonly epoch: number
   readonly coordinatorEpoch: number
@@ -57,10 +56,9 @@ type Producers = ResponseOf<typeof describeProducers>["topics"][number]["partiti
 
 const OPEN: Question<Producers, ReadonlyArray<Omit<OpenThere, keyof TopicPartition>>> = {
   send: (cluster, leader, topics, options) => cluster.request(leader, describeProducers, { topics }, options),
-  read: ({ activeProducers }, leader) =>
+  read: ({ activeProducers }) =>
     activeProducers.filter((one) => one.currentTxnStartOffset >= 0).map((one) => ({
       producerId: one.producerId,
-      leader,
       epoch: one.producerEpoch,
       coordinatorEpoch: Math.max(0, one.coordinatorEpoch),
       start: one.currentTxnStartOffset
@@ -117,7 +115,7 @@ export const unwritten = (at: OpenThere, version: 1 | 2, fate: Decision["fate"],
     fate === "aborted" ? `. It can be aborted by hand; ${abortCommand(at, version)}` : ""
   }`
 
-/** Writes the marker that a partition lacks. */
+/** Writes the marker that a partition lacks, by whoever leads it now. */
 export const writeMarker = (
   cluster: Cluster,
   purpose: string,
@@ -126,7 +124,8 @@ export const writeMarker = (
   version: 1 | 2
 ): Effect.Effect<void, WireError> =>
   Effect.gen(function*() {
-    const answer = yield* cluster.request({ kind: "broker", id: at.leader }, writeTxnMarkers, {
+    const { leader } = yield* cluster.leader(at.topic, at.partition)
+    const answer = yield* cluster.request({ kind: "broker", id: leader }, writeTxnMarkers, {
       markers: [{
         producerId: at.producerId,
         producerEpoch: markerEpoch(at, version),

@@ -42,7 +42,7 @@ export interface Question<R extends Part, A> {
     topics: Array<{ name: string; partitionIndexes: Array<number> }>,
     options: RequestOptions
   ) => Effect.Effect<{ readonly topics: ReadonlyArray<{ name: string; partitions: ReadonlyArray<R> }> }, WireError>
-  readonly read: (part: R, leader: number) => A
+  readonly read: (part: R) => A
 }
 
 /** The connection is the producer's, whose next write would wait for the quota as well. */
@@ -81,7 +81,7 @@ const askOne = Effect.fnUntraced(function*<P extends TopicPartition, R extends P
       const key = partitionName(name, part.partitionIndex)
       const at = left.get(key)
       if (at === undefined) continue
-      if (part.errorCode === 0) found.push([at, read(part, id)])
+      if (part.errorCode === 0) found.push([at, read(part)])
       else if (mayTellLater(part.errorCode)) continue
       left.delete(key)
     }

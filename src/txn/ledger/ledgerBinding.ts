@@ -124,14 +124,14 @@ class LedgerLane implements TransactionLane {
     return { own, version: yield* this.#producer.version }
   }
 
-  /** R14 where no transaction has begun since the last time. A lane that fails here fails with its next transaction. */
-  readonly look: Effect.Effect<void> = this.alone(Effect.ignore(Effect.gen({ self: this }, function*() {
+  /** R14 where no transaction has begun since the last time. What fails here fails the lane with its next transaction. */
+  readonly look: Effect.Effect<void, BindingStopped> = this.alone(Effect.gen({ self: this }, function*() {
     const isBusy = this.#open || this.#hasBegun
     this.#hasBegun = false
     if (isBusy) return
     if (!(yield* this.owes)) yield* this.#ends.tidy
     else if (yield* this.#ends.isAnyOpen) yield* this.start
-  })))
+  }))
 
   /** R3. */
   readonly triage = Effect.fnUntraced(
@@ -216,11 +216,17 @@ const openLane = (
       ...(options.onRecover === undefined ? {} : { onRecover: options.onRecover })
     })
     const bound = new LedgerLane(worker, producer, ends, options.mutations ?? NO_MUTATIONS, ids)
-    // Nobody waits for this fiber: what breaks in it is said here.
-    const look = Effect.catchDefect(bound.look, (defect) =>
-      Effect.sync(() =>
-        options.log("warn", `ledger: whether transactions have ended cannot be seen: ${String(defect)}`)
-      ))
+    // Nobody waits for this fiber: what goes wrong in it is said here, and not again each second.
+    let said = ""
+    const say = (line: string) =>
+      Effect.sync(() => {
+        if (line !== said) options.log("warn", line)
+        said = line
+      })
+    const look = bound.look.pipe(
+      Effect.catch(({ what }) => say(what)),
+      Effect.catchDefect((defect) => say(`ledger: whether transactions have ended cannot be seen: ${String(defect)}`))
+    )
     yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(LOOK_MS), look)))
     return bound
   })

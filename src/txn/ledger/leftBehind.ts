@@ -52,15 +52,8 @@ const recorded = (readers: WorkerLedger["readers"], { epoch, producerId }: OpenT
   return said.includes("aborted") || readers.every((reader) => reader.tail().whole) ? "aborted" : null
 }
 
-/** Its leader may have moved since it was asked. */
 const end = ({ cluster, purpose }: LeftBehindOptions, at: OpenThere, fate: Fate) =>
-  cluster.retrying(
-    Effect.flatMap(
-      cluster.leader(at.topic, at.partition),
-      ({ leader }) => writeMarker(cluster, purpose, { ...at, leader }, fate === "committed", VERSION)
-    ),
-    { topic: at.topic }
-  )
+  cluster.retrying(writeMarker(cluster, purpose, at, fate === "committed", VERSION), { topic: at.topic })
 
 const endOne = (options: LeftBehindOptions, at: OpenThere, transactionalId: string) =>
   Effect.gen(function*() {

@@ -5,9 +5,11 @@ import type { Embedded } from "../../../src/embedded/embedded.ts"
 import { describeProducers } from "../../../src/wire/messages/describeProducers.ts"
 import { describeTransactions } from "../../../src/wire/messages/describeTransactions.ts"
 import type { RequestOf } from "../../../src/wire/schema.ts"
+import { listOffsets } from "../../../src/wire/messages/listOffsets.ts"
+import { writeTxnMarkers } from "../../../src/wire/messages/writeTxnMarkers.ts"
 import { nowMs } from "../../../src/wire/retry.ts"
 import { passing } from "../../kit/passing.ts"
-import { batch, commit, LEDGER, losing, make, OTHER, OUT, seenInTheEnd, write } from "./hangingWorld.ts"
+import { batch, commit, LEDGER, losing, make, OTHER, OUT, refused, seenInTheEnd, write } from "./hangingWorld.ts"
 
 /** Kafka answers DescribeProducers from any replica. `isBehind`: this one has none of the records. */
 const followersAnswer = (target: Embedded, isBehind: boolean) =>
@@ -122,4 +124,51 @@ it.effect("a frozen leader is waited for once, however many requests are bound f
     const outcomes = yield* passing(transaction.produce(["a", "b", "c"].map((value) => batch(value))))
     assert.isBelow((yield* nowMs) - begunMs, 40_000)
     assert.isTrue(outcomes.every(({ ok }) => ok))
+  })))
+
+const NOT_ENOUGH_REPLICAS_AFTER_APPEND = 20
+const FORBIDDEN = 31
+
+/** The answer to ListOffsets of a leader whose followers have no marker yet. */
+const nothingStable = (request: unknown) => {
+  const topics = (request as RequestOf<typeof listOffsets>).topics.map(({ name, partitions }) => ({
+    name,
+    partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: 0, timestamp: -1, offset: 0 }))
+  }))
+  return { kind: "answer", response: { topics } } as const
+}
+
+it.effect.each([1, 2] as const)(
+  "version %i: nothing is written behind a marker of the lane's own that only the leader may have",
+  (version) =>
+    Effect.scoped(Effect.gen(function*() {
+      const { lane, target } = yield* make(undefined, undefined, undefined, version)
+      target.createTopic(OTHER)
+      const binding = yield* lane
+      yield* losing(target, [OUT], commit(binding, 0))
+      yield* commit(binding, 1, OTHER)
+      const first = target.control(writeTxnMarkers, () => ({ kind: "loseAnswer", then: "close" }))
+      target.faults(({ apiKey, request }) => {
+        if (apiKey === listOffsets.key) return nothingStable(request)
+        return apiKey === writeTxnMarkers.key ? refused(request, NOT_ENOUGH_REPLICAS_AFTER_APPEND) : null
+      })
+      const transaction = yield* passing(binding.begin)
+      const [outcome] = yield* passing(transaction.produce([batch("behind it")]))
+      assert.isTrue(first.used)
+      assert.isFalse(outcome?.ok)
+      yield* passing(transaction.abort)
+      target.faults(() => null)
+      for (const offset of [2, 3]) assert.strictEqual(yield* commit(binding, offset), "committed")
+      assert.deepStrictEqual(yield* seenInTheEnd(target), ["v0", "v2", "v3"])
+    }))
+)
+
+it.effect("a lane that has nothing to write says once what hangs and cannot be ended", () =>
+  Effect.scoped(Effect.gen(function*() {
+    const { lane, lines, target } = yield* make()
+    const binding = yield* lane
+    target.faults(({ apiKey, request }) => apiKey === writeTxnMarkers.key ? refused(request, FORBIDDEN) : null)
+    yield* losing(target, [OUT], commit(binding, 0))
+    yield* passing(Effect.sleep(30_000))
+    assert.lengthOf(lines.filter((line) => /hanging transaction.*it was committed, and that cannot be/.test(line)), 1)
   })))
