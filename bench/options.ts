@@ -28,7 +28,7 @@ export interface Options {
   readonly megabytes: number
   /** Of transform, distance, memory and peak. */
   readonly shortMegabytes: number
-  /** Record bytes of a cell, MB; of small records a quarter. */
+  /** Record bytes of a cell, MB; of small records a quarter, of large ones in zstd four times as many. */
   readonly cellMegabytes: number
   readonly latencySeconds: number
   /** Records a second, of the suite latency. */

@@ -46,8 +46,14 @@ export const makeShape = (over: Partial<Shape> & { readonly name: string }, mega
 const CODECS: ReadonlyArray<Codec> = ["none", "lz4", "zstd", "gzip"]
 const SIZES = [100, 1_000, 10_000, 100_000]
 
-/** Small records cost by their number, for the mirrors and for the check afterwards: fewer bytes of them. */
-const megabytesFor = (valueBytes: number, megabytes: number): number => valueBytes < 1_000 ? megabytes / 4 : megabytes
+/**
+ * Small records cost by their number, for the mirrors and for the check afterwards: fewer bytes of them. Large ones in zstd
+ * are through in half a second for every peer, which ten samples cannot measure: more of them.
+ */
+const megabytesFor = (valueBytes: number, codec: Codec, megabytes: number): number => {
+  if (valueBytes < 1_000) return megabytes / 4
+  return valueBytes > 1_000 && codec === "zstd" ? megabytes * 4 : megabytes
+}
 
 /**
  * Every cell of the throughput table: sizes by codecs at 4 partitions, then partitions, topics and producers' batches at
@@ -56,7 +62,10 @@ const megabytesFor = (valueBytes: number, megabytes: number): number => valueByt
 export const allCells = (megabytes: number): ReadonlyArray<Shape> => [
   ...SIZES.flatMap((valueBytes) =>
     CODECS.map((codec) =>
-      makeShape({ name: `${sizeName(valueBytes)}-${codec}`, valueBytes, codec }, megabytesFor(valueBytes, megabytes))
+      makeShape(
+        { name: `${sizeName(valueBytes)}-${codec}`, valueBytes, codec },
+        megabytesFor(valueBytes, codec, megabytes)
+      )
     )
   ),
   makeShape({ name: "partitions-1", partitions: 1 }, megabytes),

@@ -1,9 +1,9 @@
 /** The results as tables: rows of words, for the console and for Markdown alike. */
 import type { Compared, Memories, Results, ScalePoint } from "../results.ts"
 import { type Spread, spread } from "../stats.ts"
-import { WAY_MS } from "../suites/compare.ts"
+import { cellPeers, WAY_MS } from "../suites/compare.ts"
 import { cellRatios, goalsOf } from "./goals.ts"
-import { summarize } from "./summaries.ts"
+import { summarize, type Summary, times } from "./summaries.ts"
 import { label } from "./svg.ts"
 
 export interface Table {
@@ -65,6 +65,32 @@ const cellTable = (results: Results): ReadonlyArray<Table> => {
     title: "Throughput by size, codec, partitions, topics and batches",
     note: "MB/s of record values, running; then how many times MirrorMaker 2's, consumer and share mode.",
     head: ["cell", ...peers, "times, consumer", "times, share"],
+    rows
+  }]
+}
+
+/** Where mirror and brokers share a machine, MB/s tell of both; this tells them apart. */
+export const cellCostTable = ({ suites: { cells } }: Results): ReadonlyArray<Table> => {
+  if (cells === undefined) return []
+  const rows = cells.shapes.map(({ name }) => {
+    const of = (peer: keyof typeof cellPeers) => summarize(cells, name, cellPeers[peer].name)
+    const [ours, theirs] = [[of("consumer"), of("share")], of("mirrorMaker").cpuRunning]
+    const both = (figure: (one: Summary) => number | null | undefined) =>
+      ours.map((one) => ratio(figure(one) ?? null)).join(" / ")
+    return [
+      name,
+      both(({ cpuRunning }) => cpuRunning?.median),
+      ratio(theirs?.median ?? null),
+      both(({ cpuRunning }) => times(theirs, cpuRunning)),
+      both(({ cpuRunning, mbPerSecond }) => cpuRunning && mbPerSecond && cpuRunning.median * mbPerSecond.median / 1000),
+      both(({ brokerCores }) => brokerCores?.median),
+      both(({ peakMb }) => peakMb?.max)
+    ]
+  })
+  return [{
+    title: "What the same cells cost",
+    note: "Medians of the same runs, but for memory; a pair is onceover in consumer mode / share mode.",
+    head: ["cell", "CPU s/GB", "MirrorMaker 2's", "times", "cores of onceover", "cores of brokers", "most memory, MB"],
     rows
   }]
 }
@@ -170,6 +196,7 @@ export const tablesOf = (results: Results): ReadonlyArray<Table> => {
     ),
     ...distanceTables(results),
     ...cellTable(results),
+    ...cellCostTable(results),
     ...otherTables(results),
     ...lastingTables(results)
   ]

@@ -29,9 +29,10 @@ describe("options of the benchmark", () => {
     }
   })
 
-  it("a cell has about the bytes that were asked for; small records a quarter", () => {
+  it("a cell has about the bytes that were asked for; small records a quarter, large ones in zstd four times", () => {
     for (const shape of allCells(100)) {
-      assert.closeTo(recordBytes(shape) / 1e6, shape.valueBytes === 100 ? 25 : 100, 1, shape.name)
+      const usual = ["10KB-zstd", "100KB-zstd"].includes(shape.name) ? 400 : 100
+      assert.closeTo(recordBytes(shape) / 1e6, shape.valueBytes === 100 ? 25 : usual, 1, shape.name)
     }
   })
 })

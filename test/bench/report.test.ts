@@ -6,6 +6,7 @@ import { BEGIN, END, measuredPart, replacePart } from "../../bench/report/page.t
 import { plotsOf } from "../../bench/report/plots.ts"
 import { compactJson } from "../../bench/report/publish.ts"
 import { barChart, escapeText, lineChart } from "../../bench/report/svg.ts"
+import { cellCostTable } from "../../bench/report/tables.ts"
 import { type Compared, mergeSuites, type Results, type ScalePoint } from "../../bench/results.ts"
 import type { Run } from "../../bench/run.ts"
 import { makeShape } from "../../bench/shape.ts"
@@ -260,6 +261,17 @@ describe("charts", () => {
 })
 
 describe("the page", () => {
+  it("tells what a cell costs in each mode, and nothing of a run that is not believed", () => {
+    const cells = compared(["one"], [
+      run(cellPeers.consumer.name, "one", 2, 250),
+      run(cellPeers.share.name, "one", 1, 900, ["a record is missing"]),
+      run(cellPeers.mirrorMaker.name, "one", 12, 100)
+    ])
+    assert.deepStrictEqual(cellCostTable(results({ cells }))[0]?.rows, [
+      ["one", "2.00 / -", "12.0", "6.00 / -", "0.50 / -", "1.00 / -", "100 / -"]
+    ])
+  })
+
   it("keeps what people wrote around the generated part, however often it is made", () => {
     const page = `before\n\n${BEGIN}\nold\n${END}\n\nafter\n`
     const once = replacePart(page, "new")
