@@ -44,7 +44,7 @@ COPY --from=program /opt/onceover/dist/program ./dist/program
 RUN node dist/program/main.js --version
 ENV NODE_ENV=production
 # As in bin/onceover.
-ENV MALLOC_ARENA_MAX=1 MALLOC_MMAP_THRESHOLD_=327680 MALLOC_TRIM_THRESHOLD_=16777216
+ENV MALLOC_ARENA_MAX=1 MALLOC_MMAP_THRESHOLD_=327680 MALLOC_TRIM_THRESHOLD_=16777216 MIMALLOC_ALLOW_LARGE_OS_PAGES=0
 # By number, so that runAsNonRoot can be checked.
 USER 1000:1000
 EXPOSE 8080
