@@ -236,7 +236,7 @@ const send = (engine: Engine, request: OutgoingRequest) => {
   const sent: Effect.Effect<ResponseOf<typeof produce>, WireError | ProducerError> = beforeWrite === undefined ?
     sendWhole(engine, request) :
     Effect.flatMap(
-      beforeWrite(request.parts.map(({ slot }) => slot.item)),
+      beforeWrite(request.parts.map(({ slot }) => slot.item), request.broker),
       (withheld) => sendWithout(engine, request, withheld)
     )
   return Effect.map(Effect.exit(sent), (exit) => ({ kind: "answer" as const, request, exit }))

@@ -6,11 +6,12 @@ import type { ProducerError } from "./produceErrors.ts"
 import type { Withheld } from "./produceRequest.ts"
 
 /**
- * Asked before each request, with its partitions. Gives those that stay out of it, by name. With a ConnectionError the request
- * is tried again; any other failure ends the call.
+ * Asked before each request, with its partitions and the broker that it is for. Gives those that stay out of it, by name. With a
+ * ConnectionError the request is tried again; any other failure ends the call.
  */
 export type BeforeWrite = (
-  partitions: ReadonlyArray<TopicPartition>
+  partitions: ReadonlyArray<TopicPartition>,
+  broker: number
 ) => Effect.Effect<ReadonlyMap<string, Withheld>, ConnectionError | ProducerError>
 
 export interface Gate {

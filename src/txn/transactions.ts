@@ -221,23 +221,18 @@ class Transactions {
   /** For a call with partitions that are shut yet. To add one is as much as to write there: the marker will come. */
   #through(gate: Gate): BeforeWrite {
     const inTurn = Semaphore.makeUnsafe(1)
-    /** By partition, the last time that its leader did not answer. */
-    const silences = new Map<string, ConnectionError>()
-    return (partitions) => {
-      const names = partitions.map(nameOfPlace)
-      const before = names.map((name) => silences.get(name))
+    /** By broker, the last time that it did not answer. */
+    const silences = new Map<number, ConnectionError>()
+    return (partitions, broker) => {
+      const before = silences.get(broker)
       return inTurn.withPermit(Effect.gen({ self: this }, function*() {
-        // While it waited for its turn: it is bound for the same broker, and would wait as long once more.
-        const silence = names.map((name) => silences.get(name)).find((one, n) => one !== before[n])
-        if (silence !== undefined) return yield* silence
-        const opened = gate.open(partitions, this.#coordinator.settings.requestTimeoutMs)
-        const withheld = new Map(
-          yield* Effect.tapErrorTag(
-            opened,
-            "ConnectionError",
-            (error) => Effect.sync(() => names.forEach((name) => silences.set(name, error)))
-          )
+        // While it waited for its turn: it would wait as long once more.
+        const silence = silences.get(broker)
+        if (silence !== undefined && silence !== before) return yield* silence
+        const opened = gate.open(partitions, this.#coordinator.settings.requestTimeoutMs).pipe(
+          Effect.tapErrorTag("ConnectionError", (error) => Effect.sync(() => silences.set(broker, error)))
         )
+        const withheld = new Map(yield* opened)
         const blocked = yield* this.#addPartitions(partitions.filter((at) => gate.isOpen(at)))
         for (const [key, code] of blocked) withheld.set(key, { code, detail: "it cannot be added to the transaction" })
         return withheld

@@ -11,7 +11,7 @@ import { Effect, Semaphore } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
 import { ConnectionError } from "../../wire/errors.ts"
 import { nameOfPlace } from "../../wire/partitionName.ts"
-import { nowMs, passesByItself } from "../../wire/retry.ts"
+import { nowMs } from "../../wire/retry.ts"
 import { BindingStopped } from "../binding.ts"
 import type { TopicPartition } from "../coordinator.ts"
 import type { Gate } from "../gate.ts"
@@ -29,7 +29,7 @@ import {
   unwritten,
   writeMarker
 } from "./hanging.ts"
-import { type Asking, lastStableOffsets, type Unanswered } from "./leaders.ts"
+import { type Asking, isRefusal, lastStableOffsets, type Unanswered } from "./leaders.ts"
 import type { Producing } from "./rules.ts"
 import type { Recorded } from "./tail.ts"
 
@@ -252,7 +252,10 @@ export class Ends implements Gate {
     const isLeft = (at: Unseen) => this.#unseen.get(nameOfPlace(at)) === at
     // Also without an offset: only a leader answers this, while any replica tells of producers.
     const stable = yield* lastStableOffsets(asking, some.filter(isLeft))
-    for (const [at, lastStable] of stable.found) if (at.offset >= 0 && lastStable > at.offset) this.#seen(at)
+    for (const [at, lastStable] of stable.found) {
+      const offset = at.unconfirmed?.start ?? at.offset
+      if (offset >= 0 && lastStable > offset) this.#seen(at)
+    }
     yield* this.#putOff(stable)
     const silent = new Set(stable.later)
     const rest = some.filter((at) => isLeft(at) && !silent.has(at))
@@ -304,7 +307,7 @@ export class Ends implements Gate {
       return log("warn", `${what}; it was ${fate}, which is written now`)
     }
     const detail = `${what}; ${unwritten(open, version, fate, written.failure.message)}`
-    if (passesByItself(written.failure)) {
+    if (!isRefusal(written.failure)) {
       return yield* this.#putOff({ later: [at] }, { code: NOT_ENOUGH_REPLICAS, detail })
     }
     // Not written: somebody who may will end it.

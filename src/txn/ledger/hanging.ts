@@ -17,12 +17,13 @@ import { describeTransactions } from "../../wire/messages/describeTransactions.t
 import { writeTxnMarkers } from "../../wire/messages/writeTxnMarkers.ts"
 import { nameOfPlace } from "../../wire/partitionName.ts"
 import type { ResponseOf } from "../../wire/schema.ts"
+import { LEADER_NOT_AVAILABLE } from "../produceAnswers.ts"
 import { coordinatorOf } from "../takeOver.ts"
 import type { TopicPartition } from "../coordinator.ts"
 import {
   type Asking,
   askLeaders,
-  mayTellLater,
+  isRefusal,
   type Question,
   requestOptions,
   TIMEOUT_MS,
@@ -124,7 +125,13 @@ export const writeMarker = (
   version: 1 | 2
 ): Effect.Effect<void, WireError> =>
   Effect.gen(function*() {
-    const { leader } = yield* cluster.leader(at.topic, at.partition)
+    const refused = (code: number) =>
+      new BrokerError({ api: writeTxnMarkers.name, code, subject: nameOfPlace(at), detail: null })
+    // The lane's other partitions wait meanwhile.
+    const { leader } = yield* Effect.timeoutOrElse(cluster.leader(at.topic, at.partition), {
+      duration: TIMEOUT_MS,
+      orElse: () => refused(LEADER_NOT_AVAILABLE)
+    })
     const answer = yield* cluster.request({ kind: "broker", id: leader }, writeTxnMarkers, {
       markers: [{
         producerId: at.producerId,
@@ -138,9 +145,7 @@ export const writeMarker = (
     const code = answer.markers.flatMap(({ topics }) => topics.flatMap(({ partitions }) => partitions))[0]?.errorCode ??
       0
     // INVALID_PRODUCER_EPOCH: the marker has come in the meantime.
-    if (code === 0 || code === 47) return
-    const subject = `${at.topic}-${at.partition}`
-    return yield* new BrokerError({ api: writeTxnMarkers.name, code, subject, detail: null })
+    if (code !== 0 && code !== 47) return yield* refused(code)
   })
 
 /** What a coordinator has decided last under a transactional id. */
@@ -183,9 +188,7 @@ export const markersOf = Effect.fnUntraced(function*(
   for (let waitMs = 2;; waitMs *= 2) {
     const said = yield* Effect.result(describe(asking, transactionalId))
     if (said._tag === "Failure") {
-      const { failure } = said
-      if (failure._tag === "UnsupportedError") return "untold"
-      if (failure._tag === "BrokerError" && !mayTellLater(failure.code)) return "untold"
+      if (isRefusal(said.failure)) return "untold"
       yield* asking.cluster.invalidateCoordinator(coordinatorOf(transactionalId))
       return "no answer"
     }

@@ -53,8 +53,12 @@ export const requestOptions = ({ purpose, timeoutMs = TIMEOUT_MS }: Asking): Req
 })
 
 /** Whether the same question may get an answer later. A broker's own failure says nothing of what it may or can tell. */
-export const mayTellLater = (code: number): boolean =>
+const mayTellLater = (code: number): boolean =>
   code === UNKNOWN_SERVER_ERROR || ["retriable", "refresh", "coordinator"].includes(kafkaError(code).class)
+
+/** Whether a request was refused, and will be again: a missing right, an older broker. It was not carried out. */
+export const isRefusal = (error: WireError): boolean =>
+  error._tag === "UnsupportedError" || (error._tag === "BrokerError" && !mayTellLater(error.code))
 
 const silenceOf = (error: WireError): string | undefined => error._tag === "ConnectionError" ? error.message : undefined
 

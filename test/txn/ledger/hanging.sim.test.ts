@@ -5,6 +5,7 @@ import { TestClock } from "effect/testing"
 import fc from "fast-check"
 import type { Embedded } from "../../../src/embedded/embedded.ts"
 import type { Binding } from "../../../src/txn/binding.ts"
+import { allToEnd } from "../../../src/txn/ledger/reader.ts"
 import { passing } from "../../kit/passing.ts"
 import { batch, LEDGER, losing, make, notLeading, OTHER, OUT, seen } from "./hangingWorld.ts"
 
@@ -56,12 +57,15 @@ const play = Effect.fnUntraced(function*(target: Embedded, binding: Binding, ste
 })
 
 const check = Effect.fnUntraced(function*(version: 1 | 2, history: ReadonlyArray<Step>) {
-  const { lane, target } = yield* make(undefined, undefined, undefined, version)
+  const { laneOf, target } = yield* make(undefined, undefined, undefined, version)
   target.createTopic(OTHER)
-  const binding = yield* lane
+  const { binding, worker } = yield* laneOf("0")
   const committed = yield* Effect.forEach(history, (step, offset) => play(target, binding, step, offset))
   const ranges = history.map((_, offset) => rangeOf(offset))
-  const sorted = passing(Effect.forEach(ranges, (range) => binding.triage([range])))
+  // A commit reads only what lies below its own entry, and after an outage the reader may still be backing off.
+  const sorted = passing(
+    Effect.andThen(allToEnd(worker.readers), Effect.forEach(ranges, (range) => binding.triage([range])))
+  )
   for (let n = 0; n < 60; n++) {
     if (typeof seen(target) !== "string" && (yield* sorted).every(({ wait }) => wait.length === 0)) break
     yield* TestClock.adjust(500)

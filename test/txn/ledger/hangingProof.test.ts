@@ -105,7 +105,8 @@ it.effect("a lane that was fenced and has nothing to write leaves its successor 
     assert.strictEqual((yield* passing(fenced.commit)).kind, "aborted")
     yield* passing(Effect.sleep(10_000))
     const transaction = yield* write(successor, 0)
-    yield* passing(Effect.sleep(3_000))
+    // Nearly as long as a transaction may be open: the fenced lane looks every ten seconds.
+    yield* passing(Effect.sleep(13_000))
     assert.strictEqual((yield* passing(transaction.commit)).kind, "committed")
   })))
 
@@ -113,15 +114,21 @@ it.effect("a frozen leader is waited for once, however many requests are bound f
   Effect.scoped(Effect.gen(function*() {
     const { lane, target } = yield* make(undefined, undefined, undefined, 2, 3)
     const binding = yield* lane
-    target.moveLeader(OUT, 0, 3)
+    const topics = ["a", "b", "c"]
+    for (const topic of topics) {
+      target.createTopic(topic, { settings: { "max.message.bytes": "8000000" } })
+      target.moveLeader(topic, 0, 3)
+    }
     target.moveLeader(LEDGER, 0, 1)
     for (const id of ["0", "0~2"]) target.moveCoordinator("transaction", id, 1)
-    for (const offset of [0, 1, 2, 3]) yield* commit(binding, offset)
+    for (const offset of [0, 1, 2, 3, 4, 5]) yield* commit(binding, offset, topics[offset % 3])
     target.freezeBroker(3)
     const begunMs = yield* nowMs
-    yield* Effect.forkChild(Effect.delay(Effect.sync(() => target.moveLeader(OUT, 0, 2)), 9_000))
+    const move = Effect.sync(() => topics.forEach((topic) => target.moveLeader(topic, 0, 2)))
+    yield* Effect.forkChild(Effect.delay(move, 9_000))
     const transaction = yield* passing(binding.begin)
-    const outcomes = yield* passing(transaction.produce(["a", "b", "c"].map((value) => batch(value))))
+    // No two of them fit into one request.
+    const outcomes = yield* passing(transaction.produce(topics.map((topic) => batch("x".repeat(5_000_000), topic))))
     assert.isBelow((yield* nowMs) - begunMs, 40_000)
     assert.isTrue(outcomes.every(({ ok }) => ok))
   })))
@@ -171,4 +178,27 @@ it.effect("a lane that has nothing to write says once what hangs and cannot be e
     yield* losing(target, [OUT], commit(binding, 0))
     yield* passing(Effect.sleep(30_000))
     assert.lengthOf(lines.filter((line) => /hanging transaction.*it was committed, and that cannot be/.test(line)), 1)
+  })))
+
+it.effect("a marker that is answered with UNKNOWN_SERVER_ERROR is sent again, and the lane goes on", () =>
+  Effect.scoped(Effect.gen(function*() {
+    const { lane, target } = yield* make()
+    const binding = yield* lane
+    yield* losing(target, [OUT], commit(binding, 0))
+    const fault = target.control(writeTxnMarkers, ({ request }) => refused(request, -1))
+    for (const offset of [1, 2]) assert.strictEqual(yield* commit(binding, offset), "committed")
+    assert.isTrue(fault.used)
+  })))
+
+it.effect("a lane that may write no marker goes on when its unconfirmed one turns out to be there", () =>
+  Effect.scoped(Effect.gen(function*() {
+    const { lane, target } = yield* make()
+    const binding = yield* lane
+    yield* losing(target, [OUT], commit(binding, 0))
+    const first = target.control(writeTxnMarkers, () => ({ kind: "loseAnswer", then: "close" }))
+    target.faults(({ apiKey, request }) => apiKey === writeTxnMarkers.key ? refused(request, FORBIDDEN) : null)
+    yield* passing(binding.start)
+    assert.isTrue(first.used)
+    for (const offset of [1, 2]) assert.strictEqual(yield* commit(binding, offset), "committed")
+    assert.deepStrictEqual(yield* seenInTheEnd(target), ["v0", "v1", "v2"])
   })))
