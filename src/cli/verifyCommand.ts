@@ -104,6 +104,11 @@ export const renderVerify = (report: VerifyReport): string => {
     sum((p) => p.doubled)
   } doubled, ${sum((p) => p.altered)} altered, ${sum((p) => p.foreign)} on the target only.`
   const isDifferent = partitions.some(({ equal, problem }) => !equal && problem === null)
-  const verdict = report.equal ? "Equal." : isDifferent ? "NOT equal." : "Not all could be compared."
+  const leftOut = report.flows.reduce((all, flow) => all + flow.leftOut, 0)
+  // Whoever moves their clients over reads the last line.
+  const same = leftOut === 0
+    ? "Equal."
+    : `Equal as far as the mirror has come: it stands still, and the last ${number(leftOut)} offsets are not compared.`
+  const verdict = report.equal ? same : isDifferent ? "NOT equal." : "Not all could be compared."
   return `${[...report.flows.map(flowText), `${verdict} ${counts}`].join("\n\n")}\n`
 }

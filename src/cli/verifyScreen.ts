@@ -43,7 +43,7 @@ const lines = (err: (text: string) => void, now: Now): VerifyScreen => {
   return {
     show: (progress) => {
       const at = rate(progress)
-      if (now() - said < LINE_EVERY_MS) return
+      if (now() - said < LINE_EVERY_MS || (progress.total === 0 && progress.waiting === null)) return
       said = now()
       err(`onceover: ${words(progress, at)}\n`)
     },

@@ -68,6 +68,8 @@ describe("onceover verify", () => {
     screen.show({ done: 1_000, total: 5_000, waiting: null })
     now = 20_000
     screen.show({ done: 1_000, total: 5_000, waiting: "the mirror has 3 offsets to go" })
+    now = 30_000
+    screen.show({ done: 0, total: 0, waiting: null })
     screen.end()
     assert.deepStrictEqual(said, [
       "onceover: 1,000 of 5,000 offsets, 100/s, 40 s left\n",
@@ -103,6 +105,7 @@ describe("onceover verify", () => {
       source: "east",
       target: "west",
       equal: false,
+      leftOut: 0,
       notes: [],
       problem: null,
       partitions: [partition]
@@ -123,6 +126,12 @@ describe("onceover verify", () => {
       ]
     ) assert.match(text, line)
     assert.notMatch(text, /source offset 36$/m)
+
+    const behind = { ...flow, equal: true, partitions: [], leftOut: 1_200 }
+    assert.match(
+      renderVerify({ equal: true, flows: [behind] }),
+      /^Equal as far as the mirror has come: .* 1,200 offsets/m
+    )
 
     const unseen = { ...flow, partitions: [], problem: "nothing listens there" }
     assert.match(renderVerify({ equal: false, flows: [unseen] }), /^Not all could be compared\. 0 records/m)

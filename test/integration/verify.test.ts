@@ -220,6 +220,11 @@ describe("verify, where a mirror has written the target,", () => {
       [[0, true], [1, false], [2, true]]
     )
     assert.strictEqual(report.flows[0]?.partitions[1]?.doubled, 1)
+    assert.strictEqual(report.flows[0]?.leftOut, 0)
+    await load(source, [record(topic, 3_000, { partition: 0 })])
+    const behind = await run("--json")
+    const { flows } = JSON.parse(behind.output.slice(behind.output.indexOf("{"))) as VerifyReport
+    assert.isAbove(flows[0]?.leftOut ?? 0, 0, behind.output)
   })
 
   it("judges a flow that runs by what the source held when it began", async () => {

@@ -58,6 +58,8 @@ export interface VerifiedFlow {
   readonly target: string
   readonly equal: boolean
   readonly partitions: ReadonlyArray<VerifiedPartition>
+  /** Offsets at the source's ends that were not compared, as the mirror stands still before them. */
+  readonly leftOut: number
   readonly notes: ReadonlyArray<string>
   readonly problem: string | null
 }

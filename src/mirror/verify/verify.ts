@@ -103,7 +103,7 @@ const verifyFlow = (
     if (wanted.length === 0) {
       const reasons = [...paused, ...unknown]
       const problem = reasons.length > 0 ? reasons.join("; ") : "no topic of the source matches"
-      return { ...head, equal: false, partitions: [], notes: [], problem }
+      return { ...head, equal: false, partitions: [], leftOut: 0, notes: [], problem }
     }
     const planned = yield* plan({
       config,
@@ -148,6 +148,7 @@ const verifyFlow = (
       ...head,
       equal: missing.length === 0 && found.every(({ equal }) => equal),
       partitions: found,
+      leftOut: planned.tail,
       notes: notesOf(flow, options, planned.tail),
       problem: missing.length > 0 ? missing.join("; ") : null
     }
@@ -171,6 +172,7 @@ export const verifyService = (
             target: flow.target,
             equal: false,
             partitions: [],
+            leftOut: 0,
             notes: [],
             problem: message
           })
