@@ -84,6 +84,8 @@ describe("finding the cluster", () => {
       const frozen = yield* fakeBroker(scripted({ brokers }))
       const alive = yield* fakeBroker(scripted({ brokers, other: (request) => described(request, 0, "alive") }))
       const client = yield* clientOf([alive])
+      // Connected before: on a busy machine that alone may take longer than the request has.
+      yield* client.negotiate({ kind: "broker", id: 1 }, describeCluster)
       const late = client.request({ kind: "broker", id: 1 }, describeCluster, ASK, { timeoutMs: 50 })
       assert.deepInclude(yield* Effect.flip(late), { _tag: "ConnectionError", kind: "timeout", outcome: "unknown" })
       const before = frozen.connections()
