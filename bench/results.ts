@@ -23,6 +23,8 @@ export interface Compared extends Measured {
   readonly rounds: number
   readonly shapes: ReadonlyArray<Shape>
   readonly runs: ReadonlyArray<Run>
+  /** Shapes whose runs are older than `date` and `commit` say. */
+  readonly kept?: ReadonlyArray<string>
 }
 
 export interface Latency {
@@ -169,13 +171,22 @@ export const withSoak = (results: Results): Results => {
 /** Cells that were measured anew replace their old figures, the others stay, but those of another machine. */
 const mergeCells = (old: Compared, fresh: Compared): Compared => {
   if (old.cpu !== fresh.cpu) return fresh
-  const anew = new Set(fresh.shapes.map(({ name }) => name))
+  // One that was asked for and left out has no runs.
+  const anew = new Set(fresh.runs.map(({ shape }) => shape))
+  const runs = old.runs.filter(({ shape }) => !anew.has(shape))
+  const kept = new Set(runs.map(({ shape }) => shape))
+  const asked = new Set(fresh.shapes.map(({ name }) => name))
+  const older = new Map(old.shapes.map((shape) => [shape.name, shape]))
   return {
     ...fresh,
     // What is told of a cell begins with its name.
-    failures: [...old.failures.filter((line) => !anew.has(line.split(" ", 1)[0] ?? "")), ...fresh.failures],
-    shapes: [...old.shapes.filter(({ name }) => !anew.has(name)), ...fresh.shapes],
-    runs: [...old.runs.filter(({ shape }) => !anew.has(shape)), ...fresh.runs]
+    failures: [...old.failures.filter((line) => !asked.has(line.split(" ", 1)[0] ?? "")), ...fresh.failures],
+    shapes: [
+      ...old.shapes.filter(({ name }) => !asked.has(name)),
+      ...fresh.shapes.map((shape) => kept.has(shape.name) ? older.get(shape.name) ?? shape : shape)
+    ],
+    runs: [...runs, ...fresh.runs],
+    kept: [...kept]
   }
 }
 

@@ -21,6 +21,7 @@ const entries = ({ suites }: Results): ReadonlyArray<readonly [string, Measured 
 const about = (results: Results): string => {
   const { cores, cpu, memoryGb, os, versions } = results.machine
   const { commit = "unknown", java, kafka, librdkafka, mirrorMaker, node, onceover } = versions
+  const kept = results.suites.cells?.kept ?? []
   return [
     `- Command: \`${results.command}\``,
     `- Machine: ${cores} cores of ${cpu}, ${memoryGb} GB, ${os}; both brokers, the mirror and the benchmark on it.`,
@@ -32,7 +33,8 @@ const about = (results: Results): string => {
       }, ${times}${seconds} s${
         on === cpu ? "" : `, on another machine (${on})`
       }; the load of the machine before it was ${load.toFixed(1)}.`
-    })
+    }),
+    ...(kept.length === 0 ? [] : [`- Cells that are kept from runs of earlier revisions: ${kept.join(", ")}.`])
   ].join("\n")
 }
 

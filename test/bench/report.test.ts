@@ -321,4 +321,11 @@ describe("results of two runs together", () => {
     const elsewhere = mergeSuites(told, { cells: { ...compared(["b"], [run("x", "b", 1, 2)]), cpu: "another" } })
     assert.deepStrictEqual(elsewhere.cells?.shapes.map(({ name }) => name), ["b"], "machines are not compared")
   })
+
+  it("keep the figures of a cell for which there was no time, and say that they are older", () => {
+    const old = { cells: compared(["a", "b"], [run("x", "a", 1, 1), run("x", "b", 1, 1)]) }
+    const merged = mergeSuites(old, { cells: compared(["a", "b"], [run("x", "a", 1, 2)]) })
+    assert.deepStrictEqual(merged.cells?.runs.map(({ running }) => running?.mbPerSecond), [1, 2])
+    assert.match(measuredPart(results(merged), []), /^- Cells that are kept from runs of earlier revisions: b\.$/m)
+  })
 })
