@@ -4,11 +4,11 @@
  * in its state) or the consumer (a missing right, an answer that is no answer).
  */
 import { Effect } from "effect"
+import { TOPIC_AUTHORIZATION_FAILED } from "../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
 import { kafkaError } from "../wire/kafkaErrors.ts"
 import { listOffsets } from "../wire/messages/listOffsets.ts"
 import { nowMs, passesByItself } from "../wire/retry.ts"
-import { TOPIC_AUTHORIZATION_FAILED } from "./askTopics.ts"
 import { SourceRecordError } from "./errors.ts"
 import { backOff, type PartitionState, stop } from "./partition.ts"
 import { fail, isCurrent, type Shared } from "./shared.ts"

@@ -1,9 +1,8 @@
 /** Metadata of topics one of which this principal may not see: that one's affair, not the others'. */
 import { Effect } from "effect"
 import type { Cluster, TopicMetadata } from "../wire/cluster.ts"
+import { TOPIC_AUTHORIZATION_FAILED } from "../wire/errorCodes.ts"
 import type { WireError } from "../wire/errors.ts"
-
-export const TOPIC_AUTHORIZATION_FAILED = 29
 
 export interface AskedTopics {
   readonly topics: ReadonlyMap<string, TopicMetadata>

@@ -11,6 +11,7 @@ import type { MembershipError } from "./errors.ts"
 import type { CommittedPosition, Membership } from "./membership.ts"
 import { fail, type Shared } from "./shared.ts"
 import { POSITIONS, portions } from "../wire/portions.ts"
+import { REBALANCE_IN_PROGRESS } from "../wire/errorCodes.ts"
 
 export type CommitOutcome =
   /** Everything that was confirmed is committed. */
@@ -131,8 +132,6 @@ export const runCommitter = (
     ),
     Effect.forever
   )
-
-const REBALANCE_IN_PROGRESS = 27
 
 /** Once more after a moment, where the group or its coordinator was just busy: it is the last chance. */
 export const lastCommit = (commitNow: Effect.Effect<CommitOutcome>): Effect.Effect<CommitOutcome> =>

@@ -11,6 +11,7 @@
  */
 import { Effect, FiberHandle, Option, Result } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
+import { TOPIC_AUTHORIZATION_FAILED, UNRELEASED_INSTANCE_ID } from "../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
 import { LATE_RIGHT_MS, newMemberId, QUICK_HEARTBEATS, untilNextMs, untilToldAgainMs } from "../wire/heartbeats.ts"
 import { sameList } from "../wire/sameList.ts"
@@ -19,13 +20,7 @@ import { backoffCeilingMs, nowMs, passesByItself } from "../wire/retry.ts"
 import type { ResponseOf } from "../wire/schema.ts"
 import { type Assignment, sameAssignment, topicsOf } from "./assignment.ts"
 import { brokenHandler, membershipError, type MembershipError } from "./errors.ts"
-import {
-  OWN_TRACES,
-  TOPIC_AUTHORIZATION_FAILED,
-  UNHEARD,
-  UNRELEASED_INSTANCE_ID,
-  verdictOf
-} from "./heartbeatVerdict.ts"
+import { OWN_TRACES, UNHEARD, verdictOf } from "./heartbeatVerdict.ts"
 import { commitPositions, committedPositions, type MemberOf } from "./memberOffsets.ts"
 import { finishRevoked, type MakeMembership, type MembershipHandlers, type MembershipOptions } from "./membership.ts"
 import { plain, type TopicPartition } from "./position.ts"

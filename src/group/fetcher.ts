@@ -9,6 +9,7 @@ import { Effect } from "effect"
 import { ProtocolError } from "../wire/bytes.ts"
 import { splitBatches } from "../wire/batch/recordBatch.ts"
 import type { fetch } from "../wire/messages/fetch.ts"
+import { OFFSET_OUT_OF_RANGE } from "../wire/errorCodes.ts"
 import type { WireError } from "../wire/errors.ts"
 import { Reach } from "../wire/reach.ts"
 import { type Lease, leaseOf } from "../wire/recordMemory.ts"
@@ -25,8 +26,6 @@ import { visibleBatches } from "./visibleBatches.ts"
 
 type FetchAnswer = ResponseOf<typeof fetch>
 type PartitionAnswer = FetchAnswer["responses"][number]["partitions"][number]
-
-const OFFSET_OUT_OF_RANGE = 1
 
 /** After an answer with less there is a pause: records that come one by one are not fetched one by one. */
 const LITTLE_BYTES = 32 * 1024

@@ -1,12 +1,10 @@
 /** What the error codes of ConsumerGroupHeartbeat (KIP-848) ask a member to do. Pure. */
+import { TOPIC_AUTHORIZATION_FAILED, UNRELEASED_INSTANCE_ID } from "../wire/errorCodes.ts"
 
 /** Codes of a leave that has changed nothing: a broker in trouble, timed out, loading, no coordinator there. */
 export const UNHEARD: ReadonlySet<number> = new Set([-1, 7, 14, 15, 16])
 /** FENCED_MEMBER_EPOCH, UNRELEASED_INSTANCE_ID: of who only wants to join. */
 export const OWN_TRACES: ReadonlySet<number> = new Set([110, 111])
-
-export const TOPIC_AUTHORIZATION_FAILED = 29
-export const UNRELEASED_INSTANCE_ID = 111
 
 /** What the answer's code asks for. */
 export type Verdict = "ok" | "fenced" | "retry" | "fatal"

@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
+import { GROUP_ID_NOT_FOUND, STALE_MEMBER_EPOCH, UNKNOWN_MEMBER_ID } from "../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
 import { offsetCommit } from "../wire/messages/offsetCommit.ts"
 import { offsetFetch } from "../wire/messages/offsetFetch.ts"
@@ -29,9 +30,6 @@ export interface MemberOf {
   readonly purpose: string
 }
 
-const UNKNOWN_MEMBER_ID = 25
-const STALE_MEMBER_EPOCH = 113
-const GROUP_ID_NOT_FOUND = 69
 /** The first version of OffsetCommit that knows member epochs, and the last that names topics by name. */
 const EPOCHS = 9
 /** The first of OffsetFetch that takes several groups, as this code writes it; the last with names is EPOCHS, too. */

@@ -8,6 +8,7 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
+import { GROUP_ID_NOT_FOUND } from "../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
 import { describeShareGroupOffsets } from "../wire/messages/describeShareGroupOffsets.ts"
 
@@ -21,8 +22,6 @@ export interface ShareStart {
   /** Records not yet decided for the group, held ones included; -1 where the broker does not tell (KIP-1226). */
   readonly lag: number
 }
-
-const GROUP_ID_NOT_FOUND = 69
 
 /**
  * The start offsets of a group, of all partitions that it knows. Those that the broker cannot tell now are left out; of

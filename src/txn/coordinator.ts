@@ -7,6 +7,7 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
+import { UNKNOWN_TOPIC_OR_PARTITION } from "../wire/errorCodes.ts"
 import { BrokerError, isOwnMistake, type WireError } from "../wire/errors.ts"
 import { addPartitionsToTxn } from "../wire/messages/addPartitionsToTxn.ts"
 import { endTxn } from "../wire/messages/endTxn.ts"
@@ -88,8 +89,6 @@ export const endTransaction = Effect.fnUntraced(
     }
   }
 )
-
-const UNKNOWN_TOPIC_OR_PARTITION = 3
 
 /** One AddPartitionsToTxn: the code of each partition; empty where it was not carried out or nobody knows. */
 const askToAdd = (

@@ -4,6 +4,7 @@
  * Gotcha: whether the batch may be in the log all the same ("maybeWritten") decides later whether giving it up is
  * a clean "not written" or an unknown outcome, so when in doubt it is true.
  */
+import { CONCURRENT_TRANSACTIONS, NOT_ENOUGH_REPLICAS } from "../wire/errorCodes.ts"
 
 export type Verdict =
   /** In the log. The offset is -1 where the broker no longer remembers it (a late duplicate). */
@@ -103,10 +104,6 @@ export const judgeProduce = (code: number): Verdict => {
       return { kind: "blocked" }
   }
 }
-
-export const LEADER_NOT_AVAILABLE = 5
-export const NOT_ENOUGH_REPLICAS = 19
-export const CONCURRENT_TRANSACTIONS = 51
 
 /**
  * Everyday: a transaction follows another at once, and the markers of that are still on their way to busy brokers. With

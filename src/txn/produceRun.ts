@@ -10,17 +10,16 @@ import { splitBatches } from "../wire/batch/recordBatch.ts"
 import { passThroughVerdict } from "../wire/batch/passThrough.ts"
 import { rewriteForProduce } from "../wire/batch/rewrite.ts"
 import { type BrokerNode } from "../wire/cluster.ts"
+import {
+  CONCURRENT_TRANSACTIONS,
+  INVALID_RECORD,
+  LEADER_NOT_AVAILABLE,
+  UNKNOWN_TOPIC_OR_PARTITION
+} from "../wire/errorCodes.ts"
 import { BrokerError, isOwnMistake, type WireError } from "../wire/errors.ts"
 import { type ProtocolError } from "../wire/bytes.ts"
 import { type Partition, type Partitions } from "./partitions.ts"
-import {
-  CONCURRENT_TRANSACTIONS,
-  failuresBeforeWord,
-  judgeProduce,
-  LEADER_NOT_AVAILABLE,
-  takesNothing,
-  type Verdict
-} from "./produceAnswers.ts"
+import { failuresBeforeWord, judgeProduce, takesNothing, type Verdict } from "./produceAnswers.ts"
 import {
   DeliveryTimedOut,
   HeldBack,
@@ -52,10 +51,6 @@ export type ProduceOutcome =
   /** baseOffset is -1 when the broker only knows that it has the batch; logAppendTimeMs is -1 with create time. */
   | { readonly ok: true; readonly baseOffset: number; readonly logAppendTimeMs: number }
   | { readonly ok: false; readonly error: ProduceFailure }
-
-/** INVALID_RECORD: what a broker would answer to a batch that cannot go through as bytes. */
-const INVALID_RECORD = 87
-const UNKNOWN_TOPIC_OR_PARTITION = 3
 
 export interface RunContext {
   readonly settings: ProducerSettings
@@ -129,6 +124,7 @@ export class ProduceRun {
       const error = new RecordRefused({
         topic,
         partition,
+        // What a broker would answer.
         code: INVALID_RECORD,
         detail,
         recordErrors: [],

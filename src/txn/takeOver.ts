@@ -7,10 +7,10 @@
  */
 import { Effect, Random } from "effect"
 import type { Cluster, Destination } from "../wire/cluster.ts"
+import { CONCURRENT_TRANSACTIONS } from "../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
 import { initProducerId } from "../wire/messages/initProducerId.ts"
 import { passesByItself } from "../wire/retry.ts"
-import { CONCURRENT_TRANSACTIONS } from "./produceAnswers.ts"
 import { ProducerRefused } from "./produceErrors.ts"
 import type { Identity } from "./sequences.ts"
 

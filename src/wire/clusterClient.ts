@@ -11,6 +11,7 @@ import { acquireAny } from "./anyBroker.ts"
 import { type BrokerPool, makeBrokerPool, type Ready, unsentWithin } from "./brokerPool.ts"
 import { ProtocolError } from "./bytes.ts"
 import type { BrokerNode, Cluster, Destination, PartitionMetadata, RequestOptions, TopicMetadata } from "./cluster.ts"
+import { LEADER_NOT_AVAILABLE, REBOOTSTRAP_REQUIRED, UNKNOWN_TOPIC_OR_PARTITION } from "./errorCodes.ts"
 import { BrokerError, ConnectionError, type WireError } from "./errors.ts"
 import { findCoordinator } from "./messages/findCoordinator.ts"
 import { metadata } from "./messages/metadata.ts"
@@ -23,9 +24,6 @@ import { type Api, type ApiHead, type Decoded, type Encoded, ZERO_UUID } from ".
 import { parseSecurity } from "./security.ts"
 import { type ClientConfig, type ClientSettings, parseClientConfig, type SettingsError } from "./settings.ts"
 
-const UNKNOWN_TOPIC_OR_PARTITION = 3
-const LEADER_NOT_AVAILABLE = 5
-const REBOOTSTRAP_REQUIRED = 129
 /** Metadata before version 4 creates topics when asked about them, and has no way to say no. */
 const METADATA_MIN_VERSION = 4
 

@@ -8,13 +8,13 @@
  * 3. Where either side has no epoch (-1: brokers before 2.4), the newer answer counts.
  */
 import type { BrokerNode, PartitionMetadata, TopicMetadata } from "./cluster.ts"
+import { LEADER_NOT_AVAILABLE } from "./errorCodes.ts"
 import { BrokerError } from "./errors.ts"
 import { metadata } from "./messages/metadata.ts"
 import { sameList } from "./sameList.ts"
 import { type ResponseOf, ZERO_UUID } from "./schema.ts"
 import { isAnotherTopic } from "./topicId.ts"
 
-const LEADER_NOT_AVAILABLE = 5
 /** UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID; INVALID_TOPIC_EXCEPTION: no topic can have such a name. */
 const GONE: ReadonlySet<number> = new Set([3, 100, 17])
 

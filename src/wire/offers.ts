@@ -9,6 +9,7 @@ import { Effect } from "effect"
 import type { ProtocolError } from "./bytes.ts"
 import { guarded } from "./connection.ts"
 import type { LinkPort } from "./brokerPool.ts"
+import { UNSUPPORTED_VERSION } from "./errorCodes.ts"
 import { BrokerError, UnsupportedError, type WireError } from "./errors.ts"
 import { apiVersions } from "./messages/apiVersions.ts"
 import type { ApiHead, ResponseOf, VersionRange } from "./schema.ts"
@@ -28,7 +29,6 @@ export interface Offers {
 
 /** Who asks, for the brokers' metrics; from version 3 of ApiVersions. */
 export const SOFTWARE = { clientSoftwareName: "onceover", clientSoftwareVersion: VERSION }
-const UNSUPPORTED_VERSION = 35
 
 const decode = (version: number, bytes: Buffer): Effect.Effect<ResponseOf<typeof apiVersions>, ProtocolError> =>
   guarded(() => {

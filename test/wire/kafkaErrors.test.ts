@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import * as named from "../../src/wire/errorCodes.ts"
 import { KAFKA_ERRORS, kafkaError } from "../../src/wire/kafkaErrors.ts"
 import { projectRoot, versions } from "../kit/paths.ts"
 
@@ -73,6 +74,10 @@ describe("Kafka's error codes", () => {
       if (wanted === "") assert.isTrue(FINAL.has(ours.class), `${name} is ${ours.class}, but Java does not retry it`)
       else assert.strictEqual(ours.class, wanted, name)
     }
+  })
+
+  it("have the same names where they are asked for by name", () => {
+    for (const [name, code] of Object.entries(named)) assert.strictEqual(kafkaError(code).name, name)
   })
 
   it("each have a sentence without a full stop, for it stands inside another one", () => {

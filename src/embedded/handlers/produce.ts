@@ -16,8 +16,8 @@ import { addParticipants, type ProducerClaim, verifyParticipant } from "../model
 import { ledPartition } from "../model/topics.ts"
 import { type Call, handler, SILENT } from "./handler.ts"
 import { endpointsOf } from "./leaders.ts"
+import { TRANSACTIONAL_ID_AUTHORIZATION_FAILED } from "../../wire/errorCodes.ts"
 
-const TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53
 const IMPLICIT_ADD_FROM = 12
 const ABORTABLE_FROM = 11
 

@@ -10,6 +10,7 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
+import { NONE, SECURITY_DISABLED, UNKNOWN_SERVER_ERROR } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { createAcls } from "../../wire/messages/createAcls.ts"
 import { deleteAcls } from "../../wire/messages/deleteAcls.ts"
@@ -36,8 +37,6 @@ export interface AclSyncParts {
 }
 
 const ANY = 1
-const NONE = 0
-const SECURITY_DISABLED = 54
 const ACLS_A_REQUEST = 500
 
 const noteKey = (acl: string): string => JSON.stringify(["acl", acl])
@@ -148,8 +147,6 @@ interface Done {
   changed: number
   readonly problems: Array<string>
 }
-
-const UNKNOWN_SERVER_ERROR = -1
 
 /** It is not created, and will not be: what was answered with a time-out may be carried out later. */
 const isRefused = (error: BrokerError | null): boolean =>

@@ -15,6 +15,7 @@ import { splitBatches } from "../../wire/batch/recordBatch.ts"
 import { decodeRecords, encodeBatch, type Rec } from "../../wire/batch/records.ts"
 import { ProtocolError } from "../../wire/bytes.ts"
 import type { Cluster, Destination, TopicMetadata } from "../../wire/cluster.ts"
+import { NONE, OFFSET_OUT_OF_RANGE, TOPIC_ALREADY_EXISTS } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { createTopics } from "../../wire/messages/createTopics.ts"
 import { listOffsets } from "../../wire/messages/listOffsets.ts"
@@ -55,9 +56,6 @@ export const flowOfControlTopic = (topic: string): string | null => flowOfTopic(
 
 const EARLIEST = -2
 const LATEST = -1
-const NONE = 0
-const OFFSET_OUT_OF_RANGE = 1
-const TOPIC_ALREADY_EXISTS = 36
 const MAX_BYTES = 1024 * 1024
 const CREATE_TIMEOUT_MS = 30_000
 const WRITE_TIMEOUT_MS = 30_000

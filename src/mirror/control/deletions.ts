@@ -10,6 +10,7 @@
  */
 import { Effect } from "effect"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
+import { NONE, UNKNOWN_TOPIC_OR_PARTITION } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { deleteTopics } from "../../wire/messages/deleteTopics.ts"
 import { metadata } from "../../wire/messages/metadata.ts"
@@ -36,8 +37,6 @@ export interface DeletionParts {
   readonly onDeleted: (target: string, sentence: string) => void
 }
 
-const UNKNOWN_TOPIC_OR_PARTITION = 3
-const NONE = 0
 const TIMEOUT_MS = 30_000
 
 /**

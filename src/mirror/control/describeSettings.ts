@@ -1,6 +1,7 @@
 /** The settings of topics as the brokers tell them. */
 import { Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
+import { UNKNOWN_TOPIC_OR_PARTITION } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { describeConfigs } from "../../wire/messages/describeConfigs.ts"
 import { portions } from "../../wire/portions.ts"
@@ -12,7 +13,6 @@ export type Described =
   | { readonly ok: false; readonly gone: boolean; readonly reason: string }
 
 const TOPIC = 2
-const UNKNOWN_TOPIC_OR_PARTITION = 3
 /** Topics in one request: about thirty settings each, so the answer stays below a megabyte. */
 const TOPICS_A_REQUEST = 200
 

@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
+import { GROUP_ID_NOT_FOUND, NONE } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import type { ShareStart } from "../../share/startOffsets.ts"
 import { describeShareGroupOffsets } from "../../wire/messages/describeShareGroupOffsets.ts"
@@ -27,8 +28,6 @@ export type Positions = ReadonlyMap<string, GroupPosition>
 /** A share group reads the partition, and has acknowledged, released or given up no record of it yet. */
 export const NOTHING_YET = -1
 
-const NONE = 0
-const GROUP_ID_NOT_FOUND = 69
 /** The newest version that names topics by name. */
 const BY_NAME = 9
 /** The first that can be asked for stable positions only (KIP-447, Kafka 2.5); the codec refuses the field before. */

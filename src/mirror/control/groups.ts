@@ -4,6 +4,15 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
+import {
+  GROUP_ID_NOT_FOUND,
+  ILLEGAL_GENERATION,
+  NONE,
+  NON_EMPTY_GROUP,
+  REBALANCE_IN_PROGRESS,
+  STALE_MEMBER_EPOCH,
+  UNKNOWN_MEMBER_ID
+} from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { alterShareGroupOffsets } from "../../wire/messages/alterShareGroupOffsets.ts"
 import { deleteGroups } from "../../wire/messages/deleteGroups.ts"
@@ -25,7 +34,6 @@ export interface Group {
   readonly broker: number
 }
 
-const NONE = 0
 /** The newest version that names topics by name. */
 const BY_NAME = 9
 const IDLE = new Set(["Empty", "Dead"])
@@ -155,8 +163,6 @@ export const moveGroup = (
     (moved) => new Map(moved.flatMap((some) => [...some]))
   )
 
-const GROUP_ID_NOT_FOUND = 69
-
 /** Deletes a group that has no members, and its positions; one that is not there is deleted already. */
 export const deleteGroup = (cluster: Cluster, groupId: string): Effect.Effect<void, WireError> =>
   cluster.retrying(
@@ -168,11 +174,6 @@ export const deleteGroup = (cluster: Cluster, groupId: string): Effect.Effect<vo
     { destination: { kind: "group", key: groupId } }
   )
 
-const UNKNOWN_MEMBER_ID = 25
-const ILLEGAL_GENERATION = 22
-const REBALANCE_IN_PROGRESS = 27
-const NON_EMPTY_GROUP = 68
-const STALE_MEMBER_EPOCH = 113
 const ACTIVE: ReadonlySet<number> = new Set([
   UNKNOWN_MEMBER_ID,
   ILLEGAL_GENERATION,

@@ -19,6 +19,15 @@
 import { Effect, Option, type Scope } from "effect"
 import { Signal } from "../../wire/signal.ts"
 import type { Cluster, Destination } from "../../wire/cluster.ts"
+import {
+  ILLEGAL_GENERATION,
+  INVALID_SESSION_TIMEOUT,
+  MEMBER_ID_REQUIRED,
+  NONE,
+  REBALANCE_IN_PROGRESS,
+  UNKNOWN_MEMBER_ID,
+  UNKNOWN_SERVER_ERROR
+} from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { heartbeat } from "../../wire/messages/heartbeat.ts"
 import { joinGroup } from "../../wire/messages/joinGroup.ts"
@@ -76,15 +85,6 @@ const LEAVE_MS = 2_000
 const JOIN_SLACK_MS = 5_000
 
 const NOTHING = Buffer.alloc(0)
-
-/** Also what a coordinator says that cannot write the group down. */
-const UNKNOWN_SERVER_ERROR = -1
-const NONE = 0
-const ILLEGAL_GENERATION = 22
-const UNKNOWN_MEMBER_ID = 25
-const INVALID_SESSION_TIMEOUT = 26
-const REBALANCE_IN_PROGRESS = 27
-const MEMBER_ID_REQUIRED = 79
 
 type Next = "heartbeat" | "join" | "wait" | "alone"
 
@@ -261,6 +261,7 @@ class Member {
       case ILLEGAL_GENERATION:
         this.#lose()
         return Effect.succeed("join")
+      // Also what a coordinator says that cannot write the group down.
       case UNKNOWN_SERVER_ERROR:
         if (this.#talk !== null) {
           this.#talk = null

@@ -7,6 +7,7 @@
  */
 import { Effect } from "effect"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
+import { LEADER_NOT_AVAILABLE, UNKNOWN_TOPIC_OR_PARTITION } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { EARLIEST, LATEST, listOffsets } from "../../wire/messages/listOffsets.ts"
 import type { ResponseOf } from "../../wire/schema.ts"
@@ -26,9 +27,6 @@ interface Question {
   readonly timestamp: number
   readonly committed: boolean
 }
-
-const UNKNOWN_TOPIC_OR_PARTITION = 3
-const LEADER_NOT_AVAILABLE = 5
 
 /** Numbers of partitions by name. */
 export const countsOf = (topics: ReadonlyMap<string, TopicMetadata>): ReadonlyMap<string, number> =>

@@ -7,6 +7,7 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
+import { NONE, TOPIC_AUTHORIZATION_FAILED, TRANSACTIONAL_ID_AUTHORIZATION_FAILED } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { describeCluster } from "../../wire/messages/describeCluster.ts"
 import { describeGroups } from "../../wire/messages/describeGroups.ts"
@@ -43,9 +44,6 @@ export interface Asked {
   readonly principal: string
 }
 
-const NONE = 0
-const TOPIC_AUTHORIZATION_FAILED = 29
-const TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53
 /** Above, a group that does not exist is an error and tells nothing. */
 const DESCRIBE_GROUPS = 5
 const CLUSTER_NAME = "kafka-cluster"

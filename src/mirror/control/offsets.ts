@@ -6,6 +6,7 @@
 import { Effect } from "effect"
 import { parseCommitMetadata } from "../../group/commitMetadata.ts"
 import type { Cluster } from "../../wire/cluster.ts"
+import { GROUP_ID_NOT_FOUND } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { describeShareGroupOffsets } from "../../wire/messages/describeShareGroupOffsets.ts"
 import { offsetFetch } from "../../wire/messages/offsetFetch.ts"
@@ -17,8 +18,6 @@ export interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
-
-const GROUP_ID_NOT_FOUND = 69
 
 /** How far a group has come in one partition. */
 export interface Progress {

@@ -6,6 +6,7 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
+import { NONE } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { createTopics } from "../../wire/messages/createTopics.ts"
 import { describeGroups } from "../../wire/messages/describeGroups.ts"
@@ -20,7 +21,6 @@ const WRITE = 4
 const UNKNOWN = -2_147_483_648
 /** Above, a group that does not exist is an error and tells nothing. */
 const DESCRIBE_GROUPS = 5
-const NONE = 0
 const VALIDATE_TIMEOUT_MS = 30_000
 
 export const allows = (operations: number, operation: number): boolean =>

@@ -6,6 +6,7 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
+import { NONE, UNKNOWN_TOPIC_OR_PARTITION } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { incrementalAlterConfigs } from "../../wire/messages/incrementalAlterConfigs.ts"
 import { portions } from "../../wire/portions.ts"
@@ -25,8 +26,6 @@ export interface SettingsSyncParts {
 const TOPIC = 2
 const SET = 0
 const DELETE = 1
-const NONE = 0
-const UNKNOWN_TOPIC_OR_PARTITION = 3
 const TOPICS_A_REQUEST = 200
 
 export interface TopicChanges {

@@ -1,11 +1,11 @@
 /** Topics of one partition that onceover writes for itself or for MirrorMaker 2's clients: found, or made. */
 import { Effect } from "effect"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
+import { TOPIC_ALREADY_EXISTS } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { createTopics } from "../../wire/messages/createTopics.ts"
 import { passesByItself } from "../../wire/retry.ts"
 
-const TOPIC_ALREADY_EXISTS = 36
 const CREATE_MS = 30_000
 /** Brokers hear of a new topic one by one. */
 const LOOKS = 50

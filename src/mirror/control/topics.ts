@@ -13,6 +13,14 @@
  */
 import { Effect } from "effect"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
+import {
+  INVALID_CONFIG,
+  INVALID_PARTITIONS,
+  LEADER_NOT_AVAILABLE,
+  POLICY_VIOLATION,
+  TOPIC_ALREADY_EXISTS,
+  UNKNOWN_TOPIC_OR_PARTITION
+} from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { createPartitions } from "../../wire/messages/createPartitions.ts"
 import { createTopics } from "../../wire/messages/createTopics.ts"
@@ -42,10 +50,6 @@ export interface Selected {
 }
 
 const REMOTE = "it came from the target when this flow first saw it; name it in topic.mapping to mirror it all the same"
-const UNKNOWN_TOPIC_OR_PARTITION = 3
-const LEADER_NOT_AVAILABLE = 5
-const TOPIC_ALREADY_EXISTS = 36
-const INVALID_PARTITIONS = 37
 const CREATE_TIMEOUT_MS = 30_000
 /** New partitions get their leaders within moments; who waits longer is better told by what cannot be written. */
 const LEADERS_TIMEOUT_MS = 15_000
@@ -128,8 +132,6 @@ export interface CreationSettings {
   readonly made: (topics: ReadonlyArray<MadeTopic>) => Effect.Effect<void>
 }
 
-const INVALID_CONFIG = 40
-const POLICY_VIOLATION = 44
 /** What a setting can be the reason for. */
 const BY_SETTINGS: ReadonlySet<number> = new Set([INVALID_CONFIG, POLICY_VIOLATION])
 

@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { decidedOffsets } from "../../share/decided.ts"
 import type { DecidedAt } from "../../txn/ledger/regime.ts"
 import type { Cluster } from "../../wire/cluster.ts"
+import { GROUP_ID_NOT_FOUND } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { shareGroupDescribe } from "../../wire/messages/shareGroupDescribe.ts"
 import { type RangeSet, rangeSet, union } from "../../wire/ranges.ts"
@@ -72,8 +73,6 @@ export const atMost = (facts: ReadonlyArray<GroupFact>): ReadonlyArray<DecidedAt
 /** How much of the facts is not known: offsets, or null where not even that is. */
 export const unknownIn = (facts: ReadonlyArray<GroupFact>): number | null =>
   facts.reduce<number | null>((sum, { beyond }) => sum === null || beyond === null ? null : sum + beyond, 0)
-
-const GROUP_ID_NOT_FOUND = 69
 
 /** Member ids. Of consumer groups nobody asks: their positions stand in the group, whoever works. */
 export const groupMembers = (

@@ -16,6 +16,7 @@ import { decodeRecords } from "../../wire/batch/records.ts"
 import { type BatchView, splitBatches } from "../../wire/batch/recordBatch.ts"
 import { ProtocolError } from "../../wire/bytes.ts"
 import type { Cluster } from "../../wire/cluster.ts"
+import { OFFSET_OUT_OF_RANGE } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { deleteRecords } from "../../wire/messages/deleteRecords.ts"
 import { EARLIEST, LATEST, listOffsets } from "../../wire/messages/listOffsets.ts"
@@ -32,7 +33,6 @@ const REPLICAS = 3
 
 export const offsetsTopicName = (flow: string): string => flowTopicName("__onceover_offsets_", flow)
 
-const OFFSET_OUT_OF_RANGE = 1
 const READ_COMMITTED = 1
 const MAX_WAIT_MS = 100
 const MAX_BYTES = 1024 * 1024

@@ -8,6 +8,7 @@ import { visibleBatches } from "../../group/visibleBatches.ts"
 import { ProtocolError } from "../../wire/bytes.ts"
 import { splitBatches } from "../../wire/batch/recordBatch.ts"
 import type { Cluster } from "../../wire/cluster.ts"
+import { OFFSET_OUT_OF_RANGE } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { intersect, overlaps, type RangeSet } from "../../wire/ranges.ts"
 import { sendFetch } from "../../wire/sendFetch.ts"
@@ -38,7 +39,6 @@ export interface FetchHoleOptions {
 }
 
 const MAX_WAIT_MS = 500
-const OFFSET_OUT_OF_RANGE = 1
 
 /** Ranges of one delivery, and so of one entry of the ledger. Aborted transactions may leave a hole every other offset. */
 const MAX_HOLES = 1_000

@@ -9,13 +9,13 @@
  */
 import { Effect, Semaphore } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
+import { CONCURRENT_TRANSACTIONS, LEADER_NOT_AVAILABLE, NOT_ENOUGH_REPLICAS } from "../../wire/errorCodes.ts"
 import { ConnectionError } from "../../wire/errors.ts"
 import { nameOfPlace } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { BindingStopped } from "../binding.ts"
 import type { TopicPartition } from "../coordinator.ts"
 import type { Gate } from "../gate.ts"
-import { CONCURRENT_TRANSACTIONS, LEADER_NOT_AVAILABLE, NOT_ENOUGH_REPLICAS } from "../produceAnswers.ts"
 import { TransactionMustAbort } from "../produceErrors.ts"
 import type { Withheld } from "../produceRequest.ts"
 import {

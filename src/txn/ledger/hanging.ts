@@ -11,13 +11,13 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
+import { LEADER_NOT_AVAILABLE, TRANSACTIONAL_ID_NOT_FOUND } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { describeProducers } from "../../wire/messages/describeProducers.ts"
 import { describeTransactions } from "../../wire/messages/describeTransactions.ts"
 import { writeTxnMarkers } from "../../wire/messages/writeTxnMarkers.ts"
 import { nameOfPlace } from "../../wire/partitionName.ts"
 import type { ResponseOf } from "../../wire/schema.ts"
-import { LEADER_NOT_AVAILABLE } from "../produceAnswers.ts"
 import { coordinatorOf } from "../takeOver.ts"
 import type { TopicPartition } from "../coordinator.ts"
 import {
@@ -30,7 +30,6 @@ import {
   type Unanswered
 } from "./leaders.ts"
 
-const TRANSACTIONAL_ID_NOT_FOUND = 105
 /** What markers mostly take at most, milliseconds. */
 const MARKER_MS = 20
 

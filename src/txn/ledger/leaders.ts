@@ -1,6 +1,7 @@
 /** One question to each leader of some partitions, once. Nothing fails: a partition that cannot be asked now is told as such. */
 import { Effect } from "effect"
 import type { Cluster, RequestOptions } from "../../wire/cluster.ts"
+import { UNKNOWN_SERVER_ERROR } from "../../wire/errorCodes.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { kafkaError } from "../../wire/kafkaErrors.ts"
 import { LATEST, listOffsets } from "../../wire/messages/listOffsets.ts"
@@ -9,7 +10,6 @@ import type { TopicPartition } from "../coordinator.ts"
 
 /** Of a question, milliseconds; whoever does not answer in it is asked again later. */
 export const TIMEOUT_MS = 3_000
-const UNKNOWN_SERVER_ERROR = -1
 
 export interface Asking {
   readonly cluster: Cluster

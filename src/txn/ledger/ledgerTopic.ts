@@ -9,6 +9,7 @@
 import { createHash } from "node:crypto"
 import { Effect } from "effect"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
+import { TOPIC_ALREADY_EXISTS } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { createTopics } from "../../wire/messages/createTopics.ts"
 import { describeConfigs } from "../../wire/messages/describeConfigs.ts"
@@ -128,7 +129,6 @@ const needs = (replicas: number): ReadonlyArray<Need> => [
 
 const TOPIC_RESOURCE = 2
 const SET = 0
-const TOPIC_ALREADY_EXISTS = 36
 
 const refusal = (reason: string): LedgerTopicResult => ({ ok: false, reason })
 

@@ -10,6 +10,12 @@ import { Effect, Schema } from "effect"
 import { type BatchView, splitBatches } from "../../wire/batch/recordBatch.ts"
 import { ProtocolError } from "../../wire/bytes.ts"
 import type { Cluster, Destination } from "../../wire/cluster.ts"
+import {
+  INCONSISTENT_TOPIC_ID,
+  OFFSET_OUT_OF_RANGE,
+  UNKNOWN_TOPIC_ID,
+  UNKNOWN_TOPIC_OR_PARTITION
+} from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { deleteRecords } from "../../wire/messages/deleteRecords.ts"
 import { EARLIEST, LATEST, listOffsets } from "../../wire/messages/listOffsets.ts"
@@ -60,10 +66,6 @@ export interface ClusterLogOptions {
   readonly purpose: string
 }
 
-const OFFSET_OUT_OF_RANGE = 1
-const UNKNOWN_TOPIC_OR_PARTITION = 3
-const UNKNOWN_TOPIC_ID = 100
-const INCONSISTENT_TOPIC_ID = 103
 const UNKNOWN: ReadonlySet<number> = new Set([UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, INCONSISTENT_TOPIC_ID])
 /** So often, so many milliseconds apart, a topic is looked for before it counts as deleted: a broker may not know yet. */
 const LOOKS = 50

@@ -1,0 +1,31 @@
+/** The error codes of Kafka that are asked for by name. What each means is in kafkaErrors.ts. */
+
+export const UNKNOWN_SERVER_ERROR = -1
+export const NONE = 0
+export const OFFSET_OUT_OF_RANGE = 1
+export const UNKNOWN_TOPIC_OR_PARTITION = 3
+export const LEADER_NOT_AVAILABLE = 5
+export const NOT_ENOUGH_REPLICAS = 19
+export const ILLEGAL_GENERATION = 22
+export const UNKNOWN_MEMBER_ID = 25
+export const INVALID_SESSION_TIMEOUT = 26
+export const REBALANCE_IN_PROGRESS = 27
+export const TOPIC_AUTHORIZATION_FAILED = 29
+export const UNSUPPORTED_VERSION = 35
+export const TOPIC_ALREADY_EXISTS = 36
+export const INVALID_PARTITIONS = 37
+export const INVALID_CONFIG = 40
+export const POLICY_VIOLATION = 44
+export const CONCURRENT_TRANSACTIONS = 51
+export const TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53
+export const SECURITY_DISABLED = 54
+export const NON_EMPTY_GROUP = 68
+export const GROUP_ID_NOT_FOUND = 69
+export const MEMBER_ID_REQUIRED = 79
+export const INVALID_RECORD = 87
+export const UNKNOWN_TOPIC_ID = 100
+export const INCONSISTENT_TOPIC_ID = 103
+export const TRANSACTIONAL_ID_NOT_FOUND = 105
+export const UNRELEASED_INSTANCE_ID = 111
+export const STALE_MEMBER_EPOCH = 113
+export const REBOOTSTRAP_REQUIRED = 129
