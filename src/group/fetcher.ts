@@ -110,7 +110,7 @@ const take = (
   const records = answer.records
   if (records === null || records.length === 0) return
   const batches = splitBatches(records)
-  state.fetchBytes = spreadBytes(shareBytes, records.length, batches.length)
+  state.fetchBytes = spreadBytes(shareBytes, batches)
   const visible = visibleBatches(
     batches,
     answer.abortedTransactions ?? [],
@@ -299,8 +299,9 @@ export const runFetcher = (shared: Shared, broker: number): Effect.Effect<never>
       const { asked, brokers, buffered } = found
       before = asked
       const share = reach.of(Math.floor(shared.maxBufferedBytes / brokers))
-      if (asked.length === 0 || buffered >= share) return yield* changed
       const maxBytes = Math.max(1, Math.min(shared.settings.fetchMaxBytes, Math.ceil(share / 2)))
+      // Room for a whole answer: small ones cost more for each byte.
+      if (asked.length === 0 || (buffered > 0 && buffered + maxBytes > share)) return yield* changed
       const bytes = yield* fetchOnce(shared, broker, session, found, maxBytes)
       const answered = yield* nowMs
       reach.answered(maxBytes, bytes, answered - now)

@@ -305,7 +305,7 @@ describe("bounds and fairness", () => {
       const pieces = yield* w.consumer.poll({ maxWaitMs: 0, maxBytes: 10_000_000 })
       const bytes = pieces.reduce((sum, piece) => sum + piece.bytes, 0)
       assert.isAtLeast(bytes, 500)
-      assert.isAtMost(bytes, 2 * 2_000)
+      assert.isAtMost(bytes, 2_000)
       assert.strictEqual(w.cluster.mostInFlight, 1)
     }))
 

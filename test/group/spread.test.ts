@@ -28,6 +28,20 @@ describe("an answer's room", () => {
   it.effect("is all for one that is behind alone", () =>
     Effect.map(piecesOf(1, batches(130, 100_000)), ([, second = 0]) => assert.isAbove(second, 3 * MIB)))
 
-  it.effect("is not cut into parts of one large batch and a half", () =>
-    Effect.map(piecesOf(4, batches(18, 700_000)), ([, second = 0]) => assert.isAbove(second, 3 * MIB)))
+  it.effect("is not cut into parts of one large batch and a half, where their sizes differ", () => {
+    const sizes = batches(18, 500_000).map((bytes, n) => bytes + n % 2 * 300_000)
+    return Effect.map(piecesOf(4, sizes), ([, second = 0]) => assert.isAbove(second, 3 * MIB))
+  })
+
+  it.effect("is shared in whole batches where they are alike, and next to nothing is sent in vain", () =>
+    Effect.map(piecesOf(2, batches(18, 900_000)), ([, second = 0]) => {
+      assert.isAtLeast(second, 2 * 900_000)
+      assert.isBelow(second, 2.1 * 900_000)
+    }))
+
+  it.effect("grows for a batch that is far larger than those before it", () =>
+    Effect.map(
+      piecesOf(4, [...batches(12, 400_000), 3_000_000, 400_000]),
+      (pieces) => assert.isAtLeast(Math.max(...pieces), 3_000_000)
+    ))
 })

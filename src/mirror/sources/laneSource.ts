@@ -140,7 +140,7 @@ const groupSource = (options: LaneSourceOptions, maxBytes: number) =>
         name: options.lane,
         commitIntervalMs: flow.offsetCommitIntervalMs,
         // One answer is on its way while another waits; each is half of this.
-        maxBufferedBytes: maxBytes,
+        maxBufferedBytes: 2 * maxBytes,
         // A transaction that gathers takes what has come at its end; some of its time may pass on the source as well.
         gatherMs: Math.min(20, flow.transactionMaxLatencyMs / 5),
         refreshTopicsMs: flow.refreshTopicsIntervalMs,
