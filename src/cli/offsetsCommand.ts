@@ -22,7 +22,8 @@ export const renderOffsets = (rows: ReadonlyArray<OffsetRow>, back: boolean): st
     return "no group of the source has offsets in the flow's topics (groups and groups.exclude say which count); offsets translate with --topic and --offset says where a record is\n"
   }
   const groups = rows.some((row) => row.group !== null)
-  const head = ["source", "offset", "target", "offset", ...(groups ? [back ? "on source" : "on target"] : []), ""]
+  const committed = groups ? [`committed on ${back ? "source" : "target"}`] : []
+  const head = ["source", "offset", "target", "offset", ...committed, "state"]
   const body = rows.map((row) => [
     ...(groups ? [row.group ?? ""] : []),
     placeOf(row.sourceTopic, row.sourcePartition),

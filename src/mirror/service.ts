@@ -139,12 +139,13 @@ const supervise = (
     supervised.end = "stopped"
     state.become("stopped", null, yield* Clock.currentTimeMillis)
     const { deadLettered, mirrored, skipped } = state
+    const records = mirrored === 1 ? "1 record" : `${mirrored} records`
     const others = [
       ...(deadLettered > 0 ? [`sent ${deadLettered} to the dead-letter topic`] : []),
       ...(skipped > 0 ? [`left out ${skipped} on which a transform failed`] : [])
     ]
     yield* Effect.logInfo(
-      `the flow has stopped; since it was started it has ${[`mirrored ${mirrored} records`, ...others].join(", ")}`
+      `the flow has stopped; since it was started it has ${[`mirrored ${records}`, ...others].join(", ")}`
     )
   }).pipe(Effect.annotateLogs({ flow: supervised.handle.flow.name }))
 

@@ -64,9 +64,9 @@ describe("onceover offsets", () => {
     assert.strictEqual(
       renderOffsets([row, { ...row, targetOffset: null, exact: false, state: "unmapped", reason: "why" }], false),
       [
-        "group  source  offset  target    offset  on target",
-        "app    t-0         37  east.t-0      41       none  not written yet",
-        "app    t-0         37  east.t-0       ?       none  unmapped: why",
+        "group  source  offset  target    offset  committed on target  state",
+        "app    t-0         37  east.t-0      41                 none  not written yet",
+        "app    t-0         37  east.t-0       ?                 none  unmapped: why",
         ""
       ].join("\n")
     )
