@@ -9,7 +9,7 @@ import { mergeSuites, readResults, type Results, RESULTS_NAME, type Suites, with
 import { publish } from "./report/publish.ts"
 import { consoleTable, goalTable, tablesOf } from "./report/tables.ts"
 import { openSession, type Session } from "./session.ts"
-import { cells, cost, distance, transform } from "./suites/compare.ts"
+import { cells, cost, distance, long, transform } from "./suites/compare.ts"
 import type { Context } from "./suites/context.ts"
 import { latency } from "./suites/latency.ts"
 import { ledger } from "./suites/ledger.ts"
@@ -22,6 +22,7 @@ const say = (line: string): void => void process.stdout.write(`${line}\n`)
 
 const SUITE: Readonly<Record<SuiteName, (context: Context) => Promise<object>>> = {
   cost,
+  long,
   transform,
   cells,
   distance,

@@ -12,6 +12,7 @@ export const SUITES = [
   "ledger",
   "memory",
   "cells",
+  "long",
   "scale",
   "peak",
   "topics"
@@ -50,7 +51,7 @@ export const HELP = `npm run bench -- [OPTIONS]
   --suite NAMES       which, with commas: ${SUITES.join(", ")}; or all (default: all, with some of the cells)
   --cells NAMES       which cells, with commas, or all (default: ${someCells.join(", ")})
   --rounds N          how often each peer runs, in turns (3)
-  --megabytes N       record bytes of a run of cost (1500); of transform, distance, memory and peak a third
+  --megabytes N       record bytes of a run of cost (1500); of transform, distance, memory and peak a third, of long four times as many
   --cell-megabytes N  record bytes of a cell (800), which runs --cell-rounds N times (as --rounds)
   --latency-seconds N measured seconds of latency (10)
   --latency-rate N    records a second of latency (1000)

@@ -119,6 +119,7 @@ export interface Soak extends Measured {
 
 export interface Suites {
   readonly cost?: Compared
+  readonly long?: Compared
   readonly transform?: Compared
   readonly cells?: Compared
   readonly distance?: Compared

@@ -69,7 +69,7 @@ const properties = (job: Job, { transform = false, tuned }: MirrorMakerOptions):
     ...(tuned
       ? {
         ...connectorTuning(shape.partitions * shape.topics),
-        ...prefixed(`${run}.consumer.`, consumerTuning),
+        ...prefixed(`${run}.consumer.`, consumerTuning(shape)),
         ...prefixed("target.producer.", producerTuning(shape.codec)),
         "target.offset.flush.timeout.ms": "10000"
       }

@@ -4,17 +4,20 @@
  * and fetches of a partition, a task for each partition up to four, and the topic's own codec. Everything beside
  * copying records is off, which favours it: no heartbeats, checkpoints, offset syncs, no sync of settings, rights and groups.
  */
-import type { Codec } from "../shape.ts"
+import type { Codec, Shape } from "../shape.ts"
 
 /** A JVM's own choices (G1, both compilers) and room: Kafka's scripts give Connect 2 GB, more than it uses here. */
 export const MIRROR_MAKER_JVM: ReadonlyArray<string> = ["-Xms256m", "-Xmx1g"]
 
-export const consumerTuning: Readonly<Record<string, string>> = {
+/** A poll's records are on the heap all at once: four tasks with 2,000 of 100 KB each would run out of it. */
+const POLL_BYTES = 20_000_000
+
+export const consumerTuning = ({ valueBytes }: Shape): Readonly<Record<string, string>> => ({
   "fetch.max.bytes": "52428800",
   "max.partition.fetch.bytes": "10485760",
-  "max.poll.records": "2000",
+  "max.poll.records": String(Math.min(2_000, Math.ceil(POLL_BYTES / valueBytes))),
   "receive.buffer.bytes": "1048576"
-}
+})
 
 export const producerTuning = (codec: Codec): Readonly<Record<string, string>> => ({
   "batch.size": "327680",

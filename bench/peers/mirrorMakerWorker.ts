@@ -66,7 +66,7 @@ const connector = ({ run, shape, source, target }: Job, transform: boolean): Rea
   topics: topicPattern(shape),
   "replication.factor": "1",
   ...connectorTuning(shape.partitions * shape.topics),
-  ...prefixed("source.consumer.", consumerTuning),
+  ...prefixed("source.consumer.", consumerTuning(shape)),
   ...prefixed("producer.override.", producerTuning(shape.codec)),
   ...(transform ? connectTransform : {})
 })

@@ -35,6 +35,8 @@ export interface Peer {
   readonly fresh: boolean
   /** In how many rounds of a suite it runs at most; without it in all. */
   readonly rounds?: number
+  /** Whether it runs with such records; without it with all. */
+  readonly takes?: (shape: Shape) => boolean
   readonly start: (job: Job) => Promise<Mirror>
   /** Ends what outlives a run. */
   readonly end?: () => Promise<void>

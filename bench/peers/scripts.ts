@@ -1,13 +1,13 @@
 /** Peers that are a file of bench/ as a process. Their topics have one name on each side, so one topic only. */
 import { join } from "node:path"
 import { projectRoot } from "../../test/kit/paths.ts"
-import type { Shape } from "../shape.ts"
+import { BATCH_BYTES, type Shape } from "../shape.ts"
 import { type Peer, targetTopic } from "./peer.ts"
 
 /** `last`: the argument behind both clusters and both topics. */
 const script = (
   file: string,
-  peer: Pick<Peer, "name" | "id" | "rounds">,
+  peer: Pick<Peer, "name" | "id" | "rounds" | "takes">,
   last: (shape: Shape) => string | number
 ): Peer => ({
   ...peer,
@@ -39,9 +39,13 @@ export const recordByRecord = script(
   ({ codec }) => codec
 )
 
-/** The least that a mirror in Node can cost. */
+/** The least that a mirror in Node can cost, where batches are large: small ones are better joined, which it does not do. */
 export const bareLoop = script(
   "bareLoop.ts",
-  { name: "Node, a bare loop of Fetch and Produce", id: "bare" },
+  {
+    name: "Node, a bare loop of Fetch and Produce",
+    id: "bare",
+    takes: ({ batchBytes, topics }) => topics === 1 && batchBytes === BATCH_BYTES
+  },
   ({ partitions }) => partitions
 )

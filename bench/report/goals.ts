@@ -71,6 +71,7 @@ export interface Ratio {
   readonly cell: string
   readonly consumer: number | null
   readonly share: number | null
+  readonly bareLoop: number | null
 }
 
 /** MB/s over MirrorMaker 2's, cell by cell. */
@@ -80,7 +81,8 @@ export const cellRatios = ({ suites: { cells } }: Results): ReadonlyArray<Ratio>
     return {
       cell: name,
       consumer: times(of("consumer"), of("mirrorMaker")),
-      share: times(of("share"), of("mirrorMaker"))
+      share: times(of("share"), of("mirrorMaker")),
+      bareLoop: times(of("bareLoop"), of("mirrorMaker"))
     }
   })
 

@@ -1,7 +1,7 @@
 /** The results as tables: rows of words, for the console and for Markdown alike. */
 import type { Compared, Memories, Results, ScalePoint } from "../results.ts"
 import { type Spread, spread } from "../stats.ts"
-import { cellPeers, WAY_MS } from "../suites/compare.ts"
+import { cellPeers, LONG_TIMES, WAY_MS } from "../suites/compare.ts"
 import { cellRatios, goalsOf } from "./goals.ts"
 import { summarize, type Summary, times } from "./summaries.ts"
 import { label } from "./svg.ts"
@@ -59,12 +59,14 @@ const cellTable = (results: Results): ReadonlyArray<Table> => {
     name,
     ...peers.map((peer) => shown(summarize(cells, name, peer).mbPerSecond)),
     ratio(ratios.get(name)?.consumer ?? null),
-    ratio(ratios.get(name)?.share ?? null)
+    ratio(ratios.get(name)?.share ?? null),
+    ratio(ratios.get(name)?.bareLoop ?? null)
   ])
   return [{
     title: "Throughput by size, codec, partitions, topics and batches",
-    note: "MB/s of record values, running; then how many times MirrorMaker 2's, consumer and share mode.",
-    head: ["cell", ...peers, "times, consumer", "times, share"],
+    note:
+      "MB/s of record values, running; then how many times MirrorMaker 2's. The bare loop runs with one topic of large batches only.",
+    head: ["cell", ...peers, "times, consumer", "times, share", "times, bare loop"],
     rows
   }]
 }
@@ -186,9 +188,10 @@ const distanceTables = ({ suites: { distance } }: Results): ReadonlyArray<Table>
   )
 
 export const tablesOf = (results: Results): ReadonlyArray<Table> => {
-  const { cost, transform } = results.suites
+  const { cost, long, transform } = results.suites
   return [
     ...comparison("Cost", "One topic of 4 partitions, values of 1 KB, lz4; every peer a fresh process.", cost),
+    ...comparison("Cost in a longer run", `The same with ${LONG_TIMES} times as many records.`, long),
     ...comparison(
       "Cost with a transform",
       "The same with fewer records, and a header is added to each on the way.",

@@ -1,4 +1,4 @@
-/** The same records through every peer, in turns, so that noise meets all of them alike: the suites cost, transform and cells. */
+/** The same records through every peer, in turns, so that noise meets all of them alike: the suites cost, long, transform, distance and cells. */
 import { fill } from "../fill.ts"
 import { mirrorMaker } from "../peers/mirrorMaker.ts"
 import { mirrorMakerWorker } from "../peers/mirrorMakerWorker.ts"
@@ -90,7 +90,8 @@ const compareShapes = async (
   const runs: Array<Run> = []
   try {
     for (const shape of shapes) {
-      if (context.inTime()) runs.push(...await comparePeers(context, shape, peers, rounds))
+      const taking = peers.filter((peer) => peer.takes?.(shape) ?? true)
+      if (context.inTime()) runs.push(...await comparePeers(context, shape, taking, rounds))
       else context.fail(`${shape.name} is left out: the time of --minutes is up`)
     }
   } finally {
@@ -126,7 +127,8 @@ export const transformPeers = {
 export const cellPeers = {
   consumer: onceover({ mode: "consumer" }),
   share: onceover({ mode: "share" }),
-  mirrorMaker: mirrorMakerWorker()
+  mirrorMaker: mirrorMakerWorker(),
+  bareLoop
 }
 
 /** Every peer as a fresh process. */
@@ -135,6 +137,18 @@ export const cost = (context: Context): Promise<Comparison> =>
     context,
     [makeShape({ name: COST_SHAPE }, context.options.megabytes)],
     Object.values(costPeers),
+    context.options.rounds
+  )
+
+/** So many times the records of the suite cost. */
+export const LONG_TIMES = 4
+
+/** What a mirror that has run for a while costs: of a short run much is compiling, for a JVM most of all. */
+export const long = (context: Context): Promise<Comparison> =>
+  compareShapes(
+    context,
+    [makeShape({ name: COST_SHAPE }, LONG_TIMES * context.options.megabytes)],
+    [costPeers.consumer, costPeers.share, costPeers.shareAtLeastOnce, costPeers.mirrorMaker],
     context.options.rounds
   )
 

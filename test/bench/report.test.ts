@@ -272,6 +272,15 @@ describe("the page", () => {
     ])
   })
 
+  it("holds the bare loop against MirrorMaker 2 in the cells that it takes", () => {
+    const cells = compared(["one", "many"], [
+      run(cellPeers.bareLoop.name, "one", 1, 300),
+      run(cellPeers.mirrorMaker.name, "one", 12, 100),
+      run(cellPeers.mirrorMaker.name, "many", 12, 100)
+    ])
+    assert.deepStrictEqual(cellRatios(results({ cells })).map(({ bareLoop }) => bareLoop), [3, null])
+  })
+
   it("keeps what people wrote around the generated part, however often it is made", () => {
     const page = `before\n\n${BEGIN}\nold\n${END}\n\nafter\n`
     const once = replacePart(page, "new")
