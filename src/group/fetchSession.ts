@@ -50,18 +50,14 @@ interface Topic<P> {
   readonly partitions: Array<P>
 }
 
+/** In the order in which they are added, which is that in which a broker fills its answer: a topic may be named again. */
 class Topics<P> {
-  readonly #byTopic = new Map<string, Topic<P>>()
+  readonly all: Array<Topic<P>> = []
 
   add({ topic, topicId }: Pick<Held, "topic" | "topicId">, part: P): void {
-    const key = `${topicId}/${topic}`
-    const known = this.#byTopic.get(key)
-    if (known === undefined) this.#byTopic.set(key, { topic, topicId, partitions: [part] })
-    else known.partitions.push(part)
-  }
-
-  get all(): ReadonlyArray<Topic<P>> {
-    return [...this.#byTopic.values()]
+    const last = this.all.at(-1)
+    if (last?.topicId === topicId && last.topic === topic) last.partitions.push(part)
+    else this.all.push({ topic, topicId, partitions: [part] })
   }
 }
 

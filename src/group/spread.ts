@@ -29,8 +29,7 @@ export const spreadBytes = (shareBytes: number, batches: ReadonlyArray<{ readonl
     largest = Math.max(largest, sizeInBytes)
   }
   const mean = bytes / batches.length
-  const part = Math.max(shareBytes, LEAST_BYTES)
-  if (largest > ALIKE * mean) return Math.ceil(Math.max(part, LEAST_BATCHES * mean))
+  if (largest > ALIKE * mean) return Math.ceil(Math.max(shareBytes, LEAST_BYTES, LEAST_BATCHES * mean))
   const each = Math.ceil(largest * ROOM)
-  return each * Math.max(LEAST_ALIKE, Math.floor(part / each))
+  return each * Math.max(LEAST_ALIKE, Math.ceil(LEAST_BYTES / each), Math.floor(shareBytes / each))
 }

@@ -42,6 +42,9 @@ const UNKNOWN_TOPIC_ID = 100
 
 const idOf = (n: number): string => Buffer.alloc(16, n).toString("base64url")
 
+/** By its header alone: the rest may be garbage. */
+const firstBatchBytes = (records: Buffer): number => records.length < 12 ? 0 : 12 + records.readInt32BE(8)
+
 export class FakeCluster {
   readonly partitions = new Map<string, FakePartition>()
   readonly topicIds = new Map<string, string>()
@@ -175,11 +178,13 @@ export class FakeCluster {
     const responses = request.topics.map((topic) => {
       const name = topic.topic !== "" ? topic.topic : byId.get(topic.topicId) ?? ""
       const partitions = topic.partitions.map((part) => {
-        const answer = left > 0
-          ? this.#fetchOne(broker, name, part, request.isolationLevel === 1)
-          : { ...this.#fetchOne(broker, name, part, request.isolationLevel === 1), records: null }
-        left -= answer.records?.length ?? 0
-        return answer
+        const answer = this.#fetchOne(broker, name, part, request.isolationLevel === 1)
+        if (answer.records === null) return answer
+        // KIP-74: only the first partition that has records gets a batch that is larger than what is asked for.
+        const firstBatch = left === request.maxBytes ? firstBatchBytes(answer.records) : 0
+        const records = answer.records.subarray(0, Math.max(firstBatch, Math.min(left, part.partitionMaxBytes)))
+        left -= records.length
+        return { ...answer, records }
       })
       return { topic: topic.topic, topicId: topic.topicId, partitions }
     })

@@ -56,7 +56,7 @@ describe("a fetch session", () => {
   it("names after the first request only what has changed, and finds who asked by name and by id", () => {
     const session = new FetchSession(1_000)
     const states = [0, 1, 2, 3].map((n) => partition(n))
-    assert.lengthOf(session.request(asking(states)).topics, 2)
+    assert.lengthOf(session.request(asking(states)).topics.flatMap(({ partitions }) => partitions), 4)
     assert.isTrue(session.answered({ errorCode: 0, sessionId: 7 }))
     const [first, second] = states as [PartitionState, PartitionState]
     first.position = 5
