@@ -229,6 +229,7 @@ const fetchOnce = (
   shared: Shared,
   broker: number,
   session: FetchSession,
+  reach: Reach,
   { asked, behind }: Survey,
   maxBytes: number
 ): Effect.Effect<number> =>
@@ -248,6 +249,7 @@ const fetchOnce = (
             fail(shared, error)
             return 0
           }
+          reach.failed(error)
           yield* Effect.logDebug(`group ${shared.groupId}: fetch from broker ${broker}: ${error.message}`)
           const failedAt = yield* nowMs
           for (const { state } of asked) if (isCurrent(shared, state)) backOff(state, failedAt, error.message)
@@ -298,11 +300,13 @@ export const runFetcher = (shared: Shared, broker: number): Effect.Effect<never>
       const found = survey(shared, broker, now, before)
       const { asked, brokers, buffered } = found
       before = asked
-      const share = reach.of(Math.floor(shared.maxBufferedBytes / brokers))
-      const maxBytes = Math.max(1, Math.min(shared.settings.fetchMaxBytes, Math.ceil(share / 2)))
-      // Room for a whole answer: small ones cost more for each byte.
-      if (asked.length === 0 || (buffered > 0 && buffered + maxBytes > share)) return yield* changed
-      const bytes = yield* fetchOnce(shared, broker, session, found, maxBytes)
+      const share = Math.floor(shared.maxBufferedBytes / brokers)
+      const { fetchMaxBytes } = shared.settings
+      // Half of it, so that one answer may wait while the next one comes.
+      const nearBytes = Math.max(1, Math.min(fetchMaxBytes, Math.floor(share / 2)))
+      const maxBytes = Math.min(fetchMaxBytes, reach.of(nearBytes))
+      if (asked.length === 0 || buffered + maxBytes > Math.max(share, 2 * maxBytes)) return yield* changed
+      const bytes = yield* fetchOnce(shared, broker, session, reach, found, maxBytes)
       const answered = yield* nowMs
       reach.answered(maxBytes, bytes, answered - now)
       // An answer may have waited for its records: the quickest of the last ones counts.

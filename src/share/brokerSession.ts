@@ -217,8 +217,7 @@ const sendFetch = Effect.fnUntraced(
       if (link.session.generation !== generation) return
     }
     if (Result.isFailure(answer)) {
-      // Maybe it was too much for the time that it had.
-      link.reach.answered(maxBytes, maxBytes, Infinity)
+      link.reach.failed(answer.failure)
       return yield* afterFailure(core, link, acks, answer.failure)
     }
     const given = givenBy(answer.success)

@@ -2,11 +2,11 @@
  * How much records to ask a broker for at once, by how long its answers are on their way. One request for records is under way with a
  * broker at a time, so where it is far away the size of an answer decides how much comes in a second. Pure.
  */
+import type { WireError } from "./errors.ts"
+import { THIN_MS, ThinLine } from "./thinLine.ts"
 
 /** On its way for longer than this, an answer comes from another region, milliseconds. */
 const FAR_MS = 50
-/** On its way for longer than this, it comes over a thin line: twice as much would be too late for locks, or for its request. */
-const THIN_MS = 5_000
 /** What a near broker sends in a millisecond at least. */
 const BYTES_PER_MS = 400_000
 /** What has come back within this is near, milliseconds; and for how many large answers that holds. */
@@ -14,6 +14,7 @@ const NEAR_MS = 15
 const NEAR_ANSWERS = 32
 
 export class Reach {
+  readonly #line = new ThinLine()
   #isFar = false
   #nearFor = 0
 
@@ -24,12 +25,19 @@ export class Reach {
 
   /** The most to ask for, where `bytes` are asked of a broker that is near. */
   of(bytes: number): number {
-    return this.#isFar ? 2 * bytes : bytes
+    return this.#line.of(this.#isFar ? 2 * bytes : bytes)
+  }
+
+  /** A request for records has ended so: maybe it was too much for the time that it had. */
+  failed(error: WireError): void {
+    this.#isFar = false
+    this.#line.failed(error)
   }
 
   /** An answer of `bytes` has taken `tookMs`, where so much was `asked` for. A small one may have waited for its records. */
   answered(asked: number, bytes: number, tookMs: number): void {
     this.roundTrip(tookMs)
+    this.#line.answered(asked, bytes, tookMs)
     if (bytes < asked / 2) return
     const wayMs = tookMs - bytes / BYTES_PER_MS
     this.#nearFor = Math.max(0, this.#nearFor - 1)

@@ -1,7 +1,8 @@
 /** How much of each partition an answer holds, from a fake cluster, in virtual time. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { at, reads, world } from "./world.ts"
+import { spreadBytes } from "../../src/group/spread.ts"
+import { at, passUntil, reads, world } from "./world.ts"
 
 const MIB = 1024 * 1024
 
@@ -39,9 +40,29 @@ describe("an answer's room", () => {
       assert.isBelow(second, 2.1 * 900_000)
     }))
 
-  it.effect("grows for a batch that is far larger than those before it", () =>
-    Effect.map(
-      piecesOf(4, [...batches(12, 400_000), 3_000_000, 400_000]),
-      (pieces) => assert.isAtLeast(Math.max(...pieces), 3_000_000)
-    ))
+  it("is for two large batches of a partition and for 1 MiB of small ones, however many are behind", () => {
+    assert.isAtLeast(spreadBytes(1_000, [{ sizeInBytes: 1_100_000 }]), 2_200_000)
+    assert.isAtLeast(spreadBytes(1_000, [{ sizeInBytes: 350_000 }]), MIB)
+  })
+
+  it.effect("is for a batch that is larger than its part in its turn, while another topic has a backlog", () =>
+    Effect.gen(function*() {
+      const settings = { "bootstrap.servers": "fake:1", "max.partition.fetch.bytes": 1_000 }
+      const w = yield* world({ topics: { busy: 2, large: 1 } }, { settings })
+      for (let n = 0; n < 100; n++) w.cluster.append("busy", 1, ["x".repeat(400)])
+      w.cluster.append("large", 0, ["y".repeat(5_000)])
+      yield* w.group.assign(at(0, "busy"), at(1, "busy"), at(0, "large"))
+      yield* reads(w, "large-0", 1)
+      const busy = w.cluster.asked.filter(({ key }) => key === "busy-1")
+      const served = w.cluster.asked.filter(({ key }) => key === "large-0").findIndex(({ offset }) => offset === 1)
+      assert.isBelow(busy[served]?.offset ?? Infinity, 10)
+    }))
+
+  it.effect("is there for a second answer while one waits, also where a broker's share is odd", () =>
+    Effect.gen(function*() {
+      const w = yield* world({ topics: { t: 1 } }, { maxBufferedBytes: 2_001 })
+      for (let n = 0; n < 100; n++) w.cluster.append("t", 0, ["x".repeat(100)])
+      yield* w.group.assign(at(0))
+      yield* passUntil(() => w.cluster.asked.length >= 2)
+    }))
 })

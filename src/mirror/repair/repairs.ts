@@ -12,6 +12,7 @@ import { partitionName } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { Signal } from "../../wire/signal.ts"
 import { format, rangeSet, type RangeSet, size } from "../../wire/ranges.ts"
+import { ThinLine } from "../../wire/thinLine.ts"
 import type { CopyUnit } from "../copyUnit.ts"
 import type { Delivery, Settled, Settlement, Source } from "../delivery.ts"
 import type { LaneEvents } from "../laneEvents.ts"
@@ -78,6 +79,7 @@ const WAIT_MS_A_PARTITION = 20
 const AT_ONCE = 8
 
 class Repairing implements Repairs {
+  readonly #line = new ThinLine()
   readonly #options: RepairOptions
   readonly #ready: Queue.Queue<Delivery>
   /** Offsets that are with a lane; a partition is looked at again when it has none. */
@@ -161,7 +163,7 @@ class Repairing implements Repairs {
   #fetch(at: HoleAt, missing: RangeSet): Effect.Effect<Delivery | null, WireError> {
     return Effect.gen({ self: this }, function*() {
       for (const n of missing.keys()) {
-        const delivery = yield* fetchHole(this.#options, at, missing.slice(n))
+        const delivery = yield* fetchHole({ ...this.#options, line: this.#line }, at, missing.slice(n))
         if (delivery !== null) return delivery
       }
       return null

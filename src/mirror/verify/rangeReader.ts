@@ -3,13 +3,12 @@
  * read_committed, none of aborted transactions. One fetch at a time; records are handed on batch by batch and not kept.
  */
 import { Effect } from "effect"
-import { visibleBatches } from "../../group/visibleBatches.ts"
+import { fetchPartition, type PartitionFetch } from "../../group/fetchPartition.ts"
 import { ProtocolError } from "../../wire/bytes.ts"
 import { decodeRecords, type Rec } from "../../wire/batch/records.ts"
-import { splitBatches } from "../../wire/batch/recordBatch.ts"
 import type { Cluster } from "../../wire/cluster.ts"
-import { BrokerError, type WireError } from "../../wire/errors.ts"
-import { sendFetch } from "../../wire/sendFetch.ts"
+import type { WireError } from "../../wire/errors.ts"
+import { ThinLine } from "../../wire/thinLine.ts"
 
 export interface PartitionRange {
   readonly topic: string
@@ -36,41 +35,20 @@ export interface Reading {
 /** False: enough has been read. A promise only where a transform is asynchronous. */
 export type OnRecords = (records: ReadonlyArray<Rec>) => boolean | Promise<boolean>
 
-const MAX_WAIT_MS = 500
-
-const fetchAt = (reading: Reading, range: PartitionRange, offset: number): Effect.Effect<
+const fetchAt = (options: PartitionFetch, range: PartitionRange, offset: number): Effect.Effect<
   { readonly records: ReadonlyArray<Rec>; readonly next: number },
   WireError
 > =>
-  reading.cluster.retrying(
-    Effect.gen(function*() {
-      const { cluster, committed, maxBytes, purpose } = reading
-      const { partition, topic, topicId } = range
-      const { leader } = yield* cluster.leader(topic, partition)
-      const answer = yield* sendFetch(cluster, { kind: "broker", id: leader }, {
-        maxWaitMs: MAX_WAIT_MS,
-        minBytes: 1,
-        maxBytes,
-        isolationLevel: committed ? 1 : 0,
-        topics: [{ topic, topicId, partitions: [{ partition, fetchOffset: offset, partitionMaxBytes: maxBytes }] }]
-      }, { purpose })
-      const found = answer.responses[0]?.partitions[0]
-      const code = answer.errorCode !== 0 ? answer.errorCode : found?.errorCode ?? -1
-      if (found === undefined || code !== 0) {
-        yield* cluster.invalidate(topic)
-        return yield* new BrokerError({ api: "Fetch", code, subject: `${topic}-${partition}`, detail: null })
-      }
-      return yield* Effect.try({
+  options.cluster.retrying(
+    Effect.flatMap(fetchPartition(options, range, offset), ({ batches, next }) =>
+      Effect.try({
         try: () => {
-          const aborted = found.abortedTransactions ?? []
-          const seen = visibleBatches(splitBatches(found.records ?? Buffer.alloc(0)), aborted, offset, committed)
-          const records = seen.batches.flatMap((batch) => decodeRecords(batch))
+          const records = batches.flatMap((batch) => decodeRecords(batch))
             .filter((record) => record.offset >= offset && record.offset < range.to)
-          return { records, next: seen.next }
+          return { records, next }
         },
         catch: (cause) => cause instanceof ProtocolError ? cause : new ProtocolError({ what: String(cause) })
-      })
-    }),
+      })),
     { topic: range.topic }
   )
 
@@ -81,9 +59,10 @@ export const readRange = (
   onRecords: OnRecords
 ): Effect.Effect<void, WireError> =>
   Effect.gen(function*() {
+    const options = { ...reading, readCommitted: reading.committed, line: new ThinLine() }
     let offset = range.from
     while (offset < range.to) {
-      const { next, records } = yield* fetchAt(reading, range, offset)
+      const { next, records } = yield* fetchAt(options, range, offset)
       // Nothing came: an end behind the last stable offset is asked for again, which retention or time resolves.
       if (next <= offset) continue
       reading.onPassed(Math.min(next, range.to) - offset)

@@ -7,6 +7,7 @@ import { lastOffsetOf } from "../../../src/mirror/delivery.ts"
 import { fetchHole } from "../../../src/mirror/repair/fetchHole.ts"
 import { makeTransactionalProducer } from "../../../src/txn/transactions.ts"
 import { encodeBatch } from "../../../src/wire/batch/records.ts"
+import { ThinLine } from "../../../src/wire/thinLine.ts"
 
 const TOPIC = "t"
 
@@ -27,7 +28,13 @@ const world = Effect.gen(function*() {
   /** "first-last: offsets of batches". */
   const read = (first: number, last: number) =>
     Effect.map(
-      passing(fetchHole({ cluster, purpose: "p", readCommitted: true, maxBytes: 1_000_000 }, at, [{ first, last }])),
+      passing(
+        fetchHole(
+          { cluster, purpose: "p", readCommitted: true, maxBytes: 1_000_000, line: new ThinLine() },
+          at,
+          [{ first, last }]
+        )
+      ),
       (found) =>
         found === null
           ? null

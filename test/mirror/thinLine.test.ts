@@ -1,0 +1,90 @@
+/** Whoever reads a source over a line that cannot carry a full answer within request.timeout.ms; embedded cluster, virtual time. */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { makeEmbedded } from "../../src/embedded/embedded.ts"
+import { makeGroupConsumer } from "../../src/group/groupConsumer.ts"
+import { fetchHole } from "../../src/mirror/repair/fetchHole.ts"
+import { readRange } from "../../src/mirror/verify/rangeReader.ts"
+import { makeShareConsumer } from "../../src/share/consumer.ts"
+import { ThinLine } from "../../src/wire/thinLine.ts"
+import { FakeMembership } from "../group/fakeMembership.ts"
+import { passing } from "../kit/passing.ts"
+
+const maxBytes = 800_000
+const RECORDS = 20
+/** A full answer takes 40 seconds. */
+const BYTES_PER_MS = 20
+
+const source = Effect.gen(function*() {
+  const embedded = yield* makeEmbedded()
+  embedded.createTopic("in", { partitions: 1 })
+  embedded.configure("group", "g", { "share.auto.offset.reset": "earliest" })
+  for (let n = 0; n < RECORDS; n++) embedded.append("in", 0, [{ value: "x".repeat(45_000) }])
+  const line = { isThin: true, asked: 0 }
+  embedded.faults(({ apiName, request }) => {
+    if (apiName !== "Fetch" && apiName !== "ShareFetch") return null
+    line.asked = (request as { maxBytes: number }).maxBytes
+    return line.isThin ? { kind: "delay", requestMs: 0, answerMs: line.asked / BYTES_PER_MS } : null
+  })
+  const cluster = yield* embedded.cluster("worker")
+  const topicId = (yield* passing(cluster.topics(["in"]))).get("in")?.id ?? ""
+  return { cluster, at: { topic: "in", topicId, partition: 0 }, line }
+})
+
+const slowly = <A, E, R>(effect: Effect.Effect<A, E, R>) => passing(effect, 500, 600)
+const first = <A, E>(poll: Effect.Effect<ReadonlyArray<A>, E>) =>
+  slowly(Effect.repeat(poll, { until: (got) => got.length > 0 }))
+
+describe("over a thin line records arrive", () => {
+  it.effect("through a consumer group, and in full answers again when the line is good", () =>
+    Effect.gen(function*() {
+      const { at, cluster, line } = yield* source
+      const group = new FakeMembership()
+      const consumer = yield* makeGroupConsumer({
+        cluster,
+        settings: { "bootstrap.servers": "fake:1", "auto.offset.reset": "earliest", "fetch.max.bytes": maxBytes },
+        groupId: "g",
+        protocol: "classic",
+        onSourceGap: "fail",
+        name: "lane",
+        membership: group.make
+      })
+      yield* group.assign(at)
+      const poll = consumer.poll({ maxWaitMs: 500, maxBytes })
+      assert.strictEqual((yield* first(poll))[0]?.first, 0)
+      line.isThin = false
+      for (let next = 0; next < RECORDS;) next = (yield* first(poll)).at(-1)?.next ?? next
+      assert.strictEqual(line.asked, maxBytes)
+    }))
+
+  it.effect("through a share group, with one delivery spent", () =>
+    Effect.gen(function*() {
+      const { cluster, line } = yield* source
+      const consumer = yield* makeShareConsumer({ cluster, groupId: "g", topics: ["in"], mode: "explicit" })
+      const [got] = yield* Effect.ensuring(
+        first(consumer.poll({ maxWaitMs: 500, maxBytes, maxRecords: 1_000 })),
+        Effect.sync(() => line.isThin = false)
+      )
+      assert.deepInclude(got?.ranges[0], { first: 0, deliveryCount: 2 })
+    }))
+
+  it.effect("to fill a hole", () =>
+    Effect.gen(function*() {
+      const { at, cluster } = yield* source
+      const options = { cluster, purpose: "p", readCommitted: true, maxBytes, line: new ThinLine() }
+      const delivery = yield* slowly(fetchHole(options, at, [{ first: 0, last: RECORDS - 1 }]))
+      assert.strictEqual(delivery?.ranges[0]?.first, 0)
+    }))
+
+  it.effect("to be verified", () =>
+    Effect.gen(function*() {
+      const { at, cluster } = yield* source
+      const offsets: Array<number> = []
+      const reading = { cluster, purpose: "p", committed: true, maxBytes, onPassed: () => undefined }
+      yield* slowly(readRange(reading, { ...at, from: 0, to: RECORDS }, (records) => {
+        offsets.push(...records.map(({ offset }) => offset))
+        return true
+      }))
+      assert.deepStrictEqual(offsets, Array.from({ length: RECORDS }, (_, n) => n))
+    }))
+})
