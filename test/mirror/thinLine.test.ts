@@ -1,4 +1,4 @@
-/** Whoever reads a source over a line that cannot carry a full answer within request.timeout.ms; embedded cluster, virtual time. */
+/** Whoever reads a source over a line that cannot carry a full answer within request.timeout.ms; on the embedded cluster. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { makeEmbedded } from "../../src/embedded/embedded.ts"
@@ -9,6 +9,7 @@ import { makeShareConsumer } from "../../src/share/consumer.ts"
 import { ThinLine } from "../../src/wire/thinLine.ts"
 import { FakeMembership } from "../group/fakeMembership.ts"
 import { passing } from "../kit/passing.ts"
+import { makeFlowWorld } from "./flowWorld.ts"
 
 const maxBytes = 800_000
 const RECORDS = 20
@@ -87,4 +88,23 @@ describe("over a thin line records arrive", () => {
       }))
       assert.deepStrictEqual(offsets, Array.from({ length: RECORDS }, (_, n) => n))
     }))
+})
+
+describe("a flow's request.timeout.ms", () => {
+  it.live.each(["share", "consumer"])("is the time that an answer has (%s)", (mode) =>
+    Effect.gen(function*() {
+      const world = yield* makeFlowWorld({ "group.protocol": mode, "consumer.override.request.timeout.ms": 2_000 })
+      world.east.createTopic("orders")
+      world.append("orders", 0, "a")
+      const asked: Array<number> = []
+      world.east.faults(({ apiName, request }) => {
+        if (apiName !== "Fetch" && apiName !== "ShareFetch") return null
+        asked.push((request as { maxBytes: number }).maxBytes)
+        // In time for the default.
+        return asked.length === 1 ? { kind: "delay", requestMs: 0, answerMs: 15_000 } : null
+      })
+      yield* world.run
+      yield* world.until("a second fetch", () => asked.length > 1)
+      assert.isBelow(asked[1] ?? Infinity, asked[0] ?? 0)
+    }), { timeout: 60_000 })
 })

@@ -11,7 +11,7 @@ import type { ShareError } from "../../share/errors.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { format } from "../../wire/ranges.ts"
-import type { ClientSettings, SettingsError } from "../../wire/settings.ts"
+import { type ClientConfig, type ClientSettings, parseClientConfig, type SettingsError } from "../../wire/settings.ts"
 import type { Source } from "../delivery.ts"
 import type { Log } from "../report.ts"
 import type { Assignments } from "./assignments.ts"
@@ -86,12 +86,13 @@ const tellShareEvent = ({ log, onTrouble }: LaneSourceOptions) => (event: ShareE
   }
 }
 
-const shareSource = (options: LaneSourceOptions, maxBytes: number) =>
+const shareSource = (options: LaneSourceOptions, { requestTimeoutMs }: ClientConfig, maxBytes: number) =>
   makeShareSource({
     consumer: {
       cluster: options.cluster,
       groupId: options.flow.groupId,
       topics: options.topics,
+      requestTimeoutMs,
       mode: options.flow.shareAcknowledgementMode,
       closeTimeoutMs: Math.max(1_000, Math.min(10_000, options.flow.shutdownTimeoutMs))
     },
@@ -176,5 +177,7 @@ export const makeLaneSource = (
     // Half of a lane's share is for its transaction (gathering.ts), the other half for what is read meanwhile.
     Math.max(1, Math.floor(options.flow.maxInFlightBytes / options.flow.tasksMax / 4))
   )
-  return options.flow.groupProtocol.value === "share" ? shareSource(options, maxBytes) : groupSource(options, maxBytes)
+  return options.flow.groupProtocol.value === "share"
+    ? Effect.flatMap(parseClientConfig(options.settings), (client) => shareSource(options, client, maxBytes))
+    : groupSource(options, maxBytes)
 }
