@@ -36,7 +36,7 @@ export const fetchPartition = Effect.fnUntraced(function*(
     maxBytes,
     isolationLevel: readCommitted ? 1 : 0,
     topics: [{ topic, topicId, partitions: [{ partition, fetchOffset: offset, partitionMaxBytes: maxBytes }] }]
-  }, { purpose }).pipe(Effect.tapError((error) => Effect.sync(() => line.failed(error))))
+  }, { purpose }).pipe(Effect.tapError((error) => Effect.map(nowMs, (now) => line.failed(error, now - askedMs))))
   const found = answer.responses[0]?.partitions[0]
   const code = answer.errorCode !== 0 ? answer.errorCode : found?.errorCode ?? -1
   if (found === undefined || code !== 0) {

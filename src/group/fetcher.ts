@@ -229,7 +229,7 @@ const fetchOnce = (
   shared: Shared,
   broker: number,
   session: FetchSession,
-  reach: Reach,
+  onFailure: (error: WireError, atMs: number) => void,
   { asked, behind }: Survey,
   maxBytes: number
 ): Effect.Effect<number> =>
@@ -249,9 +249,9 @@ const fetchOnce = (
             fail(shared, error)
             return 0
           }
-          reach.failed(error)
           yield* Effect.logDebug(`group ${shared.groupId}: fetch from broker ${broker}: ${error.message}`)
           const failedAt = yield* nowMs
+          onFailure(error, failedAt)
           for (const { state } of asked) if (isCurrent(shared, state)) backOff(state, failedAt, error.message)
           shared.work.notify()
           return 0
@@ -306,7 +306,8 @@ export const runFetcher = (shared: Shared, broker: number): Effect.Effect<never>
       const nearBytes = Math.max(1, Math.min(fetchMaxBytes, Math.floor(share / 2)))
       const maxBytes = Math.min(fetchMaxBytes, reach.of(nearBytes))
       if (asked.length === 0 || buffered + maxBytes > Math.max(share, 2 * maxBytes)) return yield* changed
-      const bytes = yield* fetchOnce(shared, broker, session, reach, found, maxBytes)
+      const onFailure = (error: WireError, atMs: number) => reach.failed(error, atMs - now)
+      const bytes = yield* fetchOnce(shared, broker, session, onFailure, found, maxBytes)
       const answered = yield* nowMs
       reach.answered(maxBytes, bytes, answered - now)
       // An answer may have waited for its records: the quickest of the last ones counts.

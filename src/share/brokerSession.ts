@@ -216,13 +216,14 @@ const sendFetch = Effect.fnUntraced(
       // The session is lost, and with it what was fetched in it: its connection was closed.
       if (link.session.generation !== generation) return
     }
+    const tookMs = (yield* nowMs) - requestedAtMs
     if (Result.isFailure(answer)) {
-      link.reach.failed(answer.failure)
+      link.reach.failed(answer.failure, tookMs)
       return yield* afterFailure(core, link, acks, answer.failure)
     }
     const given = givenBy(answer.success)
     const bytes = given.reduce((sum, one) => sum + one.bytes, 0)
-    link.reach.answered(maxBytes, bytes, (yield* nowMs) - requestedAtMs)
+    link.reach.answered(maxBytes, bytes, tookMs)
     if (given.length > 0) {
       link.isRich = bytes >= RICH_BYTES
       if (link.isRich && link.reach.isFar && link.vainAhead > 0) {

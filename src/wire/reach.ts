@@ -3,10 +3,12 @@
  * broker at a time, so where it is far away the size of an answer decides how much comes in a second. Pure.
  */
 import type { WireError } from "./errors.ts"
-import { THIN_MS, ThinLine } from "./thinLine.ts"
+import { ThinLine } from "./thinLine.ts"
 
 /** On its way for longer than this, an answer comes from another region, milliseconds. */
 const FAR_MS = 50
+/** On its way for longer than this, it comes over a thin line: twice as much would be too late for locks, or for its request. */
+const THIN_MS = 5_000
 /** What a near broker sends in a millisecond at least. */
 const BYTES_PER_MS = 400_000
 /** What has come back within this is near, milliseconds; and for how many large answers that holds. */
@@ -25,13 +27,14 @@ export class Reach {
 
   /** The most to ask for, where `bytes` are asked of a broker that is near. */
   of(bytes: number): number {
-    return this.#line.of(this.#isFar ? 2 * bytes : bytes)
+    if (this.#line.isThin) return this.#line.of(bytes)
+    return this.#isFar ? 2 * bytes : bytes
   }
 
-  /** A request for records has ended so: maybe it was too much for the time that it had. */
-  failed(error: WireError): void {
+  /** A request for records has ended so, after `tookMs`: maybe it was too much for the time that it had. */
+  failed(error: WireError, tookMs: number): void {
     this.#isFar = false
-    this.#line.failed(error)
+    this.#line.failed(error, tookMs)
   }
 
   /** An answer of `bytes` has taken `tookMs`, where so much was `asked` for. A small one may have waited for its records. */

@@ -4,28 +4,35 @@
  */
 import type { WireError } from "./errors.ts"
 
-/** On its way for longer than this, an answer comes over a thin line: twice as much would be too late for locks, or for its request. */
-export const THIN_MS = 5_000
 /** Large steps: in a share group each try spends a delivery of its records. */
 const STEP = 8
 const MOST_PARTS = STEP * STEP
+/** More is asked for again where an answer took this part of its time at most: from far away the next may be four times as large. */
+const QUICK = 1 / 6
 
 export class ThinLine {
   #parts = 1
+  #quickMs = 0
+
+  /** Less is asked for than over a good line. */
+  get isThin(): boolean {
+    return this.#parts > 1
+  }
 
   /** The most to ask for, where `bytes` are asked for over a good line; 1 at least. */
   of(bytes: number): number {
     return Math.ceil(bytes / this.#parts)
   }
 
-  /** A request for records has ended so. */
-  failed(error: WireError): void {
+  /** A request for records has ended so, after `tookMs`. */
+  failed(error: WireError, tookMs: number): void {
     if (error._tag !== "ConnectionError" || error.kind !== "timeout" || error.outcome === "unsent") return
     this.#parts = Math.min(MOST_PARTS, STEP * this.#parts)
+    this.#quickMs = QUICK * tookMs
   }
 
   /** An answer of `bytes` has taken `tookMs`, where so much was `asked` for. A small one says nothing of the line. */
   answered(asked: number, bytes: number, tookMs: number): void {
-    if (bytes >= asked / 2 && tookMs < THIN_MS) this.#parts = Math.max(1, this.#parts / 2)
+    if (bytes >= asked / 2 && tookMs < this.#quickMs) this.#parts = Math.max(1, this.#parts / 2)
   }
 }

@@ -1,5 +1,6 @@
 /** How much is asked for at once, by the way that answers have. */
 import { assert, describe, it } from "vitest"
+import { ConnectionError } from "../../src/wire/errors.ts"
 import { Reach } from "../../src/wire/reach.ts"
 
 const MB = 1_000_000
@@ -30,6 +31,23 @@ describe("what is asked of a broker at once", () => {
     const reach = new Reach()
     reach.answered(8 * MB, 8 * MB, 12_000)
     assert.strictEqual(reach.of(8 * MB), 8 * MB)
+  })
+
+  it.each([5_000, 30_000])("settles at what a thin line carries, where an answer has %i ms", (timeoutMs) => {
+    const timedOut = new ConnectionError({ address: "a:1", kind: "timeout", outcome: "unknown", what: "no answer" })
+    for (const bytesPerMs of [30, 100, 250, 500, 1_500, 2_500]) {
+      const reach = new Reach()
+      let lost = 0
+      for (let n = 0; n < 100; n++) {
+        const bytes = reach.of(8 * MB)
+        if (bytes / bytesPerMs < timeoutMs) reach.answered(bytes, bytes, bytes / bytesPerMs)
+        else {
+          lost++
+          reach.failed(timedOut, timeoutMs)
+        }
+      }
+      assert.isAtMost(lost, 2, `at ${bytesPerMs} bytes a millisecond`)
+    }
   })
 
   it("says nothing of the way that a small answer took long: it has waited for its records", () => {
