@@ -76,6 +76,16 @@ describe("a fetch session", () => {
     assert.isNull(session.asker("", IDS[2], 0))
   })
 
+  it("names partitions in their turn, and neighbours of one topic under one name", () => {
+    const states = [0, 1, 2, 3].map((n) => partition(n))
+    for (const [n, state] of states.entries()) state.turn = [0, 1, 3, 2][n] as number
+    const { topics } = new FetchSession(1_000).request(asking(states))
+    assert.deepStrictEqual(
+      topics.map(({ partitions, topic }) => [topic, partitions.map((part) => part.partition)]),
+      [["t0", [0]], ["t1", [0, 1]], ["t0", [1]]]
+    )
+  })
+
   it("a broker that has none gets all of it each time", () => {
     const session = new FetchSession(1_000)
     const states = [partition(0), partition(1)]
