@@ -12,15 +12,24 @@ export interface Given {
   readonly batchBytes: number
 }
 
+/** What came of a fetch. */
+export interface Answer {
+  readonly given: ReadonlyArray<Given>
+  /** The room that it had. */
+  readonly maxBytes: number
+  /** Those of which so much was held that they may have had no locks to give. */
+  readonly locked: ReadonlySet<string>
+}
+
 type Partitions = ReadonlyMap<string, TopicIdPartition>
 
 /** Partitions that a full answer is to hold, about: of 8 MiB, 256 KiB each. */
 export const IN_A_FULL_ANSWER = 32
 /** Among so few a share is large enough. */
 const FEW = 8
-/** Full answers for which the others wait. */
+/** Full answers for which the others wait; longer only while they rest. */
 const IN_A_ROW = 3
-/** Fetches that one may give little in, and count as behind: it may only be short of locks. */
+/** Fetches that one may give little in, and count as behind: other members may have its locks. */
 const PATIENCE = 2
 
 /** Whether an answer that had room for `maxBytes` was worth its request. */
@@ -29,10 +38,12 @@ export const isFull = (given: ReadonlyArray<Given>, maxBytes: number): boolean =
 
 /**
  * How often in a row a partition has to fill its share: to ask for fewer changes the whole session. A lone batch that fits says
- * little, since one that keeps up gives the same.
+ * little, since one that keeps up gives the same; but not where it is many times the share among all (`fair`).
  */
-const signsNeeded = ({ batchBytes, bytes }: Given, share: number): number =>
-  bytes === batchBytes && bytes <= share ? 16 : 2
+const signsNeeded = ({ batchBytes, bytes }: Given, share: number, fair: number): number => {
+  if (bytes > 16 * fair) return 1
+  return bytes === batchBytes && bytes <= share ? 16 : 2
+}
 
 interface Member {
   /** How many of its batches an answer has room for. */
@@ -53,17 +64,19 @@ export class Behind {
   readonly #members = new Map<string, Member>()
   /** Of `IN_A_ROW`. */
   #left = IN_A_ROW
-  /** Whether the last fetch was theirs, and brought something. */
+  /** Their last fetch was full, or lacked locks: there is more. */
+  #isUnfinished = false
+  /** Whether the last fetch was theirs, and brought something or lacked locks. */
   #haveGiven = false
 
   has(key: string): boolean {
     return this.#members.has(key)
   }
 
-  /** Those to be fetched by themselves now; none: it is the turn of the others. */
-  next(ready: Partitions): Partitions {
+  /** Those to be fetched by themselves now; none: it is the turn of the others. `othersRest`: these need none yet. */
+  next(ready: Partitions, othersRest: boolean): Partitions {
     const some = new Map<string, TopicIdPartition>()
-    let room = this.#left > 0 ? IN_A_FULL_ANSWER : 0
+    let room = this.#left > 0 || (othersRest && this.#isUnfinished) ? IN_A_FULL_ANSWER : 0
     for (const [key, { batches }] of this.#members) {
       const partition = ready.get(key)
       if (partition === undefined) continue
@@ -87,15 +100,18 @@ export class Behind {
   }
 
   /** What came of those that `next` gave. */
-  answeredAlone(ready: Partitions, asked: Partitions, given: ReadonlyArray<Given>, maxBytes: number): void {
-    this.#left = isFull(given, maxBytes) ? this.#left - 1 : 0
-    this.#haveGiven = given.length > 0
+  answeredAlone(ready: Partitions, asked: Partitions, { given, locked, maxBytes }: Answer): void {
+    const full = isFull(given, maxBytes)
+    this.#left = full ? this.#left - 1 : 0
+    this.#isUnfinished = full || asked.keys().some((key) => locked.has(key))
+    this.#haveGiven = given.length > 0 || this.#isUnfinished
     for (const key of asked.keys()) {
       const member = this.#members.get(key)
       const one = given.find((of) => of.key === key)
       this.#members.delete(key)
       this.#filled.delete(key)
       if (one !== undefined && one.bytes > maxBytes / ready.size) this.#members.set(key, memberOf(one, maxBytes))
+      else if (member !== undefined && locked.has(key)) this.#members.set(key, member)
       else if (member !== undefined && member.modest < PATIENCE) {
         this.#members.set(key, { ...member, modest: member.modest + 1 })
       }
@@ -118,9 +134,10 @@ export class Behind {
     const share = maxBytes / asked.size
     const filling = given.filter(({ batchBytes, bytes }) => bytes + batchBytes > share)
       .map((one) => ({ one, times: (this.#filled.get(one.key) ?? 0) + 1 }))
-    const again = asked.size > FEW ? filling.filter(({ one, times }) => times >= signsNeeded(one, share)) : []
+    const fair = maxBytes / ready.size
+    const again = asked.size > FEW ? filling.filter(({ one, times }) => times >= signsNeeded(one, share, fair)) : []
     // Where all are busy, each has its turn anyway.
-    if (isFull(given, maxBytes)) this.#members.clear()
+    if (isFull(given, maxBytes) && given.length > FEW) this.#members.clear()
     else for (const { one } of again) this.#members.set(one.key, memberOf(one, maxBytes))
     for (const key of this.#members.keys()) if (!ready.has(key)) this.#members.delete(key)
     for (const key of this.#filled.keys()) if (asked.has(key) || !ready.has(key)) this.#filled.delete(key)

@@ -78,7 +78,7 @@ export const nextStep = (core: ShareCore, link: BrokerLink, nowMs: number): Step
   let nextMs = pausedUntilMs
   const demand = demandOn(core, link)
   if (demand !== null && ready.size > 0 && core.failure === null) {
-    const portion = link.portions.next(ready)
+    const portion = link.portions.next(ready, nowMs)
     // A partition that is named with an acknowledgement is fetched too, and would take its share of the room. And where
     // locks are what is short, the answer would come with the first partition that has some again, and hold no other.
     if (!link.acks.isEmpty && (portion.isPart || link.isRich)) return { kind: "acknowledge" }
@@ -153,13 +153,14 @@ const acknowledgeAndFetch = Effect.fnUntraced(function*(core: ShareCore, link: B
     startImmediately: true
   })
   const demand = demandOn(core, link)
-  const { ready } = readyPartitions(core, link, yield* nowMs)
+  const now = yield* nowMs
+  const { ready } = readyPartitions(core, link, now)
   // What still waits (for a quota, a connection, for where the broker is) could be overtaken, and the session be lost.
   const isUnderWay = hasLeft && said.pollUnsafe() === undefined
   if (!isUnderWay || demand === null || link.closing || ready.size === 0 || core.failure !== null) {
     return yield* Fiber.join(said)
   }
-  yield* sendFetch(core, link, { kind: "fetch", demand, ready, portion: link.portions.next(ready) }, said)
+  yield* sendFetch(core, link, { kind: "fetch", demand, ready, portion: link.portions.next(ready, now) }, said)
 })
 
 /** `behind`: an acknowledgement that was sent and is not answered yet. */
@@ -192,6 +193,7 @@ const sendFetch = Effect.fnUntraced(
     // The wire takes whole milliseconds.
     const maxWaitMs = isBrief ? 0 : Math.ceil(Math.min(demand.maxWaitMs, longest))
     const maxBytes = link.reach.of(demand.maxBytes)
+    const locked = portion.of === "behind" ? link.book.shortOfLocks() : new Set<string>()
     const requestedAtMs = yield* nowMs
     const answer = yield* Effect.result(core.cluster.request({ kind: "broker", id: link.broker }, shareFetch, {
       groupId: core.groupId,
@@ -216,7 +218,8 @@ const sendFetch = Effect.fnUntraced(
       // The session is lost, and with it what was fetched in it: its connection was closed.
       if (link.session.generation !== generation) return
     }
-    const tookMs = (yield* nowMs) - requestedAtMs
+    const answeredAtMs = yield* nowMs
+    const tookMs = answeredAtMs - requestedAtMs
     if (Result.isFailure(answer)) {
       link.reach.failed(answer.failure, tookMs)
       return yield* afterFailure(core, link, acks, answer.failure)
@@ -228,14 +231,17 @@ const sendFetch = Effect.fnUntraced(
       link.isRich = bytes >= RICH_BYTES
       if (link.isRich && link.reach.isFar && link.vainAhead > 0) {
         link.vainAhead--
-        link.lockedOutUntilMs = (yield* nowMs) + LOCKED_OUT_MS
+        link.lockedOutUntilMs = answeredAtMs + LOCKED_OUT_MS
       }
+    } else if (link.portions.areResting(answeredAtMs) && locked.keys().some((key) => portion.partitions.has(key))) {
+      // They are the next to be asked again, and have nothing until an acknowledgement is answered.
+      link.lockedOutUntilMs = answeredAtMs + core.options.fetchMaxWaitHeldMs
     } else if (isBrief && !portion.isPart) {
-      link.lockedOutUntilMs = (yield* nowMs) + core.options.fetchMaxWaitHeldMs
+      link.lockedOutUntilMs = answeredAtMs + core.options.fetchMaxWaitHeldMs
       // Turns end with an answer that has nothing, however many locks there are.
       if (isAhead && behind === null && !link.portions.isInTurns) link.vainAhead = VAIN_AHEAD
     }
-    link.portions.answered(ready, portion, given, maxBytes)
+    link.portions.answered(ready, portion, { given, locked, maxBytes }, answeredAtMs)
     if (link.portions.isInTurns) link.ahead = demand
     yield* applyFetch(core, link, { plan, named, acks, requestedAtMs }, answer.success)
   }

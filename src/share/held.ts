@@ -13,6 +13,7 @@ import type { Lease } from "../wire/recordMemory.ts"
 import * as Ranges from "../wire/ranges.ts"
 import type { OffsetRange, RangeSet } from "../wire/ranges.ts"
 import type { AckPart, AckType } from "./acknowledgement.ts"
+import { partitionKey } from "./session.ts"
 
 export interface AcquiredRange extends OffsetRange {
   /** 1 for the first delivery. */
@@ -45,6 +46,9 @@ export interface Acquired {
   /** What is ours still: neither acknowledged, nor lost, nor in an acknowledgement under way. */
   readonly held: RangeSet
 }
+
+/** Half of what a share partition has unless told otherwise (share.partition.max.record.locks); no answer says how many that is. */
+const MANY_LOCKS = 1_000
 
 const NOTHING = Buffer.alloc(0)
 
@@ -191,6 +195,15 @@ export class HeldBook {
   }
   add(hold: Hold): void {
     this.#holds.add(hold)
+  }
+  /** Keys of the partitions of which so many records are locked here that their broker may give no more. */
+  shortOfLocks(): ReadonlySet<string> {
+    const locks = new Map<string, number>()
+    for (const hold of this.#holds) {
+      const key = partitionKey(hold)
+      locks.set(key, (locks.get(key) ?? 0) + Ranges.size(hold.held) + hold.taken)
+    }
+    return new Set(locks.keys().filter((key) => (locks.get(key) ?? 0) >= MANY_LOCKS))
   }
   /** Lets go of holds of which nothing is left. */
   sweep(): void {

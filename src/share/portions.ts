@@ -10,7 +10,7 @@
  * A batch that is larger than its share comes only where its partition is the first to give anything, which among busy others
  * may never be, and nothing tells of it. So now and then those that have given nothing are asked by themselves. Pure.
  */
-import { Behind, type Given, IN_A_FULL_ANSWER, isFull } from "./behind.ts"
+import { type Answer, Behind, IN_A_FULL_ANSWER, isFull } from "./behind.ts"
 import type { TopicIdPartition } from "./session.ts"
 
 export interface Portion {
@@ -24,6 +24,12 @@ export interface Portion {
 /** Answers with records after which the silent ones are asked; and again, for as long as one of them has something. */
 const ROUND = 64
 const AGAIN = 4
+/**
+ * Where all were asked and had little, they wait so long for those that are behind, milliseconds. To take a thousand partitions
+ * into a session and out of it again costs a broker as much as several full answers.
+ */
+const REST_MS_EACH = 0.25
+const LONGEST_REST_MS = 250
 
 export class Portions {
   #size = Infinity
@@ -34,18 +40,20 @@ export class Portions {
   #answers = 0
   readonly #behind = new Behind()
   #isInTurns = false
+  #restUntilMs = 0
 
   /** The last answer does not stand for all partitions: others may have records that only a further fetch brings. */
   get isInTurns(): boolean {
     return this.#isInTurns
   }
 
-  next(ready: ReadonlyMap<string, TopicIdPartition>): Portion {
+  /** `nowMs`, here and below: monotonic. */
+  next(ready: ReadonlyMap<string, TopicIdPartition>, nowMs: number): Portion {
     if (this.#answers >= ROUND) {
       const silent = new Map([...ready].filter(([key]) => this.#silent.has(key)))
       if (silent.size > 0) return { partitions: silent, isPart: true, of: "silent" }
     }
-    const behind = this.#behind.next(ready)
+    const behind = this.#behind.next(ready, nowMs < this.#restUntilMs)
     if (behind.size > 0) return { partitions: behind, isPart: true, of: "behind" }
     const partitions = this.#behind.others(this.#inTurn(ready))
     return { partitions, isPart: partitions.size < ready.size }
@@ -58,13 +66,13 @@ export class Portions {
     return new Map([...all.slice(from), ...all.slice(0, from)].slice(0, this.#size))
   }
 
-  /** What came of a fetch that had room for `maxBytes`. */
-  answered(
-    ready: ReadonlyMap<string, TopicIdPartition>,
-    asked: Portion,
-    given: ReadonlyArray<Given>,
-    maxBytes: number
-  ): void {
+  /** Whether the others wait for those that are behind, whatever these give. */
+  areResting(nowMs: number): boolean {
+    return nowMs < this.#restUntilMs
+  }
+
+  answered(ready: ReadonlyMap<string, TopicIdPartition>, asked: Portion, answer: Answer, nowMs: number): void {
+    const { given, maxBytes } = answer
     if (this.#answers === 0 && given.length > 0) this.#silent = new Set(ready.keys())
     for (const { key } of given) this.#silent.delete(key)
     if (asked.of === "silent") {
@@ -73,19 +81,21 @@ export class Portions {
       return
     }
     if (given.length > 0) this.#answers = (this.#answers + 1) % (ROUND + 1)
-    if (asked.of === "behind") return this.#behind.answeredAlone(ready, asked.partitions, given, maxBytes)
+    if (asked.of === "behind") return this.#behind.answeredAlone(ready, asked.partitions, answer)
+    // Those that are fetched by themselves need no room among the others.
+    const [first, ...others] = given.filter(({ key }) => !this.#behind.has(key))
     this.#behind.answered(ready, asked.partitions, given, maxBytes)
     // Of the turn, with those that were left out of it.
     const size = Math.min(this.#size, ready.size)
     this.#isInTurns = size < ready.size
     const full = isFull(given, maxBytes)
-    // Those that are fetched by themselves need no room among the others.
-    const [first, ...others] = given.filter(({ key }) => !this.#behind.has(key))
+    this.#restUntilMs = full || this.#isInTurns ? 0 : nowMs + Math.min(LONGEST_REST_MS, size * REST_MS_EACH)
     if (first !== undefined) {
       const largest = others.reduce((a, b) => b.batchBytes > a.batchBytes ? b : a, first)
       if (largest.batchBytes > maxBytes / size) {
         this.#size = Math.max(1, Math.floor(maxBytes / largest.batchBytes))
         this.#isInTurns = this.#size < ready.size
+        this.#restUntilMs = 0
         // Of one that has just had its turn there may be more, and of all others too.
         this.#from = [...ready.keys()].indexOf(largest.key) + (asked.isPart ? 1 : 0)
         return

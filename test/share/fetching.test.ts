@@ -6,6 +6,8 @@ import { type Embedded, makeEmbedded } from "../../src/embedded/embedded.ts"
 import { type Acquired, makeShareConsumer } from "../../src/share/consumer.ts"
 import { shareStartOffsets } from "../../src/share/startOffsets.ts"
 import { metadata } from "../../src/wire/messages/metadata.ts"
+import type { shareFetch } from "../../src/wire/messages/shareFetch.ts"
+import type { RequestOf } from "../../src/wire/schema.ts"
 import { passing } from "../kit/passing.ts"
 
 interface Filled {
@@ -122,6 +124,35 @@ describe("a member's fetches", () => {
         assert.strictEqual(fetches(), before, "and then the broker is left alone")
       }))
   )
+
+  it.effect("stay with a partition that is behind while its locks are all taken: the quiet ones are dear to ask for", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const embedded = yield* filled({ partitions: 1_000, batches: 0, batchBytes: 0 })
+      const batch = Array.from({ length: 500 }, () => ({ value: "x" }))
+      for (let n = 0; n < 40; n++) embedded.append("in", 7, batch)
+      const { accept, consumer } = yield* memberOf(embedded, 0)
+      const poll = (maxWaitMs: number) => passing(consumer.poll({ maxWaitMs, maxBytes: 20_000, maxRecords: 1e6 }), 5)
+      const transaction = Effect.gen(function*() {
+        const held = [...yield* poll(500)]
+        // While it is written and committed, more is asked for in vain.
+        for (let n = 0; n < 5; n++) held.push(...yield* poll(10))
+        yield* passing(Effect.forEach(held, accept, { discard: true, concurrency: "unbounded" }), 5)
+        return held.reduce((sum, got) => sum + countOf(got), 0)
+      })
+      for (let n = 0; n < 4; n++) yield* transaction
+      let named = 0
+      embedded.faults(({ apiName, request }) => {
+        if (apiName !== "ShareFetch") return null
+        for (const { partitions } of (request as RequestOf<typeof shareFetch>).topics ?? []) {
+          named += partitions?.length ?? 0
+        }
+        return null
+      })
+      const began = yield* Clock.currentTimeMillis
+      for (let n = 0; n < 5; n++) assert.strictEqual(yield* transaction, 2_000)
+      const turns = Math.ceil(((yield* Clock.currentTimeMillis) - began) / 250)
+      assert.isAtMost(named, 1_000 * turns + 50)
+    })))
 
   it.effect("while a large answer is worked on the next one comes, and no more than that", () =>
     Effect.scoped(Effect.gen(function*() {

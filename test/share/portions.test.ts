@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import fc from "fast-check"
-import type { Given } from "../../src/share/behind.ts"
+import type { Answer, Given } from "../../src/share/behind.ts"
 import { Portions } from "../../src/share/portions.ts"
 import { partitionKey, type TopicIdPartition } from "../../src/share/session.ts"
 
@@ -30,15 +30,24 @@ const fetch = (logs: Logs, asked: ReadonlyMap<string, TopicIdPartition>): Readon
   return given
 }
 
+const answerOf = (given: ReadonlyArray<Given>, locked: ReadonlySet<string> = new Set()): Answer => ({
+  given,
+  locked,
+  maxBytes: MAX_BYTES
+})
+
+/** Monotonic milliseconds of a fetch, where they follow each other without a pause. */
+const timeOf = (fetches: number): number => 20 * fetches
+
 /** How many fetches it takes until nothing is left, and the most in a row that gave nothing. */
 const drain = (logs: Logs) => {
   const ready = partitionsOf(logs.size)
   const portions = new Portions()
   let [fetches, empty, mostEmpty] = [0, 0, 0]
   while ([...logs.values()].some((log) => log.length > 0)) {
-    const asked = portions.next(ready)
+    const asked = portions.next(ready, timeOf(fetches))
     const given = fetch(logs, asked.partitions)
-    portions.answered(ready, asked, given, MAX_BYTES)
+    portions.answered(ready, asked, answerOf(given), timeOf(fetches))
     fetches++
     empty = given.length === 0 ? empty + 1 : 0
     mostEmpty = Math.max(mostEmpty, empty)
@@ -59,10 +68,10 @@ const steadily = (count: number, logOf: (partition: number) => ReadonlyArray<num
   const portions = new Portions()
   const found = { batches: Array<number>(count).fill(0), parts: 0, empty: 0 }
   for (let fetches = 0; fetches < 1_200; fetches++) {
-    const asked = portions.next(ready)
+    const asked = portions.next(ready, timeOf(fetches))
     const logs = new Map(busy.map(([key, { partition }]) => [key, [...logOf(partition)]]))
     const given = fetch(logs, new Map([...ready].filter(([key]) => asked.partitions.has(key))))
-    portions.answered(ready, asked, given, MAX_BYTES)
+    portions.answered(ready, asked, answerOf(given), timeOf(fetches))
     for (const { batchBytes, bytes, key } of given) {
       const n = ready.get(key)?.partition ?? 0
       found.batches[n] = (found.batches[n] ?? 0) + bytes / batchBytes
@@ -98,10 +107,10 @@ describe("which partitions a fetch asks for", () => {
       const portions = new Portions()
       for (let fetches = 0, waited = 0; fetches < 500; fetches++) {
         const logs = logsOf(Array.from({ length: count }, (_, n) => Array<number>(50).fill(n === 5 ? 1_000 : 16)))
-        const asked = portions.next(ready)
+        const asked = portions.next(ready, timeOf(fetches))
         // Which of them a broker looks at first is not ours to say.
         const given = fetch(logs, new Map([...ready].filter(([key]) => asked.partitions.has(key))))
-        portions.answered(ready, asked, given, MAX_BYTES)
+        portions.answered(ready, asked, answerOf(given), timeOf(fetches))
         waited = given.some(({ key }) => key === large) ? 0 : waited + 1
         assert.isBelow(waited, 140)
       }
@@ -123,21 +132,60 @@ describe("which partitions a fetch asks for", () => {
     const [busy, quiet] = [[...ready.keys()][7], [...ready.keys()][3]] as [string, string]
     const portions = new Portions()
     for (let fetches = 0, waited = 0; fetches < 300; fetches++) {
-      const asked = portions.next(ready)
+      const asked = portions.next(ready, timeOf(fetches))
       const logs = new Map([[busy, Array<number>(MAX_BYTES).fill(batch)]])
-      portions.answered(ready, asked, fetch(logs, asked.partitions), MAX_BYTES)
+      portions.answered(ready, asked, answerOf(fetch(logs, asked.partitions)), timeOf(fetches))
+      waited = asked.partitions.has(quiet) ? 0 : waited + 1
+      if (fetches > 50) assert.isAtMost(timeOf(waited), 300)
+    }
+  })
+
+  it("does not make a quiet one wait for more than a few fetches where these are seldom", () => {
+    const ready = partitionsOf(1_000)
+    const [busy, quiet] = [[...ready.keys()][7], [...ready.keys()][3]] as [string, string]
+    const portions = new Portions()
+    for (let fetches = 0, waited = 0; fetches < 300; fetches++) {
+      const asked = portions.next(ready, 1_000 * fetches)
+      const logs = new Map([[busy, Array<number>(50).fill(500)]])
+      portions.answered(ready, asked, answerOf(fetch(logs, asked.partitions)), 1_000 * fetches)
       waited = asked.partitions.has(quiet) ? 0 : waited + 1
       if (fetches > 50) assert.isBelow(waited, 6)
     }
   })
 
+  it("stays with those that are behind while they are short of locks, and still comes to the quiet ones", () => {
+    const ready = partitionsOf(1_000)
+    const keys = [...ready.keys()]
+    const busy = [7, 207, 407, 607].map((n) => keys[n] as string)
+    const portions = new Portions()
+    const found = { batches: 0, others: 0, longestWait: 0 }
+    let logs: Logs = new Map()
+    for (let fetches = 0, waited = 0; fetches < 800; fetches++) {
+      // Each has locks for ten batches; a transaction frees them all.
+      if (fetches % 8 === 0) logs = new Map(busy.map((key) => [key, Array<number>(10).fill(450)]))
+      const locked = new Set(busy.filter((key) => (logs.get(key)?.length ?? 0) < 10))
+      const asked = portions.next(ready, timeOf(fetches))
+      const given = fetch(logs, asked.partitions)
+      portions.answered(ready, asked, answerOf(given, locked), timeOf(fetches))
+      waited = asked.partitions.has(keys[3] as string) ? 0 : waited + 1
+      if (fetches < 160) continue
+      found.batches += given.reduce((sum, { bytes }) => sum + bytes / 450, 0)
+      if (asked.of !== "behind") found.others++
+      found.longestWait = Math.max(found.longestWait, waited)
+    }
+    // Of 640 fetches and 3,200 batches.
+    assert.isAbove(found.batches, 3_100)
+    assert.isBelow(found.others, 64)
+    assert.isAtMost(timeOf(found.longestWait), 300)
+  })
+
   it("stays all of them where each fetch finds a record in another one", () => {
     const ready = partitionsOf(1_000)
     const portions = new Portions()
-    for (const key of [...ready.keys()].slice(0, 50)) {
-      const asked = portions.next(ready)
+    for (const [fetches, key] of [...ready.keys()].slice(0, 50).entries()) {
+      const asked = portions.next(ready, timeOf(fetches))
       assert.isFalse(asked.isPart)
-      portions.answered(ready, asked, [{ key, bytes: 7, batchBytes: 7 }], MAX_BYTES)
+      portions.answered(ready, asked, answerOf([{ key, bytes: 7, batchBytes: 7 }]), timeOf(fetches))
     }
   })
 
