@@ -16,7 +16,7 @@ import { BrokerError, type WireError } from "../wire/errors.ts"
 import { LATE_RIGHT_MS, newMemberId, QUICK_HEARTBEATS, untilNextMs, untilToldAgainMs } from "../wire/heartbeats.ts"
 import { sameList } from "../wire/sameList.ts"
 import { consumerGroupHeartbeat } from "../wire/messages/consumerGroupHeartbeat.ts"
-import { backoffCeilingMs, nowMs, passesByItself } from "../wire/retry.ts"
+import { backoffCeilingMs, LEAST_BACKOFF_MS, nowMs, passesByItself } from "../wire/retry.ts"
 import type { ResponseOf } from "../wire/schema.ts"
 import { type Assignment, sameAssignment, topicsOf } from "./assignment.ts"
 import { brokenHandler, membershipError, type MembershipError } from "./errors.ts"
@@ -60,8 +60,6 @@ const TOLD_AFTER = 5
 const TOLD_EVERY_MS = 60_000
 /** A process that died holds its instance id for the session timeout, 45 s unless the brokers say otherwise; who holds it longer lives. */
 const RELEASED_MS = 60_000
-/** Between two tries, whatever retry.backoff.ms says: it may be 0. */
-const LEAST_BACKOFF_MS = 50
 
 class Member implements MemberOf {
   readonly cluster: Cluster

@@ -152,8 +152,8 @@ const start = (config: ResolvedConfig, handle: FlowHandle) =>
     if (clusters.sourceId === clusters.targetId) yield* Effect.logInfo(oneCluster(flow, clusters))
     handle.state.heldBack = clusters.target.heldBack
     const chain = yield* buildChain(flow.transforms)
-    const chosen = yield* openGuarantee(config, handle, clusters, log)
     yield* assertGroup(clusters.source, flow)
+    const chosen = yield* openGuarantee(config, handle, clusters, log)
     const gaps = new GapWatch()
     const naming = namingOf(config, flow, clusters)
     const notes = yield* makeControlLog({ ...clusters, flow: flow.name, log })

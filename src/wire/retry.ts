@@ -75,3 +75,6 @@ export const retryWithin = Effect.fnUntraced(function*<A, R>(
     if (options.before !== undefined) yield* options.before(last)
   }
 })
+
+/** Between two tries of a group's member, whatever retry.backoff.ms says: it may be 0. */
+export const LEAST_BACKOFF_MS = 50

@@ -11,6 +11,7 @@ import type { ShareError } from "../../share/errors.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { format } from "../../wire/ranges.ts"
+import { LEAST_BACKOFF_MS } from "../../wire/retry.ts"
 import { type ClientConfig, type ClientSettings, parseClientConfig, type SettingsError } from "../../wire/settings.ts"
 import type { Source } from "../delivery.ts"
 import type { Log } from "../report.ts"
@@ -86,13 +87,16 @@ const tellShareEvent = ({ log, onTrouble }: LaneSourceOptions) => (event: ShareE
   }
 }
 
-const shareSource = (options: LaneSourceOptions, { requestTimeoutMs }: ClientConfig, maxBytes: number) =>
+const shareSource = (options: LaneSourceOptions, client: ClientConfig, maxBytes: number) =>
   makeShareSource({
     consumer: {
       cluster: options.cluster,
       groupId: options.flow.groupId,
       topics: options.topics,
-      requestTimeoutMs,
+      ...(client.rack === null ? {} : { rack: client.rack }),
+      requestTimeoutMs: client.requestTimeoutMs,
+      retryBackoffMs: Math.max(LEAST_BACKOFF_MS, client.retryBackoffMs),
+      retryBackoffMaxMs: Math.max(LEAST_BACKOFF_MS, client.retryBackoffMaxMs),
       mode: options.flow.shareAcknowledgementMode,
       closeTimeoutMs: Math.max(1_000, Math.min(10_000, options.flow.shutdownTimeoutMs))
     },
@@ -141,7 +145,7 @@ const groupSource = (options: LaneSourceOptions, maxBytes: number) =>
         name: options.lane,
         commitIntervalMs: flow.offsetCommitIntervalMs,
         // One answer is on its way while another waits; each is half of this.
-        maxBufferedBytes: 2 * maxBytes,
+        maxBufferedBytes: maxBytes,
         // A transaction that gathers takes what has come at its end; some of its time may pass on the source as well.
         gatherMs: Math.min(20, flow.transactionMaxLatencyMs / 5),
         refreshTopicsMs: flow.refreshTopicsIntervalMs,

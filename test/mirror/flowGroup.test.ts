@@ -1,0 +1,37 @@
+/** What a flow tells its group on the source, and what it says where the group will not do. */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { makeFlowWorld } from "./flowWorld.ts"
+
+describe("a flow's group", () => {
+  it.live("is told the client.rack of a share member", () =>
+    Effect.gen(function*() {
+      const world = yield* makeFlowWorld({ "group.protocol": "share", "consumer.override.client.rack": "zone-b" })
+      world.east.createTopic("orders")
+      const racks: Array<unknown> = []
+      world.east.faults(({ apiName, request }) => {
+        if (apiName === "ShareGroupHeartbeat") racks.push((request as { rackId: unknown }).rackId)
+        return null
+      })
+      yield* world.run
+      yield* world.until("a heartbeat", () => racks.length > 0)
+      assert.strictEqual(racks[0], "zone-b")
+    }), { timeout: 60_000 })
+
+  it.live(
+    "is refused where it is of the other kind, before a guarantee is said to be in force",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeFlowWorld()
+        world.east.createTopic("orders")
+        world.append("orders", 0, "a")
+        yield* world.runAs({ "group.protocol": "consumer" }, { untilCaughtUp: true })
+        const before = world.lines.length
+        yield* world.runAs({ "group.protocol": "share" }, { untilCaughtUp: true })
+        const said = world.lines.slice(before).join("\n")
+        assert.include(said, "a share group is wanted")
+        assert.notInclude(said, "guarantee in force")
+      }),
+    { timeout: 60_000 }
+  )
+})
