@@ -11,7 +11,8 @@ import { backoffMs, type BrokerLink, type ShareCore } from "./core.ts"
 import { NO_SHARE_GROUPS, ShareError } from "./errors.ts"
 import type { TopicIdPartition } from "./session.ts"
 import { brokerAnswered, brokerSilent } from "./unreachable.ts"
-import { Code, topVerdict } from "./verdicts.ts"
+import { topVerdict } from "./verdicts.ts"
+import * as Code from "../wire/errorCodes.ts"
 
 /** Partitions grouped by topic id, as requests list them. */
 export const byTopic = <P extends TopicIdPartition, V>(
@@ -102,7 +103,7 @@ export const topLevel = Effect.fnUntraced(
     // The broker looks at the session before it looks at acknowledgements: none was applied.
     yield* loseSession(core, link, error.message, acks)
     if (verdict === "fatal") {
-      const reason = code === Code.groupAuthorizationFailed || code === Code.clusterAuthorizationFailed
+      const reason = code === Code.GROUP_AUTHORIZATION_FAILED || code === Code.CLUSTER_AUTHORIZATION_FAILED
         ? "authorization"
         : "refused"
       core.fail(new ShareError({ reason, groupId: core.groupId, what: error.message }))

@@ -17,7 +17,7 @@ import { BrokerError, type WireError } from "../wire/errors.ts"
 import { describeConfigs } from "../wire/messages/describeConfigs.ts"
 import { incrementalAlterConfigs } from "../wire/messages/incrementalAlterConfigs.ts"
 import { nowMs, passesByItself } from "../wire/retry.ts"
-import { Code } from "./verdicts.ts"
+import * as Code from "../wire/errorCodes.ts"
 
 const GROUP_RESOURCE = 32
 const BROKER_RESOURCE = 4
@@ -147,7 +147,7 @@ export const prepareGroup = Effect.fnUntraced(
         continue
       }
       // A change takes the controller some hundredths of a second, one or many. If one is refused, all are.
-      if (want.key !== START_KEY) together ??= (yield* set(options, others)).code === Code.none
+      if (want.key !== START_KEY) together ??= (yield* set(options, others)).code === Code.NONE
       const outcome = together === true
         ? { ok: true, value: want.value } as const
         : yield* setWithin(options, want.key, want.value)
@@ -228,7 +228,7 @@ const describe = (cluster: Cluster, to: Destination, groupId: string): Effect.Ef
     const result = answer.results[0]
     if (result === undefined) return { ok: false, why: "the broker answered nothing" } as const
     const { errorCode } = result
-    if (errorCode === Code.none) {
+    if (errorCode === Code.NONE) {
       const values = new Map(result.configs.flatMap((c) => (c.value === null ? [] : [[c.name, c.value] as const])))
       return { ok: true, values } as const
     }
@@ -248,14 +248,14 @@ type SetOutcome = { readonly ok: true; readonly value: string } | { readonly ok:
 const setWithin = Effect.fnUntraced(
   function*(options: GroupSettingsOptions, key: string, value: string): Effect.fn.Return<SetOutcome, WireError> {
     const first = yield* set(options, [{ key, value }])
-    if (first.code === Code.none) return { ok: true, value }
-    const range = first.code === Code.invalidConfig && value === BEYOND_ANY_LIMIT
+    if (first.code === Code.NONE) return { ok: true, value }
+    const range = first.code === Code.INVALID_CONFIG && value === BEYOND_ANY_LIMIT
       ? RANGE_IN_WORDS.exec(first.why)
       : null
     if (range === null) return { ok: false, why: first.why }
     const highest = range[2] as string
     const second = yield* set(options, [{ key, value: highest }])
-    return second.code === Code.none ? { ok: true, value: highest } : { ok: false, why: second.why }
+    return second.code === Code.NONE ? { ok: true, value: highest } : { ok: false, why: second.why }
   }
 )
 
@@ -272,7 +272,7 @@ const set = (
       }],
       validateOnly: mode === "validate"
     })
-    const code = answer.responses[0]?.errorCode ?? Code.unknownServerError
+    const code = answer.responses[0]?.errorCode ?? Code.UNKNOWN_SERVER_ERROR
     const error = new BrokerError({
       api: "IncrementalAlterConfigs",
       code,

@@ -15,7 +15,8 @@ import type { ResponseOf } from "../wire/schema.ts"
 import { nowMs } from "../wire/retry.ts"
 import { backoffMs, type ShareCore } from "./core.ts"
 import { NO_SHARE_GROUPS, ShareError } from "./errors.ts"
-import { Code, type HeartbeatVerdict, heartbeatVerdict } from "./verdicts.ts"
+import { type HeartbeatVerdict, heartbeatVerdict } from "./verdicts.ts"
+import * as Code from "../wire/errorCodes.ts"
 
 type Heartbeat = ResponseOf<typeof shareGroupHeartbeat>
 
@@ -158,18 +159,18 @@ const fatal = (core: ShareCore, code: number, detail: string | null): ShareError
   const error = errorOf(core, code, detail)
   const failed = (reason: ShareError["reason"], what: string) => new ShareError({ reason, groupId: core.groupId, what })
   switch (code) {
-    case Code.unsupportedVersion:
+    case Code.UNSUPPORTED_VERSION:
       return failed("unsupported", NO_SHARE_GROUPS)
-    case Code.groupMaxSizeReached:
+    case Code.GROUP_MAX_SIZE_REACHED:
       return failed(
         "full",
         "the group is full (group.share.max.size): lower tasks.max, stop other members, or raise the limit"
       )
-    case Code.groupAuthorizationFailed:
+    case Code.GROUP_AUTHORIZATION_FAILED:
       return failed("authorization", "the principal may not READ the group")
-    case Code.topicAuthorizationFailed:
+    case Code.TOPIC_AUTHORIZATION_FAILED:
       return failed("authorization", "the principal may not DESCRIBE one of the subscribed topics")
-    case Code.groupIdNotFound:
+    case Code.GROUP_ID_NOT_FOUND:
       return failed(
         "refused",
         `${detail ?? "the group id belongs to a group of another type"} Choose another group.id, or delete that group.`

@@ -3,38 +3,7 @@
  * SharePartition). The general classes of kafkaErrors.ts do not fit: what "retriable" is worth depends on whether
  * the acquisition lock outlives the error.
  */
-
-export const Code = {
-  unknownServerError: -1,
-  none: 0,
-  corruptMessage: 2,
-  unknownTopicOrPartition: 3,
-  leaderNotAvailable: 5,
-  notLeaderOrFollower: 6,
-  coordinatorLoadInProgress: 14,
-  coordinatorNotAvailable: 15,
-  notCoordinator: 16,
-  invalidGroupId: 24,
-  unknownMemberId: 25,
-  topicAuthorizationFailed: 29,
-  groupAuthorizationFailed: 30,
-  clusterAuthorizationFailed: 31,
-  unsupportedVersion: 35,
-  invalidConfig: 40,
-  invalidRequest: 42,
-  kafkaStorageError: 56,
-  groupIdNotFound: 69,
-  fencedLeaderEpoch: 74,
-  groupMaxSizeReached: 81,
-  unknownTopicId: 100,
-  fencedMemberEpoch: 110,
-  unreleasedInstanceId: 111,
-  invalidRecordState: 121,
-  shareSessionNotFound: 122,
-  invalidShareSessionEpoch: 123,
-  fencedStateEpoch: 124,
-  shareSessionLimitReached: 133
-} as const
+import * as Code from "../wire/errorCodes.ts"
 
 export type TopVerdict =
   | "ok"
@@ -48,16 +17,16 @@ export type TopVerdict =
 /** The error code of a whole ShareFetch or ShareAcknowledge answer. */
 export const topVerdict = (code: number): TopVerdict => {
   switch (code) {
-    case Code.none:
+    case Code.NONE:
       return "ok"
-    case Code.shareSessionNotFound:
-    case Code.invalidShareSessionEpoch:
+    case Code.SHARE_SESSION_NOT_FOUND:
+    case Code.INVALID_SHARE_SESSION_EPOCH:
       return "reopen"
-    case Code.groupAuthorizationFailed:
-    case Code.clusterAuthorizationFailed:
-    case Code.unsupportedVersion:
-    case Code.invalidRequest:
-    case Code.invalidGroupId:
+    case Code.GROUP_AUTHORIZATION_FAILED:
+    case Code.CLUSTER_AUTHORIZATION_FAILED:
+    case Code.UNSUPPORTED_VERSION:
+    case Code.INVALID_REQUEST:
+    case Code.INVALID_GROUP_ID:
       return "fatal"
     default:
       return "back-off"
@@ -78,19 +47,19 @@ export type FetchVerdict =
 /** The error code of one partition in a ShareFetch answer. */
 export const fetchVerdict = (code: number): FetchVerdict => {
   switch (code) {
-    case Code.none:
+    case Code.NONE:
       return "ok"
-    case Code.notLeaderOrFollower:
-    case Code.fencedLeaderEpoch:
+    case Code.NOT_LEADER_OR_FOLLOWER:
+    case Code.FENCED_LEADER_EPOCH:
     // The share partition's state has a newer owner: another broker leads, or is about to.
-    case Code.fencedStateEpoch:
+    case Code.FENCED_STATE_EPOCH:
       return "moved"
-    case Code.unknownTopicOrPartition:
-    case Code.unknownTopicId:
-    case Code.leaderNotAvailable:
-    case Code.kafkaStorageError:
+    case Code.UNKNOWN_TOPIC_OR_PARTITION:
+    case Code.UNKNOWN_TOPIC_ID:
+    case Code.LEADER_NOT_AVAILABLE:
+    case Code.KAFKA_STORAGE_ERROR:
       return "unknown"
-    case Code.topicAuthorizationFailed:
+    case Code.TOPIC_AUTHORIZATION_FAILED:
       return "denied"
     default:
       return "pause"
@@ -111,21 +80,21 @@ export type AckVerdict =
 /** The acknowledge error code of one partition (of a fetch or of an acknowledgement). */
 export const ackVerdict = (code: number): AckVerdict => {
   switch (code) {
-    case Code.none:
+    case Code.NONE:
       return "done"
-    case Code.invalidRecordState:
+    case Code.INVALID_RECORD_STATE:
     // The broker's answer for offsets beyond what it tracks, as after a reset of the group's offsets.
-    case Code.invalidRequest:
+    case Code.INVALID_REQUEST:
       return "gone"
-    case Code.notLeaderOrFollower:
-    case Code.fencedLeaderEpoch:
-    case Code.fencedStateEpoch:
-    case Code.unknownTopicOrPartition:
-    case Code.unknownTopicId:
-    case Code.leaderNotAvailable:
+    case Code.NOT_LEADER_OR_FOLLOWER:
+    case Code.FENCED_LEADER_EPOCH:
+    case Code.FENCED_STATE_EPOCH:
+    case Code.UNKNOWN_TOPIC_OR_PARTITION:
+    case Code.UNKNOWN_TOPIC_ID:
+    case Code.LEADER_NOT_AVAILABLE:
       return "moved"
-    case Code.topicAuthorizationFailed:
-    case Code.groupAuthorizationFailed:
+    case Code.TOPIC_AUTHORIZATION_FAILED:
+    case Code.GROUP_AUTHORIZATION_FAILED:
       return "refused"
     default:
       return "again"
@@ -145,25 +114,25 @@ export type HeartbeatVerdict =
 /** The error code of a ShareGroupHeartbeat answer; `joined`: whether the member had joined before. */
 export const heartbeatVerdict = (code: number, joined: boolean): HeartbeatVerdict => {
   switch (code) {
-    case Code.none:
+    case Code.NONE:
       return "ok"
-    case Code.unknownMemberId:
-    case Code.fencedMemberEpoch:
+    case Code.UNKNOWN_MEMBER_ID:
+    case Code.FENCED_MEMBER_EPOCH:
       return "rejoin"
     // A group exists from the first join on: a member whose group is gone (deleted, or its log lost) makes it anew.
-    case Code.groupIdNotFound:
+    case Code.GROUP_ID_NOT_FOUND:
       return joined ? "rejoin" : "fatal"
-    case Code.coordinatorNotAvailable:
-    case Code.coordinatorLoadInProgress:
-    case Code.notCoordinator:
+    case Code.COORDINATOR_NOT_AVAILABLE:
+    case Code.COORDINATOR_LOAD_IN_PROGRESS:
+    case Code.NOT_COORDINATOR:
       return "coordinator"
-    case Code.invalidRequest:
-    case Code.invalidGroupId:
-    case Code.groupMaxSizeReached:
-    case Code.groupAuthorizationFailed:
-    case Code.unsupportedVersion:
+    case Code.INVALID_REQUEST:
+    case Code.INVALID_GROUP_ID:
+    case Code.GROUP_MAX_SIZE_REACHED:
+    case Code.GROUP_AUTHORIZATION_FAILED:
+    case Code.UNSUPPORTED_VERSION:
       return "fatal"
-    case Code.topicAuthorizationFailed:
+    case Code.TOPIC_AUTHORIZATION_FAILED:
       return "denied"
     default:
       return "retry"

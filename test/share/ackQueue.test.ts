@@ -2,7 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import fc from "fast-check"
 import { AckQueue, type AckResult, makeTicket, settleTicket } from "../../src/share/ackQueue.ts"
 import { Hold } from "../../src/share/held.ts"
-import { Code } from "../../src/share/verdicts.ts"
+import * as Code from "../../src/wire/errorCodes.ts"
 
 const hold = (partition = 0): Hold =>
   new Hold({
@@ -52,7 +52,7 @@ describe("acknowledgements under way", () => {
             // All of a partition's ranges in a request are applied, or none.
             for (const units of queue.next().values()) {
               const refused = units.some((u) => lost.some((o) => o >= u.part.first && o <= u.part.last))
-              queue.answered(units, "ShareAcknowledge", refused ? Code.invalidRecordState : Code.none, null)
+              queue.answered(units, "ShareAcknowledge", refused ? Code.INVALID_RECORD_STATE : Code.NONE, null)
             }
             assert.isBelow(++requests, 500)
           }
@@ -72,7 +72,7 @@ describe("acknowledgements under way", () => {
     const batches = queue.next()
     assert.strictEqual(batches.size, 2)
     for (const [key, units] of batches) {
-      queue.answered(units, "ShareAcknowledge", key === "id:0" ? Code.topicAuthorizationFailed : Code.none, null)
+      queue.answered(units, "ShareAcknowledge", key === "id:0" ? Code.TOPIC_AUTHORIZATION_FAILED : Code.NONE, null)
     }
     assert.deepStrictEqual([a.results?.[0]?.outcome, b.results?.[0]?.outcome], ["refused", "done"])
   })
@@ -82,12 +82,12 @@ describe("acknowledgements under way", () => {
     const held = hold()
     const told = acknowledge(queue, held, 0, 9)
     for (const units of queue.next().values()) {
-      queue.answered(units, "ShareAcknowledge", Code.topicAuthorizationFailed, "no")
+      queue.answered(units, "ShareAcknowledge", Code.TOPIC_AUTHORIZATION_FAILED, "no")
     }
     assert.deepStrictEqual(told.results?.map((r) => [r.outcome, r.held, r.error?.code]), [[
       "refused",
       true,
-      Code.topicAuthorizationFailed
+      Code.TOPIC_AUTHORIZATION_FAILED
     ]])
     assert.deepStrictEqual(held.held, [{ first: 0, last: 99 }])
   })
@@ -100,7 +100,7 @@ describe("acknowledgements under way", () => {
     while (!queue.isEmpty) {
       for (const units of queue.next().values()) {
         tries++
-        const said = queue.answered(units, "ShareAcknowledge", Code.coordinatorNotAvailable, null)
+        const said = queue.answered(units, "ShareAcknowledge", Code.COORDINATOR_NOT_AVAILABLE, null)
         if (told.results === null) assert.strictEqual(said, "again")
       }
     }
@@ -113,7 +113,7 @@ describe("acknowledgements under way", () => {
     const held = hold()
     const told = acknowledge(queue, held, 0, 9)
     for (const units of queue.next().values()) {
-      assert.strictEqual(queue.answered(units, "ShareFetch", Code.notLeaderOrFollower, null), "moved")
+      assert.strictEqual(queue.answered(units, "ShareFetch", Code.NOT_LEADER_OR_FOLLOWER, null), "moved")
     }
     assert.deepStrictEqual(told.results?.map((r) => [r.outcome, r.held]), [["refused", false]])
     assert.isTrue(held.lost)

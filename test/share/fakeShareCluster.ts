@@ -5,7 +5,7 @@
  */
 import { Effect, Semaphore } from "effect"
 import type { Cluster, Destination, TopicMetadata } from "../../src/wire/cluster.ts"
-import { Code } from "../../src/share/verdicts.ts"
+import * as Code from "../../src/wire/errorCodes.ts"
 import { guarded } from "../../src/wire/connection.ts"
 import { ConnectionError, UnsupportedError, type WireError } from "../../src/wire/errors.ts"
 import { nowMs } from "../../src/wire/retry.ts"
@@ -267,7 +267,7 @@ export class FakeShareCluster {
   ): unknown {
     this.heartbeats.push(request)
     const isDenied = request.subscribedTopicNames?.includes(this.denied) === true
-    const code = this.heartbeatCodes.shift() ?? (isDenied ? Code.topicAuthorizationFailed : 0)
+    const code = this.heartbeatCodes.shift() ?? (isDenied ? Code.TOPIC_AUTHORIZATION_FAILED : 0)
     const known = this.members.get(request.memberId)
     const answer = (errorCode: number, memberEpoch: number, assigned: boolean) => ({
       throttleTimeMs: 0,
