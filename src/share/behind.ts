@@ -38,10 +38,10 @@ export const isFull = (given: ReadonlyArray<Given>, maxBytes: number): boolean =
 
 /**
  * How often in a row a partition has to fill its share: to ask for fewer changes the whole session. A lone batch that fits says
- * little, since one that keeps up gives the same; but not where it is many times the share among all (`fair`).
+ * little, since one that keeps up gives the same; more than `plenty` bytes are sign enough.
  */
-const signsNeeded = ({ batchBytes, bytes }: Given, share: number, fair: number): number => {
-  if (bytes > 16 * fair) return 1
+const signsNeeded = ({ batchBytes, bytes }: Given, share: number, plenty: number): number => {
+  if (bytes > plenty) return 1
   return bytes === batchBytes && bytes <= share ? 16 : 2
 }
 
@@ -134,10 +134,11 @@ export class Behind {
     const share = maxBytes / asked.size
     const filling = given.filter(({ batchBytes, bytes }) => bytes + batchBytes > share)
       .map((one) => ({ one, times: (this.#filled.get(one.key) ?? 0) + 1 }))
-    const fair = maxBytes / ready.size
-    const again = asked.size > FEW ? filling.filter(({ one, times }) => times >= signsNeeded(one, share, fair)) : []
+    // Where one is behind, others are likely to be; and the session changes to and fro already.
+    const plenty = this.#members.size > 0 ? 16 * maxBytes / ready.size : Infinity
+    const again = asked.size > FEW ? filling.filter(({ one, times }) => times >= signsNeeded(one, share, plenty)) : []
     // Where all are busy, each has its turn anyway.
-    if (isFull(given, maxBytes) && given.length > FEW) this.#members.clear()
+    if (isFull(given, maxBytes) && given.length > Math.min(FEW, asked.size / 2)) this.#members.clear()
     else for (const { one } of again) this.#members.set(one.key, memberOf(one, maxBytes))
     for (const key of this.#members.keys()) if (!ready.has(key)) this.#members.delete(key)
     for (const key of this.#filled.keys()) if (asked.has(key) || !ready.has(key)) this.#filled.delete(key)

@@ -233,8 +233,8 @@ const sendFetch = Effect.fnUntraced(
         link.vainAhead--
         link.lockedOutUntilMs = answeredAtMs + LOCKED_OUT_MS
       }
-    } else if (link.portions.areResting(answeredAtMs) && locked.keys().some((key) => portion.partitions.has(key))) {
-      // They are the next to be asked again, and have nothing until an acknowledgement is answered.
+    } else if (!link.portions.isInTurns && locked.keys().some((key) => portion.partitions.has(key))) {
+      // These have nothing until an acknowledgement is answered, and the others had little.
       link.lockedOutUntilMs = answeredAtMs + core.options.fetchMaxWaitHeldMs
     } else if (isBrief && !portion.isPart) {
       link.lockedOutUntilMs = answeredAtMs + core.options.fetchMaxWaitHeldMs

@@ -47,8 +47,8 @@ export interface Acquired {
   readonly held: RangeSet
 }
 
-/** Half of what a share partition has unless told otherwise (share.partition.max.record.locks); no answer says how many that is. */
-const MANY_LOCKS = 1_000
+/** What a share partition has unless told otherwise (share.partition.max.record.locks); no answer says how many that is. */
+const MANY_LOCKS = 2_000
 
 const NOTHING = Buffer.alloc(0)
 
@@ -196,12 +196,12 @@ export class HeldBook {
   add(hold: Hold): void {
     this.#holds.add(hold)
   }
-  /** Keys of the partitions of which so many records are locked here that their broker may give no more. */
+  /** Keys of the partitions of which so many records are held that their broker may give no more. */
   shortOfLocks(): ReadonlySet<string> {
     const locks = new Map<string, number>()
     for (const hold of this.#holds) {
       const key = partitionKey(hold)
-      locks.set(key, (locks.get(key) ?? 0) + Ranges.size(hold.held) + hold.taken)
+      locks.set(key, (locks.get(key) ?? 0) + Ranges.size(hold.held))
     }
     return new Set(locks.keys().filter((key) => (locks.get(key) ?? 0) >= MANY_LOCKS))
   }

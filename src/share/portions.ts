@@ -66,11 +66,7 @@ export class Portions {
     return new Map([...all.slice(from), ...all.slice(0, from)].slice(0, this.#size))
   }
 
-  /** Whether the others wait for those that are behind, whatever these give. */
-  areResting(nowMs: number): boolean {
-    return nowMs < this.#restUntilMs
-  }
-
+  /** What came of a fetch. */
   answered(ready: ReadonlyMap<string, TopicIdPartition>, asked: Portion, answer: Answer, nowMs: number): void {
     const { given, maxBytes } = answer
     if (this.#answers === 0 && given.length > 0) this.#silent = new Set(ready.keys())

@@ -154,6 +154,20 @@ describe("a member's fetches", () => {
       assert.isAtMost(named, 1_000 * turns + 50)
     })))
 
+  it.effect("do not follow each other without a pause while the one partition that is behind has no locks", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const embedded = yield* filled({ partitions: 16, batches: 0, batchBytes: 0 })
+      const batch = Array.from({ length: 500 }, () => ({ value: "x" }))
+      for (let n = 0; n < 8; n++) embedded.append("in", 7, batch)
+      const { consumer, fetches } = yield* memberOf(embedded, 0, 5)
+      const poll = passing(consumer.poll({ maxWaitMs: 1_000, maxBytes: 20_000, maxRecords: 1e6 }), 1)
+      while ((yield* poll).length > 0);
+      const before = fetches()
+      yield* poll
+      // Without one there would be 200.
+      assert.isBelow(fetches() - before, 100)
+    })))
+
   it.effect("while a large answer is worked on the next one comes, and no more than that", () =>
     Effect.scoped(Effect.gen(function*() {
       const { consumer, poll } = yield* memberOn({ partitions: 1, batches: 5, batchBytes: LARGE, maxBytes: LARGE })

@@ -179,6 +179,24 @@ describe("which partitions a fetch asks for", () => {
     assert.isAtMost(timeOf(found.longestWait), 300)
   })
 
+  it("is each in its turn where all are busy with batches of which an answer has room for few", () => {
+    const { batches } = steadily(200, () => [950, 950])
+    assert.isBelow(Math.max(...batches), 2 * Math.min(...batches))
+  })
+
+  it("is not one by itself that gives a large batch now and then", () => {
+    const ready = partitionsOf(1_000)
+    const keys = [...ready.keys()]
+    const portions = new Portions()
+    const logs: Logs = new Map()
+    for (let fetches = 0; fetches < 200; fetches++) {
+      if (fetches % 10 === 0) logs.set(keys[3 * fetches] as string, [200])
+      const asked = portions.next(ready, timeOf(fetches))
+      assert.notStrictEqual(asked.of, "behind")
+      portions.answered(ready, asked, answerOf(fetch(logs, asked.partitions)), timeOf(fetches))
+    }
+  })
+
   it("stays all of them where each fetch finds a record in another one", () => {
     const ready = partitionsOf(1_000)
     const portions = new Portions()
