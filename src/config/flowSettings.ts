@@ -232,7 +232,12 @@ export const guaranteeSettings = {
     100
   ),
   "transaction.max.bytes": withDefault(
-    whole(1_024, MAX_INT, "A transaction is committed when it holds this much, before its time is over.", "bytes"),
+    whole(
+      1_024,
+      MAX_INT,
+      "A transaction is committed when it holds this much, or half of its lane's part of max.in.flight.bytes where that is less, before its time is over.",
+      "bytes"
+    ),
     67_108_864
   ),
   "transaction.max.records": withDefault(

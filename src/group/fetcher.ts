@@ -31,6 +31,8 @@ type PartitionAnswer = FetchAnswer["responses"][number]["partitions"][number]
 const LITTLE_BYTES = 32 * 1024
 const LITTLE_PAUSE_MS = 3
 const LEAST_PAUSE_MS = 10
+/** Of the byte bound, for two answers: larger ones bring nothing but memory. */
+const MOST_OF_A_BROKER = 8 * 1024 * 1024
 
 interface Survey {
   /** What this broker can be asked for now. */
@@ -300,7 +302,7 @@ export const runFetcher = (shared: Shared, broker: number): Effect.Effect<never>
       const found = survey(shared, broker, now, before)
       const { asked, brokers, buffered } = found
       before = asked
-      const share = Math.floor(shared.maxBufferedBytes / brokers)
+      const share = Math.min(MOST_OF_A_BROKER, Math.floor(shared.maxBufferedBytes / brokers))
       const { fetchMaxBytes } = shared.settings
       // Half of it, so that one answer may wait while the next one comes.
       const nearBytes = Math.max(1, Math.min(fetchMaxBytes, Math.floor(share / 2)))

@@ -69,7 +69,7 @@ export interface GroupConsumerOptions {
   readonly onCommit?: (seconds: number) => void
   /** offset.flush.interval.ms: the most time between a confirmation and its commit. Default 1000. */
   readonly commitIntervalMs?: number
-  /** Bytes fetched and not yet polled, in all; twice as much where brokers are far away (reach.ts). Default 64 MiB. */
+  /** Bytes fetched and not yet polled, in all, and 8 MiB of each broker at most; twice as much where brokers are far away (reach.ts). Default 64 MiB. */
   readonly maxBufferedBytes?: number
   /** How long little that is new may stay on the broker while what came before waits to be polled, milliseconds. Default 0. */
   readonly gatherMs?: number

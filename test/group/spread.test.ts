@@ -9,7 +9,7 @@ const MIB = 1024 * 1024
 /** Reads partitions that each hold batches of these sizes. Gives the bytes of partition 0 in the answers after its first. */
 const piecesOf = (partitions: number, sizes: ReadonlyArray<number>) =>
   Effect.gen(function*() {
-    const w = yield* world({ topics: { t: partitions }, brokers: 1 }, { maxBufferedBytes: 8 * MIB })
+    const w = yield* world({ topics: { t: partitions }, brokers: 1 }, { maxBufferedBytes: 16 * MIB })
     const all = Array.from({ length: partitions }, (_, n) => n)
     for (const n of all) sizes.forEach((size, offset) => w.cluster.append("t", n, [`${offset}`.padEnd(size)]))
     yield* w.group.assign(...all.map((n) => at(n)))

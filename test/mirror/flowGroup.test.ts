@@ -35,3 +35,31 @@ describe("a flow's group", () => {
     { timeout: 60_000 }
   )
 })
+
+describe("a consumer group's answers", () => {
+  const MIB = 1024 * 1024
+  it.live.each([
+    { brokers: 4, inFlight: 32, answer: 2 },
+    { brokers: 4, inFlight: 256, answer: 4 }
+  ])(
+    "have room for $answer MiB each, of $brokers brokers with $inFlight MiB in flight",
+    ({ answer, brokers, inFlight }) =>
+      Effect.gen(function*() {
+        const flow = { "group.protocol": "consumer", "max.in.flight.bytes": inFlight * MIB }
+        const world = yield* makeFlowWorld(flow, {}, { brokers })
+        world.east.createTopic("orders", { partitions: 4 })
+        for (const n of [0, 1, 2, 3]) world.append("orders", n, `${n}`)
+        const asked: Array<number> = []
+        yield* world.run
+        yield* world.until("all records", () => world.values("east.orders").length === 4)
+        world.east.faults(({ apiName, request }) => {
+          if (apiName === "Fetch") asked.push((request as { maxBytes: number }).maxBytes)
+          return null
+        })
+        yield* world.until("some fetches", () => asked.length >= 4)
+        // A slow machine may pass for a distance, where twice as much is asked for.
+        assert.oneOf(Math.min(...asked), [answer * MIB, 2 * answer * MIB])
+      }),
+    { timeout: 60_000 }
+  )
+})

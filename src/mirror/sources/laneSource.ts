@@ -45,6 +45,10 @@ const MAX_WAIT_MS = 500
 /** More than this at once gives nothing but memory. */
 const MAX_BYTES_A_POLL = 8 * 1024 * 1024
 
+/** Half of a lane's share is for its transaction (gathering.ts), the other half for what is read meanwhile. */
+const readingBytes = ({ maxInFlightBytes, tasksMax }: ResolvedFlow): number =>
+  Math.ceil(maxInFlightBytes / tasksMax / 2)
+
 const tellShareEvent = ({ log, onTrouble }: LaneSourceOptions) => (event: ShareEvent): void => {
   switch (event.kind) {
     case "joined":
@@ -144,8 +148,7 @@ const groupSource = (options: LaneSourceOptions, maxBytes: number) =>
         onTopicRecreated: "continue",
         name: options.lane,
         commitIntervalMs: flow.offsetCommitIntervalMs,
-        // One answer is on its way while another waits; each is half of this.
-        maxBufferedBytes: maxBytes,
+        maxBufferedBytes: readingBytes(flow),
         // A transaction that gathers takes what has come at its end; some of its time may pass on the source as well.
         gatherMs: Math.min(20, flow.transactionMaxLatencyMs / 5),
         refreshTopicsMs: flow.refreshTopicsIntervalMs,
@@ -176,11 +179,8 @@ const groupSource = (options: LaneSourceOptions, maxBytes: number) =>
 export const makeLaneSource = (
   options: LaneSourceOptions
 ): Effect.Effect<Source<LaneSourceError>, LaneSourceError, Scope.Scope> => {
-  const maxBytes = Math.min(
-    MAX_BYTES_A_POLL,
-    // Half of a lane's share is for its transaction (gathering.ts), the other half for what is read meanwhile.
-    Math.max(1, Math.floor(options.flow.maxInFlightBytes / options.flow.tasksMax / 4))
-  )
+  // One answer is on its way while another waits.
+  const maxBytes = Math.min(MAX_BYTES_A_POLL, Math.ceil(readingBytes(options.flow) / 2))
   return options.flow.groupProtocol.value === "share"
     ? Effect.flatMap(parseClientConfig(options.settings), (client) => shareSource(options, client, maxBytes))
     : groupSource(options, maxBytes)
