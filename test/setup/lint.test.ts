@@ -1,24 +1,29 @@
 /** The rules of the house are held by the linter: each must fail on what it bans, or it holds nothing. */
 import { assert, describe, it } from "@effect/vitest"
 import { spawnSync } from "node:child_process"
-import { mkdirSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { projectRoot } from "../kit/paths.ts"
 
-/** What oxlint says of a file with this text at this place of the project. */
+/** What oxlint says of a file with this text at this place of a project with our rules. Not of ours: a killed run would leave it there. */
 const lint = (place: string, text: string): string => {
-  const folder = join(projectRoot, place, `lint-probe-${process.pid}`)
-  mkdirSync(folder, { recursive: true })
+  const root = realpathSync(mkdtempSync(join(tmpdir(), "onceover-lint-")))
+  const folder = join(root, place, "probe")
   try {
+    for (const file of ["package.json", ".oxlintrc.json", "scripts/lint/plugin.ts"]) {
+      cpSync(join(projectRoot, file), join(root, file))
+    }
+    mkdirSync(folder, { recursive: true })
     writeFileSync(join(folder, "probe.ts"), text)
     const oxlint = join(projectRoot, "node_modules/.bin/oxlint")
     const { stdout } = spawnSync(process.execPath, [oxlint, "--format=unix", folder], {
-      cwd: projectRoot,
+      cwd: root,
       encoding: "utf8"
     })
     return stdout
   } finally {
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(root, { recursive: true, force: true })
   }
 }
 
