@@ -9,34 +9,48 @@ import { sendFetch } from "../wire/sendFetch.ts"
 import type { ThinLine } from "../wire/thinLine.ts"
 import { visibleBatches } from "./visibleBatches.ts"
 
-export interface PartitionFetch {
+export interface Partition {
+  readonly topic: string
+  /** ZERO_UUID where the broker is older than topic ids. */
+  readonly topicId: string
+  readonly partition: number
+}
+
+interface Reading {
   readonly cluster: Cluster
   /** Names the connections. */
   readonly purpose: string
   readonly readCommitted: boolean
+  /** A batch that is larger comes whole. */
   readonly maxBytes: number
+}
+
+export interface PartitionFetch extends Reading {
   /** Kept from fetch to fetch. */
   readonly line: ThinLine
 }
 
-const MAX_WAIT_MS = 500
+export interface Fetched extends ReturnType<typeof visibleBatches> {
+  /** Of the records in the answer, as stored. */
+  readonly bytes: number
+  /** How far a reader can come: the last stable offset in read_committed, else the high watermark. */
+  readonly end: number
+}
 
-/** Tries once, at the leader. Fails with the broker's code, OFFSET_OUT_OF_RANGE too, and where the bytes are no batches. */
-export const fetchPartition = Effect.fnUntraced(function*(
-  { cluster, line, purpose, readCommitted, ...options }: PartitionFetch,
-  { partition, topic, topicId }: { readonly topic: string; readonly topicId: string; readonly partition: number },
+/** Tries once, at this broker. Fails with the broker's code, OFFSET_OUT_OF_RANGE too, and where the bytes are no batches. */
+export const fetchAt = Effect.fnUntraced(function*(
+  { cluster, maxBytes, maxWaitMs, purpose, readCommitted }: Reading & { readonly maxWaitMs: number },
+  broker: number,
+  { partition, topic, topicId }: Partition,
   offset: number
-): Effect.fn.Return<ReturnType<typeof visibleBatches>, WireError> {
-  const { leader } = yield* cluster.leader(topic, partition)
-  const maxBytes = line.of(options.maxBytes)
-  const askedMs = yield* nowMs
-  const answer = yield* sendFetch(cluster, { kind: "broker", id: leader }, {
-    maxWaitMs: MAX_WAIT_MS,
+): Effect.fn.Return<Fetched, WireError> {
+  const answer = yield* sendFetch(cluster, { kind: "broker", id: broker }, {
+    maxWaitMs,
     minBytes: 1,
     maxBytes,
     isolationLevel: readCommitted ? 1 : 0,
     topics: [{ topic, topicId, partitions: [{ partition, fetchOffset: offset, partitionMaxBytes: maxBytes }] }]
-  }, { purpose }).pipe(Effect.tapError((error) => Effect.map(nowMs, (now) => line.failed(error, now - askedMs))))
+  }, { purpose })
   const found = answer.responses[0]?.partitions[0]
   const code = answer.errorCode !== 0 ? answer.errorCode : found?.errorCode ?? -1
   if (found === undefined || code !== 0) {
@@ -44,9 +58,28 @@ export const fetchPartition = Effect.fnUntraced(function*(
     return yield* new BrokerError({ api: "Fetch", code, subject: `${topic}-${partition}`, detail: null })
   }
   const records = found.records ?? Buffer.alloc(0)
-  line.answered(maxBytes, records.length, (yield* nowMs) - askedMs)
-  return yield* Effect.try({
+  const visible = yield* Effect.try({
     try: () => visibleBatches(splitBatches(records), found.abortedTransactions ?? [], offset, readCommitted),
     catch: (cause) => cause instanceof ProtocolError ? cause : new ProtocolError({ what: String(cause) })
   })
+  return { ...visible, bytes: records.length, end: readCommitted ? found.lastStableOffset : found.highWatermark }
+})
+
+const MAX_WAIT_MS = 500
+
+/** The same at the leader, which is waited for, and with no more than the line carries. */
+export const fetchPartition = Effect.fnUntraced(function*(
+  { line, ...reading }: PartitionFetch,
+  at: Partition,
+  offset: number
+): Effect.fn.Return<Fetched, WireError> {
+  const { leader } = yield* reading.cluster.leader(at.topic, at.partition)
+  const maxBytes = line.of(reading.maxBytes)
+  const askedMs = yield* nowMs
+  const fetched = yield* Effect.tapError(
+    fetchAt({ ...reading, maxBytes, maxWaitMs: MAX_WAIT_MS }, leader, at, offset),
+    (error) => Effect.map(nowMs, (now) => line.failed(error, now - askedMs))
+  )
+  line.answered(maxBytes, fetched.bytes, (yield* nowMs) - askedMs)
+  return fetched
 })

@@ -7,23 +7,12 @@
  * asks for one partition at a time; and where a slow remote storage (KIP-405) keeps them waiting, so one asks again.
  */
 import { Effect } from "effect"
-import { visibleBatches } from "../group/visibleBatches.ts"
+import { fetchAt, type Partition } from "../group/fetchPartition.ts"
 import type { Cluster } from "../wire/cluster.ts"
-import { BrokerError, type WireError } from "../wire/errors.ts"
-import { ProtocolError } from "../wire/bytes.ts"
-import { splitBatches } from "../wire/batch/recordBatch.ts"
+import type { WireError } from "../wire/errors.ts"
 import { nowMs } from "../wire/retry.ts"
-import { sendFetch } from "../wire/sendFetch.ts"
-
-export interface TailAt {
-  readonly topic: string
-  /** ZERO_UUID where the broker is older than topic ids. */
-  readonly topicId: string
-  readonly partition: number
-}
 
 const MAX_WAIT_MS = 200
-/** A batch that is larger comes whole. */
 const MAX_BYTES = 64 * 1024
 /** Answers that hold nothing but markers and aborted records are read on, so many times. */
 const MAX_ANSWERS = 100
@@ -31,46 +20,25 @@ const MAX_ANSWERS = 100
 /** Where to read on after `offset`, null: there is a record; `offset` itself: the log has nothing more to give. */
 const next = (
   cluster: Cluster,
-  at: TailAt,
+  at: Partition,
   offset: number,
   end: number,
   readCommitted: boolean
 ): Effect.Effect<number | null, WireError> =>
   Effect.gen(function*() {
-    const { partition, topic, topicId } = at
-    const leader = (yield* cluster.leaders([topic])).get(topic)?.partitions[partition]?.leader ?? -1
-    const answer = yield* sendFetch(cluster, { kind: "broker", id: leader }, {
-      maxWaitMs: MAX_WAIT_MS,
-      minBytes: 1,
-      maxBytes: MAX_BYTES,
-      isolationLevel: readCommitted ? 1 : 0,
-      topics: [{ topic, topicId, partitions: [{ partition, fetchOffset: offset, partitionMaxBytes: MAX_BYTES }] }]
-    }, { purpose: "tail" })
-    const found = answer.responses[0]?.partitions[0]
-    const errorCode = answer.errorCode !== 0 ? answer.errorCode : found?.errorCode ?? -1
-    if (found === undefined || errorCode !== 0) {
-      yield* cluster.invalidate(topic)
-      return yield* new BrokerError({ api: "Fetch", code: errorCode, subject: `${topic}-${partition}`, detail: null })
-    }
+    // A partition without a leader is not waited for: others are to be looked at.
+    const leader = (yield* cluster.leaders([at.topic])).get(at.topic)?.partitions[at.partition]?.leader ?? -1
+    const reading = { cluster, purpose: "tail", readCommitted, maxBytes: MAX_BYTES, maxWaitMs: MAX_WAIT_MS }
+    const seen = yield* fetchAt(reading, leader, at, offset)
     // Not as far as the end that was told: what it has not got cannot be judged.
-    if ((readCommitted ? found.lastStableOffset : found.highWatermark) < end) return null
-    const seen = yield* Effect.try({
-      try: () =>
-        visibleBatches(
-          splitBatches(found.records ?? Buffer.alloc(0)),
-          found.abortedTransactions ?? [],
-          offset,
-          readCommitted
-        ),
-      catch: (cause) => cause instanceof ProtocolError ? cause : new ProtocolError({ what: String(cause) })
-    })
+    if (seen.end < end) return null
     return seen.batches.some(({ baseOffset }) => baseOffset < end) ? null : seen.next
   })
 
 /** Whether the log holds no record from `first` on and below `end` (offsets) that a reader would be given. */
 export const holdsNothing = (
   cluster: Cluster,
-  at: TailAt,
+  at: Partition,
   first: number,
   end: number,
   readCommitted: boolean
@@ -114,7 +82,7 @@ export class TailWatch {
 
   /** Whether it has turned out that nothing is left between the position and `end`. Asked again and again. */
   look(
-    at: TailAt,
+    at: Partition,
     progress: { readonly position: number; readonly left: number | null },
     end: number
   ): Effect.Effect<boolean> {

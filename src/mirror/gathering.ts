@@ -27,14 +27,18 @@ const LARGE_BYTES = 256 * 1024
 /** A wait for more is no longer than this: a stop, or a group that wants a partition back, is heard meanwhile. */
 const LONGEST_WAIT_MS = 100
 
-/** Of a flow, whose lanes share `max.in.flight.bytes`: half of a lane's share is for what is read meanwhile. */
-export const cutOf = (
-  { maxInFlightBytes, tasksMax, ...flow }: ResolvedFlow,
-  target: ClientSettings
-): Effect.Effect<Cut, SettingsError> =>
+/**
+ * Bytes, 1 at least. The lanes of a flow share `max.in.flight.bytes`: one half of a lane's part is for its transaction, the other for
+ * what is read meanwhile.
+ */
+export const halfOfLane = ({ maxInFlightBytes, tasksMax }: ResolvedFlow): number =>
+  Math.ceil(maxInFlightBytes / tasksMax / 2)
+
+/** Of each lane of a flow. Fails where the target's producer settings are wrong. */
+export const cutOf = (flow: ResolvedFlow, target: ClientSettings): Effect.Effect<Cut, SettingsError> =>
   Effect.map(parseProducerSettings(target), ({ transactionTimeoutMs }) => ({
     maxRecords: flow.transactionMaxRecords,
-    maxBytes: Math.min(flow.transactionMaxBytes, Math.floor(maxInFlightBytes / tasksMax / 2)),
+    maxBytes: Math.min(flow.transactionMaxBytes, halfOfLane(flow)),
     maxLatencyMs: Math.min(flow.transactionMaxLatencyMs, transactionTimeoutMs / 3)
   }))
 

@@ -67,7 +67,7 @@ export class Behind {
   /** Their last fetch was full, or lacked locks: there is more. */
   #isUnfinished = false
   /** Whether the last fetch was theirs, and brought something or lacked locks. */
-  #haveGiven = false
+  #wereServed = false
 
   has(key: string): boolean {
     return this.#members.has(key)
@@ -92,7 +92,7 @@ export class Behind {
    * share, and that is not to be of those that have just been served.
    */
   others(partitions: Partitions): Partitions {
-    if (!this.#haveGiven) return partitions
+    if (!this.#wereServed) return partitions
     const others = new Map(
       [...partitions].filter(([key]) => (this.#members.get(key)?.batches ?? Infinity) >= partitions.size)
     )
@@ -104,7 +104,7 @@ export class Behind {
     const full = isFull(given, maxBytes)
     this.#left = full ? this.#left - 1 : 0
     this.#isUnfinished = full || asked.keys().some((key) => locked.has(key))
-    this.#haveGiven = given.length > 0 || this.#isUnfinished
+    this.#wereServed = given.length > 0 || this.#isUnfinished
     for (const key of asked.keys()) {
       const member = this.#members.get(key)
       const one = given.find((of) => of.key === key)
@@ -130,7 +130,7 @@ export class Behind {
   /** What came of any other fetch. */
   answered(ready: Partitions, asked: Partitions, given: ReadonlyArray<Given>, maxBytes: number): void {
     this.#left = IN_A_ROW
-    this.#haveGiven = false
+    this.#wereServed = false
     const share = maxBytes / asked.size
     const filling = given.filter(({ batchBytes, bytes }) => bytes + batchBytes > share)
       .map((one) => ({ one, times: (this.#filled.get(one.key) ?? 0) + 1 }))

@@ -8,6 +8,7 @@ import type { BrokerNode, Cluster } from "../wire/cluster.ts"
 import type { WireError } from "../wire/errors.ts"
 import type { OffsetRange } from "../wire/ranges.ts"
 import { Reach } from "../wire/reach.ts"
+import { backoffCeilingMs, LEAST_BACKOFF_MS } from "../wire/retry.ts"
 import { AckQueue, type AckResult } from "./ackQueue.ts"
 import type { ShareError } from "./errors.ts"
 import { type Hold, HeldBook } from "./held.ts"
@@ -190,6 +191,16 @@ export class ShareCore {
   }
 }
 
-/** Exponential, without jitter: what waits here is one member's next request, not a crowd's. */
-export const backoffMs = (options: ShareOptions, failures: number): number =>
-  Math.min(options.retryBackoffMs * 2 ** Math.max(0, failures - 1), options.retryBackoffMaxMs)
+/**
+ * Milliseconds to wait after so many failures in a row. Exponential, without jitter: what waits here is one member's next request,
+ * not a crowd's.
+ */
+export const backoffMs = (
+  { retryBackoffMaxMs, retryBackoffMs }: Pick<ShareOptions, "retryBackoffMs" | "retryBackoffMaxMs">,
+  failures: number
+): number =>
+  backoffCeilingMs(
+    Math.max(0, failures - 1),
+    Math.max(LEAST_BACKOFF_MS, retryBackoffMs),
+    Math.max(LEAST_BACKOFF_MS, retryBackoffMaxMs)
+  )

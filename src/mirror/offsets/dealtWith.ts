@@ -6,7 +6,8 @@
 import { Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
 import { add, type RangeSet } from "../../wire/ranges.ts"
-import { holdsNothing, type TailAt } from "../emptyTail.ts"
+import type { Partition } from "../../group/fetchPartition.ts"
+import { holdsNothing } from "../emptyTail.ts"
 import { firstUncovered } from "./offsetMap.ts"
 
 /** Holes of one partition that are looked at; each costs a question. */
@@ -22,7 +23,7 @@ export interface Beginning {
 /** What is covered, and with it what holds nothing for the flow. Who cannot be asked now closes no hole. */
 export const dealtWith = (
   source: Cluster,
-  at: TailAt,
+  at: Partition,
   covered: RangeSet,
   { began, logStart }: Beginning
 ): Effect.Effect<RangeSet> =>

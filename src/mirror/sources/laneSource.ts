@@ -11,9 +11,9 @@ import type { ShareError } from "../../share/errors.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { format } from "../../wire/ranges.ts"
-import { LEAST_BACKOFF_MS } from "../../wire/retry.ts"
 import { type ClientConfig, type ClientSettings, parseClientConfig, type SettingsError } from "../../wire/settings.ts"
 import type { Source } from "../delivery.ts"
+import { halfOfLane } from "../gathering.ts"
 import type { Log } from "../report.ts"
 import type { Assignments } from "./assignments.ts"
 import { makeGroupSource } from "./groupSource.ts"
@@ -44,10 +44,6 @@ export interface LaneSourceOptions {
 const MAX_WAIT_MS = 500
 /** More than this at once gives nothing but memory. */
 const MAX_BYTES_A_POLL = 8 * 1024 * 1024
-
-/** Half of a lane's share is for its transaction (gathering.ts), the other half for what is read meanwhile. */
-const readingBytes = ({ maxInFlightBytes, tasksMax }: ResolvedFlow): number =>
-  Math.ceil(maxInFlightBytes / tasksMax / 2)
 
 const tellShareEvent = ({ log, onTrouble }: LaneSourceOptions) => (event: ShareEvent): void => {
   switch (event.kind) {
@@ -99,8 +95,8 @@ const shareSource = (options: LaneSourceOptions, client: ClientConfig, maxBytes:
       topics: options.topics,
       ...(client.rack === null ? {} : { rack: client.rack }),
       requestTimeoutMs: client.requestTimeoutMs,
-      retryBackoffMs: Math.max(LEAST_BACKOFF_MS, client.retryBackoffMs),
-      retryBackoffMaxMs: Math.max(LEAST_BACKOFF_MS, client.retryBackoffMaxMs),
+      retryBackoffMs: client.retryBackoffMs,
+      retryBackoffMaxMs: client.retryBackoffMaxMs,
       mode: options.flow.shareAcknowledgementMode,
       closeTimeoutMs: Math.max(1_000, Math.min(10_000, options.flow.shutdownTimeoutMs))
     },
@@ -148,7 +144,7 @@ const groupSource = (options: LaneSourceOptions, maxBytes: number) =>
         onTopicRecreated: "continue",
         name: options.lane,
         commitIntervalMs: flow.offsetCommitIntervalMs,
-        maxBufferedBytes: readingBytes(flow),
+        maxBufferedBytes: halfOfLane(flow),
         // A transaction that gathers takes what has come at its end; some of its time may pass on the source as well.
         gatherMs: Math.min(20, flow.transactionMaxLatencyMs / 5),
         refreshTopicsMs: flow.refreshTopicsIntervalMs,
@@ -180,7 +176,7 @@ export const makeLaneSource = (
   options: LaneSourceOptions
 ): Effect.Effect<Source<LaneSourceError>, LaneSourceError, Scope.Scope> => {
   // One answer is on its way while another waits.
-  const maxBytes = Math.min(MAX_BYTES_A_POLL, Math.ceil(readingBytes(options.flow) / 2))
+  const maxBytes = Math.min(MAX_BYTES_A_POLL, Math.ceil(halfOfLane(options.flow) / 2))
   return options.flow.groupProtocol.value === "share"
     ? Effect.flatMap(parseClientConfig(options.settings), (client) => shareSource(options, client, maxBytes))
     : groupSource(options, maxBytes)
