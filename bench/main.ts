@@ -9,7 +9,7 @@ import { mergeSuites, readResults, type Results, RESULTS_NAME, type Suites, with
 import { publish } from "./report/publish.ts"
 import { consoleTable, goalTable, tablesOf } from "./report/tables.ts"
 import { openSession, type Session } from "./session.ts"
-import { cells, cost, distance, long, transform } from "./suites/compare.ts"
+import { cells, cost, distance, long, replicated, transform } from "./suites/compare.ts"
 import type { Context } from "./suites/context.ts"
 import { latency } from "./suites/latency.ts"
 import { ledger } from "./suites/ledger.ts"
@@ -26,6 +26,7 @@ const SUITE: Readonly<Record<SuiteName, (context: Context) => Promise<object>>> 
   transform,
   cells,
   distance,
+  replicated,
   latency,
   start,
   memory,

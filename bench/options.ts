@@ -13,6 +13,7 @@ export const SUITES = [
   "memory",
   "cells",
   "long",
+  "replicated",
   "scale",
   "peak",
   "topics"
@@ -27,7 +28,7 @@ export interface Options {
   readonly cells: ReadonlyArray<string>
   /** Record bytes of a run of the cost suite, MB: the same for all peers, whatever they cost falls as a run gets longer. */
   readonly megabytes: number
-  /** Of transform, distance, memory and peak. */
+  /** Of transform, distance, replicated, memory and peak. */
   readonly shortMegabytes: number
   /** Record bytes of a cell, MB; of small records a quarter, of large ones in zstd four times as many. */
   readonly cellMegabytes: number
@@ -51,7 +52,8 @@ export const HELP = `npm run bench -- [OPTIONS]
   --suite NAMES       which, with commas: ${SUITES.join(", ")}; or all (default: all, with some of the cells)
   --cells NAMES       which cells, with commas, or all (default: ${someCells.join(", ")})
   --rounds N          how often each peer runs, in turns (3)
-  --megabytes N       record bytes of a run of cost (1500); of transform, distance, memory and peak a third, of long four times as many
+  --megabytes N       record bytes of a run of cost (1500); of transform, distance, replicated, memory and peak a third,
+                      of long four times as many
   --cell-megabytes N  record bytes of a cell (800), which runs --cell-rounds N times (as --rounds)
   --latency-seconds N measured seconds of latency (10)
   --latency-rate N    records a second of latency (1000)

@@ -123,6 +123,7 @@ export interface Suites {
   readonly transform?: Compared
   readonly cells?: Compared
   readonly distance?: Compared
+  readonly replicated?: Compared
   readonly latency?: Latencies
   readonly start?: Starts
   readonly memory?: Memories

@@ -24,6 +24,8 @@ export interface Session {
   readonly folder: string
   /** A source and a target. */
   readonly clusters: () => Promise<readonly [KafkaCluster, KafkaCluster]>
+  /** Another such pair, of three brokers each; they may be stopped before the session ends. */
+  readonly replicated: () => Promise<readonly [KafkaCluster, KafkaCluster]>
   /** The source as it is reached from far away, until `stop`. */
   readonly farAway: (
     source: KafkaCluster,
@@ -57,6 +59,9 @@ const brokerOptions = (name: string, listeners: ClusterOptions["listeners"] = []
     "log.cleaner.backoff.ms": "15000"
   }
 })
+
+/** Six of them start at once, on few cores. */
+const threeBrokers = (name: string): ClusterOptions => ({ ...brokerOptions(name), brokers: 3, timeoutMs: 240_000 })
 
 /** The listener of the source behind which a relay may stand. */
 const FAR = "FAR"
@@ -114,17 +119,22 @@ export const openSession = (): Session => {
     }
   }
 
+  const startPair = async (source: ClusterOptions, target: ClusterOptions) => {
+    const started = await startClusters([source, target])
+    held.push(...started)
+    return started as [KafkaCluster, KafkaCluster]
+  }
+
   return {
     folder,
     clusters: async () => {
       ;[relayPort = 0] = await takePorts(1)
-      const started = await startClusters([
+      return startPair(
         brokerOptions("bench-source", [{ name: FAR, protocol: "PLAINTEXT", advertised: relayPort }]),
         brokerOptions("bench-target")
-      ])
-      held.push(...started)
-      return started as [KafkaCluster, KafkaCluster]
+      )
     },
+    replicated: () => startPair(threeBrokers("bench-sources"), threeBrokers("bench-targets")),
     farAway: (source, wayMs) => {
       const [, broker = ""] = source.listeners[FAR]?.split(":") ?? []
       const relay = startChild(process.execPath, [

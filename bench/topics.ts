@@ -4,7 +4,13 @@ import type { Bootstrap } from "../test/kit/loader.ts"
 import { until } from "../test/kit/until.ts"
 
 export const openAdmin = (cluster: Bootstrap): Admin =>
-  new Admin({ clientId: "bench", bootstrapBrokers: [cluster.bootstrap], retries: 10, retryDelay: 200, timeout: 60_000 })
+  new Admin({
+    clientId: "bench",
+    bootstrapBrokers: cluster.bootstrap.split(","),
+    retries: 10,
+    retryDelay: 200,
+    timeout: 60_000
+  })
 
 export const withAdmin = async <A>(cluster: Bootstrap, use: (admin: Admin) => Promise<A>): Promise<A> => {
   const admin = openAdmin(cluster)
@@ -20,11 +26,14 @@ const CHUNK = 100
 const chunks = (names: ReadonlyArray<string>): ReadonlyArray<ReadonlyArray<string>> =>
   Array.from({ length: Math.ceil(names.length / CHUNK) }, (_, n) => names.slice(n * CHUNK, (n + 1) * CHUNK))
 
+/** The brokers' default: a replica on each of them. */
+const REPLICAS = -1
+
 /** Answers when every partition has a leader. */
 export const createMany = (cluster: Bootstrap, topics: ReadonlyArray<string>, partitions: number): Promise<void> =>
   withAdmin(cluster, async (admin) => {
     for (const some of chunks(topics)) {
-      await admin.createTopics({ topics: [...some], partitions, replicas: 1 })
+      await admin.createTopics({ topics: [...some], partitions, replicas: REPLICAS })
       await until(async () => {
         const found = await admin.metadata({ topics: [...some], forceUpdate: true })
         return some.every((topic) => {

@@ -188,7 +188,7 @@ const distanceTables = ({ suites: { distance } }: Results): ReadonlyArray<Table>
   )
 
 export const tablesOf = (results: Results): ReadonlyArray<Table> => {
-  const { cost, long, transform } = results.suites
+  const { cost, long, replicated, transform } = results.suites
   return [
     ...comparison("Cost", "One topic of 4 partitions, values of 1 KB, lz4; every peer a fresh process.", cost),
     ...comparison("Cost in a longer run", `The same with ${LONG_TIMES} times as many records.`, long),
@@ -198,6 +198,11 @@ export const tablesOf = (results: Results): ReadonlyArray<Table> => {
       transform
     ),
     ...distanceTables(results),
+    ...comparison(
+      "With three brokers on each side",
+      "One topic of 12 partitions with three replicas, values of 1 KB, lz4; all six brokers share the machine.",
+      replicated
+    ),
     ...cellTable(results),
     ...cellCostTable(results),
     ...otherTables(results),

@@ -1,4 +1,4 @@
-/** The same records through every peer, in turns, so that noise meets all of them alike: the suites cost, long, transform, distance and cells. */
+/** The same records through every peer, in turns, so that noise meets all of them alike: the suites cost, long, transform, distance, replicated and cells. */
 import { fill } from "../fill.ts"
 import { mirrorMaker } from "../peers/mirrorMaker.ts"
 import { mirrorMakerWorker } from "../peers/mirrorMakerWorker.ts"
@@ -26,16 +26,17 @@ const told = ({ peer, running, whole }: Run): string => {
   return `${peer}: ${figures}${running === null ? " (whole)" : ""}${others}`
 }
 
-/** Peers whose way through the brokers was gone already: the brokers live as long as this process. */
+/** Peers whose way through the brokers was gone already, by target. */
 const warm = new Set<string>()
 
 const warmAll = async (context: Context, shape: Shape, peers: ReadonlyArray<Peer>): Promise<void> => {
   for (const peer of peers) {
-    if (warm.has(peer.id)) continue
+    const way = `${context.target.name}/${peer.id}`
+    if (warm.has(way)) continue
     context.say(`  ${peer.name}: turns that do not count, for the brokers to warm up`)
     // Where it does not work, its first turn that counts tells why.
     await warmUp(context, shape, peer).catch(() => undefined)
-    warm.add(peer.id)
+    warm.add(way)
   }
 }
 
@@ -161,7 +162,7 @@ export const transform = (context: Context): Promise<Comparison> =>
     context.options.rounds
   )
 
-export const distancePeers = {
+const plainPeers = {
   consumer: costPeers.consumer,
   share: costPeers.share,
   mirrorMaker: costPeers.mirrorMaker
@@ -178,9 +179,21 @@ export const distance = async (context: Context): Promise<Comparison> => {
     makeShape({ name: `far-${partitions}-partitions`, partitions }, shortMegabytes)
   )
   try {
-    return await compareShapes({ ...context, reached: far.source }, shapes, Object.values(distancePeers), rounds)
+    return await compareShapes({ ...context, reached: far.source }, shapes, Object.values(plainPeers), rounds)
   } finally {
     await far.stop("SIGTERM")
+  }
+}
+
+/** Clusters as they are run: each side has three brokers, and each partition a replica on all of them. */
+export const replicated = async (context: Context): Promise<Comparison> => {
+  const [source, target] = await context.session.replicated()
+  const { rounds, shortMegabytes } = context.options
+  const shape = makeShape({ name: "replicated", partitions: 12 }, shortMegabytes)
+  try {
+    return await compareShapes({ ...context, source, target }, [shape], Object.values(plainPeers), rounds)
+  } finally {
+    await Promise.all([source.stop(), target.stop()])
   }
 }
 
