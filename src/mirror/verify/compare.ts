@@ -1,12 +1,13 @@
 /** One unit: a first pass over both sides, and where they differ, what exactly. */
 import { Effect } from "effect"
 import type { WireError } from "../../wire/errors.ts"
+import { contains, size } from "../../wire/ranges.ts"
 import { bucketOf, BUCKETS, RecordHasher, Sums } from "./digest.ts"
 import { expect, type Tally } from "./expected.ts"
 import { explain, type Judged } from "./explain.ts"
 import { locate } from "./locate.ts"
 import { pinpoint } from "./pinpoint.ts"
-import type { Place, Sides, SourcePart, TargetPart, Unit } from "./places.ts"
+import { type Place, type Sides, sinceBegun, type SourcePart, type TargetPart, type Unit } from "./places.ts"
 import { lengthOf, readRange } from "./rangeReader.ts"
 import { type Difference, LISTED, type VerifiedPartition } from "./report.ts"
 
@@ -34,6 +35,7 @@ const sumSource = (
     for (const part of parts) {
       yield* readRange(sides.source, part, (records) => {
         const done = expect(part, records, pass.tally, (topic, record) => {
+          if (contains(part.unsettled, record.offset)) return
           const hasher = hasherOf(topic)
           hasher.hash(record)
           sumsOf(pass.expected, topic).add(bucketOf(hasher.words), hasher.words)
@@ -126,7 +128,10 @@ const judge = (sides: Sides, { ours, place, tally, theirs }: Summed): Effect.Eff
       explained: {
         removedOnSource: found.removedOnSource,
         removedOnTarget: found.removedOnTarget,
-        notYetMirrored: place.parts.reduce((sum, part) => sum + (sides.endsEarly ? 0 : part.optionalTo - part.to), 0),
+        notYetMirrored: place.parts.reduce(
+          (sum, part) => sum + (sides.endsEarly ? 0 : part.optionalTo - part.to + size(part.unsettled)),
+          0
+        ),
         filtered: tally.filtered
       },
       differences: listed(found),
@@ -157,12 +162,16 @@ const compareOne = (sides: Sides, part: SourcePart): Effect.Effect<VerifiedParti
   Effect.gen(function*() {
     const there = yield* sides.targetPart(part.targetTopic, part.partition)
     const located = there === null
-      ? { part, target: absent(part.targetTopic, part.partition), zone: { source: 0, target: 0 } }
+      ? {
+        part: sinceBegun({ ...part, notes: [...part.notes, "the target has no such partition"] }),
+        target: absent(part.targetTopic, part.partition),
+        zone: { source: 0, target: 0 }
+      }
       : yield* locate(sides, part, there)
     const place: Place = {
       targetTopic: part.targetTopic,
       partition: part.partition,
-      parts: [there === null ? { ...part, notes: [...part.notes, "the target has no such partition"] } : located.part],
+      parts: [located.part],
       target: located.target,
       zone: located.zone
     }

@@ -9,7 +9,7 @@ import { Effect } from "effect"
 import type { WireError } from "../../wire/errors.ts"
 import { type Compared, hashName, RecordHasher } from "./digest.ts"
 import { expect } from "./expected.ts"
-import type { Place, Sides, SourcePart, TargetPart } from "./places.ts"
+import { type Place, type Sides, sinceBegun, type SourcePart, type TargetPart } from "./places.ts"
 import { type OnRecords, type PartitionRange, type Reading, readRange } from "./rangeReader.ts"
 
 /** Records that are looked for. In order, the first that is found tells; out of order, all of them do. */
@@ -159,9 +159,17 @@ export const locate = (sides: Sides, part: SourcePart, target: TargetPart): Effe
     const theirs = ofTarget(compared)
     const edge = (zone: Zone): number => ordered ? zone.first : zone.last
     const whole = { ...part, to: part.optionalTo }
-    if (target.from > 0 || !sides.fromBeginning) {
+    if (target.from > 0 || part.begins === null || part.begins > part.from) {
       const watched = yield* watch(sides.target, target, theirs, count, "first")
       const zone = watched.length === 0 ? null : yield* find(sides.source, whole, source, watched, ordered)
+      const begins = part.begins ?? 0
+      // Where the target has removed nothing, what it lacks between the flow's beginning and its own is lost.
+      const hasNothingOlder = zone === null
+        ? watched.length === 0 || part.from === 0
+        : target.from === 0 && zone.first >= begins
+      if (begins > part.from && hasNothingOlder) {
+        return yield* locateEnd(sides, sinceBegun(part), target, { source: 0, target: 0 })
+      }
       if (zone !== null && zone.first > part.from) {
         const note = `the target begins with the source's offset ${zone.first}: what lies before is not compared`
         const moved = { ...part, from: Math.min(zone.first, part.to), notes: [...part.notes, note] }

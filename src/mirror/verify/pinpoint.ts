@@ -6,6 +6,7 @@ import { createHash } from "node:crypto"
 import { Effect } from "effect"
 import type { Rec } from "../../wire/batch/records.ts"
 import type { WireError } from "../../wire/errors.ts"
+import { contains } from "../../wire/ranges.ts"
 import { bucketOf, hashName, leafOf, LEAVES, RecordHasher, Sums } from "./digest.ts"
 import { expect, type Use } from "./expected.ts"
 import { type Candidate, type Matched, matchRecords, type Parts } from "./match.ts"
@@ -17,11 +18,11 @@ export interface Pinpointed extends Matched {
   readonly partial: boolean
 }
 
-/** What the target must have, what it may have from behind the end of the comparison, or both. */
+/** What the target must have, what it may have from behind the end of the comparison or unsettled, or both. */
 type Which = "required" | "optional" | "all"
 
-const boundsOf = ({ from, optionalTo, to }: SourcePart, which: Which) => ({
-  from: which === "optional" ? Math.max(from, to) : from,
+const boundsOf = ({ from, optionalTo, to, unsettled }: SourcePart, which: Which) => ({
+  from: which === "optional" ? Math.max(from, Math.min(to, unsettled[0]?.first ?? to)) : from,
   to: which === "required" ? to : optionalTo
 })
 
@@ -35,9 +36,10 @@ const eachExpected = (sides: Sides, place: Place, which: Which, use: Each): Effe
     const hasher = new RecordHasher(place.target.compared)
     for (const part of place.parts) {
       const onExpected: Use = (topic, record, returned) => {
-        if (topic !== place.targetTopic) return
+        const optional = record.offset >= part.to || contains(part.unsettled, record.offset)
+        if (topic !== place.targetTopic || which === (optional ? "required" : "optional")) return
         hasher.hash(record)
-        use(record, hasher.words, returned || record.offset >= part.to)
+        use(record, hasher.words, returned || optional)
       }
       yield* readRange(sides.source, { ...part, ...boundsOf(part, which) }, (records) => {
         const done = expect(part, records, { filtered: 0, failed: 0 }, onExpected)

@@ -4,6 +4,8 @@ import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { ProtocolError } from "../../wire/bytes.ts"
 import type { WireError } from "../../wire/errors.ts"
+import { intersect, size } from "../../wire/ranges.ts"
+import type { Notes } from "../control/controlLog.ts"
 import { describeTopicSettings } from "../control/describeSettings.ts"
 import { endOffsets, offsetsAtTime, startOffsets } from "../control/logOffsets.ts"
 import type { MirroredTopic } from "../control/topics.ts"
@@ -11,8 +13,8 @@ import type { FlowClusters } from "../flowSetup.ts"
 import { needsProvenance, withProvenance } from "../provenance.ts"
 import type { TransformChain } from "../transforms/chain.ts"
 import type { Edge, VerifyOptions } from "./options.ts"
-import type { Sides, SourcePart, TargetPart, Unit } from "./places.ts"
-import { settle, settledTarget } from "./settle.ts"
+import { type Sides, sinceBegun, type SourcePart, type TargetPart, type Unit } from "./places.ts"
+import { settle, type Settled, settledTarget } from "./settle.ts"
 import { partitionName } from "../../wire/partitionName.ts"
 
 type Offsets = ReadonlyMap<string, number>
@@ -21,6 +23,7 @@ export interface Planning {
   readonly config: ResolvedConfig
   readonly flow: ResolvedFlow
   readonly clusters: FlowClusters
+  readonly notes: Notes
   readonly topics: ReadonlyArray<MirroredTopic>
   readonly chain: TransformChain | null
   readonly options: VerifyOptions
@@ -53,7 +56,7 @@ const chosenPartitions = (count: number, sample: number | null): Effect.Effect<R
 
 interface Ends {
   readonly starts: Offsets
-  readonly required: Offsets
+  readonly owed: Settled["owed"]
   readonly optional: Offsets
   readonly from: (name: string) => number | null
   readonly to: (name: string) => number | null
@@ -64,7 +67,8 @@ const sourcePart = (planning: Planning, topic: MirroredTopic, partition: number,
   const name = partitionName(topic.source, partition)
   const start = ends.starts.get(name) ?? 0
   const optionalTo = ends.optional.get(name) ?? start
-  const required = Math.max(start, ends.required.get(name) ?? start)
+  const { begins, to: owedTo, unsettled } = ends.owed.get(name) ?? { begins: 0, to: start, unsettled: [] }
+  const required = Math.max(start, owedTo)
   const from = Math.min(Math.max(start, ends.from(name) ?? start), required)
   const to = Math.max(from, Math.min(required, ends.to(name) ?? required))
   const marks = needsProvenance(config, flow, clusters, topic.source)
@@ -75,7 +79,9 @@ const sourcePart = (planning: Planning, topic: MirroredTopic, partition: number,
     from,
     to,
     optionalTo: Math.max(to, optionalTo),
+    unsettled,
     logStart: start,
+    begins,
     targetTopic: topic.target,
     chain: marks ? withProvenance(chain, clusters, () => {}) : chain,
     through: marks ? clusters.targetId : null,
@@ -86,7 +92,8 @@ const sourcePart = (planning: Planning, topic: MirroredTopic, partition: number,
 const unitsOf = (parts: ReadonlyArray<SourcePart>, routed: boolean): ReadonlyArray<Unit> =>
   routed
     ? [...Map.groupBy(parts, ({ partition }) => partition)].map(([partition, list]) => ({
-      parts: list,
+      // No beginning is looked up on the target there.
+      parts: list.map(sinceBegun),
       partition,
       routed
     }))
@@ -146,20 +153,20 @@ export interface Planned {
   readonly sourceCompacted: Sides["sourceCompacted"]
   /** Records of the source that the mirror has not come to, left out. */
   readonly tail: number
+  readonly isUnknown: Settled["isUnknown"]
 }
 
 export const plan = (planning: Planning): Effect.Effect<Planned, WireError> =>
   Effect.gen(function*() {
     const { clusters: { source, target }, flow, onWait, options, topics } = planning
     const committed = flow.isolationLevel === "read_committed"
-    const mode = flow.groupProtocol.value
-    const settled = yield* settle({ source, groupId: flow.groupId, mode, committed, topics, onWait })
+    const settled = yield* settle({ ...planning, committed })
     const known = yield* targetParts(target, [...new Set(topics.map((topic) => topic.target))], onWait)
     const optional = yield* endOffsets(source, topics, committed)
     const starts = yield* startOffsets(source, topics)
     const from = yield* edgeOffsets(source, topics, options.from)
     const to = yield* edgeOffsets(source, topics, options.to)
-    const ends: Ends = { starts, required: settled.required, optional, from, to }
+    const ends: Ends = { starts, owed: settled.owed, optional, from, to }
     const parts: Array<SourcePart> = []
     for (const topic of topics) {
       for (const partition of yield* chosenPartitions(topic.partitions, options.sample)) {
@@ -172,13 +179,16 @@ export const plan = (planning: Planning): Effect.Effect<Planned, WireError> =>
       return described?.ok === true &&
         described.settings.some(({ name, value }) => name === "cleanup.policy" && (value ?? "").includes("compact"))
     }
-    const tail = [...settled.ends].reduce(
-      (sum, [name, end]) => sum + Math.max(0, end - Math.max(settled.required.get(name) ?? end, starts.get(name) ?? 0)),
-      0
-    )
+    const tail = [...settled.owed].reduce((sum, [name, { to, unsettled }]) => {
+      const [start, end] = [starts.get(name) ?? 0, settled.ends.get(name) ?? 0]
+      return start >= end
+        ? sum
+        : sum + end - Math.max(to, start) + size(intersect(unsettled, [{ first: start, last: end - 1 }]))
+    }, 0)
     return {
       units: unitsOf(parts, isRouted(flow)),
       tail,
+      isUnknown: settled.isUnknown,
       sourceCompacted: (topic) => Effect.succeed(compacted(topic)),
       targetPart: (topic, partition) => {
         const name = partitionName(topic, partition)

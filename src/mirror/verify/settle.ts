@@ -3,31 +3,42 @@
  * until the mirror has passed them, then the target's ends, then the source's again. A record of the source below the
  * first ends must be on the target; one between the first and the second may be there already.
  *
- * Where the mirror stands still before it has passed them, the comparison ends where the mirror is, and says so.
+ * Where the mirror stands still before it has passed them, the comparison ends where the mirror is, and says so. That is
+ * where its group is, or its ledger: brokers tell a share group's place a batch late, and a new group has none.
  */
 import { Effect } from "effect"
 import { isAtWork } from "../../group/groupType.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
+import { knowledgeIn } from "../../txn/ledger/positions.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
+import { partitionName } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
+import type { Notes } from "../control/controlLog.ts"
 import { bothEnds, nothingUndone } from "../control/ends.ts"
+import { beginningOf } from "../control/identities.ts"
 import { endOffsets } from "../control/logOffsets.ts"
 import { groupProgress, type ProgressMap, shareProgress } from "../control/offsets.ts"
 import type { MirroredTopic } from "../control/topics.ts"
+import type { FlowClusters } from "../flowSetup.ts"
+import { ledgerOf } from "../ledger/otherFlows.ts"
+import { type Owed, owedOf } from "./owed.ts"
 
 type Offsets = ReadonlyMap<string, number>
 
 export interface Settled {
-  /** Below these all must be mirrored. By partitionName of the source. */
-  readonly required: Offsets
+  /** By partitionName of the source. */
+  readonly owed: ReadonlyMap<string, Owed>
+  /** Nothing says how far the mirror has come, so everything is owed. */
+  readonly isUnknown: boolean
   /** Ends of the source as the comparison began. */
   readonly ends: Offsets
 }
 
 export interface Waiting {
-  readonly source: Cluster
-  readonly groupId: string
-  readonly mode: "share" | "consumer"
+  readonly flow: ResolvedFlow
+  readonly clusters: FlowClusters
+  readonly notes: Notes
   readonly committed: boolean
   readonly topics: ReadonlyArray<MirroredTopic>
   readonly onWait: (what: string | null) => void
@@ -37,19 +48,18 @@ const LOOK_MS = 500
 /** A mirror that does not move for so long does not run, or is stuck: nothing to wait for. */
 const STILL_MS = 10_000
 
-const progressOf = ({ groupId, mode, source, topics }: Waiting): Effect.Effect<ProgressMap, WireError> =>
-  mode === "share" ? shareProgress(source, groupId, topics) : groupProgress(source, groupId, topics)
+const progressOf = ({ clusters: { source }, flow, topics }: Waiting): Effect.Effect<ProgressMap, WireError> =>
+  (flow.groupProtocol.value === "share" ? shareProgress : groupProgress)(source, flow.groupId, topics)
 
-/** How far the mirror has come below `ends`: the end where it has passed it. */
-const reached = (waiting: Waiting, ends: Offsets): Effect.Effect<Map<string, number>, WireError> =>
+/** How far the group has come below `ends`: the end where it has passed it. Null: it says nothing. */
+const reached = (waiting: Waiting, ends: Offsets): Effect.Effect<Offsets | null, WireError> =>
   Effect.gen(function*() {
-    const { committed, groupId, mode, source, topics } = waiting
+    const { clusters: { source }, committed, flow: { groupId, groupProtocol: { value: mode } }, topics } = waiting
     const before = mode === "share" ? yield* bothEnds(source, topics, committed) : null
     const found = yield* progressOf(waiting)
     const after = mode === "share" ? yield* bothEnds(source, topics, committed) : null
-    // A group without a position: one that has just been joined is waited for; where nobody is at work nothing says
-    // what is mirrored (it may not even be this group's work), so everything is to be there.
-    if (found.size === 0 && !(yield* isAtWork(source, groupId))) return new Map(ends)
+    // A group without a position: one that has just been joined is waited for.
+    if (found.size === 0 && !(yield* isAtWork(source, groupId))) return null
     const at = new Map<string, number>()
     for (const [name, end] of ends) {
       const known = found.get(name)
@@ -60,13 +70,38 @@ const reached = (waiting: Waiting, ends: Offsets): Effect.Effect<Map<string, num
     return at
   })
 
-const behind = (at: Offsets, ends: Offsets): number =>
-  [...ends].reduce((sum, [name, end]) => sum + Math.max(0, end - (at.get(name) ?? 0)), 0)
+const behind = (at: Offsets | null, ends: Offsets): number =>
+  at === null ? 0 : [...ends].reduce((sum, [name, end]) => sum + Math.max(0, end - (at.get(name) ?? 0)), 0)
+
+/** Reads the ledger. Before the target's ends are taken, so that all which it calls done lies below them. */
+const withLedger = (waiting: Waiting, at: Offsets | null, ends: Offsets): Effect.Effect<Settled> =>
+  Effect.gen(function*() {
+    const { clusters: { sourceId, target }, flow, notes, topics } = waiting
+    const tails = yield* ledgerOf(target, flow.name)
+    const ledger = tails === null || tails === "none" ? null : knowledgeIn(tails, sourceId)
+    const isComplete = ledger !== null && !ledger.isAway()
+    const all = topics.flatMap(({ partitions, source: topic, sourceId: topicId }) =>
+      Array.from({ length: partitions }, (_, partition) => ({
+        name: partitionName(topic, partition),
+        done: ledger?.of({ topic, topicId, partition }).done ?? [],
+        noted: beginningOf(notes, flow.autoOffsetReset, { topicId, partition })
+      }))
+    )
+    // What is mirrored may not even be this flow's work then.
+    const isUnknown = at === null && !(isComplete && all.some(({ done }) => done.length > 0))
+    const earliest = flow.autoOffsetReset === "earliest"
+    const owed = all.map(({ done, name, noted }) => {
+      const end = ends.get(name) ?? 0
+      const position = isUnknown ? end : at?.get(name) ?? 0
+      return [name, owedOf({ position, end, done, isComplete, noted, earliest })] as const
+    })
+    return { owed: new Map(owed), isUnknown, ends }
+  })
 
 /** Takes the source's ends and waits for the mirror. */
 export const settle = (waiting: Waiting): Effect.Effect<Settled, WireError> =>
   Effect.gen(function*() {
-    const ends = yield* endOffsets(waiting.source, waiting.topics, waiting.committed)
+    const ends = yield* endOffsets(waiting.clusters.source, waiting.topics, waiting.committed)
     let at = yield* reached(waiting, ends)
     let left = behind(at, ends)
     let movedAt = yield* nowMs
@@ -79,7 +114,7 @@ export const settle = (waiting: Waiting): Effect.Effect<Settled, WireError> =>
       left = now
     }
     waiting.onWait(null)
-    return { required: at, ends }
+    return yield* withLedger(waiting, at, ends)
   })
 
 const OPEN_MS = 90_000

@@ -11,7 +11,7 @@ import { buildChain } from "../transforms/build.ts"
 import { unknownNow } from "../unknownTopics.ts"
 import { compareUnit } from "./compare.ts"
 import type { VerifyOptions, VerifyProgress } from "./options.ts"
-import { plan } from "./plan.ts"
+import { plan, type Planned } from "./plan.ts"
 import type { Sides, Unit } from "./places.ts"
 import type { VerifiedFlow, VerifiedPartition, VerifyReport } from "./report.ts"
 
@@ -65,7 +65,12 @@ const unread = (unit: Unit, problem: string): ReadonlyArray<VerifiedPartition> =
     problem
   }))
 
-const notesOf = (flow: ResolvedFlow, options: VerifyOptions, tail: number): ReadonlyArray<string> => [
+const notesOf = (flow: ResolvedFlow, options: VerifyOptions, { isUnknown, tail }: Planned): ReadonlyArray<string> => [
+  ...(isUnknown
+    ? [
+      `neither group ${flow.groupId} nor a ledger says how far the mirror has come: what is not mirrored yet counts as lost`
+    ]
+    : []),
   ...(tail > 0 ? [`the mirror stands still ${tail} offsets before the source's ends: those are left out`] : []),
   ...(flow.transforms.length > 0
     ? [
@@ -91,7 +96,7 @@ const verifyFlow = (
     const clusters = yield* connectFlow(config, flow)
     const { source, target } = clusters
     const chain = yield* buildChain(flow.transforms)
-    const { all, found: standings, topics } = yield* placesNow(config, flow, clusters)
+    const { all, found: standings, notes, topics } = yield* placesNow(config, flow, clusters)
     const isWanted = (topic: string): boolean => options.topics === null || options.topics.test(topic)
     const wanted = topics.filter((topic) => isWanted(topic.source))
     const head = { name: flow.name, source: flow.source, target: flow.target }
@@ -109,6 +114,7 @@ const verifyFlow = (
       config,
       flow,
       clusters,
+      notes: notes.known(),
       topics: wanted,
       chain,
       options,
@@ -128,7 +134,6 @@ const verifyFlow = (
       sourceCompacted: planned.sourceCompacted,
       // What two clusters have of each other's records stands between their own in another order on each.
       ordered: flow.groupProtocol.value === "consumer" && !wanted.some((topic) => returns(config, flow, topic.source)),
-      fromBeginning: flow.autoOffsetReset === "earliest",
       endsEarly: options.to !== null,
       maxCandidates: MAX_CANDIDATES,
       onMore: (offsets) => passed.more(offsets)
@@ -149,7 +154,7 @@ const verifyFlow = (
       equal: missing.length === 0 && found.every(({ equal }) => equal),
       partitions: found,
       leftOut: planned.tail,
-      notes: notesOf(flow, options, planned.tail),
+      notes: notesOf(flow, options, planned),
       problem: missing.length > 0 ? missing.join("; ") : null
     }
   })

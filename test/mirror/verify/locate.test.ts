@@ -52,7 +52,6 @@ const verified = (one: Case): Effect.Effect<VerifiedPartition> =>
       targetPart: () => Effect.succeed(target),
       sourceCompacted: () => Effect.succeed(false),
       ordered: one.ordered ?? true,
-      fromBeginning: true,
       endsEarly: one.endsEarly ?? false,
       maxCandidates: one.maxCandidates ?? 1_000,
       onMore: one.onMore ?? (() => {})
@@ -64,7 +63,9 @@ const verified = (one: Case): Effect.Effect<VerifiedPartition> =>
       from: one.from,
       to: one.required ?? one.source.length,
       optionalTo: one.source.length,
+      unsettled: [],
       logStart: one.removed ?? 0,
+      begins: 0,
       targetTopic: "east.orders",
       chain: one.chain ?? null,
       through: null,
