@@ -1,5 +1,6 @@
 /** `onceover offsets`: how translated offsets read on a terminal. */
 import type { OffsetRow } from "../mirror/offsetsService.ts"
+import { counted } from "../wire/counted.ts"
 import { partitionName } from "../wire/partitionName.ts"
 import { table } from "./table.ts"
 
@@ -7,7 +8,7 @@ const shown = (offset: number | null): string => offset === null ? "?" : String(
 /** "": where a group is cannot be told. */
 const placeOf = (topic: string, partition: number): string => topic === "" ? "?" : partitionName(topic, partition)
 const again = (records: number): ReadonlyArray<string> =>
-  records === 0 ? [] : [`${records} ${records === 1 ? "record is" : "records are"} read again`]
+  records === 0 ? [] : [`${counted(records, "record is", "records are")} read again`]
 const stateOf = ({ exact, readAgain, reason, state }: OffsetRow): string =>
   [
     // "behind" is about what is committed there, and reads as if the offset were.

@@ -14,6 +14,7 @@ import type { ConfigError } from "../config/problems.ts"
 import type { Environment } from "../config/references.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { VERSION } from "../version.ts"
+import { counted } from "../wire/counted.ts"
 import { renderCheck } from "./checkCommand.ts"
 import { type CommandLine, UsageError } from "./commandLine.ts"
 import { helpText } from "./commands.ts"
@@ -101,7 +102,7 @@ const takeOver = (
       for (const { flow, offsetsTopic, partitions, reason } of taken) {
         say(
           reason === null
-            ? `flow ${flow} goes on where MirrorMaker 2 stopped: ${partitions} partitions by ${offsetsTopic}`
+            ? `flow ${flow} goes on where MirrorMaker 2 stopped: ${counted(partitions, "partition")} by ${offsetsTopic}`
             : `flow ${flow}: nothing to take over from MirrorMaker 2: ${reason}`
         )
       }

@@ -2,6 +2,7 @@
 import { Effect, Schema } from "effect"
 import { unescape } from "node:querystring"
 import { type FlowStatus, StatusDocument } from "../metrics/status.ts"
+import { counted } from "../wire/counted.ts"
 import { reasonLines } from "./reasonLines.ts"
 import { indented, table } from "./table.ts"
 
@@ -123,10 +124,10 @@ const flowText = (flow: FlowStatus): string => {
     `state      ${flow.state}${flow.reason === null ? "" : `: ${flow.reason}`} (since ${flow.since})`,
     `guarantee  ${holds}${g.binding === null ? "" : `, binding ${g.binding}`}`,
     ...reasonLines(g),
-    `group      ${flow.mode}, ${flow.lanes} ${flow.lanes === 1 ? "member" : "members"}`,
+    `group      ${flow.mode}, ${counted(flow.lanes, "member")}`,
     `moving     ${movement(flow)}`,
-    `mirrored   ${number(flow.totals.recordsMirrored)} records, ${number(flow.totals.bytesMirrored)} bytes`,
-    `prevented  ${number(flow.totals.duplicatesPrevented)} duplicates; transactions: ${
+    `mirrored   ${counted(number(flow.totals.recordsMirrored), "record")}, ${number(flow.totals.bytesMirrored)} bytes`,
+    `prevented  ${counted(number(flow.totals.duplicatesPrevented), "duplicate")}; transactions: ${
       number(flow.totals.transactionsCommitted)
     } committed, ${number(flow.totals.transactionsAborted)} aborted, ${number(flow.totals.transactionsFenced)} fenced`,
     ...losses(flow),

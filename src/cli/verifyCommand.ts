@@ -1,5 +1,6 @@
 /** `onceover verify`: how a report reads on a terminal, and how far the work is while it runs. */
 import type { Difference, VerifiedFlow, VerifiedPartition, VerifyReport } from "../mirror/verify/report.ts"
+import { counted } from "../wire/counted.ts"
 import { indented, table } from "./table.ts"
 
 const number = (n: number): string => n.toLocaleString("en-US")
@@ -58,14 +59,20 @@ const differences = (partition: VerifiedPartition): ReadonlyArray<string> => {
 }
 
 const EXPLAINED = {
-  removedOnSource: "are on the target only: the source has removed them",
-  removedOnTarget: "are on the source only: the target has removed them",
-  filtered: "were dropped by transforms"
+  removedOnSource: [
+    "record is on the target only: the source has removed it",
+    "records are on the target only: the source has removed them"
+  ],
+  removedOnTarget: [
+    "record is on the source only: the target has removed it",
+    "records are on the source only: the target has removed them"
+  ],
+  filtered: ["record was dropped by transforms", "records were dropped by transforms"]
 } as const
 
 const explained = ({ explained: e }: VerifiedPartition): ReadonlyArray<string> =>
   (["removedOnSource", "removedOnTarget", "filtered"] as const).filter((key) => e[key] > 0)
-    .map((key) => `${number(e[key])} records ${EXPLAINED[key]}`)
+    .map((key) => counted(number(e[key]), EXPLAINED[key][0], EXPLAINED[key][1]))
 
 const detail = (p: VerifiedPartition): string => {
   const lines = [...(p.problem === null ? [] : [p.problem]), ...differences(p), ...p.notes, ...explained(p)]
@@ -100,15 +107,16 @@ const flowText = (flow: VerifiedFlow): string => {
 export const renderVerify = (report: VerifyReport): string => {
   const partitions = report.flows.flatMap((flow) => flow.partitions)
   const sum = (of: (p: VerifiedPartition) => number) => number(partitions.reduce((all, p) => all + of(p), 0))
-  const counts = `${sum((p) => p.source.records)} records: ${sum((p) => p.lost)} lost, ${
+  const counts = `${counted(sum((p) => p.source.records), "record")}: ${sum((p) => p.lost)} lost, ${
     sum((p) => p.doubled)
   } doubled, ${sum((p) => p.altered)} altered, ${sum((p) => p.foreign)} on the target only.`
   const isDifferent = partitions.some(({ equal, problem }) => !equal && problem === null)
   const leftOut = report.flows.reduce((all, flow) => all + flow.leftOut, 0)
+  const last = counted(number(leftOut), "offset is", "offsets are")
   // Whoever moves their clients over reads the last line.
   const same = leftOut === 0
     ? "Equal."
-    : `Equal as far as the mirror has come: it stands still, and the last ${number(leftOut)} offsets are not compared.`
+    : `Equal as far as the mirror has come: it stands still, and the last ${last} not compared.`
   const verdict = report.equal ? same : isDifferent ? "NOT equal." : "Not all could be compared."
   return `${[...report.flows.map(flowText), `${verdict} ${counts}`].join("\n\n")}\n`
 }

@@ -3,6 +3,7 @@
  * line every few seconds. Standard output is for the report.
  */
 import type { VerifyProgress } from "../mirror/verify/options.ts"
+import { counted } from "../wire/counted.ts"
 
 export interface VerifyScreen {
   readonly show: (progress: VerifyProgress) => void
@@ -33,7 +34,7 @@ export const rates = (now: Now) => {
 const words = (progress: VerifyProgress, { left, rate }: ReturnType<ReturnType<typeof rates>>): string =>
   progress.waiting !== null
     ? `waiting: ${progress.waiting}`
-    : `${progress.done.toLocaleString("en-US")} of ${progress.total.toLocaleString("en-US")} offsets, ${
+    : `${progress.done.toLocaleString("en-US")} of ${counted(progress.total.toLocaleString("en-US"), "offset")}, ${
       Math.round(rate).toLocaleString("en-US")
     }/s${left === null ? "" : `, ${seconds(left)} left`}`
 

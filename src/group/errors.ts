@@ -6,6 +6,7 @@
  * - GapError, PositionError, SourceRecordError: one partition cannot go on; others are not touched.
  */
 import { Schema } from "effect"
+import { counted } from "../wire/counted.ts"
 import { type ConnectionError, isOwnMistake, type WireError } from "../wire/errors.ts"
 
 /** Codes that say "this member's assignment is over" (librdkafka's own: assignment lost, outdated, fenced). */
@@ -109,9 +110,9 @@ export class GapError extends Schema.TaggedError<GapError>()("GapError", {
     const way = "set on.source.gap to continue to go on"
     switch (this.kind) {
       case "expired":
-        return `${where}: offsets ${this.from} to ${
-          this.to - 1
-        } (at most ${this.count} records) are gone from the source, ` +
+        return `${where}: offsets ${this.from} to ${this.to - 1} (at most ${
+          counted(this.count, "record")
+        }) are gone from the source, ` +
           `deleted before they were mirrored; ${way} at ${this.to}`
       case "truncated":
         return `${where}: the source's log was truncated at ${this.to}: offsets ${this.to} to ${

@@ -7,6 +7,7 @@
  * the scope closes, also on interruption.
  */
 import { Effect, type Scope } from "effect"
+import { counted } from "../wire/counted.ts"
 import type { MembershipError } from "./errors.ts"
 import type { Position, TopicPartition } from "./position.ts"
 
@@ -64,6 +65,8 @@ export const finishRevoked = (
     duration: revokeTimeoutMs,
     orElse: () =>
       Effect.logWarning(
-        `group ${groupId}: giving up ${partitions.length} partitions before their work was done: it took longer than ${revokeTimeoutMs} ms`
+        `group ${groupId}: giving up ${
+          counted(partitions.length, "partition")
+        } before the work was done: it took longer than ${revokeTimeoutMs} ms`
       )
   }))

@@ -14,6 +14,7 @@
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { Cluster, TopicMetadata } from "../wire/cluster.ts"
+import { counted } from "../wire/counted.ts"
 import type { WireError } from "../wire/errors.ts"
 import { partitionName } from "../wire/partitionName.ts"
 import { nowMs } from "../wire/retry.ts"
@@ -241,7 +242,8 @@ export class ChangedNames {
   get #facts(): string | null {
     const all = this.#missing
     if (all.length === 0) return null
-    const shown = all.slice(0, SHOWN).join(", ") + (all.length > SHOWN ? ` and ${all.length - SHOWN} more topics` : "")
+    const shown = all.slice(0, SHOWN).join(", ") +
+      (all.length > SHOWN ? ` and ${counted(all.length - SHOWN, "more topic")}` : "")
     return `target topics have other names than before, and lack what this flow had read by then; it is in the old ones, and is not mirrored again: ${shown}. `
   }
 

@@ -14,6 +14,7 @@ import { Clock, Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { BindingName } from "../txn/binding.ts"
 import type { Cluster, TopicMetadata } from "../wire/cluster.ts"
+import { counted } from "../wire/counted.ts"
 import type { WireError } from "../wire/errors.ts"
 import { comingHome, type ComingHomeParts } from "./comingHome.ts"
 import { positionsOf } from "./control/groupPositions.ts"
@@ -148,8 +149,8 @@ const againSentence = ({ groupId, autoOffsetReset }: ResolvedFlow, { other, topi
 }
 
 const unexplainedSentence = ({ groupId, source }: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>): string => {
-  const some = topics.length === 1 ? "1 target topic holds records" : `${topics.length} target topics hold records`
-  return `${some} that this flow knows nothing of (${
+  const some = counted(topics.length, "target topic holds", "target topics hold")
+  return `${some} records that this flow knows nothing of (${
     listed(topics.map(({ target }) => target))
   }); its group ${groupId} is new, and begins with the oldest records of "${source}". If an earlier mirror wrote them, every record will be there twice: stop, and give the flow the name and group.id that it had, or, after MirrorMaker 2, its positions (run takes them over by itself with MirrorMaker's own file; else import-mm2 --take-over). If they are other records (several sources in one topic, a topic that was filled before), all is well`
 }

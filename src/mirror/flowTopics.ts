@@ -6,6 +6,7 @@
  */
 import { Clock, Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
+import { counted } from "../wire/counted.ts"
 import { Signal } from "../wire/signal.ts"
 import type { WireError } from "../wire/errors.ts"
 import { isAnotherTopic } from "../wire/topicId.ts"
@@ -268,7 +269,7 @@ export class FlowTopics {
     for (const topic of found.topics) {
       const was = before.get(topic.source)
       if (was === undefined) {
-        log("info", `topic ${topic.source} is mirrored to ${topic.target} (${topic.partitions} partitions)`)
+        log("info", `topic ${topic.source} is mirrored to ${topic.target} (${counted(topic.partitions, "partition")})`)
       } else if (isAnotherTopic(was.sourceId, topic.sourceId)) onForget(was)
       else if (was.partitions < topic.partitions) {
         log("info", `topic ${topic.source} has grown from ${was.partitions} to ${topic.partitions} partitions`)
@@ -289,7 +290,7 @@ export class FlowTopics {
     if (stands.length > SHOWN) shown.push(`and ${stands.length - SHOWN} more`)
     state.stall(
       CONTROL_TASK,
-      stands.length === 0 ? null : `${stands.length} topics cannot be mirrored: ${shown.join("; ")}`
+      stands.length === 0 ? null : `${counted(stands.length, "topic")} cannot be mirrored: ${shown.join("; ")}`
     )
   }
 }

@@ -12,6 +12,7 @@
  * group has passed while the log held it is told by what was acknowledged behind it: only what reaches up to the
  * log's start is lost for certain.
  */
+import { counted } from "../wire/counted.ts"
 import { type RangeSet, rangeSet, size, subtract } from "../wire/ranges.ts"
 import { topicIn } from "../wire/partitionName.ts"
 
@@ -96,10 +97,9 @@ export class GapWatch {
   }
 }
 
-const records = (n: number): string => `${n} ${n === 1 ? "record" : "records"}`
-
 export const gapSentence = ({ atLeast, atMost, from, partition, to, topic }: SourceGap): string => {
-  const count = atLeast === atMost ? records(atMost) : `at least ${atLeast} and at most ${records(atMost)}`
+  const most = counted(atMost, "record")
+  const count = atLeast === atMost ? most : `at least ${atLeast} and at most ${most}`
   return `${topic}-${partition}: the source no longer has offsets ${from} to ${
     to - 1
   }, with ${count} that had not been mirrored`

@@ -4,6 +4,7 @@
  * the offset that `kafka-transactions.sh abort --start-offset` wants.
  */
 import { Clock, Effect } from "effect"
+import { counted } from "../wire/counted.ts"
 import { nowMs } from "../wire/retry.ts"
 import type { Ends } from "./control/ends.ts"
 import type { Log } from "./report.ts"
@@ -50,7 +51,9 @@ export class OpenTransactions {
 }
 
 export const heldBackSentence = ({ behind, offset, partition }: HeldBack): string =>
-  `${partition}: a transaction of the source that begins at offset ${offset} is open for over a minute; ${behind} offsets wait for its end, here and for every reader of read_committed`
+  `${partition}: a transaction of the source that begins at offset ${offset} is open for over a minute; ${
+    counted(behind, "offset waits", "offsets wait")
+  } for its end, here and for every reader of read_committed`
 
 const TASK = "transactions"
 

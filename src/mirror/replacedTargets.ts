@@ -10,6 +10,7 @@
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { Cluster, TopicMetadata } from "../wire/cluster.ts"
+import { counted } from "../wire/counted.ts"
 import type { WireError } from "../wire/errors.ts"
 import { partitionName } from "../wire/partitionName.ts"
 import type { Notes } from "./control/controlLog.ts"
@@ -154,6 +155,6 @@ export class ReplacedTargets {
     if (this.#parts.flow.onTargetRecreated === "continue") return []
     const words = this.#found.slice(0, SHOWN).map((one) => `${one.words}. on.target.recreated: continue accepts it`)
     const more = this.#found.length - words.length
-    return more === 0 ? words : [...words, `the same holds for ${more} more topics of the target`]
+    return more === 0 ? words : [...words, `the same holds for ${counted(more, "more topic")} of the target`]
   }
 }

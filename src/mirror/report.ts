@@ -1,6 +1,7 @@
 /** Turns what lanes tell into the flow's state, its metrics and a few lines of the log. */
 import { Effect } from "effect"
 import type { FlowMetrics } from "../metrics/flowMetrics.ts"
+import { counted } from "../wire/counted.ts"
 import { rangeSet, size } from "../wire/ranges.ts"
 import type { Delivery, Settled, Settlement } from "./delivery.ts"
 import type { LaneEvents } from "./laneEvents.ts"
@@ -90,9 +91,9 @@ export const makeReport = (
       }
       log(
         "warn",
-        `${where(delivery)}: ${settled.refused} records were mirrored but not acknowledged, they may come again: ${
-          settled.reason ?? "no reason given"
-        }`
+        `${where(delivery)}: ${
+          counted(settled.refused, "record was", "records were")
+        } mirrored but not acknowledged, and may come again: ${settled.reason ?? "no reason given"}`
       )
     },
     asks: (nowMs) => state.asks(nowMs),

@@ -17,6 +17,7 @@ import { exportMetrics } from "../metrics/otlp.ts"
 import { processMetrics } from "../metrics/processMetrics.ts"
 import type { StatusInput } from "../metrics/status.ts"
 import { VERSION } from "../version.ts"
+import { counted } from "../wire/counted.ts"
 import { FlowStopped, GuaranteeChanged, ServiceError } from "./errors.ts"
 import { runFlow } from "./flow.ts"
 import type { FlowHandle } from "./running.ts"
@@ -139,7 +140,7 @@ const supervise = (
     supervised.end = "stopped"
     state.become("stopped", null, yield* Clock.currentTimeMillis)
     const { deadLettered, mirrored, skipped } = state
-    const records = mirrored === 1 ? "1 record" : `${mirrored} records`
+    const records = counted(mirrored, "record")
     const others = [
       ...(deadLettered > 0 ? [`sent ${deadLettered} to the dead-letter topic`] : []),
       ...(skipped > 0 ? [`left out ${skipped} on which a transform failed`] : [])

@@ -187,7 +187,7 @@ describe("a principal that may not", () => {
       await waitFor("the open topic", mirror, async () => await arrived(`east.${open}`) === 10)
       const flow = await flowOf(mirror)
       assert.strictEqual(flow?.state, "blocked")
-      assert.match(flow?.reason ?? "", new RegExp(`1 topics? cannot be mirrored: ${closed}: .*AUTHORIZATION_FAILED`))
+      assert.match(flow?.reason ?? "", new RegExp(`1 topic cannot be mirrored: ${closed}: .*AUTHORIZATION_FAILED`))
       await undeny(kafka, "nocreate", [["CREATE", "CLUSTER", "kafka-cluster"], ["CREATE", "TOPIC", `east.${closed}`]])
       await waitFor("the topic that could not be made", mirror, async () => await arrived(`east.${closed}`) === 10)
     } finally {

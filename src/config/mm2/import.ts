@@ -5,6 +5,7 @@
  * Guarantee: pure. Prefix rules are MirrorMaker's (MirrorMakerConfig of Kafka 4.3); where it ignores a setting because of
  * the place it stands in, that is said and nothing else happens.
  */
+import { counted } from "../../wire/counted.ts"
 import { flowSettings } from "../flowSettings.ts"
 import { KAFKA_SETTINGS } from "../kafkaSettings.ts"
 import { nearest } from "../nearest.ts"
@@ -350,6 +351,10 @@ export const warningsOf = (draft: Draft, path: string): ReadonlyArray<string> =>
     ...ownReplicas(draft.flows),
     ...(quiet === 0
       ? []
-      : [`${quiet} settings of MirrorMaker 2 have no place here; onceover import-mm2 ${path} says which and why`])
+      : [
+        `${
+          counted(quiet, "setting of MirrorMaker 2 has", "settings of MirrorMaker 2 have")
+        } no place here; onceover import-mm2 ${path} says which and why`
+      ])
   ]
 }

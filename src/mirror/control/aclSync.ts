@@ -10,6 +10,7 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
+import { counted } from "../../wire/counted.ts"
 import { NONE, SECURITY_DISABLED, UNKNOWN_SERVER_ERROR } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { createAcls } from "../../wire/messages/createAcls.ts"
@@ -188,7 +189,7 @@ const take = Effect.fnUntraced(function*(parts: AclSyncParts, acls: ReadonlyArra
 
 /** One right that is missing is missing for all: said once. */
 const once = (problems: ReadonlyArray<string>): ReadonlyArray<string> =>
-  problems.length <= 5 ? problems : [...problems.slice(0, 5), `and ${problems.length - 5} more rights`]
+  problems.length <= 5 ? problems : [...problems.slice(0, 5), `and ${counted(problems.length - 5, "more right")}`]
 
 export const syncAcls = Effect.fn("syncAcls")(function*(parts: AclSyncParts): Effect.fn.Return<TaskReport, WireError> {
   const noted = yield* parts.notes.read

@@ -12,6 +12,7 @@ import { makeProducer, type Producer } from "../../txn/producer.ts"
 import { defaultProducerSettings } from "../../txn/producerSettings.ts"
 import { takeOver } from "../../txn/takeOver.ts"
 import type { Cluster } from "../../wire/cluster.ts"
+import { counted } from "../../wire/counted.ts"
 import type { WireError } from "../../wire/errors.ts"
 import type { ControlLog } from "../control/controlLog.ts"
 import { assertGroupKnown, noteFirstGroup } from "./knownGroups.ts"
@@ -71,9 +72,9 @@ const sayUnknown = ({ groupId, log }: LedgerBeginOptions, facts: ReadonlyArray<G
   if (count === 0) return
   log(
     "warn",
-    `ledger: ${
-      count === null ? "some" : `${count}`
-    } records of group ${groupId} were done out of turn before, and the source does not tell which (it needs CLUSTER_ACTION on the source's cluster): they are mirrored a second time when the group comes by them. This happens once`
+    `ledger: group ${groupId} did ${
+      counted(count ?? "some", "record")
+    } out of turn before, and the source does not tell which (it needs CLUSTER_ACTION on the source's cluster): what was done so is mirrored a second time when the group comes by it. This happens once`
   )
 }
 
@@ -135,7 +136,9 @@ const returning = (
     if (back.kind === "back" && back.since !== null) {
       log(
         "warn",
-        `the ledger is in force again: ${back.adopted} offsets that group ${groupId} did without it (binding ${back.since}) count as mirrored`
+        `the ledger is in force again: ${
+          counted(back.adopted, "offset")
+        } that group ${groupId} did without it (binding ${back.since}) will count as mirrored`
       )
       sayUnknown(options, facts)
     }

@@ -6,6 +6,7 @@ import { knownTransactions } from "../../txn/ledger/lastRuns.ts"
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import type { Away } from "../../txn/ledger/tail.ts"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
+import { counted } from "../../wire/counted.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionName } from "../../wire/partitionName.ts"
 import { logsOf, reachableEnds } from "../control/logOffsets.ts"
@@ -72,7 +73,9 @@ const awayWords = (parts: CheckLedgerParts, name: string, away: Away): Effect.Ef
     const who = mode === "consumer"
       ? `stop every worker that is configured without the ledger`
       : strangers > 0
-      ? `${strangers} members of group ${flow.groupId} have not said that they work by the ledger: stop those that are configured without it`
+      ? `group ${flow.groupId} has ${
+        counted(strangers, "member")
+      } not known to work by the ledger: stop every worker that is configured without it`
       : `no member of group ${flow.groupId} works without it now, so that the next start with the ledger ends this by itself`
     return `${said}. Until that is over nothing is repaired, and what they mirror may be doubled. What to do: ${who}`
   })

@@ -8,6 +8,7 @@ import { BindingStopped } from "../../txn/binding.ts"
 import { type Knowledge, knowledgeIn, knowledgeNow } from "../../txn/ledger/positions.ts"
 import type { WorkerLedger } from "../../txn/ledger/worker.ts"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
+import { counted } from "../../wire/counted.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { rangeSet, size, subtract, union } from "../../wire/ranges.ts"
 import type { ControlLog, Notes } from "../control/controlLog.ts"
@@ -85,7 +86,9 @@ const unknownGroup = (
       null :
       `the ledger ${name} knows the work of group ${
         known.join(" and ")
-      }, but group.id is ${groupId} now, and that group has done ${count} offsets that the ledger does not know of: nobody can tell whether they are mirrored. Set group.id to ${
+      }, but group.id is ${groupId} now, and that group has done ${
+        counted(count, "offset")
+      } that the ledger does not know of: nobody can tell whether that work is mirrored. Set group.id to ${
         known.at(-1)
       }, or to a group that has not read these topics yet (nothing is mirrored twice then), or use another flow name`
   })

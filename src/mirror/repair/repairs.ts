@@ -7,6 +7,7 @@ import { Deferred, Effect, Queue, type Scope } from "effect"
 import type { BindingStopped } from "../../txn/binding.ts"
 import type { Knowledge } from "../../txn/ledger/positions.ts"
 import type { Cluster } from "../../wire/cluster.ts"
+import { counted } from "../../wire/counted.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionName } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
@@ -121,9 +122,9 @@ class Repairing implements Repairs {
     this.#options.onRepaired(unit.records)
     this.#options.log(
       "warn",
-      `${delivery.topic}-${delivery.partition}: ${unit.records} records that the share group gave up are mirrored now: ${
-        format(rangeSet(unit.accept))
-      }`
+      `${delivery.topic}-${delivery.partition}: ${
+        counted(unit.records, "record that the share group gave up is", "records that the share group gave up are")
+      } mirrored now: ${format(rangeSet(unit.accept))}`
     )
   }
 
@@ -143,8 +144,8 @@ class Repairing implements Repairs {
         log(
           "warn",
           `${at.topic}-${at.partition}: the share group gave up ${
-            size(gone)
-          } offsets that the source has dropped since, and what they held is lost: ${words}`
+            counted(size(gone), "offset")
+          } that the source has dropped since, and what was there is lost: ${words}`
         )
       }
       const delivery = yield* this.#fetch(at, missing)

@@ -9,6 +9,7 @@ import type { FlowMetrics } from "../../metrics/flowMetrics.ts"
 import type { ShareEvent } from "../../share/consumer.ts"
 import type { ShareError } from "../../share/errors.ts"
 import type { Cluster } from "../../wire/cluster.ts"
+import { counted } from "../../wire/counted.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { format } from "../../wire/ranges.ts"
 import { type ClientConfig, type ClientSettings, parseClientConfig, type SettingsError } from "../../wire/settings.ts"
@@ -55,11 +56,13 @@ const tellShareEvent = ({ log, onTrouble }: LaneSourceOptions) => (event: ShareE
     case "fenced":
       return log("warn", `the share group no longer knows this member: ${event.why}`)
     case "assigned":
-      return log("debug", `assigned ${event.partitions} partitions`)
+      return log("debug", `assigned ${counted(event.partitions, "partition")}`)
     case "sessionLost":
       return log(
         event.heldLost > 0 ? "warn" : "debug",
-        `share session with broker ${event.broker} lost, ${event.heldLost} records of it will be delivered again: ${event.why}`
+        `share session with broker ${event.broker} lost, ${
+          counted(event.heldLost, "record")
+        } of it will be delivered again: ${event.why}`
       )
     case "lost":
       return log(
@@ -67,7 +70,7 @@ const tellShareEvent = ({ log, onTrouble }: LaneSourceOptions) => (event: ShareE
         `${event.topic}-${event.partition}: ${format(event.ranges)} will be delivered again: ${event.why}`
       )
     case "renewed":
-      return log("debug", `renewed the locks of ${event.records} records on broker ${event.broker}`)
+      return log("debug", `renewed the locks of ${counted(event.records, "record")} on broker ${event.broker}`)
     case "renewalUnavailable":
       return log(
         "warn",
@@ -80,7 +83,9 @@ const tellShareEvent = ({ log, onTrouble }: LaneSourceOptions) => (event: ShareE
     case "acknowledgementWaits":
       return log(
         "warn",
-        `${event.topic}-${event.partition}: ${event.records} records are mirrored, and the source does not take their acknowledgement now; it is said again until it does: ${event.why}`
+        `${event.topic}-${event.partition}: ${
+          counted(event.records, "record is", "records are")
+        } mirrored, and the source does not take the acknowledgement now; it is said again until it does: ${event.why}`
       )
     case "acknowledged":
       return

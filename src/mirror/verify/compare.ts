@@ -1,5 +1,6 @@
 /** One unit: a first pass over both sides, and where they differ, what exactly. */
 import { Effect } from "effect"
+import { counted } from "../../wire/counted.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { contains, size } from "../../wire/ranges.ts"
 import { bucketOf, BUCKETS, RecordHasher, Sums } from "./digest.ts"
@@ -140,7 +141,11 @@ const judge = (sides: Sides, { ours, place, tally, theirs }: Summed): Effect.Eff
         ...(place.target.compared.timestamps ? [] : ["the target writes its own timestamps: they are not compared"]),
         ...(tally.failed === 0
           ? []
-          : [`transforms failed on ${tally.failed} records, which are not expected on the target`]),
+          : [
+            `transforms failed on ${
+              counted(tally.failed, "record, which is", "records, which are")
+            } not expected on the target`
+          ]),
         ...(found.partial ? [PARTIAL] : [])
       ],
       problem: null

@@ -11,6 +11,7 @@ import { isAtWork } from "../../group/groupType.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { knowledgeIn } from "../../txn/ledger/positions.ts"
 import type { Cluster } from "../../wire/cluster.ts"
+import { counted } from "../../wire/counted.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionName } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
@@ -106,7 +107,7 @@ export const settle = (waiting: Waiting): Effect.Effect<Settled, WireError> =>
     let left = behind(at, ends)
     let movedAt = yield* nowMs
     while (left > 0 && (yield* nowMs) - movedAt < STILL_MS) {
-      waiting.onWait(`the mirror has ${left} offsets to go until where the source ended when this began`)
+      waiting.onWait(`the mirror has ${counted(left, "offset")} to go until where the source ended when this began`)
       yield* Effect.sleep(LOOK_MS)
       at = yield* reached(waiting, ends)
       const now = behind(at, ends)

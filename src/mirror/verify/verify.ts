@@ -4,6 +4,7 @@
  */
 import { Effect, type Scope } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { counted } from "../../wire/counted.ts"
 import { connectFlow } from "../flowSetup.ts"
 import { placesNow } from "../placesNow.ts"
 import { returns } from "../returning.ts"
@@ -71,7 +72,9 @@ const notesOf = (flow: ResolvedFlow, options: VerifyOptions, { isUnknown, tail }
       `neither group ${flow.groupId} nor a ledger says how far the mirror has come: what is not mirrored yet counts as lost`
     ]
     : []),
-  ...(tail > 0 ? [`the mirror stands still ${tail} offsets before the source's ends: those are left out`] : []),
+  ...(tail > 0
+    ? [`the mirror stands still ${counted(tail, "offset")} before the source's ends: that much is left out`]
+    : []),
   ...(flow.transforms.length > 0
     ? [
       `transforms (${
@@ -80,7 +83,9 @@ const notesOf = (flow: ResolvedFlow, options: VerifyOptions, { isUnknown, tail }
     ]
     : []),
   ...(flow.deadLetter === null ? [] : [`records may be in ${flow.deadLetter.topic} instead: those count as lost here`]),
-  ...(options.sample === null ? [] : [`a sample: ${options.sample} partitions of each topic, chosen by chance`]),
+  ...(options.sample === null
+    ? []
+    : [`a sample: ${counted(options.sample, "partition")} of each topic, chosen by chance`]),
   ...(flow.isolationLevel === "read_uncommitted"
     ? ["the source is read as the flow reads it: with aborted records"]
     : [])

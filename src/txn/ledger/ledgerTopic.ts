@@ -9,6 +9,7 @@
 import { createHash } from "node:crypto"
 import { Effect } from "effect"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
+import { counted } from "../../wire/counted.ts"
 import { TOPIC_ALREADY_EXISTS } from "../../wire/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { createTopics } from "../../wire/messages/createTopics.ts"
@@ -234,12 +235,18 @@ const settle = (
         `the settings of ${topic.name} cannot be read, so nobody knows whether it keeps what is written: ${described.reason}`
       )
     }
-    const changes: Array<string> = created ? [`${topic.name} created with ${replicas} replicas`] : []
+    const changes: Array<string> = created ? [`${topic.name} created with ${counted(replicas, "replica")}`] : []
     const warnings: Array<string> = []
     const added = topic.partitions.length - used.length
     if (added > 0) {
       warnings.push(
-        `${added} partitions of ${topic.name} are not used: somebody has added them, and the ledger stays put`
+        `${
+          counted(
+            added,
+            `partition of ${topic.name} is not used: somebody has added it`,
+            `partitions of ${topic.name} are not used: somebody has added them`
+          )
+        }, and the ledger stays put`
       )
     }
     for (const need of needs(replicas)) {

@@ -12,6 +12,7 @@
  * between. What was given up while away counts as done, as nobody can tell it from what was mirrored.
  */
 import { Effect } from "effect"
+import { counted } from "../../wire/counted.ts"
 import { EMPTY, type RangeSet, size, subtract } from "../../wire/ranges.ts"
 import type { BindingStopped } from "../binding.ts"
 import type { Producer } from "../producer.ts"
@@ -129,7 +130,13 @@ export const comeBack = <E>(parts: ReturnParts<E>): Effect.Effect<Returned, Bind
     if (told !== null) return still(told)
     const strangers = (yield* parts.members).filter((id) => !away.members.has(id) && !parts.own().includes(id))
     if (strangers.length > 0) {
-      return still(`${strangers.length} members of the group work without the ledger, or have not said otherwise yet`)
+      return still(
+        counted(
+          strangers.length,
+          "member of the group works without the ledger, or has not said otherwise yet",
+          "members of the group work without the ledger, or have not said otherwise yet"
+        )
+      )
     }
     const adopted = decidedSince(away, slotsOf(ledger.sourceClusterId, yield* parts.decided))
     yield* reader.toEnd

@@ -94,7 +94,7 @@ describe("a MirrorMaker 2 file as the configuration", () => {
       const { config } = yield* load("listeners = http://:1\nerrors.tolerance = all\n")
       assert.strictEqual(config?.warnings.length, 3)
       assert.match(config?.warnings[0] ?? "", /^errors\.tolerance is not followed: /)
-      assert.match(config?.warnings[2] ?? "", /^1 settings of MirrorMaker 2 .*import-mm2/)
+      assert.match(config?.warnings[2] ?? "", /^1 setting of MirrorMaker 2 has .*import-mm2/)
     }))
 
   it.effect("says where new topics may have fewer replicas than MirrorMaker gives them, and not where the file decides", () =>

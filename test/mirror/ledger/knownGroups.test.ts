@@ -30,7 +30,7 @@ describe("a ledger, and another group.id", () => {
         const before = world.lines.length
         yield* world.runAs({ "group.id": "other" }, { untilCaughtUp: true })
         const said = world.lines.slice(before).find((line) => line.startsWith("failed:")) ?? ""
-        assert.match(said, /group.id is other now, and that group has done 1 offsets that the ledger does not know of/)
+        assert.match(said, /group.id is other now, and that group has done 1 offset that the ledger does not know of/)
         assert.deepStrictEqual(world.values("east.orders"), ["a", "b", "c"])
 
         yield* world.runAs({}, { untilCaughtUp: true })
