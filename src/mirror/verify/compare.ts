@@ -11,6 +11,7 @@ import { pinpoint } from "./pinpoint.ts"
 import { type Place, type Sides, sinceBegun, type SourcePart, type TargetPart, type Unit } from "./places.ts"
 import { lengthOf, readRange } from "./rangeReader.ts"
 import { type Difference, LISTED, type VerifiedPartition } from "./report.ts"
+import { withoutStrays } from "./strays.ts"
 
 interface FirstPass {
   /** By target topic. */
@@ -103,15 +104,22 @@ const PARTIAL = "more records differ than are looked at one by one: the counts a
 /** What is known of a place when both sides have been summed. */
 interface Summed {
   readonly place: Place
+  /** Its target before it was cut. */
+  readonly whole: TargetPart
   readonly ours: Sums
   readonly theirs: Sums
   readonly tally: Tally
 }
 
-const judge = (sides: Sides, { ours, place, tally, theirs }: Summed): Effect.Effect<VerifiedPartition, WireError> =>
+const judge = (
+  sides: Sides,
+  { ours, place, tally, theirs, whole }: Summed
+): Effect.Effect<VerifiedPartition, WireError> =>
   Effect.gen(function*() {
     const buckets = ours.differing(theirs)
-    const found = buckets.length === 0 ? NOTHING : yield* explain(sides, place, yield* pinpoint(sides, place, buckets))
+    const found = buckets.length === 0
+      ? NOTHING
+      : yield* explain(sides, place, yield* withoutStrays(sides, place, whole, yield* pinpoint(sides, place, buckets)))
     const [first] = place.parts
     const bounds = { from: first?.from ?? 0, to: first?.to ?? 0 }
     const count = found.lost.length + found.doubled.length + found.altered.length + found.foreign.length
@@ -187,7 +195,7 @@ const compareOne = (sides: Sides, part: SourcePart): Effect.Effect<VerifiedParti
       sumTarget(sides, place.target)
     ], { concurrency: 2 })
     const ours = sumsOf(pass.expected, part.targetTopic)
-    return yield* judge(sides, { place, ours, theirs, tally: pass.tally })
+    return yield* judge(sides, { place, whole: there ?? place.target, ours, theirs, tally: pass.tally })
   })
 
 /** Transforms name the topics: the source is read first and says which there are. */
@@ -208,7 +216,7 @@ const compareRouted = (sides: Sides, unit: Unit): Effect.Effect<ReadonlyArray<Ve
       }
       sides.onMore(lengthOf([target]))
       const theirs = yield* sumTarget(sides, { ...target, compared: { timestamps: true } })
-      all.push(yield* judge(sides, { place, ours, theirs, tally: pass.tally }))
+      all.push(yield* judge(sides, { place, whole: target, ours, theirs, tally: pass.tally }))
     }
     return all
   })

@@ -158,7 +158,7 @@ export const locate = (sides: Sides, part: SourcePart, target: TargetPart): Effe
     const source = ofSource(part, compared)
     const theirs = ofTarget(compared)
     const edge = (zone: Zone): number => ordered ? zone.first : zone.last
-    const whole = { ...part, to: part.optionalTo }
+    const whole = { ...part, from: part.logStart, to: part.optionalTo }
     if (target.from > 0 || part.begins === null || part.begins > part.from) {
       const watched = yield* watch(sides.target, target, theirs, count, "first")
       const zone = watched.length === 0 ? null : yield* find(sides.source, whole, source, watched, ordered)
@@ -170,10 +170,12 @@ export const locate = (sides: Sides, part: SourcePart, target: TargetPart): Effe
       if (begins > part.from && hasNothingOlder) {
         return yield* locateEnd(sides, sinceBegun(part), target, { source: 0, target: 0 })
       }
-      if (zone !== null && zone.first > part.from) {
+      // A marker, or a record that is dropped, where the source begins does not make the target begin later.
+      const lacks = zone === null ? [] : yield* watch(sides.source, { ...part, to: zone.first }, source, 1, "first")
+      if (zone !== null && lacks.length > 0) {
         const note = `the target begins with the source's offset ${zone.first}: what lies before is not compared`
         const moved = { ...part, from: Math.min(zone.first, part.to), notes: [...part.notes, note] }
-        return yield* locateEnd(sides, moved, target, { source: edge(zone), target: 0 })
+        return yield* locateEnd(sides, moved, target, { source: target.from > 0 ? edge(zone) : 0, target: 0 })
       }
     }
     if (part.from > 0) {

@@ -18,6 +18,10 @@ interface Case {
   readonly from: number
   /** The source's own clean-up has removed what is below. */
   readonly removed?: number
+  /** The same of the target. */
+  readonly removedThere?: number
+  /** Nobody knows where the flow began. */
+  readonly unnoted?: boolean
   readonly required?: number
   readonly ordered?: boolean
   readonly chain?: TransformChain
@@ -41,7 +45,7 @@ const verified = (one: Case): Effect.Effect<VerifiedPartition> =>
       topic: "east.orders",
       topicId: theirs.id,
       partition: 0,
-      from: 0,
+      from: one.removedThere ?? 0,
       to: one.target.length,
       compared: { timestamps: true },
       compacted: false
@@ -65,7 +69,7 @@ const verified = (one: Case): Effect.Effect<VerifiedPartition> =>
       optionalTo: one.source.length,
       unsettled: [],
       logStart: one.removed ?? 0,
-      begins: 0,
+      begins: one.unnoted === true ? null : 0,
       targetTopic: "east.orders",
       chain: one.chain ?? null,
       through: null,
@@ -213,4 +217,67 @@ describe("a comparison that ends before the source does", () => {
       assert.deepInclude(found, { equal: false, lost: 1, foreign: 0 })
       assert.strictEqual(passed, announced)
     }))
+})
+
+describe("a comparison with a target on which records stand far out of turn", () => {
+  const source = named(0, 7_000)
+  const CLEAN = { equal: true, lost: 0, foreign: 0, doubled: 0, altered: 0 }
+  /** As when a killed worker's records come again. */
+  const late = (from: number, to: number) => [...named(0, from), ...named(to, 7_000), ...named(from, to)]
+  const cases: Record<string, Omit<Case, "source">> = {
+    "later ones before its first ones": { target: late(100, 2_100), from: 100 },
+    "the same, where the source begins": { target: late(100, 2_100), from: 100, removed: 100 },
+    "earlier ones behind its first ones": { target: late(50, 100), from: 100 },
+    "earlier ones behind its last ones": { target: late(50, 100), from: 0, required: 6_000, endsEarly: true },
+    "earlier ones behind where the target begins": { target: late(50, 100), from: 0, removedThere: 500 }
+  }
+  // In order: a flow that was a share group's before.
+  for (const ordered of [true, false]) {
+    for (const [name, one] of Object.entries(cases)) {
+      it.live(`finds ${name} (${ordered ? "in order" : "in any order"})`, () =>
+        Effect.gen(function*() {
+          const some = { ...one, source, ordered, maxCandidates: 20_000 }
+          assert.deepInclude(yield* verified(some), CLEAN)
+          const found = yield* verified({ ...some, target: one.target.filter((name) => name !== "r5000") })
+          assert.deepStrictEqual(found.differences.map(({ sourceOffset }) => sourceOffset), [5_000])
+        }))
+    }
+  }
+
+  it.live("does not take the copy of an earlier twin for a record that is lost", () =>
+    Effect.gen(function*() {
+      const target = ["twin", ...named(0, 200)]
+      const found = yield* verified({ source: [...target, "twin"], target, from: 1 })
+      assert.deepInclude(found, { equal: false, lost: 1 })
+    }))
+})
+
+describe("a comparison that the target's first records tell the beginning of", () => {
+  for (const ordered of [true, false]) {
+    const mode = ordered ? "in order" : "in any order"
+    it.live(`finds a loss right behind them, where the target has removed nothing (${mode})`, () =>
+      Effect.gen(function*() {
+        const target = named(10, 50).filter((name) => name !== "r30")
+        const found = yield* verified({ source: named(0, 50), target, from: 0, unnoted: true, ordered })
+        assert.deepStrictEqual(found.differences.map(({ sourceOffset }) => sourceOffset), [30])
+      }))
+
+    it.live(`finds a loss at its own beginning, where the target begins before it (${mode})`, () =>
+      Effect.gen(function*() {
+        const target = named(0, 50).filter((name) => name !== "r10")
+        const found = yield* verified({ source: named(0, 50), target, from: 10, removedThere: 5, ordered })
+        assert.deepStrictEqual(found.differences.map(({ sourceOffset }) => sourceOffset), [10])
+      }))
+
+    it.live(`does not mind older ones, where the source begins with what is not mirrored (${mode})`, () =>
+      Effect.gen(function*() {
+        const chain = {
+          apply: (record: { readonly key: Buffer | null }) =>
+            record.key?.toString() === "r10" ? { kind: "drop" } : { kind: "keep", record }
+        } as unknown as TransformChain
+        const target = named(0, 50).filter((name) => name !== "r10")
+        const some = { source: named(0, 50), target, from: 10, removed: 10, removedThere: 5, chain, ordered }
+        assert.deepInclude(yield* verified(some), { equal: true, foreign: 0 })
+      }))
+  }
 })
