@@ -65,6 +65,17 @@ describe("verify, where the group says less than the ledger,", () => {
       }), LONG)
   }
 
+  it.live("does not count what the source has removed as not mirrored yet", () =>
+    Effect.gen(function*() {
+      const world = yield* makeFlowWorld({ "group.protocol": "consumer" })
+      world.east.createTopic("orders")
+      world.append("orders", 0, "old", "older")
+      world.east.deleteRecords("orders", 0, 2)
+      yield* mirrorEach(world, {}, "first")
+      const { partitions } = yield* verified(world, { "group.id": "new" })
+      assert.strictEqual(partitions[0]?.explained.notYetMirrored, 0)
+    }), LONG)
+
   it.live("finds what is lost of a partition that the group has no position in", () =>
     Effect.gen(function*() {
       const world = yield* makeFlowWorld()
