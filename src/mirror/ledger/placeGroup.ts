@@ -1,7 +1,8 @@
 /**
  * A share group that is to begin at the latest record begins where that is when it first reads a partition, and does not say
  * where: what came to a quiet partition while nobody read it would be passed without a word, also by a new group of a flow that
- * has run with another. So before it has members it is told where the ledger goes on.
+ * has run with another. So before it has members it is told where to begin: where the ledger goes on, or without
+ * one, where the partitions end.
  *
  * All partitions of a topic or none: where a group knows some, it begins the others at their first record (KAFKA-20742).
  */
@@ -15,19 +16,43 @@ import type { WireError } from "../../wire/errors.ts"
 import { partitionName } from "../../wire/partitionName.ts"
 import type { GroupPosition } from "../control/groupPositions.ts"
 import { isActive, moveGroup } from "../control/groups.ts"
-import { reachableStarts } from "../control/logOffsets.ts"
+import { reachableEnds, reachableStarts } from "../control/logOffsets.ts"
 import type { MirroredTopic } from "../control/topics.ts"
 import type { Log } from "../report.ts"
 import type { GroupOptions } from "./groupFacts.ts"
 
-export interface PlaceGroupOptions extends GroupOptions {
-  readonly ledger: WorkerLedger
+interface Placing extends GroupOptions {
   /** auto.offset.reset */
   readonly offsetReset: string
-  /** The first offset of a partition that was to be mirrored; null: nobody knows. */
-  readonly begins: (at: SourcePartition) => number | null
   readonly log: Log
 }
+
+export interface PlaceGroupOptions extends Placing {
+  readonly ledger: WorkerLedger
+  /** The first offset of a partition that was to be mirrored; null: nobody knows. */
+  readonly begins: (at: SourcePartition) => number | null
+}
+
+const beginsAtLatest = ({ mode, offsetReset }: Placing): boolean => mode === "share" && offsetReset === "latest"
+
+/** Of a topic with a partition that nobody leads none is moved, and nobody can say where the group is there. */
+const wholeIn = (offsets: ReadonlyMap<string, number>, topics: ReadonlyArray<MirroredTopic>) =>
+  topics.filter(({ partitions, source }) =>
+    Array.from({ length: partitions }, (_, n) => partitionName(source, n)).every((at) => offsets.has(at))
+  )
+
+/** `otherwise`: what becomes of records that come to a partition before the group first reads it, where it cannot be told. */
+const tell = ({ groupId, log, source }: Placing, moves: ReadonlyArray<GroupPosition>, otherwise: string) =>
+  Effect.gen(function*() {
+    if (moves.length === 0) return
+    const refused = [...(yield* moveGroup(source, groupId, "share", moves)).values()].find((error) => error !== null)
+    // A group with members has begun: another process has told it.
+    if (refused === undefined || isActive(refused)) return
+    log(
+      "warn",
+      `group ${groupId} cannot be told where to begin: what comes to a partition before it first reads that is ${otherwise}: ${refused.message}`
+    )
+  })
 
 /** Null: of some partition nobody knows where it is to begin. */
 const movesOf = (
@@ -56,14 +81,11 @@ const movesOf = (
  */
 export const placeGroup = (options: PlaceGroupOptions): Effect.Effect<void, WireError> =>
   Effect.gen(function*() {
-    const { groupId, ledger, log, mode, offsetReset, source } = options
-    if (mode === "consumer" || offsetReset !== "latest" || noteReader(ledger.readers).tail().away !== null) return
+    const { groupId, ledger, source } = options
+    if (!beginsAtLatest(options) || noteReader(ledger.readers).tail().away !== null) return
     const mirrored = options.topics()
     const starts = (yield* reachableStarts(source, mirrored)).found
-    // Of a topic with a partition that nobody leads none is moved, and nobody can say where the group is there.
-    const topics = mirrored.filter(({ partitions, source: name }) =>
-      Array.from({ length: partitions }, (_, n) => partitionName(name, n)).every((at) => starts.has(at))
-    )
+    const topics = wholeIn(starts, mirrored)
     if (topics.length === 0) return
     const names = new Set(topics.map((topic) => topic.source))
     const ofThese = (all: ReadonlyArray<ShareStart>) => all.filter(({ topic }) => names.has(topic))
@@ -72,12 +94,29 @@ export const placeGroup = (options: PlaceGroupOptions): Effect.Effect<void, Wire
       told.filter(({ startOffset }) => startOffset >= 0).map(({ partition, topic }) => partitionName(topic, partition))
     )
     const moves = topics.flatMap((topic) => movesOf(options, topic, begun, starts) ?? [])
-    if (moves.length === 0) return
-    const refused = [...(yield* moveGroup(source, groupId, "share", moves)).values()].find((error) => error !== null)
-    // A group with members has begun: another process has told it.
-    if (refused === undefined || isActive(refused)) return
-    log(
-      "warn",
-      `group ${groupId} cannot be told where to begin: what comes to a partition before it first reads that is mirrored with the next record there: ${refused.message}`
+    yield* tell(options, moves, "mirrored with the next record there")
+  })
+
+/**
+ * Call before the first lane of a flow without a ledger starts. Only a group that knows no partition at all is moved: brokers may
+ * deny the start offset of one that it has begun (decided.ts), and nothing would bring back what a move had passed.
+ */
+export const placeNewGroup = (options: Placing): Effect.Effect<void, WireError> =>
+  Effect.gen(function*() {
+    if (!beginsAtLatest(options)) return
+    const { groupId, readCommitted, source } = options
+    const mirrored = options.topics()
+    // Before the group is asked: whoever begins it meanwhile does not begin below these.
+    const ends = (yield* reachableEnds(source, mirrored, readCommitted)).found
+    const topics = wholeIn(ends, mirrored)
+    if ((yield* shareStartOffsets(source, groupId, new Set(topics.map((topic) => topic.source)))).length > 0) return
+    const moves = topics.flatMap(({ partitions, source: topic }) =>
+      Array.from({ length: partitions }, (_, partition): GroupPosition => ({
+        topic,
+        partition,
+        offset: ends.get(partitionName(topic, partition)) ?? 0,
+        metadata: ""
+      }))
     )
+    yield* tell(options, moves, "not mirrored")
   })

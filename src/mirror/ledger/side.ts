@@ -21,6 +21,7 @@ import type { Repairs } from "../repair/repairs.ts"
 import type { Log } from "../report.ts"
 import { beginWithLedger } from "./begin.ts"
 import { leaveLedger } from "./leave.ts"
+import { placeNewGroup } from "./placeGroup.ts"
 import { ledgerStart } from "./startAt.ts"
 import { nameOfPlace } from "../../wire/partitionName.ts"
 
@@ -76,13 +77,9 @@ const beginsOf = ({ flow, notes }: LedgerSideOptions) => (at: SourcePartition): 
 
 const without = (options: LedgerSideOptions) =>
   Effect.gen(function*() {
-    const watch = yield* leaveLedger({
-      ...groupOf(options),
-      mode: options.flow.groupProtocol.value,
-      sourceId: options.clusters.sourceId,
-      binding: options.candidate.name,
-      log: options.log
-    })
+    const group = { ...groupOf(options), mode: options.flow.groupProtocol.value, log: options.log }
+    const watch = yield* leaveLedger({ ...group, sourceId: options.clusters.sourceId, binding: options.candidate.name })
+    yield* placeNewGroup({ ...group, offsetReset: options.flow.autoOffsetReset })
     return {
       ledger: null,
       repairs: null,
