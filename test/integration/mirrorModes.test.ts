@@ -5,7 +5,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { createTopic, deleteRecords, groupConfigs } from "../kit/admin.ts"
-import { readTopics } from "../kit/auditor.ts"
+import { identityOf, readTopics } from "../kit/auditor.ts"
 import { endOfRun } from "../kit/failures.ts"
 import { load, makeRecords } from "../kit/loader.ts"
 import { mirrorUntilCaughtUp } from "../kit/mirror.ts"
@@ -54,6 +54,16 @@ describe("the share consumer's settings", () => {
     assert.strictEqual(configs.get("share.isolation.level"), "read_committed")
     assert.strictEqual(configs.get("share.record.lock.duration.ms"), "15000")
     assert.isAbove(Number(configs.get("share.delivery.count.limit")), 5)
+  })
+
+  it("latest: a first run ends though nothing comes, and what comes before the second is mirrored", async () => {
+    const topic = await topicWith(4, 2)
+    const settings = flow(topic, "share", { "auto.offset.reset": "latest" })
+    await mirrorUntilCaughtUp(source, target, settings)
+    await load(source, makeRecords({ topic, from: 4, count: 2, partitions: 2 }))
+    await mirrorUntilCaughtUp(source, target, settings)
+    const found = (await readTopics(target, [`east.${topic}`])).map(identityOf)
+    assert.sameMembers(found, [`${topic}:4`, `${topic}:5`])
   })
 
   it("implicit acknowledgement mirrors everything, and what was mirrored does not come again", async () => {
