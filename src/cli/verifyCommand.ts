@@ -112,11 +112,11 @@ export const renderVerify = (report: VerifyReport): string => {
   } doubled, ${sum((p) => p.altered)} altered, ${sum((p) => p.foreign)} on the target only.`
   const isDifferent = partitions.some(({ equal, problem }) => !equal && problem === null)
   const leftOut = report.flows.reduce((all, flow) => all + flow.leftOut, 0)
-  const last = counted(number(leftOut), "offset is", "offsets are")
+  const rest = counted(number(leftOut), "offset is", "offsets are")
   // Whoever moves their clients over reads the last line.
   const same = leftOut === 0
     ? "Equal."
-    : `Equal as far as the mirror has come: it stands still, and the last ${last} not compared.`
+    : `Equal as far as the mirror has come: it stands still, and ${rest} not compared.`
   const verdict = report.equal ? same : isDifferent ? "NOT equal." : "Not all could be compared."
   return `${[...report.flows.map(flowText), `${verdict} ${counts}`].join("\n\n")}\n`
 }

@@ -175,7 +175,10 @@ const compose = (
   groupProtocol: protocol,
   groupMembership: v["group.membership"],
   groupId: v["group.id"] ?? defaultGroupId(v.source, v.target),
-  autoOffsetReset: canonicalStartingPoint(consumer["auto.offset.reset"] ?? v["auto.offset.reset"]),
+  autoOffsetReset: canonicalStartingPoint(
+    (protocol.value === "share" ? consumer["share.auto.offset.reset"] : undefined) ?? consumer["auto.offset.reset"] ??
+      v["auto.offset.reset"]
+  ),
   isolationLevel: consumer["isolation.level"]?.toLowerCase() === "read_uncommitted"
     ? "read_uncommitted"
     : "read_committed",

@@ -117,7 +117,7 @@ export const readSettings = {
   ),
   "auto.offset.reset": withDefault(
     startingPoint(
-      "Where a new group starts: at the `earliest` record that the source has, at the `latest`, or a time back from now (`by_duration:P1D`). What lies before is never mirrored. A flow's consumer.override.auto.offset.reset wins."
+      "Where a new group starts: at the `earliest` record that the source has, at the `latest`, or a time back from now (`by_duration:P1D`). What lies before is never mirrored. A flow's consumer.override.auto.offset.reset wins, and in share mode its consumer.override.share.auto.offset.reset over both."
     ),
     "earliest"
   ),

@@ -5,7 +5,6 @@
 import { Clock, Deferred, Effect, type Scope } from "effect"
 import { sourceSettings, targetSettings } from "../config/clients.ts"
 import type { ResolvedConfig } from "../config/types.ts"
-import type { BindingStopped } from "../txn/binding.ts"
 import { doneEnd, doneIn } from "../txn/ledger/positions.ts"
 import type { WireError } from "../wire/errors.ts"
 import { sameList } from "../wire/sameList.ts"
@@ -24,7 +23,7 @@ import { cutOf } from "./gathering.ts"
 import { GapWatch } from "./gaps.ts"
 import { type LaneError, runLane } from "./lane.ts"
 import type { Place } from "./laneContext.ts"
-import { type LedgerSide, openLedgerSide } from "./ledger/side.ts"
+import { beginWithoutLedger, type LedgerSideOptions, openLedgerSide } from "./ledger/side.ts"
 import { watchStuckTargets } from "./ledger/stuckTargets.ts"
 import { stopsForGood } from "./ledgerWatch.ts"
 import { Outputs } from "./outputs.ts"
@@ -236,6 +235,7 @@ const start = (config: ResolvedConfig, handle: FlowHandle) =>
       warn: Effect.logWarning
     })
     yield* topics.first
+    yield* beginWithoutLedger(ledgerSideOf(running))
     forgetOthers(handle, topics.names)
     return running
   })
@@ -279,17 +279,16 @@ const rebindInTime = (running: Running): Effect.Effect<never, GuaranteeChanged> 
     endWith(running, running.rebind, (change) => change)
   )
 
-const openLedger = (running: Running): Effect.Effect<LedgerSide, WireError | BindingStopped, Scope.Scope> =>
-  openLedgerSide({
-    flow: running.handle.flow,
-    clusters: running.clusters,
-    candidate: running.chosen.candidate,
-    topics: () => running.topics.list,
-    ownMembers: () => [...running.sources].flatMap((source) => source.member?.()?.memberId ?? []),
-    notes: running.notes,
-    onRepaired: running.handle.metrics.recordsRepaired,
-    log: running.log
-  })
+const ledgerSideOf = (running: Running): LedgerSideOptions => ({
+  flow: running.handle.flow,
+  clusters: running.clusters,
+  candidate: running.chosen.candidate,
+  topics: () => running.topics.list,
+  ownMembers: () => [...running.sources].flatMap((source) => source.member?.()?.memberId ?? []),
+  notes: running.notes,
+  onRepaired: running.handle.metrics.recordsRepaired,
+  log: running.log
+})
 
 const openOffsets = (running: Running): Effect.Effect<FlowOffsets, WireError, Scope.Scope> =>
   openFlowOffsets({
@@ -392,7 +391,7 @@ export const runFlow = (
     if (handle.stopping()) return
     const offsets = yield* openOffsets(running)
     running.offsets = offsets
-    const ledger = yield* openLedger(running)
+    const ledger = yield* openLedgerSide(ledgerSideOf(running))
     running.repairs = ledger.repairs
     running.startAt = ledger.startAt
     running.ledger = ledger.ledger

@@ -1,21 +1,17 @@
 /** A flow whose target topics are called otherwise than when it ran before: between two clusters of this process. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger } from "effect"
-import type { Embedded } from "../../src/embedded/embedded.ts"
-import type { FaultHook } from "../../src/embedded/faults.ts"
 import { moveGroup } from "../../src/mirror/control/groups.ts"
 import { startService } from "../../src/mirror/service.ts"
 import { listOffsets } from "../../src/wire/messages/listOffsets.ts"
-import { metadata } from "../../src/wire/messages/metadata.ts"
-import { ZERO_UUID } from "../../src/wire/schema.ts"
 import type { Plain } from "../kit/configFile.ts"
-import { brokersOf, type FlowWorld, makeFlowWorld } from "./flowWorld.ts"
+import { type FlowWorld, makeFlowWorld } from "./flowWorld.ts"
 import { removeTopic } from "./removeTopic.ts"
+import { unseen } from "./unseen.ts"
 
 const LONG = { timeout: 90_000 }
 const ONCE = { untilCaughtUp: true }
 const KEPT = { "replication.policy": "identity" }
-const TOPIC_AUTHORIZATION_FAILED = 29
 const ABOUT = /other names than before/
 
 const checked = (world: FlowWorld, settings: Plain) =>
@@ -150,26 +146,6 @@ const NO_LEADER = {
     name: "east.orders",
     partitions: [{ partitionIndex: 0, errorCode: 5, timestamp: -1, offset: -1, leaderEpoch: -1 }]
   }]
-}
-
-/** As a broker of a principal that may not see a topic, whether there is one or not. */
-const unseen = (cluster: Embedded, name: string): FaultHook => ({ apiKey, request }) => {
-  if (apiKey !== metadata.key) return null
-  const { topics } = request as { readonly topics: ReadonlyArray<{ readonly name: string | null }> | null }
-  if (topics?.length !== 1 || topics[0]?.name !== name) return null
-  const refused = { errorCode: TOPIC_AUTHORIZATION_FAILED, name, topicId: ZERO_UUID, isInternal: false, partitions: [] }
-  return {
-    kind: "answer",
-    response: {
-      throttleTimeMs: 0,
-      brokers: brokersOf(cluster),
-      clusterId: "west-cluster-0000000000",
-      controllerId: 1,
-      topics: [{ ...refused, topicAuthorizedOperations: -2147483648 }],
-      clusterAuthorizedOperations: -2147483648,
-      errorCode: 0
-    }
-  }
 }
 
 it.live(

@@ -157,7 +157,10 @@ export const moveGroup = (
 ): Effect.Effect<Moved, WireError> =>
   Effect.map(
     Effect.forEach(
-      portions(moves, () => 1, POSITIONS),
+      // A member may join between two requests, and a share group begins the rest of a topic that it knows at their first record.
+      kind === "share"
+        ? portions([...byTopic(moves).values()], ({ length }) => length, POSITIONS).map((topics) => topics.flat())
+        : portions(moves, () => 1, POSITIONS),
       (some) => kind === "share" ? moveShare(cluster, groupId, some) : moveConsumer(cluster, groupId, some)
     ),
     (moved) => new Map(moved.flatMap((some) => [...some]))

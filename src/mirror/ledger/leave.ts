@@ -33,7 +33,7 @@ export type Watch = Effect.Effect<never, BindingStopped, Scope.Scope>
 const LOOK_MS = 2_000
 
 /** "none" also where no flow has begun with it: its first entry takes over what the group has done. Null: this principal may not see it. */
-const findLedger = (target: Cluster, name: string): Effect.Effect<TopicMetadata | "none" | null, WireError> =>
+export const findLedger = (target: Cluster, name: string): Effect.Effect<TopicMetadata | "none" | null, WireError> =>
   Effect.gen(function*() {
     const topic = (yield* target.retrying(target.topics([name]))).get(name)
     return topic === undefined || (yield* isUnbegun(target, topic)) ? "none" as const : topic

@@ -9,17 +9,21 @@
 import { Effect } from "effect"
 import { untilTold } from "../../share/decided.ts"
 import { type ShareStart, shareStartOffsets } from "../../share/startOffsets.ts"
+import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import { doneIn, type SourcePartition, startPosition } from "../../txn/ledger/positions.ts"
 import { noteReader } from "../../txn/ledger/regime.ts"
 import type { WorkerLedger } from "../../txn/ledger/worker.ts"
+import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionName } from "../../wire/partitionName.ts"
 import type { GroupPosition } from "../control/groupPositions.ts"
 import { isActive, moveGroup } from "../control/groups.ts"
 import { reachableEnds, reachableStarts } from "../control/logOffsets.ts"
+import { groupProgress } from "../control/offsets.ts"
 import type { MirroredTopic } from "../control/topics.ts"
 import type { Log } from "../report.ts"
 import type { GroupOptions } from "./groupFacts.ts"
+import { findLedger } from "./leave.ts"
 
 interface Placing extends GroupOptions {
   /** auto.offset.reset */
@@ -33,8 +37,6 @@ export interface PlaceGroupOptions extends Placing {
   readonly begins: (at: SourcePartition) => number | null
 }
 
-const beginsAtLatest = ({ mode, offsetReset }: Placing): boolean => mode === "share" && offsetReset === "latest"
-
 /** Of a topic with a partition that nobody leads none is moved, and nobody can say where the group is there. */
 const wholeIn = (offsets: ReadonlyMap<string, number>, topics: ReadonlyArray<MirroredTopic>) =>
   topics.filter(({ partitions, source }) =>
@@ -42,10 +44,10 @@ const wholeIn = (offsets: ReadonlyMap<string, number>, topics: ReadonlyArray<Mir
   )
 
 /** `otherwise`: what becomes of records that come to a partition before the group first reads it, where it cannot be told. */
-const tell = ({ groupId, log, source }: Placing, moves: ReadonlyArray<GroupPosition>, otherwise: string) =>
+const tell = ({ groupId, log, mode, source }: Placing, moves: ReadonlyArray<GroupPosition>, otherwise: string) =>
   Effect.gen(function*() {
     if (moves.length === 0) return
-    const refused = [...(yield* moveGroup(source, groupId, "share", moves)).values()].find((error) => error !== null)
+    const refused = [...(yield* moveGroup(source, groupId, mode, moves)).values()].find((error) => error !== null)
     // A group with members has begun: another process has told it.
     if (refused === undefined || isActive(refused)) return
     log(
@@ -81,8 +83,8 @@ const movesOf = (
  */
 export const placeGroup = (options: PlaceGroupOptions): Effect.Effect<void, WireError> =>
   Effect.gen(function*() {
-    const { groupId, ledger, source } = options
-    if (!beginsAtLatest(options) || noteReader(ledger.readers).tail().away !== null) return
+    const { groupId, ledger, mode, offsetReset, source } = options
+    if (mode === "consumer" || offsetReset !== "latest" || noteReader(ledger.readers).tail().away !== null) return
     const mirrored = options.topics()
     const starts = (yield* reachableStarts(source, mirrored)).found
     const topics = wholeIn(starts, mirrored)
@@ -97,26 +99,52 @@ export const placeGroup = (options: PlaceGroupOptions): Effect.Effect<void, Wire
     yield* tell(options, moves, "mirrored with the next record there")
   })
 
+const placesAt = (
+  offsets: ReadonlyMap<string, number>,
+  topics: ReadonlyArray<MirroredTopic>
+): ReadonlyArray<GroupPosition> =>
+  topics.flatMap(({ partitions, source: topic }) =>
+    Array.from({ length: partitions }, (_, partition) => {
+      const offset = offsets.get(partitionName(topic, partition)) ?? 0
+      return { topic, partition, offset, metadata: "" }
+    })
+  )
+
 /**
- * Call before the first lane of a flow without a ledger starts. Only a group that knows no partition at all is moved: brokers may
- * deny the start offset of one that it has begun (decided.ts), and nothing would bring back what a move had passed.
+ * Only where it knows no partition at all: brokers may deny the start offset of one that it has begun (decided.ts), and nothing
+ * would bring back what a move had passed.
  */
-export const placeNewGroup = (options: Placing): Effect.Effect<void, WireError> =>
+const ofNewShareGroup = Effect.fnUntraced(function*({ groupId, readCommitted, source, ...options }: Placing) {
+  if ((yield* shareStartOffsets(source, groupId)).length > 0) return []
+  const mirrored = options.topics()
+  const ends = (yield* reachableEnds(source, mirrored, readCommitted)).found
+  const topics = wholeIn(ends, mirrored)
+  // Once more, and none may be left out: whoever begins the group after this does not begin below these ends.
+  const known = yield* shareStartOffsets(source, groupId, new Set(topics.map((topic) => topic.source)))
+  return known.length > 0 ? [] : placesAt(ends, topics)
+})
+
+/** Its members commit where they begin, but a run until caught up that finds all partitions empty has none. */
+const ofIdleConsumerGroup = Effect.fnUntraced(function*({ groupId, readCommitted, source, ...options }: Placing) {
+  const topics = options.topics()
+  if (topics.length === 0 || (yield* groupProgress(source, groupId, topics)).size > 0) return []
+  const ends = (yield* reachableEnds(source, topics, readCommitted)).found
+  const starts = (yield* reachableStarts(source, topics)).found
+  const areEmpty = [...ends].every(([name, end]) => starts.get(name) === end)
+  return areEmpty ? placesAt(ends, wholeIn(ends, topics)) : []
+})
+
+/**
+ * Call at the start of a flow that runs without a ledger. In a time away from one (R13) the group stays where it is: all below its
+ * place would count as mirrored at the return.
+ */
+export const placeNewGroup = (
+  options: Placing & { readonly target: Cluster; readonly flow: string }
+): Effect.Effect<void, WireError> =>
   Effect.gen(function*() {
-    if (!beginsAtLatest(options)) return
-    const { groupId, readCommitted, source } = options
-    const mirrored = options.topics()
-    // Before the group is asked: whoever begins it meanwhile does not begin below these.
-    const ends = (yield* reachableEnds(source, mirrored, readCommitted)).found
-    const topics = wholeIn(ends, mirrored)
-    if ((yield* shareStartOffsets(source, groupId, new Set(topics.map((topic) => topic.source)))).length > 0) return
-    const moves = topics.flatMap(({ partitions, source: topic }) =>
-      Array.from({ length: partitions }, (_, partition): GroupPosition => ({
-        topic,
-        partition,
-        offset: ends.get(partitionName(topic, partition)) ?? 0,
-        metadata: ""
-      }))
-    )
-    yield* tell(options, moves, "not mirrored")
+    if (options.offsetReset !== "latest") return
+    const moves = yield* (options.mode === "share" ? ofNewShareGroup : ofIdleConsumerGroup)(options)
+    if (moves.length === 0) return
+    const ledger = yield* findLedger(options.target, ledgerTopicName(options.flow))
+    if (ledger === null || ledger === "none") yield* tell(options, moves, "not mirrored")
   })

@@ -77,9 +77,13 @@ const beginsOf = ({ flow, notes }: LedgerSideOptions) => (at: SourcePartition): 
 
 const without = (options: LedgerSideOptions) =>
   Effect.gen(function*() {
-    const group = { ...groupOf(options), mode: options.flow.groupProtocol.value, log: options.log }
-    const watch = yield* leaveLedger({ ...group, sourceId: options.clusters.sourceId, binding: options.candidate.name })
-    yield* placeNewGroup({ ...group, offsetReset: options.flow.autoOffsetReset })
+    const watch = yield* leaveLedger({
+      ...groupOf(options),
+      mode: options.flow.groupProtocol.value,
+      sourceId: options.clusters.sourceId,
+      binding: options.candidate.name,
+      log: options.log
+    })
     return {
       ledger: null,
       repairs: null,
@@ -166,6 +170,14 @@ const withLedger = (options: LedgerSideOptions, ledger: WorkerLedger) =>
       beside
     } satisfies LedgerSide
   })
+
+/** Call as soon as the flow has its first topics: a run that finds nothing to mirror ends before `openLedgerSide`. */
+export const beginWithoutLedger = (options: LedgerSideOptions): Effect.Effect<void, WireError> => {
+  const { candidate, flow, log } = options
+  return candidate.ledger !== undefined
+    ? Effect.void
+    : placeNewGroup({ ...groupOf(options), mode: flow.groupProtocol.value, offsetReset: flow.autoOffsetReset, log })
+}
 
 /** Call before the flow's first lane starts. */
 export const openLedgerSide = (

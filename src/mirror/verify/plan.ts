@@ -154,6 +154,7 @@ export interface Planned {
   /** Records of the source that the mirror has not come to, left out. */
   readonly tail: number
   readonly isUnknown: Settled["isUnknown"]
+  readonly isLedgerUnread: Settled["isLedgerUnread"]
 }
 
 export const plan = (planning: Planning): Effect.Effect<Planned, WireError> =>
@@ -189,6 +190,7 @@ export const plan = (planning: Planning): Effect.Effect<Planned, WireError> =>
       units: unitsOf(parts, isRouted(flow)),
       tail,
       isUnknown: settled.isUnknown,
+      isLedgerUnread: settled.isLedgerUnread,
       sourceCompacted: (topic) => Effect.succeed(compacted(topic)),
       targetPart: (topic, partition) => {
         const name = partitionName(topic, partition)

@@ -32,6 +32,8 @@ export interface Settled {
   readonly owed: ReadonlyMap<string, Owed>
   /** Nothing says how far the mirror has come, so everything is owed. */
   readonly isUnknown: boolean
+  /** There may be a ledger, which could not be read. */
+  readonly isLedgerUnread: boolean
   /** Ends of the source as the comparison began. */
   readonly ends: Offsets
 }
@@ -96,7 +98,7 @@ const withLedger = (waiting: Waiting, at: Offsets | null, ends: Offsets): Effect
       const position = isUnknown ? end : at?.get(name) ?? 0
       return [name, owedOf({ position, end, done, isComplete, noted, earliest })] as const
     })
-    return { owed: new Map(owed), isUnknown, ends }
+    return { owed: new Map(owed), isUnknown, isLedgerUnread: tails === null, ends }
   })
 
 /** Takes the source's ends and waits for the mirror. */

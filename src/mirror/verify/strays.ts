@@ -70,8 +70,8 @@ export const withoutStrays = (
       if (left * sign > 0) surplus.set(hash, left - sign)
       return left * sign > 0
     }
-    // Without timestamps the same content is common, and what the source has removed cannot be counted.
-    const isCounted = whole.compared.timestamps || place.parts.every(({ logStart }) => logStart === 0)
+    // Without timestamps the same content is common: a copy out there may be a duplicate, or of what the source has removed.
+    const isCounted = whole.compared.timestamps
     const { altered, foreign, lost } = matchRecords(
       missing.filter((candidate) => !(isCounted && isOutside(candidate, 1))),
       extra.filter((candidate) => !isOutside(candidate, -1))

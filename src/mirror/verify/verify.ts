@@ -66,7 +66,14 @@ const unread = (unit: Unit, problem: string): ReadonlyArray<VerifiedPartition> =
     problem
   }))
 
-const notesOf = (flow: ResolvedFlow, options: VerifyOptions, { isUnknown, tail }: Planned): ReadonlyArray<string> => [
+const notesOf = (
+  flow: ResolvedFlow,
+  options: VerifyOptions,
+  { isLedgerUnread, isUnknown, tail }: Planned
+): ReadonlyArray<string> => [
+  ...(isLedgerUnread
+    ? [`the flow's ledger, if it has one, cannot be read: only group ${flow.groupId} says what must be on the target`]
+    : []),
   ...(isUnknown
     ? [
       `neither group ${flow.groupId} nor a ledger says how far the mirror has come: what is not mirrored yet counts as lost`

@@ -5,10 +5,12 @@ import { sharePartitionKey } from "../../../src/embedded/model/shareGroup.ts"
 import { newSharePartition } from "../../../src/embedded/model/sharePartition.ts"
 import type { VerifiedFlow } from "../../../src/mirror/verify/report.ts"
 import { verifyService } from "../../../src/mirror/verify/verify.ts"
+import { ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
 import type { Plain } from "../../kit/configFile.ts"
 import { withJumpingClock } from "../../kit/jumpingClock.ts"
 import { type FlowWorld, makeFlowWorld } from "../flowWorld.ts"
 import { removeTopic } from "../removeTopic.ts"
+import { unseen } from "../unseen.ts"
 
 const LONG = { timeout: 60_000 }
 const caughtUp = { untilCaughtUp: true }
@@ -187,3 +189,13 @@ describe("verify, where auto.offset.reset is not earliest or was not,", () => {
       assert.deepStrictEqual(found(yield* verified(world)), { equal: false, leftOut: 0, lost: [1] })
     }), LONG)
 })
+
+it.live("verify says so where the ledger cannot be read", () =>
+  Effect.gen(function*() {
+    const world = yield* makeFlowWorld({ "group.protocol": "consumer" })
+    world.east.createTopic("orders")
+    yield* mirrorEach(world, {}, "a")
+    assert.deepStrictEqual((yield* verified(world)).notes, [])
+    world.west.faults(unseen(world.west, ledgerTopicName("flow")))
+    assert.match((yield* verified(world)).notes.join("\n"), /ledger, if it has one, cannot be read/)
+  }), LONG)

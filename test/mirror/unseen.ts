@@ -1,0 +1,28 @@
+/** A topic that a principal may not see. */
+import type { Embedded } from "../../src/embedded/embedded.ts"
+import type { FaultHook } from "../../src/embedded/faults.ts"
+import { metadata } from "../../src/wire/messages/metadata.ts"
+import { ZERO_UUID } from "../../src/wire/schema.ts"
+import { brokersOf } from "./flowWorld.ts"
+
+const TOPIC_AUTHORIZATION_FAILED = 29
+
+/** As a broker of a principal that may not see a topic, whether there is one or not. */
+export const unseen = (cluster: Embedded, name: string): FaultHook => ({ apiKey, request }) => {
+  if (apiKey !== metadata.key) return null
+  const { topics } = request as { readonly topics: ReadonlyArray<{ readonly name: string | null }> | null }
+  if (topics?.length !== 1 || topics[0]?.name !== name) return null
+  const refused = { errorCode: TOPIC_AUTHORIZATION_FAILED, name, topicId: ZERO_UUID, isInternal: false, partitions: [] }
+  return {
+    kind: "answer",
+    response: {
+      throttleTimeMs: 0,
+      brokers: brokersOf(cluster),
+      clusterId: "west-cluster-0000000000",
+      controllerId: 1,
+      topics: [{ ...refused, topicAuthorizedOperations: -2147483648 }],
+      clusterAuthorizedOperations: -2147483648,
+      errorCode: 0
+    }
+  }
+}
