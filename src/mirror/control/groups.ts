@@ -148,6 +148,14 @@ const moveShare = (
     { destination: { kind: "group", key: groupId } }
   )
 
+/**
+ * Topics stay whole where a request has room for them: a member may join between two requests, and a share group begins the rest
+ * of a topic that it knows at their first record.
+ */
+const inPortions = (moves: ReadonlyArray<GroupPosition>): ReadonlyArray<ReadonlyArray<GroupPosition>> =>
+  portions([...byTopic(moves).values()], ({ length }) => length, POSITIONS)
+    .flatMap((topics) => portions(topics.flat(), () => 1, POSITIONS))
+
 /** Moves a group that has no members; the brokers refuse it for any other. */
 export const moveGroup = (
   cluster: Cluster,
@@ -157,10 +165,7 @@ export const moveGroup = (
 ): Effect.Effect<Moved, WireError> =>
   Effect.map(
     Effect.forEach(
-      // A member may join between two requests, and a share group begins the rest of a topic that it knows at their first record.
-      kind === "share"
-        ? portions([...byTopic(moves).values()], ({ length }) => length, POSITIONS).map((topics) => topics.flat())
-        : portions(moves, () => 1, POSITIONS),
+      inPortions(moves),
       (some) => kind === "share" ? moveShare(cluster, groupId, some) : moveConsumer(cluster, groupId, some)
     ),
     (moved) => new Map(moved.flatMap((some) => [...some]))

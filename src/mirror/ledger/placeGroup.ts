@@ -2,7 +2,7 @@
  * A share group that is to begin at the latest record begins where that is when it first reads a partition, and does not say
  * where: what came to a quiet partition while nobody read it would be passed without a word, also by a new group of a flow that
  * has run with another. So before it has members it is told where to begin: where the ledger goes on, or without
- * one, where the partitions end.
+ * one, where the partitions end. A consumer group needs that only where it gets no members.
  *
  * All partitions of a topic or none: where a group knows some, it begins the others at their first record (KAFKA-20742).
  */
