@@ -40,7 +40,8 @@ const beginsOf = ({ done, earliest, isComplete, noted }: Said): number | null =>
   return earliest ? 0 : null
 }
 
-const between = (from: number, to: number): RangeSet => from < to ? rangeSet([{ first: from, last: to - 1 }]) : []
+/** The offsets from `from` on and below `to`; none where that is not behind it. */
+export const between = (from: number, to: number): RangeSet => rangeSet([{ first: from, last: to - 1 }])
 
 export const owedOf = (said: Said): Owed => {
   const begins = beginsOf(said)

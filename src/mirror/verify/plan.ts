@@ -13,6 +13,7 @@ import type { FlowClusters } from "../flowSetup.ts"
 import { needsProvenance, withProvenance } from "../provenance.ts"
 import type { TransformChain } from "../transforms/chain.ts"
 import type { Edge, VerifyOptions } from "./options.ts"
+import { between } from "./owed.ts"
 import { type Sides, sinceBegun, type SourcePart, type TargetPart, type Unit } from "./places.ts"
 import { settle, type Settled, settledTarget } from "./settle.ts"
 import { partitionName } from "../../wire/partitionName.ts"
@@ -79,7 +80,7 @@ const sourcePart = (planning: Planning, topic: MirroredTopic, partition: number,
     from,
     to,
     optionalTo: Math.max(to, optionalTo),
-    unsettled: from < to ? intersect(unsettled, [{ first: from, last: to - 1 }]) : [],
+    unsettled: intersect(unsettled, between(from, to)),
     logStart: start,
     begins,
     targetTopic: topic.target,
@@ -184,7 +185,7 @@ export const plan = (planning: Planning): Effect.Effect<Planned, WireError> =>
       const [start, end] = [starts.get(name) ?? 0, settled.ends.get(name) ?? 0]
       return start >= end
         ? sum
-        : sum + end - Math.max(to, start) + size(intersect(unsettled, [{ first: start, last: end - 1 }]))
+        : sum + end - Math.max(to, start) + size(intersect(unsettled, between(start, end)))
     }, 0)
     return {
       units: unitsOf(parts, isRouted(flow)),
