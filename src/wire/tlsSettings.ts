@@ -6,7 +6,7 @@
  * in PKCS#12 are refused with the command that turns them into PEM. Everything is loaded and checked at the start, and
  * again when a broker may have refused it (brokerPool.ts).
  */
-import { X509Certificate } from "node:crypto"
+import { createPrivateKey, X509Certificate } from "node:crypto"
 import { readFileSync } from "node:fs"
 import {
   type ConnectionOptions,
@@ -67,67 +67,137 @@ const inlinePem = (settings: ClientSettings, key: string): string | null => {
   return pem.replaceAll("\\n", "\n")
 }
 
-/** The first of several settings that is there. */
-const first = (...found: ReadonlyArray<() => string | null>): string | null => {
-  for (const find of found) {
-    const value = find()
-    if (value !== null) return value
+/** PEM text, and the setting that gave it: the one to blame. */
+interface Pem {
+  readonly setting: string
+  readonly text: string
+}
+
+/** The first of several settings that is there; those behind it are not read. */
+const first = (readers: Readonly<Record<string, (setting: string) => string | null>>): Pem | null => {
+  for (const [setting, read] of Object.entries(readers)) {
+    const found = read(setting)
+    if (found !== null) return { setting, text: found }
   }
   return null
+}
+
+const reason = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? (error as Error).message
+
+/**
+ * Why OpenSSL refuses these options, or null. It is given one part at a time, because its words do not tell which part
+ * it means: one wrong password in 256 decrypts to valid padding, and is then called an unsupported format.
+ */
+const refusal = (options: SecureContextOptions): string | null => {
+  try {
+    createSecureContext(options)
+    return null
+  } catch (error) {
+    return reason(error)
+  }
 }
 
 const CERTIFICATE =
   /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----[\s\S]*?-----END (?:TRUSTED |X509 )?CERTIFICATE-----/g
 
+const FROM_DER = "openssl x509 -inform der -in FILE -out FILE.pem"
+
 /** Node leaves out a certificate that it cannot read, without a word: each is read here first. */
-const checkedAuthorities = (settings: ClientSettings, key: string, pem: string | null): string | null => {
-  if (pem === null) return null
+const checkCertificates = (settings: ClientSettings, { setting, text: pem }: Pem): void => {
+  const wrong = (why: string) => wrongSetting(setting, settings[setting], `certificates in PEM (${why})`)
   const blocks = pem.match(CERTIFICATE) ?? []
-  if (blocks.length === 0) throw wrongSetting(key, settings[key], "certificates in PEM (there is none in it)")
+  if (blocks.length === 0) throw wrong("there is none in it")
   for (const [i, block] of blocks.entries()) {
     try {
       new X509Certificate(block)
     } catch {
-      throw wrongSetting(key, settings[key], `certificates in PEM (number ${i + 1} of ${blocks.length} cannot be read)`)
+      throw wrong(`number ${i + 1} of ${blocks.length} cannot be read`)
     }
   }
-  return pem
 }
 
-const trusted = (settings: ClientSettings): string | null => {
-  const checked = (key: string, find: (key: string) => string | null) => () =>
-    checkedAuthorities(settings, key, find(key))
-  const fromDer = "openssl x509 -inform der -in FILE -out FILE.pem"
-  return first(
-    checked("ssl.ca.location", (key) => pemFile(settings, key, fromDer)),
-    checked("ssl.ca.pem", (key) => inlinePem(settings, key)),
-    checked("ssl.truststore.certificates", (key) => inlinePem(settings, key)),
-    checked("ssl.truststore.location", (key) => pemFile(settings, key, "openssl pkcs12 -in FILE -nokeys -out FILE.pem"))
+const trusted = (settings: ClientSettings): string | Array<string> => {
+  const found = first({
+    "ssl.ca.location": (key) => pemFile(settings, key, FROM_DER),
+    "ssl.ca.pem": (key) => inlinePem(settings, key),
+    "ssl.truststore.certificates": (key) => inlinePem(settings, key),
+    "ssl.truststore.location": (key) => pemFile(settings, key, "openssl pkcs12 -in FILE -nokeys -out FILE.pem")
+  })
+  if (found === null) return [...getCACertificates("default"), ...getCACertificates("system")]
+  checkCertificates(settings, found)
+  return found.text
+}
+
+const pkcs12Identity = (settings: ClientSettings, suites: SecureContextOptions, pfx: Buffer): SecureContextOptions => {
+  const options = { pfx, passphrase: secret(settings, "ssl.keystore.password") ?? "" }
+  const why = refusal({ ...suites, ...options })
+  if (why === null) return options
+  if (/mac verify|decrypt/i.test(why)) {
+    const allowed = "the password of ssl.keystore.location"
+    throw wrongSetting("ssl.keystore.password", settings["ssl.keystore.password"], allowed)
+  }
+  throw wrongSetting(
+    "ssl.keystore.location",
+    settings["ssl.keystore.location"],
+    why === "ERR_CRYPTO_UNSUPPORTED_OPERATION"
+      ? "a PKCS#12 file in a cipher that OpenSSL 3 reads; convert an old one with: openssl pkcs12 -legacy -in FILE -out FILE.pem"
+      : `a whole PKCS#12 file that ssl.keystore.password opens, with a key and a certificate that OpenSSL accepts (${why})`
   )
 }
 
-const identity = (settings: ClientSettings): SecureContextOptions => {
+/** Of PKCS#8, and of OpenSSL's older format (RFC 1421). */
+const ENCRYPTED = /-----BEGIN ENCRYPTED PRIVATE KEY-----|Proc-Type: *4,ENCRYPTED/
+
+const pemIdentity = (
+  settings: ClientSettings,
+  suites: SecureContextOptions,
+  cert: Pem,
+  key: Pem
+): SecureContextOptions => {
+  const wrong = (setting: string, allowed: string) => wrongSetting(setting, settings[setting], allowed)
+  checkCertificates(settings, cert)
+  const ofCert = refusal({ ...suites, cert: cert.text })
+  if (ofCert !== null) throw wrong(cert.setting, `a certificate that OpenSSL accepts (${ofCert})`)
+  // Without a password OpenSSL would ask for one at the terminal.
+  const secured = { key: key.text, passphrase: secret(settings, "ssl.key.password") ?? "" }
+  const ofKey = refusal(secured)
+  if (ofKey !== null) {
+    throw ENCRYPTED.test(key.text)
+      ? wrong(
+        "ssl.key.password",
+        `the password of the private key in ${key.setting} (if it is that, the key is damaged or in a cipher that OpenSSL 3 does not read)`
+      )
+      : wrong(key.setting, `a private key in PEM that OpenSSL can read (${ofKey})`)
+  }
+  // OpenSSL itself compares the two only if they are of one algorithm.
+  if (!new X509Certificate(cert.text).checkPrivateKey(createPrivateKey(secured))) {
+    throw wrong(key.setting, `the private key that belongs to the first certificate in ${cert.setting}`)
+  }
+  return { cert: cert.text, ...secured }
+}
+
+/** Checked under `suites`, whose security level (`@SECLEVEL=0`) says how short a key may be. */
+const identity = (settings: ClientSettings, suites: SecureContextOptions): SecureContextOptions => {
   const store = readStore(settings, "ssl.keystore.location")
-  if (store?.kind === "pkcs12") return { pfx: store.bytes, passphrase: secret(settings, "ssl.keystore.password") ?? "" }
-  const cert = first(
-    () => pemFile(settings, "ssl.certificate.location", "openssl x509 -inform der -in FILE -out FILE.pem"),
-    () => inlinePem(settings, "ssl.certificate.pem"),
-    () => inlinePem(settings, "ssl.keystore.certificate.chain"),
-    () => store?.text ?? null
-  )
-  const key = first(
-    () => pemFile(settings, "ssl.key.location", "openssl pkey -inform der -in FILE -out FILE.pem"),
-    () => inlinePem(settings, "ssl.key.pem"),
-    () => inlinePem(settings, "ssl.keystore.key"),
-    () => store?.text ?? null
-  )
+  if (store?.kind === "pkcs12") return pkcs12Identity(settings, suites, store.bytes)
+  const cert = first({
+    "ssl.certificate.location": (key) => pemFile(settings, key, FROM_DER),
+    "ssl.certificate.pem": (key) => inlinePem(settings, key),
+    "ssl.keystore.certificate.chain": (key) => inlinePem(settings, key),
+    "ssl.keystore.location": () => store?.text ?? null
+  })
+  const key = first({
+    "ssl.key.location": (key) => pemFile(settings, key, "openssl pkey -inform der -in FILE -out FILE.pem"),
+    "ssl.key.pem": (key) => inlinePem(settings, key),
+    "ssl.keystore.key": (key) => inlinePem(settings, key),
+    "ssl.keystore.location": () => store?.text ?? null
+  })
   if (cert === null && key === null) return {}
   if (cert === null) {
     throw wrongSetting("ssl.certificate.location", undefined, "the certificate of the private key that is set")
   }
   if (key === null) throw wrongSetting("ssl.key.location", undefined, "the private key of the certificate that is set")
-  const passphrase = secret(settings, "ssl.key.password")
-  return { cert, key, ...(passphrase === undefined ? {} : { passphrase }) }
+  return pemIdentity(settings, suites, cert, key)
 }
 
 const VERSIONS: ReadonlyArray<SecureVersion> = ["TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"]
@@ -147,68 +217,27 @@ const protocols = (settings: ClientSettings): SecureContextOptions => {
 
 const ciphers = (settings: ClientSettings): SecureContextOptions => {
   const given = text(settings, "ssl.cipher.suites")
-  return given === undefined || given === ""
-    ? {}
-    : { ciphers: given.split(/[,:]/).map((name) => name.trim()).join(":") }
-}
-
-/** Which setting is to blame when OpenSSL refuses what it was given. */
-const blame = (settings: ClientSettings, error: NodeJS.ErrnoException) => {
-  const words = `${error.code ?? ""} ${error.message}`.toLowerCase()
-  if (words.includes("cipher")) {
-    return wrongSetting("ssl.cipher.suites", settings["ssl.cipher.suites"], "names of cipher suites that OpenSSL knows")
-  }
-  if (words.includes("mac verify")) {
-    return wrongSetting(
-      "ssl.keystore.password",
-      settings["ssl.keystore.password"],
-      "the password of ssl.keystore.location"
-    )
-  }
-  if (/decrypt|passphrase|password|interrupted or cancelled/.test(words)) {
-    return wrongSetting("ssl.key.password", settings["ssl.key.password"], "the password of the private key")
-  }
-  if (words.includes("mismatch")) {
-    return wrongSetting(
-      "ssl.key.location",
-      settings["ssl.key.location"] ?? "the private key",
-      "the private key that belongs to the certificate"
-    )
-  }
-  const source = [
-    "ssl.ca.location",
-    "ssl.truststore.location",
-    "ssl.truststore.certificates",
-    "ssl.ca.pem",
-    "ssl.certificate.location",
-    "ssl.keystore.location",
-    "ssl.keystore.certificate.chain"
-  ].find((key) => text(settings, key))
-  return wrongSetting(
-    source ?? "ssl.ca.location",
-    source === undefined ? undefined : settings[source],
-    `certificates and keys that OpenSSL can read (${error.code ?? error.message})`
-  )
+  if (given === undefined || given === "") return {}
+  const options = { ciphers: given.split(/[,:]/).map((name) => name.trim()).join(":") }
+  if (refusal(options) === null) return options
+  throw wrongSetting("ssl.cipher.suites", given, "names of cipher suites that OpenSSL knows")
 }
 
 /** Node's TLS options for these settings. Throws SettingsError. */
 export const parseTls = (settings: ClientSettings): ConnectionOptions => {
   const algorithm = oneOf(settings, "ssl.endpoint.identification.algorithm", "https", ["https", "none", ""])
   const verify = oneOf(settings, "enable.ssl.certificate.verification", "true", ["true", "false"]) === "true"
-  const options: SecureContextOptions = {
-    ca: trusted(settings) ?? [...getCACertificates("default"), ...getCACertificates("system")],
-    ...identity(settings),
-    ...protocols(settings),
-    ...ciphers(settings)
-  }
+  const suites = ciphers(settings)
+  const options = { ca: trusted(settings), ...identity(settings, suites), ...protocols(settings), ...suites }
   try {
-    const secureContext = createSecureContext(options)
     return {
-      secureContext,
+      secureContext: createSecureContext(options),
       rejectUnauthorized: verify,
       ...(algorithm === "https" ? {} : { checkServerIdentity: () => undefined })
     }
   } catch (error) {
-    throw blame(settings, error as NodeJS.ErrnoException)
+    // Each part was accepted alone, so no one of them is to blame.
+    const allowed = `TLS only with ssl.* settings that OpenSSL accepts together (${reason(error)})`
+    throw wrongSetting("security.protocol", settings["security.protocol"], allowed)
   }
 }

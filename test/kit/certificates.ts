@@ -13,6 +13,8 @@ export interface CertificateOptions {
   readonly subjectAltName?: string
   /** Ended before it began to be used. */
   readonly expired?: boolean
+  /** Of the RSA key; 2048 unless told. */
+  readonly bits?: number
 }
 
 export interface Certificate {
@@ -50,13 +52,13 @@ export const makeAuthority = (folder: string, name: string): Authority => {
     "-out",
     caFile
   )
-  const issue = ({ expired = false, name: own, subjectAltName }: CertificateOptions): Certificate => {
+  const issue = ({ bits = 2048, expired = false, name: own, subjectAltName }: CertificateOptions): Certificate => {
     const at = (ending: string) => join(folder, `${name}-${own}.${ending}`)
     const extensions = subjectAltName === undefined ? [] : ["-addext", `subjectAltName=${subjectAltName}`]
     openssl(
       "req",
       "-newkey",
-      "rsa:2048",
+      `rsa:${bits}`,
       "-nodes",
       "-subj",
       `/CN=${own}`,
@@ -90,12 +92,13 @@ export const makeAuthority = (folder: string, name: string): Authority => {
   return { caFile, issue }
 }
 
-/** The same key and certificate as a PKCS#12 store. */
-export const toPkcs12 = (certificate: Certificate, password: string): string => {
-  const out = certificate.file.replace(/\.pem$/, ".p12")
+/** The same key and certificate as a PKCS#12 store; `flags` are those of `openssl pkcs12 -export`. */
+export const toPkcs12 = (certificate: Certificate, password: string, ...flags: ReadonlyArray<string>): string => {
+  const out = certificate.file.replace(/\.pem$/, `${flags.join("")}.p12`)
   openssl(
     "pkcs12",
     "-export",
+    ...flags,
     "-inkey",
     certificate.keyFile,
     "-in",

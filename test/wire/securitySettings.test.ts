@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { createPrivateKey, generateKeyPairSync } from "node:crypto"
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -41,6 +42,18 @@ const refuses = (base: ClientSettings, cases: ReadonlyArray<Case>) =>
       assert.match(error.allowed, allowed)
       assert.notInclude(error.message, "hunter2")
     }))
+
+/** One wrong password in 256 ends in valid padding, and OpenSSL then says nothing of decrypting. */
+const wrongPasswordWithValidPadding = (key: string): string => {
+  for (let n = 0;; n++) {
+    const passphrase = `hunter2 ${n}`
+    try {
+      createPrivateKey({ key, passphrase })
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "ERR_OSSL_BAD_DECRYPT") return passphrase
+    }
+  }
+}
 
 describe("security settings", () => {
   it.effect("name the protocol, in any case; what another protocol needs is not looked at", () =>
@@ -112,6 +125,56 @@ describe("security settings", () => {
         [{ "ssl.endpoint.identification.algorithm": "maybe" }, "ssl.endpoint.identification.algorithm", /https, none/]
       ])
     ))
+
+  it.effect.each(["pkcs8", "pkcs1"] as const)(
+    "blame a wrong password of a key in %s, whatever it decrypts to",
+    (type) => {
+      const key = createPrivateKey(readFileSync(one.keyFile))
+        .export({ type, format: "pem", cipher: "aes-256-cbc", passphrase: "hunter2" }).toString()
+      const base = { "security.protocol": "SSL", "ssl.certificate.location": one.certificateFile, "ssl.key.pem": key }
+      return Effect.andThen(
+        parseSecurity({ ...base, "ssl.key.password": "hunter2" }),
+        refuses(base, [[{ "ssl.key.password": wrongPasswordWithValidPadding(key) }, "ssl.key.password", /password/]])
+      )
+    }
+  )
+
+  it.effect("blame the setting that a certificate or key came from, and none that is right", () => {
+    const damaged = (what: string) => `-----BEGIN ${what}-----\nAAAA\n-----END ${what}-----\n`
+    const certificate = { "ssl.certificate.location": one.certificateFile }
+    const elliptic = generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey
+      .export({ type: "pkcs8", format: "pem" }).toString()
+    const store = (location: string) => ({ "ssl.keystore.location": location, "ssl.keystore.password": "hunter2" })
+    return refuses({ "security.protocol": "SSL", "ssl.ca.location": authority.caFile }, [
+      [
+        { "ssl.certificate.pem": damaged("CERTIFICATE"), "ssl.key.location": one.keyFile },
+        "ssl.certificate.pem",
+        /certificate/
+      ],
+      [{ ...certificate, "ssl.key.location": file("damaged.key", damaged("PRIVATE KEY")) }, "ssl.key.location", /key/],
+      [{ ...certificate, "ssl.key.location": one.certificateFile }, "ssl.key.location", /private key/],
+      [{ ...certificate, "ssl.keystore.key": readFileSync(other.keyFile, "utf8") }, "ssl.keystore.key", /belongs to/],
+      // OpenSSL keeps a certificate and a key for each algorithm, and does not hold one against the other.
+      [{ ...certificate, "ssl.key.pem": elliptic }, "ssl.key.pem", /belongs to/],
+      [{ "ssl.keystore.location": one.certificateFile }, "ssl.keystore.location", /private key/],
+      [
+        store(file("cut.p12", readFileSync(toPkcs12(one, "hunter2")).subarray(0, 100))),
+        "ssl.keystore.location",
+        /PKCS#12/
+      ],
+      [store(toPkcs12(one, "hunter2", "-legacy")), "ssl.keystore.location", /openssl pkcs12 -legacy/]
+    ])
+  })
+
+  it.effect("take a short key only where the suites lower the security level", () =>
+    Effect.gen(function*() {
+      const short = authority.issue({ name: "short", bits: 1024 })
+      for (const location of [short.file, toPkcs12(short, "")]) {
+        const base = { "security.protocol": "SSL", "ssl.keystore.location": location }
+        yield* refuses(base, [[{}, "ssl.keystore.location", /KEY_TOO_SMALL|key too small/]])
+        assert.isNotNull((yield* parseSecurity({ ...base, "ssl.cipher.suites": "DEFAULT:@SECLEVEL=0" })).tls)
+      }
+    }))
 
   it.effect("of SASL say which key is wrong, and never show a password", () => {
     const jaas = (line: string) => ({ "sasl.mechanism": "PLAIN", "sasl.jaas.config": line })
