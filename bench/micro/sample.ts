@@ -42,17 +42,34 @@ interface Memory {
   readonly buffers: number
 }
 
+/**
+ * Small buffers are cut from a pool that grows by 64 KiB at a time. Without how far it is used, a case of few
+ * operations would take nothing or all of that, by what ran before it.
+ */
+const memory = (): Memory => {
+  const inPool = Buffer.allocUnsafe(1).byteOffset
+  const { external, heapUsed } = process.memoryUsage()
+  return { heap: heapUsed, buffers: external + inPool }
+}
+
+/** A pool's end stays unused where the next buffer does not fit: so each count begins at the start of one. */
+const newPool = (): void => {
+  let at = -1
+  for (let next = 0; next > at; next = Buffer.allocUnsafe(8).byteOffset) at = next
+}
+
 const grown = (work: () => void): Memory => {
-  const before = process.memoryUsage()
+  const before = memory()
   work()
-  const after = process.memoryUsage()
-  return { heap: after.heapUsed - before.heapUsed, buffers: after.external - before.external }
+  const after = memory()
+  return { heap: after.heap - before.heap, buffers: after.buffers - before.buffers }
 }
 
 const allocations = async (of: MicroCase): Promise<Measured> => {
   const operation = of.prepare()
   repeat(operation, of.warmUp)
   kept.last = undefined
+  newPool()
   collect()
   // What the asking itself takes; the first time is dearer.
   grown(() => {})
