@@ -3,6 +3,7 @@ import { Clock, Effect } from "effect"
 import { EARLIEST, LATEST } from "../wire/messages/listOffsets.ts"
 import { nowMs } from "../wire/retry.ts"
 import { isAnotherTopic } from "../wire/topicId.ts"
+import { partitionIndexes } from "../wire/partitionName.ts"
 import { list, type Listed, type States } from "./askLeaders.ts"
 import { parseCommitMetadata } from "./commitMetadata.ts"
 import { type MembershipError, PositionError } from "./errors.ts"
@@ -83,7 +84,7 @@ const recallFirstCounts = (
 ): Effect.Effect<void, MembershipError> =>
   Effect.gen(function*() {
     const siblings = [...new Set(states.map(({ topic }) => topic))].flatMap((topic) =>
-      Array.from({ length: shared.counts.get(topic) ?? 0 }, (_, partition) => ({ topic, partition }))
+      partitionIndexes(shared.counts.get(topic) ?? 0).map((partition) => ({ topic, partition }))
     )
     for (const { metadata, topic } of yield* membership.committed(siblings, COMMITTED_TIMEOUT_MS)) {
       const { partitions } = parseCommitMetadata(metadata)

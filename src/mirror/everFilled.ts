@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
 import type { WireError } from "../wire/errors.ts"
-import { partitionName } from "../wire/partitionName.ts"
+import { partitionNames } from "../wire/partitionName.ts"
 import { countsOf, logsOf, reachableEnds } from "./control/logOffsets.ts"
 
 /**
@@ -25,7 +25,7 @@ export const everFilled = (
     const counts = countsOf(there)
     const { found, missing } = yield* reachableEnds(cluster, logsOf(counts), false)
     return (name): Filled => {
-      const partitions = Array.from({ length: counts.get(name) ?? 0 }, (_, n) => partitionName(name, n))
+      const partitions = partitionNames(name, counts.get(name) ?? 0)
       if (partitions.length === 0 || partitions.some((at) => (found.get(at) ?? 0) > 0 || refused(missing.get(at)))) {
         return "may have"
       }

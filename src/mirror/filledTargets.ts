@@ -26,7 +26,7 @@ import { flowsOn, knows, ledgerOf, type OtherFlow } from "./ledger/otherFlows.ts
 import { anchored } from "../config/pattern.ts"
 import { PROVENANCE_HEADER } from "./provenance.ts"
 import type { FlowState } from "./state.ts"
-import { partitionName } from "../wire/partitionName.ts"
+import { partitionNames } from "../wire/partitionName.ts"
 import { ZERO_UUID } from "../wire/schema.ts"
 import { isAnotherTopic } from "../wire/topicId.ts"
 
@@ -52,9 +52,7 @@ const heldIn = (cluster: Cluster, topics: ReadonlyArray<MirroredTopic>) =>
     const ends = (yield* reachableEnds(cluster, topics, true)).found
     const starts = (yield* reachableStarts(cluster, topics)).found
     const holds = ({ partitions, source }: MirroredTopic): boolean =>
-      Array.from({ length: partitions }, (_, n) => partitionName(source, n)).some((at) =>
-        (ends.get(at) ?? 0) > (starts.get(at) ?? 0)
-      )
+      partitionNames(source, partitions).some((at) => (ends.get(at) ?? 0) > (starts.get(at) ?? 0))
     return { starts, filled: new Set(topics.filter(holds).map(({ source }) => source)) }
   })
 

@@ -19,7 +19,7 @@ import type { Hopeless, Repairs } from "./repair/repairs.ts"
 import type { Log } from "./report.ts"
 import type { FlowState } from "./state.ts"
 import type { EndNow, Truncation, TruncationWatch } from "./truncation.ts"
-import { partitionName, topicIn } from "../wire/partitionName.ts"
+import { partitionIndexes, partitionName, partitionNames, topicIn } from "../wire/partitionName.ts"
 
 export interface ProgressParts {
   readonly cluster: Cluster
@@ -72,8 +72,7 @@ type Offsets = ReadonlyMap<string, number>
 /** Share mode: tells of what the log has dropped before the group had done with it. */
 const tellGaps = (parts: ProgressParts, topics: ReadonlyArray<MirroredTopic>, found: ProgressMap, starts: Offsets) =>
   Effect.gen(function*() {
-    const names = (topic: MirroredTopic) =>
-      Array.from({ length: topic.partitions }, (_, p) => partitionName(topic.source, p))
+    const names = (topic: MirroredTopic) => partitionNames(topic.source, topic.partitions)
     const behind = topics.filter((topic) =>
       names(topic).some((name) =>
         (parts.gaps.position(name) ?? found.get(name)?.position ?? Infinity) < (starts.get(name) ?? 0)
@@ -113,7 +112,7 @@ const tellTruncations = (
     const nameOf = ({ partition, topic }: EndNow): string => partitionName(topic, partition)
     const positionOf = (end: EndNow): number => Math.max(found.get(nameOf(end))?.position ?? 0, doneEnd(end))
     const ends = topics.flatMap(({ partitions, source, sourceId }) =>
-      Array.from({ length: partitions }, (_, partition): EndNow => ({
+      partitionIndexes(partitions).map((partition): EndNow => ({
         topic: source,
         topicId: sourceId,
         partition,

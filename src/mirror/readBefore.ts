@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { Cluster } from "../wire/cluster.ts"
 import type { WireError } from "../wire/errors.ts"
-import { partitionName } from "../wire/partitionName.ts"
+import { partitionIndexes, partitionName } from "../wire/partitionName.ts"
 import { reachableEnds } from "./control/logOffsets.ts"
 import { groupProgress, type Progress, shareProgress } from "./control/offsets.ts"
 import type { MirroredTopic } from "./control/topics.ts"
@@ -40,7 +40,7 @@ export const readBefore = (
     const asked = flow.groupProtocol.value === "share" ? shareProgress : groupProgress
     const progress = yield* asked(source, flow.groupId, topics)
     const byGroup: ReadBefore = ({ partitions, source: name }) =>
-      Array.from({ length: partitions }, (_, partition) => {
+      partitionIndexes(partitions).map((partition) => {
         const at = partitionName(name, partition)
         const known = progress.get(at)
         return known === undefined ? 0 : doneOf(known, ends.get(at))

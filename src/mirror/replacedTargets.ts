@@ -12,7 +12,7 @@ import type { ResolvedFlow } from "../config/types.ts"
 import type { Cluster, TopicMetadata } from "../wire/cluster.ts"
 import { counted } from "../wire/counted.ts"
 import type { WireError } from "../wire/errors.ts"
-import { partitionName } from "../wire/partitionName.ts"
+import { partitionNames } from "../wire/partitionName.ts"
 import type { Notes } from "./control/controlLog.ts"
 import { type NoteEntry, parsed } from "./control/identities.ts"
 import { reachableEnds, reachableStarts } from "./control/logOffsets.ts"
@@ -78,11 +78,11 @@ export class ReplacedTargets {
    */
   #read(topics: ReadonlyArray<MirroredTopic>): Effect.Effect<ReadBefore, WireError> {
     const { source } = this.#parts.clusters
-    const all = Effect.map(reachableEnds(source, topics, false), ({ found }): ReadBefore => (topic) =>
-      Array.from(
-        { length: topic.partitions },
-        (_, partition) => found.get(partitionName(topic.source, partition)) ?? Number.MAX_SAFE_INTEGER
-      ))
+    const all = Effect.map(
+      reachableEnds(source, topics, false),
+      ({ found }): ReadBefore => (topic) =>
+        partitionNames(topic.source, topic.partitions).map((at) => found.get(at) ?? Number.MAX_SAFE_INTEGER)
+    )
     if (this.#looked) return all
     return readBefore({ ...this.#parts, topics, needsLedger: () => true }).pipe(
       Effect.timeout(READ_WAIT_MS),

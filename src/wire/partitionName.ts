@@ -1,4 +1,4 @@
-/** Names of partitions, as keys and for people. */
+/** Names of partitions, as keys and for people, and those of a whole topic. */
 
 /** Of so many topics the names are kept; then it begins anew. */
 const TOPICS = 20_000
@@ -18,7 +18,14 @@ export const partitionName = (topic: string, partition: number): string => {
   return names[partition] ??= [topic, partition].join("-")
 }
 
-/** The same of anything that says where it is. */
+/** 0 to `count` - 1: the partitions of a topic that has so many. */
+export const partitionIndexes = (count: number): Array<number> => Array.from({ length: count }, (_, n) => n)
+
+/** The names of all partitions of a topic that has `count`, by index. */
+export const partitionNames = (topic: string, count: number): Array<string> =>
+  partitionIndexes(count).map((partition) => partitionName(topic, partition))
+
+/** The name of anything that says where it is. */
 export const nameOfPlace = ({ partition, topic }: { readonly topic: string; readonly partition: number }): string =>
   partitionName(topic, partition)
 

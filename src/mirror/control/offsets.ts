@@ -12,7 +12,7 @@ import { describeShareGroupOffsets } from "../../wire/messages/describeShareGrou
 import { offsetFetch } from "../../wire/messages/offsetFetch.ts"
 import { isAnotherTopic } from "../../wire/topicId.ts"
 import type { MirroredTopic } from "./topics.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import { partitionIndexes, partitionName } from "../../wire/partitionName.ts"
 
 export interface TopicPartition {
   readonly topic: string
@@ -54,7 +54,7 @@ export const shareProgress = (
           groupId,
           topics: topics.map((t) => ({
             topicName: t.source,
-            partitions: Array.from({ length: t.partitions }, (_, p) => p)
+            partitions: partitionIndexes(t.partitions)
           }))
         }]
       })
@@ -88,7 +88,7 @@ export const shareProgress = (
   )
 
 const asNamed = (topics: ReadonlyArray<MirroredTopic>) =>
-  topics.map((t) => ({ name: t.source, partitionIndexes: Array.from({ length: t.partitions }, (_, p) => p) }))
+  topics.map((t) => ({ name: t.source, partitionIndexes: partitionIndexes(t.partitions) }))
 
 /**
  * The committed position of each partition of a consumer group; partitions without one are absent, and so are those

@@ -17,7 +17,7 @@ import { goesElsewhere } from "../transforms/routed.ts"
 import type { ControlLog, Notes } from "./controlLog.ts"
 import { describeTopicSettings } from "./describeSettings.ts"
 import { reachableEnds } from "./logOffsets.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import { partitionNames } from "../../wire/partitionName.ts"
 import { passesByItself } from "../../wire/retry.ts"
 import {
   beginningNote,
@@ -145,7 +145,7 @@ const beginnings = (
     const from = (topic: MirroredTopic) =>
       ends === null
         ? offsetReset
-        : Array.from({ length: topic.partitions }, (_, n) => ends.get(partitionName(topic.source, n)) ?? null)
+        : partitionNames(topic.source, topic.partitions).map((at) => ends.get(at) ?? null)
     return [
       ...fresh.map((topic) => beginningNote(topic.sourceId, from(topic))),
       ...of("recreated").map((topic) => beginningNote(topic.sourceId, "earliest"))

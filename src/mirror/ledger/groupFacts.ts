@@ -10,7 +10,7 @@ import { type RangeSet, rangeSet, union } from "../../wire/ranges.ts"
 import { reachableEnds } from "../control/logOffsets.ts"
 import { groupProgress } from "../control/offsets.ts"
 import type { MirroredTopic } from "../control/topics.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import { partitionIndexes, partitionName } from "../../wire/partitionName.ts"
 
 export interface GroupOptions {
   readonly source: Cluster
@@ -47,7 +47,7 @@ const consumerFacts = (options: GroupOptions): Effect.Effect<ReadonlyArray<Group
     const topics = options.topics()
     const found = yield* groupProgress(options.source, options.groupId, topics)
     return topics.flatMap((topic) =>
-      Array.from({ length: topic.partitions }, (_, partition) => partition).flatMap((partition) => {
+      partitionIndexes(topic.partitions).flatMap((partition) => {
         const known = found.get(partitionName(topic.source, partition))
         if (known === undefined || known.position <= 0) return []
         const ranges = rangeSet([{ first: 0, last: known.position - 1 }])

@@ -14,7 +14,7 @@ import type { MirroredTopic } from "../control/topics.ts"
 import { notedWriters } from "../targetIds.ts"
 import { notedGroups } from "./knownGroups.ts"
 import { lookAtLedger } from "./lookAtLedger.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import { partitionIndexes, partitionName } from "../../wire/partitionName.ts"
 
 export interface OtherFlow {
   readonly name: string
@@ -71,7 +71,7 @@ export const knows = (
   topic: MirroredTopic,
   starts: ReadonlyMap<string, number>
 ): boolean =>
-  Array.from({ length: topic.partitions }, (_, partition) => partition).some((partition) => {
+  partitionIndexes(topic.partitions).some((partition) => {
     const at = { topic: topic.source, topicId: topic.sourceId, partition }
     return doneBefore(tails, sourceId, at) > (starts.get(partitionName(topic.source, partition)) ?? 0)
   })

@@ -15,7 +15,7 @@ import { noteReader } from "../../txn/ledger/regime.ts"
 import type { WorkerLedger } from "../../txn/ledger/worker.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import { partitionIndexes, partitionName, partitionNames } from "../../wire/partitionName.ts"
 import type { GroupPosition } from "../control/groupPositions.ts"
 import { isActive, moveGroup } from "../control/groups.ts"
 import { reachableEnds, reachableStarts } from "../control/logOffsets.ts"
@@ -39,9 +39,7 @@ export interface PlaceGroupOptions extends Placing {
 
 /** Of a topic with a partition that nobody leads none is moved, and nobody can say where the group is there. */
 const wholeIn = (offsets: ReadonlyMap<string, number>, topics: ReadonlyArray<MirroredTopic>) =>
-  topics.filter(({ partitions, source }) =>
-    Array.from({ length: partitions }, (_, n) => partitionName(source, n)).every((at) => offsets.has(at))
-  )
+  topics.filter(({ partitions, source }) => partitionNames(source, partitions).every((at) => offsets.has(at)))
 
 /** `otherwise`: what becomes of records that come to a partition before the group first reads it, where it cannot be told. */
 const tell = ({ groupId, log, mode, source }: Placing, moves: ReadonlyArray<GroupPosition>, otherwise: string) =>
@@ -104,7 +102,7 @@ const placesAt = (
   topics: ReadonlyArray<MirroredTopic>
 ): ReadonlyArray<GroupPosition> =>
   topics.flatMap(({ partitions, source: topic }) =>
-    Array.from({ length: partitions }, (_, partition) => {
+    partitionIndexes(partitions).map((partition) => {
       const offset = offsets.get(partitionName(topic, partition)) ?? 0
       return { topic, partition, offset, metadata: "" }
     })

@@ -23,7 +23,7 @@ import { beginWithLedger } from "./begin.ts"
 import { leaveLedger } from "./leave.ts"
 import { placeNewGroup } from "./placeGroup.ts"
 import { ledgerStart } from "./startAt.ts"
-import { nameOfPlace } from "../../wire/partitionName.ts"
+import { nameOfPlace, partitionIndexes } from "../../wire/partitionName.ts"
 
 export interface LedgerSideOptions {
   readonly flow: ResolvedFlow
@@ -101,10 +101,11 @@ const byLedger =
       const { source } = options.clusters
       const begins = beginsOf(options)
       const asked = topics.flatMap((topic) =>
-        Array.from(
-          { length: topic.partitions },
-          (_, partition) => ({ topic: topic.source, topicId: topic.sourceId, partition })
-        )
+        partitionIndexes(topic.partitions).map((partition) => ({
+          topic: topic.source,
+          topicId: topic.sourceId,
+          partition
+        }))
       ).filter((at) => claimed.has(nameOfPlace(at)))
       const names = new Set(asked.map(({ topic }) => topic))
       const starts = (yield* reachableStarts(source, topics.filter((topic) => names.has(topic.source)))).found

@@ -6,7 +6,7 @@ import { Effect } from "effect"
 import { endLeftBehind } from "../../txn/ledger/leftBehind.ts"
 import type { WorkerLedger } from "../../txn/ledger/worker.ts"
 import type { Cluster } from "../../wire/cluster.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import { partitionIndexes, partitionName } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { bothEnds } from "../control/ends.ts"
 import { logsOf } from "../control/logOffsets.ts"
@@ -47,7 +47,7 @@ export const watchStuckTargets = (options: StuckTargetsOptions): Effect.Effect<n
     )
     if (stuck.size === 0) return
     const places = [...logs].flatMap(([topic, count]) =>
-      Array.from({ length: count }, (_, partition) => ({ topic, partition }))
+      partitionIndexes(count).map((partition) => ({ topic, partition }))
     ).filter((at) => stuck.has(partitionName(at.topic, at.partition)))
     yield* endLeftBehind({
       cluster: target,

@@ -32,7 +32,7 @@ import { ensureOffsetsTopic, type OffsetsTopic, openOffsetsTopic } from "./offse
 import { looseRun } from "./run.ts"
 import { Translator } from "./translator.ts"
 import { beginUnnoted, unnotedEnd } from "./unnoted.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import { partitionIndexes, partitionName, partitionNames } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
 
 export interface FlowOffsetsOptions {
@@ -78,7 +78,7 @@ const adopted = ({ clusters, flow, topics }: FlowOffsetsOptions): Effect.Effect<
       ? shareProgress(source, flow.groupId, list)
       : groupProgress(source, flow.groupId, list)
     const begun = list.filter((topic) =>
-      Array.from({ length: topic.partitions }, (_, n) => progress.get(partitionName(topic.source, n))?.position ?? 0)
+      partitionNames(topic.source, topic.partitions).map((at) => progress.get(at)?.position ?? 0)
         .some((position) => position > 0)
     )
     if (begun.length === 0) return []
@@ -87,7 +87,7 @@ const adopted = ({ clusters, flow, topics }: FlowOffsetsOptions): Effect.Effect<
     // After the target's: what comes to the source later lies behind these.
     const ends = yield* endOffsets(source, begun, false)
     return begun.flatMap((topic) =>
-      Array.from({ length: topic.partitions }, (_, partition): NotedSlot | null => {
+      partitionIndexes(topic.partitions).map((partition): NotedSlot | null => {
         const name = partitionName(topic.source, partition)
         const position = progress.get(name)?.position ?? 0
         const end = Math.max(position, ends.get(name) ?? 0)

@@ -10,6 +10,7 @@ import { checkpointsOf, type Emit, makeEmitter, newestPair } from "../control/mm
 import { checkpointsTopic, heartbeatRecord, offsetSyncRecord, offsetSyncsTopic } from "../control/mm2Formats.ts"
 import type { ControlTask, TaskReport } from "../control/tasks.ts"
 import { HEARTBEATS } from "../naming.ts"
+import { partitionIndexes } from "../../wire/partitionName.ts"
 import type { FlowOffsetsOptions } from "./flowOffsets.ts"
 import { topicIdOf } from "./laneNotes.ts"
 import { placeIn } from "./offsetMap.ts"
@@ -76,7 +77,7 @@ const offsetSyncs = (
   const emit = makeEmitter({ ...place, topic: offsetSyncsTopic(other, internalSeparator), replicas })
   const pairs = () =>
     topics().flatMap((one) =>
-      Array.from({ length: one.partitions }, (_, partition) => {
+      partitionIndexes(one.partitions).map((partition) => {
         const slot = topic.map.slot(topicIdOf(one.source, one.sourceId), partition)
         const found = placeIn(slot, one.target, partition)
         if (found === null) return null

@@ -12,7 +12,7 @@ import { Effect, type Scope } from "effect"
 import type { GroupProtocol } from "../../config/types.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import { partitionNames } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
 import type { ControlLog, Notes } from "../control/controlLog.ts"
 import { type NoteEntry, parsed } from "../control/identities.ts"
@@ -82,7 +82,7 @@ export const unnotedEnd = (
     if (missing.size > 0) return
     const ends = list.map(({ partitions, source: name, sourceId }): NoteEntry => [
       noteKey(topicIdOf(name, sourceId), mode),
-      JSON.stringify(Array.from({ length: partitions }, (_, partition) => found.get(partitionName(name, partition))))
+      JSON.stringify(partitionNames(name, partitions).map((at) => found.get(at)))
     ])
     yield* notes.write([...ends, [NOW, null], ...[...heard.keys()].map((key): NoteEntry => [key, null])])
   })

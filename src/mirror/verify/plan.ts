@@ -16,7 +16,7 @@ import type { Edge, VerifyOptions } from "./options.ts"
 import { between } from "./owed.ts"
 import { type Sides, sinceBegun, type SourcePart, type TargetPart, type Unit } from "./places.ts"
 import { settle, type Settled, settledTarget } from "./settle.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import { partitionIndexes, partitionName } from "../../wire/partitionName.ts"
 
 type Offsets = ReadonlyMap<string, number>
 
@@ -50,7 +50,7 @@ const edgeOffsets = (
 }
 
 const chosenPartitions = (count: number, sample: number | null): Effect.Effect<ReadonlyArray<number>> => {
-  const all = Array.from({ length: count }, (_, partition) => partition)
+  const all = partitionIndexes(count)
   if (sample === null || sample >= count) return Effect.succeed(all)
   return Effect.map(Random.shuffle(all), (shuffled) => shuffled.slice(0, sample).toSorted((a, b) => a - b))
 }

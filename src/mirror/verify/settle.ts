@@ -13,7 +13,7 @@ import { knowledgeIn } from "../../txn/ledger/positions.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { counted } from "../../wire/counted.ts"
 import type { WireError } from "../../wire/errors.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import { partitionIndexes, partitionName } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
 import type { Notes } from "../control/controlLog.ts"
 import { bothEnds, nothingUndone } from "../control/ends.ts"
@@ -84,7 +84,7 @@ const withLedger = (waiting: Waiting, at: Offsets | null, ends: Offsets): Effect
     const ledger = tails === null || tails === "none" ? null : knowledgeIn(tails, sourceId)
     const isComplete = ledger !== null && !ledger.isAway()
     const all = topics.flatMap(({ partitions, source: topic, sourceId: topicId }) =>
-      Array.from({ length: partitions }, (_, partition) => ({
+      partitionIndexes(partitions).map((partition) => ({
         name: partitionName(topic, partition),
         done: ledger?.of({ topic, topicId, partition }).done ?? [],
         noted: beginningOf(notes, flow.autoOffsetReset, { topicId, partition })

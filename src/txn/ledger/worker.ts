@@ -8,6 +8,7 @@ import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { BindingStopped } from "../binding.ts"
 import { makeProducer } from "../producer.ts"
+import { partitionIndexes } from "../../wire/partitionName.ts"
 import { type Fencer, makeFencer } from "./fencing.ts"
 import { endLeftBehind, type Fate } from "./leftBehind.ts"
 import { ensureLedgerTopic, type LedgerTopic } from "./ledgerTopic.ts"
@@ -96,7 +97,7 @@ export const openWorker = (options: WorkerOptions): Effect.Effect<WorkerLedger, 
     const { flow, log, mutations = {}, patienceMs, source, target } = options
     const sourceClusterId = yield* Effect.mapError(source.retrying(source.clusterId), fromWire)
     const topic = yield* openTopic(options)
-    const purposes = Array.from({ length: topic.partitions }, (_, partition) => `ledger-${flow}-${partition}`)
+    const purposes = partitionIndexes(topic.partitions).map((partition) => `ledger-${flow}-${partition}`)
     yield* Effect.addFinalizer(() =>
       Effect.forEach(purposes.flatMap((p) => [p, `${p}-control`]), target.release, { discard: true })
     )
