@@ -5,6 +5,8 @@ import { makeEmbedded } from "../../../src/embedded/embedded.ts"
 import { moveGroup } from "../../../src/mirror/control/groups.ts"
 import { uncreatable } from "../../../src/mirror/control/rights.ts"
 import { ensureTopics } from "../../../src/mirror/control/topics.ts"
+import { offsetCommit } from "../../../src/wire/messages/offsetCommit.ts"
+import { partitionIndexes } from "../../../src/wire/partitionName.ts"
 import { passing } from "../../kit/passing.ts"
 
 const wishes = (partitions: number) => Array.from({ length: 1_100 }, (_, n) => ({ name: `many-${n}`, partitions }))
@@ -21,6 +23,27 @@ describe("a thousand topics of ten partitions", () => {
       )
       const moved = yield* passing(moveGroup(cluster, "readers", "consumer", moves))
       assert.strictEqual([...moved.values()].filter((error) => error === null).length, 10_000)
+    })))
+
+  it.effect("are each moved in one request, since a member may join between two", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const target = yield* makeEmbedded({ clusterId: "target-cluster-000" })
+      // Seven does not divide what a request holds.
+      const topics = wishes(7)
+      for (const { name, partitions } of topics) target.createTopic(name, { partitions })
+      const asked: Array<string> = []
+      target.faults(({ apiKey, request }) => {
+        if (apiKey !== offsetCommit.key) return null
+        asked.push(
+          ...(request as { readonly topics: ReadonlyArray<{ readonly name: string }> }).topics.map(({ name }) => name)
+        )
+        return null
+      })
+      const moves = topics.flatMap(({ name, partitions }) =>
+        partitionIndexes(partitions).map((partition) => ({ topic: name, partition, offset: 7, metadata: "" }))
+      )
+      yield* passing(moveGroup(yield* target.cluster("worker"), "readers", "consumer", moves))
+      assert.deepStrictEqual(asked, topics.map(({ name }) => name))
     })))
 
   it.effect("are created, and grown, in requests that the controller takes", () =>
