@@ -28,6 +28,8 @@ interface Case {
   /** `--to` says where the comparison ends. */
   readonly endsEarly?: boolean
   readonly maxCandidates?: number
+  /** The target writes its own timestamps. */
+  readonly appendTime?: boolean
   /** Told of what is to be read, and of what has been. */
   readonly onMore?: (offsets: number) => void
   readonly onPassed?: (offsets: number) => void
@@ -47,7 +49,7 @@ const verified = (one: Case): Effect.Effect<VerifiedPartition> =>
       partition: 0,
       from: one.removedThere ?? 0,
       to: one.target.length,
-      compared: { timestamps: true },
+      compared: { timestamps: one.appendTime !== true },
       compacted: false
     }
     const sides: Sides = {
@@ -70,6 +72,7 @@ const verified = (one: Case): Effect.Effect<VerifiedPartition> =>
       unsettled: [],
       logStart: one.removed ?? 0,
       begins: one.unnoted === true ? null : 0,
+      noted: null,
       targetTopic: "east.orders",
       chain: one.chain ?? null,
       through: null,
@@ -243,6 +246,13 @@ describe("a comparison with a target on which records stand far out of turn", ()
         }))
     }
   }
+
+  it.live("does not, without timestamps, take a copy beyond its end for a record that is lost", () =>
+    Effect.gen(function*() {
+      const some = { source: ["same", ...source], from: 0, required: 6_000, endsEarly: true, appendTime: true }
+      const found = yield* verified({ ...some, target: [...source, "same"] })
+      assert.deepInclude(found, { equal: false, lost: 1 })
+    }))
 
   it.live("does not take the copy of an earlier twin for a record that is lost", () =>
     Effect.gen(function*() {

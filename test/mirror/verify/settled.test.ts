@@ -178,6 +178,28 @@ describe("verify, where auto.offset.reset is not earliest or was not,", () => {
       }), LONG)
   }
 
+  for (const protocol of ["share", "consumer"]) {
+    it.live(
+      `misses the first records of a flow without a ledger that began later (${protocol})`,
+      () =>
+        Effect.gen(function*() {
+          const world = yield* makeFlowWorld({
+            "group.protocol": protocol,
+            "delivery.guarantee": "at-least-once",
+            ...LATEST
+          })
+          world.east.createTopic("orders")
+          world.append("orders", 0, "old", "older")
+          yield* world.runAs({}, caughtUp)
+          yield* mirrorEach(world, {}, "first", "second")
+          assert.deepStrictEqual(found(yield* verified(world)), { equal: true, leftOut: 0, lost: [] })
+          lose(world, "first")
+          assert.deepStrictEqual(found(yield* verified(world)), { equal: false, leftOut: 0, lost: [2] })
+        }),
+      LONG
+    )
+  }
+
   it.live("misses what a target topic held that was made anew", () =>
     Effect.gen(function*() {
       const world = yield* makeFlowWorld({ "group.protocol": "consumer", ...LATEST })
@@ -189,6 +211,26 @@ describe("verify, where auto.offset.reset is not earliest or was not,", () => {
       assert.deepStrictEqual(found(yield* verified(world)), { equal: false, leftOut: 0, lost: [1] })
     }), LONG)
 })
+
+it.live(
+  "verify does not hold what the ledger has of a deleted topic against the one that has its name now",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeFlowWorld({ "group.protocol": "consumer", "on.topic.recreated": "new-topic" })
+      world.east.createTopic("orders")
+      yield* mirrorEach(world, {}, "a", "b", "c")
+      yield* removeTopic(world.east, "orders")
+      world.east.createTopic("orders")
+      yield* mirrorEach(world, {}, "first")
+      world.append("orders", 0, "later", "still later")
+      assert.deepStrictEqual(found(yield* verified(world, { "group.id": "new" })), {
+        equal: true,
+        leftOut: 2,
+        lost: []
+      })
+    }),
+  LONG
+)
 
 it.live("verify says so where the ledger cannot be read", () =>
   Effect.gen(function*() {
