@@ -171,11 +171,13 @@ const unexplained = (
   { ran, there }: { readonly ran: boolean; readonly there: ReadonlyMap<string, TopicMetadata> }
 ) =>
   Effect.gen(function*() {
-    // This flow's own notes tell of a source topic that was made anew only where the flow is not new as a whole.
-    const writers = others.filter(({ name }) => ran || name !== flow.name).flatMap((other) => other.writers)
-    const left = topics.filter((topic) =>
-      !writers.some(({ sourceId, target }) => target === topic.target && isAnotherTopic(sourceId, topic.sourceId))
-    )
+    const isExplainedBy = (topic: MirroredTopic, { name, writers }: OtherFlow): boolean => {
+      const ids = writers.filter(({ target }) => target === topic.target).map(({ sourceId }) => sourceId)
+      // Where this flow has met the present topic and has no position at all, it did so with another group.
+      if (name === flow.name && !ran && ids.includes(topic.sourceId)) return false
+      return ids.some((id) => isAnotherTopic(id, topic.sourceId))
+    }
+    const left = topics.filter((topic) => !others.some((other) => isExplainedBy(topic, other)))
     if (topics.length === 0) return { strange: [], back: [] }
     const filledBack = new Set(
       (yield* flowsOn(source)).flatMap((one) => one.writers).map(({ sourceId, target }) => `${sourceId} ${target}`)

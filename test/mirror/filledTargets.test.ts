@@ -8,6 +8,7 @@ import { fetch } from "../../src/wire/messages/fetch.ts"
 import { ZERO_UUID } from "../../src/wire/schema.ts"
 import type { Plain } from "../kit/configFile.ts"
 import { type FlowWorld, makeFlowWorld, valuesOf } from "./flowWorld.ts"
+import { removeTopic } from "./removeTopic.ts"
 
 const LONG = { timeout: 90_000 }
 const RENAMED = { name: "renamed", "group.id": "renamed" }
@@ -225,15 +226,31 @@ describe("records of a target topic that nobody knows of", () => {
         assert.deepStrictEqual(yield* ran(world, second), [])
         assert.deepStrictEqual(world.values("all"), ["a", "b"])
 
-        const source = yield* world.east.cluster("admin")
-        yield* source.request({ kind: "controller" }, deleteTopics, {
-          topics: [{ name: "orders", topicId: ZERO_UUID }],
-          timeoutMs: 1_000
-        })
+        yield* removeTopic(world.east, "orders")
         world.east.createTopic("orders")
         world.append("orders", 0, "c")
         assert.deepStrictEqual(yield* ran(world, { topics: ["orders"] }), [])
         assert.deepStrictEqual(world.values("all"), ["a", "b", "c"])
+      }),
+    LONG
+  )
+
+  it.live(
+    "are no news without a ledger either, where a flow's only topic was made anew",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeFlowWorld({ "delivery.guarantee": "at-least-once" })
+        world.east.createTopic("orders")
+        world.append("orders", 0, "a")
+        yield* world.runAs({}, ONCE)
+        yield* removeTopic(world.east, "orders")
+        world.east.createTopic("orders")
+        world.append("orders", 0, "b")
+        assert.deepStrictEqual(yield* checked(world, {}), SILENT)
+        assert.deepStrictEqual(yield* ran(world, {}), [])
+        assert.deepStrictEqual(world.values("east.orders"), ["a", "b"])
+        // The new one is there now, too, and another group would mirror it again.
+        assert.match((yield* checked(world, { "group.id": "new" })).warnings.join(), /^1 target topic holds records/)
       }),
     LONG
   )
