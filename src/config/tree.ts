@@ -137,10 +137,13 @@ const syntaxWords = (message: string): string => {
     .replace(/[.:\s]+$/, "")
 }
 
+const UNQUOTED = "; between { } or [ ] a value with ${...} needs quotes around it"
+
 /** Reads the text; problems instead of a tree when it is not valid YAML. Never throws. */
 export const readTree = (text: string): { readonly tree: SourceTree; readonly problems: ReadonlyArray<Problem> } => {
   const counter = new LineCounter()
-  const document = parseDocument(text.replace(/^\uFEFF/, ""), {
+  const yaml = text.replace(/^\uFEFF/, "")
+  const document = parseDocument(yaml, {
     intAsBigInt: true,
     lineCounter: counter,
     prettyErrors: false,
@@ -148,7 +151,8 @@ export const readTree = (text: string): { readonly tree: SourceTree; readonly pr
   })
   const syntaxAt = (offset: number, words: string): Problem => {
     const { line, col } = counter.linePos(offset)
-    return problem("", `is not valid YAML at line ${line}, column ${col}: ${words}`, { line })
+    const hint = yaml.startsWith("${", offset - 1) ? UNQUOTED : ""
+    return problem("", `is not valid YAML at line ${line}, column ${col}: ${words}${hint}`, { line })
   }
   // The first one: what follows is mostly its consequence, and a file that is no YAML at all has one in each line.
   const [first] = [...document.errors, ...document.warnings].sort((a, b) => a.pos[0] - b.pos[0])

@@ -27,6 +27,15 @@ describe("a file that is not YAML", () => {
     })
   }
 
+  it("is told to quote a reference that stands between brackets", () => {
+    for (
+      const text of ["a: { b: ${env:B} }", "a: [${env:B}]", "a: { b: x${file:p:k}, c: 1 }", "a: [x,\n  ${env:B}:9092]"]
+    ) {
+      assert.match(readTree(text).problems[0]?.what ?? "", /needs quotes/, text)
+    }
+    assert.notMatch(readTree("a: { b: c{d} }").problems[0]?.what ?? "", /needs quotes/)
+  })
+
   it.effect("is reported for its syntax alone", () =>
     Effect.gen(function*() {
       const { problems } = yield* loadText("clusters: {\n")
