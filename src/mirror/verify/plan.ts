@@ -16,7 +16,7 @@ import type { Edge, VerifyOptions } from "./options.ts"
 import { between } from "./owed.ts"
 import { type Sides, sinceBegun, type SourcePart, type TargetPart, type Unit } from "./places.ts"
 import { settle, type Settled, settledTarget } from "./settle.ts"
-import { partitionIndexes, partitionName } from "../../wire/partitionName.ts"
+import { partitionIndexes, partitionName, topicIn } from "../../wire/partitionName.ts"
 
 type Offsets = ReadonlyMap<string, number>
 
@@ -156,6 +156,8 @@ export interface Planned {
   readonly sourceCompacted: Sides["sourceCompacted"]
   /** Records of the source that the mirror has not come to, left out. */
   readonly tail: number
+  /** The source's topics that they are in. */
+  readonly tailTopics: ReadonlyArray<string>
   readonly isUnknown: Settled["isUnknown"]
   readonly isLedgerUnread: Settled["isLedgerUnread"]
 }
@@ -183,15 +185,15 @@ export const plan = (planning: Planning): Effect.Effect<Planned, WireError> =>
       return described?.ok === true &&
         described.settings.some(({ name, value }) => name === "cleanup.policy" && (value ?? "").includes("compact"))
     }
-    const tail = [...settled.owed].reduce((sum, [name, { to, unsettled }]) => {
+    const tails = [...settled.owed].map(([name, { to, unsettled }]) => {
       const [start, end] = [starts.get(name) ?? 0, settled.ends.get(name) ?? 0]
-      return start >= end
-        ? sum
-        : sum + end - Math.max(to, start) + size(intersect(unsettled, between(start, end)))
-    }, 0)
+      const offsets = start >= end ? 0 : end - Math.max(to, start) + size(intersect(unsettled, between(start, end)))
+      return { name, offsets }
+    }).filter(({ offsets }) => offsets > 0)
     return {
       units: unitsOf(parts, isRouted(flow)),
-      tail,
+      tail: tails.reduce((sum, { offsets }) => sum + offsets, 0),
+      tailTopics: [...new Set(tails.map(({ name }) => topicIn(name)))],
       isUnknown: settled.isUnknown,
       isLedgerUnread: settled.isLedgerUnread,
       sourceCompacted: (topic) => Effect.succeed(compacted(topic)),

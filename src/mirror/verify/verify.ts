@@ -5,6 +5,7 @@
 import { Effect, type Scope } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { counted } from "../../wire/counted.ts"
+import { listed } from "../filledTargets.ts"
 import { connectFlow } from "../flowSetup.ts"
 import { placesNow } from "../placesNow.ts"
 import { returns } from "../returning.ts"
@@ -69,7 +70,7 @@ const unread = (unit: Unit, problem: string): ReadonlyArray<VerifiedPartition> =
 const notesOf = (
   flow: ResolvedFlow,
   options: VerifyOptions,
-  { isLedgerUnread, isUnknown, tail }: Planned
+  { isLedgerUnread, isUnknown, tail, tailTopics }: Planned
 ): ReadonlyArray<string> => [
   ...(isLedgerUnread
     ? [`the flow's ledger, if it has one, cannot be read: only group ${flow.groupId} says what must be on the target`]
@@ -80,7 +81,11 @@ const notesOf = (
     ]
     : []),
   ...(tail > 0
-    ? [`the mirror stands still ${counted(tail, "offset")} before the source's ends: that much is left out`]
+    ? [
+      `the mirror stands still ${counted(tail, "offset")} before the source's ends (${
+        listed(tailTopics)
+      }): that much is left out`
+    ]
     : []),
   ...(flow.transforms.length > 0
     ? [

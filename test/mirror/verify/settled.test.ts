@@ -67,6 +67,15 @@ describe("verify, where the group says less than the ledger,", () => {
       }), LONG)
   }
 
+  it.live("names the topics that the mirror has not finished, and no others", () =>
+    Effect.gen(function*() {
+      const world = yield* makeFlowWorld({ "group.protocol": "consumer" })
+      for (const topic of ["orders", "payments"]) world.east.createTopic(topic, { partitions: 2 })
+      yield* mirrorEach(world, {}, "first")
+      for (const partition of [0, 1]) world.append("payments", partition, "later")
+      assert.match((yield* verified(world)).notes.join(), /2 offsets before the source's ends \(payments\)/)
+    }), LONG)
+
   it.live("does not count what the source has removed as not mirrored yet", () =>
     Effect.gen(function*() {
       const world = yield* makeFlowWorld({ "group.protocol": "consumer" })
