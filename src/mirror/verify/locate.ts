@@ -173,9 +173,6 @@ export const locate = (sides: Sides, part: SourcePart, target: TargetPart): Effe
       // A marker, or a record that is dropped, where the source begins does not make the target begin later.
       const lacks = zone === null ? [] : yield* watch(sides.source, { ...part, to: zone.first }, source, 1, "first")
       if (zone !== null && lacks.length > 0) {
-        if (target.from === 0 && part.noted !== null && part.noted < zone.first) {
-          return yield* locateEnd(sides, sinceBegun({ ...part, begins: part.noted }), target, { source: 0, target: 0 })
-        }
         const note = `the target begins with the source's offset ${zone.first}: what lies before is not compared`
         const moved = { ...part, from: Math.min(zone.first, part.to), notes: [...part.notes, note] }
         return yield* locateEnd(sides, moved, target, { source: target.from > 0 ? edge(zone) : 0, target: 0 })

@@ -23,8 +23,6 @@ export interface Said {
 export interface Owed {
   /** The first offset that was to be mirrored; null: only the target's first records tell. */
   readonly begins: number | null
-  /** It is no later than this, even where only the target tells it; null: nobody knows. */
-  readonly noted: number | null
   /** Below this all must be mirrored, but for `unsettled`. */
   readonly to: number
   /** What the mirror has not settled, though it has settled later ones: a share group goes out of turn. */
@@ -50,5 +48,5 @@ export const owedOf = (said: Said): Owed => {
   const from = Math.min(said.end, Math.max(said.position, begins ?? 0))
   const ahead = intersect(said.done, between(from, said.end))
   const to = (ahead.at(-1)?.last ?? from - 1) + 1
-  return { begins, noted: said.noted, to, unsettled: subtract(between(from, to), ahead) }
+  return { begins, to, unsettled: subtract(between(from, to), ahead) }
 }

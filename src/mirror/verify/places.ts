@@ -15,8 +15,6 @@ export interface SourcePart extends PartitionRange {
   readonly logStart: number
   /** The first offset that was to be mirrored (auto.offset.reset); null: only the target's first records tell. */
   readonly begins: number | null
-  /** Where it was to begin when the flow met it: it may have begun before, but owes all from there on; null: nobody knows. */
-  readonly noted: number | null
   readonly targetTopic: string
   readonly chain: TransformChain | null
   /** The target's cluster id, where records are marked with what they came through; null: they are not. */

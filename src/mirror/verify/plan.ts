@@ -68,8 +68,7 @@ const sourcePart = (planning: Planning, topic: MirroredTopic, partition: number,
   const name = partitionName(topic.source, partition)
   const start = ends.starts.get(name) ?? 0
   const optionalTo = ends.optional.get(name) ?? start
-  const { begins, noted, to: owedTo, unsettled } = ends.owed.get(name) ??
-    { begins: 0, noted: 0, to: start, unsettled: [] }
+  const { begins, to: owedTo, unsettled } = ends.owed.get(name) ?? { begins: 0, to: start, unsettled: [] }
   const required = Math.max(start, owedTo)
   const from = Math.min(Math.max(start, ends.from(name) ?? start), required)
   const to = Math.max(from, Math.min(required, ends.to(name) ?? required))
@@ -84,7 +83,6 @@ const sourcePart = (planning: Planning, topic: MirroredTopic, partition: number,
     unsettled: intersect(unsettled, between(from, to)),
     logStart: start,
     begins,
-    noted,
     targetTopic: topic.target,
     chain: marks ? withProvenance(chain, clusters, () => {}) : chain,
     through: marks ? clusters.targetId : null,

@@ -72,7 +72,6 @@ const verified = (one: Case): Effect.Effect<VerifiedPartition> =>
       unsettled: [],
       logStart: one.removed ?? 0,
       begins: one.unnoted === true ? null : 0,
-      noted: null,
       targetTopic: "east.orders",
       chain: one.chain ?? null,
       through: null,

@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { sharePartitionKey } from "../../../src/embedded/model/shareGroup.ts"
 import { newSharePartition } from "../../../src/embedded/model/sharePartition.ts"
+import { moveGroup } from "../../../src/mirror/control/groups.ts"
 import type { VerifiedFlow } from "../../../src/mirror/verify/report.ts"
 import { verifyService } from "../../../src/mirror/verify/verify.ts"
 import { ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
@@ -187,27 +188,28 @@ describe("verify, where auto.offset.reset is not earliest or was not,", () => {
       }), LONG)
   }
 
-  for (const protocol of ["share", "consumer"]) {
-    it.live(
-      `misses the first records of a flow without a ledger that began later (${protocol})`,
-      () =>
-        Effect.gen(function*() {
-          const world = yield* makeFlowWorld({
-            "group.protocol": protocol,
-            "delivery.guarantee": "at-least-once",
-            ...LATEST
-          })
-          world.east.createTopic("orders")
-          world.append("orders", 0, "old", "older")
-          yield* world.runAs({}, caughtUp)
-          yield* mirrorEach(world, {}, "first", "second")
-          assert.deepStrictEqual(found(yield* verified(world)), { equal: true, leftOut: 0, lost: [] })
-          lose(world, "first")
-          assert.deepStrictEqual(found(yield* verified(world)), { equal: false, leftOut: 0, lost: [2] })
-        }),
-      LONG
-    )
-  }
+  it.live(
+    "does not ask, without a ledger, for what came between meeting the topic and the group's beginning",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeFlowWorld({
+          "group.protocol": "consumer",
+          "delivery.guarantee": "at-least-once",
+          ...LATEST
+        })
+        world.east.createTopic("orders")
+        world.append("orders", 0, "old")
+        yield* world.runAs({}, caughtUp)
+        // As on a busy source, where the end moves on while the group is joined.
+        world.append("orders", 0, "meanwhile")
+        const begun = { topic: "orders", partition: 0, offset: 2, metadata: "" }
+        yield* moveGroup(yield* world.east.cluster("admin"), "flow", "consumer", [begun])
+        yield* mirrorEach(world, {}, "first")
+        assert.deepStrictEqual(world.values("east.orders"), ["first"])
+        assert.deepStrictEqual(found(yield* verified(world)), { equal: true, leftOut: 0, lost: [] })
+      }),
+    LONG
+  )
 
   it.live("misses what a target topic held that was made anew", () =>
     Effect.gen(function*() {
