@@ -155,7 +155,6 @@ const pemIdentity = (
   key: Pem
 ): SecureContextOptions => {
   const wrong = (setting: string, allowed: string) => wrongSetting(setting, settings[setting], allowed)
-  checkCertificates(settings, cert)
   const ofCert = refusal({ ...suites, cert: cert.text })
   if (ofCert !== null) throw wrong(cert.setting, `a certificate that OpenSSL accepts (${ofCert})`)
   // Without a password OpenSSL would ask for one at the terminal.

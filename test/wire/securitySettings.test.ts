@@ -166,6 +166,13 @@ describe("security settings", () => {
     ])
   })
 
+  it.effect("take a key store in which an old certificate is commented out", () =>
+    Effect.gen(function*() {
+      const old = readFileSync(other.certificateFile, "utf8").replaceAll(/^(?=.)/gm, "# ")
+      const location = file("commented.pem", old + readFileSync(one.file, "utf8"))
+      assert.isNotNull((yield* parseSecurity({ "security.protocol": "SSL", "ssl.keystore.location": location })).tls)
+    }))
+
   it.effect("take a short key only where the suites lower the security level", () =>
     Effect.gen(function*() {
       const short = authority.issue({ name: "short", bits: 1024 })
