@@ -156,9 +156,3 @@ export const checkClientSettings = (written: ReadonlyArray<WrittenSetting>, scop
   }
   return { values: Object.fromEntries(values), problems, warnings }
 }
-
-/** For logs: the same settings with secrets hidden. */
-export const redactSettings = (values: Readonly<Record<string, string>>): Readonly<Record<string, string>> =>
-  Object.fromEntries(
-    Object.entries(values).map(([name, value]) => [name, isSecretSetting(name) ? "<redacted>" : value])
-  )

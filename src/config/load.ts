@@ -7,7 +7,7 @@
 import { Effect, Result } from "effect"
 import { dirname, resolve } from "node:path"
 import { adminSettings, sourceSettings, targetSettings } from "./clients.ts"
-import { isSecretSetting, parseClientConfig, type SettingsError } from "../wire/settings.ts"
+import { HIDDEN, isSecretSetting, parseClientConfig, type SettingsError } from "../wire/settings.ts"
 import { parseSecurity } from "../wire/security.ts"
 import { resolveFile } from "./file.ts"
 import { type ConfigError, failWith, type Problem, problem } from "./problems.ts"
@@ -40,7 +40,7 @@ interface ForTheWire {
 /** What the connection layer says of settings: certificates that are not there, a JAAS line that it cannot read. */
 const checkByWire = ({ settings, pathOf }: ForTheWire): Effect.Effect<ReadonlyArray<Problem>> => {
   const asProblem = (error: SettingsError): Problem => {
-    const value = isSecretSetting(error.key)
+    const value = isSecretSetting(error.key) || error.value === HIDDEN
       ? "is not usable"
       : error.value === "" || error.value === "not set"
       ? "is missing"

@@ -1,9 +1,10 @@
 /**
  * What is wrong with a configuration, as data and in words. All problems of a file are reported together.
  *
- * Guarantee: no secret is in a problem's text: `shown` replaces the value of a secret key, and long values are cut.
+ * Guarantee: no secret is in a problem's text: `shown` replaces the value of a secret setting and any private key, and long values are cut.
  */
 import { Effect, Schema } from "effect"
+import { holdsPrivateKey } from "../wire/settings.ts"
 
 export const ProblemSchema = Schema.Struct({
   /** "flows[0].topics"; "" for the file as a whole. */
@@ -40,7 +41,7 @@ const MAX_SHOWN = 80
 
 /** A value as it may be shown. */
 export const shown = (value: unknown, secret: boolean): string => {
-  if (secret) return "<redacted>"
+  if (secret || holdsPrivateKey(value)) return "<redacted>"
   if (value === null || value === undefined) return "empty"
   if (typeof value === "bigint") return String(value)
   if (typeof value === "object") {

@@ -9,7 +9,7 @@
 import type { ControlSettings } from "./controlSettings.ts"
 import type { OffsetSettings } from "./offsetSettings.ts"
 
-/** Kafka's own setting names to values, as text. Secrets are in here: log it only through `redactSettings`. */
+/** Kafka's own setting names to values, as text. Secrets are in here: never log it. */
 export type ClientSettingValues = Readonly<Record<string, string>>
 
 export interface ResolvedCluster {

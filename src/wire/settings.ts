@@ -10,7 +10,7 @@ import { Effect, Schema } from "effect"
 export type SettingValue = string | number | boolean
 export type ClientSettings = Readonly<Record<string, SettingValue>>
 
-/** A setting that cannot be used. `value` is "(hidden)" where the key is a secret. */
+/** A setting that cannot be used. `value` is `HIDDEN` where it is a secret. */
 export class SettingsError extends Schema.TaggedError<SettingsError>()("SettingsError", {
   key: Schema.String,
   value: Schema.String,
@@ -26,9 +26,19 @@ const SECRET = /password|passphrase|secret|jaas\.config|keystore\.key$|key\.pem$
 /** Whether the value of this setting must never be shown: passwords, keys, tokens, JAAS lines. */
 export const isSecretSetting = (name: string): boolean => SECRET.test(name.toLowerCase())
 
+/** Whether a value must never be shown, under whichever name: a key is easily pasted where a certificate or a path belongs. */
+export const holdsPrivateKey = (value: unknown): boolean => typeof value === "string" && value.includes("PRIVATE KEY")
+
+/** What a SettingsError has in place of a secret. */
+export const HIDDEN = "(hidden)"
+
 /** The error for a value, hidden where it is secret and cut where it is long. */
 export const wrongSetting = (key: string, value: SettingValue | undefined, allowed: string): SettingsError => {
-  const shown = value === undefined ? "not set" : isSecretSetting(key) ? "(hidden)" : String(value)
+  const shown = value === undefined
+    ? "not set"
+    : isSecretSetting(key) || holdsPrivateKey(value)
+    ? HIDDEN
+    : String(value)
   return new SettingsError({ key, value: shown.length > 200 ? `${shown.slice(0, 200)}...` : shown, allowed })
 }
 
