@@ -59,7 +59,7 @@ export interface LaneParts<E> {
 export const TWICE = "delivered twice: the other delivery of these records is being written"
 export const BEHIND = "a batch before it in the target partition is not taken"
 export const ABORTED = "the transaction it was to be in had to be aborted"
-export const UNDECIDED = "another lane's transaction over these records is not decided yet"
+export const UNDECIDED = "an earlier transaction over these records is not decided yet"
 
 /** Between two tries of held work, milliseconds: doubling, with this floor and ceiling. */
 export const RETRY_FLOOR_MS = 1_000
@@ -160,7 +160,7 @@ export const hold = <E>(lane: LaneContext<E>, item: Pending) =>
     yield* pause(lane, item.delivery)
   })
 
-/** Keeps records that another lane's open transaction holds: its end is near, so it is no block yet. */
+/** Keeps records that an open transaction holds, another lane's or an aborted one of its own: its end is near, so it is no block yet. */
 export const holdUndecided = <E>(lane: LaneContext<E>, delivery: Delivery) =>
   Effect.gen(function*() {
     const soon = (yield* nowMs) + UNDECIDED_RETRY_MS

@@ -127,6 +127,17 @@ export const untilBlocked = (
     what: () => `${topic}-${partition} to be blocked; the log ends with\n${mirror.output().slice(-2_000)}`
   })
 
+/** The first reason may be another: a partition also waits for the marker of the transaction that the refusal has aborted. */
+export const untilBlockedBy = (mirror: Onceover, topic: string, partition: number, reason: RegExp): Promise<unknown> =>
+  until(async () => {
+    const found = await partitionOf(mirror, topic, partition)
+    return found?.state === "blocked" && reason.test(found.reason ?? "")
+  }, {
+    timeoutMs: 60_000,
+    what: () =>
+      `${topic}-${partition} to be blocked by ${String(reason)}; the log ends with\n${mirror.output().slice(-2_000)}`
+  })
+
 /** Compares a topic with its mirror as soon as nothing is missing; the rest of the comparison is for the caller to judge. */
 export const untilMirrored = async (
   source: Bootstrap,
