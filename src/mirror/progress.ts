@@ -10,7 +10,7 @@ import { type RangeSet, union } from "../wire/ranges.ts"
 import { nowMs } from "../wire/retry.ts"
 import { bothEnds, type Ends, nothingUndone } from "./control/ends.ts"
 import { type LogOffsets, reachableEnds, reachableStarts } from "./control/logOffsets.ts"
-import { groupProgress, type Progress, type ProgressMap, shareProgress } from "./control/offsets.ts"
+import { type Progress, type ProgressMap, progressIn } from "./control/offsets.ts"
 import type { MirroredTopic } from "./control/topics.ts"
 import { TailWatch } from "./emptyTail.ts"
 import type { GapWatch, SourceGap } from "./gaps.ts"
@@ -19,7 +19,7 @@ import type { Hopeless, Repairs } from "./repair/repairs.ts"
 import type { Log } from "./report.ts"
 import type { FlowState } from "./state.ts"
 import type { EndNow, Truncation, TruncationWatch } from "./truncation.ts"
-import { partitionIndexes, partitionName, partitionNames, topicIn } from "../wire/partitionName.ts"
+import { nameOfPlace, partitionIndexes, partitionName, partitionNames, topicIn } from "../wire/partitionName.ts"
 
 export interface ProgressParts {
   readonly cluster: Cluster
@@ -59,10 +59,7 @@ const withOwn = (state: FlowState, found: ProgressMap): ProgressMap =>
 const progressOf = (
   parts: ProgressParts,
   topics: ReadonlyArray<MirroredTopic>
-): Effect.Effect<ProgressMap, WireError> =>
-  parts.mode === "share"
-    ? shareProgress(parts.cluster, parts.groupId, topics)
-    : groupProgress(parts.cluster, parts.groupId, topics)
+): Effect.Effect<ProgressMap, WireError> => progressIn(parts.mode, parts.cluster, parts.groupId, topics)
 
 const endsOf = (parts: ProgressParts): Effect.Effect<Ends, WireError> =>
   bothEnds(parts.cluster, parts.topics(), parts.committed)
@@ -109,8 +106,7 @@ const tellTruncations = (
 ): Effect.Effect<void, WireError> =>
   Effect.gen(function*() {
     if (truncations === null) return
-    const nameOf = ({ partition, topic }: EndNow): string => partitionName(topic, partition)
-    const positionOf = (end: EndNow): number => Math.max(found.get(nameOf(end))?.position ?? 0, doneEnd(end))
+    const positionOf = (end: EndNow): number => Math.max(found.get(nameOfPlace(end))?.position ?? 0, doneEnd(end))
     const ends = topics.flatMap(({ partitions, source, sourceId }) =>
       partitionIndexes(partitions).map((partition): EndNow => ({
         topic: source,
@@ -127,7 +123,7 @@ const tellTruncations = (
     const names = new Set(above.map(({ topic }) => topic))
     const again = yield* reachableEnds(cluster, topics.filter(({ source }) => names.has(source)), false)
     for (const end of above) {
-      const highWatermark = again.found.get(nameOf(end))
+      const highWatermark = again.found.get(nameOfPlace(end))
       const cut = highWatermark === undefined
         ? null
         : yield* truncations.above({ ...end, highWatermark }, positionOf(end))

@@ -5,7 +5,7 @@ import type { Cluster } from "../wire/cluster.ts"
 import type { WireError } from "../wire/errors.ts"
 import { partitionIndexes, partitionName } from "../wire/partitionName.ts"
 import { reachableEnds } from "./control/logOffsets.ts"
-import { groupProgress, type Progress, shareProgress } from "./control/offsets.ts"
+import { type Progress, progressIn } from "./control/offsets.ts"
 import type { MirroredTopic } from "./control/topics.ts"
 import { doneBefore, ledgerOf } from "./ledger/otherFlows.ts"
 
@@ -37,8 +37,7 @@ export const readBefore = (
   Effect.gen(function*() {
     // Before the group is asked: what comes in between must not look as if it were done.
     const ends = (yield* reachableEnds(source, topics, false)).found
-    const asked = flow.groupProtocol.value === "share" ? shareProgress : groupProgress
-    const progress = yield* asked(source, flow.groupId, topics)
+    const progress = yield* progressIn(flow.groupProtocol.value, source, flow.groupId, topics)
     const byGroup: ReadBefore = ({ partitions, source: name }) =>
       partitionIndexes(partitions).map((partition) => {
         const at = partitionName(name, partition)

@@ -4,6 +4,7 @@
  * other processes.
  */
 import { Effect } from "effect"
+import type { GroupProtocol } from "../../config/types.ts"
 import { parseCommitMetadata } from "../../group/commitMetadata.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { GROUP_ID_NOT_FOUND } from "../../wire/errorCodes.ts"
@@ -130,3 +131,11 @@ export const groupProgress = (
     }),
     { destination: { kind: "group", key: groupId } }
   )
+
+/** `shareProgress` or `groupProgress`, by the kind of the group. */
+export const progressIn = (
+  mode: GroupProtocol,
+  source: Cluster,
+  groupId: string,
+  topics: ReadonlyArray<MirroredTopic>
+): Effect.Effect<ProgressMap, WireError> => (mode === "share" ? shareProgress : groupProgress)(source, groupId, topics)

@@ -13,7 +13,7 @@ import { type GroupOffset, type GroupSyncOptions, syncGroups } from "../control/
 import type { Leadership } from "../control/leader.ts"
 import type { ControlLog } from "../control/controlLog.ts"
 import { countsOf, endOffsets, logsOf, reachableStarts } from "../control/logOffsets.ts"
-import { groupProgress, shareProgress } from "../control/offsets.ts"
+import { progressIn } from "../control/offsets.ts"
 import { listed } from "../control/missingRights.ts"
 import { unwritable } from "../control/rights.ts"
 import type { ControlTask, TaskReport } from "../control/tasks.ts"
@@ -74,12 +74,9 @@ const adopted = ({ clusters, flow, topics }: FlowOffsetsOptions): Effect.Effect<
   Effect.gen(function*() {
     const list = topics()
     const { source, target } = clusters
-    const progress = yield* flow.groupProtocol.value === "share"
-      ? shareProgress(source, flow.groupId, list)
-      : groupProgress(source, flow.groupId, list)
+    const progress = yield* progressIn(flow.groupProtocol.value, source, flow.groupId, list)
     const begun = list.filter((topic) =>
-      partitionNames(topic.source, topic.partitions).map((at) => progress.get(at)?.position ?? 0)
-        .some((position) => position > 0)
+      partitionNames(topic.source, topic.partitions).some((at) => (progress.get(at)?.position ?? 0) > 0)
     )
     if (begun.length === 0) return []
     const there = yield* target.retrying(target.topics(begun.map((topic) => topic.target)))

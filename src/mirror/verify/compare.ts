@@ -4,7 +4,7 @@ import { counted } from "../../wire/counted.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { contains, size } from "../../wire/ranges.ts"
 import { bucketOf, BUCKETS, RecordHasher, Sums } from "./digest.ts"
-import { expect, type Tally } from "./expected.ts"
+import { readExpected, type Tally } from "./expected.ts"
 import { explain, type Judged } from "./explain.ts"
 import { locate } from "./locate.ts"
 import { pinpoint } from "./pinpoint.ts"
@@ -35,15 +35,12 @@ const sumSource = (
   Effect.gen(function*() {
     const pass: FirstPass = { expected: new Map(), tally: { filtered: 0, failed: 0 } }
     for (const part of parts) {
-      yield* readRange(sides.source, part, (records) => {
-        const done = expect(part, records, pass.tally, (topic, record) => {
-          if (contains(part.unsettled, record.offset)) return
-          const hasher = hasherOf(topic)
-          hasher.hash(record)
-          sumsOf(pass.expected, topic).add(bucketOf(hasher.words), hasher.words)
-        })
-        return done instanceof Promise ? done.then(() => true) : true
-      })
+      yield* readExpected(sides.source, part, (topic, record) => {
+        if (contains(part.unsettled, record.offset)) return
+        const hasher = hasherOf(topic)
+        hasher.hash(record)
+        sumsOf(pass.expected, topic).add(bucketOf(hasher.words), hasher.words)
+      }, pass.tally)
     }
     return pass
   })

@@ -1,8 +1,11 @@
 /** What the mirror makes of a source record: the same transforms that the lanes apply, and the mark of where it is from. */
+import type { Effect } from "effect"
 import type { Rec } from "../../wire/batch/records.ts"
+import type { WireError } from "../../wire/errors.ts"
 import { asItWas } from "../provenance.ts"
 import type { TransformOutcome } from "../transforms/transform.ts"
 import type { SourcePart } from "./places.ts"
+import { type Reading, readRange } from "./rangeReader.ts"
 
 /** Records that are not expected on the target. */
 export interface Tally {
@@ -62,3 +65,15 @@ export const expect = (
     take(outcome as TransformOutcome, (sent[i] as Rec).offset, tally, use)
   }
 }
+
+/** Reads all of a part and gives each record that is to be on the target. Fails as `readRange` does. */
+export const readExpected = (
+  source: Reading,
+  part: SourcePart,
+  use: Use,
+  tally: Tally = { filtered: 0, failed: 0 }
+): Effect.Effect<void, WireError> =>
+  readRange(source, part, (records) => {
+    const done = expect(part, records, tally, use)
+    return done instanceof Promise ? done.then(() => true) : true
+  })

@@ -8,7 +8,7 @@ import type { Rec } from "../../wire/batch/records.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { contains } from "../../wire/ranges.ts"
 import { bucketOf, hashName, leafOf, LEAVES, RecordHasher, Sums } from "./digest.ts"
-import { expect, type Use } from "./expected.ts"
+import { readExpected, type Use } from "./expected.ts"
 import { type Candidate, type Matched, matchRecords, type Parts } from "./match.ts"
 import type { Place, Sides, SourcePart } from "./places.ts"
 import { lengthOf, readRange } from "./rangeReader.ts"
@@ -41,10 +41,7 @@ const eachExpected = (sides: Sides, place: Place, which: Which, use: Each): Effe
         hasher.hash(record)
         use(record, hasher.words, returned || optional)
       }
-      yield* readRange(sides.source, { ...part, ...boundsOf(part, which) }, (records) => {
-        const done = expect(part, records, { filtered: 0, failed: 0 }, onExpected)
-        return done instanceof Promise ? done.then(() => true) : true
-      })
+      yield* readExpected(sides.source, { ...part, ...boundsOf(part, which) }, onExpected)
     }
   })
 

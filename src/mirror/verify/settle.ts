@@ -19,7 +19,7 @@ import type { Notes } from "../control/controlLog.ts"
 import { bothEnds, nothingUndone } from "../control/ends.ts"
 import { beginningOf } from "../control/identities.ts"
 import { endOffsets } from "../control/logOffsets.ts"
-import { groupProgress, type ProgressMap, shareProgress } from "../control/offsets.ts"
+import { progressIn } from "../control/offsets.ts"
 import type { MirroredTopic } from "../control/topics.ts"
 import type { FlowClusters } from "../flowSetup.ts"
 import { ledgerOf } from "../ledger/otherFlows.ts"
@@ -51,15 +51,12 @@ const LOOK_MS = 500
 /** A mirror that does not move for so long does not run, or is stuck: nothing to wait for. */
 const STILL_MS = 10_000
 
-const progressOf = ({ clusters: { source }, flow, topics }: Waiting): Effect.Effect<ProgressMap, WireError> =>
-  (flow.groupProtocol.value === "share" ? shareProgress : groupProgress)(source, flow.groupId, topics)
-
 /** How far the group has come below `ends`: the end where it has passed it. Null: it says nothing. */
 const reached = (waiting: Waiting, ends: Offsets): Effect.Effect<Offsets | null, WireError> =>
   Effect.gen(function*() {
     const { clusters: { source }, committed, flow: { groupId, groupProtocol: { value: mode } }, topics } = waiting
     const before = mode === "share" ? yield* bothEnds(source, topics, committed) : null
-    const found = yield* progressOf(waiting)
+    const found = yield* progressIn(mode, source, groupId, topics)
     const after = mode === "share" ? yield* bothEnds(source, topics, committed) : null
     // A group without a position: one that has just been joined is waited for.
     if (found.size === 0 && !(yield* isAtWork(source, groupId))) return null

@@ -8,7 +8,7 @@ import { Effect } from "effect"
 import type { Rec } from "../../wire/batch/records.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { hashName, RecordHasher } from "./digest.ts"
-import { expect } from "./expected.ts"
+import { readExpected } from "./expected.ts"
 import { type Candidate, matchRecords } from "./match.ts"
 import type { Pinpointed } from "./pinpoint.ts"
 import type { Place, Sides, TargetPart } from "./places.ts"
@@ -43,11 +43,8 @@ const surplusOutside = (
       })
     }
     for (const part of ours) {
-      yield* readRange(sides.source, part, (records) => {
-        const done = expect(part, records, { filtered: 0, failed: 0 }, (topic, record) => {
-          if (topic === targetTopic) count(record, -1)
-        })
-        return done instanceof Promise ? done.then(() => true) : true
+      yield* readExpected(sides.source, part, (topic, record) => {
+        if (topic === targetTopic) count(record, -1)
       })
     }
     return surplus
