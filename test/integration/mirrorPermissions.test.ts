@@ -9,7 +9,7 @@ import { load, makeRecords } from "../kit/loader.ts"
 import { type Config, type FlowState, type Onceover, startOnceover } from "../kit/onceover.ts"
 import { unique } from "../kit/names.ts"
 import { until } from "../kit/until.ts"
-import { untilBlockedBy } from "./mirrorRun.ts"
+import { untilBlocked } from "./mirrorRun.ts"
 
 const PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule"
 const users = ["mirror", "nogroup", "noread", "nowrite", "nocreate"] as const
@@ -160,12 +160,9 @@ describe("a principal that may not", () => {
     const mirror = await startOnceover({ config: settings })
     try {
       await waitFor("the open topic", mirror, async () => await arrived(`east.${open}`) === 10)
-      await untilBlockedBy(
-        mirror,
-        closed,
-        0,
-        new RegExp(`east\\.${closed}-0 takes no records: TOPIC_AUTHORIZATION_FAILED`)
-      )
+      await untilBlocked(mirror, closed, 0, {
+        reason: new RegExp(`east\\.${closed}-0 takes no records: TOPIC_AUTHORIZATION_FAILED`)
+      })
       await undeny(kafka, "nowrite", [["WRITE", "TOPIC", `east.${closed}`]])
       await waitFor("the topic that was closed", mirror, async () => await arrived(`east.${closed}`) === 10)
     } finally {

@@ -116,26 +116,25 @@ export const partitionOf = async (
     p.topic === topic && p.partition === partition
   )
 
+/**
+ * A test that cares for the `reason` waits for it here. The first may be another: a partition also waits for the marker of the
+ * transaction that a refusal has aborted.
+ */
 export const untilBlocked = (
   mirror: Onceover,
   topic: string,
   partition: number,
-  timeoutMs = 60_000
+  { reason, timeoutMs = 60_000 }: { readonly reason?: RegExp; readonly timeoutMs?: number } = {}
 ): Promise<unknown> =>
-  until(async () => (await partitionOf(mirror, topic, partition))?.state === "blocked", {
-    timeoutMs,
-    what: () => `${topic}-${partition} to be blocked; the log ends with\n${mirror.output().slice(-2_000)}`
-  })
-
-/** The first reason may be another: a partition also waits for the marker of the transaction that the refusal has aborted. */
-export const untilBlockedBy = (mirror: Onceover, topic: string, partition: number, reason: RegExp): Promise<unknown> =>
   until(async () => {
     const found = await partitionOf(mirror, topic, partition)
-    return found?.state === "blocked" && reason.test(found.reason ?? "")
+    return found?.state === "blocked" && (reason === undefined || reason.test(found.reason ?? ""))
   }, {
-    timeoutMs: 60_000,
+    timeoutMs,
     what: () =>
-      `${topic}-${partition} to be blocked by ${String(reason)}; the log ends with\n${mirror.output().slice(-2_000)}`
+      `${topic}-${partition} to be blocked by ${String(reason ?? "anything")}; the log ends with\n${
+        mirror.output().slice(-2_000)
+      }`
   })
 
 /** Compares a topic with its mirror as soon as nothing is missing; the rest of the comparison is for the caller to judge. */

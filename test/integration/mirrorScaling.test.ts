@@ -156,7 +156,7 @@ describe("a share group", () => {
     const second = await start(flowOf("share", topic, group, { "tasks.max": 2, ...lock }))
     await until(async () => await shareMembers(source, group) === 4, { what: "4 members in the group" })
     await stopInOrder(first)
-    await untilBlocked(second, topic, 0, 25_000)
+    await untilBlocked(second, topic, 0, { timeoutMs: 25_000 })
     await raise()
     assertExact(await untilMirrored(source, target, places(topic), [second]), 201)
   })

@@ -7,7 +7,7 @@ import { assertExact, assertOrdered, judge, mirrorUntilCaughtUp } from "../kit/m
 import { mirrorConfig, type Onceover, startOnceover } from "../kit/onceover.ts"
 import { sharedClusters, unique } from "../kit/shared.ts"
 import { until } from "../kit/until.ts"
-import { untilBlockedBy } from "./mirrorRun.ts"
+import { untilBlocked } from "./mirrorRun.ts"
 
 const { source, target } = sharedClusters()
 const codecs: ReadonlyArray<Codec> = ["none", "gzip", "snappy", "lz4", "zstd"]
@@ -189,7 +189,7 @@ for (const mode of ["share", "consumer"] as const) {
           { topic, partition: 0, key: "big", value: "big|".padEnd(50_000, "x") }
         ])
         await load(source, makeRecords({ topic, count: 20, partitions: 2, prefix: "behind" }))
-        await untilBlockedBy(mirror, topic, 0, /refuses the record at offset 10: .*MESSAGE_TOO_LARGE/)
+        await untilBlocked(mirror, topic, 0, { reason: /refuses the record at offset 10: .*MESSAGE_TOO_LARGE/ })
         await until(
           async () => (await judge(source, target, [topic])).target.filter((r) => r.partition === 1).length === 20,
           { timeoutMs: 60_000, what: "partition 1 to go on" }

@@ -73,7 +73,7 @@ describe("records that somebody else took out of the flow's share group", () => 
       const mirror = await running(of)
       assertExact(await untilMirrored(source, target, places(of), started), 300)
       await until(async () => (await repaired(mirror)) === 100, { what: "the metric of repaired records" })
-      assert.match(mirror.output(), /records? that the share group gave up (is|are) mirrored now/)
+      assert.match(mirror.output(), /records that the share group gave up are mirrored now/)
       // Known as done from now on: another start finds nothing.
       await mirror.kill("SIGTERM")
       await mirror.exit()
