@@ -19,6 +19,7 @@ export interface Versions {
   readonly kafkaTested: ReadonlyArray<string>
   /** The ZooKeeper-mode version of the integration tests. */
   readonly kafkaZooKeeper: string
+  readonly apicurio: string
   readonly log4j: string
   readonly mirrorMaker: string
 }
