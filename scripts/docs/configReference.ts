@@ -18,6 +18,8 @@ import {
   ENUM_VALUES
 } from "../../src/config/kafkaSettings.ts"
 import { offsetSettings } from "../../src/config/offsetSettings.ts"
+import { REGISTRY_SETTINGS } from "../../src/config/registrySettings.ts"
+import { schemaSettings } from "../../src/config/schemaSettings.ts"
 import type { SettingInfo, Settings } from "../../src/config/setting.ts"
 import { httpSettings, logSettings, topSettings } from "../../src/config/topSettings.ts"
 import { PREDICATE_TYPES, TRANSFORM_TYPES, type TypeTable } from "../../src/config/transforms.ts"
@@ -176,6 +178,12 @@ ${used((scopes) => scopes.length < 3 && scopes.includes("consumer"))}
 
 ${used((scopes) => scopes.length < 3 && scopes.includes("producer"))}
 
+### Schema registry
+
+These can be set only under a cluster. [Schemas](schemas.md#connecting) explains them.
+
+${listByPrefix(REGISTRY_SETTINGS)}
+
 ### Enumerated values
 
 ${bullets([...ENUM_VALUES, ...FIXED].map(([name, words]) => `\`${name}\`: ${words.join(", ")}`))}
@@ -241,6 +249,7 @@ export const configurationReference = (): string =>
     section("Flows: topics", topicSettings),
     section("Flows: recreated topics, topic configs, ACLs, loops", controlSettings),
     section("Flows: offsets, groups, heartbeats", offsetSettings),
+    section("Flows: schemas", schemaSettings),
     section("Flows: reading the source", readSettings),
     section("Flows: guarantee", guaranteeSettings),
     section("Flows: failed records", errorSettings),

@@ -21,6 +21,7 @@ import {
 } from "./kafkaSettings.ts"
 import { nearest } from "./nearest.ts"
 import { type Problem, problem, formatValue } from "./problems.ts"
+import { REGISTRY_SETTINGS, registrySettingName } from "./registrySettings.ts"
 import { isTreeMap, type Tree } from "./tree.ts"
 
 /** One setting as written in the file. */
@@ -94,7 +95,8 @@ const nestedName = (name: string, value: Tree, known: ReadonlyArray<string>): st
 }
 
 const unknownSetting = (at: WrittenSetting, scope: Scope | null): Problem => {
-  const known = namesOf(scope)
+  if (REGISTRY_SETTINGS.includes(registrySettingName(at.name))) return problem(at.path, "is a setting of a cluster")
+  const known = [...namesOf(scope), ...(scope === null ? REGISTRY_SETTINGS : [])]
   const nested = nestedName(at.name, at.value, known)
   if (nested !== null) return problem(at.path, `is a map; write it as one dotted key: ${nested}`)
   const elsewhere = KAFKA_SETTINGS.get(at.name)
@@ -125,6 +127,12 @@ const checkValue = (setting: KafkaSetting, at: WrittenSetting): Problem | string
   })
 }
 
+/** The value is validated later, by `parseRegistryConnection`. */
+const findRegistrySetting = (written: string): KafkaSetting | undefined => {
+  const name = registrySettingName(written)
+  return REGISTRY_SETTINGS.includes(name) ? { name, type: "text", scopes: [], ignored: null } : undefined
+}
+
 /** Consumer settings that belong to a flow and not to a cluster. */
 const FLOW_ONLY: ReadonlyMap<string, string> = new Map([
   ["group.protocol", "is a setting of a flow, or consumer.group.protocol at top level for all flows"],
@@ -138,15 +146,22 @@ export const checkClientSettings = (written: ReadonlyArray<WrittenSetting>, scop
   const problems: Array<Problem> = []
   const warnings: Array<string> = []
   for (const at of written) {
-    const name = LIBRDKAFKA.get(at.name) ?? at.name
-    const setting = KAFKA_SETTINGS.get(name)
+    const setting = KAFKA_SETTINGS.get(LIBRDKAFKA.get(at.name) ?? at.name) ?? findRegistrySetting(at.name)
+    const name = setting?.name ?? at.name
     const reserved = RESERVED.get(name) ?? whyUnsupported(name, at.value) ?? undefined
     if (reserved !== undefined) problems.push(problem(at.path, reserved))
     else if (setting === undefined || (scope !== null && !setting.scopes.includes(scope))) {
       problems.push(unknownSetting(at, scope))
     } else if (scope === null && FLOW_ONLY.has(name)) problems.push(problem(at.path, FLOW_ONLY.get(name) as string))
     else if (values.has(name)) {
-      problems.push(problem(at.path, `sets ${name} a second time, under librdkafka's name; keep one of the two`))
+      problems.push(
+        problem(
+          at.path,
+          `sets ${name} a second time, under ${
+            KAFKA_SETTINGS.has(name) ? "librdkafka's" : "another"
+          } name; keep one of the two`
+        )
+      )
     } else {
       const value = checkValue(setting, at)
       if (typeof value === "string") values.set(name, value)

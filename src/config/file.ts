@@ -11,6 +11,7 @@ import { checkMappingsBetween } from "./flowChecks.ts"
 import { flowSettings, SHUTDOWN_TIMEOUT_MS } from "./flowSettings.ts"
 import { nearest } from "./nearest.ts"
 import { type Problem, problem, formatValue } from "./problems.ts"
+import { REGISTRY_URL } from "./registrySettings.ts"
 import { parseListen, type Settings } from "./setting.ts"
 import { httpSettings, logSettings, topSettings } from "./topSettings.ts"
 import { isTreeMap, renderPath, type SourceTree, type Tree, type TreeMap } from "./tree.ts"
@@ -228,6 +229,7 @@ export const resolveFile = ({ path, folder, source, root }: FileToResolve): Reso
       source,
       folder,
       aliases: clusters.aliases,
+      registries: clusters.clusters.filter(({ settings }) => REGISTRY_URL in settings).map(({ alias }) => alias),
       workerProtocol: {
         path: "consumer.group.protocol",
         level: "the worker's consumer.group.protocol",

@@ -10,6 +10,7 @@ import { type Scope } from "./kafkaSettings.ts"
 import { parsePattern } from "./pattern.ts"
 import { type Problem, problem, formatValue } from "./problems.ts"
 import { httpSettings, logSettings, topSettings } from "./topSettings.ts"
+import { resolveSchemaSettings } from "./schemaSettings.ts"
 import { normalizeOffsetReset } from "./setting.ts"
 import { type FlowKeys, readTransforms } from "./transforms.ts"
 import { isTreeMap, type Path, renderPath, type SourceTree, type Tree, type TreeMap } from "./tree.ts"
@@ -19,6 +20,8 @@ import { unsupportedMessage } from "./unsupported.ts"
 export interface FlowContext {
   readonly source: SourceTree
   readonly aliases: ReadonlyArray<string>
+  /** The aliases of clusters that have `schema.registry.url`. */
+  readonly registries: ReadonlyArray<string>
   readonly workerProtocol: ProtocolLevel
   readonly shutdownTimeoutMs: number
   /** The directory of the configuration file. */
@@ -174,6 +177,7 @@ const compose = (
   replicationFactor: v["replication.factor"],
   control: resolveControlSettings(v, translatePattern),
   offsets: resolveOffsetSettings(v, translatePattern, v["replication.policy.separator"]),
+  schemas: resolveSchemaSettings(v, translatePattern),
   groupProtocol: protocol,
   groupMembership: v["group.membership"],
   groupId: v["group.id"] ?? defaultGroupId(v.source, v.target),
@@ -238,6 +242,7 @@ export const readFlow = (raw: Tree, index: number, context: FlowContext): ReadFl
     partial: decoded.partial,
     keys,
     aliases: context.aliases,
+    registries: context.registries,
     protocol: protocol.resolved.value,
     consumer: consumer.values,
     transforms: transforms.transforms

@@ -8,6 +8,7 @@ import type { flowSettings } from "./flowSettings.ts"
 import { nearest } from "./nearest.ts"
 import { compilePatterns } from "./pattern.ts"
 import { type Problem, problem, formatValue } from "./problems.ts"
+import { REGISTRY_URL } from "./registrySettings.ts"
 import type { FlowKeys } from "./transforms.ts"
 import type { ClientSettingValues, GroupProtocol, ResolvedFlow, TransformSpec } from "./types.ts"
 
@@ -16,6 +17,7 @@ export interface FlowFacts {
   readonly partial: Partial<Decoded<typeof flowSettings>>
   readonly keys: FlowKeys
   readonly aliases: ReadonlyArray<string>
+  readonly registries: ReadonlyArray<string>
   readonly protocol: GroupProtocol
   readonly consumer: ClientSettingValues
   readonly transforms: ReadonlyArray<TransformSpec>
@@ -133,6 +135,18 @@ const checkGuarantee = ({ partial, keys, protocol, consumer }: FlowFacts): Reado
   return problems
 }
 
+const checkRegistries = ({ aliases, keys, partial, registries }: FlowFacts): ReadonlyArray<Problem> => {
+  const mode = partial["schemas.mode"] ?? "off"
+  return mode === "off" ? [] : [partial.source, partial.target]
+    .filter((alias) => alias !== undefined && aliases.includes(alias) && !registries.includes(alias))
+    .map((alias) =>
+      problem(keys.pathOf("schemas.mode"), `is "${mode}" but clusters.${alias}.${REGISTRY_URL} is not set`)
+    )
+}
+
+/** A record with an unknown schema id is handled like one that a transform fails on. */
+const translatesIds = ({ partial }: Pick<FlowFacts, "partial">): boolean => partial["schemas.mode"] === "translate-ids"
+
 const DEAD_LETTER = "errors.deadletterqueue.topic.name"
 
 const checkDeadLetters = ({ partial, keys, transforms }: FlowFacts): ReadonlyArray<Problem> => {
@@ -150,7 +164,7 @@ const checkDeadLetters = ({ partial, keys, transforms }: FlowFacts): ReadonlyArr
     }
   }
   const hasTransforms = transforms.length > 0 || keys.raw["transforms"] !== undefined
-  if (named && !diverts && !hasTransforms) {
+  if (named && !diverts && !hasTransforms && !translatesIds({ partial })) {
     problems.push(
       problem(
         keys.pathOf(DEAD_LETTER),
@@ -166,20 +180,29 @@ const warningsOf = ({ partial, keys, protocol }: FlowFacts): ReadonlyArray<strin
     keys.raw[key] !== undefined && protocol !== mode
       ? [`${keys.pathOf(key)} has no effect: group.protocol is ${protocol}`]
       : []
-  const tolerance = partial["errors.tolerance"] === "all" && keys.raw["transforms"] === undefined
-    ? [`${keys.pathOf("errors.tolerance")} has no effect: the flow has no transforms`]
-    : []
+  const tolerance =
+    partial["errors.tolerance"] === "all" && keys.raw["transforms"] === undefined && !translatesIds({ partial })
+      ? [`${keys.pathOf("errors.tolerance")} has no effect: the flow has no transforms`]
+      : []
   return [
     ...only("share.acknowledgement.mode", "share"),
     ...only("group.membership", "consumer"),
     ...only("offset.flush.interval.ms", "consumer"),
-    ...tolerance
+    ...tolerance,
+    ...Object.keys(keys.raw).filter((key) => /^schemas\.(?!mode$)/.test(key) && partial["schemas.mode"] === "off")
+      .map((key) => `${keys.pathOf(key)} has no effect: schemas.mode is off`)
   ]
 }
 
 export const checkFlow = (
   facts: FlowFacts
 ): { readonly problems: ReadonlyArray<Problem>; readonly warnings: ReadonlyArray<string> } => ({
-  problems: [...checkAliases(facts), ...checkMapping(facts), ...checkGuarantee(facts), ...checkDeadLetters(facts)],
+  problems: [
+    ...checkAliases(facts),
+    ...checkMapping(facts),
+    ...checkGuarantee(facts),
+    ...checkRegistries(facts),
+    ...checkDeadLetters(facts)
+  ],
   warnings: warningsOf(facts)
 })

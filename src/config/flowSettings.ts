@@ -4,6 +4,7 @@
  */
 import { controlSettings } from "./controlSettings.ts"
 import { offsetSettings } from "./offsetSettings.ts"
+import { schemaSettings } from "./schemaSettings.ts"
 import {
   flag,
   mapping,
@@ -342,6 +343,7 @@ export const flowSettings = {
   ...topicSettings,
   ...controlSettings,
   ...offsetSettings,
+  ...schemaSettings,
   ...readSettings,
   ...guaranteeSettings,
   ...errorSettings,

@@ -7,7 +7,7 @@
 import { Effect, Result } from "effect"
 import { dirname, resolve } from "node:path"
 import { adminSettings, sourceSettings, targetSettings } from "./clients.ts"
-import { HIDDEN, isSecretSetting, parseClientConfig, type SettingsError } from "../wire/settings.ts"
+import { HIDDEN, isSecretSetting, parseClientConfig, parsing, type SettingsError } from "../wire/settings.ts"
 import { parseSecurity } from "../wire/security/security.ts"
 import { resolveFile } from "./file.ts"
 import { type ConfigError, failWith, locateProblem, type Problem, problem } from "./problems.ts"
@@ -18,6 +18,7 @@ import { readMm2 } from "./mm2/parse.ts"
 import { readProperties } from "./properties.ts"
 import { readText } from "./readText.ts"
 import { type Environment, type LoadedFile, referencedFiles, replaceReferences } from "./references.ts"
+import { parseRegistryConnection, REGISTRY_SETTINGS } from "./registrySettings.ts"
 import { isTreeMap, readTree, type SourceTree, type Tree } from "./tree.ts"
 import type { ClientSettingValues, ResolvedCluster, ResolvedConfig } from "./types.ts"
 
@@ -51,8 +52,10 @@ const validateClient = ({ settings, pathOf }: ClientToValidate): Effect.Effect<R
   const collectProblems = (checked: Effect.Effect<unknown, SettingsError>) =>
     Effect.result(checked).pipe(Effect.map((result) => Result.isSuccess(result) ? [] : [asProblem(result.failure)]))
   if (settings["bootstrap.servers"] === undefined) return Effect.succeed([])
+  const hasRegistry = REGISTRY_SETTINGS.some((key) => key in settings)
+  const registry = hasRegistry ? parsing(() => parseRegistryConnection(settings)) : Effect.void
   return Effect.map(
-    Effect.all([collectProblems(parseClientConfig(settings)), collectProblems(parseSecurity(settings))]),
+    Effect.all([parseClientConfig(settings), parseSecurity(settings), registry].map(collectProblems)),
     (all) => all.flat()
   )
 }

@@ -8,12 +8,14 @@
 
 import type { ControlSettings } from "./controlSettings.ts"
 import type { OffsetSettings } from "./offsetSettings.ts"
+import type { SchemaSettings } from "./schemaSettings.ts"
 
 /** Kafka client settings as strings. They include secrets, so never log them. */
 export type ClientSettingValues = Readonly<Record<string, string>>
 
 export interface ResolvedCluster {
   readonly alias: string
+  /** Includes the settings of the cluster's schema registry, which Kafka's clients ignore. */
   readonly settings: ClientSettingValues
 }
 
@@ -79,6 +81,8 @@ export interface ResolvedFlow {
   readonly control: ControlSettings
   /** The offset map, group offset sync, and MirrorMaker 2's internal topics. */
   readonly offsets: OffsetSettings
+  /** Null if schemas are not mirrored. */
+  readonly schemas: SchemaSettings | null
   readonly groupProtocol: Sourced<GroupProtocol>
   /** The rebalance protocol in consumer mode. */
   readonly groupMembership: "auto" | "classic" | "consumer"

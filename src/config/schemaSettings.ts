@@ -1,0 +1,43 @@
+/** The settings of a flow that mirrors schemas. */
+import type { Decoded } from "./decode.ts"
+import { integer, oneOf, optional, patterns, withDefault } from "./setting.ts"
+
+export const schemaSettings = {
+  "schemas.mode": withDefault(
+    oneOf(
+      ["off", "preserve-ids", "translate-ids"],
+      "Whether and how to [mirror schemas](schemas.md). Both clusters need `schema.registry.url`.\n\n- `preserve-ids`: copy schemas with their ids and versions. Records are not changed.\n- `translate-ids`: let the target registry assign ids, and rewrite the ids in records."
+    ),
+    "off"
+  ),
+  "schemas.subjects": optional(
+    patterns(
+      "Source subjects to copy. Setting this replaces the default. Subjects of `RecordNameStrategy` must be listed, because their names contain no topic. Referenced schemas are always copied."
+    ),
+    "the subjects of mirrored topics"
+  ),
+  "schemas.subjects.exclude": withDefault(patterns("Source subjects that are not copied, unless referenced."), []),
+  "schemas.sync.interval.seconds": withDefault(
+    integer(1, 86_400, "How often the source registry is checked for new schemas.", "seconds"),
+    5
+  )
+}
+
+export interface SchemaSettings {
+  readonly mode: "preserve-ids" | "translate-ids"
+  /** Regular expressions; match them with `compilePatterns`. Null: the subjects of mirrored topics. */
+  readonly subjects: ReadonlyArray<string> | null
+  readonly subjectsExclude: ReadonlyArray<string>
+  readonly syncIntervalMs: number
+}
+
+export const resolveSchemaSettings = (
+  v: Decoded<typeof schemaSettings>,
+  translate: (pattern: string) => string
+): SchemaSettings | null =>
+  v["schemas.mode"] === "off" ? null : {
+    mode: v["schemas.mode"],
+    subjects: v["schemas.subjects"]?.map(translate) ?? null,
+    subjectsExclude: v["schemas.subjects.exclude"].map(translate),
+    syncIntervalMs: v["schemas.sync.interval.seconds"] * 1_000
+  }

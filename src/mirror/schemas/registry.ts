@@ -1,0 +1,73 @@
+/** The calls of the Confluent-compatible REST API that onceover makes. None of them overwrites or deletes a schema. */
+import { type Effect, Schema } from "effect"
+
+/** A numeric id, or the GUID that newer serializers write into a header, in lowercase with hyphens. */
+export type SchemaId = number | string
+
+export interface VersionName {
+  readonly subject: string
+  readonly version: number
+}
+
+export interface SchemaReference extends VersionName {
+  /** The name that the referring schema uses: a type name, an import path or a URL. */
+  readonly name: string
+}
+
+export interface SchemaDefinition {
+  readonly schema: string
+  /** "AVRO", "PROTOBUF", "JSON" or the name of a plugin. */
+  readonly schemaType: string
+  readonly references: ReadonlyArray<SchemaReference>
+  readonly metadata?: unknown
+  readonly ruleSet?: unknown
+}
+
+export interface SchemaVersion extends SchemaDefinition, VersionName {
+  readonly id: number
+  readonly guid?: string
+}
+
+/** A request failed. The message names the registry and the request, and contains no secret. */
+export class RegistryError extends Schema.TaggedError<RegistryError>()("RegistryError", {
+  /** `unavailable`: no usable response, even after retries. `denied`: 401 or 403. `rejected`: another 4xx status. */
+  kind: Schema.Literals(["unavailable", "denied", "rejected"]),
+  /** The HTTP status; 0 if there was no response. */
+  status: Schema.Number,
+  what: Schema.String
+}) {
+  override get message(): string {
+    return this.what
+  }
+}
+
+export type RegistryCall<A> = Effect.Effect<A, RegistryError>
+
+/** Reads include soft-deleted subjects and versions, because records may still use them. Null means not found. */
+export interface Registry {
+  /** For messages: `the schema registry of "east"`. */
+  readonly name: string
+  readonly subjects: (prefix?: string) => RegistryCall<ReadonlyArray<string>>
+  /** In ascending order; empty if the subject does not exist. */
+  readonly versions: (subject: string) => RegistryCall<ReadonlyArray<number>>
+  readonly version: (subject: string, version: number) => RegistryCall<SchemaVersion | null>
+  /** The newest version of every subject that is not deleted. Null if the registry cannot list schemas. */
+  readonly latestVersions: RegistryCall<ReadonlyArray<VersionName & { readonly id: number }> | null>
+  readonly schemaById: (id: SchemaId) => RegistryCall<SchemaDefinition | null>
+  /** The versions that have this id. */
+  readonly versionsOfId: (id: SchemaId) => RegistryCall<ReadonlyArray<VersionName>>
+  /** The subject's version that the registry considers equal to the definition. Changes nothing. */
+  readonly lookUp: (subject: string, definition: SchemaDefinition) => RegistryCall<SchemaVersion | null>
+  /** Returns the id in the response. A registry may ignore `wanted`, which needs IMPORT mode. */
+  readonly register: (
+    subject: string,
+    definition: SchemaDefinition,
+    wanted?: { readonly id: number; readonly version: number }
+  ) => RegistryCall<number>
+  /** The subject's own level, or the registry's default if `subject` is null. */
+  readonly compatibility: (subject: string | null) => RegistryCall<string | null>
+  readonly setCompatibility: (subject: string, level: string) => RegistryCall<void>
+  /** The subject's own mode, or the registry's if `subject` is null. */
+  readonly mode: (subject: string | null) => RegistryCall<string | null>
+  readonly setMode: (subject: string, mode: "IMPORT" | "READWRITE") => RegistryCall<void>
+}
