@@ -1,21 +1,19 @@
 /** What the record path and the tools need from the code that copies schemas. */
 import { type Effect, Schema } from "effect"
-import type { Registry, SchemaId } from "./registry.ts"
+import type { Registry, SchemaVersion } from "./registry.ts"
 
-/** Where a record carries a schema id. */
-export interface SchemaUse {
-  /** The source topic. */
-  readonly topic: string
-  readonly part: "key" | "value"
+export interface TopicSubject {
+  readonly subject: string
+  /** `either`: the subject is named after a record type, which may be a key or a value. */
+  readonly role: "key" | "value" | "either"
+  /** In ascending order, including soft-deleted ones. */
+  readonly versions: ReadonlyArray<SchemaVersion>
 }
 
-export type IdResolution =
-  /** The schema and its references are on the target. A GUID resolves to a GUID. This never changes. */
-  | { readonly kind: "copied"; readonly targetId: SchemaId }
-  /** The key or value has a subject, but the source registry does not know the id. */
-  | { readonly kind: "unknown" }
-  /** No subject of the topic has the id, so the bytes only resemble one. True for records fetched before the call. */
-  | { readonly kind: "not-an-id" }
+export interface TargetId {
+  readonly id: number
+  readonly guid?: string
+}
 
 /** A registry failed, or rejected a schema. The topic must wait, and the call can be repeated. */
 export class SchemasUnavailable extends Schema.TaggedError<SchemasUnavailable>()("SchemasUnavailable", {
@@ -29,9 +27,15 @@ export class SchemasUnavailable extends Schema.TaggedError<SchemasUnavailable>()
 export interface SchemaCopier {
   readonly source: Registry
   readonly target: Registry
-  /** Copies the schemas with these source ids, unless the target has them. The result has an entry for every id. */
-  readonly ensureIds: (
-    use: SchemaUse,
-    ids: ReadonlyArray<SchemaId>
-  ) => Effect.Effect<ReadonlyMap<SchemaId, IdResolution>, SchemasUnavailable>
+  /** The selected source subjects that a source topic may use. The read starts after the call. Copies nothing. */
+  readonly readTopicSubjects: (topic: string) => Effect.Effect<ReadonlyArray<TopicSubject>, SchemasUnavailable>
+  /**
+   * Copies the schema with this source id, after its references and its subject's earlier versions. It prefers the
+   * subjects of the source topic, but copies any id. Null if the source does not know the id.
+   */
+  readonly copyId: (id: number, topic: string) => Effect.Effect<TargetId | null, SchemasUnavailable>
+  /** The id under which the target has an equivalent schema, or null. Changes nothing. */
+  readonly findId: (id: number, topic: string) => Effect.Effect<TargetId | null, SchemasUnavailable>
+  /** Whether the two ids mean the same schema, including what it references. False if either is unknown. */
+  readonly isEquivalent: (sourceId: number, targetId: number) => Effect.Effect<boolean, SchemasUnavailable>
 }
