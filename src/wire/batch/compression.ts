@@ -2,24 +2,24 @@
  * Kafka's four compression codecs. Decompression never exceeds the given limit, whatever the input, and corrupt input is
  * a ProtocolError.
  *
- * - gzip, zstd: Node's zlib, which enforces the limit itself.
- * - snappy: reads both snappy-java's (xerial) framing and librdkafka's raw blocks. Writes xerial framing, whose 32 KiB
- *   blocks let a consumer decompress incrementally.
+ * - gzip, zstd: Node's zlib (zlibContext.ts).
+ * - snappy: snappy.ts.
  * - lz4: frames with independent blocks use lz4.ts; other frames fall back to the add-on's reader.
  *
  * @platformatic/kafka's codecs are not used: they have no limit, and one corrupt input breaks their WebAssembly module
  * for the whole process.
  */
 import { promisify } from "node:util"
-import { gunzipSync, gzip, gzipSync, zstdCompress, zstdCompressSync, zstdDecompressSync } from "node:zlib"
+import { constants, gzip, gzipSync, zstdCompress, zstdCompressSync } from "node:zlib"
 import { ProtocolError } from "../protocol/bytes.ts"
-import { lazyRequire, PackageUnavailable } from "../../util/lazyRequire.ts"
+import { PackageUnavailable } from "../../util/lazyRequire.ts"
 import { bufferPool } from "../../util/bufferPool.ts"
 import { isPlainFrame, lz4, makeFrame, makeFrameAsync, decompressFrame } from "./lz4.ts"
 import type { Codec } from "./recordBatch.ts"
-import { discard, Scratch } from "./scratch.ts"
-
-const snappy = lazyRequire<typeof import("snappy")>("snappy", "snappy compression")
+import { BLOCK_BYTES, discard, Scratch } from "./scratch.ts"
+import { compressSnappy, compressSnappyAsync, decompressSnappy } from "./snappy.ts"
+import { chooseInflate, type Inflate, type ZlibCodec } from "./zlibContext.ts"
+import { findFrameEnd } from "./zstdFrames.ts"
 
 /**
  * The maximum decompressed size of one batch. Brokers limit only the compressed size, so a small batch could expand to
@@ -37,70 +37,6 @@ const corrupt = (codec: Codec, why: string): ProtocolError =>
   new ProtocolError({ what: `the records are not valid ${codec} data: ${why}` })
 
 const reason = (error: unknown): string => error instanceof Error ? error.message : String(error)
-
-const attempt = (codec: Codec, limit: number, decompress: () => Buffer): Buffer => {
-  try {
-    return decompress()
-  } catch (error) {
-    if (error instanceof ProtocolError || error instanceof PackageUnavailable) throw error
-    const code = error instanceof Error && "code" in error ? error.code : undefined
-    throw code === "ERR_BUFFER_TOO_LARGE" ? tooLarge(codec, limit) : corrupt(codec, reason(error))
-  }
-}
-
-/** snappy-java's stream: 8 bytes of magic, version, lowest compatible version, then blocks with a length before each. */
-const xerialMagic = Buffer.from([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00])
-const xerialHeader = Buffer.concat([xerialMagic, Buffer.from([0, 0, 0, 1, 0, 0, 0, 1])])
-/** snappy-java's own block size; a reader must hold one block. */
-const xerialBlock = 32 * 1024
-
-/** Reads the uncompressed size that a raw snappy block declares, so that it can be checked before allocating. */
-const snappyDeclaredSize = (block: Buffer): number => {
-  let size = 0
-  for (let i = 0; i < 5; i++) {
-    const byte = block[i]
-    if (byte === undefined) break
-    size += (byte & 0x7f) * 2 ** (7 * i)
-    if (byte < 0x80) return size
-  }
-  throw corrupt("snappy", "a block has no length")
-}
-
-const snappyBlock = (block: Buffer, limit: number, room: number): Buffer => {
-  if (snappyDeclaredSize(block) > room) throw tooLarge("snappy", limit)
-  const out = snappy().uncompressSync(block, { asBuffer: true })
-  return typeof out === "string" ? Buffer.from(out, "latin1") : out
-}
-
-const snappyDecompress = (bytes: Buffer, limit: number, scratch: Scratch): Buffer => {
-  if (!bytes.subarray(0, xerialMagic.length).equals(xerialMagic)) return snappyBlock(bytes, limit, limit)
-  if (bytes.length < xerialHeader.length) throw corrupt("snappy", "the stream header ends early")
-  let size = 0
-  let position = xerialHeader.length
-  while (position < bytes.length) {
-    const length = bytes.length - position < 4 ? -1 : bytes.readInt32BE(position)
-    if (length < 0 || length > bytes.length - position - 4) throw corrupt("snappy", "a block ends early")
-    position += 4
-    const block = snappyBlock(bytes.subarray(position, position + length), limit, limit - size)
-    const { length: decompressed } = block
-    block.copy(scratch.reserve(size + decompressed, size), size)
-    discard(block)
-    size += decompressed
-    position += length
-  }
-  return scratch.reserve(size, size).subarray(0, size)
-}
-
-const snappyStream = (bytes: Buffer, head: number): Buffer => {
-  const pieces: Array<Buffer> = [Buffer.alloc(head), xerialHeader]
-  for (let position = 0; position < bytes.length; position += xerialBlock) {
-    const block = snappy().compressSync(bytes.subarray(position, position + xerialBlock))
-    const length = Buffer.allocUnsafe(4)
-    length.writeInt32BE(block.length)
-    pieces.push(length, block)
-  }
-  return Buffer.concat(pieces)
-}
 
 /**
  * An upper bound on an LZ4 frame's decompressed size, from its block lengths: a block is at most the frame's block size
@@ -123,32 +59,41 @@ const lz4Bound = (bytes: Buffer): number => {
   return bound
 }
 
-const lz4Decompress = (bytes: Buffer, limit: number, scratch: Scratch): Buffer => {
-  if (isPlainFrame(bytes)) {
-    const found = decompressFrame(bytes, limit, scratch)
-    if (found === null) throw tooLarge("lz4", limit)
-    return found
+/** Decompresses into `scratch`. Returns null if the output exceeds `limit` bytes. Throws if the input is corrupt. */
+type Decompress = (bytes: Buffer, limit: number, scratch: Scratch) => Buffer | null
+
+const inflaters: Partial<Record<ZlibCodec, Inflate>> = {}
+const inflaterOf = (codec: ZlibCodec): Inflate => inflaters[codec] ??= chooseInflate(codec, new Scratch())
+
+const firstBytes = (scratch: Scratch, size: number | null): Buffer | null =>
+  size === null ? null : scratch.reserve(size, size).subarray(0, size)
+
+const DECOMPRESSORS: Readonly<Record<Exclude<Codec, "none">, Decompress>> = {
+  gzip: (bytes, limit, scratch) => firstBytes(scratch, inflaterOf("gzip")(bytes, scratch, 0, limit)),
+  snappy: decompressSnappy,
+  lz4: (bytes, limit, scratch) => {
+    if (isPlainFrame(bytes)) return decompressFrame(bytes, limit, scratch)
+    return lz4Bound(bytes) > limit ? null : lz4().decompressFrameSync(bytes)
+  },
+  zstd: (bytes, limit, scratch) => {
+    let size: number | null = 0
+    let start = 0
+    do {
+      const end = findFrameEnd(bytes, start)
+      size = inflaterOf("zstd")(end - start === bytes.length ? bytes : bytes.subarray(start, end), scratch, size, limit)
+      start = end
+    } while (size !== null && start < bytes.length)
+    return firstBytes(scratch, size)
   }
-  if (lz4Bound(bytes) > limit) throw tooLarge("lz4", limit)
-  return lz4().decompressFrameSync(bytes)
 }
 
-const decompressed = new Scratch()
-
-/** Decompresses into `scratch` if given, and otherwise into a new buffer that the caller may keep. */
-const into = (scratch: Scratch | undefined, run: (room: Scratch) => Buffer): Buffer => {
-  if (scratch !== undefined) return run(scratch)
-  try {
-    return Buffer.from(run(decompressed))
-  } finally {
-    decompressed.done()
-  }
-}
+const sharedScratch = new Scratch()
 
 /**
  * Returns at most `limit` bytes or throws ProtocolError. For "none", returns the input itself.
  *
- * @param scratch may hold the result, which is then valid until the scratch buffer's next use
+ * @param scratch may hold the result, which is then valid until the scratch buffer's next use; without it, the caller
+ *   may keep the result
  */
 export const decompress = (
   codec: Codec,
@@ -156,17 +101,15 @@ export const decompress = (
   limit = defaultDecompressionLimit,
   scratch?: Scratch
 ): Buffer => {
-  switch (codec) {
-    case "none":
-      return bytes
-    case "gzip":
-      return attempt(codec, limit, () => gunzipSync(bytes, { maxOutputLength: limit }))
-    case "snappy":
-      return attempt(codec, limit, () => into(scratch, (room) => snappyDecompress(bytes, limit, room)))
-    case "lz4":
-      return attempt(codec, limit, () => into(scratch, (room) => lz4Decompress(bytes, limit, room)))
-    case "zstd":
-      return attempt(codec, limit, () => zstdDecompressSync(bytes, { maxOutputLength: limit }))
+  if (codec === "none") return bytes
+  try {
+    const found = DECOMPRESSORS[codec](bytes, limit, scratch ?? sharedScratch)
+    if (found === null) throw tooLarge(codec, limit)
+    return scratch === undefined ? Buffer.from(found) : found
+  } catch (error) {
+    throw error instanceof ProtocolError || error instanceof PackageUnavailable ? error : corrupt(codec, reason(error))
+  } finally {
+    sharedScratch.done()
   }
 }
 
@@ -185,7 +128,16 @@ const moveWithHeadroom = (head: number, made: Buffer): Buffer => {
 }
 
 /**
- * Compresses at the codec's default level, which is also Kafka's default.
+ * Level 1 takes a quarter less CPU than Kafka's default of 3, for about 5% more bytes. A large output chunk saves round
+ * trips to the thread pool.
+ */
+const zstdOptions = ({ length }: Buffer) => ({
+  params: { [constants.ZSTD_c_compressionLevel]: 1 },
+  chunkSize: Math.min(BLOCK_BYTES, length + 1024)
+})
+
+/**
+ * Compresses at Kafka's default level, except for zstd.
  *
  * @param head bytes to reserve in front for the caller; if non-zero, the result may be released to the buffer pool
  */
@@ -196,11 +148,11 @@ export const compress = (codec: Codec, bytes: Buffer, head = 0): Buffer => {
     case "gzip":
       return moveWithHeadroom(head, gzipSync(bytes))
     case "snappy":
-      return snappyStream(bytes, head)
+      return compressSnappy(bytes, head)
     case "lz4":
       return makeFrame(bytes, head)
     case "zstd":
-      return moveWithHeadroom(head, zstdCompressSync(bytes))
+      return moveWithHeadroom(head, zstdCompressSync(bytes, zstdOptions(bytes)))
   }
 }
 
@@ -214,13 +166,14 @@ export const compressAsync = async (codec: Codec, bytes: Buffer, head: number): 
   if (bytes.length <= ASYNC_THRESHOLD_BYTES) return compress(codec, bytes, head)
   switch (codec) {
     case "none":
-    case "snappy":
       return compress(codec, bytes, head)
+    case "snappy":
+      return compressSnappyAsync(bytes, head)
     case "gzip":
       return moveWithHeadroom(head, await gzipAsync(bytes))
     case "lz4":
       return makeFrameAsync(bytes, head)
     case "zstd":
-      return moveWithHeadroom(head, await zstdAsync(bytes))
+      return moveWithHeadroom(head, await zstdAsync(bytes, zstdOptions(bytes)))
   }
 }

@@ -10,7 +10,7 @@
 import { ProtocolError } from "../protocol/bytes.ts"
 import { lazyRequire } from "../../util/lazyRequire.ts"
 import { bufferPool } from "../../util/bufferPool.ts"
-import { discard, type Scratch } from "./scratch.ts"
+import { BLOCK_BYTES, discard, type Scratch, splitIntoBlocks } from "./scratch.ts"
 
 export const lz4 = lazyRequire<typeof import("lz4-napi")>("lz4-napi", "lz4 compression")
 
@@ -35,11 +35,7 @@ const blockSizes: ReadonlyMap<number, number> = new Map([
   [0x60, 1024 * 1024],
   [0x70, 4 * 1024 * 1024]
 ])
-/**
- * Every client reads 256 KiB blocks. Java's 64 KiB blocks produced 25% more bytes and four times as many thread pool
- * calls. The last byte of HEAD is the descriptor's checksum.
- */
-const WRITTEN_BLOCK = 256 * 1024
+/** Declares blocks of BLOCK_BYTES. The last byte is the descriptor's checksum. */
 const HEAD = Buffer.from([0x04, 0x22, 0x4d, 0x18, PLAIN, 0x50, 0xfb])
 
 /** Whether `decompressFrame` supports the frame: independent blocks without block checksums. */
@@ -116,24 +112,17 @@ export const decompressFrame = (frame: Buffer, limit: number, scratch: Scratch):
   }
 }
 
-/** Splits the input into blocks. */
-const blocksOf = (bytes: Buffer): ReadonlyArray<Buffer> =>
-  Array.from(
-    { length: Math.ceil(bytes.length / WRITTEN_BLOCK) },
-    (_, n) => bytes.subarray(n * WRITTEN_BLOCK, (n + 1) * WRITTEN_BLOCK)
-  )
-
 /** Compresses `bytes` into a frame, leaving `head` bytes in front for the caller to fill. */
 export const makeFrame = (bytes: Buffer, head: number): Buffer =>
-  frameOf(bytes, head, blocksOf(bytes).map((block) => lz4().compressSync(block)))
+  frameOf(bytes, head, splitIntoBlocks(bytes).map((block) => lz4().compressSync(block)))
 
 /** Like `makeFrame`, but on the thread pool. Do not modify `bytes` until the promise settles. */
 export const makeFrameAsync = async (bytes: Buffer, head: number): Promise<Buffer> =>
-  frameOf(bytes, head, await Promise.all(blocksOf(bytes).map((block) => lz4().compress(block))))
+  frameOf(bytes, head, await Promise.all(splitIntoBlocks(bytes).map((block) => lz4().compress(block))))
 
 /** `blocks` are the add-on's compressed blocks, with their size prefixes. */
 const frameOf = (bytes: Buffer, head: number, blocks: ReadonlyArray<Buffer>): Buffer => {
-  const lengthOf = (n: number): number => Math.min(WRITTEN_BLOCK, bytes.length - n * WRITTEN_BLOCK)
+  const lengthOf = (n: number): number => Math.min(BLOCK_BYTES, bytes.length - n * BLOCK_BYTES)
   const storedOf = (block: Buffer, n: number): number => Math.min(block.length - SIZE_BYTES, lengthOf(n))
   const size = blocks.reduce((sum, block, n) => sum + 4 + storedOf(block, n), HEAD.length + 4)
   const out = bufferPool.take(head + size)
@@ -143,7 +132,7 @@ const frameOf = (bytes: Buffer, head: number, blocks: ReadonlyArray<Buffer>): Bu
     const isSmaller = stored < lengthOf(n)
     at = out.writeUInt32LE(isSmaller ? stored : stored + UNCOMPRESSED, at)
     if (isSmaller) block.copy(out, at, SIZE_BYTES)
-    else bytes.copy(out, at, n * WRITTEN_BLOCK, n * WRITTEN_BLOCK + stored)
+    else bytes.copy(out, at, n * BLOCK_BYTES, n * BLOCK_BYTES + stored)
     discard(block)
     at += stored
   })

@@ -40,6 +40,18 @@ export class Scratch {
 }
 
 /**
+ * The block size that lz4 and snappy batches are written with. Every client reads it. With Java's smaller blocks, lz4
+ * produced 25% more bytes, and each block costs a thread pool call.
+ */
+export const BLOCK_BYTES = 256 * 1024
+
+export const splitIntoBlocks = (bytes: Buffer): ReadonlyArray<Buffer> =>
+  Array.from(
+    { length: Math.ceil(bytes.length / BLOCK_BYTES) },
+    (_, n) => bytes.subarray(n * BLOCK_BYTES, (n + 1) * BLOCK_BYTES)
+  )
+
+/**
  * Frees a codec's output immediately; remaining views become empty. Otherwise 64 KB blocks trigger several full
  * garbage collections per second.
  */

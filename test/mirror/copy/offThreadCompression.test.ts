@@ -8,7 +8,7 @@ const now = vi.hoisted(() => ({ running: 0, most: 0 }))
 
 vi.mock("../../../src/wire/batch/compression.ts", async (original) => {
   const compression = await original<typeof Compression>()
-  const compressAside: typeof Compression.compressAsync = async (...given) => {
+  const compressAsync: typeof Compression.compressAsync = async (...given) => {
     now.most = Math.max(now.most, ++now.running)
     try {
       return await compression.compressAsync(...given)
@@ -16,7 +16,7 @@ vi.mock("../../../src/wire/batch/compression.ts", async (original) => {
       now.running--
     }
   }
-  return { ...compression, compressAside }
+  return { ...compression, compressAsync }
 })
 
 const BATCHES = 60
@@ -35,6 +35,7 @@ describe("small batches that decompress to a large size", () => {
       })
       assert.strictEqual(copied.units.reduce((sum, { records }) => sum + records, 0), BATCHES)
       assert.isAbove(copied.units.length, 10)
+      assert.isAbove(now.most, 1)
       assert.isAtMost(now.most, 4)
     })
   }
