@@ -63,24 +63,31 @@ const getBatch = ({ batches }: Decoded, topic: string): PendingBatch => {
   return one
 }
 
-/** Transforms a record without changing its key or value. Returns null to drop it. */
-type Relabel = (record: Envelope) => Envelope | null
-
-const relabelOf = (chain: TransformChain | null): Relabel | null =>
-  chain === null ? (record) => record : chain.onEnvelope ?? null
+/** Returns the topic and headers that the cursor's record is written with, or null to drop it. */
+type Relabel = (records: RawRecords) => Envelope | null
 
 const PRESENT = true
 
-const copyRelabelled = (records: RawRecords, topic: string, relabel: Relabel, decoded: Decoded): void => {
-  const { headers, isTombstone, offset } = records
-  push(decoded.accept, offset)
-  const envelope = relabel({ topic, headers, value: isTombstone ? null : PRESENT })
+/** Returns null if the transforms need whole records. */
+const makeRelabel = ({ chain, targetTopic: topic }: CopyRules): Relabel | null => {
+  const onEnvelope = chain === null ? (record: Envelope) => record : chain.onEnvelope
+  if (onEnvelope === undefined) return null
+  // Most records have a value and no headers. They share one result, whose headers the batch writer encodes once.
+  let plain: Envelope | null = null
+  return ({ headers, isTombstone }) =>
+    headers.length === 0 && !isTombstone
+      ? plain ??= onEnvelope({ topic, headers, value: PRESENT })
+      : onEnvelope({ topic, headers, value: isTombstone ? null : PRESENT })
+}
+
+const copyRelabelled = (records: RawRecords, envelope: Envelope | null, decoded: Decoded): void => {
+  push(decoded.accept, records.offset)
   if (envelope === null) {
     decoded.filtered++
     return
   }
   const { offsets, writer } = getBatch(decoded, envelope.topic)
-  push(offsets, offset)
+  push(offsets, records.offset)
   writer.copy(records, envelope.headers)
 }
 
@@ -121,16 +128,21 @@ const decodePart = async (
   rules: CopyRules,
   decoded: Decoded,
   failures: Array<CopyFailure>,
-  scratch: Scratch
+  scratch: Scratch,
+  fastPath: Relabel | null
 ): Promise<void> => {
   const { gaps } = decoded
   const { chain, targetTopic } = rules
   const { partition } = delivery
-  const relabel = relabelOf(chain)
   let next = 0
   let range = acquired[0]
   let expected = range?.first ?? 0
-  const records = new RawRecords(batch.view, batch.baseOffset, scratch)
+  let records = new RawRecords(batch.view, batch.baseOffset, scratch)
+  let relabel = fastPath
+  if (relabel !== null && chain?.inPlace !== undefined && !records.patchAll(chain.inPlace)) {
+    records = new RawRecords(batch.view, batch.baseOffset, scratch)
+    relabel = null
+  }
   while (records.next()) {
     const { offset } = records
     while (range !== undefined && offset > range.last) {
@@ -143,7 +155,7 @@ const decodePart = async (
     if (offset > expected) gaps.push({ first: expected, last: offset - 1 })
     expected = offset + 1
     if (relabel !== null) {
-      copyRelabelled(records, targetTopic, relabel, decoded)
+      copyRelabelled(records, relabel(records), decoded)
       continue
     }
     const { headers, keyAndValue: { key, value }, time } = records
@@ -236,6 +248,7 @@ export const reencodeGroup = async (
   }
   // If a batch is corrupt, this buffer is garbage-collected instead of returning to the pool.
   const scratch = idle.pop() ?? new Scratch()
+  const relabel = makeRelabel(rules)
   let decoded = createDecoded()
   const codec = group.parts[0]?.batch.view.codec
   for (const part of group.parts) {
@@ -249,7 +262,7 @@ export const reencodeGroup = async (
       decoded = createDecoded()
     }
     if (group.kind === "pass") appendPart(part, rules.targetTopic, decoded, scratch)
-    else await decodePart(part, delivery, rules, decoded, failures, scratch)
+    else await decodePart(part, delivery, rules, decoded, failures, scratch, relabel)
     const turn = yieldIfDue(part.batch.view.sizeInBytes)
     if (turn !== undefined) await turn
     if (decoded.stoppedAt !== null) break

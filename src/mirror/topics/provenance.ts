@@ -15,7 +15,7 @@ export const PROVENANCE_HEADER = "onceover-provenance"
 const KEY = Buffer.from(PROVENANCE_HEADER)
 const SEPARATOR = ","
 
-const isProvenance = (header: Header): boolean => header.key.equals(KEY)
+const isProvenance = (header: Header): boolean => header.key.length === KEY.length && header.key.equals(KEY)
 
 /** Ids of the clusters that the record came through before it reached the source, oldest first. */
 export const readProvenance = (headers: ReadonlyArray<Header>): ReadonlyArray<string> =>
@@ -30,8 +30,14 @@ const withPath = <R extends WithHeaders>(record: R, path: ReadonlyArray<string>)
   return { ...record, headers: path.length === 0 ? others : [...others, header] }
 }
 
-const addProvenance = <R extends Envelope>(record: R, sourceId: string): R =>
-  withPath(record, [...readProvenance(record.headers), sourceId])
+/** Returns a function that appends the source's id to a record's provenance header. */
+const makeStamp = (sourceId: string) => {
+  const first: Header = { key: KEY, value: Buffer.from(sourceId, "latin1") }
+  return <R extends Envelope>(record: R): R =>
+    record.headers.some(isProvenance)
+      ? withPath(record, [...readProvenance(record.headers), sourceId])
+      : { ...record, headers: [...record.headers, first] }
+}
 
 /** Restores the provenance header that the record had on the given cluster. null: it did not come through that cluster. */
 export const rewindProvenance = <R extends WithHeaders>(record: R, clusterId: string): R | null => {
@@ -54,25 +60,27 @@ export const withProvenance = (
   { sourceId, targetId }: ClusterIds,
   onLoop: () => void
 ): TransformChain => {
+  const stamp = makeStamp(sourceId)
   const stampOutcome = (outcome: TransformOutcome): TransformOutcome =>
-    outcome.kind === "keep" ? { kind: "keep", record: addProvenance(outcome.record, sourceId) } : outcome
+    outcome.kind === "keep" ? { kind: "keep", record: stamp(outcome.record) } : outcome
   const loopsBack = ({ headers }: Envelope): boolean => {
-    if (!readProvenance(headers).includes(targetId)) return false
+    if (!headers.some(isProvenance) || !readProvenance(headers).includes(targetId)) return false
     onLoop()
     return true
   }
   const onEnvelope = chain === null ? <R extends Envelope>(record: R): R => record : chain.onEnvelope
   return {
+    ...chain,
     names: chain?.names ?? [],
     ...(onEnvelope === undefined ? {} : {
       onEnvelope: <R extends Envelope>(record: R): R | null => {
         const outcome = loopsBack(record) ? null : onEnvelope(record)
-        return outcome === null ? null : addProvenance(outcome, sourceId)
+        return outcome === null ? null : stamp(outcome)
       }
     }),
     apply: (record) => {
       if (loopsBack(record)) return DROP
-      if (chain === null) return { kind: "keep", record: addProvenance(record, sourceId) }
+      if (chain === null) return { kind: "keep", record: stamp(record) }
       const outcome = chain.apply(record)
       return outcome instanceof Promise ? outcome.then(stampOutcome) : stampOutcome(outcome)
     }

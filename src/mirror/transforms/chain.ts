@@ -4,7 +4,7 @@
  * The chain never throws or rejects. An error from a transform becomes a "failed" outcome. It is retriable if
  * `error.retriable === true` or, following Connect's convention, the error is named RetriableError or RetriableException.
  */
-import type { Envelope, MirrorRecord, OnEnvelope, Transform, TransformOutcome } from "./transform.ts"
+import type { Envelope, InPlace, MirrorRecord, OnEnvelope, Transform, TransformOutcome } from "./transform.ts"
 
 export interface TransformChain {
   readonly names: ReadonlyArray<string>
@@ -12,6 +12,8 @@ export interface TransformChain {
   readonly apply: (record: MirrorRecord) => TransformOutcome | Promise<TransformOutcome>
   /** The fast path. Present if every transform needs only the envelope. */
   readonly onEnvelope?: OnEnvelope
+  /** A first step of the fast path. If present, `apply` is equivalent to this step followed by `onEnvelope`. */
+  readonly inPlace?: InPlace
 }
 
 const isRetriable = (error: Error): boolean =>

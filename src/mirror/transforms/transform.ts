@@ -34,8 +34,14 @@ export interface MirrorRecord extends Envelope {
   readonly value: Buffer | null
 }
 
-/** Returns null to drop the record. */
+/** Returns null to drop the record. A kept record's result must depend on the envelope alone, because it may be reused. */
 export type OnEnvelope = <R extends Envelope>(record: R) => R | null
+
+/**
+ * Overwrites bytes of an encoded record without changing any length. `keyAt` is the position of the key's length, which
+ * the value and the headers follow up to `end`. Returns false if the record needs `apply`.
+ */
+export type InPlace = (bytes: Buffer, keyAt: number, end: number) => boolean
 
 /** The result for one record. The flow decides whether a failure releases the record, dead-letters it or stops the flow. */
 export type TransformOutcome =

@@ -53,7 +53,7 @@ const refuse = (what: string): never => {
 
 /** The public fields describe the current record; `next` advances. */
 export class RawRecords {
-  readonly bytes: Buffer
+  bytes: Buffer
   offset = -1
   /** The timestamp that consumers see. */
   time: Time = 0
@@ -62,7 +62,9 @@ export class RawRecords {
   headersAt = 0
   isTombstone = false
   headers: ReadonlyArray<RecordHeader> = []
-  readonly #reader: RecordReader
+  #reader: RecordReader
+  readonly #view: BatchView
+  readonly #scratch: Scratch
   readonly #baseOffset: number
   readonly #lastOffsetDelta: number
   readonly #baseTime: Time
@@ -82,9 +84,27 @@ export class RawRecords {
     this.#hasAppendTime = view.timestampType === "logAppend"
     this.#baseTime = asTime(this.#hasAppendTime ? view.maxTimestamp : view.baseTimestamp)
     this.#reader = new RecordReader(this.bytes)
+    this.#view = view
+    this.#scratch = scratch
     this.#baseOffset = baseOffset
     this.#lastOffsetDelta = view.lastOffsetDelta
     this.#left = view.recordCount
+  }
+
+  /**
+   * Lets `patch` overwrite bytes of each record, from its key's length to its end. Call it before `next`. If `patch`
+   * returns false, so does this method, and the cursor is unusable. The fetched batch never changes.
+   */
+  patchAll(patch: (bytes: Buffer, keyAt: number, end: number) => boolean): boolean {
+    if (this.#view.codec === "none") {
+      const copy = this.#scratch.reserve(this.bytes.length)
+      this.bytes = copy.subarray(0, this.bytes.copy(copy))
+      this.#reader = new RecordReader(this.bytes)
+    }
+    while (this.next()) if (!patch(this.bytes, this.keyAt, this.#reader.position)) return false
+    this.#reader.position = 0
+    this.#left = this.#view.recordCount
+    return true
   }
 
   /** Advances to the next record. Returns false at the end of the batch. */

@@ -69,6 +69,24 @@ describe("transforms that need only the envelope", () => {
   })
 })
 
+describe("a step that patches records in place", () => {
+  /** Upper-cases the last byte of each value. The fast path does not know "z". */
+  const chain: TransformChain = {
+    names: [],
+    onEnvelope: (record) => record,
+    inPlace: (bytes, _keyAt, end) => bytes[end - 2] !== 0x7a && (bytes[end - 2]! -= 0x20) > 0,
+    apply: (record) => ({ kind: "keep", record: { ...record, value: Buffer.from(`${record.value} applied`) } })
+  }
+
+  it.each(["none", "lz4", "snappy", "zstd", "gzip"] as const)("never changes the fetched %s bytes", async (codec) => {
+    const batches = [storedBatch([rec(0, "a"), rec(1, "b")], codec), storedBatch([rec(2, "c"), rec(3, "z")], codec)]
+    const given = delivery([[0, 3]], batches)
+    for (const _attempt of [1, 2]) {
+      assert.deepStrictEqual(values(await copyDelivery(given, rules(chain))), ["A", "B", "c applied", "z applied"])
+    }
+  })
+})
+
 describe("a reused scratch buffer", () => {
   const slow = makeChain([{
     name: "slow",

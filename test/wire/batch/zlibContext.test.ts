@@ -4,7 +4,12 @@ import fc from "fast-check"
 import { assert, describe, it } from "vitest"
 import { decompress } from "../../../src/wire/batch/compression.ts"
 import { Scratch } from "../../../src/wire/batch/scratch.ts"
-import { chooseInflate, type Inflate, inflateWithKeptContext, inflateWithPublicApi } from "../../../src/wire/batch/zlibContext.ts"
+import {
+  chooseInflate,
+  type Inflate,
+  inflateWithKeptContext,
+  inflateWithPublicApi
+} from "../../../src/wire/batch/zlibContext.ts"
 
 const text = (bytes: number) => Buffer.from(Array.from({ length: bytes }, (_, n) => 97 + (n * n) % 23))
 const withChecksum = { params: { [constants.ZSTD_c_checksumFlag]: 1 } }
