@@ -9,12 +9,12 @@ import { runLane } from "../lane/lane.ts"
 import type { TargetLookup } from "../lane/laneContext.ts"
 import { RateLimit } from "../lane/rateLimit.ts"
 import { readTopicConfigs } from "../lane/rejectedRecord.ts"
-import { makeTransactionLimits } from "../lane/transactionSizer.ts"
+import { laneBufferBytes, makeTransactionLimits } from "../lane/transactionSizer.ts"
 import { withStartFilter } from "../ledger/topicStart.ts"
 import { withRepairEvents, withRepairs } from "../repair/repairs.ts"
 import { makeAssignments } from "../sources/assignments.ts"
 import { makeLaneSource } from "../sources/laneSource.ts"
-import { TopicTurns, withTurnEvents, withTurns } from "../sources/topicTurns.ts"
+import { TopicTurns, withTurns } from "../sources/topicTurns.ts"
 import { makeLimitReporter } from "../status/brokerLimits.ts"
 import { makeLaneReporter, makeFetchErrorReporter } from "../status/laneReporter.ts"
 import { needsProvenance, withProvenance } from "../topics/provenance.ts"
@@ -80,14 +80,17 @@ export const runLanes = Effect.fnUntraced(
       // Created after the source, so it closes first: a transaction must end before its records are released.
       const binding = yield* candidate.make({ name, member: () => source.member?.() ?? null })
       const offsetMapBatches = offsetMap.newMapRecordBuilder()
-      const reporter = makeLaneReporter(state, metrics, targetOf, log)
-      const events = turns === null ? reporter : withTurnEvents(reporter, turns)
+      const events = makeLaneReporter(state, metrics, targetOf, log)
       const filtered = source.mode === "share" && setsStartOffsets(flow)
         ? withStartFilter(source, controlLog, flow.groupId, yield* Effect.scope)
         : source
-      const paced = turns === null
-        ? filtered
-        : withTurns(filtered, turns, (topic) => topics.find(topic)?.partitions ?? 0)
+      const paced = turns === null ? filtered : yield* withTurns(filtered, {
+        turns,
+        budget: limits.budget,
+        maxBytes: laneBufferBytes(flow),
+        topicCount: () => topics.list.length,
+        partitionCount: (topic) => topics.find(topic)?.partitions ?? 0
+      })
       yield* runLane({
         source: repairs === null ? paced : withRepairs(paced, repairs),
         binding,

@@ -19,6 +19,14 @@ const slice = (delivery: Delivery, first: number, last: number): Delivery => ({
   batches: delivery.batches.filter((batch) => batch.baseOffset <= last && lastOffsetOf(batch) >= first)
 })
 
+/** The delivery's size on the source. A batch counts in proportion to its offsets that lie within the delivery. */
+export const deliveredBytes = ({ batches, ranges }: Delivery): number =>
+  batches.reduce((sum, batch) => {
+    const first = Math.max(ranges[0]?.first ?? 0, batch.baseOffset)
+    const offsets = Math.min(ranges.at(-1)?.last ?? -1, lastOffsetOf(batch)) - first + 1
+    return sum + Math.max(0, offsets) * batch.view.sizeInBytes / (batch.view.lastOffsetDelta + 1)
+  }, 0)
+
 /**
  * Splits deliveries into those that fit the limit and the rest, both in order. The first part is never empty: it holds at
  * least one batch, or one record if batches may be split.

@@ -134,7 +134,10 @@ export class Sequencer {
     const ready: Array<Delivery> = []
     for (const partition of this.#active) {
       const { at, blocked, queue } = partition
-      ready.push(...queue.admit(source.owns))
+      const admitted = queue.admit(source.owns)
+      ready.push(...admitted)
+      // The member with the missing records cannot write them while this lane still has earlier ones.
+      if (admitted.length > 0) partition.sinceMs = now
       const awaited = queue.missing[0]?.first ?? -1
       if (awaited !== partition.awaited) {
         partition.awaited = awaited

@@ -44,7 +44,7 @@ export const makeTransactionLimits = (
   settings: ClientSettings,
   target: Cluster,
   rateLimit?: RateLimit
-): Effect.Effect<TransactionLimits, SettingsError> =>
+): Effect.Effect<Required<TransactionLimits>, SettingsError> =>
   Effect.zipWith(
     parseProducerSettings(settings),
     Effect.clockWith(Effect.succeed),

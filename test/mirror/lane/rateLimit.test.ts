@@ -5,8 +5,8 @@ import { TestClock } from "effect/testing"
 import { runLane } from "../../../src/mirror/lane/lane.ts"
 import { RateLimit } from "../../../src/mirror/lane/rateLimit.ts"
 import { TransactionBudget } from "../../../src/mirror/lane/transactionBudget.ts"
-import { type Delivery, deliveredBatches, type Source } from "../../../src/mirror/sources/delivery.ts"
-import { TopicTurns, withTurnEvents, withTurns } from "../../../src/mirror/sources/topicTurns.ts"
+import { type Delivery, type Source } from "../../../src/mirror/sources/delivery.ts"
+import { TopicTurns, withTurns } from "../../../src/mirror/sources/topicTurns.ts"
 import { splitBatches } from "../../../src/wire/batch/recordBatch.ts"
 import { encodeBatch } from "../../../src/wire/batch/records.ts"
 import { Quotas } from "../../../src/wire/client/throttle.ts"
@@ -20,69 +20,101 @@ interface Topic {
   readonly partitions: number
   /** The time between two batches of a partition. Default: an endless backlog. */
   readonly everyMs?: number
+  /** The only lane that has the topic. Default: every lane has it. */
+  readonly lane?: number
 }
 
-const deliveryOf = (topic: string, partition: number, records: number): Delivery => {
+const deliveryOf = (topic: string, partition: number, first: number, records: number): Delivery => {
   const record = { timestamp: 0n, key: null, value: Buffer.alloc(1_000), headers: [] }
   const batch = encodeBatch(Array.from({ length: records }, (_, offset) => ({ ...record, offset })), { codec: "none" })
-  const ranges = [{ first: 0, last: records - 1, deliveryCount: 1 }]
-  const batches = deliveredBatches(splitBatches(batch))
+  const ranges = [{ first, last: first + records - 1, deliveryCount: 1 }]
+  const batches = splitBatches(batch).map((view) => ({ view, baseOffset: first }))
   return { topic, topicId: topic, partition, ranges, batches, acquiredAtMs: 0, token: null }
 }
 
 /** Serves the partitions in turn, as a broker does. A resumed partition returns records only after a long poll has ended. */
-const makeSource = (base: Source<never>, topics: ReadonlyArray<Topic>, batchRecords: number): Source<never> => {
+const makeSource = (
+  base: Source<never>,
+  topics: ReadonlyArray<Topic>,
+  batchRecords: number,
+  isImplicit: boolean
+): Source<never> => {
   const partitions = topics.flatMap(({ everyMs = 0, name, partitions: count }) =>
-    Array.from({ length: count }, (_, n) => ({ name, n, everyMs, readyAtMs: 0 }))
+    Array.from({ length: count }, (_, n) => ({ name, n, everyMs, readyAtMs: 0, offset: 0 }))
   )
   const delay = (ms: number) => (name: string, n: number) =>
     Effect.map(Clock.currentTimeMillis, (now) => {
       for (const at of partitions) if (at.name === name && at.n === n) at.readyAtMs = now + ms
     })
-  const poll = Effect.flatMap(Clock.currentTimeMillis, (now) => {
-    const at = partitions.find(({ readyAtMs }) => readyAtMs <= now)
-    if (at === undefined) return Effect.as(Effect.sleep(100), [])
-    partitions.push(...partitions.splice(partitions.indexOf(at), 1))
-    at.readyAtMs = now + at.everyMs
-    return Effect.succeed([deliveryOf(at.name, at.n, at.everyMs > 0 ? 1 : batchRecords)])
-  })
-  return { ...base, poll, pause: delay(Infinity), resume: delay(500) }
+  const pollWithin = (waitMs: number) =>
+    Effect.flatMap(Clock.currentTimeMillis, (now) => {
+      const at = partitions.find(({ readyAtMs }) => readyAtMs <= now)
+      if (at === undefined) return Effect.as(Effect.sleep(waitMs), [])
+      partitions.push(...partitions.splice(partitions.indexOf(at), 1))
+      at.readyAtMs = now + at.everyMs
+      const records = at.everyMs > 0 ? 1 : batchRecords
+      at.offset += records
+      return Effect.succeed([deliveryOf(at.name, at.n, at.offset - records, records)])
+    })
+  return {
+    ...base,
+    poll: pollWithin(100),
+    ...(isImplicit ? {} : { pollWithin }),
+    pause: delay(Infinity),
+    resume: delay(500)
+  }
 }
 
 /** Returns the bytes written in each 30-second window, for one topic or all. */
-const run = Effect.fnUntraced(function*(topics: ReadonlyArray<Topic>, lanes: number, batchRecords: number) {
-  const rateLimit = new RateLimit(RATE, lanes, () => undefined)
-  const turns = new TopicTurns(rateLimit)
-  const clock = yield* Effect.clockWith(Effect.succeed)
-  const target = { name: "west", quotas: new Quotas() }
-  const budget = new TransactionBudget({ target, lanes, transactionTimeoutMs: 15_000, clock, rateLimit })
-  const writes: Array<{ readonly topic: string; readonly bytes: number; readonly atMs: number }> = []
-  for (let n = 0; n < lanes; n++) {
-    const { parts } = makeWorld({ deliveries: [] })
-    const count = (topic: string) => topics.find(({ name }) => name === topic)?.partitions ?? 0
-    yield* Effect.forkScoped(runLane({
-      ...parts,
-      source: withTurns(makeSource(parts.source, topics, batchRecords), turns, count),
-      limits: { budget, maxRecords: Infinity, maxBytes: Infinity, maxLatencyMs: 100 },
-      events: withTurnEvents({
-        ...parts.events,
-        mirrored: ({ topic }, { bytes }, atMs) => void writes.push({ topic, bytes, atMs })
-      }, turns)
-    }))
+const run = Effect.fnUntraced(
+  function*(topics: ReadonlyArray<Topic>, lanes: number, batchRecords: number, isImplicit = false) {
+    const rateLimit = new RateLimit(RATE, lanes, () => undefined)
+    const turns = new TopicTurns(rateLimit)
+    const clock = yield* Effect.clockWith(Effect.succeed)
+    const target = { name: "west", quotas: new Quotas() }
+    const budget = new TransactionBudget({ target, lanes, transactionTimeoutMs: 15_000, clock, rateLimit })
+    const writes: Array<{ readonly topic: string; readonly bytes: number; readonly atMs: number }> = []
+    for (let n = 0; n < lanes; n++) {
+      const { parts } = makeWorld({ deliveries: [] })
+      const count = (topic: string) => topics.find(({ name }) => name === topic)?.partitions ?? 0
+      yield* Effect.forkScoped(runLane({
+        ...parts,
+        source: yield* withTurns(
+          makeSource(
+            parts.source,
+            topics.filter(({ lane = n }) => lane === n),
+            batchRecords,
+            isImplicit
+          ),
+          {
+            turns,
+            budget,
+            maxBytes: Infinity,
+            topicCount: () => topics.length,
+            partitionCount: count
+          }
+        ),
+        limits: { budget, maxRecords: Infinity, maxBytes: Infinity, maxLatencyMs: 100 },
+        events: {
+          ...parts.events,
+          mirrored: ({ topic }, { bytes }, atMs) => void writes.push({ topic, bytes, atMs })
+        }
+      }))
+    }
+    for (let ms = 0; ms < SECONDS * 1_000; ms += 50) {
+      yield* TestClock.adjust(50)
+      // Copying runs outside Effect's scheduler.
+      yield* Effect.promise(() => new Promise(setImmediate))
+    }
+    return (name?: string) =>
+      Array.from({ length: SECONDS - 30 }, (_, second) =>
+        writes
+          .filter(({ atMs, topic }) =>
+            (name ?? topic) === topic && atMs >= second * 1_000 && atMs < (second + 30) * 1_000
+          )
+          .reduce((sum, { bytes }) => sum + bytes, 0))
   }
-  for (let ms = 0; ms < SECONDS * 1_000; ms += 50) {
-    yield* TestClock.adjust(50)
-    // Copying runs outside Effect's scheduler.
-    yield* Effect.promise(() => new Promise(setImmediate))
-  }
-  return (name?: string) =>
-    Array.from({ length: SECONDS - 30 }, (_, second) =>
-      writes
-        .filter(({ atMs, topic }) =>
-          (name ?? topic) === topic && atMs >= second * 1_000 && atMs < (second + 30) * 1_000
-        )
-        .reduce((sum, { bytes }) => sum + bytes, 0))
-})
+)
 
 const assertShare = (windows: ReadonlyArray<number>, share: number, tolerance: number): void => {
   for (const bytes of windows) assert.closeTo(bytes / (30 * RATE), share, tolerance)
@@ -91,6 +123,18 @@ const assertShare = (windows: ReadonlyArray<number>, share: number, tolerance: n
 describe("max.bytes.per.second holds within 10% over every 30 seconds", { timeout: 60_000 }, () => {
   it.effect("with batches that are larger than five seconds of it", () =>
     Effect.map(run([{ name: "orders", partitions: 1 }], 1, 120), (written) => assertShare(written(), 1, 0.1)))
+
+  it.effect.each([
+    { name: "batches are larger than five seconds of it", lanes: 1, batchRecords: 120, isImplicit: false },
+    { name: "only one of four lanes has one of them", lanes: 4, batchRecords: 2, isImplicit: false },
+    { name: "each poll acknowledges the previous one", lanes: 1, batchRecords: 2, isImplicit: true }
+  ])("and two topics get half each if $name", ({ batchRecords, isImplicit, lanes }) =>
+    Effect.gen(function*() {
+      const topics = [{ name: "wide", partitions: 8 }, { name: "narrow", partitions: 1, lane: 0 }]
+      const written = yield* run(topics, lanes, batchRecords, isImplicit)
+      assertShare(written(), 1, 0.1)
+      for (const { name } of topics) assertShare(written(name), 0.5, 0.1)
+    }))
 
   it.effect.each([1, 4])(
     "with %d lanes, and topics get equal shares whatever their partition counts",
