@@ -1,112 +1,94 @@
 /**
- * Measures how long records take from a producer on one cluster to a reader in read_committed on another: a process of its own
- * with both clients in it, so that one clock counts. Argument: a JSON document (Probe). Prints a JSON document (Heard).
- *
- * It sends at a steady rate from its start. What counts begins when the mirror has caught up (a record younger than a second
- * has arrived) and some seconds of warming up are over.
+ * A child process that produces to the source at a steady rate and consumes from the target in read_committed, so that one
+ * clock times both. Its argument is a `ProbeRequest` as JSON. It fails if a record is lost, duplicated or changed.
  */
-import { connect, KafkaConsumer, type Message, Producer } from "../test/kit/rdkafka.ts"
+import { setTimeout as delay } from "node:timers/promises"
+import { connect, KafkaConsumer, Producer } from "../test/kit/rdkafka.ts"
 import { until } from "../test/kit/until.ts"
+import { type Latency, percentile } from "./figures.ts"
+import { cpuSeconds, peakMb } from "./proc.ts"
+import { makeValues } from "./records.ts"
+import type { Codec } from "./shapes.ts"
 
-export interface Probe {
+export interface ProbeRequest {
   readonly source: string
-  readonly topic: string
+  readonly sourceTopic: string
   readonly target: string
   readonly targetTopic: string
   readonly partitions: number
+  readonly codec: Codec
   readonly recordsPerSecond: number
-  readonly valueBytes: number
-  readonly warmSeconds: number
+  readonly warmUpSeconds: number
   readonly seconds: number
+  readonly mirrorPid: number
 }
 
-export interface Heard {
-  /** Milliseconds, in the order of sending. */
-  readonly latencies: ReadonlyArray<number>
-  readonly lost: number
-  readonly doubled: number
-}
+const KEY_PREFIX = "order-"
+const request = JSON.parse(process.argv[2] ?? "") as ProbeRequest
+const values = makeValues()
+const valueOf = (n: number) => values[n % values.length] as Buffer
 
-const probe = JSON.parse(process.argv[2] ?? "{}") as Probe
-
+// linger.ms keeps its default of 5, which is also the Java producer's. Java's clients disable Nagle's algorithm too.
 const producer = new Producer({
-  "bootstrap.servers": probe.source,
-  "linger.ms": 0,
+  "bootstrap.servers": request.source,
+  "compression.codec": request.codec,
   "socket.nagle.disable": true
 }, {})
 const consumer = new KafkaConsumer({
-  "bootstrap.servers": probe.target,
-  "group.id": `latency-${process.pid}`,
+  "bootstrap.servers": request.target,
+  "group.id": `bench-latency-${process.pid}`,
   "enable.auto.commit": false,
   "isolation.level": "read_committed",
-  "fetch.min.bytes": 1,
-  "fetch.wait.max.ms": 100,
   "socket.nagle.disable": true
-}, { "auto.offset.reset": "earliest" })
+}, {})
 await connect(producer)
 await connect(consumer)
 producer.setPollInterval(50)
 
 const sentAt: Array<number> = []
-const heardAt: Array<number> = []
-let doubled = 0
-/** The age of the youngest record that has arrived. */
-let newest = Infinity
+const latencies = new Map<number, number>()
+let caughtUp = false
 
-const hear = (message: Message): void => {
-  const now = performance.now()
-  const n = message.value?.readUInt32BE(0) ?? 0
-  if (heardAt[n] !== undefined) doubled++
-  else heardAt[n] = now
-  newest = Math.min(newest, now - (sentAt[n] ?? -Infinity))
-}
-
-// It waits on the queue of what was fetched, and wakes with each record; a time-out is what would make it sleep.
-consumer.setDefaultConsumeTimeout(1_000)
 consumer.setDefaultConsumeLoopTimeoutDelay(1)
-consumer.on("data", hear)
+consumer.on("data", ({ key, value }) => {
+  const n = Number(String(key).slice(KEY_PREFIX.length))
+  if (latencies.has(n)) throw new Error(`record ${n} is duplicated on the target`)
+  if (value?.equals(valueOf(n)) !== true) throw new Error(`record ${n} has a different value on the target`)
+  const latency = performance.now() - (sentAt[n] as number)
+  latencies.set(n, latency)
+  caughtUp ||= latency < 1_000
+})
 consumer.assign(
-  Array.from({ length: probe.partitions }, (_, partition) => ({ topic: probe.targetTopic, partition, offset: -2 }))
+  Array.from({ length: request.partitions }, (_, partition) => ({ topic: request.targetTopic, partition, offset: 0 }))
 )
 consumer.consume()
 
-const filler = Buffer.alloc(probe.valueBytes, "mirrors show what is before them; ")
-const send = (): void => {
-  const value = Buffer.from(filler)
-  const n = sentAt.length
-  value.writeUInt32BE(n, 0)
-  sentAt.push(performance.now())
-  producer.produce(probe.topic, n % probe.partitions, value, null)
-}
-
-const begun = performance.now()
-const pace = setInterval(() => {
-  const due = (performance.now() - begun) / 1000 * probe.recordsPerSecond
-  while (sentAt.length < due) send()
+const start = performance.now()
+setInterval(() => {
+  const due = (performance.now() - start) / 1000 * request.recordsPerSecond
+  for (let n = sentAt.length; n < due; n++) {
+    sentAt.push(performance.now())
+    producer.produce(request.sourceTopic, null, valueOf(n), `${KEY_PREFIX}${n}`)
+  }
 }, 1)
-const passed = async (seconds: number, what: string): Promise<void> => {
-  const end = performance.now() + seconds * 1000
-  await until(() => performance.now() >= end, { what, timeoutMs: seconds * 1000 + 60_000, everyMs: 20 })
-}
 
-await until(() => newest < 1_000, { what: "a record younger than a second", timeoutMs: 180_000 })
-await passed(probe.warmSeconds, "warming up")
-const from = sentAt.length
-await passed(probe.seconds, "the time that counts")
-const to = sentAt.length
-// It goes on sending: what comes last must not wait longer than the rest because nothing follows.
-const missing = (): number => {
-  let count = 0
-  for (let n = from; n < to; n++) if (heardAt[n] === undefined) count++
-  return count
-}
-await until(() => missing() === 0, { what: "the last records", timeoutMs: 20_000 }).catch(() => undefined)
-clearInterval(pace)
+await until(() => caughtUp, { what: "the mirror to catch up", timeoutMs: 120_000 })
+await delay(request.warmUpSeconds * 1000)
+const sample = () => ({ sent: sentAt.length, at: performance.now(), cpu: cpuSeconds(request.mirrorPid) })
+const first = sample()
+await delay(request.seconds * 1000)
+const last = sample()
 
-const latencies: Array<number> = []
-for (let n = from; n < to; n++) {
-  const heard = heardAt[n]
-  if (heard !== undefined) latencies.push(Math.round((heard - (sentAt[n] as number)) * 100) / 100)
+// The load continues, so that the last measured records are treated like all others.
+const numbers = Array.from({ length: last.sent }, (_, n) => n)
+const missing = () => numbers.filter((n) => !latencies.has(n)).length
+await until(() => missing() === 0, { what: () => `${missing()} records to reach the target`, everyMs: 200 })
+
+const measured = numbers.slice(first.sent).map((n) => latencies.get(n) as number)
+const result: Latency = {
+  medianMs: percentile(measured, 0.5),
+  p99Ms: percentile(measured, 0.99),
+  cores: (last.cpu - first.cpu) / ((last.at - first.at) / 1000),
+  peakMb: peakMb(request.mirrorPid)
 }
-const heard: Heard = { latencies, lost: to - from - latencies.length, doubled }
-process.stdout.write(JSON.stringify(heard), () => process.exit(0))
+process.stdout.write(`latency ${JSON.stringify(result)}\n`)

@@ -1,115 +1,77 @@
-/**
- * `npm run bench`: what mirroring costs, onceover beside MirrorMaker 2, librdkafka and the brokers' own tools, in one run on
- * the same two brokers. Prints tables and writes .work/bench/latest.json. docs/performance.md says what is measured and how;
- * `npm run bench -- --help` says what can be chosen.
- */
-import { commit, describeMachine, load, processor } from "./machine.ts"
-import { HELP, type Options, parseOptions, type SuiteName } from "./options.ts"
-import { mergeSuites, readResults, type Results, RESULTS_NAME, type Suites, withSoak, writeResults } from "./results.ts"
-import { publish } from "./report/publish.ts"
-import { consoleTable, goalTable, tablesOf } from "./report/tables.ts"
-import { openSession, type Session } from "./session.ts"
-import { cells, cost, distance, long, replicated, transform } from "./suites/compare.ts"
-import type { Context } from "./suites/context.ts"
-import { latency } from "./suites/latency.ts"
-import { ledger } from "./suites/ledger.ts"
-import { manyTopics, memory } from "./suites/memory.ts"
-import { peak } from "./suites/peak.ts"
-import { scale } from "./suites/scale.ts"
-import { start } from "./suites/start.ts"
+/** `npm run bench`: onceover against MirrorMaker 2, on the same brokers and records. docs/performance.md has the method. */
+import { execFileSync } from "node:child_process"
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
+import { dirname, join } from "node:path"
+import { projectRoot } from "../test/kit/paths.ts"
+import { measureShapes } from "./measure.ts"
+import { HELP, type Options, parseOptions } from "./options.ts"
+import { baselineTable, formatFigures, headlineTable, mainTable, replaceGenerated } from "./report.ts"
+import { describeConditions, type Results } from "./results.ts"
+import { openSession } from "./session.ts"
 
-const say = (line: string): void => void process.stdout.write(`${line}\n`)
+const RESULTS_FILE = join(projectRoot, ".work/bench/latest.json")
 
-const SUITE: Readonly<Record<SuiteName, (context: Context) => Promise<object>>> = {
-  cost,
-  long,
-  transform,
-  cells,
-  distance,
-  replicated,
-  latency,
-  start,
-  memory,
-  topics: manyTopics,
-  peak,
-  scale,
-  ledger
-}
+const print = (text: string): void => void process.stdout.write(`${text}\n`)
+const log = (message: string): void => print(`${process.uptime().toFixed(0).padStart(5)} s  ${message}`)
 
-const runSuite = async (
-  name: SuiteName,
-  session: Session,
-  clusters: Pick<Context, "source" | "target" | "inTime">,
-  options: Options
-): Promise<Suites> => {
-  const failures: Array<string> = []
-  const fail = (line: string) => {
-    failures.push(line)
-    say(`  ${line}`)
+const measure = async (options: Options, args: ReadonlyArray<string>): Promise<Results> => {
+  if (process.platform !== "linux") throw new Error("the benchmark reads /proc, so it needs Linux")
+  const results: Results = { conditions: describeConditions(args), measurements: [], failures: [] }
+  mkdirSync(dirname(RESULTS_FILE), { recursive: true })
+  const save = () => writeFileSync(RESULTS_FILE, JSON.stringify(results, null, 2))
+  // Users run the bundle, which needs less memory than the sources. A profile of the sources has file names.
+  if (options.profileFolder === undefined) execFileSync(process.execPath, [join(projectRoot, "scripts/bundle.ts")])
+  const session = await openSession(options.clusters)
+  for (const [signal, code] of [["SIGINT", 130], ["SIGTERM", 143]] as const) {
+    process.once(signal, () => void session.close().finally(() => process.exit(code)))
   }
-  const begun = performance.now()
-  const measured = { date: new Date().toISOString(), commit: commit(), cpu: processor(), load: load() }
-  say(`${name} (load ${measured.load.toFixed(1)})`)
-  const found = await SUITE[name]({ session, ...clusters, options, say, fail })
-  return { [name]: { ...measured, seconds: Math.round((performance.now() - begun) / 1000), failures, ...found } }
-}
-
-/** What was measured stays, also when a later suite fails. */
-const measure = async (options: Options, command: string): Promise<Results> => {
-  const old = options.merge ? readResults()?.suites ?? {} : {}
-  const begun = performance.now()
-  const inTime = () => performance.now() - begun < options.minutes * 60_000
-  let results: Results = { date: new Date().toISOString(), command, machine: describeMachine(), suites: old }
-  const session = openSession()
-  const stop = (code: number) => {
-    say("stopping: brokers and folders are removed")
-    void session.end().finally(() => process.exit(code))
-  }
-  process.once("SIGINT", () => stop(130))
-  process.once("SIGTERM", () => stop(143))
-  try {
-    say("starting two brokers")
-    const [source, target] = await session.clusters()
-    for (const name of options.suites) {
-      if (!inTime()) {
-        say(`${name} is left out: the time of --minutes is up`)
-        continue
-      }
-      const fresh = await runSuite(name, session, { source, target, inTime }, options)
-      results = { ...results, suites: mergeSuites(results.suites, fresh) }
-      writeResults(results)
+  await measureShapes(session, options, {
+    progress: log,
+    measured: (measurement) => {
+      const { figures, peer, variant, workload } = measurement
+      const window = "seconds" in figures ? `, over ${figures.seconds.toFixed(1)} s` : ""
+      log(`${workload} ${variant} ${peer}: ${formatFigures(figures)}${window}`)
+      results.measurements.push(measurement)
+      save()
+    },
+    failed: (message) => {
+      log(`FAILED ${message}`)
+      results.failures.push(message)
+      save()
     }
-    return results
-  } finally {
-    await session.end()
+  }).finally(session.close)
+  log(`the results are in ${RESULTS_FILE}`)
+  return results
+}
+
+const publish = (results: Results): void => {
+  if (results.failures.length > 0) throw new Error(`not published, because ${results.failures.length} runs failed`)
+  const pages = {
+    "docs/performance.md": `${mainTable(results)}\n\n${results.conditions}`,
+    "README.md": headlineTable(results)
+  }
+  for (const [name, text] of Object.entries(pages)) {
+    const file = join(projectRoot, name)
+    writeFileSync(file, replaceGenerated(readFileSync(file, "utf8"), text))
+    print(`Updated ${name}.`)
   }
 }
 
-const main = async (): Promise<number> => {
-  const args = process.argv.slice(2)
+const main = async (args: ReadonlyArray<string>): Promise<number> => {
   const options = parseOptions(args)
   if (options.help) {
-    process.stdout.write(HELP)
+    print(HELP)
     return 0
   }
-  const measured = options.suites.length > 0
-    ? await measure(options, ["npm run bench", ...(args.length > 0 ? ["--", ...args] : [])].join(" "))
-    : readResults()
-  if (measured === undefined) throw new Error(`there is no ${RESULTS_NAME}: run the benchmark first`)
-  const results = withSoak(measured)
-  for (const table of [...tablesOf(results), goalTable(results)]) say(consoleTable(table))
-  say(`\nThe raw figures are in ${RESULTS_NAME}.`)
-  if (options.publish) say(`Written: ${publish(results).join(", ")}.`)
-  const failures = Object.values(results.suites).flatMap((suite) =>
-    (suite as { failures: ReadonlyArray<string> }).failures
-  )
-  return failures.length === 0 ? 0 : 1
+  const results = options.from === undefined
+    ? await measure(options, args)
+    : JSON.parse(readFileSync(options.from, "utf8")) as Results
+  for (const table of [mainTable(results), baselineTable(results)]) print(`\n${table}`)
+  if (options.publish) publish(results)
+  return results.failures.length === 0 ? 0 : 1
 }
 
-// Native clients of the probes may keep the loop alive.
-process.exit(
-  await main().catch((error: unknown) => {
-    process.stderr.write(`bench: ${(error as Error).message}\n`)
-    return 1
-  })
-)
+process.exitCode = await main(process.argv.slice(2)).catch((error: unknown) => {
+  process.stderr.write(`bench: ${(error as Error).message}\n`)
+  return 1
+})

@@ -1,153 +1,115 @@
-/**
- * What a run of the benchmark holds: a folder under .work, processes, clusters. All of it is gone when the session ends, on
- * Ctrl-C too, and when this process is killed (reaper.ts).
- */
-import { type ChildProcess, spawn } from "node:child_process"
+/** The clusters, child processes and work folder of one invocation. The reaper removes them even if this process is killed. */
+import { spawn } from "node:child_process"
+import { randomBytes } from "node:crypto"
 import { rmSync } from "node:fs"
 import { join } from "node:path"
-import { type ClusterOptions, type KafkaCluster, startClusters } from "../test/kit/kafka.ts"
-import { makeWorkFolder, projectRoot } from "../test/kit/paths.ts"
-import { releasePorts, takePorts } from "../test/kit/ports.ts"
+import { jdkCommand } from "../test/kit/broker.ts"
+import { type ClusterOptions, startClusters } from "../test/kit/kafka.ts"
+import type { Bootstrap } from "../test/kit/loader.ts"
+import { makeWorkFolder } from "../test/kit/paths.ts"
 import { startReaper } from "../test/kit/reaper.ts"
+import { until } from "../test/kit/until.ts"
+import { deleteNamed } from "./topics.ts"
 
 export interface Child {
   readonly pid: number
-  /** The end of what it has written. */
-  readonly output: () => string
-  readonly exited: Promise<number | null>
   readonly running: () => boolean
-  /** Asks it to end, and kills it when it has not after `patienceMs`. */
-  readonly stop: (signal: NodeJS.Signals, patienceMs?: number) => Promise<void>
+  /** The end of its standard output and error. */
+  readonly output: () => string
+  readonly send: (line: string) => void
+  /** Waits for an output line with this prefix, and returns the rest of it. Fails if the process exits first. */
+  readonly nextLine: (prefix: string) => Promise<string>
+  readonly stop: (signal: NodeJS.Signals) => Promise<void>
 }
 
 export interface Session {
+  readonly source: Bootstrap
+  readonly target: Bootstrap
   readonly folder: string
-  /** A source and a target. */
-  readonly clusters: () => Promise<readonly [KafkaCluster, KafkaCluster]>
-  /** Another such pair, of three brokers each; they may be stopped before the session ends. */
-  readonly replicated: () => Promise<readonly [KafkaCluster, KafkaCluster]>
-  /** The source as it is reached from far away, until `stop`. */
-  readonly farAway: (
-    source: KafkaCluster,
-    wayMs: number
-  ) => { readonly source: KafkaCluster; readonly stop: Child["stop"] }
-  readonly spawn: (command: string, args: ReadonlyArray<string>, env?: Readonly<Record<string, string>>) => Child
-  readonly end: () => Promise<void>
+  /** A name for topics and groups that no other session uses. */
+  readonly uniqueName: () => string
+  readonly spawn: (command: string, args: ReadonlyArray<string>, env?: NodeJS.ProcessEnv) => Child
+  readonly spawnJava: (args: ReadonlyArray<string>) => Child
+  readonly close: () => Promise<void>
 }
 
-const KEPT = 1_000_000
-
-/**
- * Brokers as they run in production as far as that fits on a small machine: the test kit's start quickly and stay slow (one
- * compiler, serial collector); here the broker must not be what limits.
- */
-const BROKER_JVM = ["-Xmx1g", "-XX:TieredStopAtLevel=4", "-XX:-UseSerialGC", "-XX:+UseG1GC"]
-
-/** What the kit sets for quick tests goes back to what is common where it costs under load. */
-const brokerOptions = (name: string, listeners: ClusterOptions["listeners"] = []): ClusterOptions => ({
+/** The test kit's brokers are set up to start quickly. This restores the JVM's and Kafka's defaults that matter under load. */
+const brokerOptions = (name: string): ClusterOptions => ({
   name,
-  listeners,
-  jvm: BROKER_JVM,
+  jvm: ["-Xmx1g", "-XX:TieredStopAtLevel=4", "-XX:-UseSerialGC", "-XX:+UseG1GC"],
   properties: {
     "num.network.threads": "3",
     "num.io.threads": "8",
-    "message.max.bytes": "4000000",
+    "broker.session.timeout.ms": "9000",
+    "group.consumer.session.timeout.ms": "45000",
     "group.share.session.timeout.ms": "45000",
-    // As docs/tuning.md advises for share mode. The suite cost also has a run with what brokers come with.
-    "group.share.max.partition.max.record.locks": "10000",
     "log.retention.check.interval.ms": "300000",
     "log.cleaner.backoff.ms": "15000"
   }
 })
 
-/** Six of them start at once, on few cores. */
-const threeBrokers = (name: string): ClusterOptions => ({ ...brokerOptions(name), brokers: 3, timeoutMs: 240_000 })
+const startChild = (command: string, args: ReadonlyArray<string>, cwd: string, env?: NodeJS.ProcessEnv): Child => {
+  const child = spawn(command, args, { cwd, detached: true, env: { ...process.env, ...env } })
+  let text = ""
+  let running = true
+  const append = (chunk: unknown) => void (text = (text + String(chunk)).slice(-1_000_000))
+  child.stdout.on("data", append)
+  child.stderr.on("data", append)
+  child.stdin.on("error", append)
+  child.on("error", append)
+  const closed = new Promise((resolve) => child.once("close", () => resolve(running = false)))
+  const output = () => text.slice(-3_000)
+  return {
+    pid: child.pid ?? 0,
+    running: () => running,
+    output,
+    send: (line) => void child.stdin.write(`${line}\n`),
+    nextLine: async (prefix) => {
+      const pattern = new RegExp(`^${prefix}(.*)\n`, "m")
+      await until(() => !running || pattern.test(text), { what: () => `${command}: ${output()}`, timeoutMs: 600_000 })
+      const line = pattern.exec(text)?.[1]
+      if (line === undefined) throw new Error(`${command} exited: ${output()}`)
+      text = ""
+      return line
+    },
+    stop: async (signal) => {
+      child.kill(signal)
+      const timeout = setTimeout(() => child.kill("SIGKILL"), 40_000)
+      await closed
+      clearTimeout(timeout)
+    }
+  }
+}
 
-/** The listener of the source behind which a relay may stand. */
-const FAR = "FAR"
-
-export const brokerJvm: ReadonlyArray<string> = BROKER_JVM
-
-export const openSession = (): Session => {
+/** Starts two brokers, unless `existing` gives the addresses of a source and a target. */
+export const openSession = async (existing?: readonly [Bootstrap, Bootstrap]): Promise<Session> => {
+  const started = await startClusters(existing === undefined ? ["bench-source", "bench-target"].map(brokerOptions) : [])
+  const [source, target] = existing ?? started
+  if (source === undefined || target === undefined) throw new Error("the benchmark needs a source and a target")
   const folder = makeWorkFolder("bench")
   const reaper = startReaper([folder])
-  const children = new Map<number, ChildProcess>()
-  const held: Array<KafkaCluster> = []
-  let relayPort = 0
-  const watch = () => reaper.watch([...children.keys()])
-
-  const startChild: Session["spawn"] = (command, args, env = {}) => {
-    // A process group of its own: Ctrl-C reaches this program, which ends them in order.
-    const child = spawn(command, args, {
-      cwd: folder,
-      detached: true,
-      env: { ...process.env, ...env },
-      stdio: ["ignore", "pipe", "pipe"]
-    })
-    const { pid } = child
-    let text = ""
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.setEncoding("utf8")
-      stream.on("data", (chunk: string) => text = (text + chunk).slice(-KEPT))
-    }
-    const exited = new Promise<number | null>((resolve) => {
-      child.once("error", (error) => {
-        text += String(error)
-        resolve(null)
-      })
-      child.once("close", (code) => {
-        if (pid !== undefined) children.delete(pid)
-        watch()
-        resolve(code)
-      })
-    })
-    if (pid !== undefined) children.set(pid, child)
+  const sessionName = `bench${randomBytes(3).toString("hex")}`
+  const children = new Set<Child>()
+  const watch = () =>
+    reaper.watch([...children].filter((child) => child.running()).map(({ pid }) => pid).filter(Boolean))
+  const spawnChild: Session["spawn"] = (command, args, env) => {
+    const child = startChild(command, args, folder, env)
+    children.add(child)
     watch()
-    const running = () => child.exitCode === null && child.signalCode === null && pid !== undefined
-    return {
-      pid: pid ?? -1,
-      output: () => text,
-      exited,
-      running,
-      stop: async (signal, patienceMs = 30_000) => {
-        if (!running()) return
-        child.kill(signal)
-        const late = setTimeout(() => child.kill("SIGKILL"), patienceMs)
-        await exited
-        clearTimeout(late)
-      }
-    }
+    return { ...child, stop: (signal) => child.stop(signal).then(watch) }
   }
-
-  const startPair = async (source: ClusterOptions, target: ClusterOptions) => {
-    const started = await startClusters([source, target])
-    held.push(...started)
-    return started as [KafkaCluster, KafkaCluster]
-  }
-
+  const logging = `-Dlog4j2.configurationFile=${join(import.meta.dirname, "log4j2.properties")}`
   return {
+    source,
+    target,
     folder,
-    clusters: async () => {
-      ;[relayPort = 0] = await takePorts(1)
-      return startPair(
-        brokerOptions("bench-source", [{ name: FAR, protocol: "PLAINTEXT", advertised: relayPort }]),
-        brokerOptions("bench-target")
-      )
-    },
-    replicated: () => startPair(threeBrokers("bench-sources"), threeBrokers("bench-targets")),
-    farAway: (source, wayMs) => {
-      const [, broker = ""] = source.listeners[FAR]?.split(":") ?? []
-      const relay = startChild(process.execPath, [
-        join(projectRoot, "bench/relay.ts"),
-        ...[relayPort, broker, wayMs].map(String)
-      ])
-      return { source: { ...source, bootstrap: `127.0.0.1:${relayPort}` }, stop: relay.stop }
-    },
-    spawn: startChild,
-    end: async () => {
-      for (const child of children.values()) child.kill("SIGKILL")
-      await Promise.all(held.map((cluster) => cluster.stop()))
-      releasePorts([relayPort])
+    uniqueName: () => `${sessionName}${randomBytes(3).toString("hex")}`,
+    spawn: spawnChild,
+    spawnJava: (args) => spawnChild(jdkCommand("java"), ["-Xms256m", "-Xmx1g", logging, ...args]),
+    close: async () => {
+      await Promise.all([...children].map((child) => child.stop("SIGKILL")))
+      await Promise.all(started.map((cluster) => cluster.stop()))
+      await Promise.all((existing ?? []).map((cluster) => deleteNamed(cluster, [sessionName])))
       rmSync(folder, { recursive: true, force: true })
       reaper.end()
     }

@@ -1,19 +1,12 @@
-/** Topics by the hundred: created and deleted in few requests. */
+/** Admin calls for up to thousands of topics, in few requests. */
 import { Admin } from "@platformatic/kafka"
 import type { Bootstrap } from "../test/kit/loader.ts"
 import { until } from "../test/kit/until.ts"
-
-export const openAdmin = (cluster: Bootstrap): Admin =>
-  new Admin({
-    clientId: "bench",
-    bootstrapBrokers: cluster.bootstrap.split(","),
-    retries: 10,
-    retryDelay: 200,
-    timeout: 60_000
-  })
+import type { Workload } from "./shapes.ts"
 
 export const withAdmin = async <A>(cluster: Bootstrap, use: (admin: Admin) => Promise<A>): Promise<A> => {
-  const admin = openAdmin(cluster)
+  const bootstrapBrokers = cluster.bootstrap.split(",")
+  const admin = new Admin({ clientId: "bench", bootstrapBrokers, retries: 10, retryDelay: 200, timeout: 60_000 })
   try {
     return await use(admin)
   } finally {
@@ -21,49 +14,40 @@ export const withAdmin = async <A>(cluster: Bootstrap, use: (admin: Admin) => Pr
   }
 }
 
-const CHUNK = 100
+const topicNames = (prefix: string, { topics }: Workload): Array<string> =>
+  Array.from({ length: topics }, (_, n) => `${prefix}${n}`)
 
-const chunks = (names: ReadonlyArray<string>): ReadonlyArray<ReadonlyArray<string>> =>
-  Array.from({ length: Math.ceil(names.length / CHUNK) }, (_, n) => names.slice(n * CHUNK, (n + 1) * CHUNK))
-
-/** The brokers' default: a replica on each of them. */
-const REPLICAS = -1
-
-/** Answers when every partition has a leader. */
-export const createMany = (cluster: Bootstrap, topics: ReadonlyArray<string>, partitions: number): Promise<void> =>
-  withAdmin(cluster, async (admin) => {
-    for (const some of chunks(topics)) {
-      await admin.createTopics({ topics: [...some], partitions, replicas: REPLICAS })
-      await until(async () => {
-        const found = await admin.metadata({ topics: [...some], forceUpdate: true })
-        return some.every((topic) => {
-          const there = found.topics.get(topic)?.partitions
-          return there?.length === partitions && there.every(({ leader }) => leader >= 0)
-        })
-      }, { what: () => `${some.length} topics to have leaders`, timeoutMs: 120_000 })
-    }
+/** The sum of the high watermarks, or with `committed` of the last stable offsets. */
+export const sumEndOffsets = async (admin: Admin, prefix: string, workload: Workload, committed = false) => {
+  const partitions = Array.from({ length: workload.partitions }, (_, n) => ({ partitionIndex: n, timestamp: -1n }))
+  const topics = await admin.listOffsets({
+    topics: topicNames(prefix, workload).map((name) => ({ name, partitions })),
+    isolationLevel: committed ? 1 : 0
   })
+  return topics.flatMap((topic) => topic.partitions).reduce((sum, { offset }) => sum + Number(offset), 0)
+}
 
-/** Those of these names that there are. */
-export const deleteMany = (cluster: Bootstrap, topics: ReadonlyArray<string>): Promise<void> =>
+/** Returns when the leader of every partition serves requests. */
+export const createTopics = (cluster: Bootstrap, prefix: string, workload: Workload): Promise<void> =>
   withAdmin(cluster, async (admin) => {
-    const there = new Set(await admin.listTopics())
-    for (const some of chunks(topics.filter((topic) => there.has(topic)))) {
-      await admin.deleteTopics({ topics: [...some] })
-    }
+    await admin.createTopics({ topics: topicNames(prefix, workload), partitions: workload.partitions, replicas: -1 })
+    await until(async () => await sumEndOffsets(admin, prefix, workload) === 0, {
+      what: `the topics ${prefix}* to be created`,
+      timeoutMs: 120_000,
+      everyMs: 200
+    })
   })
 
 /**
- * Removes the groups of a run, and onceover's own topics of it. onceover keeps the offsets of every group that it finds, so each run
- * would pay for all before it. A group whose members have not left stays.
+ * Deletes the topics and empty groups whose names contain one of these unique names. onceover syncs every group that it
+ * finds, so leftover groups would slow down later runs.
  */
-export const forgetRun = async (cluster: Bootstrap, run: string): Promise<void> => {
-  const isOfRun = (name: string): boolean => name.includes(run)
-  const own = await withAdmin(cluster, async (admin) => {
-    const groups = await admin.listGroups({ states: ["Empty"], types: ["classic", "consumer", "share"] })
-    const ids = [...groups.keys()].filter(isOfRun)
-    if (ids.length > 0) await admin.deleteGroups({ groups: ids })
-    return (await admin.listTopics()).filter((topic) => topic.startsWith("__onceover_") && isOfRun(topic))
+export const deleteNamed = (cluster: Bootstrap, names: ReadonlyArray<string>): Promise<void> =>
+  withAdmin(cluster, async (admin) => {
+    const matches = (name: string) => names.some((part) => name.includes(part))
+    const empty = await admin.listGroups({ states: ["Empty"], types: ["classic", "consumer", "share"] })
+    const groups = [...empty.keys()].filter(matches)
+    if (groups.length > 0) await admin.deleteGroups({ groups })
+    const topics = (await admin.listTopics()).filter(matches)
+    if (topics.length > 0) await admin.deleteTopics({ topics })
   })
-  await deleteMany(cluster, own)
-}

@@ -1,107 +1,126 @@
-/** MirrorMaker 2 in its dedicated mode, a fresh process each time. */
+/** MirrorMaker 2's source connector, in a Connect worker that stays up between runs so that its JVM is warm. */
 import { execFileSync } from "node:child_process"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { projectRoot, versions } from "../../test/kit/paths.ts"
-import {
-  asProperties,
-  connectorTuning,
-  consumerTuning,
-  MIRROR_MAKER_JVM,
-  prefixed,
-  producerTuning
-} from "./mirrorMakerSettings.ts"
-import { type Job, type Peer, topicPattern, TRANSFORM_HEADER, TRANSFORM_VALUE } from "./peer.ts"
+import { releasePorts, takePorts } from "../../test/kit/ports.ts"
+import { until } from "../../test/kit/until.ts"
+import type { Child, Session } from "../session.ts"
+import type { Workload } from "../shapes.ts"
+import type { Job, StartMirror } from "./peer.ts"
 
-export const javaCommand = (): string => process.env["JAVA_HOME"] ? join(process.env["JAVA_HOME"], "bin/java") : "java"
+type Settings = Readonly<Record<string, string | number | boolean>>
 
-/** Of the brokers' jars: without a binding Connect is silent, also when it fails. */
-const loggingJars = (): ReadonlyArray<string> => {
-  const libs = join(projectRoot, ".tools/kafka", versions.kafka, "libs")
-  return ["log4j-api", "log4j-core", "log4j-slf4j-impl"].map((name) => join(libs, `${name}-${versions.log4j}.jar`))
-}
+const TASKS = 4
+const BUFFER_MEMORY = 64 * 1024 * 1024
 
-export const loggingOption = `-Dlog4j2.configurationFile=${join(projectRoot, "bench/peers/log4j2.properties")}`
-
-let found: string | undefined
-/** The class path of MirrorMaker; brought by Maven when it is not there. */
-export const mirrorMakerJars = (): string => {
-  found ??= execFileSync(join(projectRoot, "scripts/mirror-maker-jars.sh"), { timeout: 600_000, encoding: "utf8" })
-    .trim()
-  return [join(found, "*"), ...loggingJars()].join(":")
-}
-
-const ONE_REPLICA = Object.fromEntries(
-  [
-    "replication.factor",
-    "checkpoints.topic.replication.factor",
-    "heartbeats.topic.replication.factor",
-    "offset.storage.replication.factor",
-    "status.storage.replication.factor",
-    "config.storage.replication.factor"
-  ].map((name) => [name, "1"])
-)
-
-/** Connect has no converter for a text header among bytes: the one that writes text as text is named. */
-export const connectTransform: Readonly<Record<string, string>> = {
-  "header.converter": "org.apache.kafka.connect.storage.SimpleHeaderConverter",
-  transforms: "origin",
-  "transforms.origin.type": "org.apache.kafka.connect.transforms.InsertHeader",
-  "transforms.origin.header": TRANSFORM_HEADER,
-  "transforms.origin.value.literal": TRANSFORM_VALUE
-}
-
-export interface MirrorMakerOptions {
-  /** false: MirrorMaker's own defaults, but for what one broker needs. */
-  readonly tuned: boolean
-  readonly transform?: boolean
-}
-
-const properties = (job: Job, { transform = false, tuned }: MirrorMakerOptions): Readonly<Record<string, string>> => {
-  const { run, shape } = job
-  return {
-    clusters: `${run}, target`,
-    [`${run}.bootstrap.servers`]: job.source.bootstrap,
-    "target.bootstrap.servers": job.target.bootstrap,
-    [`${run}->target.enabled`]: "true",
-    [`${run}->target.topics`]: topicPattern(shape),
-    ...ONE_REPLICA,
-    ...(tuned
-      ? {
-        ...connectorTuning(shape.partitions * shape.topics),
-        ...prefixed(`${run}.consumer.`, consumerTuning(shape)),
-        ...prefixed("target.producer.", producerTuning(shape.codec)),
-        "target.offset.flush.timeout.ms": "10000"
-      }
-      // MirrorMaker refuses to start when its offset syncs are off and this is set.
-      : { "offset-syncs.topic.replication.factor": "1" }),
-    // Without the flow before it MirrorMaker forgets what belongs to a transform.
-    ...(transform ? prefixed(`${run}->target.`, connectTransform) : {})
-  }
-}
-
-export const mirrorMaker = (options: MirrorMakerOptions): Peer => ({
-  name: `MirrorMaker 2, ${options.tuned ? "tuned" : "its defaults"}${options.transform === true ? ", transform" : ""}`,
-  id: `mm2${options.tuned ? "" : "-defaults"}${options.transform === true ? "-transform" : ""}`,
-  transform: options.transform ?? false,
-  fresh: true,
-  start: (job) => {
-    const file = join(job.session.folder, `${job.run}.properties`)
-    writeFileSync(file, asProperties(properties(job, options)))
-    const child = job.session.spawn(javaCommand(), [
-      ...MIRROR_MAKER_JVM,
-      loggingOption,
-      "-cp",
-      mirrorMakerJars(),
-      "org.apache.kafka.connect.mirror.MirrorMaker",
-      file
-    ])
-    return Promise.resolve({
-      pid: child.pid,
-      running: child.running,
-      output: child.output,
-      // It may take half a minute to leave; what it has written is there.
-      stop: () => child.stop("SIGKILL")
-    })
-  }
+/** Strimzi's advice for high volumes (batch.size, linger.ms, fetch.max.bytes), plus larger polls, fetches and buffers. */
+const throughputTuning = ({ partitions, topics }: Workload): Settings => ({
+  "tasks.max": TASKS,
+  "source.consumer.fetch.max.bytes": 52_428_800,
+  "source.consumer.max.partition.fetch.bytes": 10_485_760,
+  "source.consumer.max.poll.records": 2_000,
+  "source.consumer.receive.buffer.bytes": 1_048_576,
+  // A producer blocks unless its buffer holds two batches for each of its partitions.
+  "producer.override.batch.size": Math.min(327_680, Math.floor(BUFFER_MEMORY * TASKS / (2 * partitions * topics))),
+  "producer.override.linger.ms": 100,
+  "producer.override.buffer.memory": BUFFER_MEMORY,
+  "producer.override.max.request.size": 4_000_000,
+  "producer.override.send.buffer.bytes": 1_048_576
 })
+
+const connectorConfig = ({ source, target }: Session, { name, sourcePrefix, variant, workload }: Job): Settings => ({
+  "connector.class": "org.apache.kafka.connect.mirror.MirrorSourceConnector",
+  "source.cluster.alias": name,
+  "target.cluster.alias": "target",
+  "source.cluster.bootstrap.servers": source.bootstrap,
+  "target.cluster.bootstrap.servers": target.bootstrap,
+  topics: `${sourcePrefix}[0-9]+`,
+  "replication.factor": 1,
+  // It does nothing but copy records, which favors it.
+  "emit.offset-syncs.enabled": false,
+  "sync.topic.configs.enabled": false,
+  "sync.topic.acls.enabled": false,
+  "producer.override.compression.type": workload.codec,
+  // Under steady load the defaults are better: the tuning would add its linger to the latency.
+  ...workload.load.kind === "backlog" && throughputTuning(workload),
+  ...variant === "identity" &&
+    { "replication.policy.class": "org.apache.kafka.connect.mirror.IdentityReplicationPolicy" },
+  ...variant === "exactly-once" &&
+    { "exactly.once.support": "required", "source.consumer.isolation.level": "read_committed" }
+})
+
+/** Exactly-once needs a distributed worker, and applies to all of its connectors. */
+const exactlyOnceWorkerConfig = (name: string): Settings => ({
+  "group.id": name,
+  "exactly.once.source.support": "enabled",
+  // The length of a transaction. With the default, records would be unreadable for up to a minute.
+  "offset.flush.interval.ms": 1_000,
+  "offset.storage.partitions": 1,
+  "status.storage.partitions": 1,
+  ...Object.fromEntries(["config", "offset", "status"].flatMap((store) => [
+    [`${store}.storage.topic`, `${name}-${store}`],
+    [`${store}.storage.replication.factor`, 1]
+  ]))
+})
+
+const classPath = (): string => {
+  const jars = execFileSync(join(projectRoot, "scripts/mirror-maker-jars.sh"), { timeout: 600_000, encoding: "utf8" })
+  // Without a logging backend, Connect is silent even when it fails.
+  const logging = ["log4j-api", "log4j-core", "log4j-slf4j-impl"].map((name) =>
+    join(projectRoot, ".tools/kafka", versions.kafka, "libs", `${name}-${versions.log4j}.jar`)
+  )
+  return [join(jars.trim(), "*"), ...logging].join(":")
+}
+
+interface Worker extends Child {
+  readonly url: string
+}
+
+const startWorker = async (session: Session, exactlyOnce: boolean): Promise<Worker> => {
+  const name = session.uniqueName()
+  const ports = await takePorts(1)
+  const url = `http://127.0.0.1:${ports[0]}`
+  const config: Settings = {
+    "bootstrap.servers": session.target.bootstrap,
+    "key.converter": "org.apache.kafka.connect.converters.ByteArrayConverter",
+    "value.converter": "org.apache.kafka.connect.converters.ByteArrayConverter",
+    "offset.flush.timeout.ms": 10_000,
+    "plugin.discovery": "service_load",
+    listeners: url,
+    ...exactlyOnce ? exactlyOnceWorkerConfig(name) : { "offset.storage.file.filename": `${name}.offsets` }
+  }
+  const file = join(session.folder, `${name}.properties`)
+  writeFileSync(file, Object.entries(config).map(([key, value]) => `${key}=${value}\n`).join(""))
+  const main = `org.apache.kafka.connect.cli.${exactlyOnce ? "ConnectDistributed" : "ConnectStandalone"}`
+  const child = session.spawnJava(["-cp", classPath(), main, file])
+  await until(async () => !child.running() || (await fetch(`${url}/health`)).ok, {
+    what: () => `the Connect worker to start: ${child.output()}`,
+    timeoutMs: 180_000,
+    everyMs: 200
+  }).finally(() => releasePorts(ports))
+  if (!child.running()) throw new Error(`the Connect worker exited: ${child.output()}`)
+  return { ...child, url }
+}
+
+const callConnect = async (url: string, method: string, config?: Settings): Promise<void> => {
+  const response = await fetch(url, {
+    method,
+    headers: { "content-type": "application/json" },
+    body: config === undefined ? null : JSON.stringify(config),
+    signal: AbortSignal.timeout(60_000)
+  })
+  if (!response.ok) throw new Error(`Connect responded to ${method} with ${response.status}: ${await response.text()}`)
+}
+
+/** The worker starts with the first run, and stays up until `stopWorker` or the end of the session. */
+export const mirrorMaker = (session: Session, exactlyOnce: boolean) => {
+  let worker: Worker | undefined
+  const start: StartMirror = async (job) => {
+    worker ??= await startWorker(session, exactlyOnce)
+    const url = `${worker.url}/connectors/${job.name}`
+    await callConnect(`${url}/config`, "PUT", connectorConfig(session, job))
+    return { ...worker, expected: {}, stop: () => callConnect(url, "DELETE") }
+  }
+  return { start, stopWorker: async () => await worker?.stop("SIGKILL") }
+}

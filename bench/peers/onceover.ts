@@ -1,65 +1,60 @@
-/** onceover as its users start it: bin/onceover run FILE, a fresh process each time. Its defaults, but where told. */
+/** onceover as its users start it: `bin/onceover run FILE`, with default settings, as a new process for each run. */
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { projectRoot } from "../../test/kit/paths.ts"
-import { type Job, type Peer, topicPattern, TRANSFORM_HEADER, TRANSFORM_VALUE } from "./peer.ts"
+import { PROVENANCE_HEADER } from "../../src/mirror/topics/provenance.ts"
+import type { Session } from "../session.ts"
+import type { Mode, Variant } from "../shapes.ts"
+import type { StartMirror } from "./peer.ts"
 
 export interface OnceoverOptions {
-  readonly mode: "share" | "consumer"
-  readonly guarantee?: "exactly-once" | "at-least-once"
-  readonly transform?: boolean
-  /** Keys of the flow that win. */
-  readonly flow?: Readonly<Record<string, unknown>>
-  readonly name?: string
+  readonly checkout: string
+  readonly mode: Mode
+  /** Extra flow settings. */
+  readonly flow: Readonly<Record<string, string>>
+  /** The folder for V8 CPU profiles, if they are wanted. */
+  readonly profileFolder: string | undefined
 }
 
-const configuration = (job: Job, options: OnceoverOptions) => ({
-  clusters: {
-    [job.run]: { "bootstrap.servers": job.source.bootstrap },
-    target: { "bootstrap.servers": job.target.bootstrap }
-  },
-  flows: [{
-    // A name of its own: the ledger of a flow knows what was mirrored before, whatever the group.
-    name: job.run,
-    source: job.run,
-    target: "target",
-    topics: [topicPattern(job.shape)],
-    "group.id": job.run,
-    "group.protocol": options.mode,
-    "delivery.guarantee": options.guarantee ?? "exactly-once",
-    "exactly.once.fallback": "fail",
-    ...(options.transform === true
-      ? {
-        transforms: ["origin"],
-        "transforms.origin.type": "InsertHeader",
-        "transforms.origin.header": TRANSFORM_HEADER,
-        "transforms.origin.value.literal": TRANSFORM_VALUE
-      }
-      : {}),
-    ...options.flow
-  }],
-  http: { listen: false },
-  log: { level: "warn" }
-})
-
-export const onceover = (options: OnceoverOptions): Peer => {
-  const guarantee = options.guarantee ?? "exactly-once"
-  const transform = options.transform ?? false
-  return {
-    name: options.name ?? `onceover, ${options.mode} mode, ${guarantee}${transform ? ", transform" : ""}`,
-    id: `${options.mode}-${guarantee}${transform ? "-transform" : ""}`,
-    transform,
-    fresh: true,
-    start: (job) => {
-      const file = join(job.session.folder, `${job.run}.json`)
-      writeFileSync(file, JSON.stringify(configuration(job, options)))
-      const child = job.session.spawn(join(projectRoot, "bin/onceover"), ["run", file])
-      return Promise.resolve({
-        pid: child.pid,
-        running: child.running,
-        output: child.output,
-        stop: () => child.stop("SIGTERM")
-      })
-    }
+const VARIANTS: Partial<Record<Variant, { readonly flow: object; readonly header?: string }>> = {
+  identity: { flow: { "replication.policy": "identity" }, header: PROVENANCE_HEADER },
+  header: {
+    flow: {
+      transforms: ["origin"],
+      "transforms.origin.type": "InsertHeader",
+      "transforms.origin.header": "origin",
+      "transforms.origin.value.literal": "east"
+    },
+    header: "origin"
   }
+}
+
+export const onceover = (session: Session, options: OnceoverOptions): StartMirror => async (job) => {
+  const { checkout, mode, profileFolder } = options
+  const variant = VARIANTS[job.variant]
+  const config = {
+    clusters: {
+      [job.name]: { "bootstrap.servers": session.source.bootstrap },
+      target: { "bootstrap.servers": session.target.bootstrap }
+    },
+    flows: [{
+      source: job.name,
+      target: "target",
+      topics: [`${job.sourcePrefix}[0-9]+`],
+      "group.protocol": mode,
+      // A run must not pass as exactly-once after a fallback.
+      "exactly.once.fallback": "fail",
+      ...variant?.flow,
+      ...options.flow
+    }],
+    http: { listen: false },
+    log: { level: "warn" }
+  }
+  const file = join(session.folder, `${job.name}.json`)
+  writeFileSync(file, JSON.stringify(config))
+  const profile = `${job.workload.name}-${job.variant}-${mode}.cpuprofile`
+  const env = profileFolder === undefined || job.isWarmUp
+    ? {}
+    : { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir=${JSON.stringify(profileFolder)} --cpu-prof-name=${profile}` }
+  const child = session.spawn(join(checkout, "bin/onceover"), ["run", file], env)
+  return { ...child, expected: { header: variant?.header }, stop: () => child.stop("SIGTERM") }
 }
