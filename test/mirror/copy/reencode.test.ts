@@ -79,7 +79,8 @@ describe("a step that patches records in place", () => {
   }
 
   it.each(["none", "lz4", "snappy", "zstd", "gzip"] as const)("never changes the fetched %s bytes", async (codec) => {
-    const batches = [storedBatch([rec(0, "a"), rec(1, "b")], codec), storedBatch([rec(2, "c"), rec(3, "z")], codec)]
+    const records = ["a", "b", "c", "z"].map((value, n) => ({ ...rec(n, value), headers: [] }))
+    const batches = [storedBatch(records.slice(0, 2), codec), storedBatch(records.slice(2), codec)]
     const given = delivery([[0, 3]], batches)
     for (const _attempt of [1, 2]) {
       assert.deepStrictEqual(values(await copyDelivery(given, rules(chain))), ["A", "B", "c applied", "z applied"])
