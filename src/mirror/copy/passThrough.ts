@@ -22,4 +22,4 @@ export const passThrough = (
   { gaps, parts }: BatchGroup,
   topic: string,
   source: OutputSource
-): ReadonlyArray<CopyUnit> => parts.map(({ batch }, n) => buildUnit(batch, topic, source, n === 0 ? gaps : []))
+): ReadonlyArray<CopyUnit> => parts.map((batch, n) => buildUnit(batch, topic, source, n === 0 ? gaps : []))

@@ -10,17 +10,11 @@ import { type DeliveredBatch, type Delivery, lastOffsetOf } from "../sources/del
 import { makeSmallBatchTest } from "./smallBatches.ts"
 import { pinHiddenClass } from "../../util/pinHiddenClass.ts"
 
-/** A batch and the offsets acquired from it: at least one range, ascending and disjoint. */
-export interface AcquiredBatch {
-  readonly batch: DeliveredBatch
-  readonly acquired: ReadonlyArray<OffsetRange>
-}
-
 export interface BatchGroup {
   /** "pass": the batches can be sent as bytes. "decode": they must be decoded. "gap": the group has no batches. */
   readonly kind: "pass" | "decode" | "gap"
   /** In offset order, all with the same codec. */
-  readonly parts: Array<AcquiredBatch>
+  readonly parts: Array<DeliveredBatch>
   /** Offsets without a record, before, between or after the batches. */
   readonly gaps: Array<OffsetRange>
   /** The estimated size of the merged batch, assuming the same compression ratio. */
@@ -33,7 +27,7 @@ export const MAX_MERGED_BYTES = 900 * 1024
 export const MAX_DECOMPRESSED_MERGE_BYTES = 2 * 1024 * 1024
 
 /** Intersects ranges with [first, last]. Calls must use ascending offsets, because it never revisits an earlier range. */
-class Cursor {
+export class Cursor {
   readonly #ranges: ReadonlyArray<OffsetRange>
   #next = 0
 
@@ -41,14 +35,18 @@ class Cursor {
     this.#ranges = ranges
   }
 
+  /** True if one range contains all the offsets. Unlike `within`, it allocates nothing. */
+  covers(first: number, last: number): boolean {
+    while ((this.#ranges[this.#next]?.last ?? first) < first) this.#next++
+    const range = this.#ranges[this.#next]
+    return range !== undefined && range.first <= first && last <= range.last
+  }
+
   within(first: number, last: number): ReadonlyArray<OffsetRange> {
+    if (this.covers(first, last)) return [{ first, last }]
     const parts: Array<OffsetRange> = []
     for (let n = this.#next; n < this.#ranges.length; n++) {
       const range = this.#ranges[n] as OffsetRange
-      if (range.last < first) {
-        this.#next = n + 1
-        continue
-      }
       if (range.first > last) break
       parts.push({ first: Math.max(range.first, first), last: Math.min(range.last, last) })
     }
@@ -75,15 +73,15 @@ class Groups {
     else this.#open.gaps.push(...gaps)
   }
 
-  add(kind: "pass" | "decode", part: AcquiredBatch): void {
-    const { codec, sizeInBytes } = part.batch.view
+  add(kind: "pass" | "decode", part: DeliveredBatch): void {
+    const { codec, sizeInBytes } = part.view
     // A batch that is re-encoded anyway can be merged at no extra cost.
-    const small = sizeInBytes < this.#joinBytes && (kind === "decode" || this.#isSmall(part.batch.view))
+    const small = sizeInBytes < this.#joinBytes && (kind === "decode" || this.#isSmall(part.view))
     const open = this.#open
     const more = sizeInBytes - at.records
     if (
       small && open !== null && open.kind === kind && open.bytes + more <= this.#joinBytes &&
-      open.parts[0]?.batch.view.codec === codec
+      open.parts[0]?.view.codec === codec
     ) {
       open.parts.push(part)
       open.bytes += more
@@ -112,12 +110,11 @@ export const planBatches = (delivery: Delivery, decodes: boolean, mergeBytes: nu
     if (last < position) continue
     if (batch.baseOffset > end) break
     if (batch.baseOffset > position) groups.gap(cursor.within(position, batch.baseOffset - 1))
-    const acquired = cursor.within(batch.baseOffset, last)
     position = last + 1
-    if (acquired.length === 0) continue
-    const whole = acquired.length === 1 && acquired[0]?.first === batch.baseOffset && acquired[0].last === last
+    const whole = cursor.covers(batch.baseOffset, last)
+    if (!whole && cursor.within(batch.baseOffset, last).length === 0) continue
     const passes = whole && !decodes && passThroughVerdict(batch.view).ok
-    groups.add(passes ? "pass" : "decode", { batch, acquired })
+    groups.add(passes ? "pass" : "decode", batch)
   }
   if (position <= end) groups.gap(cursor.within(position, end))
   return groups.all

@@ -3,10 +3,10 @@ import { ProtocolError } from "../../wire/protocol/bytes.ts"
 import { BatchWriter } from "../../wire/batch/batchWriter.ts"
 import { RawRecords, type Time } from "../../wire/batch/rawRecords.ts"
 import { Scratch } from "../../wire/batch/scratch.ts"
-import type { OffsetRange } from "../../util/offsetRanges.ts"
+import { type OffsetRange, rangeSet } from "../../util/offsetRanges.ts"
 import { type CopyFailure, type CopyRules, type CopyUnit, toOutputOffsets, type Output } from "./copyUnit.ts"
-import { type Delivery, lastOffsetOf } from "../sources/delivery.ts"
-import { type BatchGroup, MAX_MERGED_BYTES, type AcquiredBatch, MAX_DECOMPRESSED_MERGE_BYTES } from "./planBatches.ts"
+import { type DeliveredBatch, type Delivery, lastOffsetOf } from "../sources/delivery.ts"
+import { type BatchGroup, MAX_MERGED_BYTES, Cursor, MAX_DECOMPRESSED_MERGE_BYTES } from "./planBatches.ts"
 import { at } from "../../wire/batch/recordBatch.ts"
 import type { TransformChain } from "../transforms/chain.ts"
 import type { Envelope, MirrorRecord, TransformOutcome } from "../transforms/transform.ts"
@@ -113,8 +113,9 @@ const copyRecord = (record: MirrorRecord): MirrorRecord => ({
 })
 
 /** Appends a whole pass-through batch to `decoded`. */
-const appendPart = ({ batch }: AcquiredBatch, topic: string, decoded: Decoded, scratch: Scratch): void => {
-  const [first, last] = [batch.baseOffset, lastOffsetOf(batch)]
+const appendPart = (batch: DeliveredBatch, topic: string, decoded: Decoded, scratch: Scratch): void => {
+  const first = batch.baseOffset
+  const last = lastOffsetOf(batch)
   const { offsets, writer } = getBatch(decoded, topic)
   writer.append(batch.view, scratch, MAX_DECOMPRESSED_MERGE_BYTES)
   push(offsets, first, last)
@@ -123,7 +124,8 @@ const appendPart = ({ batch }: AcquiredBatch, topic: string, decoded: Decoded, s
 
 /** Decodes and transforms one batch into `decoded`. Returns early if it sets `stoppedAt`. */
 const decodePart = async (
-  { batch, acquired }: AcquiredBatch,
+  batch: DeliveredBatch,
+  acquired: ReadonlyArray<OffsetRange>,
   delivery: Delivery,
   rules: CopyRules,
   decoded: Decoded,
@@ -187,7 +189,7 @@ const buildUnit = async (
   { partition, topic: sourceTopic, topicId }: Delivery,
   gaps: ReadonlyArray<OffsetRange>
 ): Promise<CopyUnit> => {
-  const codec = group.parts[0]?.batch.view.codec ?? "none"
+  const codec = group.parts[0]?.view.codec ?? "none"
   const outputs: Array<Output> = []
   let oldest: Time | null = null
   let newest: Time | null = null
@@ -249,21 +251,22 @@ export const reencodeGroup = async (
   // If a batch is corrupt, this buffer is garbage-collected instead of returning to the pool.
   const scratch = idle.pop() ?? new Scratch()
   const relabel = makeRelabel(rules)
+  const cursor = new Cursor(rangeSet(delivery.ranges))
   let decoded = createDecoded()
-  const codec = group.parts[0]?.batch.view.codec
+  const codec = group.parts[0]?.view.codec
   for (const part of group.parts) {
     // Uncompressed batches grow by the added headers, and by a few bytes per record for larger offset deltas.
     const isFull = codec === "none"
       ? decoded.batches.size > 0 &&
-        sizeOf(decoded) + part.batch.view.sizeInBytes - at.records > 1.1 * (rules.mergeBytes ?? MAX_MERGED_BYTES)
+        sizeOf(decoded) + part.view.sizeInBytes - at.records > 1.1 * (rules.mergeBytes ?? MAX_MERGED_BYTES)
       : sizeOf(decoded) >= MAX_DECOMPRESSED_MERGE_BYTES
     if (isFull) {
       await finish(decoded, [])
       decoded = createDecoded()
     }
     if (group.kind === "pass") appendPart(part, rules.targetTopic, decoded, scratch)
-    else await decodePart(part, delivery, rules, decoded, failures, scratch, relabel)
-    const turn = yieldIfDue(part.batch.view.sizeInBytes)
+    else await decodePart(part, cursor.within(part.baseOffset, lastOffsetOf(part)), delivery, rules, decoded, failures, scratch, relabel)
+    const turn = yieldIfDue(part.view.sizeInBytes)
     if (turn !== undefined) await turn
     if (decoded.stoppedAt !== null) break
   }

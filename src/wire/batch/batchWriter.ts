@@ -5,7 +5,7 @@
 import { ProtocolError } from "../protocol/bytes.ts"
 import { appendRecords, GROWTH_BYTES } from "./appendRecords.ts"
 import { compress, compressAsync } from "./compression.ts"
-import { asTime, type RawRecords, type Time, timeSince, decompressRecords } from "./rawRecords.ts"
+import { type RawRecords, readTime, type Time, timeSince, decompressRecords } from "./rawRecords.ts"
 import { at, type BatchView, type Codec } from "./recordBatch.ts"
 import { fieldSize, type Rec, type RecordHeader, writeField, writeHeader } from "./records.ts"
 import type { Scratch } from "./scratch.ts"
@@ -62,7 +62,8 @@ export class BatchWriter {
   append(view: BatchView, decompressed: Scratch, limit: number): void {
     const records = decompressRecords(view, decompressed, limit)
     const { recordCount: count } = view
-    const [oldest, newest] = [asTime(view.baseTimestamp), asTime(view.maxTimestamp)]
+    const oldest = readTime(view, at.baseTimestamp)
+    const newest = readTime(view, at.maxTimestamp)
     const most = this.bytes + records.length + count * GROWTH_BYTES
     checkSize(most)
     const out = this.#scratch.reserve(most, this.bytes)

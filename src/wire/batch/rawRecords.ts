@@ -7,7 +7,7 @@
  */
 import { ProtocolError } from "../protocol/bytes.ts"
 import { decompress, defaultDecompressionLimit } from "./compression.ts"
-import type { BatchView } from "./recordBatch.ts"
+import { at, type BatchView, int64 } from "./recordBatch.ts"
 import { checkCount, decodeHeaders, type RecordHeader } from "./records.ts"
 import type { Scratch } from "./scratch.ts"
 import { RecordReader } from "./varint.ts"
@@ -24,9 +24,10 @@ export const timeAfter = (time: Time, more: Time): Time =>
 export const timeSince = (time: Time, before: Time): Time =>
   isShort(time) && isShort(before) ? time - before : BigInt.asIntN(64, BigInt(time) - BigInt(before))
 
-export const asTime = (exact: bigint): Time => {
-  const short = Number(exact)
-  return isShort(short) ? short : exact
+/** Reads a timestamp of the batch header. Only an unusually large one becomes a bigint. */
+export const readTime = ({ buffer, start }: BatchView, field: number): Time => {
+  const time = int64(buffer, start + field)
+  return isShort(time) ? time : buffer.readBigInt64BE(start + field)
 }
 
 const nothing = Buffer.alloc(0)
@@ -82,7 +83,7 @@ export class RawRecords {
       throw corrupt(baseOffset, error)
     }
     this.#hasAppendTime = view.timestampType === "logAppend"
-    this.#baseTime = asTime(this.#hasAppendTime ? view.maxTimestamp : view.baseTimestamp)
+    this.#baseTime = readTime(view, this.#hasAppendTime ? at.maxTimestamp : at.baseTimestamp)
     this.#reader = new RecordReader(this.bytes)
     this.#view = view
     this.#scratch = scratch

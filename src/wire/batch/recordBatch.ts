@@ -51,7 +51,8 @@ export const codecs: ReadonlyArray<Codec> = ["none", "gzip", "snappy", "lz4", "z
 /** Whether timestamps were set by the producer (CreateTime) or by the broker (LogAppendTime). */
 export type TimestampType = "create" | "logAppend"
 
-const int64 = (buffer: Buffer, position: number): number =>
+/** Exact up to 2^53. */
+export const int64 = (buffer: Buffer, position: number): number =>
   buffer.readInt32BE(position) * 0x1_0000_0000 + buffer.readUInt32BE(position + 4)
 
 export class BatchView {
