@@ -11,7 +11,7 @@
 import type { CopiedDelivery, CopyFailure, CopyRules, CopyUnit } from "./copyUnit.ts"
 import { reencodeGroup, mergeGroup } from "./reencode.ts"
 import type { Delivery } from "../sources/delivery.ts"
-import { planBatches, MAX_MERGED_BYTES } from "./planBatches.ts"
+import { planBatches } from "./planBatches.ts"
 import { passThrough } from "./passThrough.ts"
 
 /** Copies one delivery. Rejects with ProtocolError if a batch that must be decoded is corrupt, since none of its records can be trusted. */
@@ -21,7 +21,7 @@ export const copyDelivery = async (delivery: Delivery, rules: CopyRules): Promis
   const units: Array<CopyUnit | Promise<CopyUnit>> = []
   let stoppedAt: number | null = null
   const failures: Array<CopyFailure> = []
-  for (const group of planBatches(delivery, rules.chain !== null, rules.mergeBytes ?? MAX_MERGED_BYTES)) {
+  for (const group of planBatches(delivery, rules)) {
     if (group.kind === "pass") {
       if (!(await mergeGroup(group, delivery, rules, units))) {
         units.push(...passThrough(group, rules.targetTopic, source))

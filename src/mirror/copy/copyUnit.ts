@@ -85,4 +85,6 @@ export interface CopyRules {
   readonly ordered: boolean
   /** The maximum size of a merged batch, in bytes. 0 disables merging. Default: `MAX_MERGED_BYTES`. */
   readonly mergeBytes?: number
+  /** The milliseconds that sending one batch takes. The higher, the larger the batches that are merged. Default: unbounded. */
+  readonly batchMs?: number
 }

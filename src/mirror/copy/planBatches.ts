@@ -7,6 +7,7 @@ import { at, type BatchView } from "../../wire/batch/recordBatch.ts"
 import { passThroughVerdict } from "../../wire/batch/passThrough.ts"
 import { type OffsetRange, rangeSet } from "../../util/offsetRanges.ts"
 import { type DeliveredBatch, type Delivery, lastOffsetOf } from "../sources/delivery.ts"
+import type { CopyRules } from "./copyUnit.ts"
 import { makeSmallBatchTest } from "./smallBatches.ts"
 import { pinHiddenClass } from "../../util/pinHiddenClass.ts"
 
@@ -94,12 +95,16 @@ class Groups {
 }
 pinHiddenClass(new Groups(0, () => false))
 
-/**
- * Groups all offsets of the delivery's ranges. `decodes` forces every batch to be decoded. `mergeBytes` is the maximum
- * size of a merged batch; 0 disables merging.
- */
-export const planBatches = (delivery: Delivery, decodes: boolean, mergeBytes: number): ReadonlyArray<BatchGroup> => {
-  const groups = new Groups(mergeBytes, makeSmallBatchTest(decodes || mergeBytes === 0 ? [] : delivery.batches))
+/** Groups all offsets of the delivery's ranges. */
+export const planBatches = (
+  delivery: Delivery,
+  { batchMs = Infinity, chain, mergeBytes = MAX_MERGED_BYTES }: CopyRules
+): ReadonlyArray<BatchGroup> => {
+  const decodes = chain !== null
+  const groups = new Groups(
+    mergeBytes,
+    makeSmallBatchTest(decodes || mergeBytes === 0 ? [] : delivery.batches, batchMs)
+  )
   // Adjacent ranges are merged, because one batch may be acquired as several ranges with different delivery counts.
   const ranges = rangeSet(delivery.ranges)
   const cursor = new Cursor(ranges)

@@ -265,7 +265,16 @@ export const reencodeGroup = async (
       decoded = createDecoded()
     }
     if (group.kind === "pass") appendPart(part, rules.targetTopic, decoded, scratch)
-    else await decodePart(part, cursor.within(part.baseOffset, lastOffsetOf(part)), delivery, rules, decoded, failures, scratch, relabel)
+    else {await decodePart(
+        part,
+        cursor.within(part.baseOffset, lastOffsetOf(part)),
+        delivery,
+        rules,
+        decoded,
+        failures,
+        scratch,
+        relabel
+      )}
     const turn = yieldIfDue(part.view.sizeInBytes)
     if (turn !== undefined) await turn
     if (decoded.stoppedAt !== null) break

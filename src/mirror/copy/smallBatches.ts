@@ -4,16 +4,24 @@ import type { BatchView, Codec } from "../../wire/batch/recordBatch.ts"
 import { ProtocolError } from "../../wire/protocol/bytes.ts"
 import type { DeliveredBatch } from "../sources/delivery.ts"
 
-/**
- * A batch of at least this stored size is sent on its own. Sending a batch costs about as much as decompressing and recompressing
- * 16 KB with a fast codec, and 16 KB is the Java producer's default batch.size.
- */
+/** A batch of at least this stored size is always sent on its own. The Java producer's default batch.size is 16 KB. */
 const LARGE_BYTES: Readonly<Record<Codec, number>> = {
   none: 64 * 1024,
   lz4: 24 * 1024,
   snappy: 24 * 1024,
   zstd: 24 * 1024,
   gzip: 8 * 1024
+}
+/**
+ * The decompressed bytes that are worth merging to save one millisecond of sending. This is half of what the codecs
+ * process in that time, because merging also costs CPU time and waiting does not.
+ */
+const MERGED_BYTES_PER_MS: Readonly<Record<Codec, number>> = {
+  none: Infinity,
+  lz4: 125_000,
+  snappy: 125_000,
+  zstd: 100_000,
+  gzip: 20_000
 }
 /** A batch below this stored size counts as small, regardless of its decompressed size. */
 const TINY_BYTES = 2 * 1024
@@ -38,11 +46,17 @@ const measureExpansion = ({ codec, recordBytes, sizeInBytes }: BatchView): numbe
 /**
  * Returns a test for small batches of one partition. The cost of merging depends on the decompressed size, which the batch header
  * does not contain, so one batch is sampled to estimate it for all. Corrupt bytes never make this throw.
+ * `batchMs` is the time that sending one batch takes.
  */
-export const makeSmallBatchTest = (batches: ReadonlyArray<DeliveredBatch>): (view: BatchView) => boolean => {
+export const makeSmallBatchTest = (
+  batches: ReadonlyArray<DeliveredBatch>,
+  batchMs: number
+): (view: BatchView) => boolean => {
   const candidates = batches.filter(({ view }) => needsSample(view))
   const sample = candidates.length < MIN_CANDIDATES ? undefined : candidates[candidates.length >> 1]
   const expansion = sample === undefined ? 1 : measureExpansion(sample.view)
   return (view) =>
-    needsSample(view) ? view.sizeInBytes * expansion < LARGE_BYTES.none : view.sizeInBytes < LARGE_BYTES[view.codec]
+    needsSample(view)
+      ? view.sizeInBytes * expansion < Math.min(LARGE_BYTES.none, batchMs * MERGED_BYTES_PER_MS[view.codec])
+      : view.sizeInBytes < LARGE_BYTES[view.codec]
 }

@@ -1,0 +1,39 @@
+/**
+ * Measures how long the target takes for each batch that passes through. The copy step merges batches only if merging
+ * is faster (copy/smallBatches.ts). With many partitions and a nearby target it is not, because each Produce request
+ * carries one batch of every partition. With few partitions, a distant target or slow replicas, it is.
+ */
+import type { Output } from "../copy/copyUnit.ts"
+
+/** Assumed until a measurement shows more. It covers the CPU time that a batch costs the lane and the broker. */
+export const MIN_BATCH_MS = 0.08
+/** The time of a write with fewer batches is mostly the latency of one request. */
+const MIN_BATCHES = 16
+/** The fastest write in this much writing time counts, so that one pause or a cold broker changes nothing. */
+const WINDOW_MS = 1_000
+/** Merged batches give no measurement, so the lane passes batches through again after this time. */
+const VALID_MS = 60_000
+
+export class SendCost {
+  #batchMs = MIN_BATCH_MS
+  #validUntilMs = 0
+  #windowMs = 0
+  #fastestMs = Infinity
+
+  /** Milliseconds per batch. */
+  batchMs(nowMs: number): number {
+    return nowMs < this.#validUntilMs ? this.#batchMs : MIN_BATCH_MS
+  }
+
+  record(outputs: ReadonlyArray<Output>, startedMs: number, nowMs: number): void {
+    const passed = outputs.reduce((count, { ownsBuffer }) => ownsBuffer === true ? count : count + 1, 0)
+    if (passed < MIN_BATCHES || 2 * passed < outputs.length) return
+    this.#fastestMs = Math.min(this.#fastestMs, (nowMs - startedMs) / outputs.length)
+    this.#windowMs += nowMs - startedMs
+    if (this.#windowMs < WINDOW_MS) return
+    this.#batchMs = Math.max(MIN_BATCH_MS, this.#fastestMs)
+    this.#validUntilMs = nowMs + VALID_MS
+    this.#windowMs = 0
+    this.#fastestMs = Infinity
+  }
+}
