@@ -71,6 +71,7 @@ export interface FlowMetrics {
   readonly deadLetters: (records: number) => void
   readonly sourceGap: (records: number) => void
   readonly loopsPrevented: (records: number) => void
+  readonly schemasCopied: (versions: number) => void
   /** Adds throttle time. The cluster's series exists from the first call. */
   readonly throttled: (cluster: string, seconds: number) => void
   /** Records one pass of a control task: the number of changes made and of problems left. */
@@ -295,6 +296,7 @@ const build = (make: FlowSeries, flow: string, mode: Mode, live: LiveFlowState):
     SKIP_REASONS.map((reason) => [reason, make.counter("onceover_records_skipped_total", { reason })])
   )
   const loops = make.counter("onceover_loops_prevented_total")
+  const schemas = make.counter("onceover_schemas_copied_total")
   const throttles = new Map<string, Counter | null>()
   const control = makeControl(make)
   const topicSeries = makeTopicSeries(make, flow)
@@ -325,6 +327,7 @@ const build = (make: FlowSeries, flow: string, mode: Mode, live: LiveFlowState):
     recordsSkipped: (reason, records) => skipped.get(reason)?.add(records),
     deadLetters: (records) => deadLetters?.add(records),
     loopsPrevented: (records) => loops?.add(records),
+    schemasCopied: (versions) => schemas?.add(versions),
     throttled: (cluster, seconds) => {
       if (!throttles.has(cluster)) throttles.set(cluster, make.counter("onceover_throttle_seconds_total", { cluster }))
       throttles.get(cluster)?.add(seconds)

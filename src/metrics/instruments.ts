@@ -93,9 +93,13 @@ export const INSTRUMENTS = {
   onceover_loops_prevented_total: counter(
     "Records not mirrored to a cluster that they had already passed through (provenance.header.enabled)."
   ),
-  onceover_control_changes_total: counter("Changes made on the target, by control task: settings, acls, deletes.", [
-    "task"
-  ]),
+  onceover_schemas_copied_total: counter("Schema versions that this process has written to the target's registry."),
+  onceover_control_changes_total: counter(
+    "Changes made on the target, by control task: settings, acls, deletes, schemas.",
+    [
+      "task"
+    ]
+  ),
   onceover_control_problems: gauge("Problems in a control task's last pass. /status lists them.", ["task"]),
   onceover_group_partitions: gauge(
     "Partitions of a source group, by the state of their offsets on the target: synced, behind (not committed because sync is disabled), active (the group has members on the target), unbegun (a share group with no progress there yet), unmapped, failed. Reported by the leader process only.",

@@ -26,7 +26,7 @@ const NO_COUNT = -1
 
 export class BlockedPartitions {
   readonly #state: FlowState
-  readonly #leftOut: (topic: string) => string | null
+  #leftOut: (topic: string) => string | null
   readonly #isPaused: (topic: string) => boolean
   /** Keyed by source partition, then by target topic: a transform may route one partition to several. */
   readonly #refusals = new Map<string, Map<string, Refusal>>()
@@ -42,6 +42,12 @@ export class BlockedPartitions {
     this.#isPaused = isPaused
     this.#state = state
     this.#leftOut = leftOut
+  }
+
+  /** Adds another source of reasons why a topic is not being mirrored. */
+  watchTopics(whyNot: (topic: string) => string | null): void {
+    const others = this.#leftOut
+    this.#leftOut = (topic) => others(topic) ?? whyNot(topic)
   }
 
   #recordRefusal(name: string, topic: string, reason: string, atMs: number): void {
@@ -79,6 +85,7 @@ export class BlockedPartitions {
     if (leftOut !== null) {
       return this.#isStalled(NO_COUNT, name, atMs) ? `${name} is not mirrored to its end: ${leftOut}` : null
     }
+    if (this.#lastProgress.get(name)?.mirrored === NO_COUNT) this.#lastProgress.delete(name)
     const at = this.#state.partitions.get(name)
     if (at?.state !== "blocked") return null
     if (this.#state.isNonRetriable(at) && this.#isStalled(at.mirrored, name, atMs)) {

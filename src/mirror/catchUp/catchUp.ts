@@ -12,10 +12,13 @@ import { awaitGoal, type GoalOptions, takeGoal } from "./goal.ts"
 import type { Goal } from "./unreachableGoals.ts"
 
 const LAST_REFRESH_MS = 30_000
+const NOTHING_MISSED = Effect.succeed([])
 
 interface GuardedTopics {
   readonly topics: FlowTopics
   readonly guards: FlowGuards
+  /** Runs before the flow reports that it has caught up, also if there was nothing to mirror. Returns what it missed. */
+  readonly lastStep?: Effect.Effect<ReadonlyArray<string>> | undefined
 }
 
 interface AwaitOptions<E> extends GuardedTopics, Pick<GoalOptions<E>, "byLedger" | "repaired" | "finish"> {
@@ -39,7 +42,7 @@ export class CatchUp {
   /** Waits briefly for missing topics, then stores the source's current end offsets as the goal, unless an earlier start did. */
   setGoal(
     progress: ProgressTracker,
-    { guards, stopping, topics }: GuardedTopics & { readonly stopping: () => boolean }
+    { guards, lastStep = NOTHING_MISSED, stopping, topics }: GuardedTopics & { readonly stopping: () => boolean }
   ): Effect.Effect<void, WireError> {
     return Effect.gen({ self: this }, function*() {
       if (this.#goal === null) {
@@ -52,7 +55,7 @@ export class CatchUp {
         this.#goal = yield* takeGoal(progress)
         for (const message of missing) this.#missed.add(message)
       }
-      if (this.#goal.size === 0) yield* this.#end([])
+      if (this.#goal.size === 0) yield* this.#end(yield* lastStep)
     })
   }
 
@@ -70,7 +73,7 @@ export class CatchUp {
 
   awaitGoal<E>(progress: ProgressTracker, options: AwaitOptions<E>): Effect.Effect<void, WireError | E> {
     return Effect.gen({ self: this }, function*() {
-      const { acceptsGaps, blocked, guards, isFailing, topics } = options
+      const { acceptsGaps, blocked, guards, isFailing, lastStep = NOTHING_MISSED, topics } = options
       const miss = (message: string): void => void this.#missed.add(message)
       yield* awaitGoal(progress, {
         ...options,
@@ -82,6 +85,7 @@ export class CatchUp {
       if (isFailing()) return
       guards.expectLastPass()
       yield* Effect.ignore(Effect.timeout(topics.refresh, LAST_REFRESH_MS))
+      for (const message of yield* lastStep) miss(message)
       // Source topics that do not exist were reported when the end offsets were taken, so they are not reported again here.
       yield* this.#end(guards.incomplete((guard) => guard !== unknownTopics))
     })

@@ -1,9 +1,6 @@
 /** The calls of the Confluent-compatible REST API that onceover makes. None of them overwrites or deletes a schema. */
 import { type Effect, Schema } from "effect"
 
-/** A numeric id, or the GUID that newer serializers write into a header, in lowercase with hyphens. */
-export type SchemaId = number | string
-
 export interface VersionName {
   readonly subject: string
   readonly version: number
@@ -25,6 +22,7 @@ export interface SchemaDefinition {
 
 export interface SchemaVersion extends SchemaDefinition, VersionName {
   readonly id: number
+  /** What newer serializers write into a header, in lowercase with hyphens. */
   readonly guid?: string
 }
 
@@ -51,11 +49,11 @@ export interface Registry {
   /** In ascending order; empty if the subject does not exist. */
   readonly versions: (subject: string) => RegistryCall<ReadonlyArray<number>>
   readonly version: (subject: string, version: number) => RegistryCall<SchemaVersion | null>
-  /** The newest version of every subject that is not deleted. Null if the registry cannot list schemas. */
+  /** The newest version of every subject. Null if the registry cannot list schemas. */
   readonly latestVersions: RegistryCall<ReadonlyArray<VersionName & { readonly id: number }> | null>
-  readonly schemaById: (id: SchemaId) => RegistryCall<SchemaDefinition | null>
+  readonly schemaById: (id: number) => RegistryCall<SchemaDefinition | null>
   /** The versions that have this id. */
-  readonly versionsOfId: (id: SchemaId) => RegistryCall<ReadonlyArray<VersionName>>
+  readonly versionsOfId: (id: number) => RegistryCall<ReadonlyArray<VersionName>>
   /** The subject's version that the registry considers equal to the definition. Changes nothing. */
   readonly lookUp: (subject: string, definition: SchemaDefinition) => RegistryCall<SchemaVersion | null>
   /** Returns the id in the response. A registry may ignore `wanted`, which needs IMPORT mode. */

@@ -47,7 +47,7 @@ export interface CheckedFlow {
   readonly topics: ReadonlyArray<CheckedTopic>
   /** Missing ACLs. The flow would run without the features that need them. */
   readonly rights: ReadonlyArray<MissingAcl>
-  /** The topic configs, ACLs and share group configs that `run` would change. */
+  /** The topic configs, ACLs, schemas and share group configs that `run` would change. */
   readonly changes: ReadonlyArray<string>
   readonly problems: ReadonlyArray<string>
   readonly warnings: ReadonlyArray<string>
@@ -193,6 +193,13 @@ const examine = (
       exists
     })
     warnings.push(...control.problems)
+    if (flow.schemas !== null) {
+      const { previewSchemas } = yield* Effect.promise(() => import("../../mirror/schemas/preview.ts"))
+      const schemas = yield* previewSchemas(config, flow, { clusters, chain, topics: () => topics })
+      changes.push(...schemas.changes)
+      problems.push(...schemas.problems)
+      warnings.push(...schemas.warnings)
+    }
     return {
       rights: control.missingAcls,
       changes: [...changes, ...control.changes],

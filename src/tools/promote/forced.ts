@@ -14,6 +14,7 @@ import type { Cluster } from "../../wire/cluster.ts"
 import { assertCanPause, pauseTopics } from "./pause.ts"
 import { describeNeverRun, type PreparePromotion, type Promotion } from "./promotion.ts"
 import { listStoredTopics, readRecoveryPoints } from "./recoveryPoints.ts"
+import { releaseSubjects } from "./schemas.ts"
 
 const FENCE_TIMEOUT = "30 seconds"
 const CONCURRENCY = 8
@@ -79,6 +80,8 @@ export const prepareForced: PreparePromotion = (promotion) =>
         ? Effect.as(assertCanPause(promotion, clusters), [])
         : pauseTopics(promotion, clusters)
       yield* endTransactions(promotion, target)
+      const stored = (yield* listSelected).flatMap(({ source, target }) => target === null ? [] : [{ source, target }])
+      yield* releaseSubjects(promotion, stored)
       if (processes.length > 0) yield* awaitLastKnownLag(controlLog, draft.topics)
 
       onStep(`reading what "${flow.target}" has`)

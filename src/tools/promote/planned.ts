@@ -19,6 +19,7 @@ import { findActiveGroups, findUnmovedGroups, syncPromotedGroups } from "./group
 import { assertCanPause, pauseTopics } from "./pause.ts"
 import { findActiveProducers, readSourceEnds } from "./producers.ts"
 import { describeNeverRun, type PreparePromotion, type Promotion } from "./promotion.ts"
+import { copySchemas, releaseSubjects } from "./schemas.ts"
 
 /** The shortest time for which the source topics must not grow. */
 const QUIET_PERIOD = "2 seconds"
@@ -33,6 +34,7 @@ const readTopics = (promotion: Promotion, clusters: FlowClusters) =>
   Effect.scoped(
     Effect.map(readTopicMapping(promotion.config, promotion.flow, clusters), ({ controlLog, found, topics }) => ({
       records: controlLog.cached(),
+      all: topics,
       /** Includes recreated topics that wait for the operator, which `verify` reports. */
       names: found.map(({ topic }) => topic.source).filter((name) => isSelected(promotion, name)),
       topics: topics.filter(({ source }) => isSelected(promotion, source))
@@ -128,6 +130,11 @@ const promote = (promotion: Promotion, clusters: FlowClusters, paused: ReadonlyS
       return
     }
 
+    const { all } = yield* readTopics(promotion, clusters)
+    yield* copySchemas(promotion, clusters, all, paused)
+    if (mustStop()) {
+      return
+    }
     yield* drainAndVerify(promotion, clusters, paused)
     if (mustStop()) {
       return yield* checkProducers
@@ -145,6 +152,12 @@ const promote = (promotion: Promotion, clusters: FlowClusters, paused: ReadonlyS
     yield* checkProducers
     if (!dryRun && draft.problems.length === 0) {
       yield* pauseTopics(promotion, clusters)
+      yield* releaseSubjects(
+        promotion,
+        all.filter(({ source }) =>
+          isSelected(promotion, source)
+        )
+      )
     }
   })
 

@@ -1,0 +1,171 @@
+/** Implements `Registry` over the REST API: paths, paging, and validation of responses. */
+import { Effect, Option, Schema } from "effect"
+import { describeStatus, type HttpRequest, type HttpResponse, type SendRequest } from "./http.ts"
+import {
+  type Registry,
+  type RegistryCall,
+  RegistryError,
+  type SchemaDefinition,
+  type SchemaVersion
+} from "./registry.ts"
+
+const absent = <S extends Schema.Top>(schema: S) => Schema.optionalKey(Schema.NullOr(schema))
+
+const nameFields = { subject: Schema.String, version: Schema.Int }
+const definitionFields = {
+  schema: Schema.String,
+  schemaType: absent(Schema.String),
+  references: absent(Schema.Array(Schema.Struct({ name: Schema.String, ...nameFields }))),
+  metadata: absent(Schema.Unknown),
+  ruleSet: absent(Schema.Unknown)
+}
+const DefinitionBody = Schema.Struct(definitionFields)
+const VersionBody = Schema.Struct({ ...definitionFields, ...nameFields, id: Schema.Int, guid: absent(Schema.String) })
+
+const decode = {
+  subjects: Schema.decodeUnknownOption(Schema.Array(Schema.String)),
+  versions: Schema.decodeUnknownOption(Schema.Array(Schema.Int)),
+  names: Schema.decodeUnknownOption(Schema.Array(Schema.Struct(nameFields))),
+  listing: Schema.decodeUnknownOption(Schema.Array(Schema.Struct({ ...nameFields, id: Schema.Int }))),
+  definition: Schema.decodeUnknownOption(DefinitionBody),
+  version: Schema.decodeUnknownOption(VersionBody),
+  id: Schema.decodeUnknownOption(Schema.Struct({ id: Schema.Int })),
+  config: Schema.decodeUnknownOption(
+    Schema.Struct({ compatibilityLevel: absent(Schema.String), compatibility: absent(Schema.String) })
+  ),
+  mode: Schema.decodeUnknownOption(Schema.Struct({ mode: absent(Schema.String) })),
+  error: Schema.decodeUnknownOption(Schema.Struct({ error_code: Schema.Number }))
+}
+type Decoder<A> = (body: unknown) => Option.Option<A>
+
+const toDefinition = (body: typeof DefinitionBody.Type): SchemaDefinition => ({
+  schema: body.schema,
+  schemaType: body.schemaType ?? "AVRO",
+  references: body.references ?? [],
+  ...(body.metadata ? { metadata: body.metadata } : {}),
+  ...(body.ruleSet ? { ruleSet: body.ruleSet } : {})
+})
+
+const toVersion = (body: typeof VersionBody.Type | null): SchemaVersion | null =>
+  body && {
+    ...toDefinition(body),
+    subject: body.subject,
+    version: body.version,
+    id: body.id,
+    ...(body.guid ? { guid: body.guid.toLowerCase() } : {})
+  }
+
+/** Leaves out defaults, because older registries reject fields that they do not know. */
+const toBody = ({ metadata, references, ruleSet, schema, schemaType }: SchemaDefinition) => ({
+  schema,
+  schemaType: schemaType === "AVRO" ? undefined : schemaType,
+  references: references.length === 0 ? undefined : references,
+  metadata,
+  ruleSet
+})
+
+const escape = (name: string): string => encodeURIComponent(name.toWellFormed())
+const scoped = (resource: string, subject: string | null): string =>
+  subject === null ? resource : `${resource}/${escape(subject)}`
+
+/** Only the registry's own 404 counts. One from a proxy must not turn a valid id into an unknown one. */
+const isNotFound = ({ body, status }: HttpResponse): boolean => status === 404 && Option.isSome(decode.error(body))
+/** For resources that not every registry has. */
+const isUnsupported = ({ status }: HttpResponse): boolean => [404, 405, 501].includes(status)
+const never = (): boolean => false
+
+const PAGE_LIMIT = 10_000
+const MAX_LISTED = 2_000_000
+
+export const makeRegistry = (name: string, send: SendRequest): Registry => {
+  const toError = ({ method, path }: HttpRequest, response: HttpResponse): RegistryError => {
+    const { status } = response
+    const request = `${method} ${path.split("?")[0]}`
+    const error = (kind: RegistryError["kind"], what: string) => new RegistryError({ kind, status, what })
+    if (status === 401 || status === 403) {
+      const remedy = status === 401 ? "check basic.auth.* or bearer.auth.*" : "grant the permission"
+      return error("denied", `${name} denied ${request} with HTTP ${status}; ${remedy}`)
+    }
+    if (status >= 400) return error("rejected", `${name} rejected ${request} with ${describeStatus(response)}`)
+    const what = status >= 300 ? `a redirect (HTTP ${status}), which is not followed` : "an unexpected body"
+    return error("unavailable", `${name} responded to ${request} with ${what}; check schema.registry.url`)
+  }
+
+  const call = <A>(request: HttpRequest, decoder: Decoder<A>, isAbsent = isNotFound): RegistryCall<A | null> =>
+    Effect.flatMap(send(request), (response) => {
+      if (isAbsent(response)) return Effect.succeed(null)
+      const decoded = response.status >= 200 && response.status < 300 ? decoder(response.body) : Option.none()
+      return Option.isSome(decoded) ? Effect.succeed(decoded.value) : Effect.fail(toError(request, response))
+    })
+
+  const get = <A>(path: string, decoder: Decoder<A>, isAbsent = isNotFound) =>
+    call({ method: "GET", path }, decoder, isAbsent)
+  const put = (path: string, body: unknown) => Effect.asVoid(call({ method: "PUT", path, body }, Option.some, never))
+
+  /**
+   * A registry may cap pages at any size, or ignore paging. So a list ends with a page that adds nothing, or that is
+   * shorter than one that the registry has returned for this kind of list.
+   */
+  const makeLister = <A>(decoder: Decoder<ReadonlyArray<A>>, isAbsent = isNotFound) => {
+    let longestPage = 0
+    return Effect.fnUntraced(function*(path: string) {
+      const items = new Map<string, A>()
+      for (let offset = 0; offset < MAX_LISTED;) {
+        const page = yield* get(`${path}&offset=${offset}&limit=${PAGE_LIMIT}`, decoder, isAbsent)
+        if (page === null && offset === 0) return null
+        const before = items.size
+        for (const item of page ?? []) items.set(JSON.stringify(item), item)
+        if (page === null || items.size === before || page.length < longestPage) return [...items.values()]
+        longestPage = page.length
+        offset += page.length
+      }
+      const what = `${name} lists more than ${MAX_LISTED} entries in ${path.split("?")[0]}`
+      return yield* new RegistryError({ kind: "rejected", status: 200, what })
+    })
+  }
+  const listSubjects = makeLister(decode.subjects, never)
+  const listVersions = makeLister(decode.versions)
+  const listNames = makeLister(decode.names)
+  const listSchemas = makeLister(decode.listing, (response) => isUnsupported(response) || response.status === 403)
+
+  const versionsOfId: Registry["versionsOfId"] = (id) =>
+    Effect.map(listNames(`/schemas/ids/${id}/versions?deleted=true`), (names) => names ?? [])
+
+  return {
+    name,
+    subjects: (prefix = "") =>
+      listSubjects(`/subjects?deleted=true${prefix === "" ? "" : `&subjectPrefix=${escape(prefix)}`}`).pipe(
+        Effect.map((subjects) => (subjects ?? []).filter((subject) => subject.startsWith(prefix)))
+      ),
+    versions: (subject) =>
+      listVersions(`/subjects/${escape(subject)}/versions?deleted=true`).pipe(
+        Effect.map((versions) => (versions ?? []).toSorted((a, b) => a - b))
+      ),
+    version: (subject, version) =>
+      Effect.map(get(`/subjects/${escape(subject)}/versions/${version}?deleted=true`, decode.version), toVersion),
+    latestVersions: listSchemas("/schemas?latestOnly=true&deleted=true"),
+    schemaById: (id) => Effect.map(get(`/schemas/ids/${id}`, decode.definition), (body) => body && toDefinition(body)),
+    versionsOfId,
+    lookUp: (subject, definition) =>
+      call(
+        { method: "POST", path: `/subjects/${escape(subject)}?deleted=true`, body: toBody(definition) },
+        decode.version
+      )
+        .pipe(Effect.map(toVersion)),
+    register: (subject, definition, wanted) => {
+      const body = { ...toBody(definition), id: wanted?.id, version: wanted?.version }
+      return call({ method: "POST", path: `/subjects/${escape(subject)}/versions`, body }, decode.id, never).pipe(
+        Effect.map((response) => (response as { readonly id: number }).id)
+      )
+    },
+    compatibility: (subject) =>
+      get(scoped("/config", subject), decode.config, isUnsupported).pipe(
+        Effect.map((config) => config?.compatibilityLevel ?? config?.compatibility ?? null)
+      ),
+    setCompatibility: (subject, compatibility) => put(scoped("/config", subject), { compatibility }),
+    mode: (subject) =>
+      Effect.map(get(scoped("/mode", subject), decode.mode, isUnsupported), (body) => body?.mode ?? null),
+    // Without force, entering IMPORT mode fails for a subject with versions, and erases its soft-deleted ones.
+    setMode: (subject, mode) => put(`${scoped("/mode", subject)}?force=true`, { mode })
+  }
+}

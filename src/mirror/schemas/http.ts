@@ -1,0 +1,202 @@
+/**
+ * Sends requests to one schema registry, with retries, failover between its URLs and bounded concurrency.
+ *
+ * This uses node:http, because Node's `fetch` takes a trust store or client certificate only through the undici package.
+ * Redirects are not followed, so credentials reach only the configured URLs.
+ */
+import { Clock, Effect, type Scope, Semaphore } from "effect"
+import { Agent as HttpAgent, request as httpRequest } from "node:http"
+import { Agent as HttpsAgent, request as httpsRequest } from "node:https"
+import type { RegistryConnection, RegistryEndpoint } from "../../config/registrySettings.ts"
+import { RegistryError } from "./registry.ts"
+
+export interface HttpRequest {
+  readonly method: "GET" | "POST" | "PUT"
+  /** Escaped, and sent as it is. */
+  readonly path: string
+  readonly body?: unknown
+}
+
+export interface HttpResponse {
+  readonly status: number
+  /** Undefined if it is not JSON. */
+  readonly body: unknown
+  readonly retryAfter: string | undefined
+}
+
+/** Fails only if the registry is unavailable. Every other status is a response. */
+export type SendRequest = (request: HttpRequest) => Effect.Effect<HttpResponse, RegistryError>
+
+export const MAX_CONCURRENT_REQUESTS = 8
+export const MAX_RESPONSE_BYTES = 64 * 1024 * 1024
+const ATTEMPTS = 3
+const BACKOFF_MS = 100
+/** A request fails instead of waiting longer for a rate limit, so that /status shows the reason. */
+const MAX_THROTTLE_MS = 10_000
+const MAX_RETRY_AFTER_MS = 300_000
+/** How long requests fail without being sent after the registry did not respond. */
+const DOWN_MS = 1_000
+const MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"
+
+const parseJson = (bytes: Buffer): unknown => {
+  try {
+    return JSON.parse(bytes.toString("utf8"))
+  } catch {
+    return undefined
+  }
+}
+
+const exchange = async (
+  endpoint: RegistryEndpoint,
+  agent: HttpAgent,
+  { body, method, path }: HttpRequest,
+  signal: AbortSignal
+): Promise<HttpResponse> => {
+  const url = new URL(endpoint.url)
+  const payload = body === undefined ? undefined : Buffer.from(JSON.stringify(body))
+  const headers = {
+    ...await endpoint.headers(),
+    accept: `${MEDIA_TYPE}, application/json`,
+    ...(payload === undefined ? {} : { "content-type": MEDIA_TYPE, "content-length": payload.length })
+  }
+  const options = { agent, method, headers, signal, path: url.pathname.replace(/\/$/, "") + path }
+  return new Promise((resolve, reject) => {
+    const request = (url.protocol === "https:" ? httpsRequest : httpRequest)(url, options, (response) => {
+      const chunks: Array<Buffer> = []
+      let size = 0
+      response.on("data", (chunk: Buffer) => {
+        size += chunk.length
+        if (size <= MAX_RESPONSE_BYTES) chunks.push(chunk)
+        else response.destroy(new Error(`the response is larger than ${MAX_RESPONSE_BYTES} bytes`))
+      })
+      response.on("error", reject)
+      response.on("end", () => {
+        const retryAfter = response.headers["retry-after"]
+        resolve({ status: response.statusCode ?? 0, body: parseJson(Buffer.concat(chunks)), retryAfter })
+      })
+    })
+    request.on("error", reject)
+    request.end(payload)
+  })
+}
+
+const describeFailure = (thrown: unknown): string => {
+  const { code, message } = thrown as NodeJS.ErrnoException
+  if (/CERT|VERIFY/.test(code ?? "")) return `${code}; check schema.registry.ssl.truststore.location and the host name`
+  return code ?? message.replace("sasl.oauthbearer.token.endpoint.url", "the token endpoint")
+}
+
+/** The registry's own explanation, for the end of a message. */
+export const describeStatus = ({ body, status }: HttpResponse): string => {
+  const message = (body as { readonly message?: unknown } | null | undefined)?.message
+  return `HTTP ${status}${typeof message === "string" ? ` (${message.slice(0, 300)})` : ""}`
+}
+
+/** Retry-After holds seconds or a date. */
+const parseRetryAfterMs = (header: string | undefined, nowMs: number): number => {
+  const ms = /^[\d.]+$/.test(header ?? "") ? Number(header) * 1_000 : Date.parse(header ?? "") - nowMs
+  return Number.isNaN(ms) ? 0 : Math.min(ms, MAX_RETRY_AFTER_MS)
+}
+
+const isTransient = (status: number): boolean => status === 408 || (status >= 500 && status !== 501)
+
+class Transport {
+  readonly #name: string
+  readonly #connection: RegistryConnection
+  readonly #permits = Semaphore.makeUnsafe(MAX_CONCURRENT_REQUESTS)
+  readonly #plain = new HttpAgent({ keepAlive: true })
+  #secure: { readonly agent: HttpsAgent; readonly stamp: string } | null = null
+  /** The index of the URL that is in use. */
+  #current = 0
+  #throttledUntilMs = 0
+  #down: { readonly error: RegistryError; readonly untilMs: number } | null = null
+
+  constructor(name: string, connection: RegistryConnection) {
+    this.#name = name
+    this.#connection = connection
+  }
+
+  close(): void {
+    this.#plain.destroy()
+    this.#secure?.agent.destroy()
+  }
+
+  #agentFor({ url }: RegistryEndpoint): HttpAgent {
+    if (url.startsWith("http:")) return this.#plain
+    const stamp = this.#connection.stampTls()
+    if (this.#secure?.stamp !== stamp) {
+      const agent = new HttpsAgent({ ...this.#connection.loadTls(), keepAlive: true })
+      this.#secure?.agent.destroy()
+      this.#secure = { agent, stamp }
+    }
+    return this.#secure.agent
+  }
+
+  #unavailable(status: number, what: string): RegistryError {
+    return new RegistryError({ kind: "unavailable", status, what: `${this.#name} ${what}` })
+  }
+
+  /** A failure is returned as its description. */
+  #sendOnce(endpoint: RegistryEndpoint, request: HttpRequest): Effect.Effect<HttpResponse | string> {
+    const { timeoutMs } = this.#connection
+    return Effect.promise(async (signal) => {
+      try {
+        return await exchange(endpoint, this.#agentFor(endpoint), request, signal)
+      } catch (thrown) {
+        return describeFailure(thrown)
+      }
+    }).pipe(
+      Effect.timeoutOrElse({ duration: timeoutMs, orElse: () => Effect.succeed(`no response in ${timeoutMs} ms`) })
+    )
+  }
+
+  readonly #sendWithRetries = Effect.fnUntraced(function*(this: Transport, request: HttpRequest) {
+    const { endpoints } = this.#connection
+    let [failures, throttles, throttledMs] = [0, 0, 0]
+    while (true) {
+      const nowMs = yield* Clock.currentTimeMillis
+      if (this.#down !== null && nowMs < this.#down.untilMs) return yield* this.#down.error
+      const waitMs = Math.max(0, this.#throttledUntilMs - nowMs)
+      throttledMs += waitMs
+      if (throttledMs > MAX_THROTTLE_MS) return yield* this.#unavailable(429, "is rate-limiting requests (HTTP 429)")
+      if (waitMs > 0) yield* Effect.sleep(waitMs)
+
+      const index = this.#current
+      const endpoint = endpoints[index] as RegistryEndpoint
+      const response = yield* this.#sendOnce(endpoint, request)
+      const endMs = yield* Clock.currentTimeMillis
+      if (typeof response !== "string" && response.status === 429) {
+        const pauseMs = Math.max(parseRetryAfterMs(response.retryAfter, endMs), BACKOFF_MS * 2 ** throttles++)
+        this.#throttledUntilMs = Math.max(this.#throttledUntilMs, endMs + pauseMs)
+        continue
+      }
+      if (typeof response !== "string" && !isTransient(response.status)) return response
+
+      this.#current = (index + 1) % endpoints.length
+      // A timeout has already used the time of several attempts.
+      const attempts = endMs - nowMs >= this.#connection.timeoutMs ? 1 : ATTEMPTS
+      if (++failures < Math.max(attempts, endpoints.length)) {
+        yield* Effect.sleep(BACKOFF_MS * failures)
+      } else if (typeof response === "string") {
+        const error = this.#unavailable(0, `is unavailable at ${endpoint.url}: ${response}`)
+        this.#down = { error, untilMs: endMs + DOWN_MS }
+        return yield* error
+      } else {
+        return yield* this.#unavailable(
+          response.status,
+          `is unavailable at ${endpoint.url}: ${describeStatus(response)}`
+        )
+      }
+    }
+  })
+
+  readonly send: SendRequest = (request) => this.#permits.withPermit(this.#sendWithRetries(request))
+}
+
+/** Connects on first use. Closing the scope closes the connections. */
+export const openTransport = (
+  name: string,
+  connection: RegistryConnection
+): Effect.Effect<SendRequest, never, Scope.Scope> =>
+  Effect.acquireRelease(Effect.sync(() => new Transport(name, connection)), (open) => Effect.sync(() => open.close()))
+    .pipe(Effect.map(({ send }) => send))

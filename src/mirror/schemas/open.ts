@@ -1,0 +1,189 @@
+/** Builds the registry clients and the copier of a flow. */
+import { Effect, Exit, type Scope, Semaphore } from "effect"
+import { parseRegistryConnection } from "../../config/registrySettings.ts"
+import type { SchemaSettings } from "../../config/schemaSettings.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { PatternTimeout } from "../../util/boundedRegex.ts"
+import { parsing } from "../../wire/settings.ts"
+import { type FlowClusters, namingOf } from "../connect.ts"
+import type { MirroredTopic } from "../topics/selectTopics.ts"
+import type { TransformChain } from "../transforms/chain.ts"
+import { isRerouted, listReroutedTopics } from "../transforms/routed.ts"
+import { SourceCatalog } from "./catalog.ts"
+import { makeRegistry } from "./client.ts"
+import { type SchemaCopier, SchemasUnavailable } from "./copier.ts"
+import { areEquivalent, type RegistryPair } from "./equivalence.ts"
+import { MAX_CONCURRENT_REQUESTS, openTransport } from "./http.ts"
+import type { Registry, RegistryCall, RegistryError } from "./registry.ts"
+import { makeSubjectRouter, type RouteSubject, type TopicTargets } from "./subjects.ts"
+import { VersionCopier } from "./versionCopier.ts"
+import { makeImporter, makeRegistrar, reject, type VersionWriter } from "./writers.ts"
+
+export interface CopierOptions {
+  /** Must return the same array until the topics change. */
+  readonly topics: () => ReadonlyArray<Pick<MirroredTopic, "source" | "target">>
+  /** Subjects follow a topic that a transform renames. */
+  readonly chain?: TransformChain | null
+  readonly clusters?: Pick<FlowClusters, "sourceId" | "targetId">
+  /** Called for each version that is written to the target. */
+  readonly onCopied?: () => void
+}
+
+/** What the copier, the periodic copy and `check` share. */
+export interface SchemaContext extends RegistryPair {
+  readonly settings: SchemaSettings
+  readonly mirrored: () => TopicTargets
+  readonly route: RouteSubject
+  readonly catalog: SourceCatalog
+  readonly writer: VersionWriter
+  readonly versions: VersionCopier
+}
+
+export const openRegistry = (
+  config: ResolvedConfig,
+  alias: string
+): Effect.Effect<Registry, SchemasUnavailable, Scope.Scope> =>
+  Effect.gen(function*() {
+    const name = `the schema registry of "${alias}"`
+    const connection = yield* parsing(() => parseRegistryConnection(config.clusters.get(alias)?.settings ?? {})).pipe(
+      Effect.mapError(({ message }) => new SchemasUnavailable({ what: `${name} has an invalid setting: ${message}` }))
+    )
+    return makeRegistry(name, yield* openTransport(name, connection))
+  })
+
+/** The source topics of `options.topics`, each with the topics that its records are written to. */
+export const trackTargets = ({ chain = null, topics }: CopierOptions): () => TopicTargets => {
+  let last: { readonly list: unknown; readonly targets: TopicTargets } | null = null
+  return () => {
+    const list = topics()
+    if (last?.list !== list) {
+      const targetsOf = (topic: { readonly target: string }) =>
+        [...isRerouted(chain, topic) ? [] : [topic], ...listReroutedTopics(chain, [topic])].map(({ target }) => target)
+      last = { list, targets: new Map(list.map((topic) => [topic.source, targetsOf(topic)])) }
+    }
+    return last.targets
+  }
+}
+
+export const openContext = Effect.fnUntraced(
+  function*(config: ResolvedConfig, flow: ResolvedFlow, options: CopierOptions) {
+    const settings = flow.schemas
+    if (settings === null) return yield* new SchemasUnavailable({ what: `flow ${flow.name} has no schemas.mode` })
+    const registries = {
+      source: yield* openRegistry(config, flow.source),
+      target: yield* openRegistry(config, flow.target)
+    }
+    const clusters = options.clusters ?? { sourceId: flow.source, targetId: flow.target }
+    const mirrored = trackTargets(options)
+    const naming = namingOf(config, { ...flow, topics: [".*"], topicsExclude: [] }, clusters)
+    const parts = {
+      ...registries,
+      catalog: new SourceCatalog(registries.source),
+      route: makeSubjectRouter(settings, naming, mirrored),
+      writer: settings.mode === "preserve-ids" ? makeImporter(registries) : makeRegistrar(registries)
+    }
+    const versions = new VersionCopier({
+      ...parts,
+      readOnly: false,
+      onCopy: () => Effect.sync(() => options.onCopied?.())
+    })
+    return { ...parts, settings, mirrored, versions } satisfies SchemaContext
+  }
+)
+
+/** A pattern that times out is a configuration problem, not a bug. */
+export const catchPatternTimeout = <A>(call: RegistryCall<A>): RegistryCall<A> =>
+  Effect.catchDefect(call, (defect) => defect instanceof PatternTimeout ? reject(defect.message) : Effect.die(defect))
+
+const toUnavailable = <A>(call: RegistryCall<A>): Effect.Effect<A, SchemasUnavailable> =>
+  Effect.mapError(
+    catchPatternTimeout(call),
+    ({ kind, what }) => new SchemasUnavailable({ what, isPermanent: kind !== "unavailable" })
+  )
+
+/** Concurrent calls with the same key share one read, which starts after each of them. */
+const coalesce = <A>(read: (key: string) => RegistryCall<A>): (key: string) => RegistryCall<A> => {
+  const byKey = new Map<string, { readonly lock: Semaphore.Semaphore; next: { exit?: Exit.Exit<A, RegistryError> } }>()
+  return (key) =>
+    Effect.suspend(() => {
+      const state = byKey.get(key) ?? { lock: Semaphore.makeUnsafe(1), next: {} }
+      byKey.set(key, state)
+      const round = state.next
+      return state.lock.withPermit(Effect.suspend(() => {
+        if (round.exit !== undefined) return round.exit
+        state.next = {}
+        return Effect.flatMap(Effect.exit(read(key)), (exit) => Exit.hasInterrupts(exit) ? exit : round.exit = exit)
+      }))
+    })
+}
+
+export const makeCopier = (context: SchemaContext): SchemaCopier => {
+  const { catalog, route, settings, source, target, versions } = context
+  const finder = new VersionCopier({ ...context, readOnly: true, onCopy: () => Effect.void })
+
+  const listSubjects = coalesce(source.subjects)
+  const readTopicSubjects = coalesce(Effect.fnUntraced(function*(topic: string) {
+    const routes = (yield* listSubjects(settings.subjects === null ? `${topic}-` : "")).map(route)
+      .filter((one) => one.isSelected && (one.topic ?? topic) === topic)
+    const changed = yield* catalog.findChanged(routes.map(({ subject }) => subject))
+    return yield* Effect.forEach(routes, ({ role, subject }) => {
+      const cached = changed?.has(subject) === false ? catalog.cached(subject) : undefined
+      const read = cached === undefined ? catalog.read(subject) : Effect.succeed(cached)
+      return Effect.map(read, (list) => ({ subject, role, versions: list }))
+    }, { concurrency: MAX_CONCURRENT_REQUESTS })
+  }))
+
+  /** The source subjects that have the id: the topic's own first, then selected ones. */
+  const listRoutes = (id: number, topic: string) =>
+    Effect.map(source.versionsOfId(id), (names) => {
+      const rank = ({ isSelected, topic: owner }: ReturnType<RouteSubject>) => owner === topic ? 0 : isSelected ? 1 : 2
+      return [...new Set(names.map(({ subject }) => subject))].map(route).sort((a, b) => rank(a) - rank(b))
+    })
+
+  const readVersion = (subject: string, id: number) =>
+    Effect.suspend(() => {
+      const cached = catalog.cached(subject)?.find((one) => one.id === id)
+      return cached ? Effect.succeed(cached) : Effect.map(catalog.read(subject), (all) => all.find((v) => v.id === id))
+    })
+
+  const copyId = Effect.fnUntraced(function*(id: number, topic: string) {
+    for (const { subject, targets } of yield* listRoutes(id, topic)) {
+      const original = yield* readVersion(subject, id)
+      if (original !== undefined) return yield* versions.copy(original, targets[0])
+    }
+    if ((yield* source.schemaById(id)) === null) return null
+    return yield* reject(
+      `${source.name} has id ${id}, but lists no subject for it; check the permissions to read subjects`
+    )
+  })
+
+  const findId = Effect.fnUntraced(function*(id: number, topic: string) {
+    for (const { subject, targets } of yield* listRoutes(id, topic)) {
+      const original = yield* readVersion(subject, id)
+      const found = original === undefined ? null : yield* finder.copy(original, targets[0])
+      if (found !== null) return found
+    }
+    return null
+  })
+
+  const isEquivalent = Effect.fnUntraced(function*(sourceId: number, id: number) {
+    const [ours, theirs] = [yield* source.schemaById(sourceId), yield* target.schemaById(id)]
+    return ours !== null && theirs !== null && (yield* areEquivalent(context, ours, { ...theirs, id }))
+  })
+
+  return {
+    source,
+    target,
+    readTopicSubjects: (topic) => toUnavailable(readTopicSubjects(topic)),
+    copyId: (id, topic) => toUnavailable(copyId(id, topic)),
+    findId: (id, topic) => toUnavailable(findId(id, topic)),
+    isEquivalent: (sourceId, targetId) => toUnavailable(isEquivalent(sourceId, targetId))
+  }
+}
+
+export const openCopier = (
+  config: ResolvedConfig,
+  flow: ResolvedFlow,
+  options: CopierOptions
+): Effect.Effect<SchemaCopier, SchemasUnavailable, Scope.Scope> =>
+  Effect.map(openContext(config, flow, options), makeCopier)

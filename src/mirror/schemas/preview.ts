@@ -1,0 +1,62 @@
+/** For `check`: what copying the schemas would do, and what would prevent it. Writes nothing. */
+import { Effect } from "effect"
+import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { pluralize } from "../../util/plural.ts"
+import { limitMessages } from "./flowSchemas.ts"
+import { MAX_CONCURRENT_REQUESTS } from "./http.ts"
+import { catchPatternTimeout, type CopierOptions, openContext, type SchemaContext } from "./open.ts"
+import type { RegistryCall } from "./registry.ts"
+import { VersionCopier } from "./versionCopier.ts"
+
+export interface SchemaPreview {
+  readonly changes: ReadonlyArray<string>
+  readonly problems: ReadonlyArray<string>
+  readonly warnings: ReadonlyArray<string>
+}
+
+const preview = Effect.fnUntraced(function*(context: SchemaContext) {
+  const { catalog, route, settings, source, target, writer } = context
+  const problems = new Set<string>()
+  const attempt = <A>(call: RegistryCall<A>) =>
+    Effect.catch(catchPatternTimeout(call), ({ message }) => Effect.sync(() => void problems.add(message)))
+  const [routes] = yield* Effect.all([
+    attempt(Effect.map(source.subjects(), (names) => names.map(route).filter(({ isSelected }) => isSelected))),
+    attempt(target.subjects())
+  ], { concurrency: 2 })
+  if (routes === undefined || problems.size > 0) return { changes: [], problems: [...problems], warnings: [] }
+
+  /** The source ids that each target subject lacks. */
+  const missing = new Map<string, Set<number>>()
+  const finder = new VersionCopier({
+    ...context,
+    readOnly: true,
+    onCopy: ({ original, subject }) =>
+      Effect.suspend(() => {
+        const ids = missing.get(subject)
+        missing.set(subject, (ids ?? new Set<number>()).add(original.id))
+        return ids === undefined ? writer.assertWritable(subject) : Effect.void
+      })
+  })
+  yield* Effect.forEach(routes, ({ subject, targets }) =>
+    attempt(Effect.gen(function*() {
+      for (const original of yield* catalog.read(subject)) {
+        for (const name of targets) yield* attempt(finder.copyOne(original, name))
+      }
+    })), { concurrency: MAX_CONCURRENT_REQUESTS, discard: true })
+
+  const count = [...missing.values()].reduce((sum, ids) => sum + ids.size, 0)
+  const what = `${pluralize(count, "schema version")} to ${pluralize(missing.size, "subject")} in ${target.name}`
+  const hint = settings.subjects === null ? "; list the subjects of RecordNameStrategy in schemas.subjects" : ""
+  return {
+    changes: count === 0 ? [] : [`would copy ${what} (${settings.mode})`],
+    problems: limitMessages([...problems]),
+    warnings: routes.length === 0 ? [`no subject in ${source.name} currently matches the flow${hint}`] : []
+  }
+})
+
+export const previewSchemas = (
+  config: ResolvedConfig,
+  flow: ResolvedFlow,
+  options: CopierOptions
+): Effect.Effect<SchemaPreview, { readonly message: string }> =>
+  Effect.scoped(Effect.flatMap(openContext(config, flow, options), preview))

@@ -1,0 +1,33 @@
+/** Copies the last schemas of the promoted topics, and hands their subjects over to the target's producers. */
+import { Effect } from "effect"
+import type { FlowClusters } from "../../mirror/connect.ts"
+import type { CopierOptions } from "../../mirror/schemas/open.ts"
+import { buildChain } from "../../mirror/transforms/build.ts"
+import type { Promotion } from "./promotion.ts"
+
+type Topics = ReturnType<CopierOptions["topics"]>
+
+const loadSteps = Effect.promise(() => import("../../mirror/schemas/failover.ts"))
+
+/** `topics`: all topics of the flow. Paused ones are left out, because they may have been promoted already. */
+export const copySchemas = Effect.fnUntraced(
+  function*(promotion: Promotion, clusters: FlowClusters, topics: Topics, paused: ReadonlySet<string>) {
+    const { config, draft, flow, onStep, request } = promotion
+    if (flow.schemas === null || request.dryRun || !flow.enabled) return
+    onStep("copying the remaining schemas")
+    const options = { clusters, chain: yield* buildChain(flow.transforms), topics: () => topics }
+    const promoted = new Set(draft.topics).difference(paused)
+    const { copyRemainingSchemas } = yield* loadSteps
+    draft.problems.push(...yield* copyRemainingSchemas(config, flow, options, (topic) => promoted.has(topic)))
+  }
+)
+
+/** Must follow the pause, after which no process puts the subjects into IMPORT mode again. */
+export const releaseSubjects = Effect.fnUntraced(
+  function*({ config, draft, flow, onStep, request }: Promotion, topics: Topics) {
+    if (flow.schemas?.mode !== "preserve-ids" || request.dryRun) return
+    onStep("making the subjects writable")
+    const options = { chain: yield* buildChain(flow.transforms), topics: () => topics }
+    draft.problems.push(...yield* (yield* loadSteps).makeSubjectsWritable(config, flow, options))
+  }
+)
