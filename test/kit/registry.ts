@@ -1,0 +1,216 @@
+/**
+ * A schema registry double on loopback, following Confluent's REST API: modes, chosen ids, soft deletes, references and
+ * paging. It does not parse schemas: equal JSON or equal text is one schema, and `incompatible` decides compatibility.
+ */
+import { createHash } from "node:crypto"
+import { createServer, type IncomingHttpHeaders, type IncomingMessage, type ServerResponse } from "node:http"
+import { createServer as createTlsServer, type ServerOptions } from "node:https"
+import type { AddressInfo } from "node:net"
+import { text } from "node:stream/consumers"
+
+export interface Definition {
+  readonly schema: string
+  readonly schemaType?: string
+  readonly references?: ReadonlyArray<{ readonly name: string; readonly subject: string; readonly version: number }>
+  readonly metadata?: unknown
+  readonly ruleSet?: unknown
+}
+
+export interface StoredVersion extends Definition {
+  readonly subject: string
+  readonly version: number
+  readonly id: number
+  readonly guid: string
+  deleted: boolean
+}
+
+export interface SeenRequest {
+  readonly method: string
+  /** With the query. */
+  readonly path: string
+  readonly headers: IncomingHttpHeaders
+}
+
+export interface Reply {
+  readonly status: number
+  /** A string is sent as it is, anything else as JSON. */
+  readonly body?: unknown
+  readonly headers?: Readonly<Record<string, string>>
+}
+
+const GLOBAL = ""
+const ok = (body: unknown): Reply => ({ status: 200, body })
+export const errorReply = (code: number, message: string): Reply => ({
+  status: Number(String(code).slice(0, 3)),
+  body: { error_code: code, message }
+})
+
+const compact = (schema: string): string => {
+  try {
+    return JSON.stringify(JSON.parse(schema))
+  } catch {
+    return schema
+  }
+}
+
+const guidOf = ({ metadata, references = [], ruleSet, schema, schemaType = "AVRO" }: Definition): string => {
+  const named = references.map(({ name, subject, version }) => [name, subject, version])
+  return createHash("md5").update(JSON.stringify([compact(schema), schemaType, named, metadata, ruleSet])).digest("hex")
+    .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-")
+}
+
+export class RegistryDouble {
+  url = ""
+  readonly subjects = new Map<string, Array<StoredVersion>>()
+  /** By subject. The empty name holds the registry's default. */
+  readonly modes = new Map([[GLOBAL, "READWRITE"]])
+  readonly levels = new Map([[GLOBAL, "BACKWARD"]])
+  readonly requests: Array<SeenRequest> = []
+  /** Replaces the response if it returns one. "hang" sends none, and "reset" closes the connection. */
+  intercept: (request: SeenRequest) => Reply | "hang" | "reset" | undefined = () => undefined
+  /** Whether a subject that has versions rejects this schema, unless its level is NONE. */
+  incompatible: (definition: Definition) => boolean = () => false
+  /** The most entries in one response. */
+  pageSize = 1_000
+  /** As Apicurio and Karapace do, responds with 200 and an id of its own. */
+  ignoresChosenIds = false
+  nextId = 1
+  /** The most requests that were in progress at once. */
+  peakConcurrency = 0
+  stop: () => Promise<void> = () => Promise.resolve()
+  readonly #byId = new Map<number, Array<StoredVersion>>()
+  readonly #idByGuid = new Map<string, number>()
+
+  /** Stores a version directly, whatever the mode. */
+  add(subject: string, definition: Definition, wanted: { id?: number; version?: number } = {}): StoredVersion {
+    const versions = this.subjects.get(subject) ?? []
+    const guid = guidOf(definition)
+    const id = wanted.id ?? this.#idByGuid.get(guid) ?? this.nextId
+    const version = wanted.version ?? (versions.at(-1)?.version ?? 0) + 1
+    const stored = { ...definition, subject, version, id, guid, deleted: false }
+    this.nextId = Math.max(this.nextId, id + 1)
+    this.#idByGuid.set(guid, id)
+    this.#byId.set(id, [...this.#byId.get(id) ?? [], stored])
+    // An import replaces a version that has the same number.
+    const others = versions.filter((one) => one.version !== version)
+    this.subjects.set(subject, [...others, stored].sort((a, b) => a.version - b.version))
+    return stored
+  }
+
+  /** Each subject's versions as `version:id`. */
+  get ids(): Record<string, ReadonlyArray<string>> {
+    return Object.fromEntries([...this.subjects].map(([name, all]) => [name, all.map((v) => `${v.version}:${v.id}`)]))
+  }
+
+  /** The requests that can change the registry. */
+  get writes(): ReadonlyArray<string> {
+    return this.requests.filter(({ method, path }) => method !== "GET" && !/^\/subjects\/[^/]+$/.test(path))
+      .map(({ method, path }) => `${method} ${path}`)
+  }
+
+  #register(subject: string, { id, version, ...definition }: Definition & { id?: number; version?: number }): Reply {
+    const mode = this.modes.get(subject) ?? this.modes.get(GLOBAL)
+    const live = (this.subjects.get(subject) ?? []).filter(({ deleted }) => !deleted)
+    const guid = guidOf(definition)
+    const same = live.find((one) => one.guid === guid && (id ?? one.id) === one.id && version === undefined)
+    if (same !== undefined) return ok({ id: same.id })
+    if (mode !== (id === undefined ? "READWRITE" : "IMPORT")) return errorReply(42205, `${subject} is in ${mode} mode`)
+    const missing = definition.references?.find((to) =>
+      !this.subjects.get(to.subject)?.some((v) => v.version === to.version)
+    )
+    if (missing !== undefined) return errorReply(42201, `Invalid schema: ${missing.name} is not registered`)
+    if (id === undefined || this.ignoresChosenIds) {
+      const isChecked = live.length > 0 && (this.levels.get(subject) ?? this.levels.get(GLOBAL)) !== "NONE"
+      if (isChecked && this.incompatible(definition)) return errorReply(409, "The schema is incompatible")
+      return ok({ id: this.add(subject, definition).id })
+    }
+    if (this.#byId.get(id)?.some((one) => one.guid !== guid)) return errorReply(42205, `Id ${id} has another schema`)
+    return ok({ id: this.add(subject, definition, { id, ...(version === undefined ? {} : { version }) }).id })
+  }
+
+  #setting(kind: string, method: string, subject: string, query: URLSearchParams, body: Record<string, string>): Reply {
+    const [values, written, read] = kind === "mode"
+      ? [this.modes, "mode", "mode"]
+      : [this.levels, "compatibility", "compatibilityLevel"]
+    if (method === "GET") {
+      return values.has(subject)
+        ? ok({ [read]: values.get(subject) })
+        : errorReply(40408, "The subject has no such setting")
+    }
+    if (body["mode"] === "IMPORT" && query.get("force") !== "true" && this.subjects.has(subject)) {
+      return errorReply(42205, "The subject is not empty")
+    }
+    values.set(subject, body[written] ?? "")
+    return ok(body)
+  }
+
+  respond(method: string, path: string, body: unknown): Reply {
+    const [route = "", search] = path.split("?")
+    const query = new URLSearchParams(search)
+    const [resource = "", name = GLOBAL, third, fourth] = route.slice(1).split("/").map(decodeURIComponent)
+    const visible = (all: ReadonlyArray<StoredVersion> = []) =>
+      all.filter(({ deleted }) => !deleted || query.get("deleted") === "true")
+    const page = (items: ReadonlyArray<unknown>): Reply => {
+      const offset = Number(query.get("offset"))
+      return ok(items.slice(offset, offset + Math.min(this.pageSize, Number(query.get("limit") ?? Infinity))))
+    }
+    const listed = () =>
+      [...this.subjects].filter(([subject, all]) =>
+        subject.startsWith(query.get("subjectPrefix") ?? "") && visible(all).length > 0
+      )
+    if (resource === "mode" || resource === "config") {
+      return this.#setting(resource, method, name, query, body as Record<string, string>)
+    }
+    if (route === "/subjects") return page(listed().map(([subject]) => subject))
+    if (route === "/schemas") {
+      return page(listed().flatMap(([, all]) => visible(all).slice(query.get("latestOnly") === "true" ? -1 : 0)))
+    }
+    if (resource === "schemas") {
+      const uses = this.#byId.get((name === "guids" ? this.#idByGuid.get(third ?? "") : Number(third)) ?? NaN)
+      if (uses === undefined) return errorReply(40403, "Schema not found")
+      if (fourth === "versions") return page(visible(uses).map(({ subject, version }) => ({ subject, version })))
+      return ok({ ...uses[0], subject: undefined, version: undefined, id: undefined })
+    }
+    if (resource !== "subjects" || method === "DELETE") return errorReply(404, "Not found")
+    if (method === "POST" && third === "versions") return this.#register(name, body as Definition)
+    const versions = visible(this.subjects.get(name))
+    if (versions.length === 0) return errorReply(40401, "Subject not found")
+    if (method === "GET" && fourth === undefined) return page(versions.map(({ version }) => version))
+    const found = method === "POST"
+      ? versions.findLast(({ guid }) => guid === guidOf(body as Definition))
+      : fourth === "latest" || fourth === "-1"
+      ? versions.at(-1)
+      : versions.find(({ version }) => version === Number(fourth))
+    return found === undefined ? errorReply(method === "POST" ? 40403 : 40402, "Not found") : ok(found)
+  }
+}
+
+export const startRegistry = async (tls?: ServerOptions): Promise<RegistryDouble> => {
+  const registry = new RegistryDouble()
+  let active = 0
+  const handle = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+    registry.peakConcurrency = Math.max(registry.peakConcurrency, ++active)
+    const seen = { method: request.method ?? "", path: request.url ?? "", headers: request.headers }
+    const sent = await text(request).catch(() => null)
+    registry.requests.push(seen)
+    const reply = sent === null
+      ? "reset"
+      : registry.intercept(seen) ?? registry.respond(seen.method, seen.path, sent === "" ? undefined : JSON.parse(sent))
+    active--
+    if (reply === "reset") response.destroy()
+    else if (reply !== "hang") {
+      response.writeHead(reply.status, { "content-type": "application/vnd.schemaregistry.v1+json", ...reply.headers })
+      response.end(typeof reply.body === "string" ? reply.body : JSON.stringify(reply.body))
+    }
+  }
+  const listener = (request: IncomingMessage, response: ServerResponse) => void handle(request, response)
+  const server = tls === undefined ? createServer(listener) : createTlsServer(tls, listener)
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve))
+  registry.url = `${tls === undefined ? "http" : "https"}://127.0.0.1:${(server.address() as AddressInfo).port}`
+  registry.stop = () =>
+    new Promise((resolve) => {
+      server.close(() => resolve())
+      server.closeAllConnections()
+    })
+  return registry
+}
