@@ -168,6 +168,7 @@ export class RegistryDouble {
     if (resource === "schemas") {
       const uses = this.#byId.get((name === "guids" ? this.#idByGuid.get(third ?? "") : Number(third)) ?? NaN)
       if (uses === undefined) return errorReply(40403, "Schema not found")
+      if (fourth === "ids") return ok([{ context: ".", id: uses[0]?.id }])
       if (fourth === "versions") return page(visible(uses).map(({ subject, version }) => ({ subject, version })))
       return ok({ ...uses[0], subject: undefined, version: undefined, id: undefined })
     }

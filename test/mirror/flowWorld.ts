@@ -46,7 +46,11 @@ export const valuesOf = (embedded: Embedded, topic: string): ReadonlyArray<strin
 
 export const makeFlowWorld = (
   flow: Plain = {},
-  { clusters, ...over }: Plain & { readonly clusters?: Plain } = {},
+  { clusters, clusterSettings, ...over }: Plain & {
+    readonly clusters?: Plain
+    /** Added to the settings of the two in-memory clusters. */
+    readonly clusterSettings?: { readonly east: Plain; readonly west: Plain }
+  } = {},
   { brokers = 1, maxRequestBytes = 100 * 1024 * 1024, transactionVersion = 2 }: {
     readonly brokers?: number
     /** The target's socket.request.max.bytes. */
@@ -61,8 +65,8 @@ export const makeFlowWorld = (
     const configOf = (more: Plain, others: ReadonlyArray<Plain> = []) =>
       load({
         clusters: {
-          east: { "bootstrap.servers": source.bootstrap },
-          west: { "bootstrap.servers": target.bootstrap },
+          east: { "bootstrap.servers": source.bootstrap, ...clusterSettings?.east },
+          west: { "bootstrap.servers": target.bootstrap, ...clusterSettings?.west },
           ...clusters
         },
         "shutdown.timeout.ms": 2_000,

@@ -4,7 +4,7 @@ import type { Binding, BindingStopped, Outcome } from "../../txn/binding.ts"
 import { type OffsetRange, rangeSet, subtract } from "../../util/offsetRanges.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { nowMs } from "../../wire/retry.ts"
-import { Prefetcher } from "./prefetch.ts"
+import { type CopyResult, Prefetcher } from "./prefetch.ts"
 import type { CopyRules, CopyUnit, Output } from "../copy/copyUnit.ts"
 import type { TransactionLimits } from "./transactionSizer.ts"
 import type { Delivery, OffsetAck, Source } from "../sources/delivery.ts"
@@ -16,6 +16,7 @@ import type { MapRecordBuilder } from "../offsets/laneRecords.ts"
 import { offsetsOf, type Pending, RetryQueue } from "./retryQueue.ts"
 import { Sequencer } from "./sequencer.ts"
 import type { Skips } from "./skips.ts"
+import type { TransformChain } from "../transforms/chain.ts"
 import type { MirrorRecord } from "../transforms/transform.ts"
 
 /** A record for the dead-letter topic, with the cause. */
@@ -34,6 +35,15 @@ export type TargetLookup = { readonly ok: true; readonly rules: Omit<CopyRules, 
   readonly ok: false
   readonly reason: string
 }
+
+/** Copies a delivery with the target's schema ids, or returns why it must wait (src/mirror/schemas/translator.ts). */
+export type TranslateIds = (request: {
+  readonly delivery: Delivery
+  readonly chain: TransformChain | null
+  /** Copies the delivery with the given chain. */
+  readonly copy: (chain: TransformChain | null) => Effect.Effect<CopyResult>
+  readonly retrySoon: () => void
+}) => Effect.Effect<CopyResult>
 
 export interface LaneOptions<E> {
   readonly source: Source<E>
@@ -58,6 +68,7 @@ export interface LaneOptions<E> {
   readonly targetConfigs?: (topic: string) => Effect.Effect<ReadonlyMap<string, string>>
   /** The records that an operator has told the flow to leave out. */
   readonly skips?: Skips
+  readonly translateIds?: TranslateIds | undefined
   readonly onRecordRefused: "block" | "deadletter"
   readonly errorsTolerance: "none" | "all"
   readonly events: LaneEvents
@@ -114,6 +125,8 @@ export interface LaneContext<E> {
   /** When the next retry pass is due. Monotonic, so that setting the wall clock back does not delay retries. */
   retryAtMs: number
   retryDelayMs: number
+  /** Makes the next retry pass due now. */
+  readonly retrySoon: () => void
   /** How many records operators had skipped at the last retry pass. A change triggers the next pass at once. */
   skipCount: number
   /** True if the last retry pass found records in another open transaction. */
@@ -132,7 +145,7 @@ export const makeContext = <E>(options: LaneOptions<E>): Effect.Effect<LaneConte
     const { events, source } = options
     const { ordering } = source
     const pending = new RetryQueue()
-    return {
+    const lane: LaneContext<E> = {
       options,
       pending,
       ordered: source.mode === "consumer" || ordering !== undefined,
@@ -148,12 +161,14 @@ export const makeContext = <E>(options: LaneOptions<E>): Effect.Effect<LaneConte
       committing: null,
       mergeLimits: new Map(),
       retryAtMs: 0,
+      retrySoon: () => void (lane.retryAtMs = 0),
       skipCount: options.skips?.count() ?? 0,
       retryDelayMs: RETRY_FLOOR_MS,
       undecided: false,
       separateEntryUntilMs: 0,
       aborted: false
     }
+    return lane
   })
 
 const asSettlements = (ranges: ReadonlyArray<OffsetRange>, type: OffsetAck["type"]): ReadonlyArray<OffsetAck> =>

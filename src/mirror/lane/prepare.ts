@@ -1,15 +1,16 @@
 /** The steps between a poll and a write: put deliveries in order, deduplicate them, and copy their batches. */
-import { Effect } from "effect"
+import { Effect, type Result } from "effect"
 import { PackageUnavailable } from "../../util/lazyRequire.ts"
-import { EMPTY, intersect, rangeSet } from "../../util/offsetRanges.ts"
+import { EMPTY, intersect, rangeSet, subtract } from "../../util/offsetRanges.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { copyDelivery } from "../copy/copy.ts"
 import type { CopiedDelivery } from "../copy/copyUnit.ts"
 import { MAX_MERGED_BYTES } from "../copy/planBatches.ts"
 import type { Delivery } from "../sources/delivery.ts"
+import type { TransformChain } from "../transforms/chain.ts"
 import { AFTER_UNWRITTEN, hold, holdUndecided, type LaneContext } from "./laneContext.ts"
 import type { CopyResult, CopyProblem } from "./prefetch.ts"
-import { RetryQueue } from "./retryQueue.ts"
+import { deliveryWithin, RetryQueue } from "./retryQueue.ts"
 import { copyAround } from "./skips.ts"
 import { acknowledge } from "./transaction.ts"
 import { triageDelivery } from "./triage.ts"
@@ -70,6 +71,17 @@ const unreadable = (why: string): CopyProblem => ({
   isUnreadable: true
 })
 
+/** Runs code that decodes batches, and returns a corrupt batch as a problem. */
+export const tryReading = <A>(read: () => Promise<A>): Effect.Effect<Result.Result<A, CopyProblem>> =>
+  Effect.result(Effect.tryPromise({
+    try: read,
+    catch: (thrown) => {
+      // A missing codec stops the flow. The records are sound, so they must not be skipped or dead-lettered.
+      if (thrown instanceof PackageUnavailable) throw thrown
+      return unreadable(thrown instanceof Error ? thrown.message : String(thrown))
+    }
+  }))
+
 const missingTarget = (reason: string): Effect.Effect<CopyResult> =>
   Effect.result(Effect.fail({ reason, isUnreadable: false }))
 
@@ -87,16 +99,21 @@ export const copyOne = Effect.fnUntraced(
     const resolved = yield* lane.options.resolveTarget(delivery.topic, delivery.partition, delivery.topicId)
     if (!resolved.ok) return yield* missingTarget(resolved.reason)
     const mergeBytes = lane.mergeLimits.get(delivery.topic) ?? MAX_MERGED_BYTES
-    const copy = (part: Delivery) => copyDelivery(part, { ...resolved.rules, ordered: lane.ordered, mergeBytes })
-    const copied = yield* Effect.result(Effect.tryPromise({
-      try: () => skipped.length === 0 ? copy(delivery) : copyAround(delivery, skipped, copy),
-      catch: (thrown) => {
-        // A missing codec stops the flow. The records are sound, so they must not be skipped or dead-lettered.
-        if (thrown instanceof PackageUnavailable) throw thrown
-        return unreadable(thrown instanceof Error ? thrown.message : String(thrown))
-      }
-    }))
-    if (copied._tag === "Failure" || resolved.rules.chain === null) return copied
+    const copy = (chain: TransformChain | null) => {
+      const copyPart = (part: Delivery) =>
+        copyDelivery(part, { ...resolved.rules, chain, ordered: lane.ordered, mergeBytes })
+      return tryReading(() => skipped.length === 0 ? copyPart(delivery) : copyAround(delivery, skipped, copyPart))
+    }
+    const { chain } = resolved.rules
+    const copied = yield* lane.options.translateIds?.({
+      delivery: skipped.length === 0
+        ? delivery
+        : deliveryWithin(delivery, subtract(rangeSet(delivery.ranges), skipped)),
+      chain,
+      copy,
+      retrySoon: lane.retrySoon
+    }) ?? copy(chain)
+    if (copied._tag === "Failure" || chain === null) return copied
     for (const topic of new Set(copied.success.units.flatMap((unit) => unit.outputs.map((output) => output.topic)))) {
       const problem = yield* lane.options.ensureOutput(topic, delivery.topic, delivery.partition)
       if (problem !== null) {

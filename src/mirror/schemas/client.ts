@@ -27,6 +27,7 @@ const decode = {
   versions: Schema.decodeUnknownOption(Schema.Array(Schema.Int)),
   names: Schema.decodeUnknownOption(Schema.Array(Schema.Struct(nameFields))),
   listing: Schema.decodeUnknownOption(Schema.Array(Schema.Struct({ ...nameFields, id: Schema.Int }))),
+  contextIds: Schema.decodeUnknownOption(Schema.Array(Schema.Struct({ context: Schema.String, id: Schema.Int }))),
   definition: Schema.decodeUnknownOption(DefinitionBody),
   version: Schema.decodeUnknownOption(VersionBody),
   id: Schema.decodeUnknownOption(Schema.Struct({ id: Schema.Int })),
@@ -145,6 +146,11 @@ export const makeRegistry = (name: string, send: SendRequest): Registry => {
       Effect.map(get(`/subjects/${escape(subject)}/versions/${version}?deleted=true`, decode.version), toVersion),
     latestVersions: listSchemas("/schemas?latestOnly=true&deleted=true"),
     schemaById: (id) => Effect.map(get(`/schemas/ids/${id}`, decode.definition), (body) => body && toDefinition(body)),
+    idOfGuid: (guid) =>
+      Effect.map(
+        get(`/schemas/guids/${guid}/ids`, decode.contextIds, isUnsupported),
+        (ids) => ids?.find(({ context }) => context === ".")?.id ?? null
+      ),
     versionsOfId,
     lookUp: (subject, definition) =>
       call(

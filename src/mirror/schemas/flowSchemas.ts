@@ -4,12 +4,16 @@ import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { pluralize } from "../../util/plural.ts"
 import { ABANDON_AFTER_MS } from "../catchUp/awaitTopics.ts"
 import { runTasks, type TaskPorts } from "../control/tasks.ts"
+import type { TranslateIds } from "../lane/laneContext.ts"
 import type { SchemaCopier, SchemasUnavailable } from "./copier.ts"
 import { type CopierOptions, makeCopier, openContext } from "./open.ts"
 import { SchemaSync, type SyncResult } from "./sync.ts"
+import { makeTranslator } from "./translator.ts"
 
 export interface FlowSchemas {
   readonly copier: SchemaCopier
+  /** Undefined for preserve-ids. */
+  readonly translateIds: TranslateIds | undefined
   /** preserve-ids: why the topic's records must wait, or null. translate-ids: always null, because lanes check each id. */
   readonly whyBlocked: (topic: string) => string | null
   /** The same, but null while the topic's first copy is still running. */
@@ -75,8 +79,10 @@ export const startFlowSchemas = (
       const failure = mode === "preserve-ids" ? sync.failureOf(topic) : null
       return failure === undefined ? whileCopying : failure && `its schemas could not be copied: ${failure.message}`
     }
+    const copier = makeCopier(context)
     return {
-      copier: makeCopier(context),
+      copier,
+      translateIds: mode === "translate-ids" ? makeTranslator(copier, yield* Effect.scope) : undefined,
       whyBlocked: explain("its schemas are being copied"),
       whyFailing: explain(null),
       finish: copyFinally(sync)

@@ -52,6 +52,8 @@ export interface Registry {
   /** The newest version of every subject. Null if the registry cannot list schemas. */
   readonly latestVersions: RegistryCall<ReadonlyArray<VersionName & { readonly id: number }> | null>
   readonly schemaById: (id: number) => RegistryCall<SchemaDefinition | null>
+  /** The id, in the default context, of the schema with this GUID. Null also if the registry has no GUIDs. */
+  readonly idOfGuid: (guid: string) => RegistryCall<number | null>
   /** The versions that have this id. */
   readonly versionsOfId: (id: number) => RegistryCall<ReadonlyArray<VersionName>>
   /** The subject's version that the registry considers equal to the definition. Changes nothing. */

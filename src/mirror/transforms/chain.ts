@@ -27,6 +27,17 @@ const failed = (transform: string, thrown: unknown): TransformOutcome => {
 
 const DROP: TransformOutcome = { kind: "drop" }
 
+/** For a step before the chain: its failure does not matter if the chain drops the record. */
+export const failUnlessDropped = (
+  chain: TransformChain | null,
+  record: MirrorRecord,
+  failure: TransformOutcome
+): TransformOutcome | Promise<TransformOutcome> => {
+  const choose = (outcome?: TransformOutcome): TransformOutcome => outcome?.kind === "drop" ? outcome : failure
+  const outcome = chain?.apply(record)
+  return outcome instanceof Promise ? outcome.then(choose) : choose(outcome)
+}
+
 const isOnEnvelope = (one: OnEnvelope | undefined): one is OnEnvelope => one !== undefined
 
 const allOnEnvelopes = (transforms: ReadonlyArray<Transform>): OnEnvelope | null => {

@@ -2,11 +2,12 @@
 import type { Effect } from "effect"
 import { type RangeReadOptions, readRange } from "../../group/fetch/rangeReader.ts"
 import { rewindProvenance } from "../../mirror/topics/provenance.ts"
+import { failUnlessDropped } from "../../mirror/transforms/chain.ts"
 import type { TransformOutcome } from "../../mirror/transforms/transform.ts"
 import { contains } from "../../util/offsetRanges.ts"
 import type { Rec } from "../../wire/batch/records.ts"
 import type { WireError } from "../../wire/errors.ts"
-import type { SourceRange, TargetRange } from "./ranges.ts"
+import type { MappedRecords, SourceRange, TargetRange } from "./ranges.ts"
 
 export interface ExpectedVisitor {
   /**
@@ -32,24 +33,32 @@ const visit = (outcome: TransformOutcome, original: Rec, visitor: ExpectedVisito
   visitor.keep(topic, { offset: original.offset, timestamp, key, value, headers }, false)
 }
 
-/** Visits the records in offset order. Returns a promise only if a transform is asynchronous. */
-export const visitExpected = (
+/** A failed record is reported as it is in `sourceRecords`, because the dead-letter topic has those bytes. */
+const visitTransformed = (
   { chain, partition, targetClusterId, targetTopic }: SourceRange,
-  records: ReadonlyArray<Rec>,
-  visitor: ExpectedVisitor
+  { failures, records }: MappedRecords,
+  visitor: ExpectedVisitor,
+  sourceRecords = records
 ): void | Promise<void> => {
   if (chain === null) {
-    for (const record of records) visitor.keep(targetTopic, record, false)
+    for (const record of records) {
+      const failure = failures?.get(record)
+      if (failure === undefined) visitor.keep(targetTopic, record, false)
+      else visit(failure, record, visitor)
+    }
     return
   }
   // The transforms drop a record that came from the target. It is expected there with the headers that it had before it was
   // mirrored.
   const originals = records.map((record) => targetClusterId === null ? null : rewindProvenance(record, targetClusterId))
-  const outcomes = records.map((record) => chain.apply({ ...record, topic: targetTopic, partition }))
+  const outcomes = records.map((record) => {
+    const [input, failure] = [{ ...record, topic: targetTopic, partition }, failures?.get(record)]
+    return failure === undefined ? chain.apply(input) : failUnlessDropped(chain, input, failure)
+  })
   const visitAll = (resolved: ReadonlyArray<TransformOutcome>): void => {
     for (const [i, outcome] of resolved.entries()) {
       const original = originals[i] ?? null
-      if (original === null) visit(outcome, records[i] as Rec, visitor)
+      if (original === null) visit(outcome, (outcome.kind === "failed" ? sourceRecords : records)[i] as Rec, visitor)
       else visitor.keep(targetTopic, original, true)
     }
   }
@@ -57,6 +66,16 @@ export const visitExpected = (
     ? Promise.all(outcomes).then(visitAll)
     : visitAll(outcomes as ReadonlyArray<TransformOutcome>)
 }
+
+/** Visits the records in offset order. Returns a promise only if a transform is asynchronous or the flow mirrors schemas. */
+export const visitExpected = (
+  range: SourceRange,
+  records: ReadonlyArray<Rec>,
+  visitor: ExpectedVisitor
+): void | Promise<void> =>
+  range.mapIds?.(range.topic, records, (offset) => !isOptional(range, offset))
+    .then((mapped) => visitTransformed(range, mapped, visitor, records)) ??
+    visitTransformed(range, { records }, visitor)
 
 /** Reads [from, to) of a source partition and visits its records. Fails as `readRange` does. */
 export const readExpected = (

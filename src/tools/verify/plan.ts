@@ -20,7 +20,7 @@ import { loopsBack } from "../../mirror/topics/topology.ts"
 import { predictTargetTopic } from "../../mirror/transforms/routed.ts"
 import { awaitSourceBounds, awaitStableEnds, type SourceBounds } from "./bounds.ts"
 import type { Bound, VerifyOptions } from "./options.ts"
-import type { Comparison, SourceGroup, SourceRange, TargetRange } from "./ranges.ts"
+import type { Comparison, MapIds, SourceGroup, SourceRange, TargetRange } from "./ranges.ts"
 import { between } from "./requiredOffsets.ts"
 
 type Offsets = ReadonlyMap<string, number>
@@ -35,6 +35,7 @@ export interface PlanRequest {
   /** All of the flow's topics, including those that `--topics` leaves out. */
   readonly allTopics: ReadonlyArray<MirroredTopic>
   readonly chain: TransformChain | null
+  readonly mapIds?: MapIds | undefined
   readonly options: VerifyOptions
   readonly onWait: (what: string | null) => void
 }
@@ -118,6 +119,7 @@ const planSource = (request: PlanRequest, topic: MirroredTopic, partition: numbe
     compacted: facts.isCompacted(topic.source),
     targetTopic: topic.target,
     chain: setsProvenance ? withProvenance(chain, clusters, () => {}) : chain,
+    mapIds: request.mapIds,
     targetClusterId: setsProvenance ? clusters.targetId : null,
     notes: [
       ...(start > 0 ? [`the source's log starts at offset ${start}: deleted records are not compared`] : []),

@@ -2,11 +2,28 @@
 import type { Effect } from "effect"
 import type { PartitionRange, RangeReadOptions } from "../../group/fetch/rangeReader.ts"
 import type { TransformChain } from "../../mirror/transforms/chain.ts"
+import type { TransformOutcome } from "../../mirror/transforms/transform.ts"
 import type { RangeSet } from "../../util/offsetRanges.ts"
 import type { Rec } from "../../wire/batch/records.ts"
 import type { WireError } from "../../wire/errors.ts"
 import type { DeadLetterIndex } from "./deadLetterIndex.ts"
 import type { HashOptions } from "./digest.ts"
+
+/**
+ * Returns the records with the ids that their schemas have on the target.  It reports a
+ * schema that the target lacks if `isRequired` holds for the record's offset.
+ */
+export type MapIds = (
+  topic: string,
+  records: ReadonlyArray<Rec>,
+  isRequired: (offset: number) => boolean
+) => Promise<MappedRecords>
+
+export interface MappedRecords {
+  readonly records: ReadonlyArray<Rec>
+  /** The records with an unknown id, which are unchanged, and the failure that a lane would handle. */
+  readonly failures?: ReadonlyMap<Rec, TransformOutcome>
+}
 
 /** One source partition. Records in [from, to) must be on the target; those in [to, optionalTo) may be. */
 export interface SourceRange extends PartitionRange {
@@ -29,6 +46,8 @@ export interface SourceRange extends PartitionRange {
   /** The target topic before transforms are applied. */
   readonly targetTopic: string
   readonly chain: TransformChain | null
+  /** Absent unless the flow mirrors schemas. */
+  readonly mapIds?: MapIds | undefined
   /** The target's cluster id if the flow sets the provenance header, otherwise null. */
   readonly targetClusterId: string | null
   /** Why the range does not cover the whole log. */

@@ -91,6 +91,12 @@ const describeLimits = (flow: ResolvedFlow, options: VerifyOptions, plan: Plan):
     const names = flow.transforms.map(({ name }) => name).join(", ")
     notes.push(`transforms (${names}) were applied to the source's records before the comparison`)
   }
+  if (flow.schemas !== null) {
+    notes.push(
+      "the schema ids in the records were checked against both registries" +
+        (flow.schemas.mode === "translate-ids" ? ", and translated before the comparison" : "")
+    )
+  }
   if (options.sample !== null) notes.push(`a sample: ${pluralize(options.sample, "random partition")} of each topic`)
   if (flow.isolationLevel === "read_uncommitted") {
     notes.push("the source is read with read_uncommitted, as the flow reads it: aborted records are included")
@@ -121,6 +127,13 @@ const verifyFlow = (
     if (topics.length === 0) {
       return { ...failFlow(flow, [...paused, ...unknown].join("; ") || "no source topic matches"), warnings }
     }
+    const schemas = flow.schemas === null
+      ? null
+      : yield* (yield* Effect.promise(() => import("./schemaIds.ts"))).openSchemaCheck(config, flow, {
+        topics: () => allTopics,
+        chain,
+        clusters
+      })
     const onWait = (what: string | null): void => progress.setWaiting(what)
     const plan = yield* planComparison({
       config,
@@ -130,6 +143,7 @@ const verifyFlow = (
       topics,
       allTopics,
       chain,
+      mapIds: schemas?.mapIds,
       options,
       onWait
     })
@@ -167,9 +181,9 @@ const verifyFlow = (
       (group) =>
         Effect.catch(compareGroup(comparison, group), ({ message }) => Effect.succeed(failGroup(group, message))),
       { concurrency: CONCURRENCY }
-    )).flat()
+    ).pipe(Effect.raceFirst(schemas?.awaitFailure ?? Effect.never))).flat()
     // With --topics, a missing topic that was not selected is not a problem.
-    const missing = options.topics === null ? [...paused, ...unknown] : paused
+    const missing = [...paused, ...options.topics === null ? unknown : [], ...schemas?.listProblems() ?? []]
     return {
       name: flow.name,
       source: flow.source,
