@@ -1,0 +1,35 @@
+import { assert, describe, it } from "vitest"
+import { parseOptions } from "../../bench/options.ts"
+import { SHAPES } from "../../bench/shapes.ts"
+
+describe("benchmark options", () => {
+  it("default to every shape and mirror", () => {
+    const { peers, shapes } = parseOptions([])
+    assert.deepStrictEqual(shapes, SHAPES)
+    assert.deepStrictEqual([...peers], ["consumer", "share", "mm2"])
+  })
+
+  it("select shapes by name or by prefix", () => {
+    const { shapes } = parseOptions(["--shapes", "steady,3rec"])
+    assert.deepStrictEqual(shapes.map(({ name }) => name), ["3rec-lz4", "3rec-none", "3rec-snappy", "3rec-zstd", "steady"])
+  })
+
+  it("scale backlogs and steady load", () => {
+    const sizes = (size: string) =>
+      parseOptions(["--shapes", "large,steady", "--size", size]).shapes
+        .map(({ workload: { load } }) => load.kind === "backlog" ? load.records : load.seconds)
+    assert.deepStrictEqual(sizes("0.5"), sizes("1").map((size) => size / 2))
+  })
+
+  it.each([
+    [["--shapes", "16"], /--shapes has no "16"; choose from 16k-lz4/],
+    [["--peers", ""], /--peers has no ""/],
+    [["--rounds", "1.5"], /--rounds must be a positive whole number/],
+    [["--size", "0"], /--size must be a positive number/],
+    [["--set", "tasks.max"], /KEY=VALUE/],
+    [["--source", "127.0.0.1:1"], /given together/],
+    [["--baseline", import.meta.dirname], /has no bin\/onceover/]
+  ])("reject %j", (args, message) => {
+    assert.throws(() => parseOptions(args), message)
+  })
+})
