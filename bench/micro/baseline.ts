@@ -1,28 +1,28 @@
-/** bench/baseline.json: the figures that a change is held against, and what they were counted on. */
+/** Reads and writes bench/baseline.json. */
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import type { FiguresOf } from "./compare.ts"
 
 export interface Baseline {
-  /** Node's version and the processor's kind, "24.21.0 x64": another one compiles to other instructions. */
+  /** The Node version and architecture, such as "24.21.0 x64". Instruction counts depend on both. */
   readonly counted: string
   readonly figures: FiguresOf
 }
 
 const file = join(import.meta.dirname, "../baseline.json")
 
-export const here = (): string => `${process.versions.node} ${process.arch}`
+export const currentPlatform = (): string => `${process.versions.node} ${process.arch}`
 
 export const readBaseline = (): Baseline => JSON.parse(readFileSync(file, "utf8")) as Baseline
 
-/** Figures that were not counted this time stay as they are. */
+/** Units that were not measured keep their figures. */
 export const writeBaseline = (figures: FiguresOf): void => {
   let known: FiguresOf = {}
   try {
     known = readBaseline().figures
   } catch {
-    // The first time there is none.
+    // There is no baseline yet.
   }
-  const baseline: Baseline = { counted: here(), figures: { ...known, ...figures } }
+  const baseline: Baseline = { counted: currentPlatform(), figures: { ...known, ...figures } }
   writeFileSync(file, `${JSON.stringify(baseline, null, 2)}\n`)
 }

@@ -1,12 +1,11 @@
 /**
- * `npm run bench:check`: fails with a sentence for each case that needs over 20 % more instructions or allocates over
- * 20 % more than bench/baseline.json says. Takes a minute or two; only what is counted counts, not how fast it was.
+ * `npm run bench:check`: fails if a case needs over 20% more instructions or memory than in bench/baseline.json.
  *
- * --update writes the baseline anew, --allocations leaves the instructions out (some seconds), --time takes processor
- * time although valgrind is there.
+ * --update rewrites the baseline, --allocations skips the slow instruction counts, and --time measures time even if
+ * valgrind is installed.
  */
 import { scriptOptions } from "../../test/kit/scriptOptions.ts"
-import { here, readBaseline, writeBaseline } from "./baseline.ts"
+import { currentPlatform, readBaseline, writeBaseline } from "./baseline.ts"
 import { compareAll, type FiguresOf, TOLERANCE } from "./compare.ts"
 import { allocations, hasValgrind, work } from "./measures.ts"
 
@@ -17,22 +16,22 @@ const options = scriptOptions({
 }, process.argv.slice(2))
 
 const by = options.time || !hasValgrind() ? "time" : "instructions"
-const how = by === "instructions" ? "instructions by valgrind" : "processor time beside a reference loop"
-console.log(`counting allocations${options.allocations ? "" : ` and ${how}`}, Node ${here()}`)
+const how = by === "instructions" ? "instructions by valgrind" : "CPU time relative to a reference loop"
+console.log(`counting allocations${options.allocations ? "" : ` and ${how}`}, Node ${currentPlatform()}`)
 
 const found: FiguresOf = { ...await allocations(), ...(options.allocations ? {} : await work(by)) }
 
 if (options.update) {
   writeBaseline(found)
-  console.log("bench/baseline.json is written")
+  console.log("updated bench/baseline.json")
 } else {
   const baseline = readBaseline()
-  if (baseline.counted !== here()) {
-    console.log(`the baseline was counted with Node ${baseline.counted}: differences may be Node's`)
+  if (baseline.counted !== currentPlatform()) {
+    console.log(`the baseline was counted with Node ${baseline.counted}: that may explain differences`)
   }
   const { gains, problems } = compareAll(baseline.figures, found)
   for (const gain of gains) console.log(`better: ${gain}`)
-  if (gains.length > 0) console.log("keep what was gained with \"npm run bench:check -- --update\"")
+  if (gains.length > 0) console.log("record the improvements with \"npm run bench:check -- --update\"")
   for (const problem of problems) console.error(`worse: ${problem}`)
   const cases = Object.keys(found.heapBytes ?? {}).length
   console.log(

@@ -1,4 +1,4 @@
-/** `npm run bench:micro`: prints what each operation of the core takes: instructions, time, and what it allocates. */
+/** `npm run bench:micro`: prints the instructions, time and allocations of each case. */
 import { allocations, hasValgrind, time, work } from "./measures.ts"
 
 const allocated = await allocations()
@@ -12,4 +12,4 @@ console.table(Object.fromEntries(
     "buffer bytes": allocated.bufferBytes?.[name]
   }])
 ))
-if (counted === undefined) console.log("valgrind is not there, so no instructions were counted")
+if (counted === undefined) console.log("valgrind is not installed, so no instructions were counted")

@@ -1,6 +1,6 @@
 /**
- * Starts sample.ts so that a run is like the one before: everything on one thread, hashes and chance from a fixed seed,
- * a young generation that holds all that a case allocates, and a compiler that has enough of few calls.
+ * Runs sample.ts reproducibly: one thread, fixed seeds, a young generation that holds all allocations of a case, and
+ * early optimization.
  */
 import { spawn, spawnSync } from "node:child_process"
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
@@ -8,7 +8,7 @@ import { join } from "node:path"
 import { GROUPS } from "./cases.ts"
 import type { FiguresOf } from "./compare.ts"
 
-/** How work is counted: instructions, or where valgrind is not there, time. */
+/** Time is the fallback when valgrind is not installed. */
 export type Work = "instructions" | "time"
 
 const V8_FLAGS = [
@@ -21,7 +21,7 @@ const V8_FLAGS = [
   "--max-semi-space-size=512",
   "--initial-old-space-size=2048",
   "--max-old-space-size=4096",
-  // A fifth of V8's own numbers: under valgrind each call more costs fifty times what it costs otherwise.
+  // A fifth of V8's defaults, because calls are fifty times slower under valgrind.
   "--invocation-count-for-maglev=80",
   "--invocation-count-for-maglev-osr=20",
   "--invocation-count-for-turbofan=600",
@@ -29,7 +29,7 @@ const V8_FLAGS = [
   "--minimum-invocations-after-ic-update=100"
 ]
 
-/** Functions of Node whose entry ends what is counted (sample.ts calls it at the start and the end of each case). */
+/** callgrind dumps its counts on entering this function, which sample.ts calls before and after each case. */
 const MARK = "node::os::GetLoadAvg*"
 const LONGEST_MS = 20 * 60_000
 const sampler = join(import.meta.dirname, "sample.ts")
@@ -39,12 +39,12 @@ const run = (command: string, args: ReadonlyArray<string>): Promise<string> =>
   new Promise((resolve, reject) => {
     const child = spawn(command, args, { stdio: ["ignore", "pipe", "pipe"], timeout: LONGEST_MS })
     let out = ""
-    let said = ""
+    let stderr = ""
     child.stdout.on("data", (chunk: Buffer) => out += chunk.toString())
-    child.stderr.on("data", (chunk: Buffer) => said += chunk.toString())
+    child.stderr.on("data", (chunk: Buffer) => stderr += chunk.toString())
     child.once("error", reject)
     child.once("close", (code) =>
-      code === 0 ? resolve(out) : reject(new Error(`the micro benchmarks ended with ${code}: ${said.trim()}`)))
+      code === 0 ? resolve(out) : reject(new Error(`the micro benchmarks exited with ${code}: ${stderr.trim()}`)))
   })
 
 type Line = { readonly name: string } & Readonly<Record<string, number | string>>
@@ -54,8 +54,8 @@ const lines = (text: string): ReadonlyArray<Line> =>
 const column = (of: ReadonlyArray<Line>, key: string): Readonly<Record<string, number>> =>
   Object.fromEntries(of.map((line) => [line.name, line[key] as number]))
 
-/** A process for each file of cases. */
-const inTurn = async (measure: string): Promise<ReadonlyArray<Line>> => {
+/** Runs each group of cases in its own process. */
+const sampleGroups = async (measure: string): Promise<ReadonlyArray<Line>> => {
   const found: Array<Line> = []
   for (const group of GROUPS) {
     found.push(...lines(await run(process.execPath, [...V8_FLAGS, sampler, measure, group])))
@@ -65,7 +65,7 @@ const inTurn = async (measure: string): Promise<ReadonlyArray<Line>> => {
 
 export const hasValgrind = (): boolean => spawnSync("valgrind", ["--version"], { stdio: "ignore" }).status === 0
 
-/** What callgrind counted between two marks: its files number the marks, from 1. */
+/** The instructions between a mark and the one before it. callgrind numbers its dumps from 1. */
 const countedBy = (folder: string, mark: number): number => {
   const total = /^totals: (\d+)$/m.exec(readFileSync(join(folder, `counts.${mark}`), "utf8"))
   if (total === null) throw new Error(`valgrind counted nothing before mark ${mark}`)
@@ -73,8 +73,8 @@ const countedBy = (folder: string, mark: number): number => {
 }
 
 /**
- * All in one process, as the start alone takes half a minute there. Not the million ranges of the ledger, which take
- * valgrind several minutes, nor what comes behind them: their allocations tell a copy too many, too.
+ * These groups share one process, because startup takes half a minute under valgrind. The ledger and metrics cases would
+ * take minutes, and their allocations already reveal an extra copy.
  */
 const COUNTED = GROUPS.filter((group) => group !== "ledger" && group !== "metrics")
 
@@ -85,7 +85,7 @@ const counted = async (groups: ReadonlyArray<string>): Promise<ReadonlyArray<rea
     const text = await run("valgrind", [
       "-q",
       "--tool=callgrind",
-      // Node writes machine code all the time.
+      // V8 generates machine code at run time.
       "--smc-check=all-non-file",
       `--dump-before=${MARK}`,
       `--callgrind-out-file=${join(folder, "counts")}`,
@@ -106,14 +106,14 @@ const counted = async (groups: ReadonlyArray<string>): Promise<ReadonlyArray<rea
 
 const instructions = async (): Promise<FiguresOf> => ({ instructions: Object.fromEntries(await counted(COUNTED)) })
 
-/** `micros` is for people: what an operation takes here and now. */
+/** `micros` is only displayed, because it depends on the machine. */
 export const time = async (): Promise<FiguresOf & { readonly micros: Readonly<Record<string, number>> }> => {
-  const found = await inTurn("time")
+  const found = await sampleGroups("time")
   return { time: column(found, "ratio"), micros: column(found, "micros") }
 }
 
 export const allocations = async (): Promise<FiguresOf> => {
-  const found = await inTurn("allocations")
+  const found = await sampleGroups("allocations")
   return { heapBytes: column(found, "heapBytes"), bufferBytes: column(found, "bufferBytes") }
 }
 

@@ -1,15 +1,15 @@
-/** What a micro benchmark is: one operation of the core on data that is made beforehand, always the same. */
+/** A micro benchmark is one operation on fixed, prepared data. */
 import type { Codec } from "../../src/wire/batch/recordBatch.ts"
 import { encodeBatch, type Rec } from "../../src/wire/batch/records.ts"
 
 export interface MicroCase {
   /** Unique; the key in baseline.json. */
   readonly name: string
-  /** How often the operation runs before anything is counted: the compiler must be done with it. */
+  /** Unmeasured calls, enough for V8 to optimize the operation. */
   readonly warmUp: number
-  /** How often it runs while it is counted. What it allocates in all must fit into the young generation (sample.ts). */
+  /** Measured calls. Their allocations must fit into the young generation (sample.ts). */
   readonly operations: number
-  /** Makes the data and gives the operation. Its result is kept, so that no compiler leaves the work out. */
+  /** Builds the data and returns the operation. Its result is retained, so V8 cannot eliminate the work. */
   readonly prepare: () => (n: number) => unknown
 }
 
@@ -21,7 +21,7 @@ const valueOf = (n: number, bytes: number): Buffer => {
   return Buffer.from(text.slice(0, bytes), "latin1")
 }
 
-/** Records with a key, a value of so many bytes, and a header each. */
+/** Each record has a key, a value of `bytes` bytes, and one header. */
 export const recordsOf = (count: number, bytes: number): ReadonlyArray<Rec> =>
   Array.from({ length: count }, (_, n) => ({
     offset: n,
@@ -31,6 +31,6 @@ export const recordsOf = (count: number, bytes: number): ReadonlyArray<Rec> =>
     headers: [{ key: Buffer.from("trace"), value: Buffer.from(`t-${n}`) }]
   }))
 
-/** A batch as a producer has written it. */
+/** A batch from an idempotent producer. */
 export const batchOf = (count: number, bytes: number, codec: Codec): Buffer =>
   encodeBatch(recordsOf(count, bytes), { codec, producerId: 7, producerEpoch: 1, baseSequence: 0 })

@@ -1,13 +1,9 @@
 /**
- * Runs micro benchmarks in this process and counts one thing: `node FLAGS sample.ts MEASURE GROUP...`. Started by
- * measures.ts, which knows the flags that make each run like the one before. Writes one line of JSON for each case.
+ * `node FLAGS sample.ts MEASURE GROUP...` measures cases and prints a line of JSON for each. measures.ts supplies the flags.
  *
- * - allocations: what an operation takes, in bytes, by the growth of the heap and of the memory outside of it (buffers)
- *   while nothing is collected. A collection in between would make the figure too small: then the case is refused.
- * - instructions: between two marks, counted by valgrind around this process. A mark is a call that is never made
- *   otherwise (os.loadavg); what was counted until then is written to a file, and counting begins anew.
- * - time: as a multiple of a loop that is always the same, both in turns, the least of many short rounds. So the
- *   machine's speed, and who else is at work on it, cancel out as far as they can.
+ * - allocations: the growth of the heap and of buffer memory. A garbage collection would hide some, so it fails the case.
+ * - instructions: counted by valgrind between two calls of os.loadavg, which nothing else calls.
+ * - time: the fastest of many short rounds, relative to a reference loop, so that machine speed and load mostly cancel out.
  */
 import { loadavg } from "node:os"
 import { PerformanceObserver } from "node:perf_hooks"
@@ -17,7 +13,7 @@ import type { MicroCase } from "./microCase.ts"
 type Measured = { readonly name: string } & Readonly<Record<string, number | string>>
 type Operation = (n: number) => unknown
 
-/** Where results go, so that they count as used. */
+/** Retains results, so that V8 cannot eliminate the work. */
 const kept: { last: unknown } = { last: undefined }
 
 const repeat = (operation: Operation, times: number): void => {
@@ -31,8 +27,8 @@ const collect = (): void => (globalThis as { readonly gc?: () => void }).gc?.()
 let collections = 0
 new PerformanceObserver((list) => collections += list.getEntries().length).observe({ entryTypes: ["gc"] })
 
-/** Lets the observer hear of what was collected until now. */
-const heard = async (): Promise<number> => {
+/** Yields until the observer has received all collections so far. */
+const countCollections = async (): Promise<number> => {
   for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setImmediate(resolve))
   return collections
 }
@@ -43,8 +39,8 @@ interface Memory {
 }
 
 /**
- * Small buffers are cut from a pool that grows by 64 KiB at a time. Without how far it is used, a case of few
- * operations would take nothing or all of that, by what ran before it.
+ * Small buffers come from a pool that grows by 64 KiB at a time. The offset in the pool is included, because a short case
+ * would otherwise be charged nothing or a whole pool.
  */
 const memory = (): Memory => {
   const inPool = Buffer.allocUnsafe(1).byteOffset
@@ -52,13 +48,13 @@ const memory = (): Memory => {
   return { heap: heapUsed, buffers: external + inPool }
 }
 
-/** A pool's end stays unused where the next buffer does not fit: so each count begins at the start of one. */
+/** Each measurement starts with a new pool, because the end of a pool is wasted if the next buffer does not fit. */
 const newPool = (): void => {
   let at = -1
   for (let next = 0; next > at; next = Buffer.allocUnsafe(8).byteOffset) at = next
 }
 
-const grown = (work: () => void): Memory => {
+const measureGrowth = (work: () => void): Memory => {
   const before = memory()
   work()
   const after = memory()
@@ -71,21 +67,21 @@ const allocations = async (of: MicroCase): Promise<Measured> => {
   kept.last = undefined
   newPool()
   collect()
-  // What the asking itself takes; the first time is dearer.
-  grown(() => {})
-  const asking = grown(() => {})
-  const before = await heard()
-  const found = grown(() => repeat(operation, of.operations))
-  if (await heard() > before) {
-    throw new Error(`${of.name}: the heap was collected while it was counted; give the case fewer operations`)
+  // The overhead of measuring. The first call allocates more.
+  measureGrowth(() => {})
+  const overhead = measureGrowth(() => {})
+  const before = await countCollections()
+  const found = measureGrowth(() => repeat(operation, of.operations))
+  if (await countCollections() > before) {
+    throw new Error(`${of.name}: the heap was collected during the measurement; give the case fewer operations`)
   }
   const each = (total: number): number => Math.max(0, Math.round(total / of.operations))
-  return { name: of.name, heapBytes: each(found.heap - asking.heap), bufferBytes: each(found.buffers - asking.buffers) }
+  return { name: of.name, heapBytes: each(found.heap - overhead.heap), bufferBytes: each(found.buffers - overhead.buffers) }
 }
 
 /* Instructions */
 
-/** Far enough below the young generation for one case: collecting a million objects takes valgrind long. */
+/** Collect only above this heap size, because a collection is slow under valgrind. */
 const FULL_BYTES = 256 * 1024 * 1024
 
 const instructions = (of: MicroCase): Measured => {
@@ -102,11 +98,11 @@ const instructions = (of: MicroCase): Measured => {
 /* Time */
 
 const ROUNDS = 60
-/** Of one round, microseconds: short, so that some rounds are not interrupted. */
+/** Rounds are short, so that some run without interruption. */
 const ROUND_MICROS = 1000
 const noise = Uint32Array.from({ length: 16_384 }, (_, n) => Math.imul(n, 2_654_435_761))
 
-/** What everything is compared with: arithmetic and memory, about a microsecond a time. */
+/** The reference loop: about a microsecond of arithmetic and memory reads. */
 const reference: Operation = (n) => {
   let sum = n
   for (let i = 0; i < 400; i++) sum = (sum * 31 + (noise[(sum ^ i) & 16_383] as number)) | 0
@@ -125,7 +121,7 @@ const time = (of: MicroCase): Measured => {
   repeat(reference, 5_000)
   const first = Math.min(micros(operation, of.operations), micros(operation, of.operations))
   const times = Math.max(1, Math.round(ROUND_MICROS / first))
-  // A case whose operation alone is long has fewer rounds, or it would take minutes.
+  // Slow operations get fewer rounds, or they would take minutes.
   const rounds = first > 20 * ROUND_MICROS ? 8 : ROUNDS
   let least = Infinity
   let leastReference = Infinity

@@ -7,42 +7,42 @@ const problems = (before: number, now: number): number =>
   compare("instructions", { a: before }, { a: now }).problems.length
 
 describe("comparing micro benchmarks with their baseline", () => {
-  it("fails from more than a fifth on, and not at a fifth", () => {
+  it("fails above 20%, but not at 20%", () => {
     assert.deepStrictEqual([problems(100_000, 120_000), problems(100_000, 120_101)], [0, 1])
   })
-  it("says which case, both figures and by how much", () => {
+  it("reports the case, both figures and the change", () => {
     assert.deepStrictEqual(compare("heapBytes", { "read it": 1000 }, { "read it": 2500 }).problems, [
-      "read it: 2,500 bytes of the heap an operation, 1,000 in the baseline (+150.0 %)"
+      "read it: 2,500 heap bytes per operation, 1,000 in the baseline (+150.0 %)"
     ])
   })
-  it("says what has become better, and does not fail by it", () => {
+  it("reports an improvement without failing", () => {
     const { gains, problems: worse } = compare("bufferBytes", { a: 1_048_576 }, { a: 0 })
     assert.deepStrictEqual(worse, [])
-    assert.deepStrictEqual(gains, ["a: 0 bytes outside of the heap an operation, 1,048,576 in the baseline (-100.0 %)"])
+    assert.deepStrictEqual(gains, ["a: 0 buffer bytes per operation, 1,048,576 in the baseline (-100.0 %)"])
   })
-  it("takes an object more for nothing, and a copy where nothing was allocated for a regression", () => {
+  it("ignores one extra object, but fails for a new copy", () => {
     const bytes = (now: number) => compare("bufferBytes", { a: 0 }, { a: now }).problems.length
     assert.deepStrictEqual([bytes(64), bytes(16_384)], [0, 1])
   })
-  it("fails where a case has no baseline, and where a baseline has no case", () => {
+  it("fails if a case has no baseline, or a baseline has no case", () => {
     assert.deepStrictEqual(compare("instructions", { old: 1 }, { new: 1 }).problems, [
       "new: has no instructions in the baseline",
-      "old: is in the baseline, and there is no such case"
+      "old: is in the baseline, but no case has this name"
     ])
   })
-  it("fails where a figure is none", () => {
+  it("fails if a figure is NaN", () => {
     assert.lengthOf(compare("time", { a: 1 }, { a: NaN }).problems, 1)
   })
-  it("fails once where the baseline has nothing of a kind", () => {
+  it("reports a missing unit once", () => {
     assert.deepStrictEqual(compareAll({ heapBytes: { a: 1 } }, { heapBytes: { a: 1 }, time: { a: 1, b: 2 } }), {
-      problems: ["the baseline has no time: make it with \"npm run bench:check -- --update\""],
+      problems: ["the baseline has no time: create it with \"npm run bench:check -- --update\""],
       gains: []
     })
   })
 })
 
 describe("micro benchmarks", () => {
-  it("each have a name of their own, and a baseline of what they allocate", async () => {
+  it("have unique names and an allocation baseline", async () => {
     const names: Array<string> = []
     for (const group of GROUPS) names.push(...(await casesOf(group)).map(({ name }) => name))
     const { figures } = readBaseline()

@@ -1,18 +1,18 @@
-/** The checksum of a batch: carried over a change of the header, and taken anew. */
+/** A batch's CRC: updated after a header change, and computed in full. */
 import { updateCrc32c, crc32c } from "../../../src/wire/batch/crc32c.ts"
 import { batchOf, type MicroCase } from "../microCase.ts"
 
 const KB = 1024
 const name = (bytes: number): string => bytes < KB * KB ? `${bytes / KB} KB` : `${bytes / KB / KB} MB`
 
-/** What a rewrite changes is 36 bytes. */
-const carry = (bytesBehind: number): MicroCase => ({
-  name: `carry a CRC over ${name(bytesBehind)}`,
+/** A header rewrite changes 36 bytes. */
+const carry = (bytesAfter: number): MicroCase => ({
+  name: `carry a CRC over ${name(bytesAfter)}`,
   warmUp: 5000,
   operations: 2000,
   prepare: () => {
     const difference = Buffer.from(Array.from({ length: 36 }, (_, n) => n * 7))
-    return (n) => updateCrc32c(n, difference, bytesBehind)
+    return (n) => updateCrc32c(n, difference, bytesAfter)
   }
 })
 

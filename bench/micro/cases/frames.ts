@@ -1,11 +1,11 @@
-/** An answer of a megabyte that the system gives 64 KB at a time, put together. */
+/** Assembling a response of 1 MB from socket reads of 64 KB. */
 import { FrameReader } from "../../../src/wire/network/frames.ts"
 import type { MicroCase } from "../microCase.ts"
 
 const PIECE = 64 * 1024
 const BODY = 1024 * 1024
 
-/** As the socket does it; the copy stands for the system's. */
+/** Imitates a socket; the copy replaces the kernel's. */
 const put = (reader: FrameReader, piece: Buffer, at: number): number => {
   const bytes = piece.copy(reader.room(), 0, at)
   reader.filled(bytes)
@@ -13,7 +13,7 @@ const put = (reader: FrameReader, piece: Buffer, at: number): number => {
 }
 
 const inPieces: MicroCase = {
-  name: "put together an answer of 1 MB",
+  name: "assemble a response of 1 MB",
   warmUp: 100,
   operations: 20,
   prepare: () => {

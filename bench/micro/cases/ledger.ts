@@ -1,4 +1,4 @@
-/** The ledger's interval sets where they are at their worst: a million ranges of one slot that do not touch. */
+/** The worst case for the ledger's range sets: a million disjoint ranges in one slot. */
 import { ledgerBatches, readBatch } from "../../../src/txn/ledger/batches.ts"
 import type { DoneEntry, Slot } from "../../../src/txn/ledger/entry.ts"
 import { claimsOf, classifyClaim } from "../../../src/txn/ledger/rules.ts"
@@ -19,11 +19,11 @@ const millionRanges = (): RangeSet => {
   return ranges
 }
 
-/** Made when first needed, and the same for all: it is never changed. */
+/** Built on first use and shared, since it is never changed. */
 let made: RangeSet | null = null
 const million = (): RangeSet => made ??= millionRanges()
 
-/** Spread over the whole of it. */
+/** Spread evenly over the ranges. */
 const somewhere = (n: number): number => (n * 7_919 + 13) % MILLION
 
 const done = (first: number, last: number): DoneEntry => ({
@@ -35,7 +35,7 @@ const done = (first: number, last: number): DoneEntry => ({
   targets: []
 })
 
-/** A tail that has read the million from snapshots, as after a start. */
+/** The ledger state after reading the million ranges from snapshots, as at startup. */
 const restored = (): LedgerState => {
   const tail = new LedgerState(0)
   tail.setReadyOffset(0)
@@ -53,7 +53,7 @@ const restored = (): LedgerState => {
   return tail
 }
 
-/** Shared by the cases that need one: what they add to it is little beside what is there. */
+/** Shared between cases, which add little to it. */
 let tail: LedgerState | null = null
 const tailOfMillion = (): LedgerState => tail ??= restored()
 
@@ -98,7 +98,7 @@ const triage: MicroCase = {
 }
 
 const ask: MicroCase = {
-  name: "ranges: ask a million",
+  name: "ranges: look up in a million",
   warmUp: 4000,
   operations: 1000,
   prepare: () => {
@@ -109,7 +109,7 @@ const ask: MicroCase = {
 
 /** Each addition is to the same set. */
 const append: MicroCase = {
-  name: "ranges: add behind a million",
+  name: "ranges: append to a million",
   warmUp: 4,
   operations: 2,
   prepare: () => {
@@ -127,7 +127,7 @@ const serialise: MicroCase = {
   prepare: () => () => ledgerBatches(snapshotEntries(facts()))
 }
 
-/** Reading it into a tail, as a worker does when it starts. */
+/** A worker does this at startup. */
 const restore: MicroCase = {
   name: "ledger: read a snapshot of a million ranges",
   warmUp: 1,

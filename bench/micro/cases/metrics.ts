@@ -1,4 +1,4 @@
-/** What a scrape of /metrics costs with a thousand partitions, and what a mirrored batch adds to the counters. */
+/** Scraping /metrics with a thousand partitions, and counting a mirrored batch. */
 import { Effect, Scope } from "effect"
 import { type FlowMetrics, makeFlowMetrics } from "../../../src/metrics/flowMetrics.ts"
 import { prometheusText } from "../../../src/metrics/text.ts"
@@ -6,7 +6,7 @@ import type { MicroCase } from "../microCase.ts"
 
 const PARTITIONS = 1000
 
-/** One for all, as it is registered in the process. */
+/** Shared, because metrics are registered per process. */
 let made: FlowMetrics | null = null
 const metrics = (): FlowMetrics => {
   if (made !== null) return made

@@ -1,4 +1,4 @@
-/** Writing: a Produce request alone, and what the producer does with a batch from being given it to its answer. */
+/** Encoding a Produce request, and the producer's whole path for a batch. */
 import { produceBody } from "../../../src/txn/producer/produceRequest.ts"
 import { Partitions } from "../../../src/txn/producer/partitionState.ts"
 import { ProduceState } from "../../../src/txn/producer/produceState.ts"
@@ -12,7 +12,7 @@ const VERSION = 13
 
 const indexes = (count: number): ReadonlyArray<number> => Array.from({ length: count }, (_, n) => n)
 
-/** Of 2 KB each: the records are not copied, so their size does not count. */
+/** Batches of 2 KB. Records are not copied, so their size does not matter. */
 const written = (count: number): MicroCase => ({
   name: `write a Produce request of ${count} partitions`,
   warmUp: Math.ceil(6000 / count),
@@ -27,7 +27,7 @@ const written = (count: number): MicroCase => ({
 
 const nothing = (): void => {}
 
-/** From `produce` called with one batch for each partition to all their outcomes, without the network between. */
+/** From calling `produce` with one batch per partition until all have outcomes, without a network. */
 const run = (count: number): MicroCase => ({
   name: `produce a batch to each of ${count} partitions`,
   warmUp: Math.ceil(4000 / count),
@@ -72,7 +72,7 @@ const run = (count: number): MicroCase => ({
         call.responseReceived(request, answer, 0)
         request = call.nextRequest(0)
       }
-      if (!call.done || call.outcomes.some((outcome) => !outcome.ok)) throw new Error("not all was produced")
+      if (!call.done || call.outcomes.some((outcome) => !outcome.ok)) throw new Error("some batches were not produced")
       return call.outcomes
     }
   }

@@ -1,4 +1,4 @@
-/** Passing batches through: the header rewritten, and a partition's answer taken apart for it. */
+/** Passing batches through: splitting a partition's fetched records, and rewriting batch headers. */
 import { passThroughVerdict } from "../../../src/wire/batch/passThrough.ts"
 import { type BatchView, splitBatches } from "../../../src/wire/batch/recordBatch.ts"
 import { rewriteForProduce } from "../../../src/wire/batch/rewrite.ts"

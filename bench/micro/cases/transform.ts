@@ -1,4 +1,4 @@
-/** The decode path, which a transform takes: records out of a batch, and into one again. */
+/** Decoding and encoding records, as a flow with transforms does. */
 import { BatchWriter } from "../../../src/wire/batch/batchWriter.ts"
 import { RawRecords } from "../../../src/wire/batch/rawRecords.ts"
 import { type BatchView, type Codec, splitBatches } from "../../../src/wire/batch/recordBatch.ts"
@@ -28,7 +28,7 @@ const encode = (codec: Codec): MicroCase => ({
   }
 })
 
-/** What built-in transforms need: key and value stay as bytes. */
+/** Built-in transforms leave the key and value as bytes. */
 const relabel = (codec: Codec): MicroCase => ({
   name: `copy ${RECORDS} records of 1 KB with another header, ${codec}`,
   warmUp: 120,

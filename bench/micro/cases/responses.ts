@@ -1,4 +1,4 @@
-/** Answers of Fetch and ShareFetch, by partitions. The records are views on the answer, so their size does not count. */
+/** Decoding Fetch and ShareFetch responses. Records are views of the response, so their size does not matter. */
 import { fetch } from "../../../src/wire/messages/fetch.ts"
 import { shareFetch } from "../../../src/wire/messages/shareFetch.ts"
 import { batchOf, type MicroCase } from "../microCase.ts"
@@ -8,7 +8,7 @@ const FETCH = 17
 const SHARE_FETCH = 2
 const PARTITIONS = [1, 4, 64, 1000] as const
 
-/** About the same work for each: so many partitions are read in all. */
+/** The total number of partitions that each case decodes. */
 const partitionsOf = (count: number, read: number) => ({
   warmUp: Math.ceil(3 * read / count),
   operations: Math.ceil(read / count)
@@ -17,7 +17,7 @@ const partitionsOf = (count: number, read: number) => ({
 const indexes = (count: number): ReadonlyArray<number> => Array.from({ length: count }, (_, n) => n)
 
 const fetched = (count: number): MicroCase => ({
-  name: `read a Fetch answer of ${count} partitions`,
+  name: `read a Fetch response of ${count} partitions`,
   ...partitionsOf(count, 2000),
   prepare: () => {
     const records = batchOf(4, 100, "none")
@@ -42,7 +42,7 @@ const fetched = (count: number): MicroCase => ({
 })
 
 const shareFetched = (count: number): MicroCase => ({
-  name: `read a ShareFetch answer of ${count} partitions`,
+  name: `read a ShareFetch response of ${count} partitions`,
   ...partitionsOf(count, 2000),
   prepare: () => {
     const records = batchOf(4, 100, "none")
