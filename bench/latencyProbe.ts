@@ -47,16 +47,13 @@ producer.setPollInterval(50)
 
 const sentAt: Array<number> = []
 const latencies = new Map<number, number>()
-let caughtUp = false
 
 consumer.setDefaultConsumeLoopTimeoutDelay(1)
 consumer.on("data", ({ key, value }) => {
   const n = Number(String(key).slice(KEY_PREFIX.length))
   if (latencies.has(n)) throw new Error(`record ${n} is duplicated on the target`)
   if (value?.equals(valueOf(n)) !== true) throw new Error(`record ${n} has a different value on the target`)
-  const latency = performance.now() - (sentAt[n] as number)
-  latencies.set(n, latency)
-  caughtUp ||= latency < 1_000
+  latencies.set(n, performance.now() - (sentAt[n] as number))
 })
 consumer.assign(
   Array.from({ length: request.partitions }, (_, partition) => ({ topic: request.targetTopic, partition, offset: 0 }))
@@ -72,19 +69,23 @@ setInterval(() => {
   }
 }, 1)
 
-await until(() => caughtUp, { what: "the mirror to catch up", timeoutMs: 120_000 })
+/** Waits for all records that were sent so far. The load continues, so that the last ones are treated like all others. */
+const awaitSent = async (): Promise<void> => {
+  const numbers = [...sentAt.keys()]
+  const missing = () => numbers.filter((n) => !latencies.has(n)).length
+  await until(() => missing() === 0, { what: () => `${missing()} records to reach the target`, everyMs: 200 })
+}
+
+await until(() => latencies.size > 0, { what: "the first record to reach the target", timeoutMs: 120_000 })
+await awaitSent()
 await delay(request.warmUpSeconds * 1000)
 const sample = () => ({ sent: sentAt.length, at: performance.now(), cpu: cpuSeconds(request.mirrorPid) })
 const first = sample()
 await delay(request.seconds * 1000)
 const last = sample()
+await awaitSent()
 
-// The load continues, so that the last measured records are treated like all others.
-const numbers = Array.from({ length: last.sent }, (_, n) => n)
-const missing = () => numbers.filter((n) => !latencies.has(n)).length
-await until(() => missing() === 0, { what: () => `${missing()} records to reach the target`, everyMs: 200 })
-
-const measured = numbers.slice(first.sent).map((n) => latencies.get(n) as number)
+const measured = Array.from({ length: last.sent - first.sent }, (_, n) => latencies.get(first.sent + n) as number)
 const result: Latency = {
   medianMs: percentile(measured, 0.5),
   p99Ms: percentile(measured, 0.99),

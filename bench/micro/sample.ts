@@ -76,7 +76,11 @@ const allocations = async (of: MicroCase): Promise<Measured> => {
     throw new Error(`${of.name}: the heap was collected during the measurement; give the case fewer operations`)
   }
   const each = (total: number): number => Math.max(0, Math.round(total / of.operations))
-  return { name: of.name, heapBytes: each(found.heap - overhead.heap), bufferBytes: each(found.buffers - overhead.buffers) }
+  return {
+    name: of.name,
+    heapBytes: each(found.heap - overhead.heap),
+    bufferBytes: each(found.buffers - overhead.buffers)
+  }
 }
 
 /* Instructions */

@@ -12,7 +12,9 @@ type TestRecord = typeof records[number]
 
 const digestsOf = (all: ReadonlyArray<TestRecord>) => {
   const digests = Array.from({ length: 4 }, (): Digest => ({ count: 0, sum: 0 }))
-  for (const { key, partition, timestamp, value } of all) addRecord(digests[partition]!, key, Buffer.from(value), timestamp)
+  for (const { key, partition, timestamp, value } of all) {
+    addRecord(digests[partition]!, key, Buffer.from(value), timestamp)
+  }
   return digests
 }
 

@@ -11,7 +11,13 @@ describe("benchmark options", () => {
 
   it("select shapes by name or by prefix", () => {
     const { shapes } = parseOptions(["--shapes", "steady,3rec"])
-    assert.deepStrictEqual(shapes.map(({ name }) => name), ["3rec-lz4", "3rec-none", "3rec-snappy", "3rec-zstd", "steady"])
+    assert.deepStrictEqual(shapes.map(({ name }) => name), [
+      "3rec-lz4",
+      "3rec-none",
+      "3rec-snappy",
+      "3rec-zstd",
+      "steady"
+    ])
   })
 
   it("scale backlogs and steady load", () => {

@@ -44,7 +44,10 @@ describe("the benchmark's table", () => {
       verdictOf(backlog("consumer", 129, 4.1), backlog("share", 200, 1, 250), mm2),
       "consumer missed throughput, CPU; share missed memory"
     )
-    assert.strictEqual(verdictOf(steady("consumer", 50, 0.3), steady("share", 61, 0.2)), "consumer missed CPU; share missed latency")
+    assert.strictEqual(
+      verdictOf(steady("consumer", 50, 0.3), steady("share", 61, 0.2)),
+      "consumer missed CPU; share missed latency"
+    )
     assert.strictEqual(verdictOf(steady("consumer", 100, 0.2), steady("share", 99, 0.2)), "consumer missed latency")
   })
 
@@ -71,7 +74,12 @@ describe("the benchmark's table", () => {
 
   it("compares with a baseline in the same mode", () => {
     const [row] = rowsOf(baselineTable, backlog("share", 110, 2), backlog("baseline-share", 100, 4))
-    assert.deepStrictEqual(row?.slice(1), ["-", "-", "110 MB/s (1.10×), 2.0 s/GB (0.50×), 100 MB", "100 MB/s, 4.0 s/GB, 100 MB"])
+    assert.deepStrictEqual(row?.slice(1), [
+      "-",
+      "-",
+      "110 MB/s (1.10×), 2.0 s/GB (0.50×), 100 MB",
+      "100 MB/s, 4.0 s/GB, 100 MB"
+    ])
   })
 })
 
