@@ -97,6 +97,7 @@ const build = (
     case "pause":
     case "resume":
     case "skip":
+    case "replay":
     case "retire": {
       const request = parseOperate(command, values, selection)
       return typeof request === "string"

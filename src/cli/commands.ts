@@ -114,6 +114,19 @@ export const COMMANDS = {
       json: JSON_OPTION
     }
   },
+  replay: {
+    argument: "FILE",
+    text: "mirror a topic again",
+    options: {
+      flow: FLOW_OPTION,
+      topic: { value: "TOPIC", text: "the source topic", instead: "run once for each topic" },
+      partition: { value: "N", text: "only this partition", instead: "run once for each partition" },
+      from: { value: "AT", text: "earliest, a source offset, or a time (2026-01-31T12:00:00Z)" },
+      generation: { value: "N", text: "the number of this replay; needed to do the same replay again" },
+      yes: { value: null, text: "replay; without it, only show what would be replayed" },
+      json: JSON_OPTION
+    }
+  },
   retire: {
     argument: "FILE",
     text: "delete a flow's internal topics and groups",

@@ -2,6 +2,7 @@
 import type { SendResult } from "../mirror/commands/sender.ts"
 import type { OperateReport } from "../tools/operate/operate.ts"
 import type { PauseReport, PauseResult } from "../tools/operate/pause.ts"
+import type { ReplayedPartition, ReplayReport, ReplayResult } from "../tools/operate/replay.ts"
 import type { RetireReport } from "../tools/operate/retire.ts"
 import type { SkipReport } from "../tools/operate/skip.ts"
 import { listFirst } from "../util/text.ts"
@@ -32,6 +33,29 @@ const describeSkip = ({ flows, offset, partition, topic }: SkipReport): Readonly
     ...describeProcesses(result)
   ])
 
+const describeReplayed = (topic: string, { from, generation, partition, repeated, to }: ReplayedPartition): string =>
+  `  ${partitionName(topic, partition)}: ${
+    from < to ? `offsets ${from} to ${to - 1}` : `nothing before offset ${from}`
+  } (generation ${generation}${repeated ? ", requested earlier" : ""})`
+
+const describeFlowReplay = ({ requested, topic }: ReplayReport, result: ReplayResult): ReadonlyArray<string> => {
+  const { flow, nextGeneration, notes, partitions, started, targetTopic, warnings } = result
+  const isRepeat = partitions.every(({ repeated }) => repeated)
+  const verb = isRepeat ? "already replays" : requested ? "replays" : "would replay"
+  return [
+    `flow ${flow}: ${verb} ${topic} to ${targetTopic}`,
+    ...partitions.map((one) => describeReplayed(topic, one)),
+    ...notes.map((note) => `  note: ${note}`),
+    ...started ? ["  the replay has started"] : requested ? describeProcesses({ processes: [], warnings }) : [],
+    ...isRepeat ? [`  to replay it once more, add --generation ${nextGeneration}`] : []
+  ]
+}
+
+const describeReplay = (report: ReplayReport): ReadonlyArray<string> => [
+  ...report.flows.flatMap((result) => describeFlowReplay(report, result)),
+  ...report.requested ? [] : ["Nothing was changed. Add --yes to replay the topic."]
+]
+
 const describeRetire = ({ deleted, flow, problems, resources }: RetireReport): ReadonlyArray<string> => [
   `flow ${flow}: ${resources.length === 0 ? "nothing to delete" : deleted ? "deleted" : "would delete"}`,
   ...resources.map(({ cluster, kind, name }) => `  ${kind} ${name} on "${cluster}"`),
@@ -47,6 +71,8 @@ const describe = (report: OperateReport): ReadonlyArray<string> => {
       return report.flows.flatMap((result) => describePause(report.command, result))
     case "skip":
       return describeSkip(report)
+    case "replay":
+      return describeReplay(report)
     case "retire":
       return describeRetire(report)
   }
@@ -55,4 +81,6 @@ const describe = (report: OperateReport): ReadonlyArray<string> => {
 export const renderOperate = (report: OperateReport): string => `${describe(report).join("\n")}\n`
 
 export const isOperateOk = (report: OperateReport): boolean =>
-  report.command !== "retire" || (report.deleted && report.problems.length === 0)
+  report.command === "replay"
+    ? report.requested
+    : report.command !== "retire" || (report.deleted && report.problems.length === 0)

@@ -4,7 +4,7 @@ import type { Bound, VerifyOptions } from "../tools/verify/options.ts"
 
 type Values = Readonly<Record<string, string | boolean | undefined>>
 
-const BOUND_ALLOWED = "a source offset, or a time such as 2026-01-31 or 2026-01-31T12:00:00Z"
+export const BOUND_ALLOWED = "a source offset, or a time such as 2026-01-31 or 2026-01-31T12:00:00Z"
 const TIME = /^\d{4}-\d{2}-\d{2}([T ]\d{2}:\d{2}(:\d{2}(\.\d+)?)?(Z|[+-]\d{2}:?\d{2})?)?$/
 
 /** Returns null if the text is neither an offset nor a time. A time without a zone is UTC. */

@@ -18,6 +18,13 @@ export class GuaranteeChanged extends Schema.TaggedError<GuaranteeChanged>()("Gu
   }
 }
 
+/** The flow has stopped cleanly because an operator has requested a replay, and restarts at once. */
+export class ReplayRequested extends Schema.TaggedError<ReplayRequested>()("ReplayRequested", { what: Schema.String }) {
+  override get message(): string {
+    return this.what
+  }
+}
+
 /** The source or the target cannot be used: it is unreachable, is not Kafka, or rejects the login. */
 export class ClusterUnusable extends Schema.TaggedError<ClusterUnusable>()("ClusterUnusable", {
   end: Schema.Literals(["source", "target"]),

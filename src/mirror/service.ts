@@ -18,7 +18,7 @@ import { VERSION } from "../version.ts"
 import { PackageUnavailable } from "../util/lazyRequire.ts"
 import { pluralize } from "../util/plural.ts"
 import { CatchUp } from "./catchUp/catchUp.ts"
-import { FlowStopped, GuaranteeChanged, ServiceError } from "./errors.ts"
+import { FlowStopped, GuaranteeChanged, ReplayRequested, ServiceError } from "./errors.ts"
 import { runFlow } from "./flow/flow.ts"
 import type { FlowHandle } from "./flow/flowHandle.ts"
 import { releaseIdleMemory } from "./idleMemory.ts"
@@ -141,6 +141,11 @@ const supervise = (
       if (error instanceof GuaranteeChanged) {
         state.setState("retrying", reason, now)
         yield* Effect.logWarning(`restarting the flow because its guarantee changes: ${reason}`)
+        continue
+      }
+      if (error instanceof ReplayRequested) {
+        state.setState("starting", reason, now)
+        yield* Effect.logInfo(reason)
         continue
       }
       // The backoff resets after a flow has run for a while.

@@ -114,6 +114,16 @@ describe("the command line parser", () => {
       "--offset is \"1e3\"; allowed: a whole number from 0"
     ],
     [["skip", "f", "--topic", "a", "--topic", "b"], "--topic is given more than once; run once for each record"],
+    [["replay", "f", "--from", "0"], "replay needs --topic TOPIC"],
+    [["replay", "f", "--topic", "a"], "replay needs --from earliest, --from OFFSET or --from TIMESTAMP"],
+    [
+      ["replay", "f", "--topic", "a", "--from", "latest"],
+      "--from is \"latest\"; allowed: earliest, a source offset, or a time such as 2026-01-31 or 2026-01-31T12:00:00Z"
+    ],
+    [
+      ["replay", "f", "--topic", "a", "--from", "0", "--partition", "x"],
+      "--partition is \"x\"; allowed: a whole number from 0"
+    ],
     [["retire", "f", "--yes"], "retire needs --flow NAME"],
     [["import-mm2"], "import-mm2 needs the path of a configuration file: onceover import-mm2 FILE"],
     [["status", "here"], "status takes no argument, but got \"here\"; pass the address with --url"],

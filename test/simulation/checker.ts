@@ -7,6 +7,8 @@
  *    this is checked both in the lanes' requests and in the group's state.
  * 3. In consumer mode, and in share mode with ordering, a source partition's committed outputs are in source order.
  * 4. At the end (`finish`), every record has an output and is acknowledged.
+ *
+ * A replay starts all four over for its records.
  */
 import type { Embedded } from "../kit/embedded/embedded.ts"
 import { batchesBetween, lastStableOffset, type Log } from "../kit/embedded/model/partitionLog.ts"
@@ -78,6 +80,24 @@ export class Checker {
     if (id === undefined) return
     this.#sourceIds[partition]?.delete(offset)
     this.#expected.delete(id)
+  }
+
+  /** The offset of the first record without a committed output, or the offset after the last record. */
+  firstUnmirrored(partition: number): number {
+    const records = [...this.#sourceIds[partition] ?? []]
+    return records.find(([, id]) => !this.#committed.has(id))?.[0] ?? (records.at(-1)?.[0] ?? -1) + 1
+  }
+  /** Registers that the records from this offset on must be mirrored again. */
+  replay(partition: number, from: number): void {
+    this.check()
+    const kept = new Set([...this.#sourceIds[partition] ?? []].flatMap(([offset, id]) => offset < from ? [id] : []))
+    for (const id of this.#committed.keys()) {
+      if (partitionOf(id) === String(partition) && !kept.has(id)) this.#committed.delete(id)
+    }
+    const target = this.#targets[partition] as TargetPartition
+    target.unordered = []
+    target.newest.clear()
+    this.#checkedTo[partition] = from
   }
 
   get committed(): number {

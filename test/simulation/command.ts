@@ -13,6 +13,7 @@ const options = {
   binding: { type: "string" },
   mutate: { type: "string" },
   calm: { type: "boolean", default: false },
+  replays: { type: "boolean", default: false },
   history: { type: "string", default: "120" },
   follow: { type: "boolean", default: false },
   "keep-going": { type: "boolean", default: false }
@@ -44,6 +45,7 @@ export const simulateCommand = async (args: ReadonlyArray<string>, print: (line:
       mode,
       mutations,
       calm: values.calm,
+      replays: values.replays,
       ...(values.binding === undefined ? {} : { binding: values.binding as BindingKind })
     })
     const result = await simulate(plan, values.follow ? { onLine: print } : {})

@@ -81,6 +81,15 @@ export class Coordinator {
       }
     })
 
+  get isEmpty(): boolean {
+    return this.#members.length === 0
+  }
+
+  /** Moves a committed offset, as an admin client does. */
+  reset(partition: number, offset: number): void {
+    this.#committed.set(partition, { topic: this.#options.topic, partition, offset, leaderEpoch: -1, metadata: "" })
+  }
+
   #clientOf(member: Member): string {
     return member.name.slice(0, member.name.indexOf("/"))
   }

@@ -67,7 +67,11 @@ export const MUTATIONS: Readonly<Record<string, Mutations>> = {
   // Never fetches by offset, so it waits for records that the group does not deliver. Deadlock.
   W15: { ordering: (real) => ({ ...real, fetch: () => Effect.succeed(null) }) },
   // Passes compacted offsets without committing them, so a member that acquired them earlier writes them late.
-  W16: patch("../../mirror/lane/sequencer.ts", /compactedOffsets\(fetched\)/, "[]")
+  W16: patch("../../mirror/lane/sequencer.ts", /compactedOffsets\(fetched\)/, "[]"),
+  // Keeps running after it has read a replay, so it writes into the new generation unrecorded. Duplicates.
+  W17: patch("reader.ts", /if \(generationSum > /, "if (false && generationSum > "),
+  // Merges a new generation into the previous one. The replayed records count as done, and are lost.
+  W18: patch("ledgerState.ts", /known === undefined \|\| rise > 0/, "known === undefined")
 }
 
 export const mutationsOf = (name: string): Mutations => {

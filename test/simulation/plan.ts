@@ -67,6 +67,8 @@ export interface Plan {
   readonly deliveryLimit: number | null
   /** Share mode with the ledger: which workers keep partition order. "some": a rolling upgrade, where the first does not. */
   readonly ordering: "all" | "some" | "none"
+  /** The operator replays some partitions during the faults (replay.ts). */
+  readonly replays: boolean
   readonly requests: RequestFaults
   readonly times: FaultTimes
   readonly mutations: Mutations
@@ -132,6 +134,8 @@ export interface PlanOptions {
   readonly mutations?: Mutations
   /** No faults at all. */
   readonly calm?: boolean
+  /** Only with the ledger. */
+  readonly replays?: boolean
 }
 
 export const makePlan = (options: PlanOptions): Plan => {
@@ -165,6 +169,7 @@ export const makePlan = (options: PlanOptions): Plan => {
     sessionTimeoutMs: dice.int(700, 2_500),
     deliveryLimit: repairs ? limits.pick([1, 1, 2]) : null,
     ordering: isShareLedger ? new Dice(seed, "ordering").pick(["all", "all", "all", "some", "none"] as const) : "none",
+    replays: options.replays === true && (options.binding ?? "ledger") === "ledger" && mode !== "kip-1289",
     requests: requestsOf(dice),
     times: timesOf(dice, faultPhaseMs),
     mutations: options.mutations ?? {}

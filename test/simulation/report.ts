@@ -6,6 +6,7 @@ export const replayCommand = (plan: Plan, mutation?: string): string =>
   [
     `npm run simulate -- --seeds 1 --from ${plan.seed} --mode ${plan.mode}`,
     ...(plan.binding === "at-least-once" ? ["--binding at-least-once"] : []),
+    ...(plan.replays ? ["--replays"] : []),
     ...(mutation === undefined ? [] : [`--mutate ${mutation}`])
   ].join(" ")
 

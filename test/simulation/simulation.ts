@@ -14,6 +14,7 @@ import { History } from "./history.ts"
 import { Gate, Loop, START_MS } from "./loop.ts"
 import { faultsOf, type Network } from "./network.ts"
 import type { Plan } from "./plan.ts"
+import { scheduleReplay } from "./replay.ts"
 import { scheduleRecords } from "./sourceRecords.ts"
 import { GROUP, TARGET_TOPIC, TOPIC, Worker } from "./worker.ts"
 
@@ -27,6 +28,9 @@ export interface World {
   readonly target: Embedded
   readonly workers: ReadonlyArray<Worker>
   readonly checker: Checker
+  readonly coordinator: Coordinator
+  /** `earlierClients` ran before the replay. They may still accept what they committed then, which the broker rejects. */
+  readonly replay: { isPending: boolean; readonly earlierClients: Set<string> }
   /** Receives each request while faults are enabled. */
   onRequest: (cluster: string, passing: Passing) => void
   /** Runs an operator's program in virtual time. */
@@ -87,7 +91,7 @@ const setUp = (plan: Plan, prepare: (world: World) => void): World => {
     embedded.faults((passing) => {
       // Reported through the world, because an exception here would surface in the sending lane.
       try {
-        checkAccepted(passing, checker)
+        if (!world.replay.earlierClients.has(passing.client)) checkAccepted(passing, checker)
       } catch (violation) {
         world.defect ??= violation
       }
@@ -143,6 +147,7 @@ const setUp = (plan: Plan, prepare: (world: World) => void): World => {
       source,
       target,
       membership: coordinator.membership,
+      isReplayPending: () => world.replay.isPending,
       onDefect: (defect) => world.defect ??= defect
     })
   )
@@ -156,11 +161,14 @@ const setUp = (plan: Plan, prepare: (world: World) => void): World => {
     target,
     workers,
     checker,
+    coordinator,
+    replay: { isPending: false, earlierClients: new Set() },
     run: (program) => void Effect.runFork(within(program), { scheduler: loop.scheduler }),
     onRequest: () => {},
     defect: null
   }
   prepare(world)
+  if (plan.replays) scheduleReplay(world)
   return world
 }
 
@@ -183,8 +191,9 @@ const play = async (world: World): Promise<string | null> => {
   stopFaults(world)
   history.add("world", "the faults are over")
   const endMs = loop.nowMs + plan.livenessMs
-  while (checker.missing() !== null) {
-    if (!(await step(world, endMs))) return `${plan.livenessMs / 1_000} s after the faults: ${checker.missing()}`
+  const missing = () => world.replay.isPending ? "the replay has not started" : checker.missing()
+  while (missing() !== null) {
+    if (!(await step(world, endMs))) return `${plan.livenessMs / 1_000} s after the faults: ${missing()}`
     if (loop.steps > MAX_STEPS) return "the run came to no end"
   }
   const aftermathMs = loop.nowMs + AFTERMATH_MS

@@ -13,6 +13,8 @@ import type { MakeMembership } from "../../src/group/membership/membership.ts"
 import { atLeastOnce } from "../../src/txn/atLeastOnce.ts"
 import type { BindingCandidate } from "../../src/txn/binding.ts"
 import { kip1289 } from "../../src/txn/kip1289.ts"
+import { withGenerationCheck } from "../../src/txn/ledger/generations.ts"
+import { readAllToEnd } from "../../src/txn/ledger/reader.ts"
 import { ledger } from "../../src/txn/ledger/ledgerBinding.ts"
 import { format, rangeSet } from "../../src/util/offsetRanges.ts"
 import type { Cluster } from "../../src/wire/cluster.ts"
@@ -42,6 +44,8 @@ export interface WorkerParts {
   readonly target: Embedded
   /** Consumer mode. */
   readonly membership: (member: string, gate: Gate) => MakeMembership
+  /** What the control topic would show: a replay is requested and has not started. */
+  readonly isReplayPending: () => boolean
   /** Receives defects (bugs), not expected failures. */
   readonly onDefect: (defect: unknown) => void
 }
@@ -70,6 +74,8 @@ export class Worker {
   #fiber: Fiber.Fiber<unknown, unknown> | null = null
   #stopping = false
   lanesEnded = 0
+  /** The lanes are running. */
+  isMirroring = false
 
   constructor(parts: WorkerParts) {
     this.name = parts.name
@@ -114,6 +120,7 @@ export class Worker {
     const { history, network, source, target } = this.#parts
     if (this.#fiber === null) return
     history.add(this.client, "is killed")
+    this.isMirroring = false
     network.cut.add(this.client)
     // The brokers see closed connections.
     source.disconnect(this.client)
@@ -143,6 +150,7 @@ export class Worker {
     return Effect.gen({ self: this }, function*() {
       while (!this.#stopping) {
         const exit = yield* Effect.exit(Effect.scoped(this.#run(client, gate)))
+        if (client === this.client) this.isMirroring = false
         if (Exit.isSuccess(exit)) return
         if (Cause.hasInterruptsOnly(exit.cause)) return
         this.lanesEnded++
@@ -160,6 +168,13 @@ export class Worker {
       const source = yield* clientOf(from, client, gate, CLIENT_SETTINGS, onDefect)
       const target = yield* clientOf(to, client, gate, CLIENT_SETTINGS, onDefect)
       const candidate = this.#candidate(client, source, target)
+      if (this.#parts.plan.replays && candidate.ledger !== undefined) {
+        // A flow checks the control topic after it has read the ledger, and restarts if it has missed a replay.
+        const wasPending = this.#parts.isReplayPending()
+        if (!wasPending) yield* readAllToEnd((yield* candidate.ledger).readers)
+        if (wasPending || this.#parts.isReplayPending()) return yield* Effect.fail(new Error("a replay is pending"))
+      }
+      this.isMirroring = true
       const repairs = this.#parts.plan.deliveryLimit === null && this.#parts.plan.ordering === "none"
         ? null
         : yield* this.#repairs(client, source, target, candidate)
@@ -249,7 +264,10 @@ export class Worker {
       const mutated = full.ordering === undefined ? undefined : plan.mutations.ordering?.(full.ordering)
       yield* runLane({
         source: mutated === undefined ? full : { ...full, ordering: mutated },
-        binding,
+        // The check sends requests, which would change what the seeds of the other canaries do.
+        binding: plan.replays && candidate.ledger !== undefined
+          ? withGenerationCheck(binding, yield* candidate.ledger)
+          : binding,
         ...(plan.gatherMs === 0
           ? {}
           : { limits: { maxRecords: 40, maxBytes: 1_000_000, maxLatencyMs: plan.gatherMs } }),

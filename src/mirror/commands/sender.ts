@@ -39,6 +39,7 @@ export interface SendResult {
 export interface CommandSender {
   /** The flow's control records, as last read. */
   readonly records: ControlRecords
+  readonly read: Effect.Effect<ControlRecords, CommandError | WireError>
   /** The flow's running processes; null if an ACL denies describing their group. */
   readonly processes: Effect.Effect<ReadonlyArray<FlowProcess> | null, WireError>
   /** Fails if a running process would ignore commands. */
@@ -146,6 +147,7 @@ export const openSender = Effect.fnUntraced(function*(
     get records() {
       return controlLog.cached()
     },
+    read,
     processes,
     assertSupported,
     send

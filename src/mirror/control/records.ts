@@ -138,6 +138,30 @@ export const PauseRecord = defineKind("paused", Schema.Union([Schema.Tuple([]), 
 /** [source topic, its id, partition, offset]: an operator has told the flow to leave this record out. */
 export const SkipRecord = defineKind("skip", Schema.Tuple([Text, Text, Text, Text]), Flag)
 
+/**
+ * [source topic id, partition]: an operator has requested that the offsets from `from` on are mirrored again. The flow had
+ * mirrored up to `to`. `requested` is the command's --from. `earlierTargetId` is the id of the target topic that has the
+ * earlier copies, or null if that topic was deleted.
+ */
+export const ReplayRecord = defineKind(
+  "replay",
+  TwoParts,
+  json(Schema.Struct({
+    generation: Schema.Number,
+    requested: Text,
+    from: Schema.Number,
+    to: Schema.Number,
+    earlierTargetId: Schema.NullOr(Text)
+  }))
+)
+
+/** [source topic id, partition, generation]: the replay has started. Its copies are in this topic, from this offset on. */
+export const ReplayStartRecord = defineKind(
+  "replay-start",
+  Schema.Tuple([Text, Text, Text]),
+  json(Schema.Struct({ targetId: Text, targetOffset: Schema.Number }))
+)
+
 /** [command id]: a command waits for the processes to confirm the records before this one. The value is its start time. */
 export const PendingCommandRecord = defineKind("command", OnePart, json(Schema.Number))
 

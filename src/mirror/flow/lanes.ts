@@ -2,6 +2,7 @@
 import { Deferred, Effect } from "effect"
 import { sourceSettings, targetSettings } from "../../config/clients.ts"
 import { setsStartOffsets } from "../../config/flowStart.ts"
+import { withGenerationCheck } from "../../txn/ledger/generations.ts"
 import { sameList } from "../../util/sameList.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { makeSkips } from "../commands/laneSkips.ts"
@@ -29,7 +30,7 @@ export const runLanes = Effect.fnUntraced(
     const { candidate } = yield* Guarantee
     const { deliveryLimit, ensureOutput, outputs, topics } = yield* Topics
     const offsetMap = yield* OffsetMap
-    const { repairs, startAt } = yield* Ledger
+    const { ledger, repairs, startAt } = yield* Ledger
     const { controlLog, follower } = yield* Control
     const rateLimit = flow.maxBytesPerSecond === null
       ? undefined
@@ -93,7 +94,7 @@ export const runLanes = Effect.fnUntraced(
       })
       yield* runLane({
         source: repairs === null ? paced : withRepairs(paced, repairs),
-        binding,
+        binding: ledger === null ? binding : withGenerationCheck(binding, ledger),
         limits,
         resolveTarget,
         ensureOutput,

@@ -4,11 +4,12 @@ import type { ResolvedConfig } from "../../config/types.ts"
 import { BlockedPartitions } from "../catchUp/blockedPartitions.ts"
 import { CommandFollower } from "../commands/follower.ts"
 import { makeRandomId } from "../commands/sender.ts"
+import { listTopicReplays, startReplays } from "../commands/startReplays.ts"
 import { assertGroup, assertMembership, connectFlow, namingOf, describeSameCluster } from "../connect.ts"
 import { makeControlLog } from "../control/controlLog.ts"
 import { makeLeadership } from "../control/leader.ts"
 import { makeSettingsExchange } from "../control/otherProcesses.ts"
-import { FlowStopped, type GuaranteeChanged } from "../errors.ts"
+import { FlowStopped, type GuaranteeChanged, type ReplayRequested } from "../errors.ts"
 import { FlowGuards } from "../guards/runner.ts"
 import { watchSourceGaps } from "../guards/sourceGap.ts"
 import { beginWithoutLedger, type LedgerLifecycleOptions, openLedgerLifecycle } from "../ledger/lifecycle.ts"
@@ -39,7 +40,7 @@ const makeFlow = Effect.fnUntraced(function*(config: ResolvedConfig, handle: Flo
     log: yield* makeLog,
     members: new Set(),
     gap: yield* Deferred.make<string>(),
-    rebind: yield* Deferred.make<GuaranteeChanged>()
+    rebind: yield* Deferred.make<GuaranteeChanged | ReplayRequested>()
   })
 })
 
@@ -157,6 +158,21 @@ const prepareTopics = Effect.gen(function*() {
   const deliveryLimit = yield* prepareShareGroup(clusters.source, flow, selection.topics, candidate.name === "ledger")
   yield* topics.firstRefresh
   yield* beginWithoutLedger(yield* ledgerOptions(topics))
+  const recordsAtStart = yield* startReplays({
+    flow,
+    clusters,
+    candidate,
+    chain,
+    controlLog,
+    topics: topics.list,
+    state,
+    log
+  })
+  // The positions that this process remembers may be from before a replay.
+  for (const topic of new Set(listTopicReplays(recordsAtStart, topics.list).map(({ topic }) => topic.source))) {
+    state.forgetTopic(topic)
+    monitor.gaps.forgetTopic(topic)
+  }
   // Drops the status and metrics of topics that disappeared since the previous run.
   const current = new Set(topics.names)
   const previous = new Map(state.partitions.values().map(({ targetTopic, topic }) => [topic, targetTopic]))
@@ -167,14 +183,15 @@ const prepareTopics = Effect.gen(function*() {
     (topic) => follower.commands.isPaused(topic)
   )
   const ensureOutput = blocked.watching((...output) => outputs.ensure(...output))
-  return { topics, guards, outputs, ensureOutput, blocked, deliveryLimit }
+  return { topics, guards, outputs, ensureOutput, blocked, deliveryLimit, recordsAtStart }
 })
 
 const openOffsetMap = Effect.gen(function*() {
   const { config, flow, log, metrics } = yield* Flow
   const { controlLog } = yield* Control
-  const { topics } = yield* Topics
+  const { recordsAtStart, topics } = yield* Topics
   return yield* openFlowOffsets({
+    recordsAtStart,
     config,
     flow,
     log,

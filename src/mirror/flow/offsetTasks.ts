@@ -12,6 +12,8 @@ import { groupFilter, type GroupSnapshot, makeGroupRefresh } from "../sync/selec
 import { type GroupOffset, type GroupSyncOptions, syncGroups } from "../sync/groupSync.ts"
 import type { Leadership } from "../control/leader.ts"
 import type { ControlLog } from "../control/controlLog.ts"
+import type { ControlRecords } from "../control/records.ts"
+import { readGenerations } from "../offsets/generations.ts"
 import { toPartitionCounts, endOffsets, toTopicLogs, reachableStarts } from "../../admin/listOffsets.ts"
 import { readGroupProgress } from "../../admin/groupProgress.ts"
 import { listFirst } from "../../util/text.ts"
@@ -46,6 +48,8 @@ export interface FlowOffsetsOptions {
   /** onceover's own groups on the source. */
   readonly ownGroups: () => ReadonlySet<string>
   readonly controlLog: ControlLog
+  /** Their replays determine the generation of the map records that this run writes. */
+  readonly recordsAtStart: ControlRecords
   readonly log: Log
   /** Called after each group sync. */
   readonly onGroups: (rows: ReadonlyArray<GroupOffset>) => void
@@ -71,7 +75,7 @@ const FINAL_SYNC_MS = 10_000
  * source's current end offsets may be anywhere on the target.
  */
 const buildInitialEntries = (
-  { clusters, flow, topics }: FlowOffsetsOptions
+  { clusters, flow, recordsAtStart, topics }: FlowOffsetsOptions
 ): Effect.Effect<ReadonlyArray<SourceEntry>, WireError> =>
   Effect.gen(function*() {
     const list = topics()
@@ -85,6 +89,7 @@ const buildInitialEntries = (
     const targetEnds = yield* endOffsets(target, toTopicLogs(toPartitionCounts(existing)), false)
     // Fetched after the target's end offsets, so that later source records land after those.
     const ends = yield* endOffsets(source, begun, false)
+    const generationOf = readGenerations(recordsAtStart)
     return begun.flatMap((topic) =>
       partitionIndexes(topic.partitions).map((partition): SourceEntry | null => {
         const name = partitionName(topic.source, partition)
@@ -96,6 +101,7 @@ const buildInitialEntries = (
         return {
           topicId: topicIdOf(topic.source, topic.sourceId),
           partition,
+          ...generationOf(topicIdOf(topic.source, topic.sourceId), partition),
           covered: [{ first: 0, last: position - 1 }],
           targets: [{ topic: topic.target, partition, runs: [looseRun(0, end, 0, targetEnd - 1)] }]
         }
@@ -293,7 +299,8 @@ export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<Flow
       for (const task of others) yield* task.pass
     })
     return {
-      newMapRecordBuilder: () => makeMapRecordBuilder(topic.name, clusters.sourceId),
+      newMapRecordBuilder: () =>
+        makeMapRecordBuilder(topic.name, clusters.sourceId, readGenerations(options.recordsAtStart)),
       tasks: [compactionTask(options, topic, translator), ...(wanted ? [groups] : []), ...others],
       finalSync: (leadership) =>
         wanted ? Effect.ignore(Effect.timeoutOption(leadership.whileLeading(last), FINAL_SYNC_MS)) : Effect.void

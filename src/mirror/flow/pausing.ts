@@ -1,7 +1,9 @@
-/** Keeps a flow's lanes subscribed to exactly the topics that are not paused. */
+/** Keeps a flow's lanes subscribed to exactly the topics that are not paused, and ends them for a replay. */
 import { Deferred, Effect } from "effect"
 import { sameList } from "../../util/sameList.ts"
 import { listFirst } from "../../util/text.ts"
+import { findNewReplays } from "../commands/startReplays.ts"
+import { ReplayRequested } from "../errors.ts"
 import { runLanes } from "./lanes.ts"
 import { Control, Flow, Ledger, Topics } from "./services.ts"
 
@@ -20,6 +22,15 @@ export const updateSubscriptions = Effect.gen(function*() {
   for (const member of (yield* Flow).members) yield* member.subscribe(currentTopics())
 })
 
+/** A replay starts with the flow, while the group is empty. */
+const restartOnReplay = Effect.gen(function*() {
+  const { recordsAtStart, topics } = yield* Topics
+  const replayed = findNewReplays(recordsAtStart, (yield* Control).controlLog.cached(), topics.list)
+  if (replayed.length === 0) return
+  const what = `restarting the flow to replay ${listFirst(replayed, MAX_LOGGED_TOPICS, ", ")}`
+  yield* Deferred.succeed((yield* Flow).rebind, new ReplayRequested({ what }))
+})
+
 /** Reports pauses and resumptions, and subscribes the running lanes to resumed topics. */
 const watchPauses = Effect.gen(function*() {
   const { log, state } = yield* Flow
@@ -29,6 +40,7 @@ const watchPauses = Effect.gen(function*() {
   while (true) {
     // A topic that appears while the whole flow is paused is paused without a command.
     const changed = Effect.raceFirst(follower.changed.next, topics.changed.next)
+    yield* restartOnReplay
     const paused = topics.names.filter(follower.commands.isPaused)
     state.pausedTopics = paused
     if (!sameList(before, paused)) {
@@ -54,7 +66,10 @@ const restartOnPause = Effect.gen(function*() {
   const { repairs } = yield* Ledger
   const currentTopics = yield* unpausedTopics
   const isEnding = (): boolean => stopping() || Deferred.isDoneUnsafe(gap) || Deferred.isDoneUnsafe(rebind)
+  // The ledger is open by now. If it showed a new generation, this finds the request, which was written earlier.
   yield* follower.refresh
+  yield* restartOnReplay
+  if (Deferred.isDoneUnsafe(rebind)) return
   while (true) {
     yield* repairs?.reset((topic) => follower.commands.isPaused(topic)) ?? Effect.void
     while (currentTopics().length === 0 && topics.list.length > 0) {

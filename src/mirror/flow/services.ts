@@ -6,7 +6,8 @@ import type { CommandFollower } from "../commands/follower.ts"
 import type { FlowClusters } from "../connect.ts"
 import type { ControlLog } from "../control/controlLog.ts"
 import type { Leadership } from "../control/leader.ts"
-import type { GuaranteeChanged } from "../errors.ts"
+import type { ControlRecords } from "../control/records.ts"
+import type { GuaranteeChanged, ReplayRequested } from "../errors.ts"
 import type { FlowGuards } from "../guards/runner.ts"
 import type { LedgerLifecycle } from "../ledger/lifecycle.ts"
 import type { SourceMonitor } from "../progress/lag.ts"
@@ -31,8 +32,8 @@ export class Flow extends Context.Service<
     readonly members: Set<Source<LaneSourceError>>
     /** Completed with the reason when a source gap must stop the flow. */
     readonly gap: Deferred.Deferred<string>
-    /** Completed when the flow must restart with another binding. */
-    readonly rebind: Deferred.Deferred<GuaranteeChanged>
+    /** Completed when the flow must restart: with another binding, or for a replay. */
+    readonly rebind: Deferred.Deferred<GuaranteeChanged | ReplayRequested>
   }
 >()("onceover/Flow") {}
 
@@ -65,6 +66,8 @@ export class Topics extends Context.Service<Topics, {
   readonly blocked: BlockedPartitions
   /** The share group's delivery count limit; Infinity for a consumer group. */
   readonly deliveryLimit: number
+  /** The control records when this run started. The run follows their replays, and no later one. */
+  readonly recordsAtStart: ControlRecords
 }>()("onceover/Topics") {}
 
 export class OffsetMap extends Context.Service<OffsetMap, FlowOffsets>()("onceover/OffsetMap") {}

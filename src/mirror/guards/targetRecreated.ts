@@ -3,7 +3,7 @@
  * records. The flow continues from its offsets, so the new topic lacks those records.
  *
  * A control record stores how far the flow had mirrored when it noticed. Every process reports the finding, also after
- * a restart, until the source has deleted those offsets too.
+ * a restart, until the source has deleted those offsets too, or an operator has replayed them.
  *
  * Ignores heartbeats, and topics whose target a transform chooses per record.
  */
@@ -11,6 +11,8 @@ import { Effect } from "effect"
 import { reachableEnds, reachableStarts } from "../../admin/listOffsets.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionNames } from "../../wire/partitionName.ts"
+import { formatFullReplay } from "../commands/commandText.ts"
+import { findReplay, writesTo } from "../commands/replays.ts"
 import { type ControlRecords, TargetRecreatedRecord } from "../control/records.ts"
 import { isHeartbeats } from "../topics/naming.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
@@ -74,21 +76,34 @@ const selectTracked = Effect.fnUntraced(function*({ chain, clusters, topics }: F
   return all.filter((topic) => !optional.has(topic) || hasHadRecords?.(topic.target) === "maybe")
 })
 
+/** Sets the offsets of the partitions that are replayed into the current target topic to 0. */
+const dropReplayed = (
+  records: ControlRecords,
+  { source: topic, sourceId: topicId }: MirroredTopic,
+  targetId: string | undefined,
+  offsets: ReadonlyArray<number>
+): ReadonlyArray<number> =>
+  offsets.map((offset, partition) => {
+    const replay = findReplay(records, { topic, topicId, partition })
+    return replay !== null && writesTo(replay, targetId) ? 0 : offset
+  })
+
 const describeRecreated = (
-  { flow }: Facts,
+  { config, flow }: Facts,
   { source, target }: MirroredTopic,
   offsets: ReadonlyArray<number>
 ): Finding => {
   const id = `${target} ${offsets.join()}`
   const message =
-    `target topic ${target} was deleted and recreated, so it lacks the records mirrored from ${source} before that. New records are mirrored, and verify lists the missing ones. To mirror everything again, use a new flow name and group.id with on.already.mirrored: continue`
+    `target topic ${target} was deleted and recreated, so it lacks the records mirrored from ${source} before that. New records are mirrored, and verify lists the missing ones`
+  const remedy = `To mirror them again, run: ${formatFullReplay(config.path, flow.name, source)}`
   return flow.onTargetRecreated === "continue"
-    ? { severity: "accepted", id, message }
+    ? { severity: "accepted", id, message: `${message}. ${remedy}` }
     : {
       severity: "incomplete",
       id,
       logLevel: "error",
-      message: `${message}. To accept the loss, set on.target.recreated: continue`
+      message: `${message}. To accept the loss, set on.target.recreated: continue. ${remedy}`
     }
 }
 
@@ -124,16 +139,20 @@ export const makeTargetRecreated = (): Guard => {
       const added = new Map(recreated.map((topic) => TargetRecreatedRecord.make(keyOf(topic), lost(topic))))
       const affected = written.flatMap((topic) => {
         const offsets = TargetRecreatedRecord.get(added, keyOf(topic)) ?? TargetRecreatedRecord.get(known, keyOf(topic))
-        return offsets === undefined ? [] : [{ ...topic, offsets }]
+        if (offsets === undefined) return []
+        return [{ ...topic, offsets: dropReplayed(known, topic, existing.get(topic.target)?.id, offsets) }]
       })
       const logStarts = affected.length === 0
         ? new Map<string, number>()
         : (yield* reachableStarts(source, affected)).found
       const findings: Array<Finding> = []
-      const records = [...entries, ...added]
+      const records = [...entries]
       for (const topic of affected) {
-        if (isRetained(topic, topic.offsets, logStarts)) findings.push(describeRecreated(facts, topic, topic.offsets))
-        else records.push(TargetRecreatedRecord.tombstone(keyOf(topic)))
+        if (isRetained(topic, topic.offsets, logStarts)) {
+          findings.push(describeRecreated(facts, topic, topic.offsets))
+          const [key, value] = TargetRecreatedRecord.make(keyOf(topic), topic.offsets)
+          if (known.get(key) !== value) records.push([key, value])
+        } else records.push(TargetRecreatedRecord.tombstone(keyOf(topic)))
       }
       return { findings, records }
     })

@@ -4,7 +4,7 @@
  *
  * Usually the topic id records in the control topic (topics/targetIds.ts) show the former target name. Where they do not,
  * this guard stores a name history there. The finding ends when the source has deleted the missing records, the old names are
- * restored, or the group reads everything again.
+ * restored, or the group reads everything again, as it does in a replay.
  *
  * A slow broker delays a pass by seconds at most; a later pass repeats the request.
  * Ignores heartbeats, and topics whose target a transform chooses per record.
@@ -17,6 +17,7 @@ import type { WireError } from "../../wire/errors.ts"
 import { partitionName } from "../../wire/partitionName.ts"
 import { ZERO_UUID } from "../../wire/protocol/schema.ts"
 import { nowMs } from "../../wire/retry.ts"
+import { findReplay } from "../commands/replays.ts"
 import { type ControlRecords, TargetNamesRecord } from "../control/records.ts"
 import { isHeartbeats } from "../topics/naming.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
@@ -77,6 +78,7 @@ export class RenameDetector {
   #failure: string | null = null
   #timeoutMs = FIRST_TIMEOUT_MS
   #retryAtMs = 0
+  #records: ControlRecords = new Map()
 
   /** Returns null after an error or a timeout. */
   #attempt<A>(request: Effect.Effect<A, WireError>): Effect.Effect<A | null> {
@@ -101,7 +103,13 @@ export class RenameDetector {
         return isRenamed(entry) || entry.history.some(({ from }) => from.some((at, n) => at > (offsets[n] ?? 0)))
       })
     return Effect.map(readMirroredOffsets(facts, topics, needsLedger), (offsets) => {
-      for (const topic of topics) this.#offsets.set(keyOf(topic), offsets(topic))
+      for (const topic of topics) {
+        const rewound = offsets(topic).map((offset, partition) => {
+          const replay = findReplay(this.#records, { topic: topic.source, topicId: topic.sourceId, partition })
+          return replay?.start === null ? Math.min(offset, replay.from) : offset
+        })
+        this.#offsets.set(keyOf(topic), rewound)
+      }
     })
   }
 
@@ -183,7 +191,7 @@ export class RenameDetector {
         (more > 0 ? ` and ${pluralize(more, "more topic")}` : "")
       const remedy = isAccepted
         ? "on.target.renamed accepts it"
-        : "To mirror everything to the new topics, use a new name and a new group.id for the flow, and first delete the new topics if they have records, to avoid duplicates. Or restore the old names, or set on.target.renamed: continue"
+        : "To mirror everything to the new topics, run onceover replay with --from earliest for each, and first delete the new topics if they have records, to avoid duplicates. Or restore the old names, or set on.target.renamed: continue"
       findings.push({
         severity: isAccepted ? "accepted" : "incomplete",
         // Logged again only when another renamed topic is found.
@@ -209,6 +217,7 @@ export class RenameDetector {
   ): Effect.Effect<Required<GuardResult>> {
     return Effect.gen({ self: this }, function*() {
       const { chain, flow, topics } = facts
+      this.#records = known
       const unresolved = topics.filter((topic) => !this.#resolved.has(keyOf(topic)))
       const historyOf = unresolved.length === 0 ? () => null : loadHistories(known)
       const toStore = new Map<MirroredTopic, NameHistory>()

@@ -16,6 +16,7 @@ import { intersect, rangeSet, subtract } from "../../util/offsetRanges.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionIndexes, partitionName, partitionNameOf } from "../../wire/partitionName.ts"
+import { findReplay } from "../commands/replays.ts"
 import type { ControlLog } from "../control/controlLog.ts"
 import { SkipToStartRecord, StartPositionRecord } from "../control/records.ts"
 import { deliveryWithin } from "../lane/retryQueue.ts"
@@ -79,7 +80,7 @@ export const pinShareGroupToStarts = Effect.fnUntraced(
   }
 )
 
-/** Share mode: acknowledges the offsets before a SkipToStartRecord, and passes only the others to the lane. */
+/** Share mode: acknowledges the offsets before a SkipToStartRecord, and passes only the others to the lane. A replay overrides it. */
 export const withStartFilter = <E>(
   source: Source<E>,
   controlLog: ControlLog,
@@ -90,7 +91,7 @@ export const withStartFilter = <E>(
     const kept: Array<Delivery> = []
     for (const delivery of deliveries) {
       const start = SkipToStartRecord.get(controlLog.cached(), [groupId, delivery.topicId])?.[delivery.partition] ?? 0
-      if ((delivery.ranges[0]?.first ?? start) >= start) {
+      if ((delivery.ranges[0]?.first ?? start) >= start || findReplay(controlLog.cached(), delivery) !== null) {
         kept.push(delivery)
         continue
       }

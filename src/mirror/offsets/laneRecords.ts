@@ -8,6 +8,7 @@ import { encodeBatch } from "../../wire/batch/records.ts"
 import { rangeSet } from "../../util/offsetRanges.ts"
 import { isTopicId } from "../../wire/topicId.ts"
 import type { Output } from "../copy/copyUnit.ts"
+import type { GenerationOf } from "./generations.ts"
 import { splitRecord } from "./splitRecords.ts"
 import { encodeMapRecord, type MapRecord, type SourceEntry } from "./record.ts"
 import { exactRun, openRun, type Run } from "./run.ts"
@@ -57,7 +58,8 @@ export const buildMapRecord = (
   clusterId: string,
   ranges: ReadonlyArray<StagedRange>,
   written: ReadonlyArray<WrittenBatch>,
-  ends: TargetEndOffsets
+  ends: TargetEndOffsets,
+  generationOf?: GenerationOf
 ): MapRecord | null => {
   const drafts = new Map<string, Draft>()
   const draft = (topic: string, id: string, partition: number): Draft => {
@@ -86,6 +88,7 @@ export const buildMapRecord = (
   const sources = [...drafts.values()].map((entry): SourceEntry => ({
     topicId: entry.topicId,
     partition: entry.partition,
+    ...generationOf?.(entry.topicId, entry.partition),
     covered: rangeSet(entry.ranges),
     targets: [...entry.targets.values()].map(({ partition, runs, topic }) => ({ topic, partition, runs: runs.all }))
   }))
@@ -129,10 +132,14 @@ export const encodeMapBatches = (topic: string, record: MapRecord): ReadonlyArra
 }
 
 /** Each lane needs its own builder, because a builder remembers where its lane's last batches ended on the target. */
-export const makeMapRecordBuilder = (topic: string, clusterId: string): MapRecordBuilder => {
+export const makeMapRecordBuilder = (
+  topic: string,
+  clusterId: string,
+  generationOf?: GenerationOf
+): MapRecordBuilder => {
   const ends: TargetEndOffsets = new Map()
   return (ranges, written) => {
-    const record = buildMapRecord(clusterId, ranges, written, ends)
+    const record = buildMapRecord(clusterId, ranges, written, ends, generationOf)
     return record === null ? [] : encodeMapBatches(topic, record)
   }
 }

@@ -6,13 +6,14 @@
  * or its map record is unread) counts with the lowest offset that it can have: the floor.
  */
 import { partitionNameOf } from "../../wire/partitionName.ts"
-import { add, EMPTY, type RangeSet, subtract, union } from "../../util/offsetRanges.ts"
-import type { MapRecord, SourceEntry } from "./record.ts"
-import { Runs } from "./runs.ts"
+import { add, EMPTY, intersect, type RangeSet, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
+import type { MapGeneration, MapRecord, SourceEntry } from "./record.ts"
+import { Runs, runsBelow } from "./runs.ts"
 
 export interface SourcePartitionMap {
   readonly topicId: string
   readonly partition: number
+  readonly replay?: MapGeneration | undefined
   /** Source offsets that the flow has processed: mirrored, filtered out, or without a record. */
   covered: RangeSet
   /** By target partition, "topic/partition". */
@@ -59,6 +60,28 @@ export type Translation =
   | { readonly kind: "about"; readonly offset: number }
   | { readonly kind: "unknown"; readonly reason: string }
 
+const entryBelow = (entry: SourceEntry, offset: number): SourceEntry => ({
+  ...entry,
+  covered: intersect(entry.covered, rangeSet([{ first: 0, last: offset - 1 }])),
+  targets: entry.targets.map((target) => ({ ...target, runs: runsBelow(target.runs, offset) }))
+})
+
+const merge = (entry: SourcePartitionMap, added: SourceEntry): void => {
+  const [only] = added.covered
+  entry.covered = added.covered.length === 1 && only !== undefined
+    ? add(entry.covered, only)
+    : union(entry.covered, added.covered)
+  for (const { partition, runs, topic } of added.targets) {
+    if (runs.length === 0) continue
+    const name = targetKey(topic, partition)
+    const targetMap = entry.targets.get(name) ?? { topic, partition, runs: new Runs() }
+    entry.targets.set(name, targetMap)
+    for (const run of runs) targetMap.runs.add(run)
+  }
+}
+
+export const generationOf = (entry: Pick<SourceEntry, "replay"> | null): number => entry?.replay?.generation ?? 0
+
 export class OffsetMap {
   readonly clusterId: string
   readonly #sources = new Map<string, SourcePartitionMap>()
@@ -89,25 +112,22 @@ export class OffsetMap {
     if (record.clusterId !== this.clusterId) return
     for (const added of record.sources) {
       const entry = this.#getOrCreate(added)
-      const [only] = added.covered
-      entry.covered = added.covered.length === 1 && only !== undefined
-        ? add(entry.covered, only)
-        : union(entry.covered, added.covered)
-      for (const { partition, runs, topic } of added.targets) {
-        if (runs.length === 0) continue
-        const name = targetKey(topic, partition)
-        const targetMap = entry.targets.get(name) ?? { topic, partition, runs: new Runs() }
-        entry.targets.set(name, targetMap)
-        for (const run of runs) targetMap.runs.add(run)
-      }
+      const isSuperseded = generationOf(added) < generationOf(entry)
+      merge(entry, isSuperseded ? entryBelow(added, entry.replay?.keptBelow ?? 0) : added)
     }
   }
 
-  #getOrCreate({ partition, topicId }: SourceEntry): SourcePartitionMap {
+  /** A newer generation gets a new object, because a compaction may be writing the previous one. */
+  #getOrCreate(added: SourceEntry): SourcePartitionMap {
+    const { partition, replay, topicId } = added
     const name = sourceKey(topicId, partition)
     const known = this.#sources.get(name)
-    if (known !== undefined) return known
-    const entry = { topicId, partition, covered: EMPTY, targets: new Map() }
+    if (known !== undefined && generationOf(known) >= generationOf(added)) return known
+    const entry = { topicId, partition, ...replay === undefined ? {} : { replay }, covered: EMPTY, targets: new Map() }
+    if (known !== undefined) {
+      const targets = [...known.targets.values()].map((target) => ({ ...target, runs: target.runs.all }))
+      merge(entry, entryBelow({ ...known, targets }, replay?.keptBelow ?? 0))
+    }
     this.#sources.set(name, entry)
     return entry
   }

@@ -24,6 +24,12 @@ const sliceRun = (run: Run, first: number, last: number): Run =>
     ? { ...run, source: first, count: last - first + 1 }
     : exactRun(first, last - first + 1, run.target + first - run.source)
 
+/** The parts of these runs below a source offset. */
+export const runsBelow = (runs: ReadonlyArray<Run>, source: number): ReadonlyArray<Run> =>
+  runs.filter((run) => run.source < source).map((run) =>
+    sliceRun(run, run.source, Math.min(source, sourceEndOf(run)) - 1)
+  )
+
 const joins = (a: Run, b: Run): boolean =>
   !a.loose && !b.loose && sourceEndOf(a) === b.source && a.target + a.count === b.target
 

@@ -1,6 +1,6 @@
 /** Splits map records into pieces that fit in a batch and need little memory to read. Pure. */
 import type { RangeSet } from "../../util/offsetRanges.ts"
-import type { MapRecord } from "./record.ts"
+import type { MapGeneration, MapRecord } from "./record.ts"
 import type { Runs } from "./runs.ts"
 
 /** The maximum number of ranges or runs in one piece. */
@@ -12,6 +12,7 @@ interface Splittable {
   readonly sources: Iterable<{
     readonly topicId: string
     readonly partition: number
+    readonly replay?: MapGeneration | undefined
     readonly covered: RangeSet
     readonly targets: ReadonlyMap<
       unknown,
@@ -22,9 +23,10 @@ interface Splittable {
 
 /** Yields a snapshot of the map as small map records, lazily. */
 export function* snapshotRecords({ clusterId, sources }: Splittable): Generator<MapRecord> {
-  for (const { covered, partition, targets, topicId } of sources) {
+  for (const { covered, partition, replay, targets, topicId } of sources) {
+    const source = { topicId, partition, ...replay === undefined ? {} : { replay } }
     for (let at = 0; at < covered.length; at += MAX_ITEMS) {
-      yield { clusterId, sources: [{ topicId, partition, covered: covered.slice(at, at + MAX_ITEMS), targets: [] }] }
+      yield { clusterId, sources: [{ ...source, covered: covered.slice(at, at + MAX_ITEMS), targets: [] }] }
     }
     for (const targetMap of targets.values()) {
       for (let at = 0; at < targetMap.runs.size; at += MAX_ITEMS) {
@@ -33,7 +35,7 @@ export function* snapshotRecords({ clusterId, sources }: Splittable): Generator<
           partition: targetMap.partition,
           runs: targetMap.runs.slice(at, at + MAX_ITEMS)
         }
-        yield { clusterId, sources: [{ topicId, partition, covered: [], targets: [part] }] }
+        yield { clusterId, sources: [{ ...source, covered: [], targets: [part] }] }
       }
     }
   }

@@ -5,6 +5,7 @@
 import { Effect } from "effect"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
+import { findReplay, keptBelow, type Replay } from "../commands/replays.ts"
 import type { ControlLog } from "../control/controlLog.ts"
 import { toPartitionCounts, toTopicLogs, reachableEnds, reachableStarts } from "../../admin/listOffsets.ts"
 import { firstOffsetToMirror } from "../topics/topicIds.ts"
@@ -15,10 +16,12 @@ import { hasNoRecords } from "../progress/emptyTail.ts"
 import { replacedBelow } from "../guards/targetRecreated.ts"
 import type { IsSharedTarget, FindSharedTargets } from "../sync/sharedTargets.ts"
 import { coverEmptyOffsets } from "./coveredOffsets.ts"
+import { applyReplays } from "./generations.ts"
 import { type FloorRule, FloorTracker } from "./lowerBounds.ts"
 import { topicIdOf } from "./laneRecords.ts"
 import {
   firstUncovered,
+  generationOf,
   targetMapOf,
   type TargetPartitionMap,
   type SourcePartitionMap,
@@ -96,6 +99,7 @@ const UNMAPPED =
   "records were mirrored without the offset map, so their target offsets are unknown. Group sync resumes once every process of the flow has started with the map (offset.map.enabled, and WRITE on its topic)"
 const TARGET_RECREATED =
   "the target partition ends before the offsets that were mirrored to it: it was recreated or truncated"
+const UNKNOWN_REPLAY = "the offset map has a replay of the partition that the control topic does not list"
 const MIXED_SOURCES = "the target partition holds records of several source partitions"
 
 /**
@@ -186,6 +190,7 @@ export class Translator {
       if (rule === "samples") yield* this.#sampleEndOffsets(topics(), source)
       this.#unmappedBelow = unmappedBelow(yield* controlLog.read, rule === "order" ? "consumer" : "share")
       const complete = yield* offsets.read
+      applyReplays(offsets.map, controlLog.cached())
       if (complete && transactional) { for (const [name, end] of this.#ends) this.#floors.stable(name, end) }
       this.#starts = (yield* reachableStarts(source, topics())).found
       this.#targetStarts = (yield* reachableStarts(target, toTopicLogs(counts))).found
@@ -309,6 +314,19 @@ export class Translator {
       firstUncovered(covered, position - 1) === position - 1
   }
 
+  /**
+   * Whether a consumer may need copies from before a replay, whose offsets the map has dropped: the replay has not caught up
+   * with them, and the source may fail before it does. Or they precede the replay in a recreated target topic.
+   */
+  #needsEarlierCopies(topic: MirroredTopic, replay: Replay, position: number): boolean {
+    const { from, partition, start, to } = replay
+    if (start === null) return true
+    if (start.targetOffset === 0) return false
+    const mappedEnd = (this.#sourceMap(topic, partition)?.covered.at(-1)?.last ?? -1) + 1
+    const logStart = this.#starts.get(partitionName(topic.source, partition)) ?? 0
+    return Math.max(mappedEnd, logStart, from) < to || (position < from && keptBelow(replay) < from)
+  }
+
   #translate(
     topic: MirroredTopic,
     partition: number,
@@ -322,6 +340,13 @@ export class Translator {
     if (targetMap !== null && this.#origins.get(name)?.mixed === true) return unknown(MIXED_SOURCES)
     // An offset below the target's log start would be out of range, and auto.offset.reset would apply.
     const start = this.#targetStarts.get(name) ?? 0
+    const replay = findReplay(this.#options.controlLog.cached(), {
+      topic: topic.source,
+      topicId: topic.sourceId,
+      partition
+    })
+    if (generationOf(this.#sourceMap(topic, partition)) > (replay?.generation ?? 0)) return unknown(UNKNOWN_REPLAY)
+    if (replay !== null && this.#needsEarlierCopies(topic, replay, position)) return { kind: "about", offset: start }
     const open = this.#firstUnmapped(topic, partition, position)
     const unknownBelow = this.#unknownBelow(topic, partition)
     if (open < unknownBelow) return unknownBelow === Infinity ? unknown(UNMAPPED) : { kind: "about", offset: start }

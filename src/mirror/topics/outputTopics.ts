@@ -81,7 +81,7 @@ export class OutputTopics {
     if (!this.#lost.has(topic)) {
       log(
         "warn",
-        `topic ${topic} or some of its partitions no longer exist on the target. They will be recreated, but their records are not mirrored again`
+        `topic ${topic} or some of its partitions no longer exist on the target. They will be recreated, but only onceover replay mirrors their records again`
       )
     }
     this.#lost.add(topic)

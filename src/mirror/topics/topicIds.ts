@@ -9,6 +9,7 @@
 import type { ControlSettings } from "../../config/controlSettings.ts"
 import { ZERO_UUID } from "../../wire/protocol/schema.ts"
 import { wasRecreated, isTopicId } from "../../wire/topicId.ts"
+import { findReplay } from "../commands/replays.ts"
 import {
   type ControlRecords,
   type ControlRecord,
@@ -34,13 +35,16 @@ export const isCreatedByFlow = (
 
 /**
  * The first offset of a partition that the flow must mirror, if the log still has it. Null if unknown. `offsetReset`
- * applies if no start offset is stored: an older release first saw the topic, or the brokers have no topic ids.
+ * applies if no start offset is stored: an older release first saw the topic, or the brokers have no topic ids. A replay
+ * replaces both.
  */
 export const firstOffsetToMirror = (
   records: ControlRecords,
   offsetReset: string,
-  { partition, topicId }: { readonly topicId: string; readonly partition: number }
+  { partition, topic = "", topicId }: { readonly topic?: string; readonly topicId: string; readonly partition: number }
 ): number | null => {
+  const replay = findReplay(records, { topic, topicId, partition })
+  if (replay !== null && replay.start !== null) return replay.from
   const start = StartPositionRecord.get(records, [topicId]) ?? offsetReset
   if (typeof start === "string") return start === "earliest" ? 0 : null
   // A partition that was added later starts at its first record.

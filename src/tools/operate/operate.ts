@@ -3,13 +3,18 @@ import type { Effect } from "effect"
 import type { ResolvedConfig } from "../../config/types.ts"
 import type { CommandError } from "../../mirror/commands/sender.ts"
 import { type PauseReport, setPaused } from "./pause.ts"
+import { type ReplayReport, type ReplayRequest, replayTopic } from "./replay.ts"
 import { retireFlow, type RetireReport, type RetireRequest } from "./retire.ts"
 import type { Selection } from "./selection.ts"
 import { skipRecord, type SkipReport, type SkipRequest } from "./skip.ts"
 
-export type OperateRequest = (Selection & { readonly command: "pause" | "resume" }) | SkipRequest | RetireRequest
+export type OperateRequest =
+  | (Selection & { readonly command: "pause" | "resume" })
+  | SkipRequest
+  | ReplayRequest
+  | RetireRequest
 
-export type OperateReport = PauseReport | SkipReport | RetireReport
+export type OperateReport = PauseReport | SkipReport | ReplayReport | RetireReport
 
 export const operate = (
   config: ResolvedConfig,
@@ -21,6 +26,8 @@ export const operate = (
       return setPaused(config, request.command, request)
     case "skip":
       return skipRecord(config, request)
+    case "replay":
+      return replayTopic(config, request)
     case "retire":
       return retireFlow(config, request)
   }

@@ -16,6 +16,8 @@ export const selectFlows = (config: ResolvedConfig, name: string | null): Readon
   return enabled.length === 0 ? config.flows : enabled
 }
 
+export const refuse = (reason: string): CommandError => new CommandError({ what: `nothing was changed: ${reason}` })
+
 export const unknownTopicError = (flows: ReadonlyArray<ResolvedFlow>, topic: string): CommandError =>
   new CommandError({
     what: `nothing was changed: ${

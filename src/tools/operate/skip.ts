@@ -4,7 +4,8 @@ import { readGroupProgress } from "../../admin/groupProgress.ts"
 import { endOffsets, logStartOffset } from "../../admin/listOffsets.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { readCommands } from "../../mirror/commands/flowCommands.ts"
-import { CommandError, openSender, type SendResult } from "../../mirror/commands/sender.ts"
+import { findReplay } from "../../mirror/commands/replays.ts"
+import { type CommandError, openSender, type SendResult } from "../../mirror/commands/sender.ts"
 import { connectFlow, type FlowClusters } from "../../mirror/connect.ts"
 import { SkipRecord } from "../../mirror/control/records.ts"
 import { readFlowLedger } from "../../mirror/ledger/otherFlows.ts"
@@ -14,7 +15,7 @@ import { ledgerViewOf } from "../../txn/ledger/positions.ts"
 import { contains } from "../../util/offsetRanges.ts"
 import { pluralize } from "../../util/plural.ts"
 import { partitionName } from "../../wire/partitionName.ts"
-import { inFlow, selectFlows, unknownTopicError } from "./selection.ts"
+import { inFlow, refuse, selectFlows, unknownTopicError } from "./selection.ts"
 
 export interface SkipRequest {
   readonly command: "skip"
@@ -27,8 +28,6 @@ export interface SkipRequest {
 export interface SkipReport extends Omit<SkipRequest, "flow"> {
   readonly flows: ReadonlyArray<SendResult & { readonly flow: string }>
 }
-
-const refuse = (reason: string): CommandError => new CommandError({ what: `nothing was changed: ${reason}` })
 
 const assertInLog = Effect.fnUntraced(
   function*({ source }: FlowClusters, mirrored: MirroredTopic, { offset, partition, topic }: SkipRequest) {
@@ -74,9 +73,11 @@ const planSkip = Effect.fnUntraced(function*(config: ResolvedConfig, flow: Resol
   const isRepeated = contains(readCommands(sender.records).skippedIn({ topic, topicId, partition }), offset)
   if (!isRepeated) yield* assertInLog(clusters, mirrored, request)
   yield* sender.assertSupported
+  const replay = findReplay(sender.records, { topic, topicId, partition })
+  const willBeReplayed = replay?.start === null && offset >= replay.from
   return [{
     flow,
-    isTooLate: !isRepeated && (yield* isProcessed(flow, clusters, mirrored, request)),
+    isTooLate: !isRepeated && !willBeReplayed && (yield* isProcessed(flow, clusters, mirrored, request)),
     send: sender.send([SkipRecord.make([topic, topicId, String(partition), String(offset)], true)])
   }]
 })

@@ -9,6 +9,7 @@ import type { ControlLog } from "../../mirror/control/controlLog.ts"
 import { type ControlRecords, SourceEndRecord, TargetNamesRecord } from "../../mirror/control/records.ts"
 import { lastPeriod } from "../../mirror/guards/targetNameHistory.ts"
 import { mirroredEndOffset, readFlowLedger } from "../../mirror/ledger/otherFlows.ts"
+import { applyReplays } from "../../mirror/offsets/generations.ts"
 import { topicIdOf } from "../../mirror/offsets/laneRecords.ts"
 import { OffsetMap } from "../../mirror/offsets/offsetMap.ts"
 import { offsetsTopicName, openOffsetsTopic } from "../../mirror/offsets/offsetsTopic.ts"
@@ -90,6 +91,7 @@ export const readRecoveryPoints = (
     for (const { clusterId } of topics) {
       if (clusterId !== null && !maps.has(clusterId)) maps.set(clusterId, yield* readOffsetMap(target, flow, clusterId))
     }
+    for (const map of maps.values()) applyReplays(map, controlLog.cached())
     const ledger = yield* readFlowLedger(target, flow.name)
     const tails = ledger === null || ledger === "none" ? [] : ledger
     const mapped = Map.groupBy([...maps.values()].flatMap((map) => [...map.sources]), ({ topicId }) => topicId)

@@ -14,7 +14,14 @@ import { findStaleKeys } from "./lastValues.ts"
 import { alignRanges } from "./locate.ts"
 import type { MatchResult } from "./match.ts"
 import { dropOutOfOrder } from "./outOfOrder.ts"
-import type { Comparison, RangePair, SourceGroup, SourceRange, TargetRange } from "./ranges.ts"
+import {
+  type Comparison,
+  type RangePair,
+  type SourceGroup,
+  type SourceRange,
+  type TargetRange,
+  trimToReplay
+} from "./ranges.ts"
 import { type Difference, type DivertedRecord, emptyReport, LISTED, type VerifiedPartition } from "./report.ts"
 
 /** The records of one source partition that transforms did not pass on, or that an operator skipped. */
@@ -188,6 +195,7 @@ const sumOf = <T>(items: Iterable<T>, count: (item: T) => number): number =>
 const PARTIAL = "too many records differ to examine them all: the counts cover only some of them"
 const SAMPLED = "compaction has removed too many records to examine them all: the last value of every key was " +
   "compared, but only a sample of the older records"
+const PENDING_REPLAY = "a replay of the partition has not started yet: run the flow, and verify again"
 const UNMARKED = "the file has other writers to this partition and no header identifies their records, " +
   "so foreign records cannot be detected"
 
@@ -224,8 +232,7 @@ const compareTarget = (comparison: Comparison, task: TargetTask): Effect.Effect<
     )
     const { beforeTargetStart, pair } = yield* alignRanges(
       comparison,
-      ranges,
-      existing ?? emptyTarget(topic, partition)
+      ...trimToReplay(ranges, existing ?? emptyTarget(topic, partition))
     )
     const { sources, target } = pair
     const isReusable = known !== null && target.hashing.timestamps &&
@@ -246,7 +253,9 @@ const compareTarget = (comparison: Comparison, task: TargetTask): Effect.Effect<
     const stale = compacted && !isIdentical ? yield* findStaleKeys(comparison, pair) : { count: 0, listed: [] }
     const diverted = yield* listDiverted(comparison, partition, skipped, found.deadLettered)
     const caveat = found.lost.length === 0 ? null : (yield* comparison.deadLetters).caveat
-    const problem = [...skipped.values()].find(({ fatal }) => fatal !== null)?.fatal ?? null
+    const problem = sources.some(({ replay }) => replay?.start === null)
+      ? PENDING_REPLAY
+      : [...skipped.values()].find(({ fatal }) => fatal !== null)?.fatal ?? null
     const differences = countDifferences(found)
 
     const report = emptyReport(sources, topic, partition)

@@ -218,8 +218,10 @@ const align = (search: Search, original: SourceRange, whole: TargetRange): Effec
   Effect.gen(function*() {
     const endsEarly = search.comparison.endsEarly && original.to < original.optionalTo
     if (endsEarly && original.from >= original.to) return compareNothing(original, whole)
-    const aligned = (yield* alignToTargetStart(search, original, whole)) ??
-      (yield* alignToSourceStart(search, original, whole))
+    const aligned = original.isAligned === true ?
+      { source: original, target: whole } :
+      (yield* alignToTargetStart(search, original, whole)) ??
+        (yield* alignToSourceStart(search, original, whole))
     const { source, target } = aligned
     if (!endsEarly || source.from >= source.to) return aligned
     const probes = yield* readLast(search, source.from, source.to)

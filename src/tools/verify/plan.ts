@@ -6,6 +6,7 @@ import { ProtocolError } from "../../wire/protocol/bytes.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { intersect, size } from "../../util/offsetRanges.ts"
 import { type FlowCommands, readCommands } from "../../mirror/commands/flowCommands.ts"
+import { findReplay } from "../../mirror/commands/replays.ts"
 import type { ControlRecords } from "../../mirror/control/records.ts"
 import { describeTopicConfigs } from "../../admin/describeConfigs.ts"
 import { endOffsets, offsetsAtTime, startOffsets } from "../../admin/listOffsets.ts"
@@ -116,6 +117,7 @@ const planSource = (request: PlanRequest, topic: MirroredTopic, partition: numbe
     acceptsMissingStart: !facts.bounds.isProgressUnknown &&
       (flow.onTargetRecreated === "continue" || flow.onTargetRenamed === "continue"),
     recreated,
+    replay: findReplay(request.controlRecords, { topic: topic.source, topicId: topic.sourceId, partition }),
     compacted: facts.isCompacted(topic.source),
     targetTopic: topic.target,
     chain: setsProvenance ? withProvenance(chain, clusters, () => {}) : chain,

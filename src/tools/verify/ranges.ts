@@ -1,6 +1,7 @@
 /** The offset ranges that `verify` compares, and the context of one flow's comparison. */
 import type { Effect } from "effect"
 import type { PartitionRange, RangeReadOptions } from "../../group/fetch/rangeReader.ts"
+import type { Replay } from "../../mirror/commands/replays.ts"
 import type { TransformChain } from "../../mirror/transforms/chain.ts"
 import type { TransformOutcome } from "../../mirror/transforms/transform.ts"
 import type { RangeSet } from "../../util/offsetRanges.ts"
@@ -42,6 +43,10 @@ export interface SourceRange extends PartitionRange {
   readonly acceptsMissingStart: boolean
   /** The target topic also holds records of a deleted source topic with this name (on.topic.recreated). */
   readonly recreated: boolean
+  /** The partition's latest replay. */
+  readonly replay?: Replay | null
+  /** `from` and the start of the target range are known to correspond. */
+  readonly isAligned?: boolean
   readonly compacted: boolean
   /** The target topic before transforms are applied. */
   readonly targetTopic: string
@@ -66,6 +71,28 @@ export const trimToFlowStart = (range: SourceRange): SourceRange => {
 export interface TargetRange extends PartitionRange {
   readonly hashing: HashOptions
   readonly compacted: boolean
+}
+
+/** Limits both sides to the copies that the latest replay has written. That needs a target partition with a single source. */
+export const trimToReplay = (
+  sources: ReadonlyArray<SourceRange>,
+  target: TargetRange
+): readonly [ReadonlyArray<SourceRange>, TargetRange] => {
+  const [source] = sources
+  const start = source?.replay?.start
+  if (source === undefined || sources.length > 1 || start?.targetId !== target.topicId) return [sources, target]
+  const first = source.replay?.from ?? 0
+  const note =
+    `replayed from source offset ${first} to target offset ${start.targetOffset}: earlier records are not compared`
+  return [[{
+    ...source,
+    from: Math.min(Math.max(source.from, first), source.to),
+    logStart: Math.min(Math.max(source.logStart, first), source.to),
+    flowStart: first,
+    recreated: false,
+    isAligned: source.from <= first && target.from <= start.targetOffset,
+    notes: first === 0 && start.targetOffset === 0 ? source.notes : [...source.notes, note]
+  }], { ...target, from: Math.min(Math.max(target.from, start.targetOffset), target.to) }]
 }
 
 /**

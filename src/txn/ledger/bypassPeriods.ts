@@ -17,7 +17,7 @@ import { EMPTY, type RangeSet, size, subtract } from "../../util/offsetRanges.ts
 import type { BindingStopped } from "../bindingErrors.ts"
 import type { Producer } from "../producer/producer.ts"
 import { ledgerBatches } from "./batches.ts"
-import { type LedgerEntry, type BypassEntry, slotKey } from "./entry.ts"
+import { type LedgerEntry, type BypassEntry, inGeneration, slotKey } from "./entry.ts"
 import type { SourcePartition } from "./positions.ts"
 import { readAllToEnd, type LedgerReader } from "./reader.ts"
 import { claimsOf } from "./rules.ts"
@@ -82,8 +82,9 @@ export const writeDone = (
   slots: ReadonlyArray<SlotDone>
 ): Effect.Effect<string | null> =>
   Effect.gen(function*() {
-    for (const { partition } of ledger.readers.toReversed()) {
+    for (const { partition, slotGeneration } of ledger.readers.toReversed()) {
       const here = slots.filter(({ slot }) => partitionOfSlot(slotKey(slot), ledger.readers.length) === partition)
+        .map(({ done, slot }) => ({ slot: inGeneration(slot, slotGeneration(slotKey(slot))), done }))
       if (here.length === 0) continue
       const entry = { kind: "snapshot", decidedBelow: 0, slots: here } as const
       const problem = yield* writeEntries(producer, ledger.topic.name, partition, [entry])

@@ -3,17 +3,20 @@
  * format version and a test pins the bytes. An unknown entry is an error and is never skipped, because a skipped DONE entry
  * would cause duplicates.
  *
- *   entry    := version(1 byte: 1) kind(1 byte: 1 DONE, 2 SNAPSHOT, 3 AWAY, 4 BACK, 5 MEMBER) body
+ *   entry    := version(1 byte: 1 or 2) kind(1 byte: 1 DONE, 2 SNAPSHOT, 3 AWAY, 4 BACK, 5 MEMBER, 6 REPLAY) body
  *   DONE     := transactionVersion(1 byte: 1 or 2) text(transactional id) slot ranges count { target }
  *   SNAPSHOT := number(decided below) count { slot ranges }
  *   AWAY     := text(binding) count { slot ranges }
  *   BACK     := number(offset of the AWAY that it ends)
  *   MEMBER   := text(member id)
- *   slot     := text(cluster id) topic number(partition)
+ *   REPLAY   := count { slot ranges }
+ *   slot     := text(cluster id) topic number(partition) [version 2: number(generation)]
  *   topic    := 0 uuid(16 bytes) | 1 text
  *   ranges   := count { number(first - end of the previous range) number(last - first) }
  *   target   := text(topic) number(partition) number(base offset + 1, 0: unknown) number(first source offset + 1, 0: unknown)
  *   text     := count bytes (UTF-8);  count, number := unsigned varint, 7 bits per byte, low bits first, below 2^53
+ *
+ * Only an entry that names a replayed slot has version 2, so older releases can read the ledger of a flow that never replays.
  */
 import { ByteReader, ByteWriter, ProtocolError } from "../../wire/protocol/bytes.ts"
 import type { OffsetRange, RangeSet } from "../../util/offsetRanges.ts"
@@ -24,10 +27,14 @@ export interface Slot {
   /** 22 characters of base64url, or the topic name if the source brokers have no topic ids. */
   readonly topicId: string
   readonly partition: number
+  /** Each replay raises it (rule R16). Absent: 0. */
+  readonly generation?: number
 }
 
-/** Identifies a source partition in the ledger's maps: "cluster id/topic id/partition". */
+/** Identifies a source partition in the ledger's maps, in every generation: "cluster id/topic id/partition". */
 export const slotKey = (slot: Slot): string => `${slot.clusterId}/${slot.topicId}/${slot.partition}`
+
+export const inGeneration = (slot: Slot, generation: number): Slot => generation === 0 ? slot : { ...slot, generation }
 
 /** The position of an output batch on the target. */
 export interface Target {
@@ -81,11 +88,18 @@ export interface MemberEntry {
   readonly id: string
 }
 
-export type BypassEntry = AwayEntry | BackEntry | MemberEntry
-export type LedgerEntry = DoneEntry | SnapshotEntry | BypassEntry
+/** Begins a new generation of these slots, in which only `done` counts as mirrored. */
+export interface ReplayEntry {
+  readonly kind: "replay"
+  readonly slots: ReadonlyArray<{ readonly slot: Slot; readonly done: RangeSet }>
+}
 
-const VERSION = 1
-const KINDS = { done: 1, snapshot: 2, away: 3, back: 4, member: 5 } as const
+export type BypassEntry = AwayEntry | BackEntry | MemberEntry
+export type LedgerEntry = DoneEntry | SnapshotEntry | BypassEntry | ReplayEntry
+
+type Version = 1 | 2
+const NEWEST_VERSION = 2
+const KINDS = { done: 1, snapshot: 2, away: 3, back: 4, member: 5, replay: 6 } as const
 const TOPIC_ID = 0
 const TOPIC_NAME = 1
 const UUID = /^[A-Za-z0-9_-]{22}$/
@@ -116,10 +130,11 @@ export const writeTopicId = (out: ByteWriter, topicId: string): void => {
   }
 }
 
-const writeSlot = (out: ByteWriter, slot: Slot): void => {
+const writeSlot = (out: ByteWriter, slot: Slot, version: Version): void => {
   writeText(out, slot.clusterId)
   writeTopicId(out, slot.topicId)
   writeNumber(out, slot.partition)
+  if (version === 2) writeNumber(out, slot.generation ?? 0)
 }
 
 export const writeRanges = (out: ByteWriter, ranges: RangeSet): void => {
@@ -132,10 +147,10 @@ export const writeRanges = (out: ByteWriter, ranges: RangeSet): void => {
   }
 }
 
-const writeDone = (out: ByteWriter, entry: DoneEntry): void => {
+const writeDone = (out: ByteWriter, entry: DoneEntry, version: Version): void => {
   out.int8(entry.transactionVersion)
   writeText(out, entry.transactionalId)
-  writeSlot(out, entry.slot)
+  writeSlot(out, entry.slot, version)
   writeRanges(out, entry.ranges)
   writeNumber(out, entry.targets.length)
   for (const target of entry.targets) {
@@ -146,24 +161,26 @@ const writeDone = (out: ByteWriter, entry: DoneEntry): void => {
   }
 }
 
-const writeSlots = (out: ByteWriter, slots: SnapshotEntry["slots"]): void => {
+const writeSlots = (out: ByteWriter, slots: SnapshotEntry["slots"], version: Version): void => {
   writeNumber(out, slots.length)
   for (const { done, slot } of slots) {
-    writeSlot(out, slot)
+    writeSlot(out, slot, version)
     writeRanges(out, done)
   }
 }
 
-const writeBody = (out: ByteWriter, entry: LedgerEntry): void => {
+const writeBody = (out: ByteWriter, entry: LedgerEntry, version: Version): void => {
   switch (entry.kind) {
     case "done":
-      return writeDone(out, entry)
+      return writeDone(out, entry, version)
     case "snapshot":
       writeNumber(out, entry.decidedBelow)
-      return writeSlots(out, entry.slots)
+      return writeSlots(out, entry.slots, version)
     case "away":
       writeText(out, entry.binding)
-      return writeSlots(out, entry.slots)
+      return writeSlots(out, entry.slots, version)
+    case "replay":
+      return writeSlots(out, entry.slots, version)
     case "back":
       return writeNumber(out, entry.after)
     case "member":
@@ -171,12 +188,18 @@ const writeBody = (out: ByteWriter, entry: LedgerEntry): void => {
   }
 }
 
+const isReplayed = ({ slot }: { readonly slot: Slot }): boolean => (slot.generation ?? 0) > 0
+
+const versionOf = (entry: LedgerEntry): Version =>
+  (entry.kind === "done" ? isReplayed(entry) : "slots" in entry && entry.slots.some(isReplayed)) ? 2 : 1
+
 /** Throws ProtocolError if a number is negative or not a safe integer. */
 export const encodeEntry = (entry: LedgerEntry): Buffer => {
   const out = new ByteWriter()
-  out.int8(VERSION)
+  const version = versionOf(entry)
+  out.int8(version)
   out.int8(KINDS[entry.kind])
-  writeBody(out, entry)
+  writeBody(out, entry, version)
   return Buffer.concat(out.chunks())
 }
 
@@ -214,10 +237,11 @@ export const readTopicId = (reader: ByteReader): string => {
   return kind === TOPIC_ID ? reader.uuid() : readText(reader)
 }
 
-const readSlot = (reader: ByteReader): Slot => {
+const readSlot = (reader: ByteReader, version: Version): Slot => {
   const clusterId = readText(reader)
   const topicId = readTopicId(reader)
-  return { clusterId, topicId, partition: readNumber(reader) }
+  const slot = { clusterId, topicId, partition: readNumber(reader) }
+  return version === 2 ? inGeneration(slot, readNumber(reader)) : slot
 }
 
 export const readRanges = (reader: ByteReader): RangeSet => {
@@ -237,7 +261,7 @@ export const readRanges = (reader: ByteReader): RangeSet => {
   return ranges
 }
 
-const readDone = (reader: ByteReader): DoneEntry => {
+const readDone = (reader: ByteReader, format: Version): DoneEntry => {
   const version = reader.int8()
   if (version !== 1 && version !== 2) {
     throw new ProtocolError({
@@ -245,7 +269,7 @@ const readDone = (reader: ByteReader): DoneEntry => {
     })
   }
   const transactionalId = readText(reader)
-  const slot = readSlot(reader)
+  const slot = readSlot(reader, format)
   const ranges = readRanges(reader)
   const count = readCount(reader, 4)
   const targets: Array<Target> = []
@@ -260,22 +284,24 @@ const readDone = (reader: ByteReader): DoneEntry => {
   return { kind: "done", slot, ranges, transactionalId, transactionVersion: version, targets }
 }
 
-const readSlots = (reader: ByteReader): SnapshotEntry["slots"] => {
+const readSlots = (reader: ByteReader, version: Version): SnapshotEntry["slots"] => {
   const count = readCount(reader, 4)
   const slots: Array<{ slot: Slot; done: RangeSet }> = []
-  for (let i = 0; i < count; i++) slots.push({ slot: readSlot(reader), done: readRanges(reader) })
+  for (let i = 0; i < count; i++) slots.push({ slot: readSlot(reader, version), done: readRanges(reader) })
   return slots
 }
 
 /** Returns null for an unknown kind. */
-const readBody = (kind: number, reader: ByteReader): LedgerEntry | null => {
+const readBody = (kind: number, reader: ByteReader, version: Version): LedgerEntry | null => {
   switch (kind) {
     case KINDS.done:
-      return readDone(reader)
+      return readDone(reader, version)
     case KINDS.snapshot:
-      return { kind: "snapshot", decidedBelow: readNumber(reader), slots: readSlots(reader) }
+      return { kind: "snapshot", decidedBelow: readNumber(reader), slots: readSlots(reader, version) }
     case KINDS.away:
-      return { kind: "away", binding: readText(reader), slots: readSlots(reader) }
+      return { kind: "away", binding: readText(reader), slots: readSlots(reader, version) }
+    case KINDS.replay:
+      return version === 2 ? { kind: "replay", slots: readSlots(reader, version) } : null
     case KINDS.back:
       return { kind: "back", after: readNumber(reader) }
     case KINDS.member:
@@ -285,19 +311,19 @@ const readBody = (kind: number, reader: ByteReader): LedgerEntry | null => {
   }
 }
 
-/** Throws ProtocolError if the bytes are not an entry in this format version. */
+/** Throws ProtocolError if the bytes are not an entry in a known format version. */
 export const decodeEntry = (bytes: Buffer): LedgerEntry => {
   const reader = new ByteReader(bytes)
   const version = reader.int8()
-  if (version !== VERSION) {
+  if (version !== 1 && version !== 2) {
     throw new ProtocolError({
-      what: version > VERSION
-        ? `a ledger entry has format ${version}, but this release reads format ${VERSION}: a newer onceover wrote it, so this one must be upgraded`
+      what: version > NEWEST_VERSION
+        ? `a ledger entry has format ${version}, but this release reads formats up to ${NEWEST_VERSION}: a newer onceover wrote it, so this one must be upgraded`
         : `a record of the ledger topic is not a ledger entry (it begins with ${version}): only onceover may write there`
     })
   }
   const kind = reader.int8()
-  const entry = readBody(kind, reader)
+  const entry = readBody(kind, reader, version)
   if (entry === null) throw new ProtocolError({ what: `a ledger entry is of the unknown kind ${kind}` })
   if (reader.remaining > 0) throw new ProtocolError({ what: `${reader.remaining} bytes follow a ledger entry` })
   return entry

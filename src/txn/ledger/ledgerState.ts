@@ -7,7 +7,7 @@
  *    version 2 it must have a higher epoch, because every EndTxn, fencing and timeout bumps the epoch before the marker is
  *    written. Under version 1 an equal epoch also matches. So a delayed duplicate of an old marker cannot decide a newer entry,
  *    except under version 1, where it is indistinguishable (KIP-890).
- * 2. Done offsets are never removed. A snapshot is merged into them.
+ * 2. Done offsets are never removed. A snapshot is merged into them. Only a slot's newest generation is kept (R16).
  * 3. Every batch before `next` has been applied.
  */
 import { type ProducerId, ProtocolError } from "../../wire/protocol/bytes.ts"
@@ -97,6 +97,8 @@ export class LedgerState {
     }
   >()
   #sinceSnapshot = { entries: 0, bytes: 0 }
+  readonly #generations = new Map<string, number>()
+  #generationSum = 0
 
   /** True if the log was read from offset 0, so an entry that is absent was never written. */
   readonly isComplete: boolean
@@ -154,6 +156,14 @@ export class LedgerState {
   /** Whether the ledger records any source offset as mirrored. */
   get hasDoneOffsets(): boolean {
     return this.#done.size > 0
+  }
+  /** The generations of the replayed source partitions. */
+  get generations(): ReadonlyMap<string, number> {
+    return this.#generations
+  }
+  /** Grows with every replay. */
+  get generationSum(): number {
+    return this.#generationSum
   }
   /** Returns an immutable copy. The cost is linear in the number of done ranges. */
   get snapshotContent(): SnapshotContent {
@@ -215,6 +225,10 @@ export class LedgerState {
         this.#sinceSnapshot = { entries: 0, bytes: 0 }
         continue
       }
+      if (entry.kind === "replay") {
+        this.#beginGenerations(entry.slots)
+        continue
+      }
       if (entry.kind !== "done") {
         this.#trackBypass(offset, entry)
         continue
@@ -259,8 +273,24 @@ export class LedgerState {
 
   #add(key: string, slot: Slot, ranges: RangeSet): void {
     let known = this.#done.get(key)
-    if (known === undefined) this.#done.set(key, known = { slot, done: new MutableRangeSet() })
+    const generation = slot.generation ?? 0
+    const rise = generation - (known?.slot.generation ?? 0)
+    if (rise < 0) return
+    if (known === undefined || rise > 0) this.#done.set(key, known = { slot, done: new MutableRangeSet() })
+    if (rise > 0) this.#generations.set(key, generation)
+    this.#generationSum += rise
     known.done.addAll(ranges)
+  }
+
+  /** A replay rewinds the group, so its progress from before a bypass period (R13) no longer applies to these slots. */
+  #beginGenerations(slots: ReadonlyArray<SlotDone>): void {
+    const begun = new Set(
+      slots.filter(({ slot }) => (slot.generation ?? 0) > (this.#generations.get(slotKey(slot)) ?? 0))
+        .map(({ slot }) => slotKey(slot))
+    )
+    this.#merge(slots)
+    const away = this.#bypass
+    if (away !== null) this.#bypass = { ...away, slots: away.slots.filter(({ slot }) => !begun.has(slotKey(slot))) }
   }
 
   #applyMarker(producerId: ProducerId, epoch: number, commit: boolean): void {

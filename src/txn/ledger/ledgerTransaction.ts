@@ -22,7 +22,7 @@ import type { Outgoing, ProduceOutcome } from "../producer/produceState.ts"
 import type { TransactionalProducer } from "../producer/transactionalProducer.ts"
 import { entryRanges, type LedgerBatch, ledgerBatches } from "./batches.ts"
 import type { TrackedTransaction, MarkerCheck } from "./markerCheck.ts"
-import type { DoneEntry, Target } from "./entry.ts"
+import { type DoneEntry, inGeneration, slotKey, type Target } from "./entry.ts"
 import type { LedgerReader } from "./reader.ts"
 import { checkClaims, type Claim, claimsOf, type TransactionIdentity } from "./rules.ts"
 import type { UndecidedEntry } from "./ledgerState.ts"
@@ -288,10 +288,10 @@ export class LedgerTransaction {
     }))
     // Target offsets are listed only if there is a single source partition, because outputs do not name their source.
     const targets = claims.length === 1 ? all : []
-    return claims.flatMap(({ ranges, slot }) =>
+    return claims.flatMap(({ key, ranges, slot }) =>
       entryRanges(ranges).map((part, n): DoneEntry => ({
         kind: "done",
-        slot,
+        slot: inGeneration(slot, this.#lane.readerOf(key).slotGeneration(key)),
         ranges: part,
         transactionalId: this.#lane.producer.transactionalId,
         transactionVersion: this.#version,
@@ -324,13 +324,13 @@ export class LedgerTransaction {
     if (failed?.ok === false) return offsetMapProblem(failed.error)
     for (const [n, outcome] of outcomes.slice(0, batches.length).entries()) {
       if (!outcome.ok) return `its ledger entry could not be written: ${outcome.error.message}`
-      const slots = new Set(batches[n]?.entries.map(({ slot }) => slot))
+      const slots = new Set(batches[n]?.entries.map(({ slot }) => slotKey(slot)))
       // If the entry landed at an offset that was already read, the ledger topic was recreated or truncated, and the state
       // read from it is wrong.
       if (outcome.baseOffset >= 0 && outcome.baseOffset < next) {
         return yield* ledgerTruncated(`${this.#lane.worker.topic.name}-${reader.partition}`, outcome.baseOffset, next)
       }
-      const held = claims.filter(({ slot }) => slots.has(slot))
+      const held = claims.filter(({ key }) => slots.has(key))
       const entryOffset = outcome.baseOffset >= 0 ? outcome.baseOffset : yield* this.#find(reader)
       if (entryOffset === null) {
         return "its ledger entry is already decided: the coordinator or another producer aborted the transaction"

@@ -18,6 +18,8 @@ export interface PartitionLedgerState {
   readonly done: RangeSet
   /** The offsets in transactions that have no marker yet. */
   readonly undecided: ReadonlyArray<RangeSet>
+  /** The generation that `done` belongs to (R16). Absent: 0. */
+  readonly generation?: number
 }
 
 /**
@@ -51,7 +53,9 @@ export interface LedgerKnowledge {
 export const ledgerViewOf = (tails: ReadonlyArray<LedgerState>, sourceClusterId: string): LedgerKnowledge => ({
   of: (at) => {
     const { key, partition: tail } = slotIn(tails, sourceClusterId, at)
-    return { done: tail.done(key), undecided: tail.undecidedOf(key).map((entry) => entry.done.ranges) }
+    const state = { done: tail.done(key), undecided: tail.undecidedOf(key).map((entry) => entry.done.ranges) }
+    const generation = tail.generations.get(key)
+    return generation === undefined ? state : { ...state, generation }
   },
   isBypassed: () => (tails[0]?.away ?? null) !== null
 })

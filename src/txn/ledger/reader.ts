@@ -5,6 +5,7 @@
  * 1. If the next offset to read was pruned (R11), `tail()` is replaced by a state that starts at the log start offset, never at
  *    the end. `generation` then increases, and a transaction that was open at the time aborts.
  * 2. Retriable errors are retried indefinitely. Any other error (a missing ACL, a foreign record, a truncated log) fails every waiter.
+ * 3. So does a replay that begins after the first complete read (R16). A worker therefore knows one generation of each slot.
  */
 import { Effect, type Scope } from "effect"
 import type { BatchView } from "../../wire/batch/recordBatch.ts"
@@ -23,6 +24,8 @@ export interface LedgerReader {
   readonly tail: () => LedgerState
   /** Increases each time the reader restarts from the log start offset with a new state. It is 0 until the first state exists. */
   readonly generation: () => number
+  /** The generation of a source partition (R16), for the entries that this worker writes. Valid once `tail()` has been ready. */
+  readonly slotGeneration: (key: string) => number
   /** Waits until the predicate holds, testing it after each fetch. Fails if the reader fails. */
   readonly until: (test: (tail: LedgerState) => boolean) => Effect.Effect<void, BindingStopped>
   /** Fetches the current high watermark and waits until the reader has reached it. */
@@ -57,6 +60,8 @@ class Reader implements LedgerReader {
   #tail = new LedgerState(0)
   #generation = 0
   #failure: BindingStopped | null = null
+  /** The slots' generations when the state was first ready. */
+  #pinned: Pick<LedgerState, "generations" | "generationSum"> | null = null
 
   constructor(options: ReaderOptions) {
     this.#options = options
@@ -68,6 +73,7 @@ class Reader implements LedgerReader {
   }
   readonly tail = (): LedgerState => this.#tail
   readonly generation = (): number => this.#generation
+  readonly slotGeneration = (key: string): number => this.#pinned?.generations.get(key) ?? 0
   readonly wakeWaiters = (): void => this.#changed.notify()
 
   readonly until = Effect.fnUntraced(
@@ -125,6 +131,7 @@ class Reader implements LedgerReader {
       tail.setReadyOffset(yield* this.#withRetries("the end offset of", this.log.end))
       this.#tail = tail
       this.#generation++
+      this.#checkGenerations(tail)
       this.#changed.notify()
     })
   }
@@ -139,14 +146,24 @@ class Reader implements LedgerReader {
         tail.updateLastStable(read.lastStable)
         yield* this.#apply(tail, read.batches)
         this.#changed.notify()
+        if (this.#failure !== null) return yield* this.#failure
       }
     })
+  }
+
+  /** Sets the failure in the same tick as the state changes, so that no waiter acts on the new generation. */
+  #checkGenerations({ generations, generationSum, ready }: LedgerState): void {
+    if (ready) this.#pinned ??= { generations: new Map(generations), generationSum }
+    if (generationSum > (this.#pinned?.generationSum ?? Infinity)) {
+      this.#failure = stopped(`a replay has begun since this process opened ${this.#options.topic}`)
+    }
   }
 
   #apply(tail: LedgerState, batches: ReadonlyArray<BatchView>): Effect.Effect<void, BindingStopped> {
     return Effect.try({
       try: () => {
         for (const view of batches) tail.feed(readBatch(view))
+        this.#checkGenerations(tail)
       },
       catch: (cause) =>
         stopped(

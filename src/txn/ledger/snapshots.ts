@@ -52,7 +52,8 @@ export const snapshotEntries = (facts: SnapshotContent): ReadonlyArray<SnapshotE
     ranges = 0
   }
   for (const { done, slot } of facts.slots) {
-    for (const part of entryRanges(done)) {
+    // A slot without done offsets is kept too, for its generation.
+    for (const part of done.length === 0 ? [done] : entryRanges(done)) {
       if (ranges + part.length > RANGES_PER_RECORD) flush()
       slots.push({ slot, done: part })
       ranges += part.length + 1

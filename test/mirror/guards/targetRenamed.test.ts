@@ -60,7 +60,7 @@ describe("renamed target topics", () => {
             said ?? "",
             /: orders \(east\.orders; now orders\), payments \(east\.payments; now payments\)\. /
           )
-          assert.match(said ?? "", /a new name and a new group\.id/)
+          assert.match(said ?? "", /run onceover replay with --from earliest/)
 
           world.append("orders", 0, "c")
           assert.deepStrictEqual(yield* ran(world, KEPT), [`Warn ${said}`, `failed: flow flow: ${said}`])

@@ -114,10 +114,10 @@ describe("ledger entries", () => {
 
   it("of a newer format are rejected with advice to upgrade", () => {
     const bytes = encodeEntry(DONE)
-    bytes[0] = 2
+    bytes[0] = 3
     assert.match(
       refused(bytes),
-      /format 2, but this release reads format 1: a newer onceover wrote it, so this one must be upgraded/
+      /format 3, but this release reads formats up to 2: a newer onceover wrote it, so this one must be upgraded/
     )
   })
 

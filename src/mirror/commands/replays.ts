@@ -1,0 +1,59 @@
+/**
+ * The replays of a flow, read from its control records. Pure. The command writes a ReplayRecord. A process then starts the
+ * replay (startReplays.ts) and adds a ReplayStartRecord.
+ */
+import type { SourcePartition } from "../../txn/ledger/positions.ts"
+import { isTopicId } from "../../wire/topicId.ts"
+import { type ControlRecords, ReplayRecord, ReplayStartRecord } from "../control/records.ts"
+
+type ValueOf<Kind extends { readonly get: (...args: never) => unknown }> = NonNullable<ReturnType<Kind["get"]>>
+
+type StoredRequest = ValueOf<typeof ReplayRecord>
+
+/** The latest replay of a source partition. */
+export interface Replay extends StoredRequest {
+  /** As in the ledger: the source topic's id, or its name if the brokers have no topic ids. */
+  readonly topicId: string
+  readonly partition: number
+  /** Null until a process has started the replay. */
+  readonly start: ValueOf<typeof ReplayStartRecord> | null
+}
+
+export const replayKey = ({ partition, topic, topicId }: SourcePartition): readonly [string, string] => [
+  isTopicId(topicId) ? topicId : topic,
+  String(partition)
+]
+
+export const replayStartKey = ({ generation, partition, topicId }: Replay): readonly [string, string, string] => [
+  topicId,
+  String(partition),
+  String(generation)
+]
+
+const toReplay = (
+  records: ControlRecords,
+  [topicId, partition]: readonly [string, string],
+  requested: StoredRequest
+): Replay => ({
+  ...requested,
+  topicId,
+  partition: Number(partition),
+  start: ReplayStartRecord.get(records, [topicId, partition, String(requested.generation)]) ?? null
+})
+
+export const findReplay = (records: ControlRecords, at: SourcePartition): Replay | null => {
+  const key = replayKey(at)
+  const requested = ReplayRecord.get(records, key)
+  return requested === undefined ? null : toReplay(records, key, requested)
+}
+
+export const listReplays = (records: ControlRecords): ReadonlyArray<Replay> =>
+  ReplayRecord.list(records).map(([key, requested]) => toReplay(records, key, requested))
+
+/** Whether the replay writes, or will write, to the target topic with this id. */
+export const writesTo = ({ start }: Replay, targetId: string | undefined): boolean =>
+  start === null || start.targetId === targetId
+
+/** Below this source offset, the copies from before the replay remain the newest. 0 if their target topic is gone. */
+export const keptBelow = ({ earlierTargetId, from, start }: Replay): number =>
+  earlierTargetId !== null && (start === null || start.targetId === earlierTargetId) ? from : 0

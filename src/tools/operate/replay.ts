@@ -1,0 +1,298 @@
+/**
+ * `onceover replay`: requests that a topic is mirrored again. The request is the command's only write, and the flow's processes
+ * carry it out (mirror/commands/startReplays.ts), so an interrupted command has either no effect or its full effect.
+ *
+ * A partition whose latest replay had the same `--from` and the same target topic is not replayed again, unless `--generation`
+ * names the next generation. So running any command line twice replays once.
+ */
+import { Effect } from "effect"
+import { readGroupProgress } from "../../admin/groupProgress.ts"
+import { endOffsets, offsetsAtTime, startOffsets, toPartitionCounts, toTopicLogs } from "../../admin/listOffsets.ts"
+import { startOf } from "../../config/flowStart.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { readCommands } from "../../mirror/commands/flowCommands.ts"
+import {
+  findReplay,
+  keptBelow,
+  type Replay,
+  replayKey,
+  replayStartKey,
+  writesTo
+} from "../../mirror/commands/replays.ts"
+import { CommandError, type CommandSender, openSender, type SendResult } from "../../mirror/commands/sender.ts"
+import { connectFlow, type FlowClusters } from "../../mirror/connect.ts"
+import {
+  type ControlRecord,
+  type ControlRecords,
+  ReplayRecord,
+  ReplayStartRecord,
+  SourceTopicRecord,
+  TargetNamesRecord
+} from "../../mirror/control/records.ts"
+import { replacedBelow } from "../../mirror/guards/targetRecreated.ts"
+import { readFlowLedger } from "../../mirror/ledger/otherFlows.ts"
+import { readTopicMapping } from "../../mirror/topics/readMapping.ts"
+import type { MirroredTopic } from "../../mirror/topics/selectTopics.ts"
+import { listStoredRoutes } from "../../mirror/topics/targetIds.ts"
+import { firstOffsetToMirror } from "../../mirror/topics/topicIds.ts"
+import { buildChain } from "../../mirror/transforms/build.ts"
+import { predictTargetTopic } from "../../mirror/transforms/routed.ts"
+import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
+import { ledgerViewOf, type SourcePartition, startPosition } from "../../txn/ledger/positions.ts"
+import { pluralize } from "../../util/plural.ts"
+import { partitionIndexes, partitionName, partitionNameOf } from "../../wire/partitionName.ts"
+import { nowMs } from "../../wire/retry.ts"
+import type { Bound } from "../verify/options.ts"
+import { inFlow, refuse, selectFlows, unknownTopicError } from "./selection.ts"
+
+export interface ReplayRequest {
+  readonly command: "replay"
+  readonly flow: string | null
+  readonly topic: string
+  /** Null: every partition. */
+  readonly partition: number | null
+  readonly from: "earliest" | Bound
+  /** The number of this replay of the topic. Null: the next one, unless the request repeats the latest. */
+  readonly generation: number | null
+  /** False: only report what would be replayed. */
+  readonly yes: boolean
+}
+
+export interface ReplayedPartition {
+  readonly partition: number
+  readonly generation: number
+  /** The source offsets in [from, to) get another copy. */
+  readonly from: number
+  readonly to: number
+  /** An earlier command has requested this replay. */
+  readonly repeated: boolean
+}
+
+export interface ReplayResult extends SendResult {
+  readonly flow: string
+  readonly targetTopic: string
+  readonly partitions: ReadonlyArray<ReplayedPartition>
+  /** The `--generation` that replays the topic once more. */
+  readonly nextGeneration: number
+  /** A process has moved the group. */
+  readonly started: boolean
+  /** What the operator should know about the result. */
+  readonly notes: ReadonlyArray<string>
+}
+
+export interface ReplayReport {
+  readonly command: "replay"
+  readonly topic: string
+  /** False without `--yes`. */
+  readonly requested: boolean
+  readonly flows: ReadonlyArray<ReplayResult>
+}
+
+const POLL_MS = 250
+/** A share group expires a frozen member after 45 seconds by default. */
+const START_TIMEOUT_MS = 120_000
+/** A process leaves the leader election group while it restarts the flow. If none is back after this time, none runs. */
+const RESTART_MS = 15_000
+
+const formatFrom = (from: ReplayRequest["from"]): string =>
+  from === "earliest" ? from : "offset" in from ? String(from.offset) : new Date(from.timeMs).toISOString()
+
+/** The source offsets that `--from` means, and the log start offsets. */
+const resolveFrom = Effect.fnUntraced(function*(
+  { source }: FlowClusters,
+  mirrored: MirroredTopic,
+  partitions: ReadonlyArray<SourcePartition>,
+  from: ReplayRequest["from"]
+) {
+  const starts = yield* startOffsets(source, [mirrored])
+  const ends = yield* endOffsets(source, [mirrored], false)
+  const atTime = from !== "earliest" && "timeMs" in from ? yield* offsetsAtTime(source, [mirrored], from.timeMs) : null
+  const offset = from !== "earliest" && "offset" in from ? from.offset : 0
+  if (partitions.every((at) => offset > (ends.get(partitionNameOf(at)) ?? 0))) {
+    const end = Math.max(...partitions.map((at) => ends.get(partitionNameOf(at)) ?? 0))
+    return yield* refuse(`--from ${offset} is past the end offset of ${mirrored.source}, ${end}`)
+  }
+  return (name: string) => {
+    // The broker returns -1 if every record is older.
+    const found = atTime?.get(name) ?? offset
+    return { logStart: starts.get(name) ?? 0, wanted: found < 0 ? ends.get(name) ?? 0 : found }
+  }
+})
+
+/** How far each partition is mirrored: `next` is the first offset that is not, and `end` follows the last one that is. */
+const readProgress = Effect.fnUntraced(function*(
+  flow: ResolvedFlow,
+  { source, sourceId, target }: FlowClusters,
+  mirrored: MirroredTopic,
+  records: ControlRecords
+) {
+  const group = yield* readGroupProgress(flow.groupProtocol.value, source, flow.groupId, [mirrored])
+  const tails = yield* readFlowLedger(target, flow.name)
+  if (tails === null && flow.deliveryGuarantee === "exactly-once") {
+    return yield* refuse(`could not read ${ledgerTopicName(flow.name)}`)
+  }
+  const ledger = Array.isArray(tails) ? ledgerViewOf(tails, sourceId) : null
+  return (at: SourcePartition, logStart: number) => {
+    const { done = [], generation = 0 } = ledger?.of(at) ?? {}
+    const committed = group.get(partitionNameOf(at))?.position ?? null
+    const firstOffset = firstOffsetToMirror(records, startOf(flow, at.topic), at)
+    const away = ledger?.isBypassed() ?? true
+    const next = startPosition({ done, committed, logStart, away, firstOffset }) ?? committed ?? logStart
+    return { generation, next, end: Math.max(next, (done.at(-1)?.last ?? -1) + 1) }
+  }
+})
+
+/** The topic that gets the new copies, and whether it is still the one that got the earlier copies. */
+const readTarget = Effect.fnUntraced(function*(
+  flow: ResolvedFlow,
+  { target }: FlowClusters,
+  { sourceId, target: defaultName }: MirroredTopic,
+  records: ControlRecords
+) {
+  const name = predictTargetTopic(yield* buildChain(flow.transforms), defaultName) ?? defaultName
+  const found = yield* target.retrying(target.topics([name]))
+  const logs = toTopicLogs(toPartitionCounts(found))
+  const [starts, ends] = [yield* startOffsets(target, logs), yield* endOffsets(target, logs, false)]
+  const id = found.get(name)?.id
+  const stored = listStoredRoutes(records, ["target", "routed"]).find((route) =>
+    route.target === name && route.sourceId === sourceId
+  )
+  return {
+    name,
+    id,
+    hasRecords: (partition: number): boolean =>
+      (ends.get(partitionName(name, partition)) ?? 0) > (starts.get(partitionName(name, partition)) ?? 0),
+    isOriginal: (partition: number): boolean =>
+      id !== undefined && (stored?.targetId ?? id) === id &&
+      replacedBelow(records, { target: name, sourceId }, partition) === 0
+  }
+})
+
+const hasSeen = (records: ControlRecords, { source, sourceId }: MirroredTopic): boolean =>
+  (SourceTopicRecord.get(records, [source, sourceId]) ?? TargetNamesRecord.get(records, [source, sourceId])) !==
+    undefined
+
+/** Returns no plan if the flow does not mirror the topic. */
+const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow, request: ReplayRequest) {
+  const { partition: only, topic } = request
+  const clusters = yield* connectFlow(config, flow)
+  const mirrored = (yield* readTopicMapping(config, flow, clusters)).topics.find(({ source }) => source === topic)
+  if (mirrored === undefined) return []
+  if (only !== null && only >= mirrored.partitions) {
+    return yield* refuse(`topic ${topic} has ${pluralize(mirrored.partitions, "partition")}, so no partition ${only}`)
+  }
+  const sender = yield* openSender(clusters, flow.name)
+  const { records } = sender
+  yield* sender.assertSupported
+  if (!hasSeen(records, mirrored)) {
+    return yield* refuse(`the flow has not mirrored ${topic} yet. topic.start sets where it begins`)
+  }
+  const all = partitionIndexes(mirrored.partitions).map((partition) => ({
+    topic,
+    topicId: mirrored.sourceId,
+    partition
+  }))
+  const selected = all.filter(({ partition }) => only === null || partition === only)
+  const offsetsOf = yield* resolveFrom(clusters, mirrored, selected, request.from)
+  const progressOf = yield* readProgress(flow, clusters, mirrored, records)
+  const target = yield* readTarget(flow, clusters, mirrored, records)
+
+  // The ledger counts too, in case the control topic was lost.
+  const latest = Math.max(
+    ...all.flatMap((at) => [findReplay(records, at)?.generation ?? 0, progressOf(at, 0).generation])
+  )
+  const requested = formatFrom(request.from)
+  const isRepeat = (replay: Replay): boolean =>
+    replay.requested === requested &&
+    (request.generation === null ? writesTo(replay, target.id) : replay.generation === request.generation)
+  const generation = latest + 1
+  const changes: Array<ControlRecord> = []
+  const notes = new Set<string>()
+  const partitions = selected.map((at): ReplayedPartition => {
+    const { partition } = at
+    const previous = findReplay(records, at)
+    if (previous !== null && isRepeat(previous)) {
+      return { partition, generation: previous.generation, from: previous.from, to: previous.to, repeated: true }
+    }
+    const { logStart, wanted } = offsetsOf(partitionNameOf(at))
+    const { end, next } = progressOf(at, logStart)
+    const unmirrored = previous?.start === null ? Math.min(next, previous.from) : next
+    const from = Math.min(Math.max(wanted, logStart), unmirrored)
+    const to = Math.max(end, previous?.to ?? 0)
+    // The offset map learns that earlier copies are gone only from a replay that has written something.
+    const hasLostCopies = previous !== null && keptBelow(previous) < previous.from && unmirrored <= previous.from
+    const earlierTargetId = target.isOriginal(partition) && !hasLostCopies ? target.id ?? null : null
+    changes.push(ReplayRecord.make(replayKey(at), { generation, requested, from, to, earlierTargetId }))
+    if (previous !== null) changes.push(ReplayStartRecord.tombstone(replayStartKey(previous)))
+    if (wanted > unmirrored) notes.add("a partition that is not mirrored up to --from continues at its position")
+    if (wanted > 0 && wanted < logStart) notes.add("the source has deleted the first records from --from on")
+    if (earlierTargetId === null && from > logStart) notes.add(`${target.name} does not get the records before --from`)
+    if (target.hasRecords(partition) && from < to) {
+      notes.add(`${target.name} keeps its records, so its consumers get the replayed ones a second time`)
+    }
+    return { partition, generation, from, to, repeated: false }
+  })
+  if (changes.length > 0 && request.generation !== null && request.generation !== generation) {
+    return yield* refuse(`--generation is ${request.generation}, but the next replay of ${topic} is ${generation}`)
+  }
+  if (readCommands(records).isPaused(topic)) notes.add(`${topic} is paused: nothing is written until resume`)
+  const result: ReplayResult = {
+    flow: flow.name,
+    targetTopic: target.name,
+    partitions,
+    nextGeneration: changes.length > 0 && request.yes ? generation + 1 : generation,
+    started: false,
+    notes: [...notes],
+    processes: [],
+    warnings: []
+  }
+  return [{ flow, sender, selected, changes, result }]
+})
+
+const haveStarted = (records: ControlRecords, partitions: ReadonlyArray<SourcePartition>): boolean =>
+  partitions.every((at) => (findReplay(records, at)?.start ?? null) !== null)
+
+/** Returns false if no process runs. */
+const awaitStart = Effect.fnUntraced(function*(sender: CommandSender, partitions: ReadonlyArray<SourcePartition>) {
+  const beganMs = yield* nowMs
+  let seenMs = beganMs
+  while (!haveStarted(yield* sender.read, partitions)) {
+    const now = yield* nowMs
+    if (((yield* sender.processes)?.length ?? 0) > 0) seenMs = now
+    if (now - seenMs > RESTART_MS) return false
+    if (now - beganMs > START_TIMEOUT_MS) {
+      return yield* new CommandError({
+        what: `the replay is stored, but has not started within ${
+          START_TIMEOUT_MS / 1000
+        } s. The flow's log and status give the reason. It starts once that is fixed`
+      })
+    }
+    yield* Effect.sleep(POLL_MS)
+  }
+  return true
+})
+
+/** Checks every flow before it changes one. */
+export const replayTopic = (
+  config: ResolvedConfig,
+  request: ReplayRequest
+): Effect.Effect<ReplayReport, CommandError> =>
+  Effect.scoped(Effect.gen(function*() {
+    const { command, topic, yes } = request
+    const flows = selectFlows(config, request.flow)
+    const plans = (yield* Effect.forEach(flows, (flow) => inFlow(flow, planReplay(config, flow, request)))).flat()
+    if (plans.length === 0) return yield* unknownTopicError(flows, topic)
+    const results = yield* Effect.forEach(plans, ({ changes, flow, result, selected, sender }) =>
+      inFlow(
+        flow,
+        Effect.gen(function*() {
+          if (!yes) return { ...result, started: changes.length === 0 && haveStarted(sender.records, selected) }
+          const wasRunning = (yield* sender.processes)?.length !== 0
+          const sent = yield* sender.send(changes)
+          const isRunning = wasRunning || sent.processes.length > 0
+          const started = isRunning ? yield* awaitStart(sender, selected) : haveStarted(sender.records, selected)
+          return { ...result, ...sent, started }
+        })
+      ), { concurrency: "unbounded" })
+    return { command, topic, requested: yes, flows: results }
+  }))

@@ -1,0 +1,69 @@
+/**
+ * A replay begins a new generation of a source partition's slot (rule R16). The REPLAY entry also fences the previous
+ * generation: a reader that was open before it fails when it reads the entry (reader.ts), and that stops its lanes.
+ */
+import { Effect } from "effect"
+import { rangeSet } from "../../util/offsetRanges.ts"
+import { type Binding, BindingStopped } from "../binding.ts"
+import type { Producer } from "../producer/producer.ts"
+import { writeEntries } from "./bypassPeriods.ts"
+import { slotKey } from "./entry.ts"
+import type { SourcePartition } from "./positions.ts"
+import { readAllToEnd } from "./reader.ts"
+import { claimsOf } from "./rules.ts"
+import { partitionOfSlot, type WorkerLedger } from "./worker.ts"
+
+export interface NewGeneration extends SourcePartition {
+  readonly generation: number
+  /** The first offset to mirror again. Earlier ones count as done. */
+  readonly from: number
+}
+
+/** Writes the REPLAY entries. Repeating that is harmless. It makes `ledger` fail, unless the entries were there already. */
+export const writeGenerations = Effect.fnUntraced(function*(
+  { readers, sourceClusterId, topic }: WorkerLedger,
+  producer: Producer,
+  generations: ReadonlyArray<NewGeneration>
+) {
+  const slots = generations.flatMap(({ from, generation, ...at }) =>
+    claimsOf(sourceClusterId, [{ ...at, first: 0, last: 0 }]).map(({ slot }) => ({
+      slot: { ...slot, generation },
+      done: rangeSet([{ first: 0, last: from - 1 }])
+    }))
+  )
+  for (const [partition, here] of Map.groupBy(slots, ({ slot }) => partitionOfSlot(slotKey(slot), readers.length))) {
+    const problem = yield* writeEntries(producer, topic.name, partition, [{ kind: "replay", slots: here }])
+    if (problem === null) continue
+    return yield* new BindingStopped({
+      binding: "ledger",
+      what: `could not record a replay in ${topic.name}: ${problem}`
+    })
+  }
+})
+
+/**
+ * Waits until no transaction of an earlier generation can commit. Those whose entry precedes the REPLAY entry still may, so
+ * they are awaited and fenced like any undecided entry (R3). Open `ledger` after `writeGenerations`.
+ */
+export const awaitEarlierGenerations = Effect.fnUntraced(function*({ fencer, readers }: WorkerLedger) {
+  yield* readAllToEnd(readers)
+  for (const reader of readers) {
+    const findOpen = () =>
+      reader.tail().open.filter(({ done, key }) => (done.slot.generation ?? 0) < reader.slotGeneration(key))
+    const isOver = () => reader.tail().ready && findOpen().length === 0
+    while (!isOver()) {
+      const leftMs = yield* fencer.fenceExpired(reader.partition, findOpen(), reader.tail().open, [])
+      yield* Effect.timeoutOption(reader.until(isOver), leftMs)
+    }
+  }
+})
+
+/**
+ * Reads the ledger to its end before a lane acknowledges offsets without writing them. A process that was frozen during a replay
+ * may receive the rewound group's records before it has read the REPLAY entry.
+ */
+export const withGenerationCheck = (binding: Binding, { readers }: WorkerLedger): Binding => ({
+  ...binding,
+  triage: (ranges) =>
+    Effect.tap(binding.triage(ranges), ({ done }) => done.length === 0 ? Effect.void : readAllToEnd(readers))
+})

@@ -1,0 +1,191 @@
+/** `replay` with and without running processes, on two in-memory clusters. */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { deleteTopic } from "../../../src/admin/deleteTopic.ts"
+import { parseCommandLine } from "../../../src/cli/commandLine.ts"
+import { isOperateOk, renderOperate } from "../../../src/cli/operateCommand.ts"
+import { offsetsOf } from "../../../src/index.ts"
+import { connectTarget } from "../../../src/mirror/connect.ts"
+import { makeLeadership } from "../../../src/mirror/control/leader.ts"
+import { operate } from "../../../src/tools/operate/operate.ts"
+import { verifyService } from "../../../src/tools/verify/verify.ts"
+import { decodeRecords } from "../../../src/wire/batch/records.ts"
+import { type FlowWorld, makeFlowWorld } from "../flowWorld.ts"
+
+const LONG = { timeout: 120_000 }
+const FULL = ["--topic", "a", "--from", "earliest", "--yes"]
+
+const command = Effect.fnUntraced(function*(world: FlowWorld, name: string, options: ReadonlyArray<string>) {
+  const line = parseCommandLine([name, "file", ...options])
+  if (!("request" in line) || line.command !== "operate") return assert.fail(JSON.stringify(line))
+  const report = yield* operate(yield* world.config({}), line.request)
+  return { isOk: isOperateOk(report), text: renderOperate(report) }
+})
+
+const catchUp = Effect.fnUntraced(function*(world: FlowWorld) {
+  yield* world.runAs({}, { untilCaughtUp: true })
+  assert.notMatch(world.lines.at(-1) ?? "", /^failed/)
+})
+
+/** The records of a partition of east.a, in log order. */
+const copies = (world: FlowWorld, partition = 0) =>
+  (world.west.state.topics.get("east.a")?.partitions[partition]?.log.batches ?? [])
+    .flatMap(({ base, view }) =>
+      view.isControl ? [] : decodeRecords(view).map(({ value }, n) => ({ offset: base + n, value: String(value) }))
+    )
+const values = (world: FlowWorld, partition = 0): string => copies(world, partition).map(({ value }) => value).join("")
+
+const isVerified = Effect.fnUntraced(function*(world: FlowWorld) {
+  const options = { flow: null, topics: null, from: null, to: null, sample: null }
+  const { flows: [flow] } = yield* verifyService(yield* world.config({}), options, () => {})
+  return flow?.equal === true && flow.partitions.every(({ backlog }) => backlog === 0)
+})
+
+const translate = Effect.fnUntraced(function*(world: FlowWorld, offset: number) {
+  const question = { kind: "position", topic: "a", partition: 0, offset, reverse: false } as const
+  return (yield* offsetsOf(yield* world.config({}), { flow: null, question }))[0]?.targetOffset
+})
+
+const deleteCopy = Effect.fnUntraced(function*(world: FlowWorld) {
+  const config = yield* world.config({})
+  assert.isNull(yield* deleteTopic((yield* connectTarget(config, config.flows[0]!)).target, "east.a"))
+})
+
+const makeMirrored = Effect.fnUntraced(function*(flow: Parameters<typeof makeFlowWorld>[0]) {
+  const world = yield* makeFlowWorld(flow)
+  world.east.createTopic("a", { partitions: 2 })
+  world.append("a", 0, "0", "1", "2", "3")
+  world.append("a", 1, "x", "y")
+  yield* catchUp(world)
+  return world
+})
+
+describe.concurrent("replay", () => {
+  for (const protocol of ["share", "consumer"]) {
+    for (const guarantee of ["exactly-once", "at-least-once"]) {
+      const flow = { "group.protocol": protocol, "delivery.guarantee": guarantee }
+
+      it.live(
+        `refills a deleted target topic while no process runs (${protocol}, ${guarantee})`,
+        () =>
+          Effect.gen(function*() {
+            const world = yield* makeMirrored(flow)
+            yield* deleteCopy(world)
+            yield* world.runAs({}, { untilCaughtUp: true })
+            assert.match(
+              world.lines.at(-1) ?? "",
+              /run: onceover replay \S+ --flow flow --topic a --from earliest --yes$/
+            )
+
+            assert.include((yield* command(world, "replay", FULL)).text, "no process is running")
+            assert.isFalse(yield* isVerified(world))
+            yield* catchUp(world)
+            assert.deepStrictEqual([values(world), values(world, 1)], ["0123", "xy"])
+            assert.isTrue(yield* isVerified(world))
+
+            assert.include((yield* command(world, "replay", FULL)).text, "add --generation 2")
+            yield* catchUp(world)
+            assert.strictEqual(values(world), "0123")
+
+            // The same command line is a new replay once the target topic is lost again.
+            yield* deleteCopy(world)
+            yield* command(world, "replay", FULL)
+            yield* catchUp(world)
+            assert.deepStrictEqual([values(world), values(world, 1)], ["0123", "xy"])
+          }),
+        LONG
+      )
+    }
+
+    it.live(`appends the rest of one partition while two processes run (${protocol})`, () =>
+      Effect.gen(function*() {
+        const world = yield* makeMirrored({ "group.protocol": protocol })
+        yield* Effect.all([world.run, world.run])
+        world.append("a", 0, "4")
+        yield* world.until("the new record", () => values(world) === "01234")
+        const options = ["--topic", "a", "--partition", "0", "--from", "2"]
+        const preview = yield* command(world, "replay", options)
+        assert.isFalse(preview.isOk)
+        assert.match(preview.text, /would replay a to east.a\n {2}a-0: offsets 2 to [34] .*\n.*a second time/)
+
+        assert.include((yield* command(world, "replay", [...options, "--yes"])).text, "the replay has started")
+        assert.isTrue(yield* isVerified(world))
+        assert.deepStrictEqual([values(world), values(world, 1)], ["01234234", "xy"])
+        const offsets = copies(world).map(({ offset }) => offset)
+        assert.deepStrictEqual([yield* translate(world, 1), yield* translate(world, 3)], [offsets[1], offsets[6]])
+
+        for (const _ of [1, 2]) yield* command(world, "replay", [...options, "--generation", "2", "--yes"])
+        assert.isTrue(yield* isVerified(world))
+        assert.strictEqual(values(world), "01234234234")
+      }), LONG)
+  }
+
+  it.live(
+    "reaches back before the flow's start, leaves skipped records out, and waits for resume",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeMirrored({ "auto.offset.reset": "latest" })
+        world.append("a", 0, "4")
+        yield* catchUp(world)
+        yield* command(world, "pause", [])
+        assert.include((yield* command(world, "replay", FULL)).text, "a is paused")
+        yield* command(world, "skip", ["--topic", "a", "--partition", "0", "--offset", "4"])
+        const hasStarted = () => world.lines.includes("Info a-0: replay 1 starts at offset 0")
+        yield* Effect.scoped(Effect.andThen(world.run, world.until("the replay to start", hasStarted)))
+        // Offset 4 has only its earlier copy so far.
+        assert.strictEqual(yield* translate(world, 4), 0)
+        yield* command(world, "resume", [])
+        yield* catchUp(world)
+        assert.deepStrictEqual([values(world), values(world, 1)], ["40123", "xy"])
+        assert.isTrue(yield* isVerified(world))
+      }),
+    LONG
+  )
+
+  it.live("starts at a time, and never after the first record that is not mirrored", () =>
+    Effect.gen(function*() {
+      const world = yield* makeMirrored({})
+      world.append("a", 0, "4", "5")
+      const { text } = yield* command(world, "replay", ["--topic", "a", "--from", "2999-01-01", "--yes"])
+      assert.match(text, /a-0: nothing before offset 4 [^]* continues at its position/)
+      yield* catchUp(world)
+      yield* command(world, "replay", ["--topic", "a", "--partition", "1", "--from", "1970-01-01", "--yes"])
+      yield* catchUp(world)
+      assert.deepStrictEqual([values(world), values(world, 1)], ["012345", "xyxy"])
+    }), LONG)
+
+  it.live("without the ledger is not repeated when the flow returns to it", () =>
+    Effect.gen(function*() {
+      const world = yield* makeMirrored({})
+      const bypass = world.runAs({ "delivery.guarantee": "at-least-once" }, { untilCaughtUp: true })
+      world.append("a", 0, "4")
+      yield* bypass
+      yield* command(world, "replay", FULL)
+      yield* bypass
+      world.append("a", 0, "5")
+      yield* catchUp(world)
+      assert.strictEqual(values(world), "01234012345")
+    }), LONG)
+
+  it.live("refuses what it cannot do, and a flow that an older release runs", () =>
+    Effect.gen(function*() {
+      const world = yield* makeMirrored({})
+      world.east.createTopic("new", { partitions: 1 })
+      const refusal = (...options: ReadonlyArray<string>) =>
+        Effect.map(Effect.flip(command(world, "replay", [...options, "--yes"])), ({ message }) => message)
+      assert.include(yield* refusal("--topic", "typo", "--from", "0"), `a topic "typo"`)
+      assert.include(yield* refusal("--topic", "new", "--from", "0"), "has not mirrored new yet")
+      assert.include(yield* refusal("--topic", "a", "--from", "0", "--partition", "2"), "so no partition 2")
+      assert.include(yield* refusal("--topic", "a", "--from", "5"), "past the end offset of a, 4")
+      assert.include(yield* refusal("--topic", "a", "--from", "0", "--generation", "3"), "the next replay of a is 1")
+
+      const config = yield* world.config({})
+      const { target } = yield* connectTarget(config, config.flows[0]!)
+      const metadata = Buffer.from(JSON.stringify({ who: "old-host", settings: {} }))
+      const exchange = { metadata, combine: () => Buffer.alloc(0), onAssignment: () => Effect.void }
+      const older = yield* makeLeadership({ cluster: target, flow: "flow", log: () => {}, exchange })
+      yield* world.until("the older process has joined", older.leads)
+      assert.match(yield* refusal("--topic", "a", "--from", "0"), /older release .*old-host/)
+      assert.notInclude(world.values("__onceover_control_flow").join(), "generation")
+    }), LONG)
+})
