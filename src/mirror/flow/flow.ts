@@ -13,7 +13,7 @@ import { watchGuarantee } from "./guarantee.ts"
 import { runUnpausedLanes, updateSubscriptions } from "./pausing.ts"
 import { laneLayer, startLayer } from "./layers.ts"
 import { runLeaderTasks } from "./leaderTasks.ts"
-import { Clusters, Control, Flow, Guarantee, Ledger, Monitor, OffsetMap, Topics } from "./services.ts"
+import { Clusters, Control, Flow, Guarantee, Ledger, Monitor, OffsetMap, Schemas, Topics } from "./services.ts"
 
 /** The refresh interval while a target topic could not be created: a quota or a missing ACL may pass. */
 const RETRY_MISSING_MS = 10_000
@@ -64,6 +64,7 @@ const awaitCaughtUp = Effect.fnUntraced(function*(catchUp: CatchUp, progress: Pr
   const ledger = yield* Ledger
   yield* catchUp.awaitGoal(progress, {
     ...yield* Topics,
+    lastStep: (yield* Schemas)?.finish,
     byLedger: ledger.progress,
     repaired: ledger.awaitRepairs,
     finish: (yield* OffsetMap).finalSync(leadership),
@@ -102,7 +103,8 @@ const mirror = Effect.gen(function*() {
 
 const run = Effect.gen(function*() {
   const { catchUp, started, state, stopping } = yield* Flow
-  if (catchUp !== null) yield* catchUp.setGoal(yield* trackProgress(null), { ...yield* Topics, stopping })
+  const lastStep = (yield* Schemas)?.finish
+  if (catchUp !== null) yield* catchUp.setGoal(yield* trackProgress(null), { ...yield* Topics, lastStep, stopping })
   state.setState("running", null, yield* Clock.currentTimeMillis)
   yield* Deferred.succeed(started, undefined)
   yield* awaitFirstTopic

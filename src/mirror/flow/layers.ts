@@ -26,7 +26,7 @@ import { buildChain } from "../transforms/build.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import { openGuarantee } from "./guarantee.ts"
 import { openFlowOffsets } from "./offsetTasks.ts"
-import { Clusters, Control, Flow, Guarantee, Ledger, Monitor, OffsetMap, Routing, Topics } from "./services.ts"
+import { Clusters, Control, Flow, Guarantee, Ledger, Monitor, OffsetMap, Routing, Schemas, Topics } from "./services.ts"
 
 const makeFlow = Effect.fnUntraced(function*(config: ResolvedConfig, handle: FlowHandle) {
   const { groupId, groupProtocol, source } = handle.flow
@@ -186,6 +186,28 @@ const prepareTopics = Effect.gen(function*() {
   return { topics, guards, outputs, ensureOutput, blocked, deliveryLimit, recordsAtStart }
 })
 
+const startSchemas = Effect.gen(function*() {
+  const { config, flow, log, metrics, state } = yield* Flow
+  if (flow.schemas === null) return null
+  const { blocked, topics } = yield* Topics
+  const { follower } = yield* Control
+  yield* follower.refresh
+  const { startFlowSchemas } = yield* Effect.promise(() => import("../schemas/flowSchemas.ts"))
+  const schemas = yield* startFlowSchemas(config, flow, {
+    state,
+    log,
+    clusters: yield* Clusters,
+    chain: (yield* Routing).chain,
+    topics: () => topics.list,
+    changed: topics.changed,
+    isPaused: (topic) => follower.commands.isPaused(topic),
+    onCopied: () => metrics.schemasCopied(1),
+    onPass: (task, { changed, problems }) => metrics.controlPass(task, changed, problems.length)
+  })
+  blocked.watchTopics(schemas.whyFailing)
+  return schemas
+})
+
 const openOffsetMap = Effect.gen(function*() {
   const { config, flow, log, metrics } = yield* Flow
   const { controlLog } = yield* Control
@@ -222,7 +244,8 @@ export const startLayer = (config: ResolvedConfig, handle: FlowHandle) =>
     next(Guarantee, chooseBinding),
     next(Control, openControl),
     next(Monitor, makeMonitor),
-    next(Topics, prepareTopics)
+    next(Topics, prepareTopics),
+    next(Schemas, startSchemas)
   )
 
 /** What the lanes need in addition. Built only once the flow has a topic. */

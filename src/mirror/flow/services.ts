@@ -11,6 +11,7 @@ import type { GuaranteeChanged, ReplayRequested } from "../errors.ts"
 import type { FlowGuards } from "../guards/runner.ts"
 import type { LedgerLifecycle } from "../ledger/lifecycle.ts"
 import type { SourceMonitor } from "../progress/lag.ts"
+import type { FlowSchemas } from "../schemas/flowSchemas.ts"
 import type { Source } from "../sources/delivery.ts"
 import type { LaneSourceError } from "../sources/laneSource.ts"
 import type { Log } from "../status/laneReporter.ts"
@@ -69,6 +70,9 @@ export class Topics extends Context.Service<Topics, {
   /** The control records when this run started. The run follows their replays, and no later one. */
   readonly recordsAtStart: ControlRecords
 }>()("onceover/Topics") {}
+
+/** Null without `schemas.mode`. */
+export class Schemas extends Context.Service<Schemas, FlowSchemas | null>()("onceover/Schemas") {}
 
 export class OffsetMap extends Context.Service<OffsetMap, FlowOffsets>()("onceover/OffsetMap") {}
 
