@@ -186,7 +186,7 @@ describe.concurrent("translate-ids", () => {
       assert.isEmpty(west.writes)
       const copy = yield* copier.copyId(id, "orders")
       const stored = west.subjects.get("east.orders-value")?.[0]
-      assert.deepInclude(stored, { id: copy?.id, guid: copy?.guid, ...referTo("com.acme.Part", 2) })
+      assert.deepInclude(stored, { id: 3, ...copy, ...referTo("com.acme.Part", 2) })
       assert.deepStrictEqual(yield* copier.findId(id, "orders"), copy)
       assert.deepStrictEqual([yield* copier.isEquivalent(id, 3), yield* copier.isEquivalent(id, 2)], [true, false])
       assert.isNull(yield* copier.copyId(99, "orders"))
