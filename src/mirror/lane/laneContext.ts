@@ -14,6 +14,7 @@ import type { CompletedWork } from "./completed.ts"
 import type { LaneEvents } from "./laneEvents.ts"
 import type { MapRecordBuilder } from "../offsets/laneRecords.ts"
 import { offsetsOf, type Pending, RetryQueue } from "./retryQueue.ts"
+import { SendCost } from "./sendCost.ts"
 import { Sequencer } from "./sequencer.ts"
 import type { Skips } from "./skips.ts"
 import type { TransformChain } from "../transforms/chain.ts"
@@ -117,6 +118,7 @@ export interface LaneContext<E> {
    * parts it would accept. The limit is learned from rejections, because reading the config needs another ACL.
    */
   readonly mergeLimits: Map<string, number>
+  readonly sendCost: SendCost
   readonly prefetcher: Prefetcher
   /** The scope of the lane's background fibers. */
   readonly scope: Scope.Scope
@@ -160,6 +162,7 @@ export const makeContext = <E>(options: LaneOptions<E>): Effect.Effect<LaneConte
       ),
       committing: null,
       mergeLimits: new Map(),
+      sendCost: new SendCost(),
       retryAtMs: 0,
       retrySoon: () => void (lane.retryAtMs = 0),
       skipCount: options.skips?.count() ?? 0,

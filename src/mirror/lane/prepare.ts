@@ -3,6 +3,7 @@ import { Effect, type Result } from "effect"
 import { PackageUnavailable } from "../../util/lazyRequire.ts"
 import { EMPTY, intersect, rangeSet, subtract } from "../../util/offsetRanges.ts"
 import type { WireError } from "../../wire/errors.ts"
+import { nowMs } from "../../wire/retry.ts"
 import { copyDelivery } from "../copy/copy.ts"
 import type { CopiedDelivery } from "../copy/copyUnit.ts"
 import { MAX_MERGED_BYTES } from "../copy/planBatches.ts"
@@ -99,9 +100,10 @@ export const copyOne = Effect.fnUntraced(
     const resolved = yield* lane.options.resolveTarget(delivery.topic, delivery.partition, delivery.topicId)
     if (!resolved.ok) return yield* missingTarget(resolved.reason)
     const mergeBytes = lane.mergeLimits.get(delivery.topic) ?? MAX_MERGED_BYTES
+    const batchMs = lane.sendCost.batchMs(yield* nowMs)
     const copy = (chain: TransformChain | null) => {
       const copyPart = (part: Delivery) =>
-        copyDelivery(part, { ...resolved.rules, chain, ordered: lane.ordered, mergeBytes })
+        copyDelivery(part, { ...resolved.rules, chain, ordered: lane.ordered, mergeBytes, batchMs })
       return tryReading(() => skipped.length === 0 ? copyPart(delivery) : copyAround(delivery, skipped, copyPart))
     }
     const { chain } = resolved.rules

@@ -324,7 +324,7 @@ const begin = Effect.fnUntraced(function*<E, T extends BoundTransaction, A, E3>(
   E3 | ProducerError | BindingStopped
 > {
   const { binding, limits, events } = lane.options
-  const transaction = withWriteTracking(yield* limits?.budget?.begin(open) ?? open, events.writeStarted)
+  const transaction = withWriteTracking(yield* limits?.budget?.begin(open) ?? open, events.writeStarted, lane.sendCost)
   const txn = new LaneTransaction(transaction, binding.guarantee === "exactly-once", lane.options.onTopicMissing)
   const result = yield* body(txn).pipe(
     Effect.tap(() => txn.staged ? Effect.void : stageRanges(txn)),
