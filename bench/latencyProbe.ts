@@ -2,8 +2,9 @@
  * A child process that produces to the source at a steady rate and consumes from the target in read_committed, so that one
  * clock times both. Its argument is a `ProbeRequest` as JSON. It fails if a record is lost, duplicated or changed.
  */
+import { Producer } from "@platformatic/kafka"
 import { setTimeout as delay } from "node:timers/promises"
-import { connect, KafkaConsumer, Producer } from "../test/kit/rdkafka.ts"
+import { connect, KafkaConsumer } from "../test/kit/rdkafka.ts"
 import { until } from "../test/kit/until.ts"
 import { type Latency, percentile } from "./figures.ts"
 import { cpuSeconds, peakMb } from "./proc.ts"
@@ -24,16 +25,18 @@ export interface ProbeRequest {
 }
 
 const KEY_PREFIX = "order-"
+const LINGER_MS = 5
 const request = JSON.parse(process.argv[2] ?? "") as ProbeRequest
 const values = makeValues()
 const valueOf = (n: number) => values[n % values.length] as Buffer
 
-// linger.ms keeps its default of 5, which is also the Java producer's. Java's clients disable Nagle's algorithm too.
+// Like Java's producer, this one writes all partitions in one request. librdkafka would load the broker with one request each.
 const producer = new Producer({
-  "bootstrap.servers": request.source,
-  "compression.codec": request.codec,
-  "socket.nagle.disable": true
-}, {})
+  clientId: "bench",
+  bootstrapBrokers: request.source.split(","),
+  compression: request.codec,
+  acks: -1
+})
 const consumer = new KafkaConsumer({
   "bootstrap.servers": request.target,
   "group.id": `bench-latency-${process.pid}`,
@@ -41,11 +44,12 @@ const consumer = new KafkaConsumer({
   "isolation.level": "read_committed",
   "socket.nagle.disable": true
 }, {})
-await connect(producer)
 await connect(consumer)
-producer.setPollInterval(50)
 
-const sentAt: Array<number> = []
+// A record's latency counts from its scheduled time, so it includes lingering and any delay in the producer.
+const start = performance.now()
+const dueAt = (n: number) => start + n * 1000 / request.recordsPerSecond
+let sent = 0
 const latencies = new Map<number, number>()
 
 consumer.setDefaultConsumeLoopTimeoutDelay(1)
@@ -53,25 +57,28 @@ consumer.on("data", ({ key, value }) => {
   const n = Number(String(key).slice(KEY_PREFIX.length))
   if (latencies.has(n)) throw new Error(`record ${n} is duplicated on the target`)
   if (value?.equals(valueOf(n)) !== true) throw new Error(`record ${n} has a different value on the target`)
-  latencies.set(n, performance.now() - (sentAt[n] as number))
+  latencies.set(n, performance.now() - dueAt(n))
 })
 consumer.assign(
   Array.from({ length: request.partitions }, (_, partition) => ({ topic: request.targetTopic, partition, offset: 0 }))
 )
 consumer.consume()
 
-const start = performance.now()
-setInterval(() => {
-  const due = (performance.now() - start) / 1000 * request.recordsPerSecond
-  for (let n = sentAt.length; n < due; n++) {
-    sentAt.push(performance.now())
-    producer.produce(request.sourceTopic, null, valueOf(n), `${KEY_PREFIX}${n}`)
+const produce = async (): Promise<never> => {
+  for (;;) {
+    const messages = []
+    for (const now = performance.now(); dueAt(sent) <= now; sent++) {
+      messages.push({ topic: request.sourceTopic, key: Buffer.from(`${KEY_PREFIX}${sent}`), value: valueOf(sent) })
+    }
+    await Promise.all([messages.length > 0 && producer.send({ messages }), delay(LINGER_MS)])
   }
-}, 1)
+}
+// A failure is an unhandled rejection, which ends the process.
+void produce()
 
 /** Waits for all records that were sent so far. The load continues, so that the last ones are treated like all others. */
 const awaitSent = async (): Promise<void> => {
-  const numbers = [...sentAt.keys()]
+  const numbers = Array.from({ length: sent }, (_, n) => n)
   const missing = () => numbers.filter((n) => !latencies.has(n)).length
   await until(() => missing() === 0, { what: () => `${missing()} records to reach the target`, everyMs: 200 })
 }
@@ -79,7 +86,7 @@ const awaitSent = async (): Promise<void> => {
 await until(() => latencies.size > 0, { what: "the first record to reach the target", timeoutMs: 120_000 })
 await awaitSent()
 await delay(request.warmUpSeconds * 1000)
-const sample = () => ({ sent: sentAt.length, at: performance.now(), cpu: cpuSeconds(request.mirrorPid) })
+const sample = () => ({ sent, at: performance.now(), cpu: cpuSeconds(request.mirrorPid) })
 const first = sample()
 await delay(request.seconds * 1000)
 const last = sample()

@@ -82,6 +82,8 @@ const shape = (title: string, workload: Workload, goal: Goal, rest: Partial<Shap
 
 const fullBatches = (codec: Codec): Workload => backlog(`16k-${codec}`, codec, 12)
 
+const withSchemaIds = backlog("schemas", "lz4", 12, { schemaId: 1 })
+
 export const SHAPES: ReadonlyArray<Shape> = [
   ...CODECS.map((codec) =>
     shape(`16 KB batches, 12 partitions, ${codec}`, fullBatches(codec), { throughput: 1.3, cpu: 0.5 })
@@ -116,5 +118,16 @@ export const SHAPES: ReadonlyArray<Shape> = [
     topics: 1,
     partitions: 120,
     load: { kind: "steady", recordsPerSecond: 1_000, seconds: 15 }
-  }, { medianMs: 100, shareLatency: 1.2, cores: 0.22 })
+  }, { medianMs: 100, shareLatency: 1.2, cores: 0.22 }),
+  // Runs of one program differ by about a tenth.
+  shape("`preserve-ids` against a plain flow, 16 KB batches, lz4", withSchemaIds, { throughput: 0.9 }, {
+    name: "schemas-preserve",
+    variant: "preserve-ids",
+    reference: { program: "onceover", variant: "plain" }
+  }),
+  shape("`translate-ids` against one header transform, 16 KB batches, lz4", withSchemaIds, { throughput: 0.8 }, {
+    name: "schemas-translate",
+    variant: "translate-ids",
+    reference: { program: "onceover", variant: "header" }
+  })
 ]

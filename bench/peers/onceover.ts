@@ -2,9 +2,10 @@
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { PROVENANCE_HEADER } from "../../src/mirror/topics/provenance.ts"
+import { startRegistry } from "../../test/kit/registry.ts"
 import type { Session } from "../session.ts"
 import type { Mode, Variant } from "../shapes.ts"
-import type { StartMirror } from "./peer.ts"
+import type { Job, StartMirror } from "./peer.ts"
 
 export interface OnceoverOptions {
   readonly checkout: string
@@ -25,16 +26,31 @@ const VARIANTS: Partial<Record<Variant, { readonly flow: object; readonly header
       "transforms.origin.value.literal": "east"
     },
     header: "origin"
-  }
+  },
+  "preserve-ids": { flow: { "schemas.mode": "preserve-ids" } },
+  "translate-ids": { flow: { "schemas.mode": "translate-ids" } }
+}
+
+const TRANSLATED_SCHEMA_ID = 700
+
+/** Two registry doubles, if the records have a schema id. The source's has their schema. */
+const startRegistries = async ({ sourcePrefix, variant, workload: { load } }: Job) => {
+  if (load.kind !== "backlog" || load.schemaId === undefined || !variant.endsWith("-ids")) return undefined
+  const [source, target] = await Promise.all([startRegistry(), startRegistry()])
+  source.add(`${sourcePrefix}0-value`, { schemaType: "JSON", schema: `{"type":"object"}` }, { id: load.schemaId })
+  target.nextId = TRANSLATED_SCHEMA_ID
+  const schemaId = { source: load.schemaId, target: variant === "translate-ids" ? target.nextId : load.schemaId }
+  return { source, target, schemaId }
 }
 
 export const onceover = (session: Session, options: OnceoverOptions): StartMirror => async (job) => {
   const { checkout, mode, profileFolder } = options
   const variant = VARIANTS[job.variant]
+  const registries = await startRegistries(job)
   const config = {
     clusters: {
-      [job.name]: { "bootstrap.servers": session.source.bootstrap },
-      target: { "bootstrap.servers": session.target.bootstrap }
+      [job.name]: { "bootstrap.servers": session.source.bootstrap, "schema.registry.url": registries?.source.url },
+      target: { "bootstrap.servers": session.target.bootstrap, "schema.registry.url": registries?.target.url }
     },
     flows: [{
       source: job.name,
@@ -56,5 +72,12 @@ export const onceover = (session: Session, options: OnceoverOptions): StartMirro
     ? {}
     : { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir=${JSON.stringify(profileFolder)} --cpu-prof-name=${profile}` }
   const child = session.spawn(join(checkout, "bin/onceover"), ["run", file], env)
-  return { ...child, expected: { header: variant?.header }, stop: () => child.stop("SIGTERM") }
+  return {
+    ...child,
+    expected: { header: variant?.header, schemaId: registries?.schemaId },
+    stop: async () => {
+      await child.stop("SIGTERM")
+      await Promise.all([registries?.source.stop(), registries?.target.stop()])
+    }
+  }
 }
