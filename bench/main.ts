@@ -6,10 +6,8 @@ import { projectRoot } from "../test/kit/paths.ts"
 import { measureShapes } from "./measure.ts"
 import { HELP, type Options, parseOptions } from "./options.ts"
 import { baselineTable, formatFigures, headlineTable, mainTable, replaceGenerated } from "./report.ts"
-import { describeConditions, type Results } from "./results.ts"
+import { describeConditions, readResults, type Results } from "./results.ts"
 import { openSession } from "./session.ts"
-
-const RESULTS_FILE = join(projectRoot, ".work/bench/latest.json")
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`)
 const log = (message: string): void => print(`${process.uptime().toFixed(0).padStart(5)} s  ${message}`)
@@ -17,8 +15,9 @@ const log = (message: string): void => print(`${process.uptime().toFixed(0).padS
 const measure = async (options: Options, args: ReadonlyArray<string>): Promise<Results> => {
   if (process.platform !== "linux") throw new Error("the benchmark reads /proc, so it needs Linux")
   const results: Results = { conditions: describeConditions(args), measurements: [], failures: [] }
-  mkdirSync(dirname(RESULTS_FILE), { recursive: true })
-  const save = () => writeFileSync(RESULTS_FILE, JSON.stringify(results, null, 2))
+  const file = join(projectRoot, ".work/bench", `${new Date().toISOString().slice(0, 19).replaceAll(":", "")}.json`)
+  mkdirSync(dirname(file), { recursive: true })
+  const save = () => writeFileSync(file, JSON.stringify(results, null, 2))
   // Users run the bundle, which needs less memory than the sources. A profile of the sources has file names.
   if (options.profileFolder === undefined) execFileSync(process.execPath, [join(projectRoot, "scripts/bundle.ts")])
   const session = await openSession(options.clusters)
@@ -40,14 +39,15 @@ const measure = async (options: Options, args: ReadonlyArray<string>): Promise<R
       save()
     }
   }).finally(session.close)
-  log(`the results are in ${RESULTS_FILE}`)
+  log(`the results are in ${file}`)
   return results
 }
 
 const publish = (results: Results): void => {
-  if (results.failures.length > 0) throw new Error(`not published, because ${results.failures.length} runs failed`)
+  const { length: failed } = results.failures
+  const warning = failed === 0 ? "" : `\n\nFailed runs, which the table leaves out: ${failed}.`
   const pages = {
-    "docs/performance.md": `${mainTable(results)}\n\n${results.conditions}`,
+    "docs/performance.md": `${mainTable(results)}\n\n${results.conditions}${warning}`,
     "README.md": headlineTable(results)
   }
   for (const [name, text] of Object.entries(pages)) {
@@ -65,7 +65,7 @@ const main = async (args: ReadonlyArray<string>): Promise<number> => {
   }
   const results = options.from === undefined
     ? await measure(options, args)
-    : JSON.parse(readFileSync(options.from, "utf8")) as Results
+    : readResults(options.from)
   for (const table of [mainTable(results), baselineTable(results)]) print(`\n${table}`)
   if (options.publish) publish(results)
   return results.failures.length === 0 ? 0 : 1

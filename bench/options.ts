@@ -5,11 +5,14 @@ import { parseArgs } from "node:util"
 import { type Shape, SHAPES, type Workload } from "./shapes.ts"
 
 const PEERS = ["consumer", "share", "mm2"] as const
+const DEFAULT_SHAPES = SHAPES.filter(({ optional }) => !optional)
+const namesOf = (shapes: ReadonlyArray<Shape>) => shapes.map(({ name }) => name)
 
 export const HELP = `npm run bench -- [OPTIONS]
 
-  --shapes NAMES      shapes to run, separated by commas; 16k selects 16k-* (default: all)
-                      ${SHAPES.map(({ name }) => name).join(", ")}
+  --shapes NAMES      shapes to run, separated by commas; 16k selects 16k-*, and all selects every shape
+                      default: ${namesOf(DEFAULT_SHAPES).join(", ")}
+                      others: ${namesOf(SHAPES.filter(({ optional }) => optional)).join(", ")}
   --peers NAMES       mirrors to run (default: ${PEERS.join(",")})
   --rounds N          runs per mirror and shape; the table has their median (default: 1)
   --size FACTOR       scales the backlogs, the duration of steady load and the warm-up (default: 1)
@@ -19,19 +22,19 @@ export const HELP = `npm run bench -- [OPTIONS]
   --profile FOLDER    writes a V8 CPU profile of each onceover run
   --source HOST:PORT --target HOST:PORT
                       uses running brokers instead of starting two
-  --from FILE         reads the results of an earlier run instead of measuring
+  --from FILE         reads the results of an earlier run instead of measuring; repeat it to combine runs
   --publish           writes the results into docs/performance.md and README.md
 `
 
-const selectNames = <A extends string>(option: string, text: string | undefined, all: ReadonlyArray<A>) => {
-  const selected = text?.split(",").flatMap((name) => {
-    const matches = all.filter((one) => one === name || one.startsWith(`${name}-`))
+const selectNames = <A extends string>(option: string, text: string, all: ReadonlyArray<A>) => {
+  const selected = text.split(",").flatMap((name) => {
+    const matches = all.filter((one) => name === "all" || one === name || one.startsWith(`${name}-`))
     if (matches.length === 0) {
       throw new Error(`--${option} has no ${JSON.stringify(name)}; choose from ${all.join(", ")}`)
     }
     return matches
   })
-  return new Set(selected ?? all)
+  return new Set(selected)
 }
 
 const parsePositive = (option: string, text: string, whole: boolean): number => {
@@ -57,8 +60,8 @@ export const parseOptions = (args: ReadonlyArray<string>) => {
   const { values } = parseArgs({
     args: [...args],
     options: {
-      shapes: { type: "string" },
-      peers: { type: "string" },
+      shapes: { type: "string", default: namesOf(DEFAULT_SHAPES).join() },
+      peers: { type: "string", default: "all" },
       rounds: { type: "string", default: "1" },
       size: { type: "string", default: "1" },
       "no-warm-up": { type: "boolean", default: false },
@@ -67,7 +70,7 @@ export const parseOptions = (args: ReadonlyArray<string>) => {
       profile: { type: "string" },
       source: { type: "string" },
       target: { type: "string" },
-      from: { type: "string" },
+      from: { type: "string", multiple: true },
       publish: { type: "boolean", default: false },
       help: { type: "boolean", default: false }
     }
@@ -78,7 +81,7 @@ export const parseOptions = (args: ReadonlyArray<string>) => {
     throw new Error(`--baseline must be a checkout of onceover, but ${baseline} has no bin/onceover`)
   }
   const size = parsePositive("size", values.size, false)
-  const names = selectNames("shapes", values.shapes, SHAPES.map(({ name }) => name))
+  const names = selectNames("shapes", values.shapes, namesOf(SHAPES))
   return {
     shapes: SHAPES.filter(({ name }) => names.has(name)).map((shape): Shape => ({
       ...shape,

@@ -1,5 +1,6 @@
 /** What an invocation measured, and on what. */
 import { spawnSync } from "node:child_process"
+import { readFileSync } from "node:fs"
 import { cpus, loadavg, totalmem } from "node:os"
 import { jdkCommand } from "../test/kit/broker.ts"
 import { projectRoot, versions } from "../test/kit/paths.ts"
@@ -19,6 +20,16 @@ export interface Results {
   readonly conditions: string
   readonly measurements: Array<Measurement>
   readonly failures: Array<string>
+}
+
+/** Runs of the same mirror and shape in several files count as rounds. */
+export const readResults = (files: ReadonlyArray<string>): Results => {
+  const all = files.map((file) => JSON.parse(readFileSync(file, "utf8")) as Results)
+  return {
+    conditions: all.map(({ conditions }) => conditions).join("\n\n"),
+    measurements: all.flatMap(({ measurements }) => measurements),
+    failures: all.flatMap(({ failures }) => failures)
+  }
 }
 
 const outputOf = (command: string, ...args: ReadonlyArray<string>): string =>

@@ -56,6 +56,8 @@ export interface Shape {
   /** MirrorMaker 2, or onceover in the same mode with other settings. */
   readonly reference: { readonly program: "mm2" | "onceover"; readonly variant: Variant }
   readonly goal: Goal
+  /** Runs only if `--shapes` selects it, to keep the default run under 20 minutes. */
+  readonly optional?: boolean
 }
 
 const CODECS: ReadonlyArray<Codec> = ["lz4", "none", "snappy", "zstd"]
@@ -98,6 +100,7 @@ export const SHAPES: ReadonlyArray<Shape> = [
   ...CODECS.map((codec) =>
     shape(`16 KB batches, ${codec}, identity policy`, fullBatches(codec), { throughput: 1.2, cpu: 0.6 }, {
       name: `identity-${codec}`,
+      optional: codec !== "lz4",
       variant: "identity",
       reference: { program: "mm2", variant: "identity" }
     })
@@ -122,11 +125,13 @@ export const SHAPES: ReadonlyArray<Shape> = [
   // Runs of one program differ by about a tenth.
   shape("`preserve-ids` against a plain flow, 16 KB batches, lz4", withSchemaIds, { throughput: 0.9 }, {
     name: "schemas-preserve",
+    optional: true,
     variant: "preserve-ids",
     reference: { program: "onceover", variant: "plain" }
   }),
   shape("`translate-ids` against one header transform, 16 KB batches, lz4", withSchemaIds, { throughput: 0.8 }, {
     name: "schemas-translate",
+    optional: true,
     variant: "translate-ids",
     reference: { program: "onceover", variant: "header" }
   })

@@ -3,9 +3,10 @@ import { parseOptions } from "../../bench/options.ts"
 import { SHAPES } from "../../bench/shapes.ts"
 
 describe("benchmark options", () => {
-  it("default to every shape and mirror", () => {
+  it("default to every mirror, and leave out optional shapes", () => {
     const { peers, shapes } = parseOptions([])
-    assert.deepStrictEqual(shapes, SHAPES)
+    assert.deepStrictEqual(shapes, SHAPES.filter(({ optional }) => optional !== true))
+    assert.deepStrictEqual(parseOptions(["--shapes", "all"]).shapes, SHAPES)
     assert.deepStrictEqual([...peers], ["consumer", "share", "mm2"])
   })
 
