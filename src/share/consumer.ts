@@ -64,6 +64,11 @@ export interface ShareConsumer {
    */
   readonly poll: (limits: PollLimits) => Effect.Effect<ReadonlyArray<Acquired>, ShareError | WireError>
   /**
+   * Fetches what each broker has now, and keeps it for the next poll. Waits up to `maxWaitMs` for all responses, except from
+   * brokers that already have a fetch in flight or cannot be fetched from now.
+   */
+  readonly fetchAll: (limits: PollLimits) => Effect.Effect<void>
+  /**
    * Acknowledges ranges of acquired records and returns a result for every offset, in order. Ranges that this member has no
    * lock on are "lost", and those the broker rejects are "refused". Neither fails the effect, because the records will be
    * redelivered.
@@ -160,6 +165,7 @@ const consumerOf = (core: ShareConsumerState, mode: "explicit" | "implicit"): Sh
           if (mode === "implicit") { for (const hold of got) delivered.add(hold) }
         })
       )),
+    fetchAll: (limits) => fetchAll(core, limits),
     acknowledge: (acquired, parts) => acknowledge(core, acquired, parts),
     forget: (acquired, ranges) => Effect.sync(() => holdOf(acquired).forget(rangeSet(ranges))),
     keep: (acquired, ranges) =>
@@ -203,6 +209,19 @@ const poll = Effect.fnUntraced(
   },
   (polling, core) => Effect.ensuring(polling, Effect.sync(() => core.demand = null))
 )
+
+const fetchAll = (core: ShareConsumerState, limits: PollLimits): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    // A broker that has not completed the previous call is skipped too, so that it delays the caller only once.
+    const links = [...core.links.values()].filter((link) => !link.isFetching && link.caughtUp.isOpen())
+    for (const link of links) {
+      link.prefetch = limits
+      link.caughtUp.closeUnsafe()
+      link.wake.openUnsafe()
+    }
+    const responses = Effect.forEach(links, (link) => link.caughtUp.await, { discard: true })
+    return Effect.asVoid(Effect.timeoutOption(responses, limits.maxWaitMs))
+  })
 
 /** Takes the fetched records, drops those whose locks were lost meanwhile, and starts a prefetch. */
 const takeArrivals = (core: ShareConsumerState, limits: PollLimits): ReadonlyArray<Hold> => {

@@ -116,6 +116,9 @@ export class BrokerLink {
   prefetchesToSkip = 0
   /** A prefetch to send without a waiting poll. Its records are kept for the next poll. */
   prefetch: PollLimits | null = null
+  isFetching = false
+  /** Closed while `fetchAll` waits for this broker's response. */
+  readonly caughtUp: Latch.Latch = Latch.makeUnsafe(true)
   failures = 0
   retryAtMs = 0
   renewing: boolean | null = null
@@ -132,6 +135,7 @@ export class BrokerLink {
     return Deferred.isDoneUnsafe(this.end)
   }
   markEnded(): void {
+    this.caughtUp.openUnsafe()
     Deferred.doneUnsafe(this.end, Effect.void)
   }
 }

@@ -19,9 +19,16 @@ export const EMPTY: RangeSet = []
 
 /** Builds a set from ranges that may be unsorted or overlap. Ranges with first > last are ignored. */
 export const rangeSet = (ranges: Iterable<OffsetRange>): RangeSet => {
-  const sorted = [...ranges].filter((r) => r.first <= r.last).sort((a, b) => a.first - b.first)
+  const all = [...ranges]
+  const [only] = all
+  // Most sets have one range and a lane builds many per delivery, so this path avoids the allocations of a sort.
+  if (all.length <= 1) {
+    return only === undefined || only.first > only.last
+      ? EMPTY
+      : [{ first: only.first, last: only.last }]
+  }
   const out: Array<OffsetRange> = []
-  for (const range of sorted) appendTo(out, range)
+  for (const range of all.sort((a, b) => a.first - b.first)) if (range.first <= range.last) appendTo(out, range)
   return out
 }
 

@@ -53,6 +53,74 @@ const LARGE = 300_000
 
 const countOf = ({ ranges }: Acquired): number => ranges.reduce((all, { first, last }) => all + last - first + 1, 0)
 
+describe("fetching from all brokers at once", () => {
+  const LIMITS = { maxWaitMs: 50, maxBytes: 1_000_000, maxRecords: 1_000 }
+
+  /** A member with one partition on each of three brokers. It has accepted a first record of each, and no request is in flight. */
+  const idleMember = Effect.gen(function*() {
+    const embedded = yield* makeEmbedded({ brokers: 3 })
+    embedded.createTopic("in", { partitions: 3 })
+    embedded.configure("group", "g", { "share.auto.offset.reset": "earliest" })
+    const appendToAll = () => [0, 1, 2].forEach((partition) => embedded.append("in", partition, [{ value: "x" }]))
+    appendToAll()
+    const { accept, consumer, poll } = yield* memberOf(embedded, LIMITS.maxBytes)
+    for (let count = 0; count < 3;) {
+      const got = yield* passing(poll)
+      count += got.length
+      yield* passing(Effect.forEach(got, accept, { discard: true }))
+    }
+    yield* passing(Effect.sleep(1_000))
+    const fetches: Array<number> = []
+    const delayFetches = (msOf: (brokerId: number) => number) =>
+      embedded.faults(({ apiName, brokerId }) => {
+        if (apiName !== "ShareFetch") return null
+        fetches.push(brokerId)
+        return { kind: "delay", requestMs: 0, answerMs: msOf(brokerId) }
+      })
+    const fetchAll = (maxWaitMs = LIMITS.maxWaitMs) => passing(consumer.fetchAll({ ...LIMITS, maxWaitMs }), 5, 200)
+    const take = Effect.map(consumer.poll({ ...LIMITS, maxWaitMs: 0 }), (got) => got.map(countOf))
+    return { appendToAll, delayFetches, fetchAll, fetches, take }
+  })
+
+  it.effect("gives the next poll the records of every broker, with one request each", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { appendToAll, delayFetches, fetchAll, fetches, take } = yield* idleMember
+      delayFetches((brokerId) => 10 * brokerId)
+      appendToAll()
+      appendToAll()
+      yield* fetchAll()
+      assert.deepStrictEqual(yield* take, [2, 2, 2])
+      assert.sameMembers(fetches, [1, 2, 3])
+    })))
+
+  it.effect("adds newer records to those that no poll has taken", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { appendToAll, fetchAll, take } = yield* idleMember
+      for (let round = 0; round < 2; round++) {
+        appendToAll()
+        yield* fetchAll()
+      }
+      assert.lengthOf(yield* take, 6)
+    })))
+
+  it.effect("does not wait for records, or twice for an unresponsive broker", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { appendToAll, delayFetches, fetchAll, take } = yield* idleMember
+      // `passing` stops the clock long before this timeout, so a call that waited for it would hang.
+      const never = 5_000
+      yield* fetchAll(never)
+      assert.isEmpty(yield* take)
+      delayFetches((brokerId) => brokerId === 2 ? never : 1)
+      for (const maxWaitMs of [50, never]) {
+        appendToAll()
+        yield* fetchAll(maxWaitMs)
+        assert.deepStrictEqual(yield* take, [1, 1])
+      }
+      // Let the response arrive, so that the consumer can close.
+      yield* passing(Effect.sleep(never))
+    })))
+})
+
 describe("share fetching", () => {
   it.effect("a fetch does not wait for a slow group request", () =>
     Effect.scoped(Effect.gen(function*() {

@@ -174,38 +174,32 @@ const sizeOf = (work: ReadonlyArray<Work>): ReadonlyArray<TransactionPart> =>
     copied.units.map(({ bytes, records }) => ({ bytes, records, lockTimeoutMs }))
   )
 
-/** Returns how many milliseconds to wait for more records, or null if the transaction should commit now. */
-const waitForMore = <E>(
-  lane: LaneContext<E>,
-  txn: LaneTransaction,
-  sizer: TransactionSizer,
-  now: number
-): number | null => {
-  const { binding, source, stopping } = lane.options
-  const mustCommit = binding.guarantee !== "exactly-once" || txn.mustAbort || lane.pending.size > 0 || stopping() ||
-    source.isRevoking?.() === true
-  return mustCommit ? null : sizer.waitMs(now)
-}
+/** True if the lane may delay a commit to collect more records. */
+const mayWait = <E>({ options: { binding, source, stopping }, pending }: LaneContext<E>): boolean =>
+  binding.guarantee === "exactly-once" && source.pollWithin !== undefined && pending.size === 0 && !stopping() &&
+  source.isRevoking?.() !== true
+
+/** Lets records accumulate for the next poll. Taking each record as it arrives would cost a request each. */
+const gather = <E>({ options: { source } }: LaneContext<E>, waitMs: number): Effect.Effect<void> =>
+  waitMs === 0 ? Effect.void : source.gather?.(waitMs) ?? Effect.sleep(waitMs)
 
 /**
  * Polls the source. While deliveries wait for earlier offsets of their partition, the poll timeout is short, and an
  * idle lane first transforms one of those deliveries in advance.
  */
-const poll = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, isIdle: boolean) {
+const poll = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, sizer: TransactionSizer, isIdle: boolean) {
   const { prefetcher, options: { source }, sequencer } = lane
   const early = isIdle ? sequencer?.nextToCopy() ?? null : null
   if (early !== null) prefetcher.keep(early, yield* copyOne(lane, early))
   const timeoutMs = sequencer?.pollTimeoutMs(yield* nowMs) ?? null
+  if (!isIdle && timeoutMs === null && mayWait(lane)) yield* gather(lane, sizer.waitBeforePollMs(yield* nowMs))
   return yield* prefetcher.next(timeoutMs === null ? source.poll : source.pollWithin?.(timeoutMs) ?? source.poll)
 })
 
-/** Sleeps and then takes what has arrived. Taking each record as it arrives would cost a request each. */
+/** Waits and then takes what has arrived. */
 const pollMore = Effect.fnUntraced(
   function*<E>(lane: LaneContext<E>, pollWithin: NonNullable<Source<E>["pollWithin"]>, waitMs: number) {
-    if (waitMs > 0) {
-      yield* lane.options.source.nextPollIn?.(waitMs) ?? Effect.void
-      yield* Effect.sleep(waitMs)
-    }
+    yield* gather(lane, waitMs)
     return yield* deduplicateAndCopy(lane, yield* lane.prefetcher.next(pollWithin(0)))
   }
 )
@@ -225,8 +219,8 @@ const produceAll = Effect.fnUntraced(
       unwritten = [...unwritten, ...work]
       for (const part of sizeOf(work)) sizer.add(part)
       for (const { delivery } of work) partitions.add(RetryQueue.key(delivery))
-      const isComplete = holds.length > 0 || partitions.size >= MAX_PARTITIONS
-      const waitMs = isComplete ? null : waitForMore(lane, txn, sizer, yield* nowMs)
+      const isComplete = holds.length > 0 || partitions.size >= MAX_PARTITIONS || txn.mustAbort
+      const waitMs = isComplete || !mayWait(lane) ? null : sizer.waitMs(yield* nowMs)
       if (waitMs === null || pollWithin === undefined) break
       if (sizer.isLarge) {
         yield* writeAndPrefetch(lane, txn, unwritten, false)
@@ -251,7 +245,7 @@ export const runLane = <E>(parts: LaneOptions<E>): Effect.Effect<void, E | LaneE
       let isIdle = false
       while (!parts.stopping()) {
         if (lane.pending.size === 0 || (parts.source.pollsWhileHolding && !isFull(lane))) {
-          const deliveries: ReadonlyArray<Delivery> = yield* poll(lane, isIdle)
+          const deliveries: ReadonlyArray<Delivery> = yield* poll(lane, sizer, isIdle)
           yield* reapCommit(lane)
           const prepared = yield* deduplicateAndCopy(lane, deliveries)
           isIdle = prepared.work.length === 0

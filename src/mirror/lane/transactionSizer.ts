@@ -3,7 +3,8 @@
  * adds further polls to it while that pays off.
  *
  * - A lane that has been idle for `transaction.max.latency.ms` commits at once, so a lone record does not wait.
- * - Under a steady trickle, that time counts from the end of the previous transaction.
+ * - Under a steady trickle, that time counts from the end of the previous transaction. The lane then waits before its first
+ *   poll, so that one poll returns all of a partition's records and they become one batch.
  * - A large transaction takes what has already been fetched and does not wait for more.
  * - The first limit reached ends it: records, bytes, time, acquisition locks, or the budget (transactionBudget.ts).
  */
@@ -72,6 +73,10 @@ export class TransactionSizer {
   #records = 0
   #bytes = 0
   #lockMs = Number.POSITIVE_INFINITY
+  /** True if the lane has waited for records since the previous transaction ended. */
+  #hasWaited = false
+  /** True if the previous transaction waited for records and still stayed small. */
+  #isTrickle = false
 
   /** Without limits, each poll is one transaction. */
   constructor(cut: TransactionLimits | null) {
@@ -94,6 +99,8 @@ export class TransactionSizer {
   /** Records when the transaction stopped taking records. The next transaction's latency limit counts from this time. */
   end(nowMs: number): void {
     this.#endingAtMs = nowMs
+    this.#isTrickle = this.#hasWaited && !this.isLarge && !this.#isFull
+    this.#hasWaited = false
   }
 
   /** A large transaction does not wait for more records. */
@@ -101,18 +108,34 @@ export class TransactionSizer {
     return this.#records >= LARGE_RECORDS || this.#bytes >= LARGE_BYTES
   }
 
+  get #isFull(): boolean {
+    const cut = this.#cut
+    if (cut === null || this.#records >= cut.maxRecords || this.#bytes >= cut.maxBytes) return true
+    // Commit at half of the byte limit (transactionBudget.ts), because the next poll alone may add up to the whole limit.
+    return 2 * this.#bytes > (cut.budget?.limit().bytes ?? Infinity)
+  }
+
+  /** Returns the whole milliseconds to wait before the next transaction's first poll. Call it once after `end`. */
+  waitBeforePollMs(nowMs: number): number {
+    const leftMs = this.#endingAtMs + (this.#cut?.maxLatencyMs ?? 0) - nowMs
+    return this.#isTrickle && leftMs > 0 ? this.#wait(leftMs) : 0
+  }
+
   /** Returns the whole milliseconds to wait for more records: 0 to take only what has arrived, null to commit now. */
   waitMs(nowMs: number): number | null {
     const cut = this.#cut
-    if (cut === null || this.#records >= cut.maxRecords || this.#bytes >= cut.maxBytes) return null
-    // Commit at half of the byte limit (transactionBudget.ts), because the next poll alone may add up to the whole limit.
-    if (2 * this.#bytes > (cut.budget?.limit().bytes ?? Infinity)) return null
+    if (cut === null || this.#isFull) return null
     // Not every broker can renew locks, so half of the lock duration is left for the commit.
     const untilMs = Math.min(
       Math.min(this.#endingAtMs, this.#startedAtMs) + cut.maxLatencyMs,
       this.#startedAtMs + this.#lockMs / 2
     )
     if (nowMs >= untilMs) return null
-    return this.isLarge ? 0 : Math.min(Math.ceil(untilMs - nowMs), LONGEST_WAIT_MS)
+    return this.isLarge ? 0 : this.#wait(untilMs - nowMs)
+  }
+
+  #wait(leftMs: number): number {
+    this.#hasWaited = true
+    return Math.min(Math.ceil(leftMs), LONGEST_WAIT_MS)
   }
 }

@@ -98,8 +98,8 @@ export interface Source<E> {
   readonly poll: Effect.Effect<ReadonlyArray<Delivery>, E>
   /** Polls with the given timeout; 0 returns what is buffered. Absent if each poll must be acknowledged before the next. */
   readonly pollWithin?: (maxWaitMs: number) => Effect.Effect<ReadonlyArray<Delivery>, E>
-  /** Tells the consumer that the lane will not poll for this long, so that it can time its next fetch. */
-  readonly nextPollIn?: (waitMs: number) => Effect.Effect<void>
+  /** Waits this long and fetches the records that arrive meanwhile, in as few requests as possible. The next poll returns them. */
+  readonly gather?: (waitMs: number) => Effect.Effect<void>
   /** True while a rebalance waits for in-flight records. The lane should commit instead of adding more. */
   readonly isRevoking?: () => boolean
   /**

@@ -235,7 +235,7 @@ export const makeGroupSource = (
       mode: "consumer",
       poll: pollWithin(options.maxWaitMs),
       pollWithin,
-      nextPollIn: consumer.nextPollIn,
+      gather: (waitMs) => Effect.andThen(consumer.nextPollIn(waitMs), Effect.sleep(waitMs)),
       isRevoking: () => waiting > 0,
       acknowledge,
       releaseBytes: (delivery, ranges) => inFlight.releaseBytes(delivery.token as InFlightRange, ranges),

@@ -113,6 +113,9 @@ const acknowledgeWithRetry = Effect.fnUntraced(function*(
   }
 })
 
+/** How long a transaction waits for the slowest broker's records. A later response goes into the next transaction. */
+const GATHER_TIMEOUT_MS = 50
+
 /** The timeout for a closing lane's last acknowledgements. The consumer sends the rest when it closes. */
 const CLOSE_TIMEOUT_MS = 2_000
 
@@ -145,11 +148,14 @@ export const makeShareSource = (
         done.clear()
         return Effect.map(consumer.poll({ maxWaitMs, maxBytes, maxRecords }), (acquired) => acquired.map(toDelivery))
       })
+    // One fetch after the wait, because each fetched range costs a record lock and an acknowledgement.
+    const gather = (waitMs: number) =>
+      Effect.delay(consumer.fetchAll({ maxWaitMs: GATHER_TIMEOUT_MS, maxBytes, maxRecords }), waitMs)
     return {
       mode: "share",
       poll: pollWithin(options.maxWaitMs),
       // In implicit mode, a poll accepts the records of the previous poll.
-      ...(implicit ? {} : { pollWithin }),
+      ...(implicit ? {} : { pollWithin, gather }),
       acknowledge: (delivery, settlements) => {
         const acquired = delivery.token as Acquired
         // The bytes are no longer needed: the records are on the target, were skipped, or will be fetched again.

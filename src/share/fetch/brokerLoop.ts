@@ -56,11 +56,14 @@ export const readyPartitions = (
 }
 
 /** The limits for the next fetch, or null if no poll is waiting or enough is already buffered. */
-const fetchLimitsFor = (core: ShareConsumerState, { prefetch, rotation, buffered }: BrokerLink): PollLimits | null => {
+const fetchLimitsFor = (
+  core: ShareConsumerState,
+  { buffered, caughtUp, prefetch, rotation }: BrokerLink
+): PollLimits | null => {
   const demand = core.demand ?? prefetch
   if (demand === null || buffered === null) return demand
   const isLittle = buffered.bytes < demand.maxBytes / 4 && buffered.records < demand.maxRecords
-  return rotation.isRotating && isLittle ? demand : null
+  return (rotation.isRotating || !caughtUp.isOpen()) && isLittle ? demand : null
 }
 
 const quotaWaitMs = (
@@ -118,6 +121,7 @@ export const runLink = Effect.fnUntraced(function*(core: ShareConsumerState, lin
     const step = nextStep(core, link, now)
     switch (step.kind) {
       case "wait":
+        link.caughtUp.openUnsafe()
         yield* link.wake.await.pipe(Effect.timeoutOption(Math.max(1, Math.min(step.untilMs - now, MAX_WAIT_MS))))
         break
       case "fetch":
@@ -210,6 +214,7 @@ const sendFetch = Effect.fnUntraced(
     }
     const isPrefetch = core.demand === null
     link.prefetch = null
+    link.isFetching = true
     const isHolding = !link.acquired.isEmpty || acks.size > 0
     const longest = isHolding ? core.options.fetchMaxWaitHeldMs : core.options.fetchMaxWaitMs
     // Skip the long poll if it would delay an acknowledgement or another fetch.
@@ -264,7 +269,7 @@ const sendFetch = Effect.fnUntraced(
       // These partitions are at the record lock limit and return nothing until an acknowledgement arrives. The others had few
       // records.
       link.lockedOutUntilMs = receivedAtMs + core.options.fetchMaxWaitHeldMs
-    } else if (isBrief && !portion.isPartial) {
+    } else if (isBrief && !portion.isPartial && link.caughtUp.isOpen()) {
       link.lockedOutUntilMs = receivedAtMs + core.options.fetchMaxWaitHeldMs
       // Fetching partitions in rotation always ends with an empty response, which does not mean that the record lock limit
       // was hit.
@@ -273,5 +278,10 @@ const sendFetch = Effect.fnUntraced(
     link.rotation.onResponse(ready, portion, { returned: given, locked, maxBytes }, receivedAtMs)
     if (link.rotation.isRotating) link.prefetch = demand
     yield* applyFetch(core, link, { plan, named, acks, requestedAtMs }, response.success)
-  }
+  },
+  (fetching, _core, link) =>
+    Effect.map(fetching, () => {
+      link.isFetching = false
+      link.caughtUp.openUnsafe()
+    })
 )

@@ -53,6 +53,20 @@ describe("records that arrive one by one", () => {
       ])
     }))
 
+  it.effect("are gathered by the source before each poll, once they keep arriving", () =>
+    Effect.gen(function*() {
+      const world = makeWorld(options([0, 1, 2, 3, 4].map((offset) => [one(offset)])))
+      const gather = (waitMs: number) => Effect.delay(Effect.sync(() => void world.log.push("gather")), waitMs)
+      yield* run(world, {
+        ...gathers(world, { gather }),
+        limits: { maxRecords: 100, maxBytes: 1_000_000, maxLatencyMs: 100 }
+      })
+      assert.strictEqual(
+        world.log.filter((line) => !line.startsWith("settle")).join(", "),
+        "start, write v0, commit, gather, write v1, write v2, commit, gather, write v3, commit, gather, write v4, commit, gather"
+      )
+    }))
+
   it.effect("are acknowledged only after their transaction is committed", () =>
     Effect.gen(function*() {
       const world = makeWorld(options([0, 1, 2].map((offset) => [one(offset)])))

@@ -46,6 +46,36 @@ describe("a transaction of a few records", () => {
   })
 })
 
+describe("the wait before the first poll", () => {
+  /** A sizer whose transaction waited for more records, got this many, and ended at 100. */
+  const waited = (records: number, of = cut): TransactionSizer => {
+    const sizer = open(10, 1, 100, undefined, of)
+    sizer.waitMs(10)
+    sizer.add({ records, bytes: 100, lockTimeoutMs: undefined })
+    sizer.end(100)
+    return sizer
+  }
+
+  it("lasts until the latency limit for as long as transactions stay small", () => {
+    const sizer = waited(5)
+    assert.strictEqual(sizer.waitBeforePollMs(130), 70)
+    sizer.begin(200)
+    sizer.add({ records: 1, bytes: 100, lockTimeoutMs: undefined })
+    assert.isNull(sizer.waitMs(200))
+    sizer.end(200)
+    assert.strictEqual(sizer.waitBeforePollMs(240), 60)
+    assert.strictEqual(sizer.waitBeforePollMs(300), 0)
+  })
+
+  it("is skipped if there may be a backlog", () => {
+    assert.strictEqual(waited(500).waitBeforePollMs(130), 0)
+    assert.strictEqual(waited(5, { ...cut, maxRecords: 5 }).waitBeforePollMs(130), 0)
+    const didNotWait = open(200)
+    didNotWait.end(200)
+    assert.strictEqual(didNotWait.waitBeforePollMs(210), 0)
+  })
+})
+
 describe("a large transaction", () => {
   it("takes what has arrived and does not wait", () => {
     assert.strictEqual(open(10, 500).waitMs(20), 0)
