@@ -10,7 +10,7 @@ import { minutes, root } from "./stages.ts"
 const folder = join(root, ".tools/deploy")
 
 /** Versions that the checks are known to work with. */
-const HELM = "helm.sh/helm/v3/cmd/helm@v3.22.0"
+const HELM = "helm.sh/helm/v3/cmd/helm@v3.22.1"
 const KUBERNETES_VALIDATE = "kubernetes-validate==1.37.0"
 
 const quiet = (
