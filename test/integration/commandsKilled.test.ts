@@ -17,7 +17,14 @@ import { startFeed, untilMirrored } from "./mirrorRun.ts"
 import { acknowledgeAll, acquire, connect, member, offsetsOf, prepare } from "./shareMember.ts"
 
 const { source: east, target: west } = sharedClusters()
-const API = { produce: 0, offsetCommit: 8, deleteTopics: 20, initProducerId: 22, deleteGroups: 42, alterShareOffsets: 91 }
+const API = {
+  produce: 0,
+  offsetCommit: 8,
+  deleteTopics: 20,
+  initProducerId: 22,
+  deleteGroups: 42,
+  alterShareOffsets: 91
+}
 const LONG = 400_000
 
 const processes: Array<Onceover> = []
@@ -47,7 +54,7 @@ const killAt = async (api: number, text: string, config: Config, ...args: Readon
 }
 
 /** The key prefix of the control record that a command writes before it waits for the processes. */
-const COMMAND = '["command",'
+const COMMAND = "[\"command\","
 
 const promote = async (config: Config, ...args: ReadonlyArray<string>): Promise<PromoteReport["flows"]> => {
   const output = await run(config, "promote", "--json", ...args)
@@ -82,7 +89,9 @@ describe.concurrent("a command that is killed halfway can be run again", () => {
     await createTopic(west, `east.${shared}`, { partitions: 2, configs: { "max.message.bytes": "4000" } })
     const both = await Promise.all([start(config), start(config)])
     const feeds = await Promise.all(
-      topics.map((topic) => startFeed(east, west, { topic, targetTopic: `east.${topic}`, partitions: 2, chunk: 10, ahead: 50 }))
+      topics.map((topic) =>
+        startFeed(east, west, { topic, targetTopic: `east.${topic}`, partitions: 2, chunk: 10, ahead: 50 })
+      )
     )
     await Promise.all(feeds.map((feed) => feed.more(100)))
     const targetEnds = () => Promise.all(topics.map((topic) => endOffsets(west, `east.${topic}`)))
@@ -92,9 +101,12 @@ describe.concurrent("a command that is killed halfway can be run again", () => {
     const endsAtPause = await targetEnds()
     const sent = await Promise.all(feeds.map((feed) => feed.stop()))
     for (const topic of topics) await load(east, makeRecords({ topic, count: 10, partitions: 2, prefix: "paused" }))
-    await until(async () => (await both[0].metrics()).get("onceover_lag_seconds")?.filter(({ value }) => value > 2).length === 2, {
-      what: "both topics to lag"
-    })
+    await until(
+      async () => (await both[0].metrics()).get("onceover_lag_seconds")?.filter(({ value }) => value > 2).length === 2,
+      {
+        what: "both topics to lag"
+      }
+    )
     assert.deepStrictEqual(await targetEnds(), endsAtPause)
 
     await killAt(API.produce, COMMAND, config, "resume")
@@ -157,13 +169,20 @@ describe.concurrent("a command that is killed halfway can be run again", () => {
     assert.deepStrictEqual(await stableOffsets(west, targetTopic), await endOffsets(west, targetTopic))
     const { comparison, source, target } = await judge(east, west, [topic])
     assertOrdered(comparison, 40)
-    await Promise.all(readers.map(async ({ group, offset }) =>
-      assert.deepStrictEqual((await readAsGroup(west, group, targetTopic, 1)).map(identityOf), source.slice(offset).map(identityOf))
-    ))
+    await Promise.all(
+      readers.map(async ({ group, offset }) =>
+        assert.deepStrictEqual(
+          (await readAsGroup(west, group, targetTopic, 1)).map(identityOf),
+          source.slice(offset).map(identityOf)
+        )
+      )
+    )
     const delivered = await Effect.runPromise(Effect.scoped(Effect.gen(function*() {
       const worker = yield* member(yield* connect(west.bootstrap), workers, [targetTopic])
       const offsets = new Set<string>()
-      while (!offsets.has(`0:${target.at(-1)?.offset}`)) for (const one of offsetsOf(yield* acquire(worker, 1))) offsets.add(one)
+      while (!offsets.has(`0:${target.at(-1)?.offset}`)) {
+        for (const one of offsetsOf(yield* acquire(worker, 1))) offsets.add(one)
+      }
       return target.filter(({ offset }) => offsets.has(`0:${offset}`))
     })))
     assert.deepStrictEqual(delivered.map(identityOf), source.slice(15).map(identityOf))
@@ -173,7 +192,9 @@ describe.concurrent("a command that is killed halfway can be run again", () => {
     const [topic, instance] = [unique("orders"), unique("dead")]
     const targetTopic = `east.${topic}`
     // Neither the broker nor the other process ends the transaction during this test.
-    const config = configOf(flowOf(topic, "share", { "producer.override.transaction.timeout.ms": 600_000, "ledger.patience.ms": 300_000 }))
+    const config = configOf(
+      flowOf(topic, "share", { "producer.override.transaction.timeout.ms": 600_000, "ledger.patience.ms": 300_000 })
+    )
     await createTopic(east, topic, { partitions: 2 })
     const [doomed] = await Promise.all([start({ ...config, "instance.id": instance }), start(config)])
     const feed = await startFeed(east, west, { topic, targetTopic, partitions: 2, chunk: 10, ahead: 200 })

@@ -17,7 +17,15 @@ afterAll(() => Promise.all(processes.map((one) => one.dispose())))
 
 const flowOf = (topics: ReadonlyArray<string>, more: Config) => {
   const name = unique("flow")
-  return { name, source: "east", target: "west", topics, "group.id": name, "sync.topic.configs.enabled": false, ...more }
+  return {
+    name,
+    source: "east",
+    target: "west",
+    topics,
+    "group.id": name,
+    "sync.topic.configs.enabled": false,
+    ...more
+  }
 }
 
 const start = async (flows: ReadonlyArray<Config>): Promise<Onceover> => {
@@ -80,9 +88,16 @@ describe.concurrent("a running process", () => {
     for (const topic of topics) {
       await createTopic(east, topic)
       // One batch, so the start lies inside it.
-      await load(east, [3, 1].flatMap((hours) =>
-        [...makeRecords({ topic, count: 200, prefix: `${hours}h`, valueBytes: 1_000 })].map((record) => ({ ...record, timestamp: now - hours * HOUR_MS }))
-      ), { properties: { "linger.ms": 200 } })
+      await load(
+        east,
+        [3, 1].flatMap((hours) =>
+          [...makeRecords({ topic, count: 200, prefix: `${hours}h`, valueBytes: 1_000 })].map((record) => ({
+            ...record,
+            timestamp: now - hours * HOUR_MS
+          }))
+        ),
+        { properties: { "linger.ms": 200 } }
+      )
     }
     const from = { "tasks.max": 1, "topic.start": { ".*": new Date(now - 2 * HOUR_MS).toISOString() } }
     const fast = flowOf([shared], { ...from, "group.protocol": "share" })
@@ -94,12 +109,18 @@ describe.concurrent("a running process", () => {
     const lag = await until(() => lagOf(unlimited), { what: "the limited flow's lag" })
     assert.closeTo(lag, 3_600, 600)
 
-    await reload(mirror, [fast, { ...unlimited, "max.bytes.per.second": "fast" }], "previous configuration keeps running")
+    await reload(
+      mirror,
+      [fast, { ...unlimited, "max.bytes.per.second": "fast" }],
+      "previous configuration keeps running"
+    )
     await reload(mirror, [fast, unlimited], `restarted ${unlimited.name}`)
     await until(async () => await lagOf(unlimited) === 0, { what: "the flow to catch up" })
     // A restart would have reset this counter.
     assert.strictEqual(await metric(mirror, "onceover_records_mirrored_total", { flow: fast.name }), 200)
     const expected = Array.from({ length: 200 }, (_, n) => `1h:${n}`)
-    for (const topic of topics) assert.deepStrictEqual((await readTopics(west, [`east.${topic}`])).map(identityOf), expected)
+    for (const topic of topics) {
+      assert.deepStrictEqual((await readTopics(west, [`east.${topic}`])).map(identityOf), expected)
+    }
   }, 300_000)
 })

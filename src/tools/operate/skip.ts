@@ -39,7 +39,8 @@ const assertInLog = Effect.fnUntraced(
     const name = partitionName(topic, partition)
     const start = yield* logStartOffset(source, topic, partition)
     const end = (yield* endOffsets(source, [{ ...mirrored, partitions: partition + 1 }], false)).get(name) ?? 0
-    if (offset >= start && offset < end) return
+    // A blocked lane keeps its record even after retention has deleted it.
+    if (offset < end) return
     return yield* refuse(
       `${name} has no offset ${offset}: ${start < end ? `it holds ${start} to ${end - 1}` : "it is empty"}`
     )

@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { skipRecord } from "../../../src/tools/operate/skip.ts"
 import { verifyService } from "../../../src/tools/verify/verify.ts"
+import { acknowledgeAll, acquire, member } from "../../integration/shareMember.ts"
 import { type FlowWorld, makeFlowWorld } from "../flowWorld.ts"
 
 const LONG = { timeout: 90_000 }
@@ -49,6 +50,38 @@ describe.concurrent("skip", () => {
       LONG
     )
   }
+
+  it.live.each([
+    { holder: "holds", isDeleted: false },
+    { holder: "archived", isDeleted: false },
+    { holder: "archived", isDeleted: true }
+  ])(
+    "unblocks a record that was fetched by offset because another member $holder it (deleted since: $isDeleted)",
+    ({ holder, isDeleted }) =>
+      Effect.gen(function*() {
+        const world = yield* makeFlowWorld({
+          "ledger.patience.ms": 1_000,
+          "sync.topic.configs.enabled": false,
+          "on.source.gap": "continue"
+        })
+        world.east.createTopic("a")
+        world.west.createTopic("east.a", { settings: { "max.message.bytes": "1000" } })
+        world.append("a", 0, "0")
+        yield* world.runAs({}, { untilCaughtUp: true })
+        world.append("a", 0, TOO_LARGE, "2")
+        const other = yield* member(yield* Effect.orDie(world.east.cluster("other")), "flow", ["a"])
+        const held = yield* acquire(other, 2)
+        if (holder === "archived") yield* acknowledgeAll(other, held, "reject")
+        world.append("a", 0, "3")
+        yield* world.run
+        yield* world.until("the block", () => world.lines.some((line) => line.endsWith("--offset 1")))
+        if (isDeleted) world.east.deleteRecords("a", 0, 2)
+        yield* skip(world, 1)
+        yield* world.until("the last record", () => world.values("east.a").includes("3"))
+        assert.deepStrictEqual([...new Set(world.values("east.a"))], ["0", "2", "3"])
+      }),
+    LONG
+  )
 
   it.live(
     "works without a process, can be repeated, and refuses offsets that it cannot skip",
