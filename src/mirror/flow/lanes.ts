@@ -19,7 +19,7 @@ import { TopicTurns, withTurns } from "../sources/topicTurns.ts"
 import { makeLimitReporter } from "../status/brokerLimits.ts"
 import { makeLaneReporter, makeFetchErrorReporter } from "../status/laneReporter.ts"
 import { needsProvenance, withProvenance } from "../topics/provenance.ts"
-import { Clusters, Control, Flow, Guarantee, Ledger, OffsetMap, Routing, Topics } from "./services.ts"
+import { Clusters, Control, Flow, Guarantee, Ledger, OffsetMap, Routing, Schemas, Topics } from "./services.ts"
 
 /** Ends once `stopping` is true and every lane has finished its transactions. */
 export const runLanes = Effect.fnUntraced(
@@ -32,6 +32,7 @@ export const runLanes = Effect.fnUntraced(
     const offsetMap = yield* OffsetMap
     const { ledger, repairs, startAt } = yield* Ledger
     const { controlLog, follower } = yield* Control
+    const schemas = yield* Schemas
     const rateLimit = flow.maxBytesPerSecond === null
       ? undefined
       : new RateLimit(flow.maxBytesPerSecond, flow.tasksMax, yield* makeLimitReporter({ state, metrics }))
@@ -49,6 +50,8 @@ export const runLanes = Effect.fnUntraced(
         if (!resolved.ok) return resolved
         const problem = yield* ensureOutput(resolved.target, topic, partition)
         if (problem !== null) return { ok: false, reason: `the target topic is not available: ${problem}` } as const
+        const waiting = schemas?.whyBlocked(topic) ?? null
+        if (waiting !== null) return { ok: false, reason: waiting } as const
         const rulesChain = needsProvenance(config, flow, clusters, topic) ? chainWithProvenance : chain
         return { ok: true, rules: { targetTopic: resolved.target, chain: rulesChain } } as const
       }
@@ -103,6 +106,7 @@ export const runLanes = Effect.fnUntraced(
         ...(offsetMapBatches === null ? {} : { offsetMapBatches }),
         targetConfigs: (topic) => readTopicConfigs(clusters.targetAdmin, topic),
         skips,
+        translateIds: schemas?.translateIds,
         onRecordRefused: flow.onRecordRefused,
         errorsTolerance: flow.errorsTolerance,
         events: repairs === null ? events : withRepairEvents(events, repairs),
