@@ -46,14 +46,20 @@ it("blocks only the topics that need a failing registry, and resumes by itself",
   east.add(`${conflicting}-value`, avro("Ours"), { id: 8 })
   west.add("local", avro("Theirs"), { id: 8 })
   west.intercept = () => errorReply(50001, "store down")
-  const config = configOf(east.url, west.url.replace("//", "//me:hunter2@"), { ...PRESERVE, topics: [typed, plain, conflicting] })
+  const config = configOf(east.url, west.url.replace("//", "//me:hunter2@"), {
+    ...PRESERVE,
+    topics: [typed, plain, conflicting]
+  })
   const mirror = await startOnceover({ config })
   onTestFinished(mirror.dispose)
   const wait = (what: string, condition: () => unknown) =>
     until(condition, { timeoutMs: 120_000, what: () => `${what}\n${mirror.output()}` })
   const untilBlocked = (topic: string, reason: string) =>
-    wait(reason, async () =>
-      (await mirror.status())?.flows[0]?.partitions.some((one) => one.topic === topic && one.reason?.includes(reason)))
+    wait(
+      reason,
+      async () =>
+        (await mirror.status())?.flows[0]?.partitions.some((one) => one.topic === topic && one.reason?.includes(reason))
+    )
   const untilMirrored = (count: number) =>
     wait(`${count} records`, async () => (await mirror.status())?.flows[0]?.totals["recordsMirrored"] === count)
 
@@ -65,7 +71,10 @@ it("blocks only the topics that need a failing registry, and resumes by itself",
   await untilMirrored(200)
   await untilBlocked(conflicting, "translate-ids")
   east.add(`${typed}-value`, avro("Evolved"), { id: 9 })
-  await wait("the new version", async () => (await mirror.metrics()).get("onceover_schemas_copied_total")?.[0]?.value === 2)
+  await wait(
+    "the new version",
+    async () => (await mirror.metrics()).get("onceover_schemas_copied_total")?.[0]?.value === 2
+  )
   assert.deepStrictEqual(west.ids, { "local": ["1:8"], [`east.${typed}-value`]: ["1:7", "2:9"] })
   const copies = await readTopics(target, [typed, plain, conflicting].map((topic) => `east.${topic}`))
   const result = compare(await readTopics(source, [typed, plain]), copies, { topic: (name) => `east.${name}` })
@@ -99,7 +108,10 @@ it("loads no schema code for a flow without schemas.mode", async () => {
   onTestFinished(() => rmSync(folder, { recursive: true }))
   writeFileSync(join(folder, "flows.json"), JSON.stringify({ ...config, http: { listen: false } }))
   // From the sources, because a bundle has other file names.
-  const { code, err } = await runCli(["run", join(folder, "flows.json"), "--until-caught-up"], { env, timeoutMs: 240_000 })
+  const { code, err } = await runCli(["run", join(folder, "flows.json"), "--until-caught-up"], {
+    env,
+    timeoutMs: 240_000
+  })
   assert.strictEqual(code, 0, err)
   assert.deepStrictEqual(err.match(/(?<=LOADED .*\/mirror\/).*/g), ["flow/layers.ts"])
 }, 300_000)

@@ -75,8 +75,8 @@ export class RegistryDouble {
   /** As Apicurio and Karapace do, responds with 200 and an id of its own. */
   ignoresChosenIds = false
   nextId = 1
-  /** The most requests that were in progress at once. */
-  peakConcurrency = 0
+  /** How many connections were accepted. A client needs one for each concurrent request. */
+  connections = 0
   stop: () => Promise<void> = () => Promise.resolve()
   readonly #byId = new Map<number, Array<StoredVersion>>()
   readonly #idByGuid = new Map<string, number>()
@@ -188,16 +188,13 @@ export class RegistryDouble {
 
 export const startRegistry = async (tls?: ServerOptions): Promise<RegistryDouble> => {
   const registry = new RegistryDouble()
-  let active = 0
   const handle = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
-    registry.peakConcurrency = Math.max(registry.peakConcurrency, ++active)
     const seen = { method: request.method ?? "", path: request.url ?? "", headers: request.headers }
     const sent = await text(request).catch(() => null)
     registry.requests.push(seen)
     const reply = sent === null
       ? "reset"
       : registry.intercept(seen) ?? registry.respond(seen.method, seen.path, sent === "" ? undefined : JSON.parse(sent))
-    active--
     if (reply === "reset") response.destroy()
     else if (reply !== "hang") {
       response.writeHead(reply.status, { "content-type": "application/vnd.schemaregistry.v1+json", ...reply.headers })
@@ -206,6 +203,7 @@ export const startRegistry = async (tls?: ServerOptions): Promise<RegistryDouble
   }
   const listener = (request: IncomingMessage, response: ServerResponse) => void handle(request, response)
   const server = tls === undefined ? createServer(listener) : createTlsServer(tls, listener)
+  server.on("connection", () => registry.connections++)
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve))
   registry.url = `${tls === undefined ? "http" : "https"}://127.0.0.1:${(server.address() as AddressInfo).port}`
   registry.stop = () =>

@@ -41,9 +41,10 @@ export class SourceCatalog {
   }
 
   /** The subjects whose cached versions may be outdated. Null if only reading each subject can determine that. */
-  findChanged(subjects: ReadonlyArray<string>): RegistryCall<ReadonlySet<string> | null> {
+  findChanged(subjects: ReadonlyArray<string>): Effect.Effect<ReadonlySet<string> | null> {
     if (subjects.length <= FEW_SUBJECTS) return Effect.succeed(null)
-    return Effect.map(this.#registry.latestVersions, (listing) => {
+    // The listing is only a shortcut, and one unreadable schema can fail it.
+    return Effect.map(Effect.orElseSucceed(this.#registry.latestVersions, () => null), (listing) => {
       if (listing === null) return null
       const latest = new Map(listing.map((one) => [one.subject, one]))
       return new Set(subjects.filter((subject) => {

@@ -24,7 +24,8 @@ export interface SyncResult {
 }
 
 interface SubjectState {
-  failure: RegistryError | null
+  /** Undefined before the first copy. */
+  failure: RegistryError | null | undefined
   /** The source's level when it was last copied. A level that is changed on the target stays until this one changes. */
   level: string | null
   levelAtMs: number
@@ -78,36 +79,70 @@ export class SchemaSync {
       if (routes.length > 0) {
         yield* Effect.catch(Effect.map(target.subjects(), (found) => versions.retain(new Set(found))), warn)
       }
+      const work = routes.filter((one) => due.has(one.subject) || this.#hasUncopied(one))
       const defaults = yield* Effect.cached(Effect.all([source.compatibility(null), target.compatibility(null)]))
+      const syncLevel = (one: SubjectRoute) => Effect.catch(this.#syncLevel(one, defaults, isFinal), warn)
 
       let done = 0
-      yield* Effect.suspend(() => Effect.logInfo(`copying schemas: ${done} of ${pluralize(routes.length, "subject")}`))
+      yield* Effect.suspend(() => Effect.logInfo(`copying schemas: ${done} of ${pluralize(work.length, "subject")}`))
         .pipe(Effect.delay(PROGRESS_INTERVAL), Effect.forever, Effect.forkScoped)
-      const failures = new Map<string, RegistryError>()
-      const syncAll = Effect.fnUntraced(function*(this: SchemaSync, some: ReadonlyArray<SubjectRoute>) {
-        let first: RegistryError | null = null
-        yield* Effect.forEach(some, (one) =>
+      const syncAll = (some: ReadonlyArray<SubjectRoute> = []) =>
+        Effect.forEach(some, (one) =>
           Effect.gen({ self: this }, function*() {
-            const state = yield* this.#syncSubject(one, due.has(one.subject))
-            if (state.failure !== null) failures.set(state.failure.message, state.failure)
-            else if (due.has(one.subject)) yield* Effect.catch(this.#syncLevel(one, state, defaults, isFinal), warn)
-            first ??= state.failure
+            const failure = this.#stateOf(one.subject).failure = yield* failureOf(this.#copyVersions(one))
+            if (failure === null) yield* syncLevel(one)
             done++
           }), CONCURRENT)
-        return first as RegistryError | null
-      }).bind(this)
 
-      // Any topic may use a shared subject. Each topic is released as soon as its own subjects are done.
       const byTopic = Map.groupBy(routes, ({ topic }) => topic)
-      const sharedFailure = yield* syncAll(byTopic.get(null) ?? [])
-      const owners = new Set([...topics, ...byTopic.keys()].filter((topic) => topic !== null))
-      yield* Effect.forEach(owners, (topic) =>
-        Effect.map(syncAll(byTopic.get(topic) ?? []), (failure) => {
-          const hasSubjects = byTopic.has(topic) || byTopic.has(null)
-          this.#topics.set(topic, { hasSubjects, failure: failure ?? sharedFailure })
-        }), CONCURRENT)
+      const workByTopic = Map.groupBy(work, ({ topic }) => topic)
+      // Any topic may use a shared subject. Each topic is released as soon as its own subjects are done.
+      yield* syncAll(workByTopic.get(null))
+      const [sharedFailure = null] = this.#listFailures(byTopic.get(null))
+      const release = (topic: string): void =>
+        void this.#topics.set(topic, {
+          hasSubjects: byTopic.has(topic) || byTopic.has(null),
+          failure: this.#listFailures(byTopic.get(topic))[0] ?? sharedFailure
+        })
+      for (const topic of topics) if (!workByTopic.has(topic)) release(topic)
+      yield* Effect.forEach(
+        workByTopic,
+        ([topic, some]) => topic === null ? Effect.void : Effect.map(syncAll(some), () => release(topic)),
+        CONCURRENT
+      )
+      yield* Effect.forEach(this.#listReferenced(work), syncLevel, CONCURRENT)
+
+      const failures = new Map(this.#listFailures(routes).map((failure) => [failure.message, failure]))
       return { failures: [...failures.values()], warnings: [...warnings].filter((one) => !failures.has(one)) }
     }))
+  }
+
+  #stateOf(subject: string): SubjectState {
+    const state = this.#subjects.get(subject) ?? { failure: undefined, level: null, levelAtMs: -Infinity }
+    this.#subjects.set(subject, state)
+    return state
+  }
+
+  #listFailures(routes: ReadonlyArray<SubjectRoute> = []): ReadonlyArray<RegistryError> {
+    return routes.flatMap(({ subject }) => this.#subjects.get(subject)?.failure ?? [])
+  }
+
+  /** True if the target has lost a subject, or a lane has read a new version, since the subject's last copy. */
+  #hasUncopied({ subject, targets }: SubjectRoute): boolean {
+    const { catalog, versions } = this.#context
+    return this.#subjects.get(subject)?.failure === null &&
+      (catalog.cached(subject) ?? []).some((original) => targets.some((name) => !versions.isCopied(original, name)))
+  }
+
+  /** The subjects that were copied only because these reference them. */
+  #listReferenced(routes: ReadonlyArray<SubjectRoute>): ReadonlyArray<SubjectRoute> {
+    const { catalog, route } = this.#context
+    const names = new Set(routes.map(({ subject }) => subject).filter((name) => this.#stateOf(name).failure === null))
+    // Iterating over a set also visits what is added meanwhile.
+    for (const name of names) {
+      for (const { subject } of (catalog.cached(name) ?? []).flatMap(({ references }) => references)) names.add(subject)
+    }
+    return [...names].map(route).filter(({ isSelected }) => !isSelected)
   }
 
   /** The subjects to read in this pass. */
@@ -124,45 +159,40 @@ export class SchemaSync {
     return new Set([...changed ?? [], ...swept, ...unfinished])
   }
 
-  #syncSubject({ subject, targets }: SubjectRoute, isDue: boolean): Effect.Effect<SubjectState> {
+  /** Continues after a version that is rejected, and then fails. */
+  #copyVersions({ subject, targets }: SubjectRoute): RegistryCall<void> {
     return Effect.gen({ self: this }, function*() {
       const { catalog, versions } = this.#context
-      const state = this.#subjects.get(subject) ?? { failure: null, level: null, levelAtMs: -Infinity }
-      this.#subjects.set(subject, state)
-      if (!isDue && state.failure !== null) return state
-      state.failure = yield* failureOf(Effect.gen(function*() {
-        let rejection: RegistryError | null = null
-        for (const original of isDue ? yield* catalog.read(subject) : catalog.cached(subject) ?? []) {
-          for (const name of targets) {
-            if (versions.isCopied(original, name)) continue
-            // Writing may have overridden the level.
-            Object.assign(state, { level: null, levelAtMs: -Infinity })
-            const failure = yield* failureOf(versions.copyOne(original, name))
-            if (failure !== null && failure.kind !== "rejected") return yield* failure
-            rejection ??= failure
-          }
+      let rejection: RegistryError | null = null
+      for (const original of yield* catalog.read(subject)) {
+        for (const name of targets) {
+          if (versions.isCopied(original, name)) continue
+          // Writing may override the level.
+          Object.assign(this.#stateOf(subject), { level: null, levelAtMs: -Infinity })
+          const failure = yield* failureOf(versions.copyOne(original, name))
+          if (failure !== null && failure.kind !== "rejected") return yield* failure
+          rejection ??= failure
         }
-        if (rejection !== null) return yield* rejection
-      }))
-      return state
+      }
+      if (rejection !== null) return yield* rejection
     })
   }
 
-  /** Gives the target's subjects the level that is effective on the source. */
+  /** Gives the target's subjects the level that is effective on the source; to a referenced one, only its own. */
   #syncLevel(
-    { subject, targets }: SubjectRoute,
-    state: SubjectState,
+    { isSelected, subject, targets }: SubjectRoute,
     defaults: RegistryCall<readonly [string | null, string | null]>,
     isFinal: boolean
   ): RegistryCall<void> {
     return Effect.gen({ self: this }, function*() {
       const { catalog, source, target } = this.#context
+      const state = this.#stateOf(subject)
       const nowMs = yield* Clock.currentTimeMillis
       if ((!isFinal && nowMs - state.levelAtMs < LEVEL_INTERVAL_MS) || !catalog.cached(subject)?.length) return
       const [sourceDefault, targetDefault] = yield* defaults
       const own = yield* source.compatibility(subject)
-      const level = own ?? sourceDefault
-      for (const name of level === null || level === state.level ? [] : targets) {
+      const level = own ?? (isSelected ? sourceDefault : null)
+      for (const name of level === null || level === state.level ? [] : targets.slice(0, isSelected ? undefined : 1)) {
         const current = (yield* target.compatibility(name)) ?? (own === null ? targetDefault : null)
         if (current !== level) yield* target.setCompatibility(name, level as string)
       }

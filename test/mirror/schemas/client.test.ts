@@ -124,7 +124,7 @@ describe.concurrent("the registry client", () => {
       const client = yield* connect([first.url, second.url])
       assert.isNotNull(yield* client.schemaById(1))
       yield* Effect.forEach(Array.from({ length: 100 }), () => client.schemaById(1), { concurrency: "unbounded" })
-      assert.isAtMost(second.peakConcurrency, MAX_CONCURRENT_REQUESTS)
+      assert.strictEqual(second.connections, MAX_CONCURRENT_REQUESTS)
       assert.lengthOf(first.requests, 1)
     }))
 

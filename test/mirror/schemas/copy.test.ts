@@ -49,7 +49,7 @@ describe.concurrent("in both modes", () => {
         east.add("users-value", avro("User2", referTo("common-types.proto")))
         east.add("orders-value", avro("Order1")).deleted = true
         east.add("orders-value", avro("Order2", { ...referTo("users-value", 2), ...extras }))
-        east.levels.set("orders-value", "FULL")
+        east.levels.set("orders-value", "FULL").set("common-types.proto", "FORWARD")
         west.incompatible = () => true
         const processes = yield* Effect.forEach([1, 2, 3], () => openProcess({ east, west }, { "schemas.mode": mode }))
         yield* Effect.forEach(processes, ({ pass }) => pass(), { concurrency: 3 })
@@ -62,7 +62,10 @@ describe.concurrent("in both modes", () => {
         assert.deepInclude(stored("east.orders-value")[1], { ...referTo("east.users-value", 2), ...extras })
         assert.deepInclude(stored("east.users-value")[1], referTo("common-types.proto"))
         assert.strictEqual(stored("common-types.proto")[0]?.schemaType, "PROTOBUF")
-        assert.strictEqual(west.levels.get("east.orders-value"), "FULL")
+        assert.deepInclude(Object.fromEntries(west.levels), {
+          "east.orders-value": "FULL",
+          "common-types.proto": "FORWARD"
+        })
         assert.notInclude([...west.levels.values()], "NONE")
         const writes = west.writes.length
         assert.isEmpty(yield* (yield* openProcess({ east, west }, { "schemas.mode": mode })).pass())
@@ -71,7 +74,7 @@ describe.concurrent("in both modes", () => {
   )
 
   it.live.each(MODES.flatMap((mode) => [[mode, "default"], [mode, "identity"]]))(
-    "%j sends nothing back in a two-way setup",
+    "%s sends nothing back in a two-way setup with the %s policy",
     ([mode, policy]) =>
       Effect.gen(function*() {
         const both = yield* twoRegistries
