@@ -29,9 +29,9 @@ import {
 import { MAX_PARTITIONS } from "./pollBuffer.ts"
 import { isWorthPrefetching } from "./prefetch.ts"
 import { copyOne, deduplicateAndCopy, type Prepared, type Work } from "./prepare.ts"
-import { handleFailures, narrow, writeRest } from "./recordErrors.ts"
+import { divertFirst, handleFailures, narrow, writeRest } from "./recordErrors.ts"
 import { retryHeld } from "./retries.ts"
-import { type PendingUnit, RetryQueue } from "./retryQueue.ts"
+import { type PendingCopy, type PendingUnit, RetryQueue } from "./retryQueue.ts"
 import {
   awaitCommit,
   isPipelined,
@@ -127,17 +127,19 @@ const write = Effect.fnUntraced(
   function*<E>(lane: LaneContext<E>, txn: LaneTransaction, given: ReadonlyArray<Work>, isLast: boolean) {
     const work: Array<Work> = []
     /**
-     * Partitions in which a transform asked to retry a record. Their later deliveries must wait, to keep partition
-     * order.
+     * Partitions in which a transform asked to retry a record, or a dead-letter write failed. Their later deliveries
+     * must wait, to keep partition order.
      */
     const stopped = new Set<string>()
-    const waiting: Array<Delivery> = []
+    const waiting: Array<PendingCopy> = []
     for (const one of given) {
       const key = RetryQueue.key(one.delivery)
-      if (stopped.has(key)) waiting.push(one.delivery)
+      if (stopped.has(key)) waiting.push({ kind: "copy", delivery: one.delivery, reason: AFTER_UNWRITTEN })
       else if (txn.claim(one.delivery, one.delivery.ranges)) {
-        work.push(one)
-        if (one.copied.stoppedAt !== null) stopped.add(key)
+        const retry = one.copied.failures.length === 0 ? null : yield* divertFirst(lane, txn, one.delivery, one.copied)
+        if (retry === null) work.push(one)
+        else waiting.push(retry)
+        if (retry !== null || one.copied.stoppedAt !== null) stopped.add(key)
       } else yield* hold(lane, { kind: "copy", delivery: one.delivery, reason: DELIVERED_TWICE })
     }
     if (
@@ -149,7 +151,7 @@ const write = Effect.fnUntraced(
     const outcomes = yield* txn.write(outputsOf(work))
     let index = 0
     for (const one of work) index = yield* handleOutcomes(lane, txn, one, outcomes, index)
-    for (const delivery of waiting) yield* hold(lane, { kind: "copy", delivery, reason: AFTER_UNWRITTEN })
+    for (const item of waiting) yield* hold(lane, item)
   }
 )
 

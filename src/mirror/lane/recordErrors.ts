@@ -17,7 +17,15 @@ import { MAX_MERGED_BYTES } from "../copy/planBatches.ts"
 import type { Delivery } from "../sources/delivery.ts"
 import { FlowStopped } from "../errors.ts"
 import { ABORTED, AFTER_REJECTED, hold, type LaneContext, type DeadLetter, unitSettlements } from "./laneContext.ts"
-import { deliveryAt, deliveryFrom, halve, type PendingUnit, singleRecord } from "./retryQueue.ts"
+import {
+  deliveryAt,
+  deliveryFrom,
+  deliveryWithin,
+  halve,
+  type PendingCopy,
+  type PendingUnit,
+  singleRecord
+} from "./retryQueue.ts"
 import { isRepair } from "../repair/fetchHole.ts"
 import { describeRejection } from "./rejectedRecord.ts"
 import { suggestSkip } from "./skips.ts"
@@ -249,7 +257,7 @@ export const describeRetry = <E>(lane: LaneContext<E>, delivery: Delivery, failu
  * Dead-letters or skips a record that a transform failed on, or stops the flow, as configured. Returns null when done, or the
  * reason for a retry if the dead-letter record could not be written.
  */
-export const handleFatalFailure = <E>(
+const divertRecord = <E>(
   lane: LaneContext<E>,
   txn: LaneTransaction,
   delivery: Delivery,
@@ -286,9 +294,45 @@ export const handleFatalFailure = <E>(
           offset
         )
       })}
-    txn.complete(delivery, [{ first: offset, last: offset, type: "reject" }], null)
     return null
   })
+
+/** Adds a record that was dead-lettered or skipped to the transaction. */
+const completeDiverted = (txn: LaneTransaction, delivery: Delivery, { original: { offset } }: CopyFailure): void =>
+  txn.complete(delivery, [{ first: offset, last: offset, type: "reject" }], null)
+
+/**
+ * Completes a record that a transform failed on. Returns null, or the reason for a retry. If partition order is kept,
+ * `divertFirst` has already diverted it.
+ */
+export const handleFatalFailure = Effect.fnUntraced(
+  function*<E>(lane: LaneContext<E>, txn: LaneTransaction, delivery: Delivery, failure: CopyFailure) {
+    const reason = lane.ordered ? null : yield* divertRecord(lane, txn, delivery, failure)
+    if (reason === null) completeDiverted(txn, delivery, failure)
+    return reason
+  }
+)
+
+/**
+ * If partition order is kept, diverts the records that transforms failed on before any output of the delivery is
+ * written. A retry runs the transform again, and if it succeeded then, the record would follow later ones. Returns null
+ * if the outputs may be written, and otherwise what has to be retried instead.
+ */
+export const divertFirst = Effect.fnUntraced(
+  function*<E>(lane: LaneContext<E>, txn: LaneTransaction, delivery: Delivery, { failures }: CopiedDelivery) {
+    const fatal = lane.ordered ? failures.filter(({ retriable }) => !retriable) : []
+    for (const [n, failure] of fatal.entries()) {
+      const reason = yield* divertRecord(lane, txn, delivery, failure)
+      if (reason === null) continue
+      const diverted = txn.mustAbort ? [] : fatal.slice(0, n)
+      for (const one of diverted) completeDiverted(txn, delivery, one)
+      const offsets = rangeSet(diverted.map(({ original: { offset } }) => ({ first: offset, last: offset })))
+      const rest = deliveryWithin(delivery, subtract(rangeSet(delivery.ranges), offsets))
+      return { kind: "copy", delivery: rest, reason } satisfies PendingCopy
+    }
+    return null
+  }
+)
 
 /**
  * Releases or queues a record that a transform asks to retry. If partition order is kept, `handleFailures` instead
@@ -309,7 +353,7 @@ const handleRetriableFailure = <E>(lane: LaneContext<E>, delivery: Delivery, fai
   })
 }
 
-/** Handles the records that transforms failed on. */
+/** Handles the records that transforms failed on. Call `divertFirst` and write the outputs before this. */
 export const handleFailures = Effect.fnUntraced(
   function*<E>(lane: LaneContext<E>, txn: LaneTransaction, delivery: Delivery, copied: CopiedDelivery) {
     for (const failure of copied.failures) {

@@ -24,7 +24,7 @@ import {
   type PendingCopy,
   type PendingUnit
 } from "./retryQueue.ts"
-import { handleFatalFailure, narrow, describeRetry, writeRest } from "./recordErrors.ts"
+import { divertFirst, handleFatalFailure, narrow, describeRetry, writeRest } from "./recordErrors.ts"
 import { splitAtLimit } from "./pollBuffer.ts"
 import { triageDelivery } from "./triage.ts"
 import { transact, type LaneTransaction } from "./transaction.ts"
@@ -103,6 +103,11 @@ const retryCopy = <E>(lane: LaneContext<E>, txn: LaneTransaction, held: PendingC
       item.reason = copied.failure.reason
       if (copied.failure.isUnreadable) lane.options.events.rejected(delivery)
       return reportBlocked(lane, item)
+    }
+    const unwritten = yield* divertFirst(lane, txn, delivery, copied.success)
+    if (unwritten !== null) {
+      lane.pending.replace(item, [unwritten])
+      return reportBlocked(lane, unwritten)
     }
     const units: ReadonlyArray<PendingUnit> = copied.success.units.map((unit) => ({
       kind: "write",

@@ -211,10 +211,10 @@ describe("a record that a transform fails on", () => {
           world.stalls[0] ?? "",
           /"strict" failed on orders-0 offset 1: cannot; it could not be written to the dead-letter topic .*NOT_ENOUGH_REPLICAS/
         )
-        assert.deepStrictEqual(world.log.filter((line) => line.startsWith("settle")), [
-          "settle 0:accept 2:accept",
-          "settle 1:reject"
-        ])
+        assert.deepStrictEqual(
+          world.log.filter((line) => line.startsWith("settle")),
+          mode === "consumer" ? ["settle 0:accept 1:reject 2:accept"] : ["settle 0:accept 2:accept", "settle 1:reject"]
+        )
       }))
   }
 })

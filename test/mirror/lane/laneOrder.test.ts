@@ -27,6 +27,37 @@ describe("in consumer mode", () => {
       assert.deepStrictEqual(yield* run(world), ["v0", "v1", "v2", "v3"])
     }))
 
+  it.effect.each([1, 2])(
+    "later records wait for one whose dead-letter write fails %d times",
+    (failedWrites) =>
+      Effect.gen(function*() {
+        let tries = 0
+        const transform: Transform = {
+          name: "flaky",
+          apply: (record) => {
+            if (record.offset === 0 || (record.offset === 1 && tries++ < failedWrites)) throw new Error("no")
+            return record
+          }
+        }
+        const world = makeWorld({
+          mode: "consumer",
+          deliveries: [[
+            delivery([[0, 2]], [storedBatch([rec(0), rec(1), rec(2)])]),
+            delivery([[3, 3]], [storedBatch([rec(3)])])
+          ]],
+          transforms: [transform],
+          deadLetters: true
+        })
+        // The dead-letter topic disappears after its first record.
+        const ensureOutput = (topic: string) =>
+          Effect.sync(() => topic !== "t" && world.target.length > 0 ? "gone" : null)
+        Object.assign(world.parts, { ensureOutput })
+        yield* runWorld(world, 10)
+        assert.deepStrictEqual(world.target.map(({ value }) => value?.toString()), ["v0", "v1", "v2", "v3"])
+        assert.deepStrictEqual(world.target.map(({ topic }) => topic === "t"), [false, true, true, true])
+      })
+  )
+
   it.effect("records that precede one in another lane's open transaction are written before it", () =>
     Effect.gen(function*() {
       let looks = 0
