@@ -98,6 +98,7 @@ export class FakeCluster {
       options: { readonly maxVersion?: number; readonly timeoutMs?: number } = {}
     ) => this.#request(to.id ?? 0, api as never, value as never, options.maxVersion, options.timeoutMs ?? 30_000),
     topics: (names: ReadonlyArray<string>) => this.#metadata(names),
+    leaders: (names: ReadonlyArray<string>) => this.#metadata(names),
     quotas: new Quotas(),
     requestSize: new RequestSize(),
     learnLeader: () => Effect.void,

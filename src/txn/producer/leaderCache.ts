@@ -34,6 +34,11 @@ export class LeaderCache {
     return this.#stale.has(topic) || !this.#topics.has(topic)
   }
 
+  /** True if this producer has neither fetched the topic's metadata nor found it out of date. */
+  isNew(topic: string): boolean {
+    return !this.#stale.has(topic) && !this.#topics.has(topic)
+  }
+
   markStale(topic: string): void {
     this.#stale.add(topic)
   }

@@ -177,7 +177,7 @@ const startDueWork = Effect.fnUntraced(function*(
   if (stale.length > 0 && !pending.metadata) {
     pending.metadata = true
     yield* fork(
-      Effect.map(Effect.exit(fetchMetadata(engine.cluster, stale)), (exit) => ({ kind: "metadata" as const, exit }))
+      Effect.map(Effect.exit(fetchMetadata(engine, stale)), (exit) => ({ kind: "metadata" as const, exit }))
     )
   }
   if (run.needsIdentity && !pending.identity) {
@@ -197,10 +197,17 @@ interface MetadataResult {
   readonly result: Result.Result<ReadonlyMap<string, TopicMetadata>, WireError>
 }
 
-/** Fetches metadata in one request. If the broker rejects it, retries per topic, so that one bad topic does not block the rest. */
-const fetchMetadata = (cluster: Cluster, topics: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<MetadataResult>> =>
+/**
+ * Fetches metadata in one request. If the broker rejects it, retries per topic, so that one bad topic does not block the rest.
+ * New topics come from the cluster's cache: a backlog of many topics would otherwise cost a round trip in each transaction.
+ */
+const fetchMetadata = (
+  { cluster, routes }: SenderContext,
+  topics: ReadonlyArray<string>
+): Effect.Effect<ReadonlyArray<MetadataResult>> =>
   Effect.gen(function*() {
-    const result = yield* Effect.result(cluster.topics(topics))
+    const areNew = topics.every((topic) => routes.isNew(topic))
+    const result = yield* Effect.result(areNew ? cluster.leaders(topics) : cluster.topics(topics))
     if (Result.isSuccess(result) || result.failure._tag !== "BrokerError" || topics.length === 1) {
       return [{ topics, result }]
     }

@@ -8,6 +8,7 @@ import { endTxn } from "../../../src/wire/messages/endTxn.ts"
 import { initProducerId } from "../../../src/wire/messages/initProducerId.ts"
 import { produce } from "../../../src/wire/messages/produce.ts"
 import { passing } from "../../kit/passing.ts"
+import { removeTopic } from "../../mirror/removeTopic.ts"
 
 const batch = (partition: number) => ({
   topic: "out",
@@ -70,5 +71,39 @@ describe("a partition that was left out of some transactions", () => {
       for (let n = 0; n < 3; n++) assert.strictEqual(yield* write(1), "committed")
       assert.strictEqual(asked.identities, 2)
       assert.strictEqual(yield* write(0), "committed")
+    })))
+})
+
+describe("a topic that the producer has not written to", () => {
+  const setUpCached = Effect.gen(function*() {
+    const embedded = yield* makeEmbedded()
+    embedded.createTopic("out")
+    const cluster = yield* embedded.cluster("worker")
+    const producer = yield* makeTransactionalProducer({ cluster, purpose: "p", transactionalId: "t" })
+    yield* passing(Effect.andThen(cluster.topics(["out"]), producer.begin))
+    const requests: Array<string> = []
+    embedded.faults(({ apiName }) => {
+      requests.push(apiName)
+      return null
+    })
+    const write = Effect.map(passing(producer.produce([batch(0)])), (outcomes) => outcomes.map(({ ok }) => ok))
+    return { embedded, requests, write }
+  })
+
+  it.effect("needs no Metadata request if the cluster has cached it", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { requests, write } = yield* setUpCached
+      assert.deepStrictEqual(yield* write, [true])
+      assert.notInclude(requests, "Metadata")
+    })))
+
+  it.effect("is written although it was recreated after it was cached", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { embedded, requests, write } = yield* setUpCached
+      yield* passing(removeTopic(embedded, "out"))
+      embedded.createTopic("out")
+      requests.length = 0
+      assert.deepStrictEqual(yield* write, [true])
+      assert.include(requests, "Metadata")
     })))
 })
