@@ -3,7 +3,7 @@
  * adds further polls to it while that pays off.
  *
  * - A lane that has been idle for `transaction.max.latency.ms` commits at once, so a lone record does not wait.
- * - Under a steady trickle, that time counts from the end of the previous transaction. The lane then waits before its first
+ * - Under a steady trickle, that time counts from the previous transaction's last poll. The lane then waits before its first
  *   poll, so that one poll returns all of a partition's records and they become one batch.
  * - A large transaction takes what has already been fetched and does not wait for more.
  * - The first limit reached ends it: records, bytes, time, acquisition locks, or the budget (transactionBudget.ts).
@@ -31,6 +31,8 @@ const LARGE_BYTES = 256 * 1024
 
 /** Bounds one wait for more records, so that the lane notices a shutdown or a rebalance. */
 const LONGEST_WAIT_MS = 100
+/** A poll shortens the next wait by at most this fraction of the latency limit. A slower one was waiting for records itself. */
+const MAX_POLL_FRACTION = 1 / 4
 
 /**
  * Half of a lane's share of `max.in.flight.bytes`, and at least 1. One half is for the open transaction, the other for what
@@ -73,8 +75,8 @@ export class TransactionSizer {
   #records = 0
   #bytes = 0
   #lockMs = Number.POSITIVE_INFINITY
-  /** True if the lane has waited for records since the previous transaction ended. */
-  #hasWaited = false
+  /** When the lane's last wait for records ends; null if it has not waited since the previous transaction ended. */
+  #wakeAtMs: number | null = null
   /** True if the previous transaction waited for records and still stayed small. */
   #isTrickle = false
 
@@ -96,11 +98,15 @@ export class TransactionSizer {
     if (lockTimeoutMs !== undefined) this.#lockMs = Math.min(this.#lockMs, lockTimeoutMs)
   }
 
-  /** Records when the transaction stopped taking records. The next transaction's latency limit counts from this time. */
+  /**
+   * Records that the transaction has stopped taking records. The next one's latency limit counts from the last poll, because
+   * records that arrive during the fetch and the copy step are already waiting.
+   */
   end(nowMs: number): void {
-    this.#endingAtMs = nowMs
-    this.#isTrickle = this.#hasWaited && !this.isLarge && !this.#isFull
-    this.#hasWaited = false
+    const pollMs = nowMs - Math.min(nowMs, this.#wakeAtMs ?? nowMs)
+    this.#endingAtMs = nowMs - Math.min(pollMs, MAX_POLL_FRACTION * (this.#cut?.maxLatencyMs ?? 0))
+    this.#isTrickle = this.#wakeAtMs !== null && !this.isLarge && !this.#isFull
+    this.#wakeAtMs = null
   }
 
   /** A large transaction does not wait for more records. */
@@ -118,7 +124,7 @@ export class TransactionSizer {
   /** Returns the whole milliseconds to wait before the next transaction's first poll. Call it once after `end`. */
   waitBeforePollMs(nowMs: number): number {
     const leftMs = this.#endingAtMs + (this.#cut?.maxLatencyMs ?? 0) - nowMs
-    return this.#isTrickle && leftMs > 0 ? this.#wait(leftMs) : 0
+    return this.#isTrickle && leftMs > 0 ? this.#wait(nowMs, leftMs) : 0
   }
 
   /** Returns the whole milliseconds to wait for more records: 0 to take only what has arrived, null to commit now. */
@@ -131,11 +137,12 @@ export class TransactionSizer {
       this.#startedAtMs + this.#lockMs / 2
     )
     if (nowMs >= untilMs) return null
-    return this.isLarge ? 0 : this.#wait(untilMs - nowMs)
+    return this.isLarge ? 0 : this.#wait(nowMs, untilMs - nowMs)
   }
 
-  #wait(leftMs: number): number {
-    this.#hasWaited = true
-    return Math.min(Math.ceil(leftMs), LONGEST_WAIT_MS)
+  #wait(nowMs: number, leftMs: number): number {
+    const waitMs = Math.min(Math.ceil(leftMs), LONGEST_WAIT_MS)
+    this.#wakeAtMs = nowMs + waitMs
+    return waitMs
   }
 }

@@ -67,6 +67,18 @@ describe("the wait before the first poll", () => {
     assert.strictEqual(sizer.waitBeforePollMs(300), 0)
   })
 
+  it("is shortened by the previous fetch and copy step, but not by a poll that waited for records", () => {
+    const after = (endMs: number): number => {
+      const sizer = waited(5)
+      sizer.waitBeforePollMs(130)
+      sizer.begin(endMs)
+      sizer.end(endMs)
+      return sizer.waitBeforePollMs(endMs)
+    }
+    assert.strictEqual(after(212), 88)
+    assert.strictEqual(after(700), 75)
+  })
+
   it("is skipped if there may be a backlog", () => {
     assert.strictEqual(waited(500).waitBeforePollMs(130), 0)
     assert.strictEqual(waited(5, { ...cut, maxRecords: 5 }).waitBeforePollMs(130), 0)
