@@ -7,7 +7,7 @@ import { type OffsetRange, rangeSet } from "../../util/offsetRanges.ts"
 import { type CopyFailure, type CopyRules, type CopyUnit, toOutputOffsets, type Output } from "./copyUnit.ts"
 import { type DeliveredBatch, type Delivery, lastOffsetOf } from "../sources/delivery.ts"
 import { type BatchGroup, MAX_MERGED_BYTES, Cursor, MAX_DECOMPRESSED_MERGE_BYTES } from "./planBatches.ts"
-import { at } from "../../wire/batch/recordBatch.ts"
+import { at, crcsAreValid } from "../../wire/batch/recordBatch.ts"
 import type { TransformChain } from "../transforms/chain.ts"
 import type { Envelope, MirrorRecord, TransformOutcome } from "../transforms/transform.ts"
 import { yieldIfDue } from "./yieldEventLoop.ts"
@@ -295,7 +295,7 @@ export const mergeGroup = async (
   rules: CopyRules,
   units: Array<CopyUnit | Promise<CopyUnit>>
 ): Promise<boolean> => {
-  if (group.parts.length < 2) return false
+  if (group.parts.length < 2 || !crcsAreValid(group.parts.map(({ view }) => view))) return false
   const before = units.length
   try {
     await reencodeGroup(group, delivery, rules, [], units)

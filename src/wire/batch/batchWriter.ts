@@ -53,8 +53,8 @@ export class BatchWriter {
   }
 
   /**
-   * Adds all records of a batch that `passThroughVerdict` accepts. If the batch is corrupt, throws ProtocolError and adds
-   * nothing, because the new batch would give corrupt records a valid checksum.
+   * Adds all records of a batch that `passThroughVerdict` accepts. If they are malformed, throws ProtocolError and adds
+   * nothing. Verify the batch's checksum first, because the new batch would give corrupt records a valid one.
    *
    * @param decompressed a scratch buffer for the decompressed records
    * @param limit the maximum decompressed size in bytes

@@ -47,7 +47,7 @@ const run = (register: number, bytes: Uint8Array, start: number, end: number): n
 
 /** The portable implementation, exported so that a test can compare it with the native one. */
 export const crc32cInTypeScript = (bytes: Uint8Array, start = 0, end = bytes.length): number =>
-  ~run(-1, bytes, start, end) >>> 0
+  extendCrc32c(0, bytes, start, end)
 
 type Native = (bytes: Uint8Array) => number
 
@@ -102,6 +102,23 @@ const operatorFor = (k: number): Int32Array => {
   return made
 }
 
+/** Feeds `count` zero bytes into the register. */
+const shift = (register: number, count: number): number => {
+  let shifted = register
+  for (let k = 0, left = count; left > 0; k++, left >>>= 1) {
+    if ((left & 1) !== 0) shifted = apply(operatorFor(k), shifted)
+  }
+  return shifted
+}
+
+/** The checksum of a message followed by bytes[start, end), from the checksum of the message. */
+export const extendCrc32c = (crc: number, bytes: Uint8Array, start: number, end: number): number =>
+  ~run(~crc, bytes, start, end) >>> 0
+
+/** The checksum of two concatenated messages, from their own checksums. */
+export const combineCrc32c = (first: number, second: number, secondBytes: number): number =>
+  (shift(first, secondBytes) ^ second) >>> 0
+
 /**
  * The checksum after a change, from the checksum before it.
  *
@@ -109,10 +126,5 @@ const operatorFor = (k: number): Int32Array => {
  * @param difference old bytes XOR new bytes, where they changed
  * @param bytesAfter how many checksummed bytes follow the changed ones (0 to 2^31 - 1); they are not read
  */
-export const updateCrc32c = (before: number, difference: Uint8Array, bytesAfter: number): number => {
-  let register = run(0, difference, 0, difference.length)
-  for (let k = 0, left = bytesAfter; left > 0; k++, left >>>= 1) {
-    if ((left & 1) !== 0) register = apply(operatorFor(k), register)
-  }
-  return (before ^ register) >>> 0
-}
+export const updateCrc32c = (before: number, difference: Uint8Array, bytesAfter: number): number =>
+  combineCrc32c(run(0, difference, 0, difference.length), before, bytesAfter)

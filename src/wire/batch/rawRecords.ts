@@ -38,9 +38,8 @@ const corrupt = (baseOffset: number, error: unknown): unknown =>
     ? new ProtocolError({ what: `the record batch at offset ${baseOffset} is corrupt: ${error.what}` })
     : error
 
-/** Verifies the checksum and returns the decompressed records, possibly in `scratch`. Throws ProtocolError. */
+/** Returns the decompressed records, possibly in `scratch`. Throws ProtocolError. */
 export const decompressRecords = (view: BatchView, scratch: Scratch, limit = defaultDecompressionLimit): Buffer => {
-  if (!view.crcIsValid()) refuse(`its checksum ${view.crc.toString(16)} does not match its content`)
   // Compaction can leave a header with no records, and then no compressed data follows it.
   if (view.recordCount === 0) return nothing
   const bytes = decompress(view.codec, view.recordBytes, limit, scratch)
@@ -78,6 +77,7 @@ export class RawRecords {
    */
   constructor(view: BatchView, baseOffset: number, scratch: Scratch) {
     try {
+      if (!view.crcIsValid()) refuse(`its checksum ${view.crc.toString(16)} does not match its content`)
       this.bytes = decompressRecords(view, scratch)
     } catch (error) {
       throw corrupt(baseOffset, error)

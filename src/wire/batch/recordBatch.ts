@@ -10,7 +10,7 @@
  * Format: https://kafka.apache.org/documentation/#recordbatch; KIP-98 (producer id), KIP-534 (delete horizon).
  */
 import { type ProducerId, ProtocolError, readProducerId } from "../protocol/bytes.ts"
-import { crc32c } from "./crc32c.ts"
+import { combineCrc32c, crc32c, extendCrc32c } from "./crc32c.ts"
 import { pinHiddenClass } from "../../util/pinHiddenClass.ts"
 
 /** Where each field of a batch begins, in bytes. */
@@ -145,6 +145,25 @@ export class BatchView {
   }
 }
 pinHiddenClass(new BatchView(Buffer.alloc(0), 0))
+
+/**
+ * Like `crcIsValid` for all the batches. Calling the checksum add-on costs more than a small batch's checksum, so
+ * adjacent batches are read in one call and compared with the combination of their stored checksums.
+ */
+export const crcsAreValid = (views: ReadonlyArray<BatchView>): boolean => {
+  let expected = 0
+  let from = views[0]?.start ?? 0
+  return views.every(({ buffer, crc, sizeInBytes, start }, n) => {
+    const header = extendCrc32c(expected, buffer, start, start + at.attributes)
+    expected = combineCrc32c(header, crc, sizeInBytes - at.attributes)
+    const next = views[n + 1]
+    if (next?.buffer === buffer && next.start === start + sizeInBytes) return true
+    const isValid = crc32c(buffer, from, start + sizeInBytes) === expected
+    expected = 0
+    from = next?.start ?? 0
+    return isValid
+  })
+}
 
 const refuseMagic = (magic: number, position: number): never => {
   throw new ProtocolError({

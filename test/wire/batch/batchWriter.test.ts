@@ -110,7 +110,7 @@ describe("appending batches", () => {
     writer.append(view(plainBatch("lz4")), new Scratch(), LIMIT)
     const damaged = plainBatch("lz4")
     damaged[damaged.length - 1] = (damaged[damaged.length - 1] as number) ^ 1
-    assert.throws(() => writer.append(view(damaged), new Scratch(), LIMIT), ProtocolError, /checksum/)
+    assert.throws(() => writer.append(view(damaged), new Scratch(), LIMIT), ProtocolError, /not valid lz4/)
     assert.throws(() => writer.append(view(plainBatch("lz4")), new Scratch(), 10), ProtocolError, /limit/)
     assert.deepStrictEqual(decodeRecords(view(writer.finish("lz4"))), decodeRecords(view(plainBatch("lz4"))))
   })

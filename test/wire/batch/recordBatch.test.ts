@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { rewriteForProduce } from "../../../src/wire/batch/rewrite.ts"
-import { at, type BatchView, codecs, splitBatches } from "../../../src/wire/batch/recordBatch.ts"
+import { at, type BatchView, codecs, crcsAreValid, splitBatches } from "../../../src/wire/batch/recordBatch.ts"
 import { crc32c } from "../../../src/wire/batch/crc32c.ts"
 import { ProtocolError } from "../../../src/wire/protocol/bytes.ts"
 import { plainBatch } from "./generate.ts"
@@ -91,5 +91,27 @@ describe("BatchView", () => {
     const damaged = plainBatch()
     damaged[70] = (damaged[70] as number) ^ 1
     assert.isFalse(splitBatches(damaged)[0]?.crcIsValid())
+  })
+})
+
+describe("the checksums of several batches", () => {
+  const response = () => splitBatches(Buffer.concat(codecs.map((codec) => plainBatch(codec))))
+
+  it("are valid for adjacent batches, around a left-out batch, and across buffers", () => {
+    const views = response()
+    views[2]!.recordBytes.fill(0)
+    assert.isTrue(crcsAreValid(response()))
+    assert.isTrue(crcsAreValid([...views.toSpliced(2, 1), ...response().slice(1)]))
+  })
+
+  it("are invalid if any checksummed byte of any batch has changed", () => {
+    const views = response()
+    for (const { bytes } of views) {
+      for (let position = at.crc; position < bytes.length; position++) {
+        bytes[position]! ^= 1
+        assert.isFalse(crcsAreValid(views))
+        bytes[position]! ^= 1
+      }
+    }
   })
 })
