@@ -56,6 +56,16 @@ describe.concurrent("a flow with preserve-ids", () => {
       assert.match((yield* Effect.flip(runJob)).message, /id 1 .* means another schema.*translate-ids/)
     }), LONG)
 
+  it.live("abandons a topic with a conflict in a job, and mirrors the others", () =>
+    Effect.gen(function*() {
+      const { runJob, west, world } = yield* setUp
+      west.add("local", avro("Local"))
+      world.east.createTopic("plain")
+      for (const topic of ["orders", "plain"]) world.append(topic, 0, "a")
+      assert.match((yield* Effect.flip(runJob)).message, /orders.0 is not mirrored to its end: .*translate-ids/)
+      assert.deepStrictEqual([world.values("east.orders"), world.values("east.plain")], [[], ["a"]])
+    }), LONG)
+
   it.live("is checked without a write", () =>
     Effect.gen(function*() {
       const { config, east, west } = yield* setUp
