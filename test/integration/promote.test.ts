@@ -136,26 +136,36 @@ describe.concurrent("promote", () => {
   }, 300_000)
 
   it(
-    "--force reports what the target has of a killed source, which writes nothing after its return until resume",
+    "--force reports what the target has of a killed source, which writes nothing until resume; 50 groups then fail back",
     async () => {
       const source = await doomed
       const [topic, app] = [unique("orders"), unique("app")]
       const targetTopic = `east.${topic}`
-      const config = mirrorConfig(source, west, {
+      const [forth, back] = [unique("forth"), unique("back")]
+      const groups = Array.from({ length: GROUPS }, (_, n) => `${app}-${n}`)
+      const isConsumed = async (cluster: Bootstrap, name: string, count: (n: number) => number, ids = groups) =>
+        (await countConsumed(cluster, ids, name)).every((counts, n) => counts.every((one) => one === count(n)))
+      const flow = {
         topics: [topic],
-        groups: [app],
-        "group.id": unique("mirror"),
+        groups: [`${app}-.*`],
         "group.protocol": "consumer",
         "tasks.max": 1,
         "refresh.groups.interval.seconds": 1,
         "sync.group.offsets.interval.seconds": 1
-      })
+      }
+      const flows = [
+        { ...flow, name: forth, source: "east", target: "west", "group.id": forth },
+        { ...flow, name: back, source: "west", target: "east", "group.id": back }
+      ]
+      const config = { ...mirrorConfig(source, west, {}), flows: flows.slice(0, 1) }
       await createTopic(source, topic, { partitions })
       await load(source, makeRecords({ topic, count: 200, partitions }))
-      await consume(source, [app], topic, () => 40)
+      await consume(source, groups, topic, (n) => n)
       const mirrors = await startTwo(config)
-      await until(async () => (await countConsumed(west, [app], targetTopic)).join() === "40,40", {
-        what: "group sync"
+      await until(() => isConsumed(west, targetTopic, (n) => n), {
+        what: "group sync",
+        everyMs: 1_000,
+        timeoutMs: 120_000
       })
 
       // The processes are frozen meanwhile, so the source dies with records that are not mirrored.
@@ -166,24 +176,38 @@ describe.concurrent("promote", () => {
       const forced = await promote(config, "--force")
       const atFailover = await readTopics(west, [targetTopic])
       assert.isBelow(atFailover.length, 20_200)
-      assert.deepInclude(forced, { paused: true, groups: [{ id: app, kind: "consumer" }] })
+      assert.isTrue(forced.paused)
+      assert.sameDeepMembers([...forced.groups], groups.map((id) => ({ id, kind: "consumer" })))
       assert.deepStrictEqual(
         forced.partitions.map(({ lag, lastOffset, lastTimestamp }) => [lastOffset, lastTimestamp, lag !== null]),
         byPartition(atFailover).map((log) => [log.length - 1, new Date(log.at(-1)?.timestamp ?? 0).toISOString(), true])
       )
-      assert.deepStrictEqual(await countConsumed(west, [app], targetTopic), [[40, 40]])
+      assert.isTrue(await isConsumed(west, targetTopic, (n) => n))
+      await createTopic(west, topic, { partitions })
+      await load(west, makeRecords({ topic, count: 200, partitions, prefix: "west" }))
 
       // Group sync continues during a pause, so it shows that the flow has reached the source again.
       await source.restart()
-      await consume(source, [app], topic, () => 60)
-      await until(async () => (await countConsumed(west, [app], targetTopic)).join() === "60,60", {
+      await consume(source, groups.slice(0, 1), topic, () => 60)
+      await until(() => isConsumed(west, targetTopic, () => 60, groups.slice(0, 1)), {
         what: "group sync after the restart",
         timeoutMs: 90_000
       })
       assert.lengthOf(await readTopics(west, [targetTopic]), atFailover.length)
       await run(config, ["resume"])
       assertOrdered(await untilMirrored(source, west, { topic, targetTopic }, mirrors), 20_200)
+
+      await Promise.all(mirrors.map((one) => one.kill("SIGTERM").then(() => one.exit())))
+      const both = { ...config, flows }
+      await Promise.all([consume(west, groups, targetTopic, (n) => 500 + n), consume(west, groups, topic, (n) => n)])
+      await run(both, ["run", "--until-caught-up"])
+      assert.deepInclude(await promote(both, "--flow", back), { paused: true })
+      await run(both, ["offsets translate", "--flow", forth, "--all-groups", "--reverse", "--commit"])
+      const [own, copies] = await Promise.all([readTopics(west, [topic]), readTopics(source, [`west.${topic}`])])
+      assertOrdered(compare(own, copies, { topic: (name) => `west.${name}` }), 200)
+      assert.isTrue(await isConsumed(source, topic, (n) => 500 + n))
+      assert.isTrue(await isConsumed(source, `west.${topic}`, (n) => n))
     },
-    300_000
+    500_000
   )
 })
