@@ -7,6 +7,7 @@ import { exactRun } from "../../src/mirror/offsets/run.ts"
 import { snapshotRecords } from "../../src/mirror/offsets/splitRecords.ts"
 import { decodeEntry, encodeEntry, type LedgerEntry, slotKey } from "../../src/txn/ledger/entry.ts"
 import { LedgerState } from "../../src/txn/ledger/ledgerState.ts"
+import { startPosition } from "../../src/txn/ledger/positions.ts"
 import { snapshotEntries } from "../../src/txn/ledger/snapshots.ts"
 
 const FIRST = { clusterId: "c", topicId: "t", partition: 3 }
@@ -82,6 +83,11 @@ describe("the stored form of a replay", () => {
     for (const state of [[old, replay], [replay, old], [...pruned, old]].map(stateOf)) {
       assert.deepStrictEqual([state.done(slotKey(FIRST)), state.generations.get(slotKey(FIRST))], [[], 2])
     }
+  })
+
+  it("a consumer starts a replay at its beginning, whatever offset is committed", () => {
+    const view = { done: [], committed: 9, logStart: 0, away: false, firstOffset: 0 }
+    assert.deepStrictEqual([startPosition(view), startPosition({ ...view, generation: 1 })], [null, 0])
   })
 
   it("the offset map has the newest copy of each record in any order, also after a compaction", () => {

@@ -33,6 +33,8 @@ interface Member {
   /** The partitions that are being revoked. */
   readonly revoking: Set<number>
   lastSeenMs: number
+  /** The number of offset resets before the member last joined. A reset needs an empty group, so it ends a generation. */
+  resets: number
   left: boolean
 }
 
@@ -45,6 +47,7 @@ export class Coordinator {
   /** In the order they joined. */
   #members: Array<Member> = []
   readonly #committed = new Map<number, CommittedPosition>()
+  #resets = 0
 
   constructor(options: CoordinatorOptions) {
     this.#options = options
@@ -65,13 +68,17 @@ export class Coordinator {
         owned: new Set(),
         revoking: new Set(),
         lastSeenMs: this.#options.loop.nowMs,
+        resets: 0,
         left: false
       }
       yield* Effect.addFinalizer(() => this.#leaving(member))
       return {
         subscribe: (topics) =>
           Effect.sync(() => topics.length === 0 ? this.#remove(member, "leaves") : this.#join(member)),
-        commit: (positions) => this.#asked("commit", member, () => this.#commit(member, positions)),
+        commit: (positions) => {
+          const { resets } = member
+          return this.#asked("commit", member, () => resets < this.#resets ? UNKNOWN_MEMBER_ID : this.#commit(member, positions))
+        },
         committed: (partitions) =>
           this.#asked(
             "committed",
@@ -87,6 +94,7 @@ export class Coordinator {
 
   /** Moves a committed offset, as an admin client does. */
   reset(partition: number, offset: number): void {
+    this.#resets++
     this.#committed.set(partition, { topic: this.#options.topic, partition, offset, leaderEpoch: -1, metadata: "" })
   }
 
@@ -135,6 +143,7 @@ export class Coordinator {
     if (this.#members.includes(member) || member.left) return
     this.#options.history.add(member.name, "joins the group")
     member.lastSeenMs = this.#options.loop.nowMs
+    member.resets = this.#resets
     this.#members.push(member)
     this.#balance()
   }

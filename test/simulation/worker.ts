@@ -4,6 +4,7 @@ import type { Embedded } from "../kit/embedded/embedded.ts"
 import { runLane } from "../../src/mirror/lane/lane.ts"
 import type { Source } from "../../src/mirror/sources/delivery.ts"
 import type { LaneEvents } from "../../src/mirror/lane/laneEvents.ts"
+import { watchLedger } from "../../src/mirror/ledger/ledgerWatch.ts"
 import { makeLedgerStartAt } from "../../src/mirror/ledger/startAt.ts"
 import { makeFlowRepairs } from "../../src/mirror/repair/flowRepairs.ts"
 import { type Repairs, withRepairEvents, withRepairs } from "../../src/mirror/repair/repairs.ts"
@@ -189,7 +190,8 @@ export class Worker {
         }))
       // Where the group archives nothing, repair would only hide a sequencer that is stuck.
       const repairing = this.#parts.plan.deliveryLimit === null ? null : repairs?.run
-      yield* Effect.raceFirst(Effect.all(lanes, { concurrency: "unbounded", discard: true }), repairing ?? Effect.never)
+      const mirroring = Effect.raceFirst(Effect.all(lanes, { concurrency: "unbounded", discard: true }), repairing ?? Effect.never)
+      yield* this.#parts.plan.replays ? Effect.raceFirst(mirroring, watchLedger(candidate)) : mirroring
     })
   }
 

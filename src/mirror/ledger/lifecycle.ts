@@ -122,10 +122,10 @@ const makeLedgerProgress =
           progress.delete(name)
           continue
         }
-        const { done } = known.of(at)
+        const { done, generation } = known.of(at)
         const committed = found.get(name)?.position ?? null
         const away = known.isBypassed()
-        const offset = startPosition({ done, committed, logStart, away, firstOffset: firstOffset(at) })
+        const offset = startPosition({ done, generation, committed, logStart, away, firstOffset: firstOffset(at) })
         if (offset !== null) progress.set(name, { position: offset, lag: null })
       }
       return progress

@@ -137,7 +137,7 @@ const readProgress = Effect.fnUntraced(function*(
     const committed = group.get(partitionNameOf(at))?.position ?? null
     const firstOffset = firstOffsetToMirror(records, startOf(flow, at.topic), at)
     const away = ledger?.isBypassed() ?? true
-    const next = startPosition({ done, committed, logStart, away, firstOffset }) ?? committed ?? logStart
+    const next = startPosition({ done, generation, committed, logStart, away, firstOffset }) ?? committed ?? logStart
     return { generation, next, end: Math.max(next, (done.at(-1)?.last ?? -1) + 1) }
   }
 })

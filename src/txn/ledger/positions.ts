@@ -94,6 +94,8 @@ export interface StartView {
   readonly away: boolean
   /** The offset at which mirroring was meant to start, or null if it is not recorded. */
   readonly firstOffset: number | null
+  /** The generation that `done` belongs to (R16). Absent: 0. */
+  readonly generation?: number | undefined
 }
 
 /**
@@ -106,11 +108,12 @@ export interface StartView {
  * - A group without a committed offset starts at `firstOffset`. The first records may be blocked while later ones were filtered out
  *   and are done, or they may have arrived while no consumer was running.
  * - Deleted records below the committed offset are skipped. They were reported as a gap when the group passed them.
+ * - A replay in which nothing is done yet starts at offset 0, even if an offset of the previous generation was committed late.
  *
  * Undecided entries are ignored here: the lane waits for them when it reads their records (R3).
  */
-export const startPosition = ({ away, firstOffset, committed, done, logStart }: StartView): number | null => {
-  const first = done[0]?.first
+export const startPosition = ({ away, firstOffset, committed, done, generation = 0, logStart }: StartView): number | null => {
+  const first = done[0]?.first ?? (generation > 0 ? 0 : undefined)
   if (first === undefined) return committed === null && firstOffset !== null ? Math.max(firstOffset, logStart) : null
   const skipDone = (offset: number): number =>
     (done.find((range) => range.first <= offset && range.last >= offset)?.last ?? offset - 1) + 1
