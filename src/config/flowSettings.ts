@@ -253,7 +253,7 @@ export const guaranteeSettings = {
   "on.target.recreated": withDefault(
     oneOf(
       ["fail", "continue"],
-      "What to do when a target topic was deleted and recreated. It lacks its earlier records: the source still has them, but the flow does not read them again.\n\n- `fail`: `run --until-caught-up` mirrors the rest and exits with 1. A continuous run keeps going and reports a problem in /status.\n- `continue`: accept the missing records. Each start logs one line, and no problem is reported.\n\nThe setting also applies when the target has none of the records that the flow's group has consumed, because the cluster was replaced or rebuilt. With `fail`, the flow then does not start."
+      "What to do when a target topic was deleted and recreated. It lacks its earlier records: the source still has them, but the flow reads them again only after `onceover replay`.\n\n- `fail`: `run --until-caught-up` mirrors the rest and exits with 1. A continuous run keeps going and reports a problem in /status.\n- `continue`: accept the missing records. Each start logs one line, and no problem is reported.\n\nThe setting also applies when the target has none of the records that the flow's group has consumed, because the cluster was replaced or rebuilt. With `fail`, the flow then does not start."
     ),
     "fail"
   ),

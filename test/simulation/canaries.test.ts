@@ -27,12 +27,13 @@ describe("random faults expose a deliberate bug", () => {
     mutation: string,
     first: number,
     expected: RegExp,
-    ordering: Plan["ordering"] = "none"
+    ordering: Plan["ordering"] = "none",
+    replays = false
   ): void => {
     it(`${mutation}: ${name}`, async () => {
       const { simulate } = await simulationWith(mutation)
       for (const seed of seedsFrom(first)) {
-        const plan = makePlan({ seed, mode: "share", mutations: mutationsOf(mutation) })
+        const plan = makePlan({ seed, mode: "share", replays, mutations: mutationsOf(mutation) })
         const { problem } = await simulate({ ...plan, ordering, livenessMs: 60_000 })
         if (problem === null) continue
         return assert.match(problem, expected)
@@ -51,6 +52,8 @@ describe("random faults expose a deliberate bug", () => {
   byChance("treats missing offsets as empty", "W14", 25, REORDERED, "all")
   byChance("never fetches missing offsets", "W15", 1, STUCK, "all")
   byChance("passes compacted offsets without committing them", "W16", 21, REORDERED, "all")
+  byChance("keeps running after a replay has begun", "W17", 1, FOUND, "all", true)
+  byChance("a replay keeps the done offsets", "W18", 1, LOST, "all", true)
 })
 
 /** Two workers of one lane each on one partition, with only the script's faults. */

@@ -68,7 +68,7 @@ export const MUTATIONS: Readonly<Record<string, Mutations>> = {
   W15: { ordering: (real) => ({ ...real, fetch: () => Effect.succeed(null) }) },
   // Passes compacted offsets without committing them, so a member that acquired them earlier writes them late.
   W16: patch("../../mirror/lane/sequencer.ts", /compactedOffsets\(fetched\)/, "[]"),
-  // Keeps running after it has read a replay, so it writes into the new generation unrecorded. Duplicates.
+  // Keeps running after it has read a replay, so it writes and acknowledges into the new generation. Duplicates or loss.
   W17: patch("reader.ts", /if \(generationSum > /, "if (false && generationSum > "),
   // Merges a new generation into the previous one. The replayed records count as done, and are lost.
   W18: patch("ledgerState.ts", /known === undefined \|\| rise > 0/, "known === undefined")

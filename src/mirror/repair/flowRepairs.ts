@@ -11,6 +11,8 @@ import type { WireError } from "../../wire/errors.ts"
 import { rangeSet, union } from "../../util/offsetRanges.ts"
 import { readEndOffsets, type EndOffsets, hasReachedLso } from "../../admin/endOffsets.ts"
 import { reachableStarts } from "../../admin/listOffsets.ts"
+import { nowMs } from "../../wire/retry.ts"
+import { findReplay } from "../commands/replays.ts"
 import { prepareLedger, type PrepareLedgerOptions } from "../ledger/prepare.ts"
 import { ledgerOrdering } from "./ledgerOrdering.ts"
 import { makeRepairs, type Repairs, type RepairPartitionState } from "./repairs.ts"
@@ -57,9 +59,32 @@ const readPassedOffsets = (
     return union(simple, (yield* readPartitionProgress(options.source, options.groupId, start, high)).ranges)
   })
 
+/** How long a replayed partition may go without any acknowledgement before its records are fetched by offset. */
+const UNDELIVERED_MS = 10_000
+
+/**
+ * Returns the offsets of a replay that the group does not deliver. While a frozen process keeps its share session open, the
+ * partition leader keeps the state from before the group was moved, until the partition's next record is acknowledged.
+ */
+const readUndeliveredReplay = Effect.fnUntraced(function*(
+  { controlLog }: FlowRepairOptions,
+  idleSince: Map<string, number>,
+  start: ShareStartOffset,
+  { high, stable }: EndOffsets
+) {
+  const name = partitionName(start.topic, start.partition)
+  const replay = findReplay(controlLog.cached(), start)
+  const hasAcknowledged = start.lag >= 0 && start.lag < (high.get(name) ?? 0) - start.startOffset
+  if (replay === null || replay.start === null || start.startOffset > replay.from || hasAcknowledged) return []
+  const now = yield* nowMs
+  if (!idleSince.has(name)) idleSince.set(name, now)
+  return now - (idleSince.get(name) ?? now) < UNDELIVERED_MS ? [] : rangeSet([{ first: 0, last: (stable.get(name) ?? 0) - 1 }])
+})
+
 const standings = (
   options: FlowRepairOptions,
-  seen: Map<string, string>
+  seen: Map<string, string>,
+  idleSince: Map<string, number>
 ): Effect.Effect<ReadonlyArray<RepairPartitionState>, WireError> =>
   Effect.gen(function*() {
     const topics = options.topics()
@@ -76,7 +101,10 @@ const standings = (
     const all: Array<RepairPartitionState> = []
     for (const start of starts) {
       const { partition, topic, topicId } = start
-      const decided = yield* readPassedOffsets(options, seen, start, before, after)
+      const decided = union(
+        yield* readPassedOffsets(options, seen, start, before, after),
+        yield* readUndeliveredReplay(options, idleSince, start, before)
+      )
       const logStart = logStarts.found.get(partitionName(topic, partition))
       if (logStart !== undefined && decided.length > 0) all.push({ topic, topicId, partition, decided, logStart })
     }
@@ -93,6 +121,7 @@ export const makeFlowRepairs = (
   Effect.gen(function*() {
     const { ledger } = options
     const seen = new Map<string, string>()
+    const idleSince = new Map<string, number>()
     const { isActive } = yield* prepareLedger({ ...options, mode: "share" })
     const { firstOffset, orderPatienceMs: patienceMs, readCommitted } = options
     const reading = { cluster: options.source, purpose: `repair-${options.flow}`, readCommitted, firstOffset }
@@ -102,7 +131,7 @@ export const makeFlowRepairs = (
       maxBytes: MAX_BYTES,
       intervalMs: options.intervalMs ?? INTERVAL_MS,
       partitions: () => options.topics().reduce((sum, { partitions }) => sum + partitions, 0),
-      partitionStates: Effect.flatMap(isActive, (alone) => alone ? standings(options, seen) : Effect.succeed([])),
+      partitionStates: Effect.flatMap(isActive, (alone) => alone ? standings(options, seen, idleSince) : Effect.succeed([])),
       knowledge: readLedgerView(ledger),
       controlLog: options.controlLog,
       onRepaired: options.onRepaired,

@@ -10,6 +10,8 @@ import { makeLeadership } from "../../../src/mirror/control/leader.ts"
 import { operate } from "../../../src/tools/operate/operate.ts"
 import { verifyService } from "../../../src/tools/verify/verify.ts"
 import { decodeRecords } from "../../../src/wire/batch/records.ts"
+import { sharePartitionKey } from "../../kit/embedded/model/shareGroup.ts"
+import { newSharePartition } from "../../kit/embedded/model/sharePartition.ts"
 import { type FlowWorld, makeFlowWorld } from "../flowWorld.ts"
 
 const LONG = { timeout: 120_000 }
@@ -141,6 +143,20 @@ describe.concurrent("replay", () => {
       }),
     LONG
   )
+
+  it.live("fetches the records by offset if the partition leader has not noticed that the group was moved", () =>
+    Effect.gen(function*() {
+      const world = yield* makeMirrored({ "group.protocol": "share" })
+      yield* command(world, "pause", [])
+      yield* world.run
+      yield* command(world, "replay", FULL)
+      yield* world.until("the replay to start", () => world.lines.includes("Info a-0: replay 1 starts at offset 0"))
+      const key = sharePartitionKey(world.east.state.topics.get("a")!.id, 0)
+      world.east.state.shareGroups.get("flow")!.partitions.set(key, newSharePartition(4, 0))
+      yield* command(world, "resume", [])
+      yield* world.until("the new copies", () => values(world) === "01230123")
+      assert.strictEqual(values(world, 1), "xyxy")
+    }), LONG)
 
   it.live("starts at a time, and never after the first record that is not mirrored", () =>
     Effect.gen(function*() {
