@@ -77,7 +77,11 @@ export class Coordinator {
           Effect.sync(() => topics.length === 0 ? this.#remove(member, "leaves") : this.#join(member)),
         commit: (positions) => {
           const { resets } = member
-          return this.#asked("commit", member, () => resets < this.#resets ? UNKNOWN_MEMBER_ID : this.#commit(member, positions))
+          return this.#asked(
+            "commit",
+            member,
+            () => resets < this.#resets ? UNKNOWN_MEMBER_ID : this.#commit(member, positions)
+          )
         },
         committed: (partitions) =>
           this.#asked(

@@ -190,7 +190,10 @@ export class Worker {
         }))
       // Where the group archives nothing, repair would only hide a sequencer that is stuck.
       const repairing = this.#parts.plan.deliveryLimit === null ? null : repairs?.run
-      const mirroring = Effect.raceFirst(Effect.all(lanes, { concurrency: "unbounded", discard: true }), repairing ?? Effect.never)
+      const mirroring = Effect.raceFirst(
+        Effect.all(lanes, { concurrency: "unbounded", discard: true }),
+        repairing ?? Effect.never
+      )
       yield* this.#parts.plan.replays ? Effect.raceFirst(mirroring, watchLedger(candidate)) : mirroring
     })
   }

@@ -55,7 +55,14 @@ export const makeLedgerStartAt = (
       const ranges = away ? [] : findMirroredWithoutLedger(known, committed, metadata, at)
       if (ranges.length > 0) adopted.push({ ...at, ranges })
       const done = union(known.done, ranges)
-      const offset = startPosition({ done, generation: known.generation, committed, logStart, away, firstOffset: firstOffset(at) })
+      const offset = startPosition({
+        done,
+        generation: known.generation,
+        committed,
+        logStart,
+        away,
+        firstOffset: firstOffset(at)
+      })
       if (offset !== null && committed !== null && offset !== committed) {
         log(
           offset < committed ? "warn" : "info",

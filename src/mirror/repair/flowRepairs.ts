@@ -78,7 +78,9 @@ const readUndeliveredReplay = Effect.fnUntraced(function*(
   if (replay === null || replay.start === null || start.startOffset > replay.from || hasAcknowledged) return []
   const now = yield* nowMs
   if (!idleSince.has(name)) idleSince.set(name, now)
-  return now - (idleSince.get(name) ?? now) < UNDELIVERED_MS ? [] : rangeSet([{ first: 0, last: (stable.get(name) ?? 0) - 1 }])
+  return now - (idleSince.get(name) ?? now) < UNDELIVERED_MS
+    ? []
+    : rangeSet([{ first: 0, last: (stable.get(name) ?? 0) - 1 }])
 })
 
 const standings = (
@@ -131,7 +133,8 @@ export const makeFlowRepairs = (
       maxBytes: MAX_BYTES,
       intervalMs: options.intervalMs ?? INTERVAL_MS,
       partitions: () => options.topics().reduce((sum, { partitions }) => sum + partitions, 0),
-      partitionStates: Effect.flatMap(isActive, (alone) => alone ? standings(options, seen, idleSince) : Effect.succeed([])),
+      partitionStates: Effect.flatMap(isActive, (alone) =>
+        alone ? standings(options, seen, idleSince) : Effect.succeed([])),
       knowledge: readLedgerView(ledger),
       controlLog: options.controlLog,
       onRepaired: options.onRepaired,

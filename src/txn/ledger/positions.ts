@@ -112,7 +112,9 @@ export interface StartView {
  *
  * Undecided entries are ignored here: the lane waits for them when it reads their records (R3).
  */
-export const startPosition = ({ away, firstOffset, committed, done, generation = 0, logStart }: StartView): number | null => {
+export const startPosition = (
+  { away, firstOffset, committed, done, generation = 0, logStart }: StartView
+): number | null => {
   const first = done[0]?.first ?? (generation > 0 ? 0 : undefined)
   if (first === undefined) return committed === null && firstOffset !== null ? Math.max(firstOffset, logStart) : null
   const skipDone = (offset: number): number =>

@@ -144,19 +144,23 @@ describe.concurrent("replay", () => {
     LONG
   )
 
-  it.live("fetches the records by offset if the partition leader has not noticed that the group was moved", () =>
-    Effect.gen(function*() {
-      const world = yield* makeMirrored({ "group.protocol": "share" })
-      yield* command(world, "pause", [])
-      yield* world.run
-      yield* command(world, "replay", FULL)
-      yield* world.until("the replay to start", () => world.lines.includes("Info a-0: replay 1 starts at offset 0"))
-      const key = sharePartitionKey(world.east.state.topics.get("a")!.id, 0)
-      world.east.state.shareGroups.get("flow")!.partitions.set(key, newSharePartition(4, 0))
-      yield* command(world, "resume", [])
-      yield* world.until("the new copies", () => values(world) === "01230123")
-      assert.strictEqual(values(world, 1), "xyxy")
-    }), LONG)
+  it.live(
+    "fetches the records by offset if the partition leader has not noticed that the group was moved",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeMirrored({ "group.protocol": "share" })
+        yield* command(world, "pause", [])
+        yield* world.run
+        yield* command(world, "replay", FULL)
+        yield* world.until("the replay to start", () => world.lines.includes("Info a-0: replay 1 starts at offset 0"))
+        const key = sharePartitionKey(world.east.state.topics.get("a")!.id, 0)
+        world.east.state.shareGroups.get("flow")!.partitions.set(key, newSharePartition(4, 0))
+        yield* command(world, "resume", [])
+        yield* world.until("the new copies", () => values(world) === "01230123")
+        assert.strictEqual(values(world, 1), "xyxy")
+      }),
+    LONG
+  )
 
   it.live("starts at a time, and never after the first record that is not mirrored", () =>
     Effect.gen(function*() {
