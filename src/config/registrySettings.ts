@@ -67,6 +67,9 @@ const parseUrls = (settings: ClientSettingValues): ReadonlyArray<URL> => {
     if (url === null || !/^https?:$/.test(url.protocol) || url.search + url.hash !== "" || url.pathname.includes("@")) {
       throw invalidUrl(REGISTRY_URL, allowed)
     }
+    if (/\/contexts\/./.test(url.pathname)) {
+      throw invalidUrl(REGISTRY_URL, "a URL without /contexts/NAME, because only the default context is mirrored")
+    }
     return url
   })
 }

@@ -53,6 +53,16 @@ const compact = (schema: string): string => {
   }
 }
 
+type Metadata = { readonly properties?: Readonly<Record<string, string>> } | undefined
+
+/** Outside IMPORT mode, Confluent's registry replaces this property with the number that it gives the version. */
+const withVersionProperty = (definition: Definition, version: number): Definition => {
+  const metadata = definition.metadata as Metadata
+  if (metadata?.properties?.["confluent:version"] === undefined) return definition
+  const properties = { ...metadata.properties, "confluent:version": String(version) }
+  return { ...definition, metadata: { ...metadata, properties } }
+}
+
 const guidOf = ({ metadata, references = [], ruleSet, schema, schemaType = "AVRO" }: Definition): string => {
   const named = references.map(({ name, subject, version }) => [name, subject, version])
   return createHash("md5").update(JSON.stringify([compact(schema), schemaType, named, metadata, ruleSet])).digest("hex")
@@ -80,6 +90,7 @@ export class RegistryDouble {
   stop: () => Promise<void> = () => Promise.resolve()
   readonly #byId = new Map<number, Array<StoredVersion>>()
   readonly #idByGuid = new Map<string, number>()
+  readonly #contexts = new Set<string>()
 
   /** Stores a version directly, whatever the mode. */
   add(subject: string, definition: Definition, wanted: { id?: number; version?: number } = {}): StoredVersion {
@@ -88,9 +99,14 @@ export class RegistryDouble {
     const id = wanted.id ?? this.#idByGuid.get(guid) ?? this.nextId
     const version = wanted.version ?? (versions.at(-1)?.version ?? 0) + 1
     const stored = { ...definition, subject, version, id, guid, deleted: false }
-    this.nextId = Math.max(this.nextId, id + 1)
-    this.#idByGuid.set(guid, id)
-    this.#byId.set(id, [...this.#byId.get(id) ?? [], stored])
+    // Each context has its own ids. Only those of the default context are served.
+    const context = /^:\..*?:/.exec(subject)?.[0]
+    if (context !== undefined) this.#contexts.add(context)
+    else {
+      this.nextId = Math.max(this.nextId, id + 1)
+      this.#idByGuid.set(guid, id)
+      this.#byId.set(id, [...this.#byId.get(id) ?? [], stored])
+    }
     // An import replaces a version that has the same number.
     const others = versions.filter((one) => one.version !== version)
     this.subjects.set(subject, [...others, stored].sort((a, b) => a.version - b.version))
@@ -122,7 +138,8 @@ export class RegistryDouble {
     if (id === undefined || this.ignoresChosenIds) {
       const isChecked = live.length > 0 && (this.levels.get(subject) ?? this.levels.get(GLOBAL)) !== "NONE"
       if (isChecked && this.incompatible(definition)) return errorReply(409, "The schema is incompatible")
-      return ok({ id: this.add(subject, definition).id })
+      const next = (this.subjects.get(subject)?.at(-1)?.version ?? 0) + 1
+      return ok({ id: this.add(subject, withVersionProperty(definition, next)).id })
     }
     if (this.#byId.get(id)?.some((one) => one.guid !== guid)) return errorReply(42205, `Id ${id} has another schema`)
     return ok({ id: this.add(subject, definition, { id, ...(version === undefined ? {} : { version }) }).id })
@@ -175,14 +192,18 @@ export class RegistryDouble {
     if (resource !== "subjects" || method === "DELETE") return errorReply(404, "Not found")
     if (method === "POST" && third === "versions") return this.#register(name, body as Definition)
     const versions = visible(this.subjects.get(name))
-    if (versions.length === 0) return errorReply(40401, "Subject not found")
-    if (method === "GET" && fourth === undefined) return page(versions.map(({ version }) => version))
-    const found = method === "POST"
-      ? versions.findLast(({ guid }) => guid === guidOf(body as Definition))
-      : fourth === "latest" || fourth === "-1"
-      ? versions.at(-1)
-      : versions.find(({ version }) => version === Number(fourth))
-    return found === undefined ? errorReply(method === "POST" ? 40403 : 40402, "Not found") : ok(found)
+    const noSubject = versions.length === 0 ? errorReply(40401, "Subject not found") : null
+    if (method === "GET" && fourth === undefined) return noSubject ?? page(versions.map(({ version }) => version))
+    const findIn = (all: ReadonlyArray<StoredVersion>) =>
+      method === "POST"
+        ? all.findLast(({ guid }) => guid === guidOf(body as Definition))
+        : fourth === "latest" || fourth === "-1"
+        ? all.at(-1)
+        : all.find(({ version }) => version === Number(fourth))
+    // Confluent's registry falls back to the subject of that name in any other context.
+    const found = findIn(versions) ??
+      [...this.#contexts].flatMap((context) => findIn(visible(this.subjects.get(context + name))) ?? [])[0]
+    return found === undefined ? noSubject ?? errorReply(method === "POST" ? 40403 : 40402, "Not found") : ok(found)
   }
 }
 

@@ -13,7 +13,7 @@ import type { PollBuffer } from "./pollBuffer.ts"
 /** Why a delivery cannot be copied now. */
 export interface CopyProblem {
   readonly reason: string
-  /** True if the bytes are corrupt or a registry rejects their schema, which may be permanent. */
+  /** True if the bytes are corrupt or their schema could not be copied. That may be permanent, so a job stops waiting. */
   readonly isUnreadable: boolean
 }
 

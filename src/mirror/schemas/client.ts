@@ -2,6 +2,7 @@
 import { Effect, Option, Schema } from "effect"
 import { describeStatus, type HttpRequest, type HttpResponse, type SendRequest } from "./http.ts"
 import {
+  hasContext,
   type Registry,
   type RegistryCall,
   RegistryError,
@@ -47,8 +48,12 @@ const toDefinition = (body: typeof DefinitionBody.Type): SchemaDefinition => ({
   ...(body.ruleSet ? { ruleSet: body.ruleSet } : {})
 })
 
-const toVersion = (body: typeof VersionBody.Type | null): SchemaVersion | null =>
-  body && {
+/**
+ * If the default context has no match, Confluent's registry responds with one from the subject of that name in another
+ * context. Its id means another schema, or none, in the default context.
+ */
+const toVersionOf = (requested: string) => (body: typeof VersionBody.Type | null): SchemaVersion | null =>
+  body === null || (hasContext(body.subject) && !hasContext(requested)) ? null : {
     ...toDefinition(body),
     subject: body.subject,
     version: body.version,
@@ -143,7 +148,10 @@ export const makeRegistry = (name: string, send: SendRequest): Registry => {
         Effect.map((versions) => (versions ?? []).toSorted((a, b) => a - b))
       ),
     version: (subject, version) =>
-      Effect.map(get(`/subjects/${escape(subject)}/versions/${version}?deleted=true`, decode.version), toVersion),
+      Effect.map(
+        get(`/subjects/${escape(subject)}/versions/${version}?deleted=true`, decode.version),
+        toVersionOf(subject)
+      ),
     latestVersions: listSchemas("/schemas?latestOnly=true&deleted=true"),
     schemaById: (id) => Effect.map(get(`/schemas/ids/${id}`, decode.definition), (body) => body && toDefinition(body)),
     idOfGuid: (guid) =>
@@ -157,7 +165,7 @@ export const makeRegistry = (name: string, send: SendRequest): Registry => {
         { method: "POST", path: `/subjects/${escape(subject)}?deleted=true`, body: toBody(definition) },
         decode.version
       )
-        .pipe(Effect.map(toVersion)),
+        .pipe(Effect.map(toVersionOf(subject))),
     register: (subject, definition, wanted) => {
       const body = { ...toBody(definition), id: wanted?.id, version: wanted?.version }
       return call({ method: "POST", path: `/subjects/${escape(subject)}/versions`, body }, decode.id, never).pipe(

@@ -17,9 +17,7 @@ export interface TargetId {
 
 /** A registry failed, or rejected a schema. The topic must wait, and the call can be repeated. */
 export class SchemasUnavailable extends Schema.TaggedError<SchemasUnavailable>()("SchemasUnavailable", {
-  what: Schema.String,
-  /** A registry rejected or denied a request, so an operator must act. */
-  isPermanent: Schema.optionalKey(Schema.Boolean)
+  what: Schema.String
 }) {
   override get message(): string {
     return this.what

@@ -98,7 +98,7 @@ export const catchPatternTimeout = <A>(call: RegistryCall<A>): RegistryCall<A> =
 const toUnavailable = <A>(call: RegistryCall<A>): Effect.Effect<A, SchemasUnavailable> =>
   Effect.mapError(
     catchPatternTimeout(call),
-    ({ kind, what }) => new SchemasUnavailable({ what, isPermanent: kind !== "unavailable" })
+    ({ what }) => new SchemasUnavailable({ what })
   )
 
 /** Concurrent calls with the same key share one read, which starts after each of them. */

@@ -15,15 +15,21 @@ export interface SchemaPreview {
 }
 
 const preview = Effect.fnUntraced(function*(context: SchemaContext) {
-  const { catalog, route, settings, source, target, writer } = context
+  const { catalog, mirrored, route, settings, source, target, writer } = context
   const problems = new Set<string>()
   const attempt = <A>(call: RegistryCall<A>) =>
     Effect.catch(catchPatternTimeout(call), ({ message }) => Effect.sync(() => void problems.add(message)))
-  const [routes] = yield* Effect.all([
-    attempt(Effect.map(source.subjects(), (names) => names.map(route).filter(({ isSelected }) => isSelected))),
+  const [all] = yield* Effect.all([
+    attempt(Effect.map(source.subjects(), (names) => names.map(route))),
     attempt(target.subjects())
   ], { concurrency: 2 })
-  if (routes === undefined || problems.size > 0) return { changes: [], problems: [...problems], warnings: [] }
+  if (all === undefined || problems.size > 0) return { changes: [], problems: [...problems], warnings: [] }
+  const routes = all.filter(({ isSelected }) => isSelected)
+  const unselected = all.filter(({ isSelected, topic }) => !isSelected && topic !== null && mirrored().has(topic))
+    .map(({ subject }) =>
+      `subject ${subject} is not selected, so the target's consumers may be unable to decode its topic; ` +
+      "check schemas.subjects and schemas.subjects.exclude"
+    )
 
   /** The source ids that each target subject lacks. */
   const missing = new Map<string, Set<number>>()
@@ -50,7 +56,9 @@ const preview = Effect.fnUntraced(function*(context: SchemaContext) {
   return {
     changes: count === 0 ? [] : [`would copy ${what} (${settings.mode})`],
     problems: limitMessages([...problems]),
-    warnings: routes.length === 0 ? [`no subject in ${source.name} currently matches the flow${hint}`] : []
+    warnings: routes.length === 0
+      ? [`no subject in ${source.name} currently matches the flow${hint}`]
+      : limitMessages(unselected)
   }
 })
 

@@ -1,6 +1,9 @@
 /** The calls of the Confluent-compatible REST API that onceover makes. None of them overwrites or deletes a schema. */
 import { type Effect, Schema } from "effect"
 
+/** Whether the subject is in a context other than the default (`:.name:subject`). Each context has its own ids. */
+export const hasContext = (subject: string): boolean => subject.startsWith(":.")
+
 export interface VersionName {
   readonly subject: string
   readonly version: number

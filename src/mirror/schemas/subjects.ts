@@ -10,6 +10,7 @@ import { compilePatterns } from "../../config/pattern.ts"
 import type { SchemaSettings } from "../../config/schemaSettings.ts"
 import type { Naming } from "../topics/naming.ts"
 import type { TopicSubject } from "./copier.ts"
+import { hasContext } from "./registry.ts"
 
 /** The target topics of each mirrored source topic. A transform can route one topic to several. */
 export type TopicTargets = ReadonlyMap<string, ReadonlyArray<string>>
@@ -45,9 +46,8 @@ export const makeSubjectRouter = (
 ): RouteSubject => {
   const include = settings.subjects === null ? null : compilePatterns(settings.subjects) ?? { test: () => false }
   const exclude = compilePatterns(settings.subjectsExclude)
-  // Each context (`:.name:subject`) has its own ids, which the ids in records do not name.
   const matches = (subject: string, byDefault: boolean): boolean =>
-    !subject.startsWith(":.") && (include?.test(subject) ?? byDefault) && exclude?.test(subject) !== true
+    !hasContext(subject) && (include?.test(subject) ?? byDefault) && exclude?.test(subject) !== true
 
   return (subject) => {
     const split = splitSubject(subject)

@@ -29,6 +29,8 @@ interface SubjectState {
   /** The source's level when it was last copied. A level that is changed on the target stays until this one changes. */
   level: string | null
   levelAtMs: number
+  /** How many versions the source had when they were last copied. */
+  versionCount: number
 }
 
 const failureOf = (call: RegistryCall<unknown>): Effect.Effect<RegistryError | null> =>
@@ -118,7 +120,8 @@ export class SchemaSync {
   }
 
   #stateOf(subject: string): SubjectState {
-    const state = this.#subjects.get(subject) ?? { failure: undefined, level: null, levelAtMs: -Infinity }
+    const state = this.#subjects.get(subject) ??
+      { failure: undefined, level: null, levelAtMs: -Infinity, versionCount: 0 }
     this.#subjects.set(subject, state)
     return state
   }
@@ -164,11 +167,16 @@ export class SchemaSync {
     return Effect.gen({ self: this }, function*() {
       const { catalog, versions } = this.#context
       let rejection: RegistryError | null = null
-      for (const original of yield* catalog.read(subject)) {
+      const state = this.#stateOf(subject)
+      // Writing a version may override the level. A lane may have written a new one already.
+      const resetLevel = () => Object.assign(state, { level: null, levelAtMs: -Infinity })
+      const originals = yield* catalog.read(subject)
+      if (originals.length !== state.versionCount) resetLevel()
+      state.versionCount = originals.length
+      for (const original of originals) {
         for (const name of targets) {
           if (versions.isCopied(original, name)) continue
-          // Writing may override the level.
-          Object.assign(this.#stateOf(subject), { level: null, levelAtMs: -Infinity })
+          resetLevel()
           const failure = yield* failureOf(versions.copyOne(original, name))
           if (failure !== null && failure.kind !== "rejected") return yield* failure
           rejection ??= failure

@@ -96,11 +96,7 @@ export const makeTranslator = (copier: SchemaCopier, scope: Scope.Scope): Transl
         Effect.ensuring(Effect.sync(() => void (lookups.isRunning = false)))
       )
       if (result._tag === "Failure") {
-        const { failure } = result
-        lookups.problem = {
-          reason: failure.message,
-          isUnreadable: failure._tag === "SchemasUnavailable" && failure.isPermanent === true
-        }
+        lookups.problem = { reason: result.failure.message, isUnreadable: true }
         return null
       }
       lookups.problem = null

@@ -102,11 +102,21 @@ const INCOMPATIBLE = 409
 /** Another process may restore the compatibility level between this one's requests. */
 const OVERRIDE_ATTEMPTS = 3
 
+/**
+ * Confluent's registry replaces the property `confluent:version` with the number that it gives the version. If that differs
+ * from the source's, a lookup never finds the copy, and each process would register another one.
+ */
+const omitVersionProperty = (definition: SchemaDefinition): SchemaDefinition => {
+  const metadata = definition.metadata as { readonly properties?: Readonly<Record<string, unknown>> } | undefined
+  const { "confluent:version": version, ...properties } = metadata?.properties ?? {}
+  return version === undefined ? definition : { ...definition, metadata: { ...metadata, properties } }
+}
+
 export const makeRegistrar = ({ source, target }: RegistryPair): VersionWriter => {
   const find = ({ definition, original, subject }: VersionCopy) =>
     definition.references.length < original.references.length
       ? Effect.succeed(null)
-      : Effect.map(target.lookUp(subject, definition), (found) => found && toTargetVersion(found))
+      : Effect.map(target.lookUp(subject, omitVersionProperty(definition)), (found) => found && toTargetVersion(found))
 
   const assertWritable = (subject: string) =>
     Effect.tap(readWritableMode(target, subject), ({ isOwn, mode }) =>
@@ -132,7 +142,8 @@ export const makeRegistrar = ({ source, target }: RegistryPair): VersionWriter =
       () => registerUnchecked(copy)
     )
 
-  const write = Effect.fnUntraced(function*(copy: VersionCopy) {
+  const write = Effect.fnUntraced(function*(given: VersionCopy) {
+    const copy = { ...given, definition: omitVersionProperty(given.definition) }
     const { subject } = copy
     const id = yield* Effect.catchIf(register(copy), ({ status }) => status === 422, (error) =>
       // An earlier run with preserve-ids has left the subject in IMPORT mode.

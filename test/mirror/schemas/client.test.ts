@@ -155,6 +155,13 @@ describe.concurrent("the registry client", () => {
       assert.include(error.message, expected)
     }), 60_000)
 
+  it.live("rejects a URL that selects a context, whose subjects would all be ignored", () =>
+    Effect.gen(function*() {
+      const { config, lines } = yield* loadEast({ "schema.registry.url": "http://127.0.0.1:8081/contexts/.team" })
+      assert.isNull(config)
+      assert.include(lines.join(), "only the default context")
+    }))
+
   it.live("does not follow a redirect", () =>
     Effect.gen(function*() {
       const [double, other] = [yield* scopedRegistry(), yield* scopedRegistry()]

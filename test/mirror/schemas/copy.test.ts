@@ -92,6 +92,21 @@ describe.concurrent("in both modes", () => {
       })
   )
 
+  it.live.each(MODES)(
+    "%s does not take a subject in another context of the target for its copy",
+    (mode) =>
+      Effect.gen(function*() {
+        const { east, west } = yield* twoRegistries
+        const { id } = east.add("orders-value", avro("Order"), { id: 7 })
+        west.add(":.linked:east.orders-value", avro("Order"), { id })
+        const { copier, pass } = yield* openProcess({ east, west }, { "schemas.mode": mode })
+        assert.isEmpty(yield* pass())
+        const expected = mode === "preserve-ids" ? id : 1
+        assert.strictEqual((yield* copier.copyId(id, "orders"))?.id, expected)
+        assert.deepStrictEqual(west.ids["east.orders-value"], [`1:${expected}`])
+      })
+  )
+
   it.live(
     "finds a new version among many subjects with few requests, and refills an emptied target",
     () =>
@@ -193,6 +208,36 @@ describe.concurrent("translate-ids", () => {
       assert.deepStrictEqual(yield* copier.findId(id, "orders"), copy)
       assert.deepStrictEqual([yield* copier.isEquivalent(id, 3), yield* copier.isEquivalent(id, 2)], [true, false])
       assert.isNull(yield* copier.copyId(99, "orders"))
+    }))
+
+  it.live("registers a schema with confluent:version once, although its version differs on the target", () =>
+    Effect.gen(function*() {
+      const both = yield* twoRegistries
+      const metadata = { properties: { "confluent:version": "5", owner: "a" } }
+      const { id } = both.east.add("orders-value", avro("Order", { metadata }), { version: 5 })
+      for (const _ of [1, 2]) assert.isEmpty(yield* (yield* openProcess(both, TRANSLATE)).pass())
+      const stored = both.west.subjects.get("east.orders-value")
+      assert.deepStrictEqual(stored?.map((one) => one.metadata), [{ properties: { owner: "a" } }])
+      assert.strictEqual(
+        (yield* (yield* openProcess(both, TRANSLATE)).copier.findId(id, "orders"))?.id,
+        stored?.[0]?.id
+      )
+    }))
+
+  it.live("restores a level that a lane's copy has left at NONE", () =>
+    Effect.gen(function*() {
+      const { east, west } = yield* twoRegistries
+      east.add("orders-value", avro("Old"))
+      const { copier, pass } = yield* openProcess({ east, west }, TRANSLATE)
+      assert.isEmpty(yield* pass())
+      west.incompatible = () => true
+      west.intercept = ({ method }) =>
+        method === "PUT" && west.levels.has("east.orders-value") ? errorReply(50001, "store down") : undefined
+      yield* copier.copyId(east.add("orders-value", avro("New")).id, "orders")
+      assert.strictEqual(west.levels.get("east.orders-value"), "NONE")
+      west.intercept = () => undefined
+      assert.isEmpty(yield* pass())
+      assert.strictEqual(west.levels.get("east.orders-value"), "BACKWARD")
     }))
 
   it.live("distinguishes equal texts whose references differ", () =>

@@ -1,7 +1,10 @@
 /** `translate-ids` and `verify`, on two in-memory clusters and two registry doubles. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Logger } from "effect"
+import { parseCommandLine } from "../../../src/cli/commandLine.ts"
 import { encodePrefix } from "../../../src/mirror/schemas/wireFormat.ts"
+import { operate } from "../../../src/tools/operate/operate.ts"
+import { promoteService } from "../../../src/tools/promote/promote.ts"
 import { verifyService } from "../../../src/tools/verify/verify.ts"
 import { at, type Codec } from "../../../src/wire/batch/recordBatch.ts"
 import { decodeRecords, encodeBatch, type Rec } from "../../../src/wire/batch/records.ts"
@@ -257,6 +260,72 @@ describe.concurrent("translate-ids", () => {
         assert.include(partitions[0]?.explained, { deadLettered: dead.length, skipped: 1 - dead.length })
       }), LONG)
   }
+})
+
+describe.concurrent("commands with translate-ids", () => {
+  it.live(
+    "a job abandons a partition whose registry stays unavailable, and mirrors the others",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld()
+        world.write("a", [{ value: framed(world.from.add("a-value", schema("Value")).id) }])
+        world.write("plain", [{ value: Buffer.from("text") }])
+        // Only the lane's requests fail, so the job does not also wait for its last copy.
+        world.from.intercept = ({ path }) =>
+          path.startsWith("/schemas/ids") ? errorReply(50001, "store down") : undefined
+        yield* world.runAs({}, { untilCaughtUp: true })
+        assert.match(world.lines.at(-1) ?? "", /^failed: .*a-0 is not mirrored to its end: .*"east" is unavailable/s)
+        assert.deepStrictEqual([world.values("east.a"), world.values("east.plain")], [[], ["text"]])
+      }),
+    LONG
+  )
+
+  it.live.each([false, true])("promote (force: %s)", (force) =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld({ "group.protocol": "consumer" })
+      world.write("a", [{ value: framed(world.from.add("a-value", schema("Old")).id) }])
+      yield* world.runAs({}, { untilCaughtUp: true })
+      world.write("a", [{ value: framed(world.from.add("a-value", schema("New")).id) }])
+      world.from.add("a-value", schema("Unused"))
+      const sent = world.from.requests.length
+      const { flows } = yield* promoteService(yield* world.config({}), {
+        flow: null,
+        topics: null,
+        force,
+        dryRun: false
+      })
+        .pipe(Effect.provide(Logger.layer([])))
+      assert.deepStrictEqual(flows.map(({ paused, problems }) => [paused, problems]), [[true, []]])
+      assert.deepStrictEqual(world.decoded("east.a"), force ? ["Old:body"] : ["Old:body", "New:body"])
+      assert.lengthOf(world.to.ids["east.a-value"] ?? [], force ? 1 : 3)
+      assert.strictEqual(world.from.requests.length === sent, force)
+    }), LONG)
+
+  it.live("replay translates a record whose id was unknown the first time", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld({ "errors.tolerance": "all" })
+      world.write("a", [{ value: framed(world.from.add("a-value", schema("Old")).id) }, { value: framed(77) }])
+      yield* world.run
+      yield* world.untilCount("east.a", 1)
+      world.from.add("a-value", schema("Restored"), { id: 77 })
+      const line = parseCommandLine(["replay", "file", "--topic", "a", "--from", "earliest", "--yes"])
+      if (!("request" in line) || line.command !== "operate") return assert.fail(JSON.stringify(line))
+      yield* operate(yield* world.config({}), line.request)
+      yield* world.untilCount("east.a", 3)
+      assert.deepStrictEqual(world.decoded("east.a"), ["Old:body", "Old:body", "Restored:body"])
+    }), LONG)
+
+  it.live("check warns of a mirrored topic's subject that is not selected", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      world.east.createTopic("a")
+      for (const name of ["a-value", "other-value", "shop.Item"]) world.from.add(name, schema("Value"))
+      const warningsWith = (flow: Plain) => Effect.map(world.check(flow), ({ flows }) => flows[0]?.warnings.join())
+      const warnings = yield* warningsWith({ "schemas.subjects": ["shop\\..*"] })
+      assert.include(warnings, "subject a-value is not selected")
+      assert.notInclude(warnings, "other-value")
+      assert.notInclude(yield* warningsWith({}), "not selected")
+    }), LONG)
 })
 
 describe.concurrent("verify", () => {
