@@ -81,6 +81,14 @@ const sum = (values: ReadonlyArray<number | null>): number | null => {
   return known.length === 0 ? null : known.reduce((total, value) => total + value, 0)
 }
 
+const formatPartitionState = (
+  { pausedTopics = [] }: FlowStatus,
+  { reason, state, topic }: FlowStatus["partitions"][number]
+): string => {
+  if (reason !== null) return `${state}: ${reason}`
+  return state === "running" && pausedTopics.includes(topic) ? "paused" : state
+}
+
 const partitions = (flow: FlowStatus): string =>
   flow.partitions.length === 0 ? "no partitions" : table(
     ["partition", "target topic", "position", "lag", "records/s", "latency", "state"],
@@ -91,7 +99,7 @@ const partitions = (flow: FlowStatus): string =>
       number(p.lag),
       rate(p.rate),
       seconds(p.latencySeconds),
-      p.reason === null ? p.state : `${p.state}: ${p.reason}`
+      formatPartitionState(flow, p)
     ]),
     new Set([2, 3, 4, 5])
   )

@@ -260,3 +260,10 @@ it("shows lag in seconds, paused topics, throttling and which groups are ready t
   assert.include(text, "throttled  west: by producer_byte_rate, 3.0 s in total")
   assert.match(text, /search +no +40 +1 synced, 1 behind\n +billing +yes +0 +2 synced/)
 })
+
+it("shows a paused topic's partitions as paused, unless they are blocked", () => {
+  const render = (pausedTopics: ReadonlyArray<string>) =>
+    renderStatus({ ...document, flows: document.flows.map((flow) => ({ ...flow, pausedTopics })) })
+  assert.match(render(["orders"]), /orders-0 .* paused\n +orders-1 .* blocked: offset 7/)
+  assert.match(render(["audit"]), /orders-0 .* running\n/)
+})
