@@ -162,10 +162,13 @@ export class SchemaSync {
     return new Set([...changed ?? [], ...swept, ...unfinished])
   }
 
-  /** Continues after a version that is rejected, and then fails. */
+  /**
+   * translate-ids continues after a rejected version, and then fails. preserve-ids stops there: the topic is blocked anyway,
+   * and a switch to translate-ids would register that version after the later ones.
+   */
   #copyVersions({ subject, targets }: SubjectRoute): RegistryCall<void> {
     return Effect.gen({ self: this }, function*() {
-      const { catalog, versions } = this.#context
+      const { catalog, settings, versions } = this.#context
       let rejection: RegistryError | null = null
       const state = this.#stateOf(subject)
       // Writing a version may override the level. A lane may have written a new one already.
@@ -178,7 +181,8 @@ export class SchemaSync {
           if (versions.isCopied(original, name)) continue
           resetLevel()
           const failure = yield* failureOf(versions.copyOne(original, name))
-          if (failure !== null && failure.kind !== "rejected") return yield* failure
+          if (failure === null) continue
+          if (failure.kind !== "rejected" || settings.mode === "preserve-ids") return yield* failure
           rejection ??= failure
         }
       }

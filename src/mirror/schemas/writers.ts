@@ -32,7 +32,7 @@ export interface VersionWriter {
 
 export const reject = (what: string) => Effect.fail(new RegistryError({ kind: "rejected", status: 0, what }))
 
-const USE_TRANSLATION = "set schemas.mode: translate-ids"
+const USE_TRANSLATION = "set schemas.mode: translate-ids, then run verify"
 
 const toTargetVersion = ({ guid, id, version }: TargetVersion): TargetVersion =>
   guid === undefined ? { id, version } : { id, version, guid }

@@ -157,6 +157,16 @@ describe.concurrent("preserve-ids", () => {
       assert.deepStrictEqual(west.ids, { [subject]: [`1:${id}`], "east.users-value": ["1:2"] })
     }))
 
+  it.live("stops a subject at a conflict, so that its versions are in order after a switch to translate-ids", () =>
+    Effect.gen(function*() {
+      const both = yield* twoRegistries
+      const originals = ["A", "B", "C"].map((name) => both.east.add("orders-value", avro(name)).schema)
+      both.west.add("local", avro("Local"), { id: 2 })
+      assert.match((yield* (yield* openProcess(both, PRESERVE)).pass()).join(), /id 2 .*then run verify/)
+      assert.isEmpty(yield* (yield* openProcess(both, TRANSLATE)).pass())
+      assert.deepStrictEqual(both.west.subjects.get("east.orders-value")?.map(({ schema }) => schema), originals)
+    }))
+
   it.live("detects a registry that assigns its own id, also on later passes", () =>
     Effect.gen(function*() {
       const both = yield* twoRegistries
