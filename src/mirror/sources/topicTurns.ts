@@ -125,13 +125,13 @@ class LaneQueues<E> {
 
   /** The topics that must not be fetched now. */
   #listFull(held: ReadonlyArray<TopicQueue>, now: number): ReadonlyArray<string> {
-    const { topicCount, turns: { limit } } = this.#options
+    const { maxBytes, topicCount, turns: { limit } } = this.#options
     if (topicCount() < 2 || limit.hasUnusedRate(now) && held.length === 0) return []
     if (this.#source.pollWithin === undefined) {
       // This source cannot fetch ahead, so the topic that has been served most sits out.
       return [...this.#queues.values()].sort((a, b) => b.served - a.served).slice(0, 1).map(({ topic }) => topic)
     }
-    const full = QUEUED_TRANSACTIONS * limit.transactionBytes / held.length
+    const full = Math.min(QUEUED_TRANSACTIONS * limit.transactionBytes, maxBytes / 2) / held.length
     return held.filter(({ deliveries, topic }) =>
       bytesOf(deliveries) >= (this.#pausedTopics.has(topic) ? full / 2 : full)
     )
@@ -140,10 +140,10 @@ class LaneQueues<E> {
 
   #hasRoom(held: ReadonlyArray<TopicQueue>): boolean {
     const { maxBytes, topicCount, turns: { limit } } = this.#options
-    if (topicCount() < 2) return false
-    // With one queue there is nothing to choose from, however large its batches are.
-    return held.length < 2 ||
-      bytesOf(held.flatMap(({ deliveries }) => deliveries)) < Math.min(maxBytes, HELD_SECONDS * limit.laneRate)
+    const bytes = bytesOf(held.flatMap(({ deliveries }) => deliveries))
+    if (topicCount() < 2 || bytes >= maxBytes) return false
+    // With one queue there is nothing to choose from, however long it takes to write.
+    return held.length < 2 || bytes < HELD_SECONDS * limit.laneRate
   }
 
   readonly #pauseOnly = Effect.fnUntraced({ self: this }, function*(this: LaneQueues<E>, topics: ReadonlySet<string>) {

@@ -10,6 +10,7 @@ import { TopicTurns, withTurns } from "../../../src/mirror/sources/topicTurns.ts
 import { splitBatches } from "../../../src/wire/batch/recordBatch.ts"
 import { encodeBatch } from "../../../src/wire/batch/records.ts"
 import { Quotas } from "../../../src/wire/client/throttle.ts"
+import { nowMs } from "../../../src/wire/retry.ts"
 import { makeWorld } from "../fakes.ts"
 
 const RATE = 20_000
@@ -119,6 +120,34 @@ const run = Effect.fnUntraced(
 const assertShare = (windows: ReadonlyArray<number>, share: number, tolerance: number): void => {
   for (const bytes of windows) assert.closeTo(bytes / (30 * RATE), share, tolerance)
 }
+
+describe("a lane that waits for the limit", () => {
+  it.effect.each([
+    { name: "two seconds of the limit exceed its memory", rate: 1_000_000, pausable: 2 },
+    { name: "a partition was added after the topic was paused", rate: RATE, pausable: 1 }
+  ])("bounds its queue if $name", ({ pausable, rate }) =>
+    Effect.gen(function*() {
+      const maxBytes = 100_000
+      const limit = new RateLimit(rate, 1, () => undefined)
+      limit.charge(60 * rate, yield* nowMs)
+      const base = makeSource(makeWorld({ deliveries: [] }).parts.source, [{ name: "a", partitions: 2 }], 10, false)
+      let fetched = 0
+      const pollWithin = (ms: number) =>
+        Effect.tap(base.pollWithin!(ms), (polled) => Effect.sync(() => fetched += 10_000 * polled.length))
+      const source = yield* withTurns({ ...base, poll: pollWithin(0), pollWithin }, {
+        turns: new TopicTurns(limit),
+        budget: { limit: () => ({ bytes: limit.transactionBytes, splitsBatches: true }) },
+        maxBytes,
+        topicCount: () => 2,
+        partitionCount: () => pausable
+      })
+      for (let n = 0; n < 100; n++) {
+        yield* Effect.all([source.poll, TestClock.adjust(50)], { concurrency: 2 })
+      }
+      assert.isAbove(fetched, 0)
+      assert.isAtMost(fetched, maxBytes + 10_000)
+    }))
+})
 
 describe("max.bytes.per.second holds within 10% over every 30 seconds", { timeout: 60_000 }, () => {
   it.effect("with batches that are larger than five seconds of it", () =>
