@@ -35,7 +35,7 @@ const describeSkip = ({ flows, offset, partition, topic }: SkipReport): Readonly
 
 const describeReplayed = (topic: string, { from, generation, partition, repeated, to }: ReplayedPartition): string =>
   `  ${partitionName(topic, partition)}: ${
-    from < to ? `offsets ${from} to ${to - 1}` : `nothing before offset ${from}`
+    from < to ? `offsets ${from} to ${to - 1}` : "no records to replay"
   } (generation ${generation}${repeated ? ", requested earlier" : ""})`
 
 const describeFlowReplay = ({ requested, topic }: ReplayReport, result: ReplayResult): ReadonlyArray<string> => {

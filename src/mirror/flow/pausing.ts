@@ -22,25 +22,25 @@ export const updateSubscriptions = Effect.gen(function*() {
   for (const member of (yield* Flow).members) yield* member.subscribe(currentTopics())
 })
 
-/** A replay starts with the flow, while the group is empty. */
-const restartOnReplay = Effect.gen(function*() {
+/** Fails if this run of the flow does not follow a replay. A replay starts with the flow, while the group is empty. */
+export const assertNoNewReplay = Effect.gen(function*() {
   const { recordsAtStart, topics } = yield* Topics
   const replayed = findNewReplays(recordsAtStart, (yield* Control).controlLog.cached(), topics.list)
   if (replayed.length === 0) return
   const what = `restarting the flow to replay ${listFirst(replayed, MAX_LOGGED_TOPICS, ", ")}`
-  yield* Deferred.succeed((yield* Flow).rebind, new ReplayRequested({ what }))
+  return yield* new ReplayRequested({ what })
 })
 
 /** Reports pauses and resumptions, and subscribes the running lanes to resumed topics. */
 const watchPauses = Effect.gen(function*() {
-  const { log, state } = yield* Flow
+  const { log, rebind, state } = yield* Flow
   const { follower } = yield* Control
   const { topics } = yield* Topics
   let before: ReadonlyArray<string> = []
   while (true) {
     // A topic that appears while the whole flow is paused is paused without a command.
     const changed = Effect.raceFirst(follower.changed.next, topics.changed.next)
-    yield* restartOnReplay
+    yield* Effect.catch(assertNoNewReplay, (restart) => Deferred.succeed(rebind, restart))
     const paused = topics.names.filter(follower.commands.isPaused)
     state.pausedTopics = paused
     if (!sameList(before, paused)) {
@@ -66,10 +66,8 @@ const restartOnPause = Effect.gen(function*() {
   const { repairs } = yield* Ledger
   const currentTopics = yield* unpausedTopics
   const isEnding = (): boolean => stopping() || Deferred.isDoneUnsafe(gap) || Deferred.isDoneUnsafe(rebind)
-  // The ledger is open by now. If it showed a new generation, this finds the request, which was written earlier.
   yield* follower.refresh
-  yield* restartOnReplay
-  if (Deferred.isDoneUnsafe(rebind)) return
+  yield* assertNoNewReplay
   while (true) {
     yield* repairs?.reset((topic) => follower.commands.isPaused(topic)) ?? Effect.void
     while (currentTopics().length === 0 && topics.list.length > 0) {

@@ -76,7 +76,7 @@ const selectTracked = Effect.fnUntraced(function*({ chain, clusters, topics }: F
   return all.filter((topic) => !optional.has(topic) || hasHadRecords?.(topic.target) === "maybe")
 })
 
-/** Sets the offsets of the partitions that are replayed into the current target topic to 0. */
+/** A replay into the current target topic restores the records from its start on. */
 const dropReplayed = (
   records: ControlRecords,
   { source: topic, sourceId: topicId }: MirroredTopic,
@@ -85,7 +85,7 @@ const dropReplayed = (
 ): ReadonlyArray<number> =>
   offsets.map((offset, partition) => {
     const replay = findReplay(records, { topic, topicId, partition })
-    return replay !== null && writesTo(replay, targetId) ? 0 : offset
+    return replay !== null && writesTo(replay, targetId) ? Math.min(offset, replay.from) : offset
   })
 
 const describeRecreated = (
@@ -96,7 +96,10 @@ const describeRecreated = (
   const id = `${target} ${offsets.join()}`
   const message =
     `target topic ${target} was deleted and recreated, so it lacks the records mirrored from ${source} before that. New records are mirrored, and verify lists the missing ones`
-  const remedy = `To mirror them again, run: ${formatFullReplay(config.path, flow.name, source)}`
+  const remedy =
+    `To mirror them again without duplicates, pause ${source}, delete ${target} if it has records, and before you resume, run: ${
+      formatFullReplay(config.path, flow.name, source)
+    }`
   return flow.onTargetRecreated === "continue"
     ? { severity: "accepted", id, message: `${message}. ${remedy}` }
     : {

@@ -97,7 +97,7 @@ const RESTART_MS = 15_000
 const formatFrom = (from: ReplayRequest["from"]): string =>
   from === "earliest" ? from : "offset" in from ? String(from.offset) : new Date(from.timeMs).toISOString()
 
-/** The source offsets that `--from` means, and the log start offsets. */
+/** The source offsets that `--from` means, and the log start and end offsets. */
 const resolveFrom = Effect.fnUntraced(function*(
   { source }: FlowClusters,
   mirrored: MirroredTopic,
@@ -112,11 +112,15 @@ const resolveFrom = Effect.fnUntraced(function*(
     const end = Math.max(...partitions.map((at) => ends.get(partitionNameOf(at)) ?? 0))
     return yield* refuse(`--from ${offset} is past the end offset of ${mirrored.source}, ${end}`)
   }
-  return (name: string) => {
+  const offsetsOf = (name: string) => {
+    const logEnd = ends.get(name) ?? 0
     // The broker returns -1 if every record is older.
     const found = atTime?.get(name) ?? offset
-    return { logStart: starts.get(name) ?? 0, wanted: found < 0 ? ends.get(name) ?? 0 : found }
+    return { logStart: starts.get(name) ?? 0, logEnd, wanted: found < 0 ? logEnd : found }
   }
+  const isEmpty = partitions.map((at) => offsetsOf(partitionNameOf(at))).every(({ logEnd, wanted }) => wanted >= logEnd)
+  if (from === "earliest" || !isEmpty) return offsetsOf
+  return yield* refuse(`there is nothing to replay: ${mirrored.source} has no record from ${formatFrom(from)} on`)
 })
 
 /** How far each partition is mirrored: `next` is the first offset that is not, and `end` follows the last one that is. */
@@ -132,13 +136,15 @@ const readProgress = Effect.fnUntraced(function*(
     return yield* refuse(`could not read ${ledgerTopicName(flow.name)}`)
   }
   const ledger = Array.isArray(tails) ? ledgerViewOf(tails, sourceId) : null
-  return (at: SourcePartition, logStart: number) => {
+  return (at: SourcePartition, { logEnd, logStart }: { readonly logStart: number; readonly logEnd: number }) => {
     const { done = [], generation = 0 } = ledger?.of(at) ?? {}
-    const committed = group.get(partitionNameOf(at))?.position ?? null
+    const { lag = null, position: committed = null } = group.get(partitionNameOf(at)) ?? {}
     const firstOffset = firstOffsetToMirror(records, startOf(flow, at.topic), at)
     const away = ledger?.isBypassed() ?? true
     const next = startPosition({ done, generation, committed, logStart, away, firstOffset }) ?? committed ?? logStart
-    return { generation, next, end: Math.max(next, (done.at(-1)?.last ?? -1) + 1) }
+    // A share group's start offset trails its progress, but its lag does not.
+    const processed = away && lag !== null ? logEnd - lag : 0
+    return { generation, next, end: Math.max(next, processed, (done.at(-1)?.last ?? -1) + 1) }
   }
 })
 
@@ -172,6 +178,23 @@ const hasSeen = (records: ControlRecords, { source, sourceId }: MirroredTopic): 
   (SourceTopicRecord.get(records, [source, sourceId]) ?? TargetNamesRecord.get(records, [source, sourceId])) !==
     undefined
 
+/** Identifies the latest requests, so that those of another command can be detected. */
+const describeRequests = (records: ControlRecords, partitions: ReadonlyArray<SourcePartition>): string =>
+  partitions.map((at) => findReplay(records, at)).map((replay) => [replay?.generation, replay?.requested]).join()
+
+/** The control topic has no conditional write, so a command checks this just before and after it writes. */
+const assertRequests = Effect.fnUntraced(function*(
+  sender: CommandSender,
+  partitions: ReadonlyArray<SourcePartition>,
+  expected: string
+) {
+  if (describeRequests(yield* sender.read, partitions) === expected) return
+  const topic = partitions[0]?.topic ?? ""
+  return yield* new CommandError({
+    what: `another command has requested a replay of ${topic} meanwhile. Run this one again if it is still needed`
+  })
+})
+
 /** Returns no plan if the flow does not mirror the topic. */
 const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow, request: ReplayRequest) {
   const { partition: only, topic } = request
@@ -182,7 +205,7 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, flow: Res
     return yield* refuse(`topic ${topic} has ${pluralize(mirrored.partitions, "partition")}, so no partition ${only}`)
   }
   const sender = yield* openSender(clusters, flow.name)
-  const { records } = sender
+  const records: ControlRecords = new Map(sender.records)
   yield* sender.assertSupported
   if (!hasSeen(records, mirrored)) {
     return yield* refuse(`the flow has not mirrored ${topic} yet. topic.start sets where it begins`)
@@ -199,7 +222,9 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, flow: Res
 
   // The ledger counts too, in case the control topic was lost.
   const latest = Math.max(
-    ...all.flatMap((at) => [findReplay(records, at)?.generation ?? 0, progressOf(at, 0).generation])
+    ...all.flatMap((
+      at
+    ) => [findReplay(records, at)?.generation ?? 0, progressOf(at, offsetsOf(partitionNameOf(at))).generation])
   )
   const requested = formatFrom(request.from)
   const isRepeat = (replay: Replay): boolean =>
@@ -214,8 +239,8 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, flow: Res
     if (previous !== null && isRepeat(previous)) {
       return { partition, generation: previous.generation, from: previous.from, to: previous.to, repeated: true }
     }
-    const { logStart, wanted } = offsetsOf(partitionNameOf(at))
-    const { end, next } = progressOf(at, logStart)
+    const { logEnd, logStart, wanted } = offsetsOf(partitionNameOf(at))
+    const { end, next } = progressOf(at, { logStart, logEnd })
     const unmirrored = previous?.start === null ? Math.min(next, previous.from) : next
     const from = Math.min(Math.max(wanted, logStart), unmirrored)
     const to = Math.max(end, previous?.to ?? 0)
@@ -226,9 +251,15 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, flow: Res
     if (previous !== null) changes.push(ReplayStartRecord.tombstone(replayStartKey(previous)))
     if (wanted > unmirrored) notes.add("a partition that is not mirrored up to --from continues at its position")
     if (wanted > 0 && wanted < logStart) notes.add("the source has deleted the first records from --from on")
-    if (earlierTargetId === null && from > logStart) notes.add(`${target.name} does not get the records before --from`)
     if (target.hasRecords(partition) && from < to) {
       notes.add(`${target.name} keeps its records, so its consumers get the replayed ones a second time`)
+    }
+    if (from > logStart) {
+      notes.add(
+        earlierTargetId === null
+          ? `${target.name} was deleted, and will still lack the records before --from`
+          : "verify and promote will no longer compare the records before --from"
+      )
     }
     return { partition, generation, from, to, repeated: false }
   })
@@ -246,7 +277,10 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, flow: Res
     processes: [],
     warnings: []
   }
-  return [{ flow, sender, selected, changes, result }]
+  const after = new Map(records)
+  for (const [key, value] of changes) if (value !== null) after.set(key, value)
+  const expected = { before: describeRequests(records, selected), after: describeRequests(after, selected) }
+  return [{ flow, sender, selected, changes, expected, result }]
 })
 
 const haveStarted = (records: ControlRecords, partitions: ReadonlyArray<SourcePartition>): boolean =>
@@ -282,13 +316,15 @@ export const replayTopic = (
     const flows = selectFlows(config, request.flow)
     const plans = (yield* Effect.forEach(flows, (flow) => inFlow(flow, planReplay(config, flow, request)))).flat()
     if (plans.length === 0) return yield* unknownTopicError(flows, topic)
-    const results = yield* Effect.forEach(plans, ({ changes, flow, result, selected, sender }) =>
+    const results = yield* Effect.forEach(plans, ({ changes, expected, flow, result, selected, sender }) =>
       inFlow(
         flow,
         Effect.gen(function*() {
           if (!yes) return { ...result, started: changes.length === 0 && haveStarted(sender.records, selected) }
           const wasRunning = (yield* sender.processes)?.length !== 0
+          yield* assertRequests(sender, selected, expected.before)
           const sent = yield* sender.send(changes)
+          yield* assertRequests(sender, selected, expected.after)
           const isRunning = wasRunning || sent.processes.length > 0
           const started = isRunning ? yield* awaitStart(sender, selected) : haveStarted(sender.records, selected)
           return { ...result, ...sent, started }

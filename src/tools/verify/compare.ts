@@ -16,6 +16,7 @@ import type { MatchResult } from "./match.ts"
 import { dropOutOfOrder } from "./outOfOrder.ts"
 import {
   type Comparison,
+  findReplayProblem,
   type RangePair,
   type SourceGroup,
   type SourceRange,
@@ -195,7 +196,6 @@ const sumOf = <T>(items: Iterable<T>, count: (item: T) => number): number =>
 const PARTIAL = "too many records differ to examine them all: the counts cover only some of them"
 const SAMPLED = "compaction has removed too many records to examine them all: the last value of every key was " +
   "compared, but only a sample of the older records"
-const PENDING_REPLAY = "a replay of the partition has not started yet: run the flow, and verify again"
 const UNMARKED = "the file has other writers to this partition and no header identifies their records, " +
   "so foreign records cannot be detected"
 
@@ -253,9 +253,8 @@ const compareTarget = (comparison: Comparison, task: TargetTask): Effect.Effect<
     const stale = compacted && !isIdentical ? yield* findStaleKeys(comparison, pair) : { count: 0, listed: [] }
     const diverted = yield* listDiverted(comparison, partition, skipped, found.deadLettered)
     const caveat = found.lost.length === 0 ? null : (yield* comparison.deadLetters).caveat
-    const problem = sources.some(({ replay }) => replay?.start === null)
-      ? PENDING_REPLAY
-      : [...skipped.values()].find(({ fatal }) => fatal !== null)?.fatal ?? null
+    const problem = ranges.map(findReplayProblem).find((found) => found !== null) ??
+      [...skipped.values()].find(({ fatal }) => fatal !== null)?.fatal ?? null
     const differences = countDifferences(found)
 
     const report = emptyReport(sources, topic, partition)

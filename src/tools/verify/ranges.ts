@@ -1,7 +1,7 @@
 /** The offset ranges that `verify` compares, and the context of one flow's comparison. */
 import type { Effect } from "effect"
 import type { PartitionRange, RangeReadOptions } from "../../group/fetch/rangeReader.ts"
-import type { Replay } from "../../mirror/commands/replays.ts"
+import { keptBelow, type Replay } from "../../mirror/commands/replays.ts"
 import type { TransformChain } from "../../mirror/transforms/chain.ts"
 import type { TransformOutcome } from "../../mirror/transforms/transform.ts"
 import type { RangeSet } from "../../util/offsetRanges.ts"
@@ -71,6 +71,15 @@ export const trimToFlowStart = (range: SourceRange): SourceRange => {
 export interface TargetRange extends PartitionRange {
   readonly hashing: HashOptions
   readonly compacted: boolean
+}
+
+/** Why the target partition is incomplete even if it equals the source from the latest replay on. */
+export const findReplayProblem = ({ acceptsMissingStart, from, replay = null }: SourceRange): string | null => {
+  if (replay === null) return null
+  if (replay.start === null) return "a replay of the partition has not started yet: run the flow, and verify again"
+  return acceptsMissingStart || Math.max(from, keptBelow(replay)) >= replay.from
+    ? null
+    : `the target topic was deleted, and the replay left out the records before offset ${replay.from}: replay it from earliest, or set on.target.recreated: continue`
 }
 
 /** Limits both sides to the copies that the latest replay has written. That needs a target partition with a single source. */

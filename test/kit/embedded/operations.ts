@@ -73,7 +73,7 @@ export interface Operations {
 
 export interface AppendedRecord {
   readonly key?: string | null
-  readonly value: string | null
+  readonly value: string | Buffer | null
   /** Default: now. */
   readonly timestampMs?: number
 }

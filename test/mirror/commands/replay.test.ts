@@ -7,8 +7,10 @@ import { isOperateOk, renderOperate } from "../../../src/cli/operateCommand.ts"
 import { offsetsOf } from "../../../src/index.ts"
 import { connectTarget } from "../../../src/mirror/connect.ts"
 import { makeLeadership } from "../../../src/mirror/control/leader.ts"
+import { ReplayRecord } from "../../../src/mirror/control/records.ts"
 import { operate } from "../../../src/tools/operate/operate.ts"
 import { verifyService } from "../../../src/tools/verify/verify.ts"
+import { encodeEntry } from "../../../src/txn/ledger/entry.ts"
 import { decodeRecords } from "../../../src/wire/batch/records.ts"
 import { sharePartitionKey } from "../../kit/embedded/model/shareGroup.ts"
 import { newSharePartition } from "../../kit/embedded/model/sharePartition.ts"
@@ -62,6 +64,24 @@ const makeMirrored = Effect.fnUntraced(function*(flow: Parameters<typeof makeFlo
   return world
 })
 
+/** Stores the request of another command, which replays partition 0 of topic a. */
+const storeRequest = (world: FlowWorld, from: number): void => {
+  const request = { generation: 1, requested: String(from), from, to: 4, earlierTargetId: null }
+  const [key, value] = ReplayRecord.make([world.east.state.topics.get("a")!.id, "0"], request)
+  world.west.append("__onceover_control_flow", 0, [{ key, value }])
+}
+
+const LIST_OFFSETS = { key: 2 }
+
+/** Calls `act` just before the target handles the first ListOffsets request for the topic for which `isDue` holds. */
+const beforeListOffsets = (world: FlowWorld, topic: string, act: () => void, isDue = () => true) =>
+  world.west.control(LIST_OFFSETS, ({ request }) => {
+    if (!(request as { topics: Array<{ name: string }> }).topics.some(({ name }) => name === topic)) return null
+    if (!isDue()) return null
+    act()
+    return { kind: "delay", requestMs: 0, answerMs: 0 }
+  })
+
 describe.concurrent("replay", () => {
   for (const protocol of ["share", "consumer"]) {
     for (const guarantee of ["exactly-once", "at-least-once"]) {
@@ -79,7 +99,7 @@ describe.concurrent("replay", () => {
               /run: onceover replay \S+ --flow flow --topic a --from earliest --yes$/
             )
 
-            assert.include((yield* command(world, "replay", FULL)).text, "no process is running")
+            assert.match((yield* command(world, "replay", FULL)).text, /a-0: offsets 0 to 3 [^]*no process is running/)
             assert.isFalse(yield* isVerified(world))
             yield* catchUp(world)
             assert.deepStrictEqual([values(world), values(world, 1)], ["0123", "xy"])
@@ -165,13 +185,13 @@ describe.concurrent("replay", () => {
   it.live("starts at a time, and never after the first record that is not mirrored", () =>
     Effect.gen(function*() {
       const world = yield* makeMirrored({})
-      world.append("a", 0, "4", "5")
-      const { text } = yield* command(world, "replay", ["--topic", "a", "--from", "2999-01-01", "--yes"])
-      assert.match(text, /a-0: nothing before offset 4 [^]* continues at its position/)
+      world.append("a", 1, "z", "!")
+      const { text } = yield* command(world, "replay", ["--topic", "a", "--from", "3", "--yes"])
+      assert.match(text, /a-1: no records to replay [^]* continues at its position/)
       yield* catchUp(world)
       yield* command(world, "replay", ["--topic", "a", "--partition", "1", "--from", "1970-01-01", "--yes"])
       yield* catchUp(world)
-      assert.deepStrictEqual([values(world), values(world, 1)], ["012345", "xyxy"])
+      assert.deepStrictEqual([values(world), values(world, 1)], ["01233", "xyz!xyz!"])
     }), LONG)
 
   it.live("without the ledger is not repeated when the flow returns to it", () =>
@@ -187,6 +207,66 @@ describe.concurrent("replay", () => {
       assert.strictEqual(values(world), "01234012345")
     }), LONG)
 
+  it.live(
+    "that restores only part of a deleted target topic leaves the job and verify failing",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeMirrored({})
+        yield* deleteCopy(world)
+        const { text } = yield* command(world, "replay", ["--topic", "a", "--from", "1", "--yes"])
+        assert.include(text, "will still lack the records before --from")
+        yield* world.runAs({}, { untilCaughtUp: true })
+        assert.match(world.lines.at(-1) ?? "", /^failed.* was deleted and recreated/s)
+        assert.strictEqual(values(world), "123")
+        assert.isFalse(yield* isVerified(world))
+        yield* command(world, "replay", FULL)
+        yield* catchUp(world)
+        assert.isTrue(yield* isVerified(world))
+      }),
+    LONG
+  )
+
+  it.live(
+    "is not undone by a process that returns to the ledger while the replay starts",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeMirrored({})
+        world.append("a", 0, "4")
+        yield* world.runAs({ "delivery.guarantee": "at-least-once" }, { untilCaughtUp: true })
+        // Another process has begun the generation, but has not moved the group yet.
+        const race = beforeListOffsets(world, "__onceover_offsets_flow", () => {
+          storeRequest(world, 0)
+          const topicId = world.east.state.topics.get("a")!.id
+          const slot = { clusterId: world.east.state.clusterId, topicId, partition: 0, generation: 1 }
+          const value = encodeEntry({ kind: "replay", slots: [{ slot, done: [] }] })
+          world.west.append("__onceover_ledger_flow", 0, [{ value }])
+        })
+        yield* catchUp(world)
+        assert.isTrue(race.used)
+        assert.strictEqual(values(world), "0123401234")
+      }),
+    LONG
+  )
+
+  it.live("does not overwrite a request that another command has stored meanwhile", () =>
+    Effect.gen(function*() {
+      const world = yield* makeMirrored({})
+      beforeListOffsets(world, "east.a", () => storeRequest(world, 2))
+      const { message } = yield* Effect.flip(command(world, "replay", FULL))
+      assert.include(message, "another command has requested a replay of a")
+      yield* catchUp(world)
+      assert.deepStrictEqual([values(world), values(world, 1)], ["012323", "xy"])
+    }), LONG)
+
+  it.live("fails if another command overwrites its request", () =>
+    Effect.gen(function*() {
+      const world = yield* makeMirrored({})
+      const isStored = () => world.values("__onceover_control_flow").join().includes("generation")
+      beforeListOffsets(world, "__onceover_control_flow", () => storeRequest(world, 2), isStored)
+      const { message } = yield* Effect.flip(command(world, "replay", FULL))
+      assert.include(message, "another command has requested a replay of a")
+    }), LONG)
+
   it.live("refuses what it cannot do, and a flow that an older release runs", () =>
     Effect.gen(function*() {
       const world = yield* makeMirrored({})
@@ -196,6 +276,7 @@ describe.concurrent("replay", () => {
       assert.include(yield* refusal("--topic", "typo", "--from", "0"), `a topic "typo"`)
       assert.include(yield* refusal("--topic", "new", "--from", "0"), "has not mirrored new yet")
       assert.include(yield* refusal("--topic", "a", "--from", "0", "--partition", "2"), "so no partition 2")
+      assert.include(yield* refusal("--topic", "a", "--from", "2999-01-01"), "nothing to replay")
       assert.include(yield* refusal("--topic", "a", "--from", "5"), "past the end offset of a, 4")
       assert.include(yield* refusal("--topic", "a", "--from", "0", "--generation", "3"), "the next replay of a is 1")
 
