@@ -15,12 +15,15 @@ import { removeTopic } from "../removeTopic.ts"
 const REFUSED = { errorCode: 42, errorMessage: "for a test", memberEpoch: 0, heartbeatIntervalMs: 0 }
 const LONG = { timeout: 90_000 }
 
+/** Each run has its own configuration file, which a message may name. */
+const maskFile = (line: string): string => line.replace(/\S+mirror\.yaml/, "FILE")
+
 /** What a run until caught up fails with; nothing: it has ended well. */
 const failures = (world: FlowWorld, settings: Plain = {}) =>
   Effect.gen(function*() {
     const before = world.lines.length
     yield* world.runAs(settings, { untilCaughtUp: true })
-    return world.lines.slice(before).filter((line) => line.startsWith("failed"))
+    return world.lines.slice(before).filter((line) => line.startsWith("failed")).map(maskFile)
   })
 
 describe("a run until caught up after a topic of the target was deleted", () => {
@@ -42,7 +45,10 @@ describe("a run until caught up after a topic of the target was deleted", () => 
           assert.notMatch(said ?? "", /east\.empty|east\.whole/)
           assert.deepStrictEqual(more, [])
           const { flows: [flow] } = yield* world.check({})
-          assert.include(said, flow?.warnings.find((line) => line.includes("deleted and recreated")) ?? "no warning")
+          assert.include(
+            said,
+            flow?.warnings.map(maskFile).find((line) => line.includes("deleted and recreated")) ?? "no warning"
+          )
         }
         assert.deepStrictEqual(world.values("east.orders"), ["c"])
         assert.deepStrictEqual(yield* failures(world, { "on.target.recreated": "continue" }), [])
