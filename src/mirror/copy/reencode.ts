@@ -7,7 +7,7 @@ import { type OffsetRange, rangeSet } from "../../util/offsetRanges.ts"
 import { type CopyFailure, type CopyRules, type CopyUnit, toOutputOffsets, type Output } from "./copyUnit.ts"
 import { type DeliveredBatch, type Delivery, lastOffsetOf } from "../sources/delivery.ts"
 import { type BatchGroup, MAX_MERGED_BYTES, Cursor, MAX_DECOMPRESSED_MERGE_BYTES } from "./planBatches.ts"
-import { at, crcsAreValid } from "../../wire/batch/recordBatch.ts"
+import { at, type BatchView, crcsAreValid } from "../../wire/batch/recordBatch.ts"
 import type { TransformChain } from "../transforms/chain.ts"
 import type { Envelope, MirrorRecord, TransformOutcome } from "../transforms/transform.ts"
 import { yieldIfDue } from "./yieldEventLoop.ts"
@@ -112,14 +112,37 @@ const copyRecord = (record: MirrorRecord): MirrorRecord => ({
   headers: record.headers.map(({ key, value }) => ({ key: copyBytes(key), value: value && copyBytes(value) }))
 })
 
-/** Appends a whole pass-through batch to `decoded`. */
-const appendPart = (batch: DeliveredBatch, topic: string, decoded: Decoded, scratch: Scratch): void => {
-  const first = batch.baseOffset
-  const last = lastOffsetOf(batch)
-  const { offsets, writer } = getBatch(decoded, topic)
-  writer.append(batch.view, scratch, MAX_DECOMPRESSED_MERGE_BYTES)
-  push(offsets, first, last)
-  push(decoded.accept, first, last)
+/** Batches are decompressed together if at least this many fit into JOINED_BYTES. */
+const MIN_JOINED = 16
+const JOINED_BYTES = 64 * 1024
+
+/**
+ * Appends the pass-through batch at `from` to `decoded`, with the following ones if `mayJoin` and they are tiny. Returns
+ * how many it appended.
+ */
+const appendParts = (
+  parts: ReadonlyArray<DeliveredBatch>,
+  from: number,
+  mayJoin: boolean,
+  { offsets, writer }: PendingBatch,
+  { accept }: Decoded,
+  scratch: Scratch
+): number => {
+  const views: Array<BatchView> = []
+  for (let n = from, room = JOINED_BYTES; mayJoin && n < parts.length; n++) {
+    const { view } = parts[n] as DeliveredBatch
+    if ((room -= view.sizeInBytes) < 0) break
+    views.push(view)
+  }
+  const isJoined = views.length >= MIN_JOINED && writer.appendTogether(views, scratch, MAX_DECOMPRESSED_MERGE_BYTES)
+  if (!isJoined) writer.append((parts[from] as DeliveredBatch).view, scratch, MAX_DECOMPRESSED_MERGE_BYTES)
+  const count = isJoined ? views.length : 1
+  for (let n = from; n < from + count; n++) {
+    const batch = parts[n] as DeliveredBatch
+    push(offsets, batch.baseOffset, lastOffsetOf(batch))
+    push(accept, batch.baseOffset, lastOffsetOf(batch))
+  }
+  return count
 }
 
 /** Decodes and transforms one batch into `decoded`. Returns early if it sets `stoppedAt`. */
@@ -254,7 +277,9 @@ export const reencodeGroup = async (
   const cursor = new Cursor(rangeSet(delivery.ranges))
   let decoded = createDecoded()
   const codec = group.parts[0]?.view.codec
-  for (const part of group.parts) {
+  let mayJoin = true
+  for (let n = 0, count = 1; n < group.parts.length; n += count) {
+    const part = group.parts[n] as DeliveredBatch
     // Uncompressed batches grow by the added headers, and by a few bytes per record for larger offset deltas.
     const isFull = codec === "none"
       ? decoded.batches.size > 0 &&
@@ -264,8 +289,11 @@ export const reencodeGroup = async (
       await finish(decoded, [])
       decoded = createDecoded()
     }
-    if (group.kind === "pass") appendPart(part, rules.targetTopic, decoded, scratch)
-    else {await decodePart(
+    if (group.kind === "pass") {
+      count = appendParts(group.parts, n, mayJoin, getBatch(decoded, rules.targetTopic), decoded, scratch)
+      // After one failure, trying again at every batch would cost more than it could save.
+      mayJoin = count > 1
+    } else {await decodePart(
         part,
         cursor.within(part.baseOffset, lastOffsetOf(part)),
         delivery,
@@ -275,7 +303,7 @@ export const reencodeGroup = async (
         scratch,
         relabel
       )}
-    const turn = yieldIfDue(part.view.sizeInBytes)
+    const turn = yieldIfDue(count * part.view.sizeInBytes)
     if (turn !== undefined) await turn
     if (decoded.stoppedAt !== null) break
   }

@@ -13,21 +13,22 @@ const LARGE_BYTES: Readonly<Record<Codec, number>> = {
   gzip: 8 * 1024
 }
 /**
- * The decompressed bytes that are worth merging to save one millisecond of sending. This is half of what the codecs
- * process in that time, because merging also costs CPU time and waiting does not.
+ * The decompressed bytes that are worth merging to save one millisecond of sending. This is a quarter of what the
+ * codecs process in that time, because merging also costs CPU time and memory, and waiting does not.
  */
 const MERGED_BYTES_PER_MS: Readonly<Record<Codec, number>> = {
   none: Infinity,
-  lz4: 125_000,
-  snappy: 125_000,
-  zstd: 100_000,
-  gzip: 20_000
+  lz4: 60_000,
+  snappy: 60_000,
+  zstd: 50_000,
+  gzip: 10_000
 }
 /** A batch below this stored size counts as small, regardless of its decompressed size. */
 const TINY_BYTES = 2 * 1024
 const MAX_EXPANSION = LARGE_BYTES.none / TINY_BYTES
 /** One batch is decompressed to measure the compression ratio only if the result applies to at least this many batches. */
 const MIN_CANDIDATES = 4
+const TYPICAL_EXPANSION = 2.5
 
 const needsSample = ({ codec, sizeInBytes }: BatchView): boolean =>
   sizeInBytes >= TINY_BYTES && codec !== "none" && sizeInBytes < LARGE_BYTES[codec]
@@ -54,7 +55,7 @@ export const makeSmallBatchTest = (
 ): (view: BatchView) => boolean => {
   const candidates = batches.filter(({ view }) => needsSample(view))
   const sample = candidates.length < MIN_CANDIDATES ? undefined : candidates[candidates.length >> 1]
-  const expansion = sample === undefined ? 1 : measureExpansion(sample.view)
+  const expansion = sample === undefined ? TYPICAL_EXPANSION : measureExpansion(sample.view)
   return (view) =>
     needsSample(view)
       ? view.sizeInBytes * expansion < Math.min(LARGE_BYTES.none, batchMs * MERGED_BYTES_PER_MS[view.codec])

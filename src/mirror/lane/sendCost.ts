@@ -9,11 +9,11 @@ import { nowMs } from "../../wire/retry.ts"
 import type { Output } from "../copy/copyUnit.ts"
 
 /** Assumed until a measurement shows more. It covers the CPU time that a batch costs the lane and the broker. */
-export const MIN_BATCH_MS = 0.08
+export const MIN_BATCH_MS = 0.15
 /** The time of a write with fewer batches is mostly the latency of one request. */
 const MIN_BATCHES = 16
 /** The fastest write in this much writing time counts, so that one pause or a cold broker changes nothing. */
-const WINDOW_MS = 1_000
+const WINDOW_MS = 3_000
 /** Merged batches give no measurement, so the lane passes batches through again after this time. */
 const VALID_MS = 60_000
 

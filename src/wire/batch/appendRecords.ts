@@ -4,14 +4,14 @@
  */
 import { ProtocolError } from "../protocol/bytes.ts"
 import { type Time, timeAfter } from "./rawRecords.ts"
-import { narrow, RecordReader, varintSize, varlongSize, writeVarint, writeVarlong } from "./varint.ts"
+import { narrow, type RecordReader, varintSize, varlongSize, writeVarint, writeVarlong } from "./varint.ts"
 
 /** The most that a record can grow: 5 bytes of length, 10 of timestamp delta and 5 of offset delta. */
 export const GROWTH_BYTES = 5 + 10 + 5
 
 export interface Appended {
-  /** Uncompressed records with contiguous offsets. */
-  readonly records: Buffer
+  /** At the first of `count` uncompressed records with contiguous offsets. */
+  readonly reader: RecordReader
   readonly count: number
   /** The source batch's base timestamp minus the new batch's. */
   readonly shift: Time
@@ -21,10 +21,10 @@ export interface Appended {
 
 /**
  * Writes the records at `position` and returns the end position. `out` must have space for them plus GROWTH_BYTES per
- * record. Throws ProtocolError if the records are malformed or their count is wrong.
+ * record. Throws ProtocolError if the records are malformed.
  */
-export const appendRecords = ({ count, first, records, shift }: Appended, out: Buffer, position: number): number => {
-  const reader = new RecordReader(records)
+export const appendRecords = ({ count, first, reader, shift }: Appended, out: Buffer, position: number): number => {
+  const { buffer: records } = reader
   let to = position
   for (let index = 0; index < count; index++) {
     const length = reader.varint()
@@ -47,6 +47,5 @@ export const appendRecords = ({ count, first, records, shift }: Appended, out: B
     to += rest
     reader.position = end
   }
-  if (reader.remaining > 0) throw new ProtocolError({ what: `${reader.remaining} bytes follow the last record` })
   return to
 }

@@ -4,12 +4,12 @@
  */
 import { ProtocolError } from "../protocol/bytes.ts"
 import { appendRecords, GROWTH_BYTES } from "./appendRecords.ts"
-import { compress, compressAsync } from "./compression.ts"
+import { compress, compressAsync, decompressTogether } from "./compression.ts"
 import { type RawRecords, readTime, type Time, timeSince, decompressRecords } from "./rawRecords.ts"
 import { at, type BatchView, type Codec } from "./recordBatch.ts"
-import { fieldSize, type Rec, type RecordHeader, writeField, writeHeader } from "./records.ts"
+import { checkCount, fieldSize, type Rec, type RecordHeader, writeField, writeHeader } from "./records.ts"
 import type { Scratch } from "./scratch.ts"
-import { narrow, varintSize, varlongSize, writeVarint, writeVarlong } from "./varint.ts"
+import { narrow, RecordReader, varintSize, varlongSize, writeVarint, writeVarlong } from "./varint.ts"
 
 /** The maximum size of a record's length, attributes, timestamp delta and offset delta. */
 const FRONT_BYTES = 5 + 1 + 10 + 5
@@ -60,16 +60,36 @@ export class BatchWriter {
    * @param limit the maximum decompressed size in bytes
    */
   append(view: BatchView, decompressed: Scratch, limit: number): void {
-    const records = decompressRecords(view, decompressed, limit)
+    this.#append(view, new RecordReader(decompressRecords(view, decompressed, limit)), true)
+  }
+
+  /**
+   * Like `append` for each of several small batches, but decompresses them in one call. Returns false and adds nothing
+   * if that is not possible, or if together they exceed `limit`.
+   */
+  appendTogether(views: ReadonlyArray<BatchView>, decompressed: Scratch, limit: number): boolean {
+    const records = decompressTogether(views, limit, decompressed)
+    if (records === null) return false
+    const reader = new RecordReader(records)
+    views.forEach((view, n) => this.#append(view, reader, n === views.length - 1))
+    return true
+  }
+
+  #append(view: BatchView, reader: RecordReader, isLast: boolean): void {
     const { recordCount: count } = view
+    checkCount(view, reader.buffer)
     const oldest = readTime(view, at.baseTimestamp)
     const newest = readTime(view, at.maxTimestamp)
-    const most = this.bytes + records.length + count * GROWTH_BYTES
+    const most = this.bytes + reader.remaining + count * GROWTH_BYTES
     checkSize(most)
     const out = this.#scratch.reserve(most, this.bytes)
     const isFirst = this.count === 0
     const shift = isFirst ? 0 : timeSince(oldest, this.#first)
-    this.bytes = appendRecords({ records, count, shift, first: this.count }, out, this.bytes)
+    const end = appendRecords({ reader, count, shift, first: this.count }, out, this.bytes)
+    if (isLast && reader.remaining > 0) {
+      throw new ProtocolError({ what: `${reader.remaining} bytes follow the last record` })
+    }
+    this.bytes = end
     this.count += count
     if (isFirst) this.#first = oldest
     if (isFirst || oldest < this.oldest) this.oldest = oldest

@@ -14,10 +14,10 @@ import { constants, gzip, gzipSync, zstdCompress, zstdCompressSync } from "node:
 import { ProtocolError } from "../protocol/bytes.ts"
 import { PackageUnavailable } from "../../util/lazyRequire.ts"
 import { bufferPool } from "../../util/bufferPool.ts"
-import { isPlainFrame, lz4, makeFrame, makeFrameAsync, decompressFrame } from "./lz4.ts"
-import type { Codec } from "./recordBatch.ts"
+import { isPlainFrame, joinFrames, lz4, makeFrame, makeFrameAsync, decompressFrame } from "./lz4.ts"
+import type { BatchView, Codec } from "./recordBatch.ts"
 import { BLOCK_BYTES, discard, Scratch } from "./scratch.ts"
-import { compressSnappy, compressSnappyAsync, decompressSnappy } from "./snappy.ts"
+import { compressSnappy, compressSnappyAsync, decompressSnappy, joinBlocks } from "./snappy.ts"
 import { chooseInflate, type Inflate, type ZlibCodec } from "./zlibContext.ts"
 import { findFrameEnd } from "./zstdFrames.ts"
 
@@ -110,6 +110,26 @@ export const decompress = (
     throw error instanceof ProtocolError || error instanceof PackageUnavailable ? error : corrupt(codec, reason(error))
   } finally {
     sharedScratch.done()
+  }
+}
+
+/**
+ * Decompresses the records of several batches of one codec in one call, because calling an add-on costs more than
+ * decompressing a few records. Returns null if the codec cannot do that, a batch is corrupt, or the output exceeds `limit`.
+ * Until that is known, lz4 may allocate 255 times the input, so keep the input small.
+ */
+export const decompressTogether = (views: ReadonlyArray<BatchView>, limit: number, scratch: Scratch): Buffer | null => {
+  const codec = views[0]?.codec
+  if (codec !== "lz4" && codec !== "snappy") return null
+  const inputs = views.map(({ recordBytes }) => recordBytes)
+  try {
+    if (codec === "snappy") return decompressSnappy(joinBlocks(inputs, sharedScratch), limit, scratch)
+    const frame = joinFrames(inputs, sharedScratch)
+    const records = frame && scratch.keep(lz4().decompressFrameSync(frame))
+    return records !== null && records.length <= limit ? records : null
+  } catch {
+    // Decompressing the batches one by one gives the precise error.
+    return null
   }
 }
 

@@ -72,6 +72,8 @@ const decompressBlock = (lengthAndBlock: Buffer, most: number): Buffer => {
   return found
 }
 
+const firstBlockAt = (frame: Buffer): number => ((frame[4] as number) & CONTENT_SIZE) === 0 ? 7 : 15
+
 const isEnd = (frame: Buffer, position: number): boolean =>
   position + 4 <= frame.length && frame.readUInt32LE(position) === END
 
@@ -81,7 +83,7 @@ const isEnd = (frame: Buffer, position: number): boolean =>
  */
 export const decompressFrame = (frame: Buffer, limit: number, scratch: Scratch): Buffer | null => {
   const blockSize = blockSizes.get(frame[5] as number) ?? corrupt("its block size is unknown")
-  let position = ((frame[4] as number) & CONTENT_SIZE) === 0 ? 7 : 15
+  let position = firstBlockAt(frame)
   let size = 0
   for (;;) {
     if (position + 4 > frame.length) corrupt("it ends early")
@@ -110,6 +112,18 @@ export const decompressFrame = (frame: Buffer, limit: number, scratch: Scratch):
     }
     position += length
   }
+}
+
+/** Builds one frame in `scratch` from the blocks of all the frames. Returns null unless all are plain. */
+export const joinFrames = (frames: ReadonlyArray<Buffer>, scratch: Scratch): Buffer | null => {
+  const out = scratch.reserve(frames.reduce((sum, { length }) => sum + length, HEAD.length))
+  let to = HEAD.copy(out)
+  for (const frame of frames) {
+    const end = frame.length - (((frame[4] as number) & CONTENT_CHECKSUM) === 0 ? 4 : 8)
+    if (!isPlainFrame(frame) || end < firstBlockAt(frame) || !isEnd(frame, end)) return null
+    to += frame.copy(out, to, firstBlockAt(frame), end)
+  }
+  return out.subarray(0, out.writeUInt32LE(END, to))
 }
 
 /** Compresses `bytes` into a frame, leaving `head` bytes in front for the caller to fill. */

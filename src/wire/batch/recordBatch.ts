@@ -59,11 +59,22 @@ export class BatchView {
   readonly buffer: Buffer
   /** Where the batch begins in `buffer`. */
   readonly start: number
+  // A rewrite never changes these fields. They are copied because every step reads them, and the header is rarely in the CPU cache.
+  /** The whole batch, including its header. */
+  readonly sizeInBytes: number
+  readonly lastOffsetDelta: number
+  /** 0 if compaction has removed all records. */
+  readonly recordCount: number
+  readonly codec: Codec
 
   /** The bytes must have been validated by splitBatches or built by encodeBatch. */
   constructor(buffer: Buffer, start: number) {
     this.buffer = buffer
     this.start = start
+    this.sizeInBytes = lengthOverhead + buffer.readInt32BE(start + at.length)
+    this.lastOffsetDelta = buffer.readInt32BE(start + at.lastOffsetDelta)
+    this.recordCount = buffer.readInt32BE(start + at.recordCount)
+    this.codec = codecs[this.attributes & bit.codec] ?? "none"
   }
 
   get baseOffset(): number {
@@ -72,13 +83,6 @@ export class BatchView {
   /** Offset of the last record as written; compaction may have removed that record, the offset stays. */
   get lastOffset(): number {
     return this.baseOffset + this.lastOffsetDelta
-  }
-  get lastOffsetDelta(): number {
-    return this.buffer.readInt32BE(this.start + at.lastOffsetDelta)
-  }
-  /** The whole batch, header and all. */
-  get sizeInBytes(): number {
-    return lengthOverhead + this.buffer.readInt32BE(this.start + at.length)
   }
   /** A slice, not a copy. */
   get bytes(): Buffer {
@@ -93,9 +97,6 @@ export class BatchView {
   }
   get attributes(): number {
     return this.buffer.readUInt16BE(this.start + at.attributes)
-  }
-  get codec(): Codec {
-    return codecs[this.attributes & bit.codec] ?? "none"
   }
   get timestampType(): TimestampType {
     return (this.attributes & bit.logAppendTime) === 0 ? "create" : "logAppend"
@@ -124,10 +125,6 @@ export class BatchView {
   get baseSequence(): number {
     return this.buffer.readInt32BE(this.start + at.baseSequence)
   }
-  /** 0 if compaction has removed all records. */
-  get recordCount(): number {
-    return this.buffer.readInt32BE(this.start + at.recordCount)
-  }
   /** The base of the records' timestamp deltas. It is not always the first record's timestamp. */
   get baseTimestamp(): bigint {
     return this.buffer.readBigInt64BE(this.start + at.baseTimestamp)
@@ -144,7 +141,7 @@ export class BatchView {
     return crc32c(this.buffer, this.start + at.attributes, this.start + this.sizeInBytes) === this.crc
   }
 }
-pinHiddenClass(new BatchView(Buffer.alloc(0), 0))
+pinHiddenClass(new BatchView(Buffer.alloc(at.records), 0))
 
 /**
  * Like `crcIsValid` for all the batches. Calling the checksum add-on costs more than a small batch's checksum, so

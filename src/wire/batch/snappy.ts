@@ -16,42 +16,59 @@ const MAGIC = Buffer.from([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00])
 const HEAD = Buffer.concat([MAGIC, Buffer.from([0, 0, 0, 1, 0, 0, 0, 1])])
 const LENGTH_BYTES = 4
 
-/** Reads the uncompressed size that a raw block declares, so that it can be checked before allocating. */
-const declaredSize = (block: Buffer): number => {
-  let size = 0
-  for (let i = 0; i < 5 && i < block.length; i++) {
-    const byte = block[i] as number
-    size += (byte & 0x7f) * 2 ** (7 * i)
-    if (byte < 0x80) return size
-  }
+/** The most bytes that the size at the start of a raw block takes. It is an unsigned varint. */
+const MAX_SIZE_BYTES = 5
+
+const sizeBytes = (block: Buffer): number => {
+  for (let n = 0; n < MAX_SIZE_BYTES && n < block.length; n++) if ((block[n] as number) < 0x80) return n + 1
   throw new Error("a block has no length")
 }
 
-const decompressBlock = (block: Buffer, room: number): Buffer | null =>
-  declaredSize(block) > room ? null : snappy().uncompressSync(block, OPTIONS) as Buffer
-
-const isFramed = (bytes: Buffer): boolean => MAGIC.every((byte, n) => bytes[n] === byte)
-
-/** Decompresses into `scratch`. Returns null if the output exceeds `limit` bytes. Throws if the input is corrupt. */
-export const decompressSnappy = (bytes: Buffer, limit: number, scratch: Scratch): Buffer | null => {
-  if (!isFramed(bytes)) {
-    const block = decompressBlock(bytes, limit)
-    return block && scratch.keep(block)
-  }
-  if (bytes.length < HEAD.length) throw new Error("the stream header ends early")
+/** Reads the uncompressed size that a raw block declares, so that it can be checked before allocating. */
+const declaredSize = (block: Buffer): number => {
   let size = 0
+  for (let n = sizeBytes(block) - 1; n >= 0; n--) size = size * 0x80 + ((block[n] as number) & 0x7f)
+  return size
+}
+
+/** Returns the raw blocks of a batch. */
+const readBlocks = (bytes: Buffer): ReadonlyArray<Buffer> => {
+  if (bytes[0] !== MAGIC[0] || MAGIC.some((byte, n) => bytes[n] !== byte)) return [bytes]
+  if (bytes.length < HEAD.length) throw new Error("the stream header ends early")
+  const blocks: Array<Buffer> = []
   for (let position = HEAD.length; position < bytes.length;) {
     const start = position + LENGTH_BYTES
     position = start > bytes.length ? -1 : start + bytes.readInt32BE(position)
-    if (position < start || position > bytes.length) throw new Error("a block ends early")
-    const block = decompressBlock(bytes.subarray(start, position), limit - size)
-    if (block === null) return null
-    // A small batch is one block.
-    if (size === 0 && position === bytes.length) return scratch.keep(block)
-    size += block.copy(scratch.reserve(size + block.length, size), size)
-    discard(block)
+    if (position <= start || position > bytes.length) throw new Error("a block ends early")
+    blocks.push(bytes.subarray(start, position))
+  }
+  return blocks
+}
+
+/** Decompresses into `scratch`. Returns null if the output exceeds `limit` bytes. Throws if the input is corrupt. */
+export const decompressSnappy = (bytes: Buffer, limit: number, scratch: Scratch): Buffer | null => {
+  const blocks = readBlocks(bytes)
+  let size = 0
+  for (const block of blocks) {
+    if (declaredSize(block) > limit - size) return null
+    const found = snappy().uncompressSync(block, OPTIONS) as Buffer
+    if (blocks.length === 1) return scratch.keep(found)
+    size += found.copy(scratch.reserve(size + found.length, size), size)
+    discard(found)
   }
   return scratch.reserve(size, size).subarray(0, size)
+}
+
+/** Builds one raw block in `scratch` from the blocks of all the batches. Snappy's references are relative, so they stay valid. */
+export const joinBlocks = (batches: ReadonlyArray<Buffer>, scratch: Scratch): Buffer => {
+  const out = scratch.reserve(batches.reduce((sum, { length }) => sum + length, 2 * MAX_SIZE_BYTES))
+  const blocks = batches.flatMap(readBlocks)
+  let size = blocks.reduce((sum, block) => sum + declaredSize(block), 0)
+  let to = 0
+  for (; size >= 0x80; size = Math.floor(size / 0x80)) out[to++] = size % 0x80 + 0x80
+  out[to++] = size
+  for (const block of blocks) to += block.copy(out, to, sizeBytes(block))
+  return out.subarray(0, to)
 }
 
 const streamOf = (head: number, blocks: ReadonlyArray<Buffer>): Buffer => {

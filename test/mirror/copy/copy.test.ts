@@ -156,6 +156,21 @@ describe("consecutive small batches", () => {
     )
   })
 
+  it.each(["lz4", "snappy"] as const)(
+    "keep their source offsets when hundreds of %s batches are merged",
+    async (codec) => {
+      const records = Array.from({ length: 1_500 }, (_, n) => rec(n < 700 ? n : n + 1))
+      const given = delivery([[0, 1_500]], records.map((record) => storedBatch([record], codec)))
+      const { units } = await copyDelivery(given, { targetTopic: "east.orders", chain: null, ordered: true })
+      const [output] = units.flatMap(({ outputs }) => outputs)
+      assert.deepStrictEqual(output?.offsets, records.map(({ offset }) => offset))
+      assert.deepStrictEqual(
+        splitBatches(output!.bytes).flatMap((one) => decodeRecords(one)),
+        records.map((record, offset) => ({ ...record, offset }))
+      )
+    }
+  )
+
   it("are merged only within one codec, and with a large batch only if a transform re-encodes it", async () => {
     const chain = makeChain([{ name: "same", apply: (record) => record }])
     for (const [rules, records] of [[plain, [2, 2, 1, 1]], [{ ...plain, chain }, [2, 2, 2]]] as const) {

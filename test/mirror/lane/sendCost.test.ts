@@ -19,7 +19,7 @@ describe("the cost of sending a batch", () => {
   it.effect("rises while the target is slow, and is measured again after a minute", () =>
     Effect.gen(function*() {
       const cost = new SendCost()
-      assert.strictEqual(yield* after(cost, passed(100), 600, 500), 5)
+      assert.strictEqual(yield* after(cost, passed(100), 2_600, 500), 5)
       yield* TestClock.adjust("1 minute")
       assert.strictEqual(yield* after(cost, []), MIN_BATCH_MS)
     }))

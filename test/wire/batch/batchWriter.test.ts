@@ -1,9 +1,11 @@
+import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
 import fc from "fast-check"
 import { ProtocolError } from "../../../src/wire/protocol/bytes.ts"
 import { BatchWriter } from "../../../src/wire/batch/batchWriter.ts"
 import { passThroughVerdict } from "../../../src/wire/batch/passThrough.ts"
 import { RawRecords } from "../../../src/wire/batch/rawRecords.ts"
+import { at, splitBatches } from "../../../src/wire/batch/recordBatch.ts"
 import { decodeRecords, encodeBatch } from "../../../src/wire/batch/records.ts"
 import { Scratch } from "../../../src/wire/batch/scratch.ts"
 import { anyCodec, anyRecords, plainBatch, view } from "./generate.ts"
@@ -103,6 +105,51 @@ describe("appending batches", () => {
       }),
       { numRuns: 300, seed: 20_06 }
     )
+  })
+
+  const together = fc.constantFrom("lz4" as const, "snappy" as const)
+
+  it("gives the same batch when lz4 or snappy batches are decompressed together", () => {
+    fc.assert(
+      fc.property(fc.array(anyRecords, { minLength: 1, maxLength: 6 }), together, (lists, codec) => {
+        const views = lists.map((records) => view(encodeBatch(records, { codec })))
+        const [oneByOne, atOnce] = [new BatchWriter(new Scratch()), new BatchWriter(new Scratch())]
+        for (const one of views) oneByOne.append(one, new Scratch(), LIMIT)
+        assert.isTrue(atOnce.appendTogether(views, new Scratch(), LIMIT))
+        assert.isTrue(atOnce.finish(codec).equals(oneByOne.finish(codec)))
+      }),
+      { numRuns: 200, seed: 1 }
+    )
+  })
+
+  it.each(["lz4", "snappy"] as const)("decompresses the %s batches of Java and librdkafka together", (codec) => {
+    const views = ["java-producer", "librdkafka"].flatMap((client) =>
+      splitBatches(readFileSync(new URL(`../../fixtures/batches/${client}-${codec}.bin`, import.meta.url)))
+    ).filter((one) => one.codec === codec)
+    const writer = new BatchWriter(new Scratch())
+    assert.isTrue(writer.appendTogether(views, new Scratch(), LIMIT))
+    assert.deepStrictEqual(
+      decodeRecords(view(writer.finish(codec))),
+      views.flatMap((one) => decodeRecords(one)).map((record, offset) => ({ ...record, offset }))
+    )
+  })
+
+  it.each(["lz4", "snappy"] as const)("declines %s batches that are corrupt or too large together", (codec) => {
+    const writer = new BatchWriter(new Scratch())
+    const [sound, damaged] = [view(plainBatch(codec)), view(plainBatch(codec))]
+    damaged.recordBytes.fill(0xff, 7)
+    assert.isFalse(writer.appendTogether([sound, damaged], new Scratch(), LIMIT))
+    assert.isFalse(writer.appendTogether([sound, sound], new Scratch(), 10))
+    assert.strictEqual(writer.count, 0)
+  })
+
+  it("rejects a wrong record count among batches that are decompressed together", () => {
+    const short = plainBatch("lz4")
+    short.writeInt32BE(view(short).recordCount - 1, at.recordCount)
+    const views = [view(short), view(plainBatch("lz4"))]
+    for (const order of [views, views.toReversed()]) {
+      assert.throws(() => new BatchWriter(new Scratch()).appendTogether(order, new Scratch(), LIMIT), ProtocolError)
+    }
   })
 
   it("adds nothing from a batch that is corrupt or exceeds the decompression limit", () => {
