@@ -1,10 +1,20 @@
 /** Decodes batches, keeps the acquired offsets, applies the transforms and re-encodes the records. */
 import { ProtocolError } from "../../wire/protocol/bytes.ts"
-import { BatchWriter } from "../../wire/batch/batchWriter.ts"
-import { RawRecords, type Time } from "../../wire/batch/rawRecords.ts"
-import { Scratch } from "../../wire/batch/scratch.ts"
+import { RawRecords } from "../../wire/batch/rawRecords.ts"
+import type { Scratch } from "../../wire/batch/scratch.ts"
 import { type OffsetRange, rangeSet } from "../../util/offsetRanges.ts"
-import { type CopyFailure, type CopyRules, type CopyUnit, toOutputOffsets, type Output } from "./copyUnit.ts"
+import type { CopyFailure, CopyRules, CopyUnit } from "./copyUnit.ts"
+import {
+  buildUnit,
+  createDecoded,
+  type Decoded,
+  getBatch,
+  type PendingBatch,
+  push,
+  releaseScratch,
+  sizeOf,
+  takeScratch
+} from "./decoded.ts"
 import { type DeliveredBatch, type Delivery, lastOffsetOf } from "../sources/delivery.ts"
 import { type BatchGroup, MAX_MERGED_BYTES, Cursor, MAX_DECOMPRESSED_MERGE_BYTES } from "./planBatches.ts"
 import { at, type BatchView, crcsAreValid } from "../../wire/batch/recordBatch.ts"
@@ -12,56 +22,8 @@ import type { TransformChain } from "../transforms/chain.ts"
 import type { Envelope, MirrorRecord, TransformOutcome } from "../transforms/transform.ts"
 import { yieldIfDue } from "./yieldEventLoop.ts"
 
-/** Adds offsets to ascending ranges. */
-const push = (ranges: Array<{ first: number; last: number }>, first: number, last = first): void => {
-  const before = ranges[ranges.length - 1]
-  if (before !== undefined && before.last + 1 === first) before.last = last
-  else ranges.push({ first, last })
-}
-
-/**
- * Unused scratch buffers. Each delivery being copied needs its own, because other lanes run while one awaits an
- * asynchronous transform.
- */
-const idle: Array<Scratch> = []
-const MAX_IDLE = 4
-
-const releaseScratch = (scratch: Scratch): void => {
-  scratch.done()
-  if (idle.length < MAX_IDLE) idle.push(scratch)
-}
-
-/** The batch being built for one target topic. */
-interface PendingBatch {
-  readonly scratch: Scratch
-  readonly writer: BatchWriter
-  /** The source offsets of its records. */
-  readonly offsets: Array<{ first: number; last: number }>
-}
-
-/** The result so far of decoding a `BatchGroup`. */
-interface Decoded {
-  /** Offsets that hold no record, inside batches. */
-  readonly gaps: Array<OffsetRange>
-  readonly accept: Array<{ first: number; last: number }>
-  readonly batches: Map<string, PendingBatch>
-  filtered: number
-  stoppedAt: number | null
-}
-
-const createDecoded = (): Decoded => ({ accept: [], gaps: [], batches: new Map(), filtered: 0, stoppedAt: null })
-
 const deliveryCountAt = (delivery: Delivery, offset: number): number =>
   delivery.ranges.find((range) => offset >= range.first && offset <= range.last)?.deliveryCount ?? 1
-
-const getBatch = ({ batches }: Decoded, topic: string): PendingBatch => {
-  const found = batches.get(topic)
-  if (found !== undefined) return found
-  const scratch = idle.pop() ?? new Scratch()
-  const one: PendingBatch = { scratch, writer: new BatchWriter(scratch), offsets: [] }
-  batches.set(topic, one)
-  return one
-}
 
 /** Returns the topic and headers that the cursor's record is written with, or null to drop it. */
 type Relabel = (records: RawRecords) => Envelope | null
@@ -206,49 +168,6 @@ const decodePart = async (
   }
 }
 
-const buildUnit = async (
-  { accept, filtered, gaps: inside, batches, stoppedAt }: Decoded,
-  group: BatchGroup,
-  { partition, topic: sourceTopic, topicId }: Delivery,
-  gaps: ReadonlyArray<OffsetRange>
-): Promise<CopyUnit> => {
-  const codec = group.parts[0]?.view.codec ?? "none"
-  const outputs: Array<Output> = []
-  let oldest: Time | null = null
-  let newest: Time | null = null
-  for (const [topic, { offsets, scratch, writer }] of batches) {
-    outputs.push({
-      source: { topic: sourceTopic, topicId, partition },
-      topic,
-      partition,
-      bytes: await writer.finishAsync(codec),
-      ownsBuffer: true,
-      recordCount: writer.count,
-      offsets: toOutputOffsets(offsets)
-    })
-    if (oldest === null || writer.oldest < oldest) oldest = writer.oldest
-    if (newest === null || writer.newest > newest) newest = writer.newest
-    releaseScratch(scratch)
-  }
-  const end = stoppedAt ?? Infinity
-  return {
-    accept,
-    gaps: [...inside, ...gaps.filter(({ last }) => last < end)].sort((a, b) => a.first - b.first),
-    outputs,
-    filtered,
-    records: outputs.reduce((sum, output) => sum + output.recordCount, 0),
-    bytes: outputs.reduce((sum, output) => sum + output.bytes.length, 0),
-    oldestTimestamp: BigInt(oldest ?? 0),
-    newestTimestamp: BigInt(newest ?? 0)
-  }
-}
-
-const sizeOf = ({ batches }: Decoded): number => {
-  let size = 0
-  for (const { writer } of batches.values()) size += writer.bytes
-  return size
-}
-
 /** The maximum number of re-encoded `CopyUnit`s that other threads compress while the next batch is decoded. */
 const MAX_COMPRESSING = 3
 
@@ -272,7 +191,7 @@ export const reencodeGroup = async (
     await units.at(-MAX_COMPRESSING)
   }
   // If a batch is corrupt, this buffer is garbage-collected instead of returning to the pool.
-  const scratch = idle.pop() ?? new Scratch()
+  const scratch = takeScratch()
   const relabel = makeRelabel(rules)
   const cursor = new Cursor(rangeSet(delivery.ranges))
   let decoded = createDecoded()
