@@ -113,7 +113,8 @@ export const SHAPES: ReadonlyArray<Shape> = [
   shape(
     "500 KB batches, 4 partitions, lz4",
     backlog("large", "lz4", 4, { records: 3_000_000, batchSize: 500_000 }),
-    {}
+    {},
+    { optional: true }
   ),
   shape("1,000 keyed records/s, 120 partitions, lz4", {
     name: "steady",

@@ -40,15 +40,15 @@ export class Scratch {
 }
 
 /**
- * The block size that lz4 and snappy batches are written with. Every client reads it. With Java's smaller blocks, lz4
+ * The block size that lz4 batches are written with. Every client reads it. Java's smaller blocks
  * produced 25% more bytes, and each block costs a thread pool call.
  */
 export const BLOCK_BYTES = 256 * 1024
 
-export const splitIntoBlocks = (bytes: Buffer): ReadonlyArray<Buffer> =>
+export const splitIntoBlocks = (bytes: Buffer, blockBytes = BLOCK_BYTES): ReadonlyArray<Buffer> =>
   Array.from(
-    { length: Math.ceil(bytes.length / BLOCK_BYTES) },
-    (_, n) => bytes.subarray(n * BLOCK_BYTES, (n + 1) * BLOCK_BYTES)
+    { length: Math.ceil(bytes.length / blockBytes) },
+    (_, n) => bytes.subarray(n * blockBytes, (n + 1) * blockBytes)
   )
 
 /**

@@ -15,6 +15,8 @@ const OPTIONS = { copyOutputData: true }
 const MAGIC = Buffer.from([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00])
 const HEAD = Buffer.concat([MAGIC, Buffer.from([0, 0, 0, 1, 0, 0, 0, 1])])
 const LENGTH_BYTES = 4
+/** With larger blocks, the add-on's allocator keeps tens of megabytes more on the thread pool. */
+const WRITTEN_BLOCK = 64 * 1024
 
 /** The most bytes that the size at the start of a raw block takes. It is an unsigned varint. */
 const MAX_SIZE_BYTES = 5
@@ -84,8 +86,11 @@ const streamOf = (head: number, blocks: ReadonlyArray<Buffer>): Buffer => {
 
 /** Compresses `bytes`, leaving `head` bytes in front for the caller to fill. */
 export const compressSnappy = (bytes: Buffer, head: number): Buffer =>
-  streamOf(head, splitIntoBlocks(bytes).map((block) => snappy().compressSync(block, OPTIONS)))
+  streamOf(head, splitIntoBlocks(bytes, WRITTEN_BLOCK).map((block) => snappy().compressSync(block, OPTIONS)))
 
 /** Like `compressSnappy`, but on the thread pool. Do not modify `bytes` until the promise settles. */
 export const compressSnappyAsync = async (bytes: Buffer, head: number): Promise<Buffer> =>
-  streamOf(head, await Promise.all(splitIntoBlocks(bytes).map((block) => snappy().compress(block, OPTIONS))))
+  streamOf(
+    head,
+    await Promise.all(splitIntoBlocks(bytes, WRITTEN_BLOCK).map((block) => snappy().compress(block, OPTIONS)))
+  )
