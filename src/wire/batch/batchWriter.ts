@@ -113,7 +113,7 @@ export class BatchWriter {
   }
 
   get #records(): Buffer {
-    return this.#scratch.reserve(this.bytes, this.bytes).subarray(0, this.bytes)
+    return this.#scratch.first(this.bytes)
   }
 
   #addHeader(codec: Codec, out: Buffer): Buffer {

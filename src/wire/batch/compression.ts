@@ -1,6 +1,6 @@
 /**
- * Kafka's four compression codecs. Decompression never exceeds the given limit, whatever the input, and corrupt input is
- * a ProtocolError.
+ * Kafka's four compression codecs. `decompress` never exceeds the given limit, whatever the input, and reports corrupt
+ * input as a ProtocolError.
  *
  * - gzip, zstd: Node's zlib (zlibContext.ts).
  * - snappy: snappy.ts.
@@ -65,8 +65,7 @@ type Decompress = (bytes: Buffer, limit: number, scratch: Scratch) => Buffer | n
 const inflaters: Partial<Record<ZlibCodec, Inflate>> = {}
 const inflaterOf = (codec: ZlibCodec): Inflate => inflaters[codec] ??= chooseInflate(codec, new Scratch())
 
-const firstBytes = (scratch: Scratch, size: number | null): Buffer | null =>
-  size === null ? null : scratch.reserve(size, size).subarray(0, size)
+const firstBytes = (scratch: Scratch, size: number | null): Buffer | null => size === null ? null : scratch.first(size)
 
 const DECOMPRESSORS: Readonly<Record<Exclude<Codec, "none">, Decompress>> = {
   gzip: (bytes, limit, scratch) => firstBytes(scratch, inflaterOf("gzip")(bytes, scratch, 0, limit)),

@@ -89,7 +89,7 @@ export const decompressFrame = (frame: Buffer, limit: number, scratch: Scratch):
     if (position + 4 > frame.length) corrupt("it ends early")
     const word = frame.readUInt32LE(position)
     position += 4
-    if (word === END) return scratch.reserve(size, size).subarray(0, size)
+    if (word === END) return scratch.first(size)
     const isCompressed = word < UNCOMPRESSED
     const length = isCompressed ? word : word - UNCOMPRESSED
     if (length > blockSize || position + length > frame.length) corrupt("a block ends early")

@@ -66,7 +66,6 @@ export class RawRecords {
   readonly #view: BatchView
   readonly #scratch: Scratch
   readonly #baseOffset: number
-  readonly #lastOffsetDelta: number
   readonly #baseTime: Time
   readonly #hasAppendTime: boolean
   #left: number
@@ -88,7 +87,6 @@ export class RawRecords {
     this.#view = view
     this.#scratch = scratch
     this.#baseOffset = baseOffset
-    this.#lastOffsetDelta = view.lastOffsetDelta
     this.#left = view.recordCount
   }
 
@@ -133,7 +131,7 @@ export class RawRecords {
     const timeDelta = reader.long()
     this.time = this.#hasAppendTime ? this.#baseTime : timeAfter(this.#baseTime, timeDelta)
     const offsetDelta = reader.varint()
-    if (offsetDelta < 0 || offsetDelta > this.#lastOffsetDelta) {
+    if (offsetDelta < 0 || offsetDelta > this.#view.lastOffsetDelta) {
       refuse(`a record's offset delta ${offsetDelta} is outside the batch's range`)
     }
     this.offset = this.#baseOffset + offsetDelta

@@ -24,6 +24,11 @@ export class Scratch {
     return grown
   }
 
+  /** Returns a slice of the bytes written so far. */
+  first(bytes: number): Buffer {
+    return this.#memory.subarray(0, bytes)
+  }
+
   /** Takes ownership of a codec's output to avoid a copy. It stays valid until the next `keep` or `done`. */
   keep(made: Buffer): Buffer {
     if (this.#made !== null) discard(this.#made)

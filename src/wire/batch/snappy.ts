@@ -58,7 +58,7 @@ export const decompressSnappy = (bytes: Buffer, limit: number, scratch: Scratch)
     size += found.copy(scratch.reserve(size + found.length, size), size)
     discard(found)
   }
-  return scratch.reserve(size, size).subarray(0, size)
+  return scratch.first(size)
 }
 
 /** Builds one raw block in `scratch` from the blocks of all the batches. Snappy's references are relative, so they stay valid. */

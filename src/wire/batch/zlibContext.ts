@@ -104,7 +104,7 @@ export const chooseInflate = (codec: ZlibCodec, scratch: Scratch, kept = inflate
   const input = CODECS[codec].compress(sample)
   const works = (): boolean =>
     kept(input, scratch, 0, sample.length) === sample.length &&
-    sample.equals(scratch.reserve(sample.length).subarray(0, sample.length))
+    sample.equals(scratch.first(sample.length))
   try {
     if (works() && works()) return kept
   } catch {
