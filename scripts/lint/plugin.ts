@@ -34,10 +34,12 @@ export const mirrorOrder: ReadonlyArray<string> = [
   "service.ts",
   "flow/",
   // Tasks and checks that run beside the lanes.
+  "failover/",
   "schemas/",
   "mm2/",
   "catchUp/",
   "sync/",
+  "access/",
   "guards/",
   "equal/",
   "offsets/",
@@ -47,6 +49,7 @@ export const mirrorOrder: ReadonlyArray<string> = [
   // The flow's topics and their state.
   "progress/",
   "topics/",
+  "findings/",
   "commands/",
   "control/",
   // The record path.

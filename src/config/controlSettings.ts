@@ -55,6 +55,9 @@ export const controlSettings = {
   "sync.topic.acls.dry.run": flag.default(false).about(
     "If `true`, ACL changes are reported in the log and /status but not applied."
   ),
+  "failover.strict": flag.default(false).about(
+    "Whether a risk stops `promote` and `reverse`, as a problem does. A risk is a finding that an application may skip records, will read records again or will be locked out, or that a check was not possible. If `false`, risks are printed as warnings. `--allow` accepts a risk by its code, and `--force` never stops for one."
+  ),
   "provenance.header.enabled": flag.default(true).about(
     "Whether to prevent loops with a header where topic names cannot. Each record gets an `onceover-provenance` header with the ids of the clusters it has passed through, and is never sent to one of them again. This stops records from circulating in rings and active/active pairs. It applies to:\n\n- all topics under `replication.policy: identity`;\n- topics that `topic.mapping` maps to their own name;\n- topics whose records other flows in this file would bring back under another name.\n\nBatches of these topics are decoded and re-encoded instead of passed through. Disable it only if nothing mirrors records back."
   )
@@ -75,6 +78,7 @@ export interface ControlSettings {
   readonly syncAclsIntervalMs: number
   readonly aclsStrict: boolean
   readonly aclsDryRun: boolean
+  readonly isFailoverStrict: boolean
   readonly provenance: boolean
 }
 
@@ -97,5 +101,6 @@ export const resolveControlSettings = (
   syncAclsIntervalMs: v["sync.topic.acls.interval.seconds"] * MILLIS,
   aclsStrict: v["sync.topic.acls.strict"],
   aclsDryRun: v["sync.topic.acls.dry.run"],
+  isFailoverStrict: v["failover.strict"],
   provenance: v["provenance.header.enabled"]
 })

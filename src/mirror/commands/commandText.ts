@@ -1,25 +1,37 @@
 /** Formats a command for a message, so that an operator can paste it into a shell. */
 import { resolve } from "node:path"
 
+/** A program and its arguments, without quotes. */
+export type CommandWords = ReadonlyArray<string>
+
+/** An array repeats its option, `true` is a flag, and null or `false` omits it. */
+export type CommandOptions = Readonly<Record<string, string | number | boolean | ReadonlyArray<string> | null>>
+
 /** Quotes for a POSIX shell. The default flow name, `east->west`, would redirect the output. */
-const quote = (word: string): string => /^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
+const quote = (word: string): string => /^[\w./=-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
+
+export const formatWords = (words: CommandWords): string => words.map(quote).join(" ")
 
 /** A value that starts with "-" would be taken for the next option. */
-const formatOption = (name: string, value: string): string =>
-  `--${name}${value.startsWith("-") ? "=" : " "}${quote(value)}`
+const toOption = (name: string, value: string): CommandWords =>
+  value.startsWith("-") ? [`--${name}=${value}`] : [`--${name}`, value]
 
-/** An array repeats its option, and null omits it. */
-export const formatCommand = (
-  command: string,
-  file: string,
-  options: Readonly<Record<string, string | number | ReadonlyArray<string> | null>>
-): string =>
-  [
-    `onceover ${command} ${quote(resolve(file))}`,
-    ...Object.entries(options).flatMap(([name, values]) =>
-      [values ?? []].flat().map((value) => formatOption(name, String(value)))
-    )
-  ].join(" ")
+export const toOptionWords = (options: CommandOptions): CommandWords =>
+  Object.entries(options).flatMap(([name, values]) => {
+    if (typeof values === "boolean") return values ? [`--${name}`] : []
+    return [values ?? []].flat().flatMap((value) => toOption(name, String(value)))
+  })
+
+/** `command` may have two words, as "offsets translate" does. */
+export const makeCommand = (command: string, file: string, options: CommandOptions): CommandWords => [
+  "onceover",
+  ...command.split(" "),
+  resolve(file),
+  ...toOptionWords(options)
+]
+
+export const formatCommand = (command: string, file: string, options: CommandOptions): string =>
+  formatWords(makeCommand(command, file, options))
 
 export const formatFullReplay = (file: string, flow: string, topic: string): string =>
   `${formatCommand("replay", file, { flow, topic, from: "earliest" })} --yes`

@@ -1,0 +1,26 @@
+/** Every finding code. Codes are public: `--allow`, `--json` and the metrics use them, so none is ever renamed. */
+import { ACCESS_FINDINGS } from "./codes/access.ts"
+import { CONFIG_FINDINGS } from "./codes/configs.ts"
+import { FLOW_FINDINGS } from "./codes/flow.ts"
+import { GROUP_FINDINGS } from "./codes/groups.ts"
+import { REVERSAL_FINDINGS } from "./codes/reversal.ts"
+import { TOPIC_FINDINGS } from "./codes/topics.ts"
+import type { FindingDefinition } from "./definition.ts"
+
+const DEFINITIONS = {
+  ...FLOW_FINDINGS,
+  ...TOPIC_FINDINGS,
+  ...CONFIG_FINDINGS,
+  ...GROUP_FINDINGS,
+  ...ACCESS_FINDINGS,
+  ...REVERSAL_FINDINGS
+}
+
+export type FindingCode = keyof typeof DEFINITIONS
+
+export const CATALOG: Readonly<Record<FindingCode, FindingDefinition>> = DEFINITIONS
+
+export const FINDING_CODES = Object.keys(CATALOG).sort() as ReadonlyArray<FindingCode>
+
+/** The values of `--allow`. */
+export const ACCEPTABLE_CODES: ReadonlyArray<FindingCode> = FINDING_CODES.filter((code) => CATALOG[code].isAcceptable)

@@ -1,0 +1,20 @@
+/** What all findings of one code have in common. */
+
+/**
+ * - problem: an application will skip or lose data. It stops `promote` and `reverse`.
+ * - risk: it may, or will reread or be locked out, or the check was not possible. It stops them under `failover.strict`.
+ * - note: worth knowing. It stops nothing.
+ */
+export type Severity = "problem" | "risk" | "note"
+
+export interface FindingDefinition {
+  readonly severity: Severity
+  /** Whether `--allow` takes the code. */
+  readonly isAcceptable: boolean
+  /** A broader code that also accepts this one. */
+  readonly acceptedBy?: string
+  /** The situation, its consequence and the remedy, in whole sentences, for docs/findings.md. */
+  readonly about: string
+}
+
+export type FindingDefinitions = Readonly<Record<string, FindingDefinition>>

@@ -1,0 +1,73 @@
+/** Decides which findings stop a command. Pure. */
+import { CATALOG } from "./catalog.ts"
+import type { Severity } from "./definition.ts"
+import { describeFinding, type Finding } from "./finding.ts"
+
+export interface FindingPolicy {
+  /** `failover.strict`: risks stop the command too. */
+  readonly isStrict: boolean
+  /** The values of `--allow`. */
+  readonly allowed: ReadonlyArray<string>
+  /** `--force`: only a step that failed counts. */
+  readonly isForced?: boolean
+}
+
+export interface JudgedFinding extends Finding {
+  readonly outcome: "stops" | "allowed" | "reported"
+  /** The value of `--allow` that accepts it, or null if none does. */
+  readonly allow: string | null
+}
+
+const judge = ({ allowed, isForced = false, isStrict }: FindingPolicy, finding: Finding): JudgedFinding => {
+  const { code, severity } = finding
+  const { acceptedBy, isAcceptable } = CATALOG[code]
+  const given = isAcceptable ? allowed.find((one) => one === code || one === acceptedBy) : undefined
+  if (given !== undefined) return { ...finding, outcome: "allowed", allow: given }
+  const stops = isForced ? code === "step-failed" : severity === "problem" || (severity === "risk" && isStrict)
+  return { ...finding, outcome: stops ? "stops" : "reported", allow: isAcceptable ? code : null }
+}
+
+const RANKS: Readonly<Record<Severity, number>> = { problem: 0, risk: 1, note: 2 }
+
+const compareText = (a: string, b: string): number => Number(a > b) - Number(a < b)
+
+const compareFindings = (a: Finding, b: Finding): number =>
+  RANKS[a.severity] - RANKS[b.severity] || compareText(a.code, b.code) || compareText(a.subject.name, b.subject.name)
+
+/** Returns each finding once, the most severe first. */
+export const judgeFindings = (
+  policy: FindingPolicy,
+  findings: ReadonlyArray<Finding>
+): ReadonlyArray<JudgedFinding> => {
+  const distinct = new Map(findings.map((one) => [JSON.stringify([one.code, one.subject, one.message]), one]))
+  return [...distinct.values()].sort(compareFindings).map((finding) => judge(policy, finding))
+}
+
+export const mustStop = (policy: FindingPolicy, findings: ReadonlyArray<Finding>): boolean =>
+  findings.some((finding) => judge(policy, finding).outcome === "stops")
+
+const describeJudged = (finding: JudgedFinding): string => {
+  const { allow, message, outcome } = finding
+  if (outcome === "allowed") return `${message} (--allow ${allow})`
+  const text = describeFinding(finding)
+  return outcome === "stops" && allow !== null ? `${text}. To go on all the same, add --allow ${allow}` : text
+}
+
+/** The fields of a `--json` report that hold its findings. */
+export interface ReportedFindings {
+  /** Why the command stopped, each with its remedy. Empty on success. */
+  readonly problems: ReadonlyArray<string>
+  /** The findings that did not stop it. */
+  readonly warnings: ReadonlyArray<string>
+  /** Both, as data. */
+  readonly findingDetails: ReadonlyArray<JudgedFinding>
+}
+
+export const reportFindings = (policy: FindingPolicy, findings: ReadonlyArray<Finding>): ReportedFindings => {
+  const judged = judgeFindings(policy, findings)
+  return {
+    problems: judged.filter(({ outcome }) => outcome === "stops").map(describeJudged),
+    warnings: judged.filter(({ outcome }) => outcome !== "stops").map(describeJudged),
+    findingDetails: judged
+  }
+}
