@@ -80,20 +80,23 @@ export interface StateChange {
   readonly topics: ReadonlyArray<string>
   /** The command also applies to every other topic. Those are at most paused, because no check has covered them. */
   readonly isWholeFlow: boolean
+  /** With `isWholeFlow`: the stored topics that the file does not select. They keep their state. */
+  readonly unselected?: ReadonlyArray<string>
 }
 
 /** The records of a command, which becomes `version`. Topics in whose state it is refused keep that state. */
 export const planStates = (
   records: ControlRecords,
-  { command, isWholeFlow, topics }: StateChange,
+  { command, isWholeFlow, topics, unselected = [] }: StateChange,
   version: number
 ): ReadonlyArray<ControlRecord> => {
   const { defaultState, namedTopics, stateOf } = readCommands(records)
   const forOthers = command === "promote" ? "pause" : command
   const isFlowPaused = (isWholeFlow ? nextState(defaultState, forOthers) : defaultState) === "paused"
   const listed = new Set(topics)
-  const changes = [...isWholeFlow ? listed.union(namedTopics) : listed].flatMap((topic) => {
-    const state = nextState(stateOf(topic), listed.has(topic) ? command : forOthers)
+  const kept = new Set(unselected)
+  const changes = [...isWholeFlow ? listed.union(namedTopics).union(kept) : listed].flatMap((topic) => {
+    const state = kept.has(topic) ? stateOf(topic) : nextState(stateOf(topic), listed.has(topic) ? command : forOthers)
     if (state === null) return []
     const isPaused = state !== "mirroring"
     const promotedAt = PromotedRecord.get(records, [topic])

@@ -147,6 +147,18 @@ export const namingOf = (
     heartbeats: flow.offsets.heartbeatsMirrored
   })
 
+/**
+ * Returns a test for the source topics that the file selects. It needs no cluster. The control topic may list others: those of
+ * an earlier version of the file, or of another file that has the same flow name.
+ */
+export const makeFileFilter = (config: ResolvedConfig, flow: ResolvedFlow): (topic: string) => boolean => {
+  const { verdict } = namingOf(config, flow, { sourceId: "source", targetId: "target" })
+  return (topic) => {
+    const found = verdict(topic)
+    return found.mirrored || found.loop
+  }
+}
+
 /** The topic is on the target. `separator` is replication.policy.separator. */
 export const checkpointsTopic = (source: string, separator: string): string =>
   `${source}${separator}checkpoints${separator}internal`

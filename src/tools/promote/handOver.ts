@@ -12,6 +12,7 @@ import { planStates, readCommands } from "../../mirror/commands/flowCommands.ts"
 import { CommandError, type CommandSender, nameProcesses } from "../../mirror/commands/sender.ts"
 import { type ControlRecords, PromotedRecord } from "../../mirror/control/records.ts"
 import { readFlowLedger } from "../../mirror/ledger/otherFlows.ts"
+import { makeFileFilter } from "../../mirror/topics/naming.ts"
 import { listFlowTransactions } from "../../txn/ledger/knownTransactions.ts"
 import { LedgerState } from "../../txn/ledger/ledgerState.ts"
 import { ledgerViewOf } from "../../txn/ledger/positions.ts"
@@ -121,11 +122,16 @@ export const handOver = Effect.fnUntraced(
       )
     const topics = [...new Set([...draft.topics, ...listSelected(sender.records).map(({ source }) => source)])]
 
+    const isInFile = makeFileFilter(promotion.config, flow)
+    const unselected = listStoredTopics(flow, sender.records).map(({ source }) => source).filter((one) =>
+      !isInFile(one)
+    )
+
     onStep("storing the state")
     const changes = yield* sender.order((records, version) =>
       Effect.as(
         assertUnchanged?.(records) ?? Effect.void,
-        planStates(records, { command: "promote", topics, isWholeFlow }, version)
+        planStates(records, { command: "promote", topics, isWholeFlow, unselected }, version)
       )
     )
     draft.paused = draft.promoted = true

@@ -5,7 +5,7 @@ import { type Finding, type FlowDraft, makeDraft, type PromoteRequest } from "./
 import { formatCommand } from "../../mirror/commands/commandText.ts"
 import { CommandError } from "../../mirror/commands/sender.ts"
 import { type ControlRecords, DirectionRecord } from "../../mirror/control/records.ts"
-import { isHeartbeats } from "../../mirror/topics/naming.ts"
+import { isHeartbeats, makeFileFilter } from "../../mirror/topics/naming.ts"
 
 export interface Promotion {
   readonly config: ResolvedConfig
@@ -106,9 +106,10 @@ export const beginPromotion = (
 ) => {
   const draft = makeDraft(flow)
   const { watch, ...progress } = makeProgress(flow.name, onProgress)
+  const isInFile = makeFileFilter(config, flow)
   // MirrorMaker 2's heartbeat topics never stop growing, and no application depends on them.
   const isSelected = (topic: string): boolean =>
-    request.topics?.includes(topic) ?? !isHeartbeats(topic, flow.replicationPolicySeparator)
+    isInFile(topic) && (request.topics?.includes(topic) ?? !isHeartbeats(topic, flow.replicationPolicySeparator))
   const run = <A>(work: Step<A>): Effect.Effect<A | null, never, Scope.Scope> =>
     Effect.catch(
       watch(work),
