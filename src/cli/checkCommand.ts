@@ -1,6 +1,8 @@
 /** Renders the report of `onceover check` for a terminal. */
 import type { CheckReport } from "../tools/check/check.ts"
 import { describeMissingAcl } from "../mirror/sync/missingAcls.ts"
+import { pluralize } from "../util/plural.ts"
+import { type Detail, layOutReport, shortenLines, takeShown } from "./detail.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { indent, table } from "./table.ts"
 
@@ -14,38 +16,45 @@ const clusterRow = (cluster: Cluster): ReadonlyArray<string> => [
   cluster.reason ?? Object.entries(cluster.features).map(([name, level]) => `${name}=${level}`).join(" ")
 ]
 
-const MAX_LINES = 20
-const truncate = (lines: ReadonlyArray<string>): ReadonlyArray<string> =>
-  lines.length <= MAX_LINES
-    ? lines
-    : [...lines.slice(0, MAX_LINES), `and ${lines.length - MAX_LINES} more; --json lists them all`]
+const renderTopics = ({ topics }: Flow, detail: Detail): string => {
+  if (topics.length === 0) return "no topics to show"
+  if (takeShown(topics, detail).length < topics.length) {
+    const partitions = pluralize(topics.reduce((sum, topic) => sum + topic.partitions, 0), "partition")
+    const missing = topics.filter(({ exists }) => !exists).length
+    return `${topics.length} topics with ${partitions}; ${pluralize(missing, "topic")} to be created (--all lists them)`
+  }
+  return table(
+    ["topic", "target topic", "partitions", ""],
+    topics.map((t) => [t.source, t.target, String(t.partitions), t.exists ? "" : "to be created"]),
+    new Set([2])
+  )
+}
 
-const renderFlow = (flow: Flow): string => {
+const renderFlow = (flow: Flow, detail: Detail): string => {
+  const labelLines = (label: string, texts: ReadonlyArray<string>) =>
+    shortenLines(texts, detail).map((text) => `${label.padEnd(10)} ${text}`)
   const verdict = !flow.enabled ? "is disabled" : flow.problems.length === 0 ? "would run" : "would not run"
   const lines = [
     `group      ${flow.groupId} (${flow.mode})`,
     ...guaranteeLines(flow.guarantee, "none"),
-    ...flow.problems.map((problem) => `problem    ${problem}`),
-    ...flow.warnings.map((warning) => `warning    ${warning}`),
-    ...flow.rights.map((acl) => `ACL        ${describeMissingAcl(acl)}`),
-    ...truncate(flow.changes).map((change) => `change     ${change}`),
+    ...labelLines("problem", flow.problems),
+    ...labelLines("warning", flow.warnings),
+    ...labelLines("ACL", flow.rights.map(describeMissingAcl)),
+    ...labelLines("change", flow.changes),
     "",
-    flow.topics.length === 0 ? "no topics to show" : table(
-      ["topic", "target topic", "partitions", ""],
-      flow.topics.map((t) => [t.source, t.target, String(t.partitions), t.exists ? "" : "to be created"]),
-      new Set([2])
-    )
+    renderTopics(flow, detail)
   ]
   return `${flow.name}  ${flow.source} -> ${flow.target}  ${verdict}\n${indent(lines.join("\n"))}`
 }
 
-const summarize = ({ flows, ok }: CheckReport): string => {
+const summarize = ({ flows, ok }: CheckReport, detail: Detail): string => {
   if (!flows.some(({ enabled }) => enabled)) return "No flow is enabled, so run would not start."
-  if (!ok) return "Not every flow would run. Fix the problems above."
+  if (!ok) return `Not every flow would run. Fix the problems ${detail === "brief" ? "below" : "above"}.`
   return flows.every(({ enabled }) => enabled) ? "Every flow would run." : "Every enabled flow would run."
 }
 
-export const renderCheck = (report: CheckReport): string => {
+export const renderCheck = (report: CheckReport, detail: Detail = "full"): string => {
   const clusters = table(["cluster", "id", "brokers", "features"], report.clusters.map(clusterRow), new Set([2]))
-  return `${[clusters, ...report.flows.map(renderFlow), summarize(report)].join("\n\n")}\n`
+  const flows = report.flows.map((flow) => renderFlow(flow, detail))
+  return layOutReport(summarize(report, detail), [clusters, ...flows], detail)
 }

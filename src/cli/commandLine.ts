@@ -20,7 +20,7 @@ import { type Options, reject, UsageError, makeOptions } from "./arguments.ts"
 
 type StatusAddress = { readonly url: URL } | { readonly file: string }
 
-export type CommandLine =
+type CommandRequest =
   | { readonly command: "help"; readonly of: CommandName | null }
   | { readonly command: "version" }
   | { readonly command: "run"; readonly file: string; readonly untilCaughtUp: boolean }
@@ -39,6 +39,9 @@ export type CommandLine =
     readonly out: string | null
     readonly takeOver: boolean
   }
+
+/** `all`: the report is not shortened on a terminal. */
+export type CommandLine = CommandRequest & { readonly all?: true }
 
 const usage = (of: CommandName | null, what: string): UsageError =>
   new UsageError({ what: `${what} (onceover ${of === null ? "" : `${of} `}--help shows what is allowed)` })
@@ -154,7 +157,8 @@ const parseCommand = (command: CommandName, args: ReadonlyArray<string>): Comman
     }
     given.set(name, values)
   }
-  return build(command, makeOptions(given), positionals)
+  const line = build(command, makeOptions(given), positionals)
+  return given.has("all") ? { ...line, all: true } : line
 }
 
 const unknownCommand = (name: string): UsageError =>

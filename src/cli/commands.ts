@@ -15,6 +15,7 @@ export interface CommandInfo {
 }
 
 const JSON_OPTION: OptionInfo = { value: null, text: "print one JSON document" }
+const ALL_OPTION: OptionInfo = { value: null, text: "do not shorten the report on a terminal" }
 const FLOW_OPTION: OptionInfo = {
   value: "NAME",
   text: "only this flow (default: every enabled flow)",
@@ -61,7 +62,7 @@ export const COMMANDS = {
   check: {
     argument: "FILE",
     text: "test the file against the clusters; read-only",
-    options: { json: JSON_OPTION }
+    options: { all: ALL_OPTION, json: JSON_OPTION }
   },
   verify: {
     argument: "FILE",
@@ -80,6 +81,7 @@ export const COMMANDS = {
         value: null,
         text: "compare only what no earlier comparison has covered, and store how far it got"
       },
+      all: ALL_OPTION,
       json: JSON_OPTION
     }
   },
@@ -96,6 +98,7 @@ export const COMMANDS = {
       reverse: { value: null, text: "translate: from the target back to the source" },
       commit: { value: null, text: "translate: commit the offsets of groups that are empty" },
       flow: { value: "NAME", text: "the flow, if the file has more than one", instead: "run once for each flow" },
+      all: ALL_OPTION,
       json: JSON_OPTION
     }
   },
@@ -105,6 +108,7 @@ export const COMMANDS = {
     options: {
       url: { value: "URL", text: "the address of the service (default: that of FILE, or http://127.0.0.1:8080)" },
       watch: { value: null, text: "refresh until Ctrl+C" },
+      all: ALL_OPTION,
       json: { value: null, text: "print one JSON document; with --watch, one per line" }
     }
   },
@@ -126,6 +130,7 @@ export const COMMANDS = {
         repeatable: true
       },
       "dry-run": { value: null, text: "perform the checks, and change nothing" },
+      all: ALL_OPTION,
       json: JSON_OPTION
     }
   },
@@ -137,6 +142,7 @@ export const COMMANDS = {
       topic: { ...TOPICS_OPTION, text: "only this topic; may be repeated (default: every promoted topic)" },
       stranded: { value: "mirror|leave", text: "copy the records that only the old source has, or leave them there" },
       "dry-run": { value: null, text: "perform the checks, and change nothing" },
+      all: ALL_OPTION,
       json: JSON_OPTION
     }
   },
@@ -186,6 +192,7 @@ export const COMMANDS = {
     options: {
       flow: { ...FLOW_OPTION, text: "the flow (required)" },
       yes: { value: null, text: "delete; without it, only list what would be deleted" },
+      all: ALL_OPTION,
       json: JSON_OPTION
     }
   },

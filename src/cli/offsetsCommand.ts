@@ -3,7 +3,7 @@ import type { OffsetRow } from "../tools/offsets.ts"
 import { pluralize } from "../util/plural.ts"
 import { partitionName, partitionNameOf } from "../wire/partitionName.ts"
 import type { Section } from "./checkpointFile.ts"
-import { table } from "./table.ts"
+import { type Detail, renderTable } from "./detail.ts"
 
 const formatOffset = (offset: number | null): string => offset === null ? "?" : String(offset)
 /** The topic is empty if the group's offsets could not be fetched. */
@@ -19,15 +19,28 @@ const formatState = ({ exact, readAgain, reason, state }: OffsetRow): string =>
     ...formatRereads(readAgain)
   ].join(": ")
 
+const rateUrgency = ({ exact, readAgain, state }: OffsetRow): number => {
+  if (!exact || state === "failed") return 3
+  if (readAgain > 0) return 2
+  return state === "synced" ? 0 : state === "behind" ? 1 : 2
+}
+
+const summarizeOffsets = (rows: ReadonlyArray<OffsetRow>): string => {
+  const countGroups = (some: ReadonlyArray<OffsetRow>) => new Set(some.map(({ group }) => group)).size
+  const all = countGroups(rows)
+  const synced = all - countGroups(rows.filter((row) => rateUrgency(row) > 0))
+  return `Synced exactly: ${synced} of ${pluralize(all, "group")}.`
+}
+
 /** `reverse`: the offsets were translated from the target to the source. */
-export const renderOffsets = (rows: ReadonlyArray<OffsetRow>, reverse: boolean): string => {
+export const renderOffsets = (rows: ReadonlyArray<OffsetRow>, reverse: boolean, detail: Detail = "full"): string => {
   if (rows.length === 0) {
     return "no group on the source has committed offsets for the flow's topics (check groups and groups.exclude); to translate a single offset, use offsets translate with --topic and --offset\n"
   }
   const groups = rows.some((row) => row.group !== null)
   const committed = groups ? [`committed on ${reverse ? "source" : "target"}`] : []
   const head = ["source", "offset", "target", "offset", ...committed, "state"]
-  const body = rows.map((row) => [
+  const toRow = (row: OffsetRow) => [
     ...(groups ? [row.group ?? ""] : []),
     formatPartition(row.sourceTopic, row.sourcePartition),
     formatOffset(row.sourceOffset),
@@ -35,10 +48,16 @@ export const renderOffsets = (rows: ReadonlyArray<OffsetRow>, reverse: boolean):
     formatOffset(row.targetOffset),
     ...(groups ? [row.committed === null ? "none" : String(row.committed)] : []),
     formatState(row)
-  ])
+  ]
   const first = groups ? 1 : 0
-  const right = new Set([first + 1, first + 3, ...(groups ? [first + 4] : [])])
-  return `${table(groups ? ["group", ...head] : head, body, right)}\n`
+  const text = renderTable(rows, detail, {
+    head: groups ? ["group", ...head] : head,
+    toRow,
+    right: [first + 1, first + 3, ...(groups ? [first + 4] : [])],
+    urgency: rateUrgency,
+    describeHealthy: (count) => `${pluralize(count, "offset is", "offsets are")} synced`
+  })
+  return detail === "brief" ? `${summarizeOffsets(rows)}\n\n${text}\n` : `${text}\n`
 }
 
 const sideOf = (row: OffsetRow, side: "source" | "target") => ({

@@ -24,6 +24,7 @@ import { type CommandLine, suggest } from "./commandLine.ts"
 import { helpText } from "./commands.ts"
 import { findCommit, formatVersion } from "./commit.ts"
 import { renderCompletion } from "./completion.ts"
+import type { Detail } from "./detail.ts"
 import { createFile, renderInit } from "./initCommand.ts"
 import { layerLogging, makePino } from "./logging.ts"
 import { parseCheckpoint } from "./checkpointFile.ts"
@@ -71,6 +72,9 @@ const printError = (edges: ProcessIo, message: string): void => edges.err(`onceo
 const printResult = <A>(edges: ProcessIo, json: boolean, result: A, render: (result: A) => string): void =>
   edges.out(json ? escapeDocument(`${JSON.stringify(result, null, 2)}\n`) : render(escapeStrings(result)))
 
+const chooseDetail = ({ all }: Pick<CommandLine, "all">, edges: ProcessIo): Detail =>
+  edges.terminals.out && all !== true ? "brief" : "full"
+
 /** Loads the file, and checks that `--flow` names one of its flows. */
 const load = Effect.fnUntraced(function*(file: string, edges: ProcessIo, flow: string | null = null) {
   const config = yield* loadConfig(file, edges.env)
@@ -115,23 +119,23 @@ interface Tool<Report> {
   /** The command may run the flow, which needs shutdown.timeout.ms to stop after a signal. */
   readonly mayRunFlow?: true
   readonly run: (pipeline: Pipeline, config: ResolvedConfig) => Effect.Effect<Report, Failure>
-  readonly render: (report: Report) => string
+  readonly render: (report: Report, detail: Detail) => string
   readonly isOk: (report: Report) => boolean
 }
 
 /** Runs a one-shot command on a file, and prints its report. */
 const runTool = Effect.fnUntraced(
   function*<Report>(
-    { file, json }: { readonly file: string; readonly json: boolean },
+    line: { readonly file: string; readonly json: boolean; readonly all?: true },
     edges: ProcessIo,
     tool: Tool<Report>
   ) {
-    const config = yield* load(file, edges, tool.flow)
+    const config = yield* load(line.file, edges, tool.flow)
     const work = Effect.gen(function*() {
       const pipeline = yield* edges.pipeline
       if (tool.mayRunFlow === true) edges.setShutdownTimeout(config.shutdownTimeoutMs)
       const report = yield* tool.run(pipeline, config)
-      printResult(edges, json, report, tool.render)
+      printResult(edges, line.json, report, (escaped) => tool.render(escaped, chooseDetail(line, edges)))
       return tool.isOk(report)
     })
     const level = tool.usesLogLevel === true && config.log.level !== "info" ? config.log.level : "warn"
@@ -202,10 +206,11 @@ type LineOf<Command> = Extract<CommandLine, { readonly command: Command }>
 const status = Effect.fnUntraced(function*(line: LineOf<"status">, edges: ProcessIo) {
   const url = "url" in line ? line.url : locateService(yield* load(line.file, edges))
   if (typeof url === "string") return yield* new UsageError({ what: url })
-  if (line.watch) return yield* watchStatus(fetchStatus(url), line.json, edges)
+  const detail = chooseDetail(line, edges)
+  if (line.watch) return yield* watchStatus(fetchStatus(url), line.json, edges, detail)
   const exit = yield* Effect.exit(fetchStatus(url))
   if (Exit.isFailure(exit)) return reportFailure(exit.cause, edges)
-  edges.out(line.json ? escapeDocument(exit.value.text) : renderStatus(exit.value.status))
+  edges.out(line.json ? escapeDocument(exit.value.text) : renderStatus(exit.value.status, detail))
   return EXIT_OK
 })
 
@@ -278,10 +283,13 @@ const translateCheckpoint = Effect.fnUntraced(function*(line: OffsetsLine, rever
 const offsets = (line: OffsetsLine, edges: ProcessIo) => {
   const { flow, question } = line.request
   if (question.kind === "checkpoint") return translateCheckpoint(line, question.reverse, edges)
+  // An operator who names a group or a partition wants its offsets.
+  const isOverview = question.kind === "all-groups" || (question.kind === "list" && question.group === null)
   return runTool(line, edges, {
     flow,
     run: (pipeline, config) => pipeline.offsetsOf(config, line.request),
-    render: (rows) => renderOffsets(rows, question.kind !== "list" && question.reverse),
+    render: (rows, detail) =>
+      renderOffsets(rows, question.kind !== "list" && question.reverse, isOverview ? detail : "full"),
     isOk: (rows) => question.kind === "list" || offsetsOk(rows, "commit" in question && question.commit)
   })
 }

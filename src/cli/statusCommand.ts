@@ -5,9 +5,9 @@ import type { ResolvedConfig } from "../config/types.ts"
 import { type FlowStatus, StatusDocument } from "../metrics/status.ts"
 import { escapeStrings } from "../util/escapeControls.ts"
 import { pluralize } from "../util/plural.ts"
-import { listFirst } from "../util/text.ts"
+import { type Detail, listNames, renderTable, shortenLines } from "./detail.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
-import { indent, table } from "./table.ts"
+import { indent } from "./table.ts"
 import { partitionNameOf } from "../wire/partitionName.ts"
 import { plainError } from "../util/plainError.ts"
 
@@ -99,10 +99,12 @@ const formatPartitionState = (
   { reason, state, topic }: FlowStatus["partitions"][number]
 ): string => reason !== null ? `${state}: ${reason}` : state === "running" ? stopped.get(topic) ?? state : state
 
-const partitions = (flow: FlowStatus, stopped: ReadonlyMap<string, string>): string =>
-  flow.partitions.length === 0 ? "no partitions" : table(
-    ["partition", "target topic", "position", "lag", "records/s", "latency", "state"],
-    flow.partitions.map((p) => [
+const formatPartitions = (flow: FlowStatus, detail: Detail): string => {
+  if (flow.partitions.length === 0) return "no partitions"
+  const stopped = listStopped(flow)
+  return renderTable(flow.partitions, detail, {
+    head: ["partition", "target topic", "position", "lag", "records/s", "latency", "state"],
+    toRow: (p) => [
       partitionNameOf(p),
       p.targetTopic,
       number(p.position),
@@ -110,9 +112,13 @@ const partitions = (flow: FlowStatus, stopped: ReadonlyMap<string, string>): str
       rate(p.rate),
       seconds(p.latencySeconds),
       formatPartitionState(stopped, p)
-    ]),
-    new Set([2, 3, 4, 5])
-  )
+    ],
+    right: [2, 3, 4, 5],
+    // An unknown lag is not healthy, but any known one comes before it.
+    urgency: ({ lag, state }) => state === "blocked" ? Number.MAX_SAFE_INTEGER : lag ?? 0.5,
+    describeHealthy: (count) => `${pluralize(number(count), "partition has", "partitions have")} no lag`
+  })
+}
 
 /** Summarizes a flow's rate and lag. The latency is that of its slowest active partition. */
 const formatProgress = (flow: FlowStatus): string => {
@@ -137,13 +143,11 @@ const formatExceptions = ({ totals }: FlowStatus): ReadonlyArray<string> => {
   return some.length === 0 ? [] : [`records    ${some.join(", ")}`]
 }
 
-const MAX_LISTED_TOPICS = 20
-
-const formatTopicStates = (flow: FlowStatus): ReadonlyArray<string> => {
+const formatTopicStates = (flow: FlowStatus, detail: Detail): ReadonlyArray<string> => {
   const mirroring =
     flow.topics?.flatMap(({ state, topic }) => state === "mirroring" ? [[topic, state] as const] : []) ?? []
   return [...Map.groupBy([...mirroring, ...listStopped(flow)], ([, state]) => state)].map(([state, topics]) =>
-    `${state.padEnd(10)} ${listFirst(topics.map(([topic]) => topic), MAX_LISTED_TOPICS, ", ")}`
+    `${state.padEnd(10)} ${listNames(topics.map(([topic]) => topic), detail)}`
   )
 }
 
@@ -153,28 +157,43 @@ const formatThrottling = ({ throttling = [] }: FlowStatus): ReadonlyArray<string
   )
 
 /** Groups that are not ready come first. */
-const formatGroups = ({ groups = [] }: FlowStatus): ReadonlyArray<string> =>
+const formatGroups = ({ groups = [] }: FlowStatus, detail: Detail): ReadonlyArray<string> =>
   groups.length === 0 ? [] : [
     "",
-    table(
-      ["group", "ready to fail over", "records read again", "partitions"],
-      groups.toSorted((a, b) => Number(a.ready) - Number(b.ready)).map((group) => [
+    renderTable(groups.toSorted((a, b) => Number(a.ready) - Number(b.ready)), detail, {
+      head: ["group", "ready to fail over", "records read again", "partitions"],
+      toRow: (group) => [
         group.group,
         group.ready ? "yes" : "no",
         number(group.behindRecords),
         Object.entries(group.partitions).map(([state, count]) => `${number(count)} ${state}`).join(", ")
-      ]),
-      new Set([2])
-    )
+      ],
+      right: [2],
+      urgency: ({ ready }) => ready ? 0 : 1,
+      describeHealthy: (count) => `${pluralize(number(count), "group is", "groups are")} ready to fail over`
+    })
   ]
 
-const renderFlow = (flow: FlowStatus): string => {
+/** In a brief report, the tasks that have nothing to report share a line. */
+const formatControl = ({ control = [] }: FlowStatus, detail: Detail): ReadonlyArray<string> => {
+  const quiet = control.filter(({ reasons }) => detail === "brief" && reasons.length === 0)
+  return [
+    ...control.filter((task) => !quiet.includes(task)).map(({ reasons, state, task }) =>
+      `${task}: ${state}${reasons.length === 0 ? "" : `: ${shortenLines(reasons, detail, 2).join("; ")}`}`
+    ),
+    ...[...Map.groupBy(quiet, ({ state }) => state)].map(([state, tasks]) =>
+      `${tasks.map(({ task }) => task).join(", ")}: ${state}`
+    )
+  ].map((text) => `control    ${text}`)
+}
+
+const renderFlow = (flow: FlowStatus, detail: Detail): string => {
   const lines = [
     `state      ${flow.state}${flow.reason === null ? "" : `: ${flow.reason}`} (since ${flow.since})`,
     ...guaranteeLines(flow.guarantee, "not known yet"),
     `group      ${flow.mode}, ${pluralize(flow.lanes, "member")}`,
     `progress   ${formatProgress(flow)}`,
-    ...formatTopicStates(flow),
+    ...formatTopicStates(flow, detail),
     ...formatThrottling(flow),
     `mirrored   ${pluralize(number(flow.totals.recordsMirrored), "record")}, ${
       number(flow.totals.bytesMirrored)
@@ -183,18 +202,34 @@ const renderFlow = (flow: FlowStatus): string => {
       number(flow.totals.transactionsCommitted)
     } committed, ${number(flow.totals.transactionsAborted)} aborted, ${number(flow.totals.transactionsFenced)} fenced`,
     ...formatExceptions(flow),
-    ...(flow.control ?? []).map((task) =>
-      `control    ${task.task}: ${task.state}${task.reasons.length === 0 ? "" : `: ${task.reasons.join("; ")}`}`
-    ),
-    ...formatGroups(flow),
+    ...formatControl(flow, detail),
+    ...formatGroups(flow, detail),
     "",
-    partitions(flow, listStopped(flow))
+    formatPartitions(flow, detail)
   ]
   return `${flow.name}  ${flow.source} -> ${flow.target}\n${indent(lines.join("\n"))}`
 }
 
-export const renderStatus = (document: StatusDocument): string => {
+const listTroubles = ({ control = [], partitions, state }: FlowStatus): ReadonlyArray<string> => {
+  const blocked = partitions.filter((partition) => partition.state === "blocked").length
+  return [
+    ...(state === "running" ? [] : [`its state is ${state}`]),
+    ...(blocked === 0 ? [] : [`${pluralize(blocked, "partition is", "partitions are")} blocked`]),
+    ...control.filter((task) => task.state === "problem").map(({ task }) => `the task "${task}" has a problem`)
+  ]
+}
+
+const summarize = ({ flows }: StatusDocument): string => {
+  const lines = flows.flatMap((flow) => {
+    const troubles = listTroubles(flow)
+    return troubles.length === 0 ? [] : [`Flow ${flow.name} needs attention: ${troubles.join(", ")}.`]
+  })
+  return lines.length === 0 ? "Every flow is running." : lines.join("\n")
+}
+
+export const renderStatus = (document: StatusDocument, detail: Detail = "full"): string => {
   const status = escapeStrings(document)
   const head = `${status.service.name} ${status.service.version}, up for ${number(status.uptimeSeconds)} s`
-  return `${[head, ...status.flows.map(renderFlow)].join("\n\n")}\n`
+  const top = detail === "brief" ? `${summarize(status)}\n${head}` : head
+  return `${[top, ...status.flows.map((flow) => renderFlow(flow, detail))].join("\n\n")}\n`
 }

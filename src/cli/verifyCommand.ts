@@ -1,7 +1,8 @@
 /** Formats the report of `onceover verify` for a terminal. */
 import type { Difference, VerifiedFlow, VerifiedPartition, VerifyReport } from "../tools/verify/report.ts"
 import { pluralize } from "../util/plural.ts"
-import { indent, table } from "./table.ts"
+import { type Detail, layOutReport, renderTable, shortenLines } from "./detail.ts"
+import { indent } from "./table.ts"
 
 const formatNumber = (n: number): string => n.toLocaleString("en-US")
 
@@ -100,7 +101,7 @@ const formatExplained = ({ diverted, explained, sourceTopics }: VerifiedPartitio
 const formatBacklog = (records: number): string =>
   `${pluralize(formatNumber(records), "record is", "records are")} not mirrored yet`
 
-const formatDetails = (p: VerifiedPartition): string => {
+const formatDetails = (p: VerifiedPartition, detail: Detail): string => {
   const lines = [
     ...(p.problem === null ? [] : [p.problem]),
     ...formatDifferences(p),
@@ -111,7 +112,9 @@ const formatDetails = (p: VerifiedPartition): string => {
   ]
   return lines.length === 0
     ? ""
-    : `${p.sourceTopics.join("+")}-${p.partition} -> ${p.targetTopic}\n${indent(lines.join("\n"))}`
+    : `${p.sourceTopics.join("+")}-${p.partition} -> ${p.targetTopic}\n${
+      indent(shortenLines(lines, detail).join("\n"))
+    }`
 }
 
 const formatRow = (p: VerifiedPartition): ReadonlyArray<string> => [
@@ -129,14 +132,31 @@ const formatFlowVerdict = ({ equal, partitions, problem }: VerifiedFlow): string
   return partitions.some(({ backlog }) => backlog > 0) ? "is behind" : "is equal"
 }
 
-const formatFlow = (flow: VerifiedFlow): string => {
-  const rows = flow.partitions.map(formatRow)
+const rateUrgency = ({ backlog, equal, problem }: VerifiedPartition): number =>
+  problem !== null ? 2 : !equal ? 3 : backlog > 0 ? 1 : 0
+
+const formatTable = (partitions: ReadonlyArray<VerifiedPartition>, detail: Detail): string =>
+  renderTable(partitions, detail, {
+    head: HEAD,
+    toRow: formatRow,
+    right: [2, 3, 4, 5, 6, 7],
+    urgency: rateUrgency,
+    describeHealthy: (count) => `${pluralize(formatNumber(count), "partition is", "partitions are")} equal`
+  })
+
+/** How many partitions a brief report explains. */
+const BRIEF_DETAILS = 3
+
+const formatFlow = (flow: VerifiedFlow, detail: Detail): string => {
+  const { partitions } = flow
+  const ordered = detail === "full" ? partitions : partitions.toSorted((a, b) => rateUrgency(b) - rateUrgency(a))
+  const details = ordered.map((partition) => formatDetails(partition, detail)).filter((text) => text !== "")
   const lines = [
     ...(flow.problem === null ? [] : [flow.problem]),
-    ...flow.warnings.map((warning) => `warning: ${warning}`),
-    ...flow.notes,
-    ...(rows.length === 0 ? [] : ["", table(HEAD, rows, new Set([2, 3, 4, 5, 6, 7]))]),
-    ...flow.partitions.map(formatDetails).filter((text) => text !== "").flatMap((text) => ["", text])
+    ...shortenLines(flow.warnings.map((warning) => `warning: ${warning}`), detail),
+    ...shortenLines(flow.notes, detail),
+    ...(partitions.length === 0 ? [] : ["", formatTable(partitions, detail)]),
+    ...shortenLines(details, detail, BRIEF_DETAILS).flatMap((text) => ["", text])
   ]
   return `${flow.name}  ${flow.source} -> ${flow.target}  ${formatFlowVerdict(flow)}\n${indent(lines.join("\n"))}`
 }
@@ -150,7 +170,7 @@ const formatEarlier = (partitions: ReadonlyArray<VerifiedPartition>): ReadonlyAr
 }
 
 /** An operator decides on a failover by this line, so it also names what is missing from the target for a known reason. */
-const formatSummary = ({ equal, flows, limitedBy = [] }: VerifyReport): string => {
+const formatSummary = ({ equal, flows, limitedBy = [] }: VerifyReport, detail: Detail): string => {
   const partitions = flows.flatMap((flow) => flow.partitions)
   const sum = (count: (p: VerifiedPartition) => number) => partitions.reduce((all, p) => all + count(p), 0)
   const total = (count: (p: VerifiedPartition) => number) => formatNumber(sum(count))
@@ -178,9 +198,9 @@ const formatSummary = ({ equal, flows, limitedBy = [] }: VerifyReport): string =
     ...(backlog > 0 ? [`${formatBacklog(backlog)}; use run --until-caught-up first.`] : []),
     ...(apart.length > 0 ? [`Counted apart: ${apart.join(", ")}.`] : []),
     ...(limitedBy.length > 0 ? [`Limited by ${limitedBy.join(", ")}.`] : []),
-    ...(warnings > 0 ? [`See ${pluralize(warnings, "warning")} above.`] : [])
+    ...(warnings > 0 ? [`See ${pluralize(warnings, "warning")} ${detail === "brief" ? "below" : "above"}.`] : [])
   ].join(" ")
 }
 
-export const renderVerify = (report: VerifyReport): string =>
-  `${[...report.flows.map(formatFlow), formatSummary(report)].join("\n\n")}\n`
+export const renderVerify = (report: VerifyReport, detail: Detail = "full"): string =>
+  layOutReport(formatSummary(report, detail), report.flows.map((flow) => formatFlow(flow, detail)), detail)

@@ -6,6 +6,7 @@
 import { Effect, Exit } from "effect"
 import type { StatusDocument } from "../metrics/status.ts"
 import { escapeControls } from "../util/escapeControls.ts"
+import type { Detail } from "./detail.ts"
 import { renderStatus, type StatusError } from "./statusCommand.ts"
 
 export interface Screen {
@@ -64,7 +65,8 @@ export const renderFrame = (text: string, screen: Screen): string => {
 export const watchStatus = (
   fetch: Effect.Effect<{ readonly text: string; readonly status: StatusDocument }, StatusError>,
   json: boolean,
-  { err, out, screen }: Outputs
+  { err, out, screen }: Outputs,
+  detail: Detail = "full"
 ): Effect.Effect<never> => {
   const drawn = json ? null : screen
   const refresh = Effect.gen(function*() {
@@ -72,7 +74,7 @@ export const watchStatus = (
     if (Exit.isSuccess(exit)) {
       const { status } = exit.value
       if (json) out(`${escapeControls(JSON.stringify(JSON.parse(exit.value.text)))}\n`)
-      else out(drawn === null ? `${renderStatus(status)}\n` : renderFrame(renderStatus(status), drawn))
+      else out(drawn === null ? `${renderStatus(status)}\n` : renderFrame(renderStatus(status, detail), drawn))
     } else {
       const errors = exit.cause.reasons.flatMap((reason) => reason._tag === "Fail" ? [reason.error.message] : [])
       const message = escapeControls(errors.join("; "))

@@ -46,7 +46,7 @@ export const judgeFindings = (
 export const mustStop = (policy: FindingPolicy, findings: ReadonlyArray<Finding>): boolean =>
   findings.some((finding) => judge(policy, finding).outcome === "stops")
 
-const describeJudged = (finding: JudgedFinding): string => {
+export const describeJudged = (finding: Omit<JudgedFinding, "code">): string => {
   const { allow, message, outcome } = finding
   if (outcome === "allowed") return `${message} (--allow ${allow})`
   const text = describeFinding(finding)

@@ -1,0 +1,30 @@
+/** Renders findings for a terminal, the same way in every command. */
+import { describeJudged, type JudgedFinding } from "../mirror/findings/verdict.ts"
+import { describeRest, type Detail, takeShown } from "./detail.ts"
+
+/** The code is any string, because `status` may read a newer service's findings. */
+export type ShownFinding = Omit<JudgedFinding, "code"> & { readonly code: string }
+
+const LABELS = ["problem", "warning", "note"] as const
+
+const SHOWN_PER_CODE = 2
+
+/** Whatever stops the command is a problem, also a risk under `failover.strict`. */
+const toLabel = ({ outcome, severity }: ShownFinding): (typeof LABELS)[number] =>
+  outcome === "stops" ? "problem" : severity === "note" ? "note" : "warning"
+
+const renderCode = (code: string, findings: ReadonlyArray<ShownFinding>, detail: Detail): ReadonlyArray<string> => {
+  const shown = takeShown(findings, detail, SHOWN_PER_CODE)
+  const hidden = findings.length - shown.length
+  return [
+    ...shown.map((finding) => `${toLabel(finding)}: ${describeJudged(finding)}`),
+    ...(hidden === 0 ? [] : [`  ${describeRest(hidden, `more findings of the kind ${code}`)}`])
+  ]
+}
+
+/** One line for each finding, the most severe first. A brief report shows every code, but only a few findings of each. */
+export const renderFindings = (findings: ReadonlyArray<ShownFinding>, detail: Detail): ReadonlyArray<string> =>
+  LABELS.flatMap((label) => {
+    const byCode = Map.groupBy(findings.filter((finding) => toLabel(finding) === label), ({ code }) => code)
+    return [...byCode].flatMap(([code, ofCode]) => renderCode(code, ofCode, detail))
+  })
