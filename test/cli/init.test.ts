@@ -97,6 +97,21 @@ describe("onceover init", () => {
       for (const key of ["source", "name", "group.id"]) assert.notStrictEqual(one[key], other[key], key)
     }))
 
+  it.live("gives each selection of topics its own flow name and group, in whatever order they are listed", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld
+      const flows = []
+      for (const topics of [[], ["a"], ["b"], ["a", "b"], ["b", "a"]]) {
+        const out = newPath()
+        yield* world.init(out, "migration", ...topics.flatMap((topic) => ["--topic", topic]))
+        flows.push(parse(readFileSync(out, "utf8")).flows[0])
+      }
+      for (const key of ["name", "group.id"]) {
+        const names = flows.map((flow) => flow[key])
+        assert.deepStrictEqual(names.map((name) => names.indexOf(name)), [0, 1, 2, 3, 3], key)
+      }
+    }))
+
   it.live("refers to the credentials in a client.properties, and copies none", () =>
     Effect.gen(function*() {
       const [world, out, properties] = [yield* makeWorld, newPath(), newPath("my client #1.properties")]

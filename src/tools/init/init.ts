@@ -155,11 +155,12 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
   }
   const first = yield* loadDraft(draft(alias), request, env)
   const clusters = yield* connectFlow(first.config, first.flow)
-  // Files for other pairs of clusters must not get the same topic prefix, internal topics or group.
+  // Files for other clusters or topics must not get the same topic prefix, internal topics or group.
   const source = request.purpose === "aggregation"
     ? request.source.alias ?? `${alias}-${shortHash(clusters.sourceId)}`
     : alias
-  const name = `${source}-to-${target}-${shortHash(`${clusters.sourceId} ${clusters.targetId}`)}`
+  const scope = [clusters.sourceId, clusters.targetId, ...request.topics?.toSorted() ?? []]
+  const name = `${source}-to-${target}-${shortHash(scope.join(" "))}`
   const identity: ReadonlyArray<Line> = [
     ["name", name, "The flow's progress is stored under these two names: keep them once it has run."],
     ["group.id", `onceover-${name}`],
