@@ -59,18 +59,24 @@ const SAME_NAMES: Line = [
   "Topics keep their names, so clients change only their address."
 ]
 
+const STRICT: Line = [
+  "failover.strict",
+  true,
+  "promote and reverse stop for a risk too, until you fix it or accept it with --allow."
+]
+
 const TEMPLATES = {
   migration: {
     aliases: ["old", "new"],
     header:
       "Moves applications to a new cluster. Once the mirror has caught up, stop the clients and run onceover promote.",
-    flow: [SAME_NAMES]
+    flow: [SAME_NAMES, STRICT]
   },
   recovery: {
     aliases: ["primary", "standby"],
     header:
       "Keeps a standby cluster. If the source is lost, run onceover promote --force, so keep this file outside its site.",
-    flow: [SAME_NAMES]
+    flow: [SAME_NAMES, STRICT]
   },
   aggregation: {
     aliases: ["site", "central"],
