@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
-import { type GroupKind, type GroupPosition, NOT_STARTED, readGroupOffsets } from "../admin/groupOffsets.ts"
+import { type GroupPosition, NOT_STARTED, readGroupOffsets } from "../admin/groupOffsets.ts"
 import { isGroupActiveError, alterGroupOffsets } from "../admin/groups.ts"
 import { groupFilter, listConsumingGroups, makeGroupRefresh } from "../mirror/sync/selectGroups.ts"
 import { type GroupOffset, syncGroups } from "../mirror/sync/groupSync.ts"
@@ -32,32 +32,13 @@ import { findTwoWayTopics } from "../mirror/topics/twoWayTopics.ts"
 import { watchOtherWriters } from "../mirror/topics/sharedTargets.ts"
 import { partitionName, partitionNameOf } from "../wire/partitionName.ts"
 import { OtherDirection } from "../mirror/offsets/otherDirection.ts"
+import type { OffsetRow } from "../mirror/sync/offsetRow.ts"
 import { findFlow } from "../config/reverseFlow.ts"
 import { selectDirections, selectFlows } from "./operate/selection.ts"
 import { readTargetOnly, type TargetOnly } from "./targetOnly.ts"
 import { openIdentityMap } from "../mirror/equal/equalFlow.ts"
 
-export interface OffsetRow {
-  readonly flow: string
-  /** Null if the request was for a single offset. */
-  readonly group: string | null
-  readonly kind: GroupKind | null
-  readonly sourceTopic: string
-  readonly sourcePartition: number
-  /** Null if unknown. */
-  readonly sourceOffset: number | null
-  readonly targetTopic: string
-  readonly targetPartition: number
-  readonly targetOffset: number | null
-  /** The translated offset points at exactly the same record. */
-  readonly exact: boolean
-  /** Records that a consumer resuming at the translated offset consumes again, because they were mirrored out of order. */
-  readonly readAgain: number
-  /** The group's committed offset on the cluster translated to, after any commit. Null if it has none, or without a group. */
-  readonly committed: number | null
-  readonly state: string
-  readonly reason: string | null
-}
+export type { OffsetRow }
 
 export interface Position {
   /** A source topic or, with `reverse`, a target topic. */

@@ -1,0 +1,48 @@
+/** A translated offset as commands report it. Pure. */
+import type { GroupKind } from "../../admin/groupOffsets.ts"
+import type { GroupOffset } from "./groupSync.ts"
+
+export interface OffsetRow {
+  readonly flow: string
+  /** Null if the request was for a single offset. */
+  readonly group: string | null
+  readonly kind: GroupKind | null
+  readonly sourceTopic: string
+  readonly sourcePartition: number
+  /** Null if unknown. */
+  readonly sourceOffset: number | null
+  readonly targetTopic: string
+  readonly targetPartition: number
+  readonly targetOffset: number | null
+  /** The translated offset points at exactly the same record. */
+  readonly exact: boolean
+  /** Records that a consumer resuming at the translated offset consumes again, because they were mirrored out of order. */
+  readonly readAgain: number
+  /** The group's committed offset on the cluster translated to, after any commit. Null if it has none, or without a group. */
+  readonly committed: number | null
+  readonly state: string
+  readonly reason: string | null
+}
+
+/** `row.targetCurrent` was fetched before the commit. A commit only sets a missing offset or moves one forward. */
+const committedAfter = ({ firstOffset, state, targetCurrent, targetPosition }: GroupOffset): number | null => {
+  if (state !== "synced" || targetPosition === null) return targetCurrent
+  return targetCurrent === null ? targetPosition : firstOffset ? targetCurrent : Math.max(targetCurrent, targetPosition)
+}
+
+export const toRow = (flow: string, row: GroupOffset & Pick<OffsetRow, "readAgain">): OffsetRow => ({
+  flow,
+  group: row.group,
+  kind: row.kind,
+  sourceTopic: row.topic,
+  sourcePartition: row.partition,
+  sourceOffset: row.position,
+  targetTopic: row.targetTopic,
+  targetPartition: row.targetPartition,
+  targetOffset: row.targetPosition,
+  exact: row.exact,
+  readAgain: row.readAgain,
+  committed: committedAfter(row),
+  state: row.state,
+  reason: row.reason
+})
