@@ -25,6 +25,7 @@ type CommandRequest =
   | { readonly command: "version" }
   | { readonly command: "run"; readonly file: string; readonly untilCaughtUp: boolean }
   | { readonly command: "check"; readonly file: string; readonly json: boolean }
+  | { readonly command: "print-acls"; readonly file: string; readonly json: boolean }
   | OffsetsLine
   | { readonly command: "operate"; readonly file: string; readonly request: OperateRequest; readonly json: boolean }
   | { readonly command: "reverse"; readonly file: string; readonly request: ReverseRequest; readonly json: boolean }
@@ -103,7 +104,7 @@ const build = (command: CommandName, options: Options, positionals: ReadonlyArra
     case "run":
       return { command, file, untilCaughtUp: has("until-caught-up") }
     case "check":
-      return { command, file, json }
+      return { command: has("print-acls") ? "print-acls" : command, file, json }
     case "promote": {
       const allowed = choices("allow", FINDINGS)
       const allow = FINDINGS.filter((finding) => allowed.includes(finding))

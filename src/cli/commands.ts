@@ -62,7 +62,11 @@ export const COMMANDS = {
   check: {
     argument: "FILE",
     text: "test the file against the clusters; read-only",
-    options: { all: ALL_OPTION, json: JSON_OPTION }
+    options: {
+      "print-acls": { value: null, text: "only print the commands that grant the mirror its ACLs; needs no cluster" },
+      all: ALL_OPTION,
+      json: JSON_OPTION
+    }
   },
   verify: {
     argument: "FILE",

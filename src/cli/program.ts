@@ -203,6 +203,13 @@ const check = Effect.fnUntraced(function*(pipeline: Pipeline, config: ResolvedCo
 
 type LineOf<Command> = Extract<CommandLine, { readonly command: Command }>
 
+const printAcls = Effect.fnUntraced(function*({ file, json }: LineOf<"print-acls">, edges: ProcessIo) {
+  const { planGrants, renderGrants } = yield* Effect.promise(() => import("../tools/check/printAcls.ts"))
+  const config = yield* load(file, edges)
+  printResult(edges, json, planGrants(config, yield* readOffsetStores(file, config.flows)), renderGrants)
+  return EXIT_OK
+})
+
 const status = Effect.fnUntraced(function*(line: LineOf<"status">, edges: ProcessIo) {
   const url = "url" in line ? line.url : locateService(yield* load(line.file, edges))
   if (typeof url === "string") return yield* new UsageError({ what: url })
@@ -315,6 +322,8 @@ const dispatch = (line: CommandLine, edges: ProcessIo): Effect.Effect<number, Co
         render: renderCheck,
         isOk
       })
+    case "print-acls":
+      return printAcls(line, edges)
     case "verify":
       return verify(line, edges)
     case "import-mm2":

@@ -49,7 +49,7 @@ export interface AclSubject {
   readonly principal: string
 }
 
-const CLUSTER_NAME = "kafka-cluster"
+export const CLUSTER_NAME = "kafka-cluster"
 
 const toMissing = (
   { cluster, principal }: AclSubject,
