@@ -19,10 +19,12 @@ import { describeAcls } from "../../wire/messages/describeAcls.ts"
 import { splitIntoChunks } from "../../admin/chunkRequests.ts"
 import { isRetriable } from "../../wire/retry.ts"
 import type { Naming } from "../topics/naming.ts"
-import { type Acl, aclKey, type AclPlan, describeAcl, planAcls, TOPIC_RESOURCE } from "./acls.ts"
+import { type Acl, aclKey, describeAcl, TOPIC_RESOURCE } from "../access/acl.ts"
+import { readCommands, selectPermitted } from "../commands/flowCommands.ts"
+import { type AclPlan, planAcls } from "./acls.ts"
 import type { WithCommands } from "../commands/follower.ts"
 import type { ControlLog } from "../control/controlLog.ts"
-import { CopiedAclRecord } from "../control/records.ts"
+import { CopiedAclRecord, TargetNamesRecord } from "../control/records.ts"
 import type { TaskReport } from "../control/tasks.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 
@@ -69,11 +71,16 @@ export const fetchTopicAcls = (cluster: Cluster): Effect.Effect<ReadonlyArray<Ac
 export const planAclSync = Effect.fnUntraced(function*(
   options: Pick<AclSyncOptions, "source" | "targetAdmin" | "naming" | "topics" | "principal" | "controlLog">
 ) {
-  const copied = new Set(CopiedAclRecord.list(yield* options.controlLog.read).map(([[acl]]) => acl))
+  const records = yield* options.controlLog.read
+  const copied = new Set(CopiedAclRecord.list(records).map(([[acl]]) => acl))
   const source = yield* fetchTopicAcls(options.source)
   const target = yield* fetchTopicAcls(options.targetAdmin)
   if (source === null || target === null) return null
-  return planAcls({ ...options, source, target, topics: options.topics(), copied })
+  const earlierTopics = TargetNamesRecord.list(records).flatMap(([[topic], names]) =>
+    names.map((name) => ({ source: topic, target: name.target }))
+  )
+  const topics = selectPermitted(readCommands(records), "acls", options.topics())
+  return planAcls({ ...options, source, target, topics, earlierTopics, copied })
 })
 
 const requests = {

@@ -19,7 +19,7 @@ import { describeConfigs } from "../../wire/messages/describeConfigs.ts"
 import { incrementalAlterConfigs } from "../../wire/messages/incrementalAlterConfigs.ts"
 import { initProducerId } from "../../wire/messages/initProducerId.ts"
 import { kafkaError } from "../../wire/protocol/kafkaErrors.ts"
-import { OPERATIONS } from "./acls.ts"
+import { OPERATIONS } from "../access/acl.ts"
 import { allows, readGroupOperations, readTopicOperations } from "../../admin/authorizedOperations.ts"
 
 /** Concurrent DescribeGroups requests. */

@@ -1,7 +1,7 @@
 /** ACL sync, pass by pass. The clusters are fakes, because the in-memory broker has no ACLs. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { type Acl, aclKey, ALLOW, LITERAL, OPERATIONS, TOPIC_RESOURCE } from "../../../src/mirror/sync/acls.ts"
+import { type Acl, aclKey, ALLOW, LITERAL, OPERATIONS, TOPIC_RESOURCE } from "../../../src/mirror/access/acl.ts"
 import { syncAcls } from "../../../src/mirror/sync/aclSync.ts"
 import type { ControlLog } from "../../../src/mirror/control/controlLog.ts"
 import { makeNaming } from "../../../src/mirror/topics/naming.ts"

@@ -12,9 +12,9 @@ import {
   DENY,
   LITERAL,
   OPERATIONS,
-  planAcls,
   TOPIC_RESOURCE
-} from "../../../src/mirror/sync/acls.ts"
+} from "../../../src/mirror/access/acl.ts"
+import { planAcls } from "../../../src/mirror/sync/acls.ts"
 import { fetchTopicAcls } from "../../../src/mirror/sync/aclSync.ts"
 import type { TopicVerdict } from "../../../src/mirror/topics/naming.ts"
 
@@ -51,6 +51,7 @@ const plan = (
     topics: [{ source: "t", target: "east.t" }, { source: "u", target: "east.u" }],
     principal: "User:mirror",
     copied: new Set(),
+    earlierTopics: [],
     ...more
   })
 
@@ -143,6 +144,45 @@ describe("unlike in MirrorMaker 2", () => {
       "DENY User:alice from * to DESCRIBE topic east.t",
       "ALLOW User:alice from * to READ topic east.t"
     ])
+  })
+})
+
+describe("a DENY on a prefix", () => {
+  const source = [acl("ALLOW", "READ", "*"), acl("DENY", "READ", "t", { patternType: PREFIXED })]
+  const earlier = [acl("ALLOW", "READ", "east.t"), acl("ALLOW", "READ", "east.u")]
+  const copied = new Set(earlier.map(aclKey))
+
+  it("is copied to each topic where it limits a copied ALLOW, and nowhere else", () => {
+    assert.deepStrictEqual(plan(source).missing, [acl("DENY", "READ", "east.t"), ...earlier])
+    assert.deepStrictEqual(created(source.slice(1)), [])
+  })
+
+  it("limits the ALLOW of a topic that does not exist yet", () => {
+    assert.deepStrictEqual(created([acl("ALLOW", "READ", "t2"), ...source.slice(1)]), [
+      "DENY User:alice from * to READ topic east.t2",
+      "ALLOW User:alice from * to READ topic east.t2"
+    ])
+  })
+
+  it("limits an earlier release's copy, even after the source has revoked the ALLOW", () => {
+    for (const acls of [source, source.slice(1)]) {
+      assert.deepStrictEqual(plan(acls, earlier, { copied }).missing, [acl("DENY", "READ", "east.t")])
+    }
+  })
+
+  it("is reported for an earlier copy on a topic that is no longer mirrored", () => {
+    const earlierTopics = [{ source: "t", target: "east.t" }]
+    const { missing, notes } = plan(source, earlier, { copied, topics: [], earlierTopics })
+    assert.deepStrictEqual(missing, [])
+    assert.match(notes.join(), /READ topic east.t allows what the source denies with DENY .* topic prefix t/)
+  })
+
+  it("withholds the ALLOW if it could lock the mirror out", () => {
+    const acls = [acl("ALLOW", "READ", "*"), acl("DENY", "ALL", "t", { patternType: PREFIXED })]
+    const { missing, notes } = plan(acls, [], { principal: null })
+    assert.deepStrictEqual(missing, [acl("ALLOW", "READ", "east.u")])
+    assert.match(notes.join(), /READ topic east.t is not copied/)
+    assert.deepStrictEqual(plan(acls, earlier, { principal: null, copied }).missing, [acl("DENY", "READ", "east.t")])
   })
 })
 

@@ -1,0 +1,110 @@
+/** Decides requests as Kafka's StandardAuthorizer does. Super users, who bypass ACLs, are the caller's concern. Pure. */
+import {
+  type Acl,
+  ALL,
+  ANY_PRINCIPAL,
+  DESCRIBE,
+  isAllow,
+  isOneName,
+  isWildcard,
+  LITERAL,
+  listOperations,
+  type ResourcePattern,
+  toOperation,
+  WILDCARD
+} from "./acl.ts"
+
+export interface AccessRequest {
+  readonly resourceType: number
+  readonly resourceName: string
+  /** With PREFIXED, only the ACLs that match every name with this prefix count. Default: LITERAL. */
+  readonly patternType?: number
+  /** With `User:*`, only the ACLs of every principal count. */
+  readonly principal: string
+  /** With `*`, only the ACLs of every host count. */
+  readonly host: string
+  readonly operation: number
+}
+
+/** An ALLOW of one of the values also allows the key. A DENY implies nothing. */
+const IMPLIED_BY: ReadonlyMap<number, ReadonlyArray<number>> = new Map([
+  [DESCRIBE, ["READ", "WRITE", "DELETE", "ALTER"].map(toOperation)],
+  [toOperation("DESCRIBE_CONFIGS"), [toOperation("ALTER_CONFIGS")]]
+])
+
+export const coversOperation = (acl: Acl, operation: number): boolean =>
+  acl.operation === ALL || acl.operation === operation ||
+  (isAllow(acl) && IMPLIED_BY.get(operation)?.includes(acl.operation) === true)
+
+export const listCoveredOperations = (acl: Acl): ReadonlyArray<number> =>
+  listOperations(acl.resourceType).filter((operation) => coversOperation(acl, operation))
+
+/** Whether `outer` matches every name that `inner` matches. */
+export const coversPattern = (outer: ResourcePattern, inner: ResourcePattern): boolean => {
+  if (outer.resourceType !== inner.resourceType) return false
+  if (isOneName(outer)) return isOneName(inner) && inner.resourceName === outer.resourceName
+  return isWildcard(outer) || (!isWildcard(inner) && inner.resourceName.startsWith(outer.resourceName))
+}
+
+export const patternsOverlap = (a: ResourcePattern, b: ResourcePattern): boolean =>
+  coversPattern(a, b) || coversPattern(b, a)
+
+const append = <Key>(map: Map<Key, Array<Acl>>, key: Key, acl: Acl): void => {
+  const acls = map.get(key)
+  if (acls === undefined) map.set(key, [acl])
+  else acls.push(acl)
+}
+
+/** A cluster's ACLs by resource. A decision reads only the ACLs that match its resource. */
+export class AclIndex {
+  readonly #byType = new Map<number, Array<Acl>>()
+  readonly #byName = new Map<string, Array<Acl>>()
+  /** `*` is stored as the empty prefix. */
+  readonly #byPrefix = new Map<string, Array<Acl>>()
+  readonly #prefixLengths = new Set<number>()
+
+  constructor(acls: Iterable<Acl>) {
+    for (const acl of acls) this.add(acl)
+  }
+
+  add(acl: Acl): void {
+    append(this.#byType, acl.resourceType, acl)
+    if (isOneName(acl)) return append(this.#byName, acl.resourceName, acl)
+    const prefix = isWildcard(acl) ? "" : acl.resourceName
+    append(this.#byPrefix, prefix, acl)
+    this.#prefixLengths.add(prefix.length)
+  }
+
+  /** The ACLs that match every name that the pattern matches. */
+  listCovering(pattern: ResourcePattern): ReadonlyArray<Acl> {
+    const name = pattern.resourceName
+    let found = this.#byName.get(name) ?? []
+    for (const length of this.#prefixLengths) {
+      const acls = length <= name.length ? this.#byPrefix.get(name.slice(0, length)) : undefined
+      if (acls !== undefined) found = found.concat(acls)
+    }
+    return found.filter((acl) => coversPattern(acl, pattern))
+  }
+
+  /** The ACLs that match any name that the pattern matches. */
+  listOverlapping(pattern: ResourcePattern): ReadonlyArray<Acl> {
+    if (isOneName(pattern)) return this.listCovering(pattern)
+    return (this.#byType.get(pattern.resourceType) ?? []).filter((acl) => patternsOverlap(acl, pattern))
+  }
+
+  /** The ALLOWs and DENYs that apply to the request. */
+  listApplying(request: AccessRequest): ReadonlyArray<Acl> {
+    return this.listCovering({ patternType: LITERAL, ...request }).filter((acl) =>
+      (acl.principal === request.principal || acl.principal === ANY_PRINCIPAL) &&
+      (acl.host === request.host || acl.host === WILDCARD) &&
+      coversOperation(acl, request.operation)
+    )
+  }
+
+  /** `isOpenByDefault` is the brokers' allow.everyone.if.no.acl.found. */
+  allows(request: AccessRequest, isOpenByDefault = false): boolean {
+    const applying = this.listApplying(request)
+    if (applying.length > 0) return applying.every(isAllow)
+    return isOpenByDefault && this.listCovering({ patternType: LITERAL, ...request }).length === 0
+  }
+}
