@@ -72,6 +72,7 @@ export const makeCompaction = (options: CompactionOptions): Effect.Effect<Readon
     unknownBefore = unknownNow
     const compaction = topic.compact((map) => {
       map.removeTopics(gone)
+      map.pruneSuperseded(starts.target)
       for (const { partitions, source, sourceId } of topics()) {
         for (let partition = 0; partition < partitions; partition++) {
           const start = starts.source.get(partitionName(source, partition))

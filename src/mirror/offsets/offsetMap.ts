@@ -17,7 +17,7 @@ import {
   union
 } from "../../util/offsetRanges.ts"
 import type { MapGeneration, MapRecord, SourceEntry } from "./record.ts"
-import { Runs, runsBelow } from "./runs.ts"
+import { Runs, runsBelow, runsFrom } from "./runs.ts"
 import { lower, type OffsetBound } from "./run.ts"
 
 export interface SourcePartitionMap {
@@ -83,9 +83,13 @@ export const generationOf = (entry: Pick<SourceEntry, "replay"> | null): number 
 /** For readers that cannot ask the source for its id. */
 export const ANY_CLUSTER = "*"
 
+/** A snapshot stores superseded copies under this prefix and their topic id. No topic's name or id has a colon. */
+const SUPERSEDED = "superseded:"
+
 export class OffsetMap {
   readonly clusterId: string
   readonly #sources = new Map<string, SourcePartitionMap>()
+  readonly #superseded = new Map<string, SourcePartitionMap>()
 
   /** `clusterId` is the source's. Map records of another source cluster are ignored. */
   constructor(clusterId: string) {
@@ -94,6 +98,17 @@ export class OffsetMap {
 
   get sources(): Iterable<SourcePartitionMap> {
     return this.#sources.values()
+  }
+
+  /** The copies that replays have superseded. No offset translates to them. An entry's `replay` is the one that did. */
+  get superseded(): Iterable<SourcePartitionMap> {
+    return this.#superseded.values()
+  }
+
+  /** Everything that a snapshot of the map stores. */
+  get stored(): Iterable<SourcePartitionMap> {
+    const superseded = this.#superseded.values().map((entry) => ({ ...entry, topicId: SUPERSEDED + entry.topicId }))
+    return [...this.sources, ...superseded]
   }
 
   /** The total number of offset ranges (`Run`) in the map. */
@@ -112,10 +127,28 @@ export class OffsetMap {
   add(record: MapRecord): void {
     if (record.clusterId !== this.clusterId && this.clusterId !== ANY_CLUSTER) return
     for (const added of record.sources) {
+      if (added.topicId.startsWith(SUPERSEDED)) {
+        this.#addSuperseded({ ...added, topicId: added.topicId.slice(SUPERSEDED.length) })
+        continue
+      }
       const entry = this.#getOrCreate(added)
-      const isSuperseded = generationOf(added) < generationOf(entry)
-      merge(entry, isSuperseded ? entryBelow(added, entry.replay?.keptBelow ?? 0) : added)
+      if (generationOf(added) < generationOf(entry)) this.#addEarlierGeneration(entry, added)
+      else merge(entry, added)
     }
+  }
+
+  #addEarlierGeneration(entry: SourcePartitionMap, earlier: SourceEntry): void {
+    const keptBelow = entry.replay?.keptBelow ?? 0
+    merge(entry, entryBelow(earlier, keptBelow))
+    const targets = earlier.targets.map((target) => ({ ...target, runs: runsFrom(target.runs, keptBelow) }))
+    this.#addSuperseded({ ...entry, covered: EMPTY, targets })
+  }
+
+  #addSuperseded(added: SourceEntry): void {
+    const name = `${sourceKey(added.topicId, added.partition)}/${generationOf(added)}`
+    const entry = this.#superseded.get(name) ?? { ...added, targets: new Map() }
+    merge(entry, added)
+    if (entry.targets.size > 0) this.#superseded.set(name, entry)
   }
 
   /** A newer generation gets a new object, because a compaction may be writing the previous one. */
@@ -127,7 +160,7 @@ export class OffsetMap {
     const entry = { topicId, partition, ...replay === undefined ? {} : { replay }, covered: EMPTY, targets: new Map() }
     if (known !== undefined) {
       const targets = [...known.targets.values()].map((target) => ({ ...target, runs: target.runs.all }))
-      merge(entry, entryBelow({ ...known, targets }, replay?.keptBelow ?? 0))
+      this.#addEarlierGeneration(entry, { ...known, targets })
     }
     this.#sources.set(name, entry)
     return entry
@@ -143,14 +176,25 @@ export class OffsetMap {
     }
   }
 
+  /** Forgets the superseded copies that the target has deleted. */
+  pruneSuperseded(targetStarts: ReadonlyMap<string, number>): void {
+    const isDeleted = (target: TargetPartitionMap) =>
+      target.runs.targetEnd <= (targetStarts.get(partitionNameOf(target)) ?? 0)
+    for (const [name, { targets }] of this.#superseded) {
+      if (targets.values().every(isDeleted)) this.#superseded.delete(name)
+    }
+  }
+
   /** Removes source topics from the map. */
   removeTopics(topicIds: ReadonlySet<string>): void {
-    for (const [name, { topicId }] of this.#sources) if (topicIds.has(topicId)) this.#sources.delete(name)
+    for (const entries of [this.#sources, this.#superseded]) {
+      for (const [name, { topicId }] of entries) if (topicIds.has(topicId)) entries.delete(name)
+    }
   }
 
   /** Merges the oldest offset ranges (`Run`) into approximate ones until no target partition has more than `limit`. */
   mergeOldest(limit: number): void {
-    for (const entry of this.#sources.values()) {
+    for (const entry of this.stored) {
       for (const targetMap of entry.targets.values()) targetMap.runs.mergeOldest(limit)
     }
   }

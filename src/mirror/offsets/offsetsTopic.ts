@@ -194,8 +194,9 @@ class OffsetMapTopic implements OffsetsTopic {
       prune(this.#map)
       // All transactions below this offset have ended, and their records are in the map.
       const below = this.#next
+      const snapshot = snapshotRecords({ clusterId: this.#map.clusterId, sources: this.#map.stored })
       const done = yield* Effect.result(
-        Effect.andThen(this.append(snapshotRecords(this.#map)), this.#log.deleteBelow(below))
+        Effect.andThen(this.append(snapshot), this.#log.deleteBelow(below))
       )
       const before = this.#newBytes
       yield* this.#read

@@ -30,6 +30,12 @@ export const runsBelow = (runs: ReadonlyArray<Run>, source: number): ReadonlyArr
     sliceRun(run, run.source, Math.min(source, sourceEndOf(run)) - 1)
   )
 
+/** The parts of these runs from a source offset on. */
+export const runsFrom = (runs: ReadonlyArray<Run>, source: number): ReadonlyArray<Run> =>
+  runs.filter((run) => sourceEndOf(run) > source).map((run) =>
+    sliceRun(run, Math.max(source, run.source), sourceEndOf(run) - 1)
+  )
+
 const joins = (a: Run, b: Run): boolean =>
   !a.loose && !b.loose && sourceEndOf(a) === b.source && a.target + a.count === b.target
 

@@ -13,17 +13,18 @@ import { applyReplays } from "../../mirror/offsets/generations.ts"
 import { topicIdOf } from "../../mirror/offsets/laneRecords.ts"
 import { ANY_CLUSTER, OffsetMap } from "../../mirror/offsets/offsetMap.ts"
 import { offsetsTopicName, openOffsetsTopic } from "../../mirror/offsets/offsetsTopic.ts"
-import { findFirstRecord } from "../../mirror/offsets/ownRecords.ts"
-import { readMappedEnds } from "../../mirror/offsets/targetTails.ts"
+import { TargetClassifier } from "../../mirror/offsets/classifier.ts"
+import { findEndOfCopies, indexCopies } from "../../mirror/offsets/copyIndex.ts"
+import type { Partition } from "../../group/fetch/fetchPartition.ts"
 import { listStoredRoutes } from "../../mirror/topics/targetIds.ts"
 import { firstOffsetToMirror, readIdentities } from "../../mirror/topics/topicIds.ts"
 import { LedgerState } from "../../txn/ledger/ledgerState.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { orIfDenied } from "../../wire/denied.ts"
-import { partitionIndexes, partitionName } from "../../wire/partitionName.ts"
+import { partitionIndexes, partitionName, partitionNameOf } from "../../wire/partitionName.ts"
 import { findOpenings, makeDirectionFilter } from "../../mirror/commands/directions.ts"
 import { ledgerViewOf } from "../../txn/ledger/positions.ts"
-import { endOf, firstUncovered, subtract, union } from "../../util/offsetRanges.ts"
+import { between, endOf, firstUncovered, subtract, union } from "../../util/offsetRanges.ts"
 import { findTopics } from "../../admin/findTopics.ts"
 import { openIdentityMap } from "../../mirror/equal/equalFlow.ts"
 
@@ -105,18 +106,21 @@ export const readMirroredTopics = Effect.fnUntraced(
         clusterId === null || ledger === null ? [] : ledgerViewOf(ledger, clusterId).of(at).done
       )
       // The other direction's copies count as processed, but records between them may not be.
-      const copies = findOpenings(records, topic)?.[partition]?.done ?? []
-      return firstUncovered(copies, endOf(subtract(processed, copies)))
+      const copiedBack = findOpenings(records, topic)?.[partition]?.done ?? []
+      return firstUncovered(copiedBack, endOf(subtract(processed, copiedBack)))
     }
     const countPartitions = (topic: StoredTopic): number =>
       Math.max(
         metadata.get(topic.target ?? "")?.partitions.length ?? 0,
         ...entriesOf(topic).map(({ partition }) => partition + 1)
       )
-    const mappedEnds = readMappedEnds(map)
+    const copies = indexCopies(map, records)
+    const classifier = new TargetClassifier(target)
     /** The map of a recreated or truncated partition can reach past its end. */
-    const endOfCopies = (name: string): number =>
-      hasMap ? Math.min(mappedEnds.get(name) ?? 0, high.get(name) ?? Infinity) : high.get(name) ?? 0
+    const endOfCopies = (at: Partition): number => {
+      const end = high.get(partitionNameOf(at))
+      return hasMap ? Math.min(findEndOfCopies(copies, at), end ?? Infinity) : end ?? 0
+    }
 
     /** The cuts if the flow stopped now. `sourceEnds`: offsets, by partition name, below which all is known to be mirrored. */
     const cutsOf = (
@@ -139,27 +143,30 @@ export const readMirroredTopics = Effect.fnUntraced(
         ),
         targetOffsets: partitionIndexes(partitions.length).map((partition) =>
           Math.max(
-            endOfCopies(partitionName(name, partition)),
+            endOfCopies({ topic: name, topicId: id, partition }),
             findOpenings(records, topic, id)?.[partition]?.targetOffset ?? 0
           )
         )
       }))
 
-    /** Whether the target has records after the cut. A partition that cannot be read counts. */
+    /** Whether the target has records after the cut, other than superseded copies. A partition that cannot be read counts. */
     const hasOwnRecords = Effect.fnUntraced(function*({ target: topic, targetId: topicId, targetOffsets }: Cut) {
       for (const { partition } of metadata.get(topic)?.partitions ?? []) {
         const name = partitionName(topic, partition)
         const [first, end] = [Math.max(targetOffsets[partition] ?? 0, starts.get(name) ?? 0), high.get(name)]
         if (end === undefined) return true
-        const ranges = [{ first, last: end - 1 }]
-        const { offset } = yield* findFirstRecord(target, { topic, topicId, partition }, ranges, end)
-        if (offset < end) return true
+        const at = { topic, topicId, partition }
+        const found = yield* classifier.classify(copies, at, between(first, end), "first")
+        // The flow has stopped, so the map lists copies here only if the partition was truncated or recreated.
+        if ([found.foreign, found.unknown, found.copies].some(({ length }) => length > 0)) return true
       }
       return false
     })
     return {
       ledger,
       map,
+      copies,
+      classifier,
       isComplete,
       metadata,
       high,
