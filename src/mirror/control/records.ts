@@ -182,6 +182,31 @@ export const DirectionRecord = defineKind(
   }))
 )
 
+const ConfigState = Schema.Struct({ value: Schema.NullOr(Text), isOverride: Schema.Boolean })
+
+/**
+ * [topic]: its configs on both clusters after the last sync of this `turn` (topics/configBaseline.ts). A config is absent if
+ * both had the same default, and null if its values are unknown.
+ */
+export const ConfigBaselineRecord = defineKind(
+  "config-baseline",
+  OnePart,
+  json(Schema.Struct({
+    turn: Schema.Number,
+    configs: Schema.Record(Text, Schema.NullOr(Schema.Struct({ source: ConfigState, target: ConfigState })))
+  }))
+)
+
+/**
+ * [compacted source topic]: every tombstone that was written before `atMs` has been mirrored, except those of `deletedKeys`
+ * keys (sync/tombstones.ts). `ends`: the source's end offsets at that time, or empty if they are unknown.
+ */
+export const TombstoneCheckRecord = defineKind(
+  "tombstones",
+  OnePart,
+  json(Schema.Struct({ turn: Schema.Number, atMs: Schema.Number, ends: Offsets, deletedKeys: Schema.Number }))
+)
+
 /** [version, command id]: a proposed version of the ordered records (orderedRecords.ts). */
 export const VersionRecord = defineKind(
   "version",

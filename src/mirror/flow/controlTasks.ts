@@ -8,6 +8,7 @@ import { syncAcls } from "../sync/aclSync.ts"
 import { selectPermitted } from "../commands/flowCommands.ts"
 import type { CommandFollower } from "../commands/follower.ts"
 import { makeDeleteSync } from "../sync/deletions.ts"
+import { readConfigHistories } from "../sync/configHistory.ts"
 import { syncTopicConfigs } from "../sync/configSync.ts"
 import { type ControlTask, type TaskReport } from "../control/tasks.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
@@ -41,10 +42,21 @@ export const makeControlTasks = (parts: ControlParts): ReadonlyArray<ControlTask
     tasks.push({
       name: "settings",
       intervalMs: control.syncSettingsIntervalMs,
-      pass: onOwn("topic configs", (own) => {
-        const synced = selectPermitted(follower.commands, "configs", [...own.topics, ...own.routed])
-        return syncTopicConfigs({ ...clusters, topics: () => synced, withCommands, rules: topics.rules, onChange })
-      })
+      pass: onOwn(
+        "topic configs",
+        Effect.fnUntraced(function*(own) {
+          const synced = selectPermitted(follower.commands, "configs", [...own.topics, ...own.routed])
+          return yield* syncTopicConfigs({
+            ...clusters,
+            topics: () => synced,
+            rules: topics.rules,
+            histories: yield* readConfigHistories(flow, clusters, controlLog.cached(), synced),
+            store: controlLog.write,
+            withCommands,
+            onChange
+          })
+        })
+      )
     })
   }
   if (control.syncAcls) {

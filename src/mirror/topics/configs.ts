@@ -45,7 +45,7 @@ export const makeConfigRules = (
 }
 
 const isCopyable = (config: DescribedConfig): boolean => !config.readOnly && !config.isSensitive
-const isOverride = (config: DescribedConfig): boolean => config.configSource === TOPIC_OVERRIDE
+export const isOverride = (config: DescribedConfig): boolean => config.configSource === TOPIC_OVERRIDE
 
 /** A source topic's config. `isFloor`: the most generous of several sources' limits, which the target may exceed. */
 type SourceConfig = DescribedConfig & { readonly isFloor?: boolean }

@@ -6,7 +6,8 @@ import { isDenied } from "../../wire/denied.ts"
 import { findMissingAcls } from "./checkAcls.ts"
 import type { CheckContext } from "./checkContext.ts"
 import { describeConfigChange, makeConfigRules } from "../../mirror/topics/configs.ts"
-import { findConfigChanges } from "../../mirror/sync/configSync.ts"
+import { readConfigHistories } from "../../mirror/sync/configHistory.ts"
+import { planConfigs } from "../../mirror/sync/configPlan.ts"
 import { targetPrincipal } from "../../mirror/flow/controlTasks.ts"
 import { findManagedTargets } from "../../mirror/topics/managedTargets.ts"
 
@@ -19,17 +20,20 @@ export const checkControl = Effect.fnUntraced(function*(context: CheckContext) {
   const problems: Array<string> = []
   if (flow.control.syncSettings) {
     const existing = [...own.topics.filter((topic) => exists(topic.target)), ...own.routed]
-    const found = yield* findConfigChanges({
+    const found = yield* planConfigs({
       ...clusters,
       topics: () => existing,
+      histories: yield* readConfigHistories(flow, clusters, controlLog.cached(), existing),
       rules: makeConfigRules(flow.control)
     })
-    for (const one of found.wanted) {
+    for (const one of found.plans) {
       changes.push(...one.changes.map((change) => describeConfigChange(one.topic, change)))
     }
     changes.push(...own.describeUnmanaged("topic configs"))
     // Errors caused by a missing DESCRIBE_CONFIGS ACL are already reported as that ACL.
-    if (!missingAcls.some(({ operation }) => operation === "DESCRIBE_CONFIGS")) problems.push(...found.problems)
+    if (!missingAcls.some(({ operation }) => operation === "DESCRIBE_CONFIGS")) {
+      problems.push(...found.unreadable.map(({ reason }) => reason))
+    }
   }
   if (!flow.control.syncAcls) return { missingAcls, changes, problems }
   const principal = targetPrincipal(config, flow)
