@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
+import { explainDenial } from "../wire/denied.ts"
 import { incrementalAlterConfigs } from "../wire/messages/incrementalAlterConfigs.ts"
 import { NONE } from "../wire/protocol/errorCodes.ts"
 import { TOPIC_RESOURCE } from "./describeConfigs.ts"
@@ -33,7 +34,10 @@ export const alterTopicConfigs = (
     const errors = new Map<string, BrokerError>()
     for (const { errorCode: code, errorMessage: detail, resourceName } of responses) {
       if (code === NONE) continue
-      const error = new BrokerError({ api: "IncrementalAlterConfigs", code, subject: `topic ${resourceName}`, detail })
+      const error = explainDenial(
+        cluster,
+        new BrokerError({ api: "IncrementalAlterConfigs", code, subject: `topic ${resourceName}`, detail })
+      )
       // The changes are idempotent, so the whole request is retried.
       if (error.class === "retriable" || error.class === "coordinator") return yield* error
       errors.set(resourceName, error)

@@ -45,7 +45,7 @@ export const readGroupOperations = (
 export const checkGroupRead = (source: Cluster, groupId: string): Effect.Effect<string | null, WireError> =>
   readGroupOperations(source, groupId).pipe(
     Effect.map((found) => {
-      const denied = `group ${groupId}: the principal may not READ the group`
+      const denied = `group ${groupId}: ${source.principal} may not READ the group on "${source.name}"`
       return found instanceof BrokerError ? `${denied}: ${found.message}` : allows(found, READ) ? null : denied
     }),
     Effect.catchTag("UnsupportedError", () => Effect.succeed(null))

@@ -10,6 +10,7 @@
 import { Effect } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
+import { explainDenial } from "../wire/denied.ts"
 import { createPartitions } from "../wire/messages/createPartitions.ts"
 import { createTopics as createTopicsApi } from "../wire/messages/createTopics.ts"
 import {
@@ -101,7 +102,9 @@ const submit = Effect.fnUntraced(function*<R extends TopicResponse>(
       pending = pending.filter(({ name }) => {
         const response = responses.get(name)
         const { errorCode: code = UNKNOWN_SERVER_ERROR, errorMessage: detail = null } = response ?? {}
-        const error = code === NONE ? null : new BrokerError({ api, code, subject: name, detail })
+        const error = code === NONE
+          ? null
+          : explainDenial(cluster, new BrokerError({ api, code, subject: name, detail }))
         outcomes.set(name, { error, response })
         // A topic that was deleted in the meantime is recreated by the next refresh.
         if (error === null || !isRetriable(error) || code === UNKNOWN_TOPIC_OR_PARTITION) return false

@@ -1,6 +1,7 @@
 import { Effect } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
+import { explainDenial } from "../wire/denied.ts"
 import { deleteTopics } from "../wire/messages/deleteTopics.ts"
 import { NONE, UNKNOWN_TOPIC_OR_PARTITION } from "../wire/protocol/errorCodes.ts"
 import { ZERO_UUID } from "../wire/protocol/schema.ts"
@@ -24,7 +25,10 @@ export const deleteTopic = (cluster: Cluster, name: string): Effect.Effect<strin
       const code = found?.errorCode ?? NONE
       if (code === NONE || code === UNKNOWN_TOPIC_OR_PARTITION) return null
       const detail = found?.errorMessage ?? null
-      const error = new BrokerError({ api: "DeleteTopics", code, subject: `topic ${name}`, detail })
+      const error = explainDenial(
+        cluster,
+        new BrokerError({ api: "DeleteTopics", code, subject: `topic ${name}`, detail })
+      )
       return error.class === "retriable" || error.class === "refresh" ? yield* error : error.message
     }),
     { destination: { kind: "controller" } }

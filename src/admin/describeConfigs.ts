@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
+import { explainDenial } from "../wire/denied.ts"
 import { describeConfigs } from "../wire/messages/describeConfigs.ts"
 import { NONE, UNKNOWN_TOPIC_OR_PARTITION } from "../wire/protocol/errorCodes.ts"
 import { splitIntoChunks } from "./chunkRequests.ts"
@@ -61,7 +62,10 @@ export const describeTopicConfigs = Effect.fnUntraced(function*(
           found.set(resourceName, { ok: true, settings: configs })
           continue
         }
-        const error = new BrokerError({ api: "DescribeConfigs", code, subject: `topic ${resourceName}`, detail })
+        const error = explainDenial(
+          cluster,
+          new BrokerError({ api: "DescribeConfigs", code, subject: `topic ${resourceName}`, detail })
+        )
         const gone = code === UNKNOWN_TOPIC_OR_PARTITION
         if (!gone && (error.class === "retriable" || error.class === "refresh")) return yield* error
         found.set(resourceName, { ok: false, gone, reason: error.message })

@@ -10,9 +10,11 @@ import {
   NON_EMPTY_GROUP,
   REBALANCE_IN_PROGRESS,
   STALE_MEMBER_EPOCH,
-  UNKNOWN_MEMBER_ID
+  UNKNOWN_MEMBER_ID,
+  TOPIC_AUTHORIZATION_FAILED
 } from "../wire/protocol/errorCodes.ts"
 import { type BrokerError, type WireError, brokerError } from "../wire/errors.ts"
+import { explainDenial } from "../wire/denied.ts"
 import { alterShareGroupOffsets } from "../wire/messages/alterShareGroupOffsets.ts"
 import { deleteGroups } from "../wire/messages/deleteGroups.ts"
 import { listGroups } from "../wire/messages/listGroups.ts"
@@ -87,7 +89,10 @@ const alterConsumerOffsets = Effect.fnUntraced(
     const results = new Map<string, BrokerError | null>()
     for (const topic of response.topics) {
       for (const { errorCode, partitionIndex } of topic.partitions) {
-        const error = errorCode === NONE ? null : groupError("OffsetCommit", errorCode, groupId)
+        const subject = `group ${groupId}${errorCode === TOPIC_AUTHORIZATION_FAILED ? `, topic ${topic.name}` : ""}`
+        const error = errorCode === NONE
+          ? null
+          : explainDenial(cluster, brokerError("OffsetCommit", errorCode, subject))
         if (error?.class === "coordinator" || error?.class === "retriable") return yield* error
         results.set(partitionName(topic.name, partitionIndex), error)
       }
@@ -106,7 +111,9 @@ const alterShareOffsets = Effect.fnUntraced(
       }))
     })
     const toError = ({ errorCode, errorMessage }: Pick<typeof response, "errorCode" | "errorMessage">) =>
-      errorCode === NONE ? null : groupError("AlterShareGroupOffsets", errorCode, groupId, errorMessage)
+      errorCode === NONE
+        ? null
+        : explainDenial(cluster, groupError("AlterShareGroupOffsets", errorCode, groupId, errorMessage))
     const topLevelError = toError(response)
     if (topLevelError?.class === "coordinator" || topLevelError?.class === "retriable") return yield* topLevelError
     const results = new Map(offsets.map((position) => [partitionNameOf(position), topLevelError]))

@@ -7,6 +7,7 @@ import { type BatchView, splitBatches } from "../wire/batch/recordBatch.ts"
 import { fetchOnePartition } from "../wire/client/sendFetch.ts"
 import type { Cluster, TopicMetadata } from "../wire/cluster.ts"
 import { BrokerError, isOutOfRange, type WireError } from "../wire/errors.ts"
+import { explainDenial } from "../wire/denied.ts"
 import { deleteRecords } from "../wire/messages/deleteRecords.ts"
 import { EARLIEST, LATEST } from "../wire/messages/listOffsets.ts"
 import { ProtocolError } from "../wire/protocol/bytes.ts"
@@ -140,7 +141,7 @@ export const internalTopic = <E>(options: InternalTopicOptions<E>): InternalTopi
   const failure = (api: string, code: number | undefined): WireError =>
     code === undefined
       ? new ProtocolError({ what: `The ${api} response lacks ${subject}` })
-      : new BrokerError({ api, code, subject, detail: null })
+      : explainDenial(cluster, new BrokerError({ api, code, subject, detail: null }))
 
   const listOffset = (timestamp: number) =>
     run(Effect.gen(function*() {

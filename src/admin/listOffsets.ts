@@ -92,10 +92,17 @@ const requestFromLeaders = Effect.fnUntraced(
     const found = new Map<string, number>()
     const epochs = new Map<string, number>()
     const send = (leader: Destination, led: PartitionsByTopic) => queryLeader(cluster, leader, led, query)
-    const missing = yield* sendToLeaders(listOffsets.name, topics, logs, send, (name, { leaderEpoch, offset }) => {
-      found.set(name, offset)
-      epochs.set(name, leaderEpoch)
-    })
+    const missing = yield* sendToLeaders(
+      cluster,
+      listOffsets.name,
+      topics,
+      logs,
+      send,
+      (name, { leaderEpoch, offset }) => {
+        found.set(name, offset)
+        epochs.set(name, leaderEpoch)
+      }
+    )
     return { found, epochs, missing }
   }
 )

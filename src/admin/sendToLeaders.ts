@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import type { Destination, TopicMetadata } from "../wire/cluster.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
+import { type ClientIdentity, explainDenial } from "../wire/denied.ts"
 import { partitionName } from "../wire/partitionName.ts"
 import { LEADER_NOT_AVAILABLE, NONE, UNKNOWN_TOPIC_OR_PARTITION } from "../wire/protocol/errorCodes.ts"
 
@@ -26,6 +27,7 @@ const findPartition = (topic: TopicMetadata | undefined, n: number) =>
  * partition that its leader's response omits is in neither.
  */
 export const sendToLeaders = <R extends PartitionResponse>(
+  cluster: ClientIdentity,
   api: string,
   metadata: ReadonlyMap<string, TopicMetadata>,
   partitions: PartitionsByTopic,
@@ -35,7 +37,7 @@ export const sendToLeaders = <R extends PartitionResponse>(
   Effect.suspend(() => {
     const errors = new Map<string, WireError>()
     const reject = (api: string, name: string, code: number) =>
-      errors.set(name, new BrokerError({ api, code, subject: name, detail: null }))
+      errors.set(name, explainDenial(cluster, new BrokerError({ api, code, subject: name, detail: null })))
     const byLeader = new Map<number, Map<string, ReadonlyArray<number>>>()
     for (const [topic, numbers] of partitions) {
       const find = (n: number) => findPartition(metadata.get(topic), n)

@@ -12,6 +12,7 @@ import { Effect, Result } from "effect"
 import { BROKER_RESOURCE, type ConfigValues, GROUP_RESOURCE, valuesOf } from "../admin/describeConfigs.ts"
 import type { Cluster, Destination } from "../wire/cluster.ts"
 import { brokerError, type WireError } from "../wire/errors.ts"
+import { explainDenial } from "../wire/denied.ts"
 import { describeConfigs } from "../wire/messages/describeConfigs.ts"
 import { incrementalAlterConfigs } from "../wire/messages/incrementalAlterConfigs.ts"
 import { nowMs, isRetriable } from "../wire/retry.ts"
@@ -222,7 +223,10 @@ const describe = (cluster: Cluster, to: Destination, groupId: string): Effect.Ef
     }
     const { configs, errorCode } = result
     if (errorCode === Code.NONE) return { ok: true, values: valuesOf(configs) } as const
-    const error = brokerError("DescribeConfigs", errorCode, `group ${groupId}`, result.errorMessage)
+    const error = explainDenial(
+      cluster,
+      brokerError("DescribeConfigs", errorCode, `group ${groupId}`, result.errorMessage)
+    )
     if (isRetriable(error)) return yield* error
     return { ok: false, why: error.message } as const
   }))
@@ -258,11 +262,14 @@ const set = (
       validateOnly: mode === "validate"
     })
     const code = response.responses[0]?.errorCode ?? Code.UNKNOWN_SERVER_ERROR
-    const error = brokerError(
-      "IncrementalAlterConfigs",
-      code,
-      `${values.map(({ key }) => key).join(", ")} of group ${groupId}`,
-      response.responses[0]?.errorMessage ?? null
+    const error = explainDenial(
+      cluster,
+      brokerError(
+        "IncrementalAlterConfigs",
+        code,
+        `${values.map(({ key }) => key).join(", ")} of group ${groupId}`,
+        response.responses[0]?.errorMessage ?? null
+      )
     )
     if (isRetriable(error)) return yield* error
     return { code, why: error.message }

@@ -170,9 +170,12 @@ const toFatalError = (core: ShareConsumerState, code: number, detail: string | n
         "the group is full (group.share.max.size): lower tasks.max, stop other members, or raise the limit"
       )
     case Code.GROUP_AUTHORIZATION_FAILED:
-      return failed("authorization", "the principal may not READ the group")
+      return failed("authorization", `${core.cluster.principal} may not READ the group on "${core.cluster.name}"`)
     case Code.TOPIC_AUTHORIZATION_FAILED:
-      return failed("authorization", "the principal may not DESCRIBE one of the subscribed topics")
+      return failed(
+        "authorization",
+        `${core.cluster.principal} may not DESCRIBE one of the subscribed topics on "${core.cluster.name}"`
+      )
     case Code.GROUP_ID_NOT_FOUND:
       return failed(
         "refused",

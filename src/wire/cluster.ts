@@ -61,6 +61,8 @@ export interface RequestOptions {
 export interface Cluster {
   /** The alias from the configuration. */
   readonly name: string
+  /** For messages: "User:mirror", or "the principal" if only the brokers know its name. */
+  readonly principal: string
   /** The throttling that the brokers have applied to this client. */
   readonly quotas: Quotas
   /** What this client has learned about the largest request that its brokers read. */

@@ -49,6 +49,7 @@ const run = (count: number): MicroCase => ({
       routes,
       identity: { current: { producerId: 4_000_000_000, epoch: 3 } },
       transactionalId: "onceover-lane-0",
+      cluster: { name: "target", principal: "User:bench" },
       zeroFirst: true,
       onStall: nothing,
       onRecover: nothing,

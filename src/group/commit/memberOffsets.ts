@@ -7,6 +7,7 @@ import type { Cluster } from "../../wire/cluster.ts"
 import type { TopicPartition } from "../../wire/partitionName.ts"
 import { GROUP_ID_NOT_FOUND, STALE_MEMBER_EPOCH, UNKNOWN_MEMBER_ID } from "../../wire/protocol/errorCodes.ts"
 import { type WireError, brokerError } from "../../wire/errors.ts"
+import { explainDenial } from "../../wire/denied.ts"
 import { offsetCommit } from "../../wire/messages/offsetCommit.ts"
 import { offsetFetch } from "../../wire/messages/offsetFetch.ts"
 import { isRetriable, retryWithin } from "../../wire/retry.ts"
@@ -53,7 +54,7 @@ const retryOnCoordinator = <A>(
     backoffMaxMs: 1_000,
     shouldRetry: passes,
     beforeRetry: () => member.cluster.invalidateCoordinator({ kind: "group", key: member.groupId })
-  }).pipe(Effect.mapError((error) => membershipError(member.groupId, operation, error)))
+  }).pipe(Effect.mapError((error) => membershipError(member.groupId, operation, explainDenial(member.cluster, error))))
 
 const byTopic = <P extends TopicPartition>(entries: ReadonlyArray<P>) => [...Map.groupBy(entries, ({ topic }) => topic)]
 

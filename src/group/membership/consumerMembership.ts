@@ -13,6 +13,7 @@ import type { Cluster } from "../../wire/cluster.ts"
 import type { TopicPartition } from "../../wire/partitionName.ts"
 import { TOPIC_AUTHORIZATION_FAILED, UNRELEASED_INSTANCE_ID } from "../../wire/protocol/errorCodes.ts"
 import { type WireError, brokerError } from "../../wire/errors.ts"
+import { explainDenial } from "../../wire/denied.ts"
 import {
   ACL_PROPAGATION_MS,
   newMemberId,
@@ -322,7 +323,10 @@ const heartbeat = Effect.fnUntraced(function*(member: Member): Effect.fn.Return<
   }
   const response = result.success
   const toError = () => {
-    const error = brokerError(consumerGroupHeartbeat.name, response.errorCode, "", response.errorMessage)
+    const error = explainDenial(
+      member.cluster,
+      brokerError(consumerGroupHeartbeat.name, response.errorCode, "", response.errorMessage)
+    )
     return membershipError(member.groupId, "heartbeat", error)
   }
   // A lost response can leave a stale entry for this member, which would block the join until its session expires.

@@ -5,6 +5,7 @@
 import { Effect } from "effect"
 import { TOPIC_AUTHORIZATION_FAILED } from "../../wire/protocol/errorCodes.ts"
 import { type WireError, brokerError } from "../../wire/errors.ts"
+import { explainDenial } from "../../wire/denied.ts"
 import { requestOffsets } from "../../admin/listOffsets.ts"
 import { nowMs, isRetriable } from "../../wire/retry.ts"
 import { SourceRecordError } from "../errors.ts"
@@ -39,7 +40,7 @@ export const onPartitionCode = (
   code: number,
   now: number
 ): void => {
-  const error = brokerError(api, code, state.key)
+  const error = explainDenial(shared.cluster, brokerError(api, code, state.key))
   // A missing topic ACL affects only that topic and may be added later. Any other missing ACL fails the consumer.
   if (error.class === "authorization" && code !== TOPIC_AUTHORIZATION_FAILED) return fail(shared, error)
   // UNKNOWN_SERVER_ERROR is often temporary, so retry it.

@@ -29,6 +29,7 @@ import {
   UNKNOWN_SERVER_ERROR
 } from "../../wire/protocol/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
+import { explainDenial } from "../../wire/denied.ts"
 import { heartbeat } from "../../wire/messages/heartbeat.ts"
 import { joinGroup } from "../../wire/messages/joinGroup.ts"
 import { leaveGroup } from "../../wire/messages/leaveGroup.ts"
@@ -286,7 +287,12 @@ class Member {
           return Effect.succeed("join")
         }
     }
-    return Effect.fail(new BrokerError({ api, code, subject: `group ${this.#groupId}`, detail: null }))
+    return Effect.fail(
+      explainDenial(
+        this.#options.cluster,
+        new BrokerError({ api, code, subject: `group ${this.#groupId}`, detail: null })
+      )
+    )
   }
 
   /** A retriable error is retried while the lease runs down. After any other error, every process runs the tasks. */

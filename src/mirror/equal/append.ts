@@ -21,6 +21,7 @@ import { nowMs } from "../../wire/retry.ts"
 import { describeOldRecords, describeShift, EXPIRATION } from "./messages.ts"
 import { FRESH_MS, type OwnedPartition, type OwnedPartitions } from "./ownedPartitions.ts"
 import { type TargetLog, toSequence } from "./targetLogs.ts"
+import { describeDenial } from "../../wire/denied.ts"
 
 /** Kafka's default if the config cannot be read. */
 export const readExpirationMs = (cluster: Cluster) =>
@@ -157,7 +158,13 @@ const send = Effect.fnUntraced(function*(options: AppendOptions, id: number, par
   target.quotas.produced(id, bytes, throttleTimeMs, yield* Clock.currentTimeMillis)
   const found = new Map<string, PartitionResponse>()
   for (const { name, partitionResponses, topicId } of responses) {
-    for (const response of partitionResponses) found.set(`${name || topicId}/${response.index}`, response)
+    for (const response of partitionResponses) {
+      const errorMessage = describeDenial(target, produce.name, response.errorCode)
+      found.set(
+        `${name || topicId}/${response.index}`,
+        errorMessage === null ? response : { ...response, errorMessage }
+      )
+    }
   }
   return ({ at, log }: Pipeline): PartitionResponse | string =>
     found.get(`${log.targetId}/${at.partition}`) ?? found.get(`${at.target}/${at.partition}`) ??

@@ -36,10 +36,10 @@ export const parseNextOffset = (value: Buffer | null): number | null => {
 
 /** Why MirrorMaker may still be running; null if its worker group has no members. */
 const checkStopped = Effect.fnUntraced(function*(cluster: Cluster, group: string) {
-  const client = { cluster, principal: "the principal" }
+  const client = { cluster, principal: cluster.principal }
   // Without DESCRIBE, the broker omits the group from its list, as if it did not exist.
   if ((yield* missingOnGroups(client, [group], [{ feature: "take-over", operation: "DESCRIBE" }])).length > 0) {
-    return `could not check whether MirrorMaker 2 is still running. Grant the principal DESCRIBE on GROUP ${group} of "${cluster.name}"`
+    return `could not check whether MirrorMaker 2 is still running. Grant ${cluster.principal} DESCRIBE on GROUP ${group} of "${cluster.name}"`
   }
   return (yield* listAllGroups(cluster)).get(group)?.empty === false
     ? `MirrorMaker 2 is still running (group ${group} on "${cluster.name}" has members). Stop it first, or both will mirror the same records`

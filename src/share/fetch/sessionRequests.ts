@@ -1,6 +1,7 @@
 /** Logic shared by ShareFetch and ShareAcknowledge: partition lists, top-level errors and session loss. */
 import { Effect } from "effect"
 import { BrokerError, isEncodingBug, type WireError } from "../../wire/errors.ts"
+import { explainDenial } from "../../wire/denied.ts"
 import { size } from "../../util/offsetRanges.ts"
 import { nowMs } from "../../wire/retry.ts"
 import type { AckUnit } from "../ack/ackQueue.ts"
@@ -86,7 +87,7 @@ export const checkTopLevelError = Effect.fnUntraced(
       onBrokerResponse(core, link)
       return true
     }
-    const error = new BrokerError({ api, code, subject: `group ${core.groupId}`, detail })
+    const error = explainDenial(core.cluster, new BrokerError({ api, code, subject: `group ${core.groupId}`, detail }))
     // The broker validates the session first, so none of the acknowledgements was applied.
     yield* loseSession(core, link, error.message, acks)
     if (verdict === "fatal") {

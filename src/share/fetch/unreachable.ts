@@ -5,6 +5,7 @@
 import { kafkaError } from "../../wire/protocol/kafkaErrors.ts"
 import type { BrokerLink, ShareConsumerState } from "../consumerState.ts"
 import { partitionKey, type TopicIdPartition } from "./shareSession.ts"
+import { describeDenial } from "../../wire/denied.ts"
 
 /** Consecutive failures tolerated before reporting: a few seconds with the default backoff. */
 const REPORT_AFTER = 5
@@ -32,7 +33,7 @@ export const reportRejected = (
     topic: core.topicName(at.topicId),
     partition: at.partition,
     code,
-    why: `${name}: ${detail ?? description}`
+    why: `${name}: ${describeDenial(core.cluster, "ShareFetch", code) ?? detail ?? description}`
   })
 }
 

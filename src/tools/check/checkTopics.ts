@@ -88,10 +88,10 @@ export const checkTopics = Effect.fnUntraced(function*(options: CheckTopicsOptio
     problems: [...problems, ...yield* checkDeadLetterTopic(options)],
     warnings: [
       ...deniedReads.map((topic) =>
-        `topic ${topic} could not be read: the principal has no READ ACL on "${flow.source}"`
+        `topic ${topic} could not be read: ${source.principal} has no READ ACL on "${flow.source}"`
       ),
       ...deniedWrites.map((topic) =>
-        `topic ${topic} could not be written: the principal has no WRITE ACL on "${flow.target}"`
+        `topic ${topic} could not be written: ${target.principal} has no WRITE ACL on "${flow.target}"`
       ),
       ...warnings,
       ...reportLeaderless(flow.source, onSource.filter(({ name }) => mirrored.has(name))),

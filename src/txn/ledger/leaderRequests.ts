@@ -106,7 +106,7 @@ export const queryPartitions = Effect.fnUntraced(function*<P extends TopicPartit
   const remaining = new Map(requested.map((at) => [partitionNameOf(at), at]))
   const found: Array<readonly [P, A]> = []
   const request = (leader: Destination, led: PartitionsByTopic) => send(cluster, leader, led, requestOptions(context))
-  const errors = yield* sendToLeaders(api, topics.success, partitions, request, (name, part) => {
+  const errors = yield* sendToLeaders(cluster, api, topics.success, partitions, request, (name, part) => {
     const at = remaining.get(name)
     if (at !== undefined) found.push([at, read(part)])
     remaining.delete(name)

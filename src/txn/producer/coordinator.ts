@@ -8,6 +8,7 @@ import { Clock, Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
 import { UNKNOWN_TOPIC_OR_PARTITION } from "../../wire/protocol/errorCodes.ts"
 import { BrokerError, isEncodingBug, type WireError } from "../../wire/errors.ts"
+import { explainDenial } from "../../wire/denied.ts"
 import { addPartitionsToTxn } from "../../wire/messages/addPartitionsToTxn.ts"
 import { endTxn } from "../../wire/messages/endTxn.ts"
 import { nowMs } from "../../wire/retry.ts"
@@ -42,8 +43,9 @@ const isDenied = (error: WireError): boolean =>
   error._tag === "UnsupportedError" || isEncodingBug(error) ||
   (error._tag === "BrokerError" && error.class === "authorization")
 
-const describeError = (api: string, code: number, transactionalId: string): string =>
-  new BrokerError({ api, code, subject: `transactional id ${transactionalId}`, detail: null }).message
+const describeError = (api: string, code: number, { cluster, transactionalId }: Coordinator): string =>
+  explainDenial(cluster, new BrokerError({ api, code, subject: `transactional id ${transactionalId}`, detail: null }))
+    .message
 
 /** Names a second connection for EndTxn, used while a produce quota throttles the producer's own connections. */
 export const endTxnPurpose = (purpose: string): string => `${purpose}-end`
@@ -91,7 +93,7 @@ export const endTransaction = Effect.fnUntraced(
             bumpsEpoch && producerId >= 0 ? { producerId, epoch: producerEpoch } : null
           )
         }
-        reason = describeError("EndTxn", errorCode, coordinator.transactionalId)
+        reason = describeError("EndTxn", errorCode, coordinator)
         if (action !== "again" && action !== "againMaybeDone") {
           return coordinator.state.notEnded(commit, action, maybeDone, reason)
         }
@@ -164,7 +166,7 @@ export const addPartitions = (
         if (action === "added" || action === "blocked") missing.delete(name)
         if (action === "blocked") blocked.set(name, code)
         if (action === "added" || action === "blocked" || action === "notTried") continue
-        const reason = describeError("AddPartitionsToTxn", code, coordinator.transactionalId)
+        const reason = describeError("AddPartitionsToTxn", code, coordinator)
         if (action === "fenced" || action === "abort" || action === "denied") {
           coordinator.state.fail(reason, { fenced: action === "fenced" })
           return yield* action === "denied"

@@ -9,6 +9,7 @@ import { Duration, Effect, Random, Schedule } from "effect"
 import type { Cluster, Destination } from "../../wire/cluster.ts"
 import { CONCURRENT_TRANSACTIONS } from "../../wire/protocol/errorCodes.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
+import { explainDenial } from "../../wire/denied.ts"
 import { initProducerId } from "../../wire/messages/initProducerId.ts"
 import { backoffCeilingMs, isRetriable } from "../../wire/retry.ts"
 import { ProducerRefused } from "./produceErrors.ts"
@@ -71,7 +72,7 @@ export const acquireProducerId = (options: InitProducerIdOptions): Effect.Effect
     )
     if (code === 0) return { producerId, epoch: producerEpoch }
     const subject = `transactional id ${transactionalId}`
-    return yield* new BrokerError({ api: initProducerId.name, code, subject, detail: null })
+    return yield* explainDenial(cluster, new BrokerError({ api: initProducerId.name, code, subject, detail: null }))
   })
   const beforeRetry = (error: WireError) =>
     Effect.andThen(

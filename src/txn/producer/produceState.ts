@@ -17,6 +17,7 @@ import {
   UNKNOWN_TOPIC_OR_PARTITION
 } from "../../wire/protocol/errorCodes.ts"
 import { BrokerError, isEncodingBug, type WireError } from "../../wire/errors.ts"
+import { type ClientIdentity, describeDenial } from "../../wire/denied.ts"
 import { type ProtocolError } from "../../wire/protocol/bytes.ts"
 import { type Partition, type Partitions } from "./partitionState.ts"
 import {
@@ -69,6 +70,7 @@ export type ProduceOutcome =
   | { readonly ok: false; readonly error: ProduceFailure }
 
 export interface ProduceContext {
+  readonly cluster: ClientIdentity
   readonly settings: ProducerSettings
   readonly partitions: Partitions
   readonly routes: LeaderCache
@@ -427,7 +429,7 @@ export class ProduceState {
       topic: p.topic,
       partition: p.partition,
       code: result.errorCode,
-      detail: result.errorMessage,
+      detail: describeDenial(this.#context.cluster, "Produce", result.errorCode) ?? result.errorMessage,
       written
     } as const
     // Newest first, so that sequence numbers that were never used can be reused without an epoch bump.

@@ -7,6 +7,7 @@
 import { Cause, Clock, Effect, Exit, Queue, Random, Result } from "effect"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
+import { explainDenial } from "../../wire/denied.ts"
 import { initProducerId } from "../../wire/messages/initProducerId.ts"
 import { produce } from "../../wire/messages/produce.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
@@ -279,14 +280,17 @@ const requestProducerId = (engine: SenderContext): Effect.Effect<ProducerIdentit
       response.errorCode === 0
         ? Effect.succeed({ producerId: response.producerId, epoch: response.producerEpoch })
         : Effect.fail(
-          new BrokerError({
-            api: "InitProducerId",
-            code: response.errorCode,
-            subject: "",
-            detail: kafkaError(response.errorCode).class === "authorization"
-              ? "grant the principal IDEMPOTENT_WRITE on the cluster (with MSK IAM, WriteDataIdempotently)"
-              : null
-          })
+          explainDenial(
+            engine.cluster,
+            new BrokerError({
+              api: "InitProducerId",
+              code: response.errorCode,
+              subject: "",
+              detail: kafkaError(response.errorCode).class === "authorization"
+                ? "grant the principal IDEMPOTENT_WRITE on the cluster (with MSK IAM, WriteDataIdempotently)"
+                : null
+            })
+          )
         )
     )
   )

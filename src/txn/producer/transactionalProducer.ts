@@ -24,6 +24,7 @@ import { defaultProducerSettings } from "./producerSettings.ts"
 import { LeaderCache } from "./leaderCache.ts"
 import type { ProducerIdentity } from "./sequences.ts"
 import type { ConnectionError } from "../../wire/errors.ts"
+import { type ClientIdentity, describeDenial } from "../../wire/denied.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { backOff, acquireProducerId } from "./initProducerId.ts"
 import { type Outcome, TransactionState } from "./transactionState.ts"
@@ -205,7 +206,9 @@ class Transactions {
       this.#state.fail("a batch may or may not be in the log")
     }
     const rest = produced[Symbol.iterator]()
-    return batches.map((batch) => blockedOutcome(batch, blocked) ?? rest.next().value as ProduceOutcome)
+    return batches.map((batch) =>
+      blockedOutcome(this.#coordinator.cluster, batch, blocked) ?? rest.next().value as ProduceOutcome
+    )
   }
 
   produce(batches: ReadonlyArray<Outgoing>): Effect.Effect<ReadonlyArray<ProduceOutcome>, ProducerError> {
@@ -306,12 +309,17 @@ class Transactions {
   }
 }
 
-const blockedOutcome = (batch: Outgoing, blocked: ReadonlyMap<string, number>): ProduceOutcome | null => {
+const blockedOutcome = (
+  cluster: ClientIdentity,
+  batch: Outgoing,
+  blocked: ReadonlyMap<string, number>
+): ProduceOutcome | null => {
   const code = blocked.get(partitionNameOf(batch))
   if (code === undefined) return null
+  const detail = describeDenial(cluster, "AddPartitionsToTxn", code)
   return {
     ok: false,
-    error: new PartitionBlocked({ topic: batch.topic, partition: batch.partition, code, detail: null, written: "no" })
+    error: new PartitionBlocked({ topic: batch.topic, partition: batch.partition, code, detail, written: "no" })
   }
 }
 

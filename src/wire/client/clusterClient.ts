@@ -12,6 +12,7 @@ import { ProtocolError } from "../protocol/bytes.ts"
 import type { BrokerNode, Cluster, Destination, PartitionMetadata, TopicMetadata } from "../cluster.ts"
 import { LEADER_NOT_AVAILABLE, REBOOTSTRAP_REQUIRED, UNKNOWN_TOPIC_OR_PARTITION } from "../protocol/errorCodes.ts"
 import { ConnectionError, type WireError, brokerError } from "../errors.ts"
+import { explainDenial } from "../denied.ts"
 import { findCoordinator } from "../messages/findCoordinator.ts"
 import { metadata } from "../messages/metadata.ts"
 import { type MetadataResponse, MetadataCache, withReliableEpochs } from "./metadataCache.ts"
@@ -22,6 +23,7 @@ import { Quotas, awaitThrottleEnd } from "./throttle.ts"
 import { monotonicMs, nowMs, retryWithin } from "../retry.ts"
 import { ZERO_UUID, type RequestOf } from "../protocol/schema.ts"
 import type { PackageUnavailable } from "../../util/lazyRequire.ts"
+import { describePrincipal, UNNAMED_PRINCIPAL } from "../security/principal.ts"
 import { parseSecurity, requireLoginPackage } from "../security/security.ts"
 import {
   type ClientConfig,
@@ -44,7 +46,13 @@ type Connecting = Effect.Effect<PooledConnection, WireError>
 type Topics = Effect.Effect<ReadonlyMap<string, TopicMetadata>, WireError>
 
 /** Creates a client on any connection pool: real sockets, or the in-memory broker of the tests. */
-export const clusterOn = (name: string, config: ClientConfig, pool: BrokerPool): Cluster => {
+export const clusterOn = (
+  name: string,
+  config: ClientConfig,
+  pool: BrokerPool,
+  principal = UNNAMED_PRINCIPAL
+): Cluster => {
+  const identity = { name, principal }
   const cache = new MetadataCache()
   const coordinators = new Map<string, BrokerNode>()
   /** The APIs whose malformed response has been logged. */
@@ -160,7 +168,9 @@ export const clusterOn = (name: string, config: ClientConfig, pool: BrokerPool):
       const { found, refused } = cache.applyTopics(withReliableEpochs(response, version), atMs)
       // One unauthorized topic must not fail the others. Requesting it alone returns its error.
       const [first] = refused
-      return first !== undefined && refused.length === response.topics.length ? yield* first : found
+      return first !== undefined && refused.length === response.topics.length
+        ? yield* explainDenial(identity, first)
+        : found
     }
   )
 
@@ -217,7 +227,12 @@ export const clusterOn = (name: string, config: ClientConfig, pool: BrokerPool):
     )
     const found = response.coordinators.find((c) => c.key === to.key) ?? response
     const { errorCode, errorMessage, host, nodeId: id, port } = found
-    if (errorCode !== 0) return yield* brokerError(findCoordinator.name, errorCode, `${noun} ${to.key}`, errorMessage)
+    if (errorCode !== 0) {
+      return yield* explainDenial(
+        identity,
+        brokerError(findCoordinator.name, errorCode, `${noun} ${to.key}`, errorMessage)
+      )
+    }
     const node = { id, host, port, rack: cache.brokers.get(id)?.rack ?? null }
     coordinators.set(keyOf(to), node)
     return node
@@ -230,7 +245,7 @@ export const clusterOn = (name: string, config: ClientConfig, pool: BrokerPool):
     })
 
   return {
-    name,
+    ...identity,
     quotas,
     requestSize: new RequestSize(),
     request,
@@ -286,7 +301,8 @@ export const clusterOn = (name: string, config: ClientConfig, pool: BrokerPool):
         if (destination !== undefined && hasMoved) yield* invalidateCoordinator(destination)
         if (topic !== undefined && isStale) yield* invalidate(topic)
       })
-      return retryWithin(effect, { ...backoff, timeoutMs, beforeRetry })
+      const retried = retryWithin(effect, { ...backoff, timeoutMs, beforeRetry })
+      return Effect.mapError(retried, (error) => explainDenial(identity, error))
     }
   }
 }
@@ -301,5 +317,5 @@ export const makeCluster = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Cluster, SettingsError | PackageUnavailable | WireError, Scope.Scope> {
   const config = yield* parseClientConfig(settings)
   yield* requireLoginPackage(settings)
-  return clusterOn(name, config, yield* makeBrokerPool(config, parseSecurity(settings)))
+  return clusterOn(name, config, yield* makeBrokerPool(config, parseSecurity(settings)), describePrincipal(settings))
 })

@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import type { Cluster, Destination, RequestOptions } from "../cluster.ts"
 import { BrokerError, type WireError } from "../errors.ts"
+import { explainDenial } from "../denied.ts"
 import { fetch } from "../messages/fetch.ts"
 import { type RequestOf, type ResponseOf, ZERO_UUID } from "../protocol/schema.ts"
 import { NONE, UNKNOWN_SERVER_ERROR } from "../protocol/errorCodes.ts"
@@ -62,5 +63,8 @@ export const fetchOnePartition = Effect.fnUntraced(function*(
   const found = response.responses[0]?.partitions[0]
   const code = response.errorCode === NONE ? found?.errorCode ?? UNKNOWN_SERVER_ERROR : response.errorCode
   if (found !== undefined && code === NONE) return found
-  return yield* new BrokerError({ api: fetch.name, code, subject: partitionName(topic, partition), detail: null })
+  return yield* explainDenial(
+    cluster,
+    new BrokerError({ api: fetch.name, code, subject: partitionName(topic, partition), detail: null })
+  )
 })

@@ -20,5 +20,7 @@ export const principalOf = (settings: ClientSettings): string | null => {
   }
 }
 
+export const UNNAMED_PRINCIPAL = "the principal"
+
 /** The principal's name for a message, with a generic fallback. */
-export const describePrincipal = (settings: ClientSettings): string => principalOf(settings) ?? "the principal"
+export const describePrincipal = (settings: ClientSettings): string => principalOf(settings) ?? UNNAMED_PRINCIPAL

@@ -113,7 +113,7 @@ describe("a principal that may not", () => {
         "group.id": groupId,
         "tasks.max": 1
       })
-      await assertBothSay(settings, new RegExp(`group ${groupId}: the principal may not READ the group`))
+      await assertBothSay(settings, new RegExp(`group ${groupId}: User:nogroup may not READ the group`))
     })
 
     it(`read one topic (${mode}): it is blocked with the reason, the other goes on, and it follows when the right is there`, async () => {
@@ -122,7 +122,7 @@ describe("a principal that may not", () => {
       const settings = config(login("noread"), login("mirror"), { topics: [closed, open], "group.protocol": mode })
       await checkWarns(
         settings,
-        new RegExp(`topic ${closed} could not be read: the principal has no READ ACL on "east"`)
+        new RegExp(`topic ${closed} could not be read: User:noread has no READ ACL on "east"`)
       )
       const mirror = await startOnceover({ config: settings })
       try {
@@ -136,7 +136,9 @@ describe("a principal that may not", () => {
         assert.strictEqual(flow?.state, "blocked")
         assert.match(
           flow?.reason ?? "",
-          new RegExp(`${closed}-0: cannot be read from the source: .*TOPIC_AUTHORIZATION_FAILED`)
+          new RegExp(
+            `${closed}-0: cannot be read from the source: .*TOPIC_AUTHORIZATION_FAILED.*User:noread lacks READ on the topic on "east"`
+          )
         )
         assert.strictEqual(flow?.partitions.find(({ topic }) => topic === open)?.state, "running")
         await undeny(kafka, "noread", [["READ", "TOPIC", closed]])
@@ -155,13 +157,15 @@ describe("a principal that may not", () => {
     const settings = config(login("mirror"), login("nowrite"), { topics: [closed, open] })
     await checkWarns(
       settings,
-      new RegExp(`topic east\\.${closed} could not be written: the principal has no WRITE ACL on "west"`)
+      new RegExp(`topic east\\.${closed} could not be written: User:nowrite has no WRITE ACL on "west"`)
     )
     const mirror = await startOnceover({ config: settings })
     try {
       await waitFor("the open topic", mirror, async () => await arrived(`east.${open}`) === 10)
       await untilBlocked(mirror, closed, 0, {
-        reason: new RegExp(`east\\.${closed}-0 accepts no records: TOPIC_AUTHORIZATION_FAILED`)
+        reason: new RegExp(
+          `east\\.${closed}-0 accepts no records: TOPIC_AUTHORIZATION_FAILED.*User:nowrite lacks WRITE on the topic on "west"`
+        )
       })
       await undeny(kafka, "nowrite", [["WRITE", "TOPIC", `east.${closed}`]])
       await waitFor("the topic that was closed", mirror, async () => await arrived(`east.${closed}`) === 10)
@@ -184,7 +188,10 @@ describe("a principal that may not", () => {
       await waitFor("the open topic", mirror, async () => await arrived(`east.${open}`) === 10)
       const flow = await flowOf(mirror)
       assert.strictEqual(flow?.state, "blocked")
-      assert.match(flow?.reason ?? "", new RegExp(`1 topic cannot be mirrored: ${closed}: .*AUTHORIZATION_FAILED`))
+      assert.match(
+        flow?.reason ?? "",
+        new RegExp(`1 topic cannot be mirrored: ${closed}: .*AUTHORIZATION_FAILED.*User:nocreate lacks CREATE`)
+      )
       await undeny(kafka, "nocreate", [["CREATE", "CLUSTER", "kafka-cluster"], ["CREATE", "TOPIC", `east.${closed}`]])
       await waitFor("the topic that could not be made", mirror, async () => await arrived(`east.${closed}`) === 10)
     } finally {
