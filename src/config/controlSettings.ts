@@ -3,7 +3,7 @@
  * prevention.
  */
 import type { Decoded } from "./decode.ts"
-import { flag, patternLists, patterns, oneOf, seconds } from "./setting.ts"
+import { flag, mapping, patternLists, patterns, oneOf, seconds } from "./setting.ts"
 
 /**
  * MirrorMaker 2's list, plus two names. Its two "log." entries are broker configs, so MirrorMaker still copies the
@@ -46,14 +46,26 @@ export const controlSettings = {
       "Configs of target topics that the sync never changes, for example `\"east\\\\.orders\": [\"retention\\\\.ms\"]`. Keys and values are regular expressions that match the whole name."
     ),
   "sync.topic.acls.enabled": flag.default(true).about(
-    "Whether to copy topic ACLs to the target. Nothing is copied if either cluster has no authorizer.\n\n- As in MirrorMaker 2, only literal topic ACLs are copied, ALLOW WRITE is omitted, and ALLOW ALL becomes ALLOW READ.\n- An ACL on `*` is copied to each mirrored topic, never as `*`.\n- A DENY that would lock out onceover itself is narrowed or omitted, and reported."
+    "Whether to copy topic ACLs to the target. Nothing is copied if either cluster has no authorizer.\n\n- As in MirrorMaker 2, only literal topic ACLs are copied, ALLOW WRITE is omitted, and ALLOW ALL becomes ALLOW READ.\n- An ACL on `*` is copied to each mirrored topic, never as `*`.\n- A DENY on a prefix is copied to each topic where it limits a copied ALLOW.\n- A DENY that would lock out onceover itself is narrowed or omitted, and reported."
+  ),
+  "sync.acls": oneOf("topics", "all").default("topics").about(
+    "Which [ACLs](acls.md) are copied.\n\n- `topics`: the literal ACLs of mirrored topics, without WRITE.\n- `all`: everything that applications need after a failover: the ACLs of mirrored topics, groups and transactional ids, including WRITE and prefixes, and IDEMPOTENT_WRITE. They follow the direction after `reverse`, and what the primary revokes is revoked on the standby. It needs the same topic names on both clusters."
+  ),
+  "acls.principal.mapping": mapping(
+    "source principals mapped to target principals, such as \"User:alice\": \"User:CN=alice\"",
+    /^[^\s:]+:(?!\*$).+$/
+  ).default({}).about(
+    "Renames principals in the copied ACLs, for a target with another kind of login. No two principals may get the same name."
+  ),
+  "standby.read.only": flag.default(false).about(
+    "Whether to keep applications from writing to the standby's mirrored topics, with a [DENY WRITE](acls.md#a-read-only-standby) for each principal that could. A planned `promote` moves these write blocks to the old primary. A blocked producer gets TOPIC_AUTHORIZATION_FAILED, which is not retried, so a producer that ignores errors drops its records."
   ),
   "sync.topic.acls.interval.seconds": seconds.default(60).about("How often ACLs are compared."),
   "sync.topic.acls.strict": flag.default(false).about(
-    "Whether to delete ACLs that this flow copied and that have since been removed on the source. Other ACLs on the target are kept."
+    "Whether to delete ACLs that this flow copied and that have since been removed on the source. Other ACLs on the target are kept. `sync.acls: all` always does this."
   ),
   "sync.topic.acls.dry.run": flag.default(false).about(
-    "If `true`, ACL changes are reported in the log and /status but not applied."
+    "If `true`, ACL changes, including write blocks, are reported in the log and /status but not applied."
   ),
   "failover.strict": flag.default(false).about(
     "Whether a risk stops `promote` and `reverse`, as a problem does. A risk is a finding that an application may skip records, will read records again or will be locked out, or that a check was not possible. If `false`, risks are printed as warnings. `--allow` accepts a risk by its code, and `--force` never stops for one."
@@ -76,6 +88,10 @@ export interface ControlSettings {
   readonly settingsPinned: ReadonlyMap<string, ReadonlyArray<string>>
   readonly syncAcls: boolean
   readonly syncAclsIntervalMs: number
+  readonly aclScope: "topics" | "all"
+  /** Maps the source's principals to the target's. */
+  readonly principalMapping: ReadonlyMap<string, string>
+  readonly isStandbyReadOnly: boolean
   readonly aclsStrict: boolean
   readonly aclsDryRun: boolean
   readonly isFailoverStrict: boolean
@@ -99,6 +115,9 @@ export const resolveControlSettings = (
   ),
   syncAcls: v["sync.topic.acls.enabled"],
   syncAclsIntervalMs: v["sync.topic.acls.interval.seconds"] * MILLIS,
+  aclScope: v["sync.acls"],
+  principalMapping: new Map(Object.entries(v["acls.principal.mapping"])),
+  isStandbyReadOnly: v["standby.read.only"],
   aclsStrict: v["sync.topic.acls.strict"],
   aclsDryRun: v["sync.topic.acls.dry.run"],
   isFailoverStrict: v["failover.strict"],

@@ -17,6 +17,7 @@ import { httpSettings, logSettings, topSettings } from "./topSettings.ts"
 import { isTreeMap, renderPath, type SourceTree, type Tree, type TreeMap } from "./tree.ts"
 import type { ResolvedCluster, ResolvedConfig } from "./types.ts"
 import { unsupportedMessage } from "./unsupported.ts"
+import { checkAccessSettings } from "./accessChecks.ts"
 
 export interface FileToResolve {
   readonly path: string
@@ -136,9 +137,8 @@ const checkBetweenFlows = (
     if (groups.has(key)) report("group.id", groupId, `the group of ${groups.get(key)} on the same source; ${harm}`)
     else groups.set(key, at)
   }
-  problems.push(
-    ...checkMappingsBetween(flows.flatMap(({ at, flow }) => flow === null ? [] : [{ at, flow }]), clusterOf)
-  )
+  const valid = flows.flatMap(({ at, flow }) => flow === null ? [] : [{ at, flow }])
+  problems.push(...checkMappingsBetween(valid, clusterOf), ...checkAccessSettings(valid))
 }
 
 const listFlows = (raw: Tree | undefined, { problems }: Findings): ReadonlyArray<Tree> => {

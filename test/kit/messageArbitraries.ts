@@ -17,6 +17,7 @@ const primitive: { readonly [P in Primitive]: fc.Arbitrary<unknown> } = {
   int16: fc.integer({ min: -0x8000, max: 0x7fff }),
   int32: fc.integer({ min: -0x8000_0000, max: 0x7fff_ffff }),
   int64: fc.oneof(fc.maxSafeInteger(), fc.integer()),
+  float64: fc.double({ noNaN: true }),
   producerId: fc.oneof(fc.maxSafeInteger(), fc.bigInt({ min: 2n ** 53n, max: 2n ** 63n - 1n })),
   string: fc.oneof(fc.string({ unit: "grapheme", maxLength: 8 }), fc.constant("x".repeat(200))),
   uuid,

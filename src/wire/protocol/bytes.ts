@@ -81,6 +81,9 @@ export class ByteReader {
   int32(): number {
     return this.buffer.readInt32BE(this.#take(4))
   }
+  float64(): number {
+    return this.buffer.readDoubleBE(this.#take(8))
+  }
   /** Reads an int64, rounding values above 2^53. */
   rounded64(): number {
     const at = this.#take(8)
@@ -204,6 +207,10 @@ export class ByteWriter {
     }
     const at = this.#reserve(8)
     writeInt64(this.#buffer, value, at)
+  }
+  float64(value: number): void {
+    const at = this.#reserve(8)
+    this.#buffer.writeDoubleBE(value, at)
   }
   uuid(value: string): void {
     const at = this.#reserve(16)

@@ -44,6 +44,7 @@ const readFixed: { readonly [T in Fixed]: Read } = {
   int16: (r) => r.int16(),
   int32: (r) => r.int32(),
   int64: (r) => r.int64(),
+  float64: (r) => r.float64(),
   producerId: (r) => r.producerId(),
   uuid: (r) => r.uuid()
 }
@@ -162,6 +163,7 @@ const writeFixed: { readonly [T in Fixed]: (at: FieldContext) => Write } = {
   int16: integer(-0x8000, 0x7fff, (w, v) => w.int16(v)),
   int32: integer(-0x8000_0000, 0x7fff_ffff, (w, v) => w.int32(v)),
   int64: integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER, (w, v) => w.int64(v)),
+  float64: always((w, v) => w.float64(v as number)),
   producerId: always((w, v) => w.int64(v as ProducerId)),
   uuid: always((w, v) => w.uuid(v as string))
 }

@@ -14,6 +14,7 @@ export type Primitive =
   | "int16"
   | "int32"
   | "int64"
+  | "float64"
   | "producerId"
   | "string"
   | "uuid"
@@ -106,6 +107,7 @@ export const int8 = primitive<number>("int8", 0)
 export const int16 = primitive<number>("int16", 0)
 export const int32 = primitive<number>("int32", 0)
 export const int64 = primitive<number>("int64", 0)
+export const float64 = primitive<number>("float64", 0)
 /** An int64 that keeps all 64 bits. */
 export const producerId = primitive<ProducerId>("producerId", 0)
 export const bool = primitive<boolean>("bool", false)
