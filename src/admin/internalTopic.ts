@@ -6,13 +6,13 @@ import { Effect } from "effect"
 import { type BatchView, splitBatches } from "../wire/batch/recordBatch.ts"
 import { fetchOnePartition } from "../wire/client/sendFetch.ts"
 import type { Cluster, TopicMetadata } from "../wire/cluster.ts"
-import { BrokerError, isOutOfRange, type WireError } from "../wire/errors.ts"
 import { explainDenial } from "../wire/denied.ts"
+import { BrokerError, brokerError, isOutOfRange, type WireError } from "../wire/errors.ts"
 import { deleteRecords } from "../wire/messages/deleteRecords.ts"
 import { EARLIEST, LATEST } from "../wire/messages/listOffsets.ts"
 import { ProtocolError } from "../wire/protocol/bytes.ts"
-import { NONE, OFFSET_OUT_OF_RANGE } from "../wire/protocol/errorCodes.ts"
-import { isRetriable } from "../wire/retry.ts"
+import { LEADER_NOT_AVAILABLE, NONE, OFFSET_OUT_OF_RANGE } from "../wire/protocol/errorCodes.ts"
+import { isRetriable, nowMs } from "../wire/retry.ts"
 import { type CreateOptions, type CreateResult, createTopics, SAFE_REPLICAS, type TopicSpec } from "./createTopics.ts"
 import type { TopicConfig } from "./describeConfigs.ts"
 import { requestOffsets } from "./listOffsets.ts"
@@ -20,6 +20,8 @@ import { partitionName } from "../wire/partitionName.ts"
 
 const TIMEOUT_MS = 30_000
 const METADATA_POLLS = 50
+/** Brokers that are creating thousands of partitions can take minutes to list one more topic. */
+const CREATION_TIMEOUT_MS = 300_000
 const RETENTION = /^(cleanup\.policy|retention\.(ms|bytes))$/
 
 export const findTopic = (cluster: Cluster, name: string): Effect.Effect<TopicMetadata | undefined, WireError> =>
@@ -36,6 +38,23 @@ export const awaitTopic = Effect.fnUntraced(function*(cluster: Cluster, name: st
     yield* Effect.sleep(intervalMs)
   }
   return undefined
+})
+
+/** Waits for a topic whose creation the controller has confirmed. A timeout is a retriable error. */
+export const awaitCreatedTopic = Effect.fnUntraced(function*(cluster: Cluster, name: string) {
+  const deadline = (yield* nowMs) + CREATION_TIMEOUT_MS
+  let topic = yield* awaitTopic(cluster, name)
+  if (topic === undefined) {
+    yield* Effect.logInfo(`waiting for the brokers of "${cluster.name}" to list the new topic ${name}`)
+  }
+  while (topic === undefined && (yield* nowMs) < deadline) topic = yield* awaitTopic(cluster, name)
+  return topic ??
+    (yield* brokerError(
+      "Metadata",
+      LEADER_NOT_AVAILABLE,
+      name,
+      "the topic was created, but the brokers do not list it yet"
+    ))
 })
 
 /** Creates a topic, by default with three replicas if the cluster has that many brokers. Retries retriable errors. */
@@ -71,8 +90,7 @@ export const ensureInternalTopic = Effect.fnUntraced(function*(
   }
   const { error } = yield* createInternalTopic(cluster, topic, { replicas })
   if (error !== null) return yield* error
-  return (yield* awaitTopic(cluster, name)) ??
-    (yield* new ProtocolError({ what: `${name} was created, but is not in the brokers' metadata` }))
+  return yield* awaitCreatedTopic(cluster, name)
 })
 
 /** Like `ensureInternalTopic`, but returns the reason why the cluster rejects the topic, or null if it exists. */
@@ -85,9 +103,7 @@ export const tryEnsureInternalTopic = (
   ensureInternalTopic(cluster, name, configs, replicas).pipe(
     Effect.as(null),
     Effect.catchIf(
-      (error) =>
-        error._tag === "ProtocolError" ||
-        (error._tag === "BrokerError" && error.api === "CreateTopics" && !isRetriable(error)),
+      (error) => error._tag === "BrokerError" && error.api === "CreateTopics" && !isRetriable(error),
       (error) => Effect.succeed(error.message)
     )
   )

@@ -1,10 +1,22 @@
 /** The work that one process does for the whole flow, while it is the leader. */
 import { Effect } from "effect"
+import type { ControlLog } from "../control/controlLog.ts"
 import { type ControlTask, runTasks } from "../control/tasks.ts"
 import { watchHangingTransactions } from "./hangingTransactions.ts"
 import { listReroutedTopics } from "../transforms/routed.ts"
 import { makeControlTasks } from "./controlTasks.ts"
 import { Clusters, Control, Flow, Ledger, OffsetMap, Routing, Topics } from "./services.ts"
+
+/** Keeps a control topic that the target has rejected in the status and the metrics. */
+const reportControlTopic = (controlLog: ControlLog, intervalMs: number): ControlTask => ({
+  name: "control-topic",
+  intervalMs,
+  pass: Effect.sync(() => {
+    const reason = controlLog.problem()
+    const problems = reason === null ? [] : [`commands such as pause and promote cannot reach the flow: ${reason}`]
+    return { changed: 0, problems, notes: [] }
+  })
+})
 
 export const runLeaderTasks = Effect.gen(function*() {
   const run = yield* Flow
@@ -22,7 +34,10 @@ export const runLeaderTasks = Effect.gen(function*() {
       changed: topics.changed,
       onPass: (task, { changed, problems }) => metrics.controlPass(task, changed, problems.length)
     })
-  const syncTasks = makeControlTasks({ ...run, clusters, chain, naming, controlLog, follower, topics })
+  const syncTasks = [
+    ...makeControlTasks({ ...run, clusters, chain, naming, controlLog, follower, topics }),
+    ...controlLog.problem() === null ? [] : [reportControlTopic(controlLog, flow.refreshTopicsIntervalMs)]
+  ]
   const clearGroupMetrics = Effect.sync(() => metrics.groups([]))
   // Of the topics that a transform chooses per record, only those that this process has written are known.
   const written = (): ReadonlyMap<string, number> =>

@@ -2,8 +2,8 @@
  * Wires up a flow's offset translation. Every lane writes map records. The leader also compacts the map, syncs group
  * offsets to the target, and emits the records that MirrorMaker 2's clients read.
  *
- * If the offset-map topic is unusable at the start, the flow logs a warning and runs without a map. Later, lanes wait while it is
- * unavailable. If it starts to reject records, the flow restarts (binding.ts) and checks it here again.
+ * If the target rejects the offset-map topic at the start, the flow runs without a map, and its status has that problem. Lanes wait
+ * while the topic is only unavailable. If it starts to reject records, the flow restarts (binding.ts) and checks it here again.
  */
 import { Effect, type Scope } from "effect"
 import { findTopics } from "../../admin/findTopics.ts"
@@ -109,22 +109,19 @@ const buildInitialEntries = Effect.fnUntraced(function*(
   )
 })
 
+/** Returns the reason instead if the target rejects the topic. */
 const openMap = (
   options: FlowOffsetsOptions,
   endUnmapped: Effect.Effect<void, WireError>
-): Effect.Effect<OffsetsTopic | null, WireError, Scope.Scope> =>
+): Effect.Effect<OffsetsTopic | string, WireError, Scope.Scope> =>
   Effect.gen(function*() {
     const { clusters, flow, log } = options
     const problem = yield* ensureOffsetsTopic(clusters.targetAdmin, flow.name)
-    if (problem !== null) {
-      log("warn", `running without an offset map, so group offsets are not synced to "${flow.target}": ${problem}`)
-      return null
-    }
+    if (problem !== null) return problem
     const topic = yield* openOffsetsTopic(clusters.target, flow.name, clusters.sourceId)
     // A rejected map record would abort its transaction, so check the ACL first.
     if ((yield* findUnwritableTopics(clusters.target, [topic.name])).length > 0) {
-      log("warn", `running without an offset map: the principal may not WRITE ${topic.name} on "${flow.target}"`)
-      return null
+      return `the principal may not WRITE ${topic.name}`
     }
     if (yield* topic.isNew) {
       const sources = yield* buildInitialEntries(options)
@@ -141,19 +138,19 @@ const openMap = (
     }
     yield* endUnmapped
     return topic
-  }).pipe(
-    Effect.catchTags({
-      BrokerError: (error) => continueWithoutMap(options, error),
-      ProtocolError: (error) => continueWithoutMap(options, error)
-    })
-  )
+  }).pipe(Effect.catchIf(isRejection, (error) => Effect.succeed(error.message)))
 
-const continueWithoutMap = (options: FlowOffsetsOptions, error: WireError): Effect.Effect<null, WireError> => {
-  if (error._tag === "BrokerError" && error.class !== "authorization" && error.class !== "fatal") {
-    return Effect.fail(error)
-  }
-  options.log("warn", `running without an offset map: ${error.message}`)
-  return Effect.succeed(null)
+const isRejection = (error: WireError): boolean =>
+  error._tag === "ProtocolError" ||
+  (error._tag === "BrokerError" && (error.class === "authorization" || error.class === "fatal"))
+
+/** Logs the problem in this process, and returns a task that keeps it in the leader's status and metrics. */
+const reportMissingMap = ({ flow, log }: FlowOffsetsOptions, reason: string): ControlTask => {
+  log("warn", `running without an offset map: ${reason}`)
+  const problem =
+    `group offsets are not synced to "${flow.target}", because the flow runs without an offset map: ${reason}. Correct that and restart the service`
+  const pass = Effect.succeed({ changed: 0, problems: [problem], notes: [] })
+  return { name: "offset-map", intervalMs: COMPACTION_CHECK_MS, pass }
 }
 
 const STATE_TEXT: Readonly<Record<string, string>> = {
@@ -291,11 +288,13 @@ export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<Flow
     const { clusters, config, flow, guarantee, topics } = options
     const endUnmapped = endUnmappedPeriod(options.controlLog, clusters.source, topics)
     const isStored = flow.equalOffsets === undefined
-    const stored = flow.offsets.map && isStored ? yield* openMap(options, endUnmapped) : null
+    const opened = flow.offsets.map && isStored ? yield* openMap(options, endUnmapped) : null
+    const stored = typeof opened === "string" ? null : opened
     const topic = isStored ? stored : openIdentityMap(clusters.target, clusters.sourceId, options.controlLog.read)
     if (topic === null) {
       yield* beginUnmappedPeriod(options.controlLog, flow.groupProtocol.value)
-      return { ...withoutMap, tasks: yield* mm2Tasks(options, null) }
+      const reports = typeof opened === "string" ? [reportMissingMap(options, opened)] : []
+      return { ...withoutMap, tasks: [...reports, ...yield* mm2Tasks(options, null)] }
     }
     const translator = new Translator({
       ...clusters,

@@ -15,7 +15,8 @@ import { decodeRecords } from "../../wire/batch/records.ts"
 import type { BatchView } from "../../wire/batch/recordBatch.ts"
 import { ProtocolError } from "../../wire/protocol/bytes.ts"
 import type { Cluster } from "../../wire/cluster.ts"
-import type { WireError } from "../../wire/errors.ts"
+import { brokerError, type WireError } from "../../wire/errors.ts"
+import { REQUEST_TIMED_OUT } from "../../wire/protocol/errorCodes.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { SAFE_REPLICAS } from "../../admin/createTopics.ts"
 import {
@@ -179,7 +180,7 @@ class OffsetMapTopic implements OffsetsTopic {
       for (const record of records) {
         const outcomes = yield* produceWithin(this.#producer, encodeMapBatches(this.name, record), WRITE_TIMEOUT_MS)
           .pipe(
-            Effect.mapError((error) => new ProtocolError({ what: `${this.name} cannot be written: ${error.message}` }))
+            Effect.mapError((error) => brokerError("Produce", REQUEST_TIMED_OUT, this.name, error.message))
           )
         const rejected = outcomes.find((outcome) => !outcome.ok)
         if (rejected?.ok === false) {

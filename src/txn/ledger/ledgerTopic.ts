@@ -10,7 +10,7 @@ import { Effect } from "effect"
 import { alterTopicConfigs } from "../../admin/alterConfigs.ts"
 import { MIN_ISR, SAFE_REPLICAS, safeMinIsr, UNCLEAN_ELECTION } from "../../admin/createTopics.ts"
 import { describeTopicConfigs, valuesOf } from "../../admin/describeConfigs.ts"
-import { awaitTopic, createInternalTopic, findTopic } from "../../admin/internalTopic.ts"
+import { awaitCreatedTopic, awaitTopic, createInternalTopic, findTopic } from "../../admin/internalTopic.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
 import { brokerError, type WireError } from "../../wire/errors.ts"
@@ -230,8 +230,5 @@ export const ensureLedgerTopic = Effect.fnUntraced(function*(
   if (mode === "validate") {
     return { ok: true, topic: { name, id: "", changes: [`${name} would be created`], warnings: [] } }
   }
-  const topic = yield* awaitTopic(cluster, name)
-  return topic === undefined
-    ? refusal(`the ledger topic ${name} was created, but is not in the brokers' metadata`)
-    : yield* verify(options, topic, true)
+  return yield* verify(options, yield* awaitCreatedTopic(cluster, name), true)
 })

@@ -109,9 +109,15 @@ describe("map records that the target rejects while the flow runs", () => {
       const world = yield* begun({ "delivery.guarantee": "at-least-once" })
       world.west.configure("topic", NOTES, { "cleanup.policy": "compact" })
       yield* mirrored(world, "b")
-      yield* world.until("the warning", () => world.lines.some((line) => line.includes("without an offset map")))
+      yield* world.until("the task's problem", () =>
+        world.lines.some((line) => /^Warn group offsets are not synced.*without an offset map/.test(line)))
       yield* mirrored(world, "c")
-      assert.isAtMost(readable(world).filter((value) => value === "b").length, 2)
+      assert.isAtMost(
+        readable(world).filter((value) =>
+          value === "b"
+        ).length,
+        2
+      )
     }), LONG)
 
   it.live(
