@@ -9,12 +9,14 @@ import type { Cluster } from "../wire/cluster.ts"
 import { isDenied } from "../wire/denied.ts"
 import { NONE, TOPIC_AUTHORIZATION_FAILED } from "../wire/protocol/errorCodes.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
+import { describeCluster } from "../wire/messages/describeCluster.ts"
 import { describeGroups } from "../wire/messages/describeGroups.ts"
 import { metadata } from "../wire/messages/metadata.ts"
 
 /** Kafka's AclOperation codes: the bit of each in a set of operations. */
 const READ = 3
 const WRITE = 4
+const DESCRIBE = 8
 /** The operations were not requested or not reported. */
 const UNKNOWN = -2_147_483_648
 /** Later versions return only an error for a group that does not exist. */
@@ -40,6 +42,14 @@ export const readGroupOperations = (
     Effect.catchTag("BrokerError", (error) => isDenied(error) ? Effect.succeed(error) : Effect.fail(error))
   )
 }
+
+/** Without DESCRIBE on the cluster, ListGroups returns only the groups that the principal may describe. */
+export const mayDescribeCluster = (cluster: Cluster): Effect.Effect<boolean, WireError> =>
+  cluster.retrying(cluster.request({ kind: "any" }, describeCluster, { includeClusterAuthorizedOperations: true }))
+    .pipe(
+      Effect.map(({ clusterAuthorizedOperations }) => allows(clusterAuthorizedOperations, DESCRIBE)),
+      Effect.catchTag("UnsupportedError", () => Effect.succeed(true))
+    )
 
 /** Why the principal may not READ the group, or null. */
 export const checkGroupRead = (source: Cluster, groupId: string): Effect.Effect<string | null, WireError> =>

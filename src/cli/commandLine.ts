@@ -7,7 +7,8 @@ import { parseArgs } from "node:util"
 import { nearest } from "../config/nearest.ts"
 import type { InitRequest } from "../tools/init/init.ts"
 import type { OperateRequest } from "../tools/operate/operate.ts"
-import { FINDINGS, type PromoteRequest } from "../tools/promote/report.ts"
+import { ACCEPTABLE_CODES } from "../mirror/findings/catalog.ts"
+import type { PromoteRequest } from "../tools/promote/report.ts"
 import type { VerifyOptions } from "../tools/verify/options.ts"
 import { COMMANDS, type CommandName, type OptionInfo, SHELLS } from "./commands.ts"
 import { parseInit } from "./initCommand.ts"
@@ -106,8 +107,7 @@ const build = (command: CommandName, options: Options, positionals: ReadonlyArra
     case "check":
       return { command: has("print-acls") ? "print-acls" : command, file, json }
     case "promote": {
-      const allowed = choices("allow", FINDINGS)
-      const allow = FINDINGS.filter((finding) => allowed.includes(finding))
+      const allow = choices("allow", ACCEPTABLE_CODES)
       const waitMs = read("wait", "a duration such as 90s, 10m or 2h", parseDuration) ?? undefined
       if (has("wait") && has("force")) reject("--wait cannot be combined with --force")
       const request = { ...shared, allow, waitMs, to: text("to") ?? undefined, force: has("force") }

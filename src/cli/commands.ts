@@ -130,7 +130,7 @@ export const COMMANDS = {
       force: { value: null, text: "the source is down: promote, and report what may be missing" },
       allow: {
         value: "FINDING",
-        text: "go on despite differences, unread-records or groups-left-behind; may be repeated",
+        text: "go on despite the findings with this code, which the report names; may be repeated",
         repeatable: true
       },
       "dry-run": { value: null, text: "perform the checks, and change nothing" },

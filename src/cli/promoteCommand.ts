@@ -1,44 +1,53 @@
 /** Formats the report of `onceover promote` for a terminal. */
 import type { PromotedFlow, PromoteReport, RecoveryPoint } from "../tools/promote/report.ts"
 import type { VerifiedFlow } from "../tools/verify/report.ts"
-import { listTopics, pluralize } from "../util/plural.ts"
+import { pluralize } from "../util/plural.ts"
 import { listFirst } from "../util/text.ts"
 import { partitionName } from "../wire/partitionName.ts"
-import { indent, table } from "./table.ts"
+import { type Detail, layOutReport, listNames, renderTable } from "./detail.ts"
+import { renderFindings } from "./findingLines.ts"
+import { indent } from "./table.ts"
 import { renderVerify } from "./verifyCommand.ts"
 
 /** Only `verify`'s last line if the content is equal. */
-const formatVerified = (flow: VerifiedFlow): string => {
+const formatVerified = (flow: VerifiedFlow, detail: Detail): string => {
   const equal = flow.equal && flow.partitions.every(({ backlog }) => backlog === 0)
-  const text = renderVerify({ equal, flows: [flow] }).trimEnd()
+  const isQuiet = equal && flow.warnings.length === 0
+  const text = renderVerify({ equal, flows: [flow] }, isQuiet ? "full" : detail).trimEnd()
   // Its advice about a backlog does not apply here.
   if (flow.equal && !equal) return "verify: what is mirrored so far is equal"
-  return equal && flow.warnings.length === 0 ? `verify: ${text.split("\n").at(-1)}` : `verify:\n${indent(text)}`
+  return isQuiet ? `verify: ${text.split("\n").at(-1)}` : `verify:\n${indent(text)}`
 }
 
-const formatGroups = ({ groups, groupsMoved, leftBehind, target }: PromotedFlow, { force }: PromoteReport): string => {
+const formatGroups = (
+  { groups, groupsMoved, leftBehind, target }: PromotedFlow,
+  { force }: PromoteReport,
+  detail: Detail
+): string => {
   const left = new Set(leftBehind.map(({ id }) => id))
   const listed = groups.flatMap(({ id }) => left.has(id) ? [] : [id])
-  const names = listed.length === 0 ? "" : `: ${listed.join(", ")}`
+  const names = listed.length === 0 ? "" : `: ${listNames(listed, detail)}`
   const count = pluralize(listed.length, "group")
   if (force) return `${count} with synced offsets on "${target}"${names}`
   return `${count} ${groupsMoved ? "moved" : "to move"} to "${target}"${names}`
 }
 
-const formatPartitions = (partitions: ReadonlyArray<RecoveryPoint>): string =>
-  table(
-    ["partition", "last mirrored offset", "its timestamp", "last known lag", "as of"],
-    partitions.map(({ lag, lagAt, lastOffset, lastTimestamp, partition, topic }) => [
+const formatPartitions = (partitions: ReadonlyArray<RecoveryPoint>, detail: Detail): string =>
+  renderTable(partitions, detail, {
+    head: ["partition", "last mirrored offset", "its timestamp", "last known lag", "as of"],
+    toRow: ({ lag, lagAt, lastOffset, lastTimestamp, partition, topic }) => [
       partitionName(topic, partition),
       String(lastOffset ?? (lastTimestamp === null ? "none" : "unknown")),
       lastTimestamp ?? "",
       String(lag ?? "unknown"),
       lagAt ?? ""
-    ]),
-    new Set([1, 3])
-  )
+    ],
+    right: [1, 3],
+    urgency: ({ lag }) => lag ?? 1,
+    describeHealthy: (count) => `${pluralize(count, "partition")} had no lag`
+  })
 
-const formatFlow = (flow: PromotedFlow, report: PromoteReport): string => {
+const formatFlow = (flow: PromotedFlow, report: PromoteReport, detail: Detail): string => {
   const { alreadyPromoted, endedTransactions: ended, groups, partitions, problems, topics, verified } = flow
   const verdict = flow.promoted
     ? problems.length === 0 ? "is promoted" : "is promoted, with problems"
@@ -49,24 +58,27 @@ const formatFlow = (flow: PromotedFlow, report: PromoteReport): string => {
     : "can NOT be promoted"
   const others = topics.filter((topic) => !alreadyPromoted.includes(topic))
   const state = flow.promoted ? "promoted" : flow.paused ? "paused" : "not promoted"
-  const lines = [
+  const facts = [
     ...(flow.drained ? ["this command ran the flow to drain it"] : []),
-    ...(verified === null ? [] : [formatVerified(verified)]),
+    ...(verified === null ? [] : [formatVerified(verified, detail)]),
     ...(ended.length === 0 ? [] : [
       `${pluralize(ended.length, "open transaction")} ${report.dryRun ? "to end" : "ended"}: ${listFirst(ended)}`
     ]),
-    ...(groups.length > 0 || (report.ok && others.length > 0) ? [formatGroups(flow, report)] : []),
+    ...(groups.length > 0 || (report.ok && others.length > 0) ? [formatGroups(flow, report, detail)] : []),
     ...[...Map.groupBy(flow.leftBehind, ({ reason }) => reason)].map(([reason, left]) =>
-      `${pluralize(left.length, "group")} left behind (${reason}): ${left.map(({ id }) => id).join(", ")}`
+      `${pluralize(left.length, "group")} left behind (${reason}): ${listNames(left.map(({ id }) => id), detail)}`
     ),
-    ...(others.length === 0 ? [] : [`${state}: ${listTopics(others)}`]),
+    ...(others.length === 0 ? [] : [`${state}: ${listNames(others, detail)}`]),
     ...(alreadyPromoted.length === 0
       ? []
-      : [`promoted earlier, so no group was moved: ${listTopics(alreadyPromoted)}`]),
-    ...(partitions.length === 0 ? [] : ["", formatPartitions(partitions), ""]),
-    ...flow.warnings.map((warning) => `warning: ${warning}`),
-    ...problems.map((problem) => `problem: ${problem}`)
+      : [`promoted earlier, so no group was moved: ${listNames(alreadyPromoted, detail)}`]),
+    ...[...Map.groupBy(flow.leftOut, ({ reason }) => reason)].map(([reason, left]) =>
+      `${pluralize(left.length, "topic")} left out (${reason}): ${listNames(left.map(({ topic }) => topic), detail)}`
+    ),
+    ...(partitions.length === 0 ? [] : ["", formatPartitions(partitions, detail), ""])
   ]
+  const findings = renderFindings(flow.findingDetails, detail)
+  const lines = detail === "brief" ? [...findings, ...facts] : [...facts, ...findings]
   return `${flow.name}  ${flow.source} -> ${flow.target}  ${verdict}\n${indent(lines.join("\n").trimEnd())}`
 }
 
@@ -98,7 +110,6 @@ const formatChecklist = ({ dryRun, flows }: PromoteReport): string => {
   return items.size === 0 ? "" : `\nBefore the clients start:\n${[...items].map((item) => `  - ${item}\n`).join("")}`
 }
 
-export const renderPromote = (report: PromoteReport): string =>
-  `${[...report.flows.map((flow) => formatFlow(flow, report)), formatSummary(report)].join("\n\n")}\n${
-    formatChecklist(report)
-  }`
+export const renderPromote = (report: PromoteReport, detail: Detail = "full"): string =>
+  layOutReport(formatSummary(report), report.flows.map((flow) => formatFlow(flow, report, detail)), detail) +
+  formatChecklist(report)

@@ -100,7 +100,7 @@ describe.concurrent("promote", () => {
         const refused = yield* promote(world)
         assert.deepInclude(refused, { ok: false, paused: false })
         assert.deepStrictEqual(refused.problems, [
-          "records are still being written to clicks on \"east\": stop the producers"
+          "records are still being written to clicks on \"east\". Stop the producers"
         ])
         assert.isNull(onTarget(world, "app", "east.orders"))
 
@@ -142,7 +142,7 @@ describe.concurrent("promote", () => {
       yield* hasRead(world, "app", "orders", 2)
       const committed = yield* Fiber.join(running)
       assert.deepInclude(committed, { ok: false, paused: false })
-      assert.match(committed.text, /still active on "east".*: app/)
+      assert.match(committed.text, /group app is still active on "east"/)
     }), LONG)
 
   it.live("moves no group if the target differs", () =>

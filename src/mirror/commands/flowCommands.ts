@@ -14,6 +14,7 @@ import {
 } from "../control/records.ts"
 import { type LifecycleState, nextState, permits, type StateCommand, type TopicAction } from "./topicStates.ts"
 import { listClosedTopics } from "./directions.ts"
+import { readMovedGroups } from "./movedGroups.ts"
 
 export interface FlowCommands {
   /** The state of the topics that no command has named, including those that appear later. */
@@ -24,6 +25,8 @@ export interface FlowCommands {
   readonly may: (action: TopicAction, topic: string) => boolean
   /** Changes whenever `reverse` opens or closes a topic. Empty if it never has. */
   readonly turns: string
+  /** Whether the group consumes the topic on the target, so that group sync leaves those offsets alone. */
+  readonly hasMoved: (group: string, topic: string) => boolean
   /** The number of skipped records in all partitions. */
   readonly skipCount: number
   readonly skippedIn: (at: SourcePartition) => RangeSet
@@ -51,8 +54,10 @@ export const readCommands = (records: ControlRecords): FlowCommands => {
   for (const [[topic]] of StrandedRecord.list(records)) states.set(topic, "stranded")
   for (const topic of listClosedTopics(records)) states.set(topic, "closed")
   const stateOf = (topic: string): LifecycleState => states.get(topic) ?? defaultState
+  const moved = readMovedGroups(records)
   return {
     ...readSkips(records),
+    hasMoved: (group, topic) => moved.get(group)?.has(topic) === true,
     defaultState,
     turns: DirectionRecord.list(records).map(([, { turn }]) => turn).join(),
     namedTopics: new Set(states.keys()),

@@ -150,6 +150,28 @@ export const PauseRecord = defineKind("paused", Schema.Union([Schema.Tuple([]), 
 /** [source topic]: an operator has promoted it, with the command of this version. It has a PauseRecord too. */
 export const PromotedRecord = defineKind("promoted", OnePart, json(Schema.Number))
 
+/** [version of the command, index]: a finding despite which a planned promotion went on. */
+export const PromotionFindingRecord = defineKind(
+  "promotion-finding",
+  TwoParts,
+  json(Schema.Struct({
+    code: Text,
+    subject: Schema.Struct({ kind: Schema.Literals(["flow", "topic", "group", "principal"]), name: Text }),
+    message: Text,
+    records: Schema.NullOr(Schema.Number)
+  }))
+)
+
+/**
+ * [group, source topic]: `promote --group` has moved the group to the target, while the topic's direction had this `turn`.
+ * `offsets` are the group's last ones on the source.
+ */
+export const MovedGroupRecord = defineKind(
+  "moved-group",
+  TwoParts,
+  json(Schema.Struct({ turn: Schema.Number, offsets: KnownOffsets }))
+)
+
 /** [source topic, its id, target topic, version]: a cut (commands/cuts.ts). */
 export const CutRecord = defineKind(
   "cut",

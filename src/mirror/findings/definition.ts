@@ -13,6 +13,8 @@ export interface FindingDefinition {
   readonly isAcceptable: boolean
   /** A broader code that also accepts this one. */
   readonly acceptedBy?: string
+  /** It is normal while clients run, and may clear once they have stopped and the flow has caught up. */
+  readonly isTransient?: true
   /** The situation, its consequence and the remedy, in whole sentences, for docs/findings.md. */
   readonly about: string
 }

@@ -21,3 +21,7 @@ export const observeFrom = <A, B, R>(
 ): Effect.Effect<Observed<B>, never, R> => part.isKnown ? observe(read(part.value)) : Effect.succeed(part)
 
 export const knownOr = <A, B>(part: Observed<A>, fallback: B): A | B => part.isKnown ? part.value : fallback
+
+/** For a step that cannot go on without the part. */
+export const requireKnown = <A>(part: Observed<A>): Effect.Effect<A, { readonly message: string }> =>
+  part.isKnown ? Effect.succeed(part.value) : Effect.fail({ message: part.reason })

@@ -40,7 +40,7 @@ export const ownGroups = (config: ResolvedConfig, flow: ResolvedFlow, records: C
  */
 export const groupsOfMirrors = (
   target: Cluster,
-  topics: ReadonlyArray<MirroredTopic>
+  topics: ReadonlyArray<Pick<MirroredTopic, "sourceId">>
 ): Effect.Effect<ReadonlySet<string>, WireError> =>
   Effect.map(listFlowsWritingTo(target), (flows) => {
     const ids = new Set(topics.map(({ sourceId }) => sourceId))

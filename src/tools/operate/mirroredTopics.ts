@@ -6,8 +6,8 @@ import { reachableStarts, toPartitionCounts, toTopicLogs } from "../../admin/lis
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { Cut } from "../../mirror/commands/cuts.ts"
 import { findVersion } from "../../mirror/control/orderedRecords.ts"
-import { type ControlRecords, PauseRecord, TargetNamesRecord } from "../../mirror/control/records.ts"
-import { lastPeriod } from "../../mirror/guards/targetNameHistory.ts"
+import { type ControlRecords, PauseRecord } from "../../mirror/control/records.ts"
+import type { StoredTopic } from "../../mirror/topics/storedTopics.ts"
 import { readFlowLedger } from "../../mirror/ledger/otherFlows.ts"
 import { applyReplays } from "../../mirror/offsets/generations.ts"
 import { topicIdOf } from "../../mirror/offsets/laneRecords.ts"
@@ -17,43 +17,18 @@ import { TargetClassifier } from "../../mirror/offsets/classifier.ts"
 import { findEndOfCopies, indexCopies } from "../../mirror/offsets/copyIndex.ts"
 import type { Partition } from "../../group/fetch/fetchPartition.ts"
 import { listStoredRoutes } from "../../mirror/topics/targetIds.ts"
-import { firstOffsetToMirror, readIdentities } from "../../mirror/topics/topicIds.ts"
+import { firstOffsetToMirror } from "../../mirror/topics/topicIds.ts"
 import { LedgerState } from "../../txn/ledger/ledgerState.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { orIfDenied } from "../../wire/denied.ts"
 import { partitionIndexes, partitionName, partitionNameOf } from "../../wire/partitionName.ts"
-import { findOpenings, makeDirectionFilter } from "../../mirror/commands/directions.ts"
+import { findOpenings } from "../../mirror/commands/directions.ts"
 import { ledgerViewOf } from "../../txn/ledger/positions.ts"
 import { between, endOf, firstUncovered, subtract, union } from "../../util/offsetRanges.ts"
 import { findTopics } from "../../admin/findTopics.ts"
 import { openIdentityMap } from "../../mirror/equal/equalFlow.ts"
 
-/** A source topic as the control topic knows it. */
-export interface StoredTopic {
-  readonly source: string
-  readonly sourceId: string
-  /** The source cluster's id. Null if the source has no topic ids. */
-  readonly clusterId: string | null
-  readonly target: string | null
-}
-
-/** The topics of this direction. Of a recreated topic, only the newest is listed. */
-export const listStoredTopics = (flow: ResolvedFlow, records: ControlRecords): ReadonlyArray<StoredTopic> => {
-  const routes = new Map(listStoredRoutes(records).map(({ sourceId, target }) => [sourceId, target]))
-  const topics = new Map<string, StoredTopic>()
-  for (const [[source, sourceId], history] of TargetNamesRecord.list(records)) {
-    topics.set(source, { source, sourceId, clusterId: null, target: lastPeriod(history).target })
-  }
-  for (const [source, ids] of readIdentities(records)) {
-    for (const [sourceId, { cluster }] of ids) {
-      const history = TargetNamesRecord.get(records, [source, sourceId])
-      const target = history === undefined ? routes.get(sourceId) ?? null : lastPeriod(history).target
-      topics.set(source, { source, sourceId, clusterId: cluster, target })
-    }
-  }
-  const isOpen = makeDirectionFilter(flow, records)
-  return [...topics.values()].filter(({ source }) => isOpen(source)).sort((a, b) => a.source < b.source ? -1 : 1)
-}
+export { listStoredTopics, type StoredTopic } from "../../mirror/topics/storedTopics.ts"
 
 /** Returns a test for topics that an earlier release has paused. Its `promote` stored nothing else, so they may be promoted. */
 export const findEarlierPauses = (records: ControlRecords): (topic: string) => boolean => {

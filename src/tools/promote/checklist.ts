@@ -3,13 +3,17 @@ import type { ResolvedFlow } from "../../config/types.ts"
 import { describeIsolation } from "../isolation.ts"
 import type { PromotedFlow } from "./report.ts"
 
-export const CLEAR_STREAMS_STATE =
+const CLEAR_STREAMS_STATE =
   "Kafka Streams: empty each instance's state.dir. It holds offsets of the other cluster, and the results would be wrong"
 
-export const listChecklist = (flow: ResolvedFlow, promoted: PromotedFlow, force: boolean): ReadonlyArray<string> => {
-  const { checklist, groups, target, topics } = promoted
+export const listChecklist = (
+  flow: ResolvedFlow,
+  promoted: PromotedFlow,
+  { force, hasStreamsGroup }: { readonly force: boolean; readonly hasStreamsGroup: boolean }
+): ReadonlyArray<string> => {
+  const { groups, target, topics } = promoted
   const isTransactional = flow.deliveryGuarantee === "exactly-once" && flow.equalOffsets === undefined
-  const hasStreams = topics.some((topic) => /-(changelog|repartition)$/.test(topic))
+  const hasStreams = hasStreamsGroup || topics.some((topic) => /-(changelog|repartition)$/.test(topic))
   const items: ReadonlyArray<readonly [boolean, string]> = [
     [isTransactional, describeIsolation(target)],
     [
@@ -27,7 +31,10 @@ export const listChecklist = (flow: ResolvedFlow, promoted: PromotedFlow, force:
       "Kafka Connect: keep the connectors' names, and set consumer.isolation.level=read_committed on the workers. A source connector starts over unless the workers' offset.storage.topic is promoted too"
     ],
     [force, `a group that is not listed above starts at its auto.offset.reset on "${target}"`],
-    [true, "offsets in checkpoints or databases (Flink, Spark) are not moved: convert them with offsets translate"]
+    [
+      flow.equalOffsets === undefined,
+      "offsets in checkpoints or databases (Flink, Spark) are not moved: convert them with offsets translate"
+    ]
   ]
-  return [...new Set([...items.flatMap(([applies, item]) => applies ? [item] : []), ...checklist])]
+  return items.flatMap(([applies, item]) => applies ? [item] : [])
 }

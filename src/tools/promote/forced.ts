@@ -1,17 +1,13 @@
-/** The failover of one flow whose source is down. It sends no request to the source. */
+/** The stages that only a forced promotion has. They send no request to the source. */
 import { Effect, Schedule } from "effect"
-import { readCommands } from "../../mirror/commands/flowCommands.ts"
-import { CommandError, type CommandSender, openSender } from "../../mirror/commands/sender.ts"
-import { connectTarget } from "../../mirror/connect.ts"
+import { CommandError, type CommandSender } from "../../mirror/commands/sender.ts"
 import { SourceEndRecord } from "../../mirror/control/records.ts"
-import { ownGroups } from "../../mirror/sync/internalGroups.ts"
-import { groupFilter, listConsumingGroups } from "../../mirror/sync/selectGroups.ts"
-import { listStoredTopics } from "../operate/mirroredTopics.ts"
-import { fenceProducers, handOver } from "./handOver.ts"
-import { describeNeverRun, hasDirection, type PreparePromotion } from "./promotion.ts"
+import { listApplicationGroups, listTopicsOf } from "../../mirror/failover/groupInventory.ts"
+import { listScopeTopics, readUnequal } from "../../mirror/failover/snapshot.ts"
+import { listStoredTopics } from "../../mirror/topics/storedTopics.ts"
+import { listProducers } from "./fence.ts"
+import type { Stage } from "./promotion.ts"
 import { readRecoveryPoints } from "./recoveryPoints.ts"
-import { releaseSubjects } from "./schemas.ts"
-import { findUnequal, listBegun } from "../../mirror/equal/equalFlow.ts"
 
 const LAG_TIMEOUT = "3 seconds"
 
@@ -25,50 +21,31 @@ const awaitLastKnownLag = (sender: CommandSender, topics: ReadonlyArray<string>)
     Effect.timeoutOption(LAG_TIMEOUT)
   )
 
-export const prepareForced: PreparePromotion = (promotion) =>
-  Effect.gen(function*() {
-    const { config, draft, flow, isSelected, onStep, onWait, request } = promotion
-    const clusters = yield* connectTarget(config, flow)
-    const { target } = clusters
-    const sender = yield* openSender(clusters, flow.name, onWait)
-    const topics = listStoredTopics(flow, sender.records).filter(({ source }) => isSelected(source))
-    const { may, stateOf } = readCommands(sender.records)
-    draft.topics = topics.map(({ source }) => source)
-    if (!(yield* hasDirection(promotion, sender.records))) return []
-    draft.alreadyPromoted = draft.topics.filter((topic) => stateOf(topic) === "promoted")
-    draft.paused = topics.length > 0 && draft.topics.every((topic) => !may("records", topic))
-    draft.promoted = topics.length > 0 && draft.alreadyPromoted.length === topics.length
-    return [Effect.gen(function*() {
-      if (topics.length === 0) return yield* new CommandError({ what: describeNeverRun(flow) })
-      const begun = listBegun(sender.records, topics)
-      const { padded, warnings: unequal } = yield* findUnequal(flow, target, Effect.succeed(sender.records), begun)
-      if (padded.length > 0) {
-        return yield* new CommandError({
-          what: `${padded.join("\n")}\nTo promote the other topics, name them with --topic`
-        })
-      }
-      if (request.dryRun) yield* Effect.andThen(sender.assertSupported, fenceProducers(promotion, target))
-      const processes = request.dryRun ? [] : yield* handOver(promotion, { target, sender })
-      yield* releaseSubjects(
-        promotion,
-        topics.flatMap(({ source, target }) => target === null ? [] : [{ source, target }])
-      )
-      if (processes.length > 0) yield* awaitLastKnownLag(sender, draft.topics)
+/** Consumers would read the padding, and no process could delete it after the promotion. */
+export const refusePadding: Stage = Effect.fnUntraced(function*({ reader }, { topics }) {
+  const { padded } = yield* readUnequal(reader, topics)
+  if (padded.length === 0) return {}
+  return yield* new CommandError({ what: `${padded.join("\n")}\nTo promote the other topics, name them with --topic` })
+})
 
-      onStep(`reading what "${flow.target}" has`)
-      const { partitions, targets, warnings } = yield* readRecoveryPoints(target, flow, topics, yield* sender.read)
-      draft.partitions = partitions
-      draft.warnings.push(...unequal, ...warnings)
-      const own = ownGroups(config, flow, sender.records)
-      const matches = groupFilter(flow.offsets.groups, flow.offsets.groupsExclude, () => own)
-      draft.groups = (yield* listConsumingGroups({ source: target, matches }, targets)).map(({ id, kind }) => ({
-        id,
-        kind
-      }))
-      if (!flow.offsets.syncGroups || !flow.offsets.map) {
-        draft.warnings.push(
-          `the flow does not sync group offsets: a group without offsets on "${flow.target}" starts at its auto.offset.reset`
-        )
-      }
-    })]
-  })
+export const listOpenTransactions: Stage = Effect.fnUntraced(function*({ flow, reader, sender }) {
+  yield* sender.assertSupported
+  const { findings, open } = yield* listProducers(flow, reader.target)
+  return { findings, endedTransactions: open }
+})
+
+/** Reads how far each partition was mirrored, and which groups have offsets. */
+export const readTarget: Stage = Effect.fnUntraced(
+  function*({ flow, onStep, reader, sender }, { processes = [], topics }) {
+    const names = new Set(listScopeTopics(topics))
+    if (processes.length > 0) yield* awaitLastKnownLag(sender, [...names])
+    onStep(`reading what "${flow.target}" has`)
+    const records = yield* sender.read
+    const stored = listStoredTopics(flow, records).filter(({ source }) => names.has(source))
+    const { findings, partitions, targets } = yield* readRecoveryPoints(reader.target, flow, stored, records)
+    const syncedGroups = (yield* listApplicationGroups(reader, reader.target))
+      .filter((group) => group.exclusion === null && !listTopicsOf(group).isDisjointFrom(targets))
+      .map(({ id, kind }) => ({ id, kind }))
+    return { findings, partitions, syncedGroups }
+  }
+)

@@ -8,16 +8,12 @@
  */
 import { Effect } from "effect"
 import { listCuts, makeCutRecord } from "../../mirror/commands/cuts.ts"
-import { planStates, readCommands } from "../../mirror/commands/flowCommands.ts"
+import { planStates } from "../../mirror/commands/flowCommands.ts"
 import { CommandError, type CommandSender, nameProcesses } from "../../mirror/commands/sender.ts"
 import { type ControlRecords, PromotedRecord } from "../../mirror/control/records.ts"
-import { readFlowLedger } from "../../mirror/ledger/otherFlows.ts"
+import { aboutFlow, type Finding, makeFinding } from "../../mirror/findings/finding.ts"
 import { makeFileFilter } from "../../mirror/topics/naming.ts"
-import { listFlowTransactions } from "../../txn/ledger/knownTransactions.ts"
-import { LedgerState } from "../../txn/ledger/ledgerState.ts"
 import { ledgerViewOf } from "../../txn/ledger/positions.ts"
-import { acquireProducerId } from "../../txn/producer/initProducerId.ts"
-import { defaultProducerSettings } from "../../txn/producer/producerSettings.ts"
 import { listTopics } from "../../util/plural.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { partitionIndexes } from "../../wire/partitionName.ts"
@@ -28,44 +24,11 @@ import {
   readMirroredTopics,
   type StoredTopic
 } from "../operate/mirroredTopics.ts"
-import type { Promotion } from "./promotion.ts"
+import { type CommandRun, toFailures } from "../operate/commandRun.ts"
+import { fenceProducers } from "./fence.ts"
 
-const FENCE_TIMEOUT = "30 seconds"
 const DECISION_TIMEOUT_MS = 90_000
 const POLL_MS = 200
-const CONCURRENCY = 8
-
-const CANNOT_FENCE =
-  "the flow's producers cannot be fenced, because it runs without transactions or the target does not list them: stop any process that is frozen or cut off, or it may write its last records when it returns"
-
-/** InitProducerId also aborts an open transaction, which would block consumers, or completes it if its commit has begun. */
-export const fenceProducers = Effect.fnUntraced(function*({ draft, flow, request }: Promotion, cluster: Cluster) {
-  const known = yield* listFlowTransactions(cluster, flow.name)
-  const ledger = yield* readFlowLedger(cluster, flow.name)
-  const state = ledger instanceof LedgerState ? ledger : null
-  // Brokers before 3.0 do not list transactions, but the ledger names the open ones.
-  const undecided = state?.open.map(({ done }) => done.transactionalId) ?? []
-  const open = new Set([...known.flatMap((one) => one.open ? [one.transactionalId] : []), ...undecided])
-  const isBypassed = state !== null && ledgerViewOf(state, "").isBypassed()
-  if (known.length === 0 || isBypassed || flow.deliveryGuarantee === "at-least-once") draft.warnings.push(CANNOT_FENCE)
-  const ids = request.dryRun ? [] : open.union(new Set(known.map(({ transactionalId }) => transactionalId)))
-  yield* Effect.forEach(
-    ids,
-    (transactionalId) =>
-      acquireProducerId({ ...defaultProducerSettings, cluster, transactionalId, purpose: "promote" }).pipe(
-        Effect.timeout(FENCE_TIMEOUT),
-        Effect.mapError((error) =>
-          new CommandError({
-            what: `could not fence ${transactionalId}: ${
-              error._tag === "TimeoutError" ? "its coordinator did not respond" : error.message
-            }`
-          })
-        )
-      ),
-    { concurrency: CONCURRENCY, discard: true }
-  )
-  draft.endedTransactions = [...open]
-})
 
 const isDecided = (
   { countPartitions, isComplete, ledger }: MirroredTopics,
@@ -80,7 +43,12 @@ const isDecided = (
   )
 
 const awaitDecisions = Effect.fnUntraced(
-  function*({ flow, onWait }: Promotion, target: Cluster, topics: ReadonlyArray<StoredTopic>, records: ControlRecords) {
+  function*(
+    { flow, onWait }: CommandRun,
+    target: Cluster,
+    topics: ReadonlyArray<StoredTopic>,
+    records: ControlRecords
+  ) {
     const deadline = (yield* nowMs) + DECISION_TIMEOUT_MS
     while (true) {
       const mirrored = yield* readMirroredTopics(target, flow, topics, records)
@@ -101,80 +69,92 @@ const awaitDecisions = Effect.fnUntraced(
 export interface HandOverOptions {
   readonly target: Cluster
   readonly sender: CommandSender
-  /** Fails if another command has invalidated the checks. */
-  readonly assertUnchanged?: (records: ControlRecords) => Effect.Effect<void, CommandError>
+  /** The source topics to promote. */
+  readonly topics: ReadonlyArray<string>
+  /** The topics that the file selects later are paused. */
+  readonly isWholeFlow: boolean
+  /** Runs before each attempt to store the state. It fails if another command has invalidated the checks. */
+  readonly beforeStoring?: (
+    records: ControlRecords,
+    version: number
+  ) => Effect.Effect<void, { readonly message: string }>
   /** By partition name: the source offsets below which everything was found on the target. */
   readonly sourceEnds?: ReadonlyMap<string, number>
 }
 
-const describeResumed = (topics: ReadonlyArray<string>): CommandError =>
-  new CommandError({ what: `another command has resumed ${listTopics(topics)} meanwhile` })
+/** By topic: the version of the command that has promoted it. */
+type PromotionVersions = ReadonlyMap<string, number | undefined>
 
-/** Returns the processes that are running. */
-export const handOver = Effect.fnUntraced(
-  function*(promotion: Promotion, { assertUnchanged, sender, sourceEnds, target }: HandOverOptions) {
-    const { draft, flow, onStep, request } = promotion
-    const isWholeFlow = request.topics === null
-    // Topics that the source has deleted count too: their clients may move as well.
-    const listSelected = (records: ControlRecords) =>
-      listStoredTopics(flow, records).filter(({ source }) =>
-        draft.topics.includes(source) || promotion.isSelected(source)
-      )
-    const topics = [...new Set([...draft.topics, ...listSelected(sender.records).map(({ source }) => source)])]
-
-    const isInFile = makeFileFilter(promotion.config, flow)
-    const unselected = listStoredTopics(flow, sender.records).map(({ source }) => source).filter((one) =>
-      !isInFile(one)
-    )
-
+const storeStates = Effect.fnUntraced(
+  function*({ config, flow, onStep }: CommandRun, { beforeStoring, isWholeFlow, sender, topics }: HandOverOptions) {
     onStep("storing the state")
-    const changes = yield* sender.order((records, version) =>
-      Effect.as(
-        assertUnchanged?.(records) ?? Effect.void,
-        planStates(records, { command: "promote", topics, isWholeFlow, unselected }, version)
-      )
-    )
-    draft.paused = draft.promoted = true
-    const versionOf = (records: ControlRecords, topic: string) => PromotedRecord.get(records, [topic])
-    const promoted = new Map(sender.records)
-    for (const [key, value] of changes) if (value !== null) promoted.set(key, value)
-    const assertPromoted = Effect.flatMap(sender.read, (records) => {
-      const { stateOf } = readCommands(records)
-      draft.promoted = topics.every((topic) => stateOf(topic) === "promoted")
-      const resumed = topics.filter((topic) => versionOf(records, topic) !== versionOf(promoted, topic))
-      return resumed.length === 0 ? Effect.void : Effect.fail(describeResumed(resumed))
+    const isInFile = makeFileFilter(config, flow)
+    const changes = yield* sender.order((records, version) => {
+      const unselected = listStoredTopics(flow, records).map(({ source }) => source).filter((one) => !isInFile(one))
+      const states = planStates(records, { command: "promote", topics, isWholeFlow, unselected }, version)
+      return Effect.as(beforeStoring?.(records, version) ?? Effect.void, states)
     })
+    const stored = new Map(sender.records)
+    for (const [key, value] of changes) if (value !== null) stored.set(key, value)
+    const versions: PromotionVersions = new Map(topics.map((topic) => [topic, PromotedRecord.get(stored, [topic])]))
     // A process that does not confirm is fenced all the same.
-    const { processes, warnings } = yield* Effect.catch(sender.send(changes), ({ message }) => {
-      draft.problems.push(message)
-      return Effect.succeed({ processes: [], warnings: [] })
+    const confirmed = yield* Effect.match(sender.send(changes), {
+      onSuccess: ({ processes, warnings }) => ({
+        processes,
+        findings: warnings.map((message) => makeFinding("not-fenced", aboutFlow(flow.name), message))
+      }),
+      onFailure: (error) => ({ processes: [], findings: toFailures(flow, error) })
     })
-    draft.warnings.push(...warnings)
-
-    const cut = new Set(
-      listCuts(sender.records).flatMap(({ topic, version }) => version === versionOf(promoted, topic) ? [topic] : [])
-    )
-    const uncut = listSelected(sender.records).filter(({ source }) => topics.includes(source) && !cut.has(source))
-    if (uncut.length > 0) {
-      onStep("fencing the flow's producers")
-      yield* assertPromoted
-      yield* fenceProducers(promotion, target)
-      onStep("storing the cut")
-      const { cutsOf } = yield* awaitDecisions(promotion, target, uncut, sender.records)
-      // After a resume, the flow may have written past the cut.
-      yield* assertPromoted
-      const cuts = uncut.flatMap((topic) => cutsOf(topic, versionOf(promoted, topic.source) ?? 0, sourceEnds))
-      yield* sender.write(cuts.map(makeCutRecord))
-    }
-    yield* assertPromoted
-    const older = (yield* sender.processes)?.filter(({ hasStates }) => !hasStates) ?? []
-    if (older.length > 0) {
-      draft.warnings.push(
-        `an older release runs this flow (${
-          nameProcesses(older)
-        }). It still moves groups on the target, past the new records: stop or upgrade it before you start the clients`
-      )
-    }
-    return processes
+    return { versions, ...confirmed }
   }
 )
+
+const assertPromoted = Effect.fnUntraced(function*(sender: CommandSender, versions: PromotionVersions) {
+  const records = yield* sender.read
+  const resumed = [...versions.keys()].filter((topic) => PromotedRecord.get(records, [topic]) !== versions.get(topic))
+  if (resumed.length > 0) {
+    yield* new CommandError({ what: `another command has resumed ${listTopics(resumed)} meanwhile` })
+  }
+})
+
+const storeCuts = Effect.fnUntraced(
+  function*(run: CommandRun, { sender, sourceEnds, target }: HandOverOptions, versions: PromotionVersions) {
+    const { flow, onStep } = run
+    const current = listCuts(sender.records).filter(({ topic, version }) => version === versions.get(topic))
+    const cut = new Set(current.map(({ topic }) => topic))
+    const uncut = listStoredTopics(flow, sender.records).filter(({ source }) =>
+      versions.has(source) && !cut.has(source)
+    )
+    if (uncut.length === 0) return { findings: [], endedTransactions: [] }
+    onStep("fencing the flow's producers")
+    yield* assertPromoted(sender, versions)
+    const fenced = yield* fenceProducers(flow, target)
+    onStep("storing the cut")
+    const { cutsOf } = yield* awaitDecisions(run, target, uncut, sender.records)
+    // After a resume, the flow may have written past the cut.
+    yield* assertPromoted(sender, versions)
+    const cuts = uncut.flatMap((topic) => cutsOf(topic, versions.get(topic.source) ?? 0, sourceEnds))
+    yield* sender.write(cuts.map(makeCutRecord))
+    return fenced
+  }
+)
+
+const findOlderProcesses = ({ flow }: CommandRun, sender: CommandSender) =>
+  Effect.map(sender.processes, (processes): ReadonlyArray<Finding> => {
+    const older = processes?.filter(({ hasStates }) => !hasStates) ?? []
+    if (older.length === 0) return []
+    const who = nameProcesses(older)
+    const message =
+      `an older release runs this flow (${who}). It still moves groups on the target, past the new records`
+    const remedies = [{ text: "Stop or upgrade it before you start the clients" }]
+    return [makeFinding("not-fenced", aboutFlow(flow.name), message, { remedies })]
+  })
+
+/** `processes`: those that are running. */
+export const handOver = Effect.fnUntraced(function*(run: CommandRun, options: HandOverOptions) {
+  const { findings: unconfirmed, processes, versions } = yield* storeStates(run, options)
+  const { endedTransactions, findings: unfenced } = yield* storeCuts(run, options, versions)
+  yield* assertPromoted(options.sender, versions)
+  const findings = [...unconfirmed, ...unfenced, ...yield* findOlderProcesses(run, options.sender)]
+  return { processes, endedTransactions, findings }
+})

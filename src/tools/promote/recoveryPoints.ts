@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { type PartitionRange, readRange } from "../../group/fetch/rangeReader.ts"
 import { type ControlRecords, SourceEndRecord } from "../../mirror/control/records.ts"
+import { aboutFlow, type Finding, makeFinding } from "../../mirror/findings/finding.ts"
 import { topicIdOf } from "../../mirror/offsets/laneRecords.ts"
 import { listFirst } from "../../util/text.ts"
 import type { Cluster } from "../../wire/cluster.ts"
@@ -49,7 +50,7 @@ export const readRecoveryPoints = (
       topics,
       records
     )
-    const warnings = new Set<string>()
+    const findings: Array<Finding> = []
 
     /** `end` excludes records that clients have produced to the target topic since. */
     const timestampIn = (topic: string, partition: number, end: number) => {
@@ -57,15 +58,22 @@ export const readRecoveryPoints = (
       const [from = 0, to = 0] = [starts.get(name), stable.get(name)]
       const range = { topic, topicId: metadata.get(topic)?.id ?? "", partition, from, to: Math.min(to, end) }
       return Effect.catch(readLastTimestamp(target, range), ({ message }) => {
-        warnings.add(`could not read the last timestamp: ${message}`)
+        findings.push(makeFinding("not-checked", aboutFlow(flow.name), `could not read the last timestamp: ${message}`))
         return Effect.succeed(null)
       })
+    }
+
+    /** The ledger still covers the records that went to a target topic which has since been deleted or recreated. */
+    const retainedEndOf = (topic: StoredTopic, partition: number): number => {
+      const isEmpty = topic.target !== null && flow.transforms.length === 0 &&
+        (!metadata.has(topic.target) || high.get(partitionName(topic.target, partition)) === 0)
+      return isEmpty ? 0 : mirroredEndOf(topic, partition)
     }
 
     const readPoint = Effect.fnUntraced(function*(topic: StoredTopic, partition: number) {
       const { source, sourceId } = topic
       const entry = map.sourcePartition(topicIdOf(source, sourceId), partition)
-      const end = mirroredEndOf(topic, partition)
+      const end = retainedEndOf(topic, partition)
       const written = flow.offsets.map ? [...entry?.targets.values() ?? []] : []
       const timestamps = written.length > 0 || topic.target === null
         ? yield* Effect.forEach(written, ({ runs: { lastExact }, ...at }) =>
@@ -82,7 +90,9 @@ export const readRecoveryPoints = (
         lastOffset: end > 0 ? end - 1 : null,
         lastTimestamp: formatTime(known.length === 0 ? null : Math.max(...known)),
         // Lanes may have mirrored more since the sample.
-        lag: sourceEnd === undefined ? null : Math.max(0, Math.min(lag ?? Infinity, sourceEnd - end)),
+        lag: sourceEnd === undefined
+          ? null
+          : Math.max(0, Math.min(lag ?? Infinity, sourceEnd - mirroredEndOf(topic, partition))),
         lagAt: formatTime(sourceEnd === undefined ? null : sample?.atMs ?? null)
       } satisfies RecoveryPoint
     })
@@ -97,12 +107,15 @@ export const readRecoveryPoints = (
     const partitions = yield* Effect.forEach(all, (at) => readPoint(...at), { concurrency: CONCURRENCY })
     const blocked = [...high].flatMap(([name, end]) => (stable.get(name) ?? end) < end ? [name] : [])
     if (blocked.length > 0) {
-      warnings.add(`a transaction is open in ${listFirst(blocked)}: read_committed consumers wait there until it ends`)
+      const message = `a transaction is open in ${
+        listFirst(blocked)
+      }: read_committed consumers wait there until it ends`
+      findings.push(makeFinding("target-transaction-open", aboutFlow(flow.name), message))
     }
     if (flow.groupProtocol.value === "share" && (flow.ordering === "none" || ledger === null)) {
-      warnings.add(
+      const message =
         "the flow does not keep partition order, so records before the last mirrored offset may be missing too"
-      )
+      findings.push(makeFinding("records-unordered", aboutFlow(flow.name), message))
     }
-    return { partitions, targets: new Set(metadata.keys()), warnings: [...warnings] }
+    return { partitions, targets: new Set(metadata.keys()), findings }
   })

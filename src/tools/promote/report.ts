@@ -1,18 +1,15 @@
 /** The request and the result of `onceover promote`. The result is the JSON document of --json. */
 import type { GroupKind } from "../../admin/groupOffsets.ts"
-import type { ResolvedFlow } from "../../config/types.ts"
+import type { FindingCode } from "../../mirror/findings/catalog.ts"
+import type { ReportedFindings } from "../../mirror/findings/verdict.ts"
 import type { OffsetRow } from "../offsets.ts"
 import type { Selection } from "../operate/selection.ts"
 import type { VerifiedFlow } from "../verify/report.ts"
 
-export const FINDINGS = ["differences", "unread-records", "groups-left-behind"] as const
-/** A problem that the operator may accept. */
-export type Finding = (typeof FINDINGS)[number]
-
 export interface PromoteRequest extends Selection {
   /** The alias of the cluster that takes the clients. Required once a topic was reversed. */
   readonly to?: string | undefined
-  readonly allow?: ReadonlyArray<Finding>
+  readonly allow?: ReadonlyArray<FindingCode>
   /** How long to wait for the clients of the source to stop. */
   readonly waitMs?: number | undefined
   readonly force: boolean
@@ -32,15 +29,14 @@ export interface RecoveryPoint {
   readonly lagAt: string | null
 }
 
-export interface PromotedFlow {
+export interface PromotedFlow extends ReportedFindings {
   readonly name: string
   readonly source: string
   readonly target: string
   /** Source topic names. */
   readonly topics: ReadonlyArray<string>
-  /** Why the flow was not promoted, each with its remedy. Empty on success. */
-  readonly problems: ReadonlyArray<string>
-  readonly warnings: ReadonlyArray<string>
+  /** The source's other topics, which the file does not select. Empty with --topic or --force. */
+  readonly leftOut: ReadonlyArray<{ readonly topic: string; readonly reason: string }>
   /** The command ran the flow itself. */
   readonly drained: boolean
   /** Null with --force, or if an earlier step failed. */
@@ -59,8 +55,8 @@ export interface PromotedFlow {
   readonly promoted: boolean
   /** The topics that were promoted before this command. Their groups are not moved again. */
   readonly alreadyPromoted: ReadonlyArray<string>
-  /** What was found, allowed or not. */
-  readonly findings: ReadonlyArray<Finding>
+  /** The values of --allow that the command needed, given or not. */
+  readonly findings: ReadonlyArray<string>
   /** The transactional ids whose open transaction was ended, or would be in a dry run. */
   readonly endedTransactions: ReadonlyArray<string>
   /** What the operator has to do before the clients start on the target. */
@@ -76,30 +72,3 @@ export interface PromoteReport {
   readonly dryRun: boolean
   readonly flows: ReadonlyArray<PromotedFlow>
 }
-
-/** Filled in step by step, so that a failure still reports what was done before it. */
-export type FlowDraft =
-  & { -readonly [Key in Exclude<keyof PromotedFlow, "problems" | "warnings">]: PromotedFlow[Key] }
-  & { readonly problems: Array<string>; readonly warnings: Array<string> }
-
-export const makeDraft = ({ name, source, target }: ResolvedFlow): FlowDraft => ({
-  name,
-  source,
-  target,
-  topics: [],
-  problems: [],
-  warnings: [],
-  drained: false,
-  verified: null,
-  offsets: [],
-  groups: [],
-  leftBehind: [],
-  groupsMoved: false,
-  paused: false,
-  promoted: false,
-  alreadyPromoted: [],
-  findings: [],
-  endedTransactions: [],
-  checklist: [],
-  partitions: []
-})

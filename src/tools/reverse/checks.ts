@@ -22,8 +22,13 @@ import { checkService } from "../check/check.ts"
 import { describeMissingAcl } from "../../mirror/sync/missingAcls.ts"
 import { listStoredTopics } from "../operate/mirroredTopics.ts"
 import { verifyTopics } from "../promote/drain.ts"
-import type { Promotion } from "../promote/promotion.ts"
+import type { CommandRun } from "../operate/commandRun.ts"
 import type { StrandedPartition } from "./report.ts"
+
+export interface Promotion extends CommandRun {
+  readonly draft: { topics: ReadonlyArray<string>; readonly problems: Array<string>; readonly warnings: Array<string> }
+  readonly isSelected: (topic: string) => boolean
+}
 
 export const BY_HAND = "Fail back with a second flow instead (docs/failover.md, \"Failback without reverse\")"
 

@@ -24,9 +24,19 @@ import { listStoredTopics, readMirroredTopics } from "../operate/mirroredTopics.
 import { refuse, selectFlows, unknownTopicError } from "../operate/selection.ts"
 import { drain } from "../promote/drain.ts"
 import { handOver } from "../promote/handOver.ts"
-import { findActiveProducers, findCompacted, QUIET_PERIOD, readSourceEnds } from "../promote/producers.ts"
-import { beginPromotion, type Promotion } from "../promote/promotion.ts"
-import { BY_HAND, checkForeignRecords, checkOpposite, checkTopics, countStranded, type CutTopic } from "./checks.ts"
+import { findActiveProducers, QUIET_PERIOD, readSourceEnds } from "../../mirror/failover/sourceEnds.ts"
+import { findCompacted } from "../../mirror/failover/stranded.ts"
+import { describeFinding } from "../../mirror/findings/finding.ts"
+import { beginRun } from "../operate/commandRun.ts"
+import {
+  BY_HAND,
+  checkForeignRecords,
+  checkOpposite,
+  checkTopics,
+  countStranded,
+  type CutTopic,
+  type Promotion
+} from "./checks.ts"
 import { planDirection, prepareDirection } from "./openings.ts"
 import type { ReversedFlow, ReverseReport, ReverseRequest, StrandedPartition } from "./report.ts"
 
@@ -81,7 +91,9 @@ const prepareReversal = Effect.fnUntraced(function*(promotion: Promotion, reques
         (direction) => DirectionRecord.make([topic.source], direction)
       )))
   const checkProducers = Effect.gen(function*() {
-    draft.problems.push(...findActiveProducers(flow.source, ends, yield* readSourceEnds(clusters.source, topics)))
+    draft.problems.push(
+      ...findActiveProducers(flow.source, ends, yield* readSourceEnds(clusters.source, topics)).map(describeFinding)
+    )
   })
 
   const check = Effect.gen(function*() {
@@ -137,14 +149,17 @@ const prepareReversal = Effect.fnUntraced(function*(promotion: Promotion, reques
     const copied = request.stranded === "mirror" ? [...new Set(result.stranded.map(({ topic }) => topic))] : []
     if (copied.length > 0) {
       yield* Effect.flatMap(sender.order(planChange("copy stranded", copied, checkedAt)), sender.send)
-      draft.warnings.push(...yield* drain(promotion))
+      draft.warnings.push(...(yield* drain(promotion)).map(describeFinding))
     }
     const expected = copied.length > 0 ? versionOf(sender.records) : checkedAt
-    yield* handOver({ ...promotion, isSelected: (topic) => names.includes(topic) }, {
+    const { findings } = yield* handOver(promotion, {
+      topics: names,
+      isWholeFlow: false,
       target: clusters.target,
       sender,
-      assertUnchanged: (records) => versionOf(records) === expected ? Effect.void : Effect.fail(changedMeanwhile(names))
+      beforeStoring: (records) => versionOf(records) === expected ? Effect.void : Effect.fail(changedMeanwhile(names))
     })
+    for (const one of findings) draft[one.severity === "problem" ? "problems" : "warnings"].push(describeFinding(one))
     const promotedAt = versionOf(sender.records)
     const directions = yield* planDirections
     if (copied.length > 0) {
@@ -213,12 +228,13 @@ export const reverseService = (
     const all = yield* Effect.forEach(
       directions,
       Effect.fnUntraced(function*(flow) {
-        // Named topics keep a promotion from pausing the whole flow.
-        const { promotion, run, watch } = beginPromotion(config, flow, {
-          ...request,
-          topics: topics ?? [],
-          force: false
-        }, onProgress)
+        const draft: Promotion["draft"] = { topics: [], problems: [], warnings: [] }
+        const { watch, ...promotion } = { ...beginRun(config, flow, onProgress), draft }
+        const run = <R>(work: Effect.Effect<void, { readonly message: string }, R>) =>
+          Effect.catch(
+            watch(work),
+            ({ message }) => Effect.sync(() => void draft.problems.push(...message.split("\n")))
+          )
         const whole = { ...promotion, isSelected: (topic: string) => topics?.includes(topic) ?? true }
         return { flow, run, draft: promotion.draft, ...yield* watch(prepareReversal(whole, request)) }
       })

@@ -105,7 +105,7 @@ describe.concurrent("promote", () => {
     const member = await joinGroup(east, `${app}-7`, topic)
     const refusal = await run(oneWay, ["promote"], 1)
     assert.include(refusal, `records are still being written to ${topic}`)
-    assert.match(refusal, new RegExp(`still active on "east".*: ${app}-7\n`))
+    assert.match(refusal, new RegExp(`group ${app}-7 is still active on "east"`))
 
     const [sent] = await Promise.all([feed.stop(), member.leave()])
     const promoted = await promote(oneWay)

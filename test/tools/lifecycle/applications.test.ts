@@ -21,7 +21,7 @@ describe.concurrent("promote", () => {
         yield* world.catchUp
         const refused = yield* world.promote()
         assert.deepInclude(refused.flows[0], { promoted: false, findings: ["groups-left-behind"] })
-        assert.match(refused.text, /problem: the default of groups.exclude leaves these groups behind: __audit\. /)
+        assert.match(refused.text, /problem: the default of groups.exclude leaves group __audit behind\. /)
         assert.notInclude(refused.text, "Before the clients start")
 
         const { ok, text } = yield* world.promote({ allow: ["groups-left-behind"] })
@@ -29,7 +29,7 @@ describe.concurrent("promote", () => {
         assert.include(text, "3 groups moved to \"west\": app, connect-archive, tally\n")
         assert.include(text, "2 groups left behind (in the default of groups.exclude): __audit, console-consumer-7\n")
         assert.deepStrictEqual([world.unread("tally"), world.unread("connect-archive")], [["c"], ["c"]])
-        assert.match(text, /Before the clients start:\n[^]*read_committed[^]*Kafka Connect[^]*Kafka Streams/)
+        assert.match(text, /Before the clients start:\n[^]*read_committed[^]*Kafka Streams[^]*Kafka Connect/)
       }),
     LONG
   )

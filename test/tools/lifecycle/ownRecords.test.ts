@@ -73,7 +73,7 @@ describe.concurrent("after a forced promotion and resume", () => {
         const { ok, text } = yield* world.promote()
         assert.isTrue(ok, text)
         assert.deepStrictEqual(world.unread("app"), ["z", "e"])
-        assert.match(text, /will read some records again.*: app/)
+        assert.match(text, /group app (will|may) read .* of orders-0 again/)
       }),
     LONG
   )

@@ -13,5 +13,23 @@ export const FLOW_FINDINGS = {
     isAcceptable: true,
     about:
       "onceover could not read something that it compares, usually because its principal lacks an ACL. The message says what and why. Grant the ACL, or compare that part yourself."
+  },
+  "source-not-read": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "The source is down, or `--force` did not contact it. A topic, config, group or ACL that changed there after the flow's last sync is missing on the target, and onceover cannot name it."
+  },
+  "not-fenced": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "`promote` could not make sure that every process of the flow has stopped: the flow runs without transactions, a process did not confirm, or an older release runs it. Stop any process that is frozen, cut off or older before you start the clients."
+  },
+  "drain-incomplete": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "The command ran the flow to mirror its last records, and the flow reported an error. The error may concern a topic that does not move. If records of a moving topic remain, `backlog` names it."
   }
 } as const satisfies FindingDefinitions

@@ -1,4 +1,78 @@
 /** The findings about topics and their records. */
 import type { FindingDefinitions } from "../definition.ts"
 
-export const TOPIC_FINDINGS = {} as const satisfies FindingDefinitions
+export const TOPIC_FINDINGS = {
+  "producers-active": {
+    severity: "problem",
+    isAcceptable: false,
+    isTransient: true,
+    about:
+      "A topic still grows on the old primary, or has an open transaction there. Its next records would not be mirrored. Stop the producers, or use `promote --wait`."
+  },
+  "backlog": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "Records of the topic are not mirrored, and the command could not mirror them: the topic is paused, the flow is disabled, or a partition is blocked."
+  },
+  "backlog-to-drain": {
+    severity: "note",
+    isAcceptable: false,
+    isTransient: true,
+    about: "A dry run found records that are not mirrored yet. The real command mirrors them first."
+  },
+  "differences": {
+    severity: "problem",
+    isAcceptable: true,
+    about:
+      "The comparison found lost, duplicated, altered or foreign records on the target, or could not compare a partition. `verify` lists them, and `replay` adds lost records again."
+  },
+  "records-past-cut": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The old primary has records of a promoted topic that were never mirrored. They were in flight at an outage, or a producer still writes there. Stop the producer. `reverse` then copies the records or leaves them."
+  },
+  "target-topic-missing": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "The target has no copy of a topic that the file selects. The copy was deleted, or the flow could not create it."
+  },
+  "topic-not-mirrored": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "The file selects a topic of the primary, but neither direction mirrors it, so a failback would leave it behind. Mirror it with `reverse --topic`, or add it to `topics.exclude`."
+  },
+  "source-topic-gone": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "The source no longer lists a topic that the flow has mirrored. Its copy stays on the target, and is promoted with the others."
+  },
+  "padding-left": {
+    severity: "problem",
+    isAcceptable: false,
+    isTransient: true,
+    about:
+      "With `offsets: equal`, a target partition still has padding, which consumers would read. Run the flow until it has deleted the padding."
+  },
+  "offsets-unequal": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "With `offsets: equal`, a target partition does not have the source's offsets from some offset on, or could not be read. Stored offsets past that point are not valid on the target."
+  },
+  "records-unordered": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "After `--force` on a flow that does not keep partition order, records before the last mirrored offset may be missing too."
+  },
+  "target-transaction-open": {
+    severity: "note",
+    isAcceptable: false,
+    about: "A transaction is open in a target partition. Consumers with `read_committed` wait there until it ends."
+  }
+} as const satisfies FindingDefinitions

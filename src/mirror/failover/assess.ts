@@ -1,0 +1,31 @@
+/** What a failover would leave behind, as findings. Pure. Clients that still run are no part of it (activity.ts). */
+import { aboutFlow, type Finding, makeFinding } from "../findings/finding.ts"
+import type { Observed } from "../findings/observed.ts"
+import { assessGroups, findUnsyncedGroups } from "./groupFindings.ts"
+import type { FailoverSnapshot } from "./snapshot.ts"
+import { findStrandedRecords } from "./stranded.ts"
+import { assessTopics } from "./topicFindings.ts"
+
+/** One finding stands for all parts that are unknown because the source was not read. */
+const findOutage = ({ flow, sourceOutage }: FailoverSnapshot): ReadonlyArray<Finding> => {
+  if (sourceOutage === null) return []
+  const message =
+    `the topics, configs, groups and ACLs of "${flow.source}" could not be listed: ${sourceOutage}. What the flow had not synced yet is missing on "${flow.target}"`
+  return [makeFinding("source-not-read", aboutFlow(flow.name), message)]
+}
+
+export const listFindings = (snapshot: FailoverSnapshot): ReadonlyArray<Finding> => {
+  const { file, flow, sourceOutage } = snapshot
+  const assess = <A>(what: string, part: Observed<A>, find: (value: A) => ReadonlyArray<Finding>) => {
+    if (part.isKnown) return find(part.value)
+    if (part.reason === sourceOutage) return []
+    return [makeFinding("not-checked", aboutFlow(flow.name), `could not check ${what}: ${part.reason}`)]
+  }
+  return [
+    ...findOutage(snapshot),
+    ...assessTopics(snapshot),
+    ...assess("the records past the cut", snapshot.stranded, (tails) => findStrandedRecords(file, flow, tails)),
+    ...findUnsyncedGroups(snapshot),
+    ...assess("the groups", snapshot.groups, (groups) => assessGroups(snapshot, groups))
+  ]
+}

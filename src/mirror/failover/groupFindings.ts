@@ -1,0 +1,116 @@
+/** Accounts for every group of the source: it moves exactly, the file leaves it out, or it is a finding. Pure. */
+import { listFirst } from "../../util/text.ts"
+import { makeCommand } from "../commands/commandText.ts"
+import { aboutFlow, aboutGroup, type Finding, makeFinding } from "../findings/finding.ts"
+import { BY_DEFAULT, type GroupInventory, type ListedGroup, listTopicsOf } from "./groupInventory.ts"
+import { assessOffsets, isStuck } from "./offsetFindings.ts"
+import { isInScope } from "./scope.ts"
+import type { FailoverSnapshot, TopicSnapshot } from "./snapshot.ts"
+import { isPromoted, toNames } from "./topicInventory.ts"
+
+/** No application resumes these: the ids that a console consumer draws at random, and the default ids of other mirrors. */
+const DISPOSABLE = /^(console-consumer-\d+|onceover-.*)$/
+
+/** The groups that are named, or have offsets in a topic that moves. */
+export const listAffectedGroups = (
+  { pending, scope }: TopicSnapshot,
+  groups: ReadonlyArray<ListedGroup>
+): ReadonlyArray<ListedGroup> => {
+  const topics = new Set(toNames(pending))
+  return groups.filter(({ id, positions }) => scope.groups.has(id) || positions?.some(({ topic }) => topics.has(topic)))
+}
+
+/** The affected groups that do not move, each with the reason. */
+export const listLeftBehind = (snapshot: TopicSnapshot, { groups, offsets }: GroupInventory) => {
+  const excluded = listAffectedGroups(snapshot, groups)
+    .flatMap(({ exclusion, id }) => exclusion === null ? [] : [[id, exclusion] as const])
+  const stuck = offsets.filter(isStuck).map(({ group, reason, state }) => [group, reason ?? state] as const)
+  return [...new Map([...excluded, ...stuck])].map(([id, reason]) => ({ id, reason }))
+}
+
+const findExcluded = ({ exclusion, id }: ListedGroup): ReadonlyArray<Finding> => {
+  if (exclusion !== BY_DEFAULT || DISPOSABLE.test(id)) return []
+  return [makeFinding("groups-left-behind", aboutGroup(id), `the default of groups.exclude leaves group ${id} behind`, {
+    remedies: [{ text: "Set groups.exclude to the groups that are not to move" }]
+  })]
+}
+
+const findHidden = (
+  { flow, pending }: TopicSnapshot,
+  { groups, isComplete }: GroupInventory
+): ReadonlyArray<Finding> => {
+  if (pending.length === 0 || !flow.offsets.map) return []
+  const denied = groups.filter(({ exclusion, positions }) => exclusion === null && positions === null).map(({ id }) =>
+    makeFinding(
+      "group-hidden",
+      aboutGroup(id),
+      `group ${id} is not moved, because the principal may not DESCRIBE it on "${flow.source}"`,
+      { remedies: [{ text: "Grant that ACL, or add the group to groups.exclude" }] }
+    )
+  )
+  if (isComplete) return denied
+  const unlisted = makeFinding(
+    "group-hidden",
+    aboutFlow(flow.name),
+    `"${flow.source}" lists only the groups that the principal may DESCRIBE, so others may be left behind unnoticed`,
+    { remedies: [{ text: "Grant the principal DESCRIBE on the cluster" }] }
+  )
+  return [...denied, unlisted]
+}
+
+/** Groups that also read topics in which their offsets do not move. */
+const findSplitGroups = (snapshot: TopicSnapshot, moving: ReadonlyArray<ListedGroup>): ReadonlyArray<Finding> => {
+  const { file, flow, inventory, scope } = snapshot
+  const staying = new Set(
+    toNames(inventory.topics.filter((topic) => !isPromoted(topic) && !isInScope(flow, scope, topic.source)))
+  )
+  const others = new Map(inventory.others.map((other) => [other.name, other]))
+  return moving.flatMap((group) => {
+    const { id } = group
+    const isNamed = scope.groups.has(id)
+    const read = [...listTopicsOf(group)].sort()
+    const absent = read.flatMap((topic) => others.get(topic) ?? []).filter(({ kind, name }) =>
+      kind === "other-flow" ? !(scope.hasOtherFlows && (isNamed || isInScope(flow, scope, name))) : kind !== "opposite"
+    )
+    const findings = absent.map(({ name, reason }) =>
+      makeFinding(
+        "group-split",
+        aboutGroup(id),
+        `group ${id} also reads ${name}, which does not move to "${flow.target}": ${reason}`,
+        { remedies: [{ text: "If the application still needs that topic, move it too" }] }
+      )
+    )
+    const unmoved = isNamed ? [] : read.filter((topic) => staying.has(topic))
+    if (unmoved.length === 0) return findings
+    const command = makeCommand("promote", file, { flow: flow.name, group: id, to: flow.target })
+    const partial = makeFinding(
+      "group-split",
+      aboutGroup(id),
+      `group ${id} also reads ${listFirst(unmoved, 10)}, in which this command does not move its offsets`,
+      { remedies: [{ text: "To move the group in all its topics", command }] }
+    )
+    return [...findings, partial]
+  })
+}
+
+/** A planned failover moves groups even if background sync is off. It needs the offset map, though. */
+export const findUnsyncedGroups = ({ flow, pending, sourceOutage }: FailoverSnapshot): ReadonlyArray<Finding> => {
+  const { map, syncGroups } = flow.offsets
+  if (pending.length === 0 || (map && (syncGroups || sourceOutage === null))) return []
+  const what = map
+    ? "the flow does not sync group offsets"
+    : "no group is checked or moved: offset.map.enabled is false"
+  const message = `${what}. A group without offsets on "${flow.target}" starts at its auto.offset.reset`
+  return [makeFinding("groups-not-synced", aboutFlow(flow.name), message)]
+}
+
+export const assessGroups = (snapshot: TopicSnapshot, inventory: GroupInventory): ReadonlyArray<Finding> => {
+  const affected = listAffectedGroups(snapshot, inventory.groups)
+  const offsets = Map.groupBy(inventory.offsets, ({ group }) => group)
+  return [
+    ...affected.flatMap(findExcluded),
+    ...findHidden(snapshot, inventory),
+    ...findSplitGroups(snapshot, affected.filter(({ id }) => offsets.has(id))),
+    ...[...offsets].flatMap(([group, ofGroup]) => assessOffsets(snapshot, group, ofGroup))
+  ]
+}

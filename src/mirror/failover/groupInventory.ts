@@ -1,0 +1,91 @@
+/** Lists every group of a flow's source, and translates the offsets of those that a failover moves. */
+import { Effect } from "effect"
+import { mayDescribeCluster } from "../../admin/authorizedOperations.ts"
+import { parseCommitMetadata } from "../../admin/commitMetadata.ts"
+import { fetchOffsetsOfGroups, type GroupPosition } from "../../admin/groupOffsets.ts"
+import type { Group } from "../../admin/groups.ts"
+import type { OffsetSettings } from "../../config/offsetSettings.ts"
+import type { Cluster } from "../../wire/cluster.ts"
+import { isDenied } from "../../wire/denied.ts"
+import type { AssessedOffset } from "../sync/groupPass.ts"
+import { ownGroups } from "../sync/internalGroups.ts"
+import { groupFilter, listSourceGroups } from "../sync/selectGroups.ts"
+import type { FlowReader } from "./reader.ts"
+
+export const BY_DEFAULT = "in the default of groups.exclude"
+
+export interface ListedGroup extends Group {
+  /** Its offsets in all topics. Null if the principal may not describe the group. */
+  readonly positions: ReadonlyArray<GroupPosition> | null
+  /** Why the file leaves it out, or null if the file selects it. */
+  readonly exclusion: string | null
+}
+
+export interface GroupInventory {
+  /** Without the groups of mirrors. */
+  readonly groups: ReadonlyArray<ListedGroup>
+  /** False if the broker omits the groups that the principal may not describe. */
+  readonly isComplete: boolean
+  /** The offsets that the failover moves. */
+  readonly offsets: ReadonlyArray<AssessedOffset>
+}
+
+/** Which offsets a failover moves. */
+export interface MovingOffsets {
+  /** Those of all selected groups in these topics. */
+  readonly topics: ReadonlySet<string>
+  /** And those of these groups in `groupTopics`. */
+  readonly groups: ReadonlySet<string>
+  readonly groupTopics: ReadonlySet<string>
+}
+
+const NO_GROUPS: ReadonlySet<string> = new Set()
+
+const makeExclusion = ({ groups, groupsExclude, isGroupsExcludeSet, map }: OffsetSettings) => {
+  const isListed = groupFilter(groups, [], () => NO_GROUPS)
+  const isSelected = groupFilter(groups, groupsExclude, () => NO_GROUPS)
+  return (id: string): string | null => {
+    if (!map) return "offset.map.enabled is false"
+    if (isSelected(id)) return null
+    if (!isListed(id)) return "not in groups"
+    return isGroupsExcludeSet ? "in groups.exclude" : BY_DEFAULT
+  }
+}
+
+/** The applications' groups on either cluster. A mirror's members put the topic id in their commit metadata. */
+export const listApplicationGroups = Effect.fnUntraced(
+  function*({ config, controlLog, flow, mirrorGroups }: FlowReader, cluster: Cluster) {
+    const own = ownGroups(config, flow, controlLog.cached()).union(yield* mirrorGroups ?? Effect.succeed(NO_GROUPS))
+    const groups = yield* listSourceGroups({ source: cluster, matches: (id) => !own.has(id) })
+    const fetched = yield* fetchOffsetsOfGroups(cluster, groups, false)
+    const exclusionOf = makeExclusion(flow.offsets)
+    const listed: Array<ListedGroup> = []
+    for (const group of groups) {
+      const found = fetched.get(group.id) ?? new Map<string, GroupPosition>()
+      if ("_tag" in found && !isDenied(found)) return yield* Effect.fail(found)
+      const positions = "_tag" in found ? null : [...found.values()]
+      if (positions?.some(({ metadata }) => parseCommitMetadata(metadata).topicId !== null)) continue
+      listed.push({ ...group, positions, exclusion: exclusionOf(group.id) })
+    }
+    return listed
+  }
+)
+
+export const listTopicsOf = ({ positions }: ListedGroup): ReadonlySet<string> =>
+  new Set(positions?.map(({ topic }) => topic))
+
+/** With `commit`, it also commits the translated offsets on the target. */
+export const readGroupInventory = Effect.fnUntraced(
+  function*(reader: FlowReader, source: Cluster, { groupTopics, groups, topics }: MovingOffsets, commit: boolean) {
+    const requests = [{ topics, groups: null }, { topics: groupTopics.difference(topics), groups }]
+      .filter((request) => reader.flow.offsets.map && request.topics.size > 0 && request.groups?.size !== 0)
+    const passes = yield* Effect.forEach(requests, (request) => reader.passGroups({ ...request, commit }))
+    const listed = yield* listApplicationGroups(reader, source)
+    const inventory: GroupInventory = {
+      groups: listed.filter(({ id }) => !passes.some(({ own }) => own.has(id))),
+      isComplete: yield* mayDescribeCluster(source),
+      offsets: passes.flatMap(({ offsets }) => offsets).filter(({ closed }) => closed !== true)
+    }
+    return inventory
+  }
+)

@@ -1,0 +1,93 @@
+/** What one group would skip or read again if it resumed at its translated offsets. Pure. */
+import { pluralize } from "../../util/plural.ts"
+import { listFirst } from "../../util/text.ts"
+import { partitionNameOf } from "../../wire/partitionName.ts"
+import { makeCommand } from "../commands/commandText.ts"
+import { aboutGroup, type Finding, makeFinding } from "../findings/finding.ts"
+import type { AssessedOffset } from "../sync/groupPass.ts"
+import type { TopicSnapshot } from "./snapshot.ts"
+
+type Offsets = ReadonlyArray<AssessedOffset>
+
+type OffsetRule = (at: Pick<TopicSnapshot, "file" | "flow">, group: string, offsets: Offsets) => ReadonlyArray<Finding>
+
+const listPartitions = (offsets: Offsets): string => listFirst([...new Set(offsets.map(partitionNameOf))])
+
+const sum = (counts: ReadonlyArray<number>): number => counts.reduce((total, count) => total + count, 0)
+
+const STUCK_STATES: ReadonlySet<string> = new Set(["active", "unmapped", "unbegun", "failed"])
+
+/** Whether the offset cannot be committed on the target. */
+export const isStuck = ({ state }: AssessedOffset): boolean => STUCK_STATES.has(state)
+
+const findStuck: OffsetRule = ({ flow }, group, offsets) =>
+  [...Map.groupBy(offsets.filter(isStuck), ({ reason, state }) => reason ?? state)].map(([reason, stuck]) => {
+    const where = stuck.some(({ topic }) => topic === "") ? "" : ` in ${listPartitions(stuck)}`
+    const isActive = stuck.some(({ state }) => state === "active")
+    return makeFinding(
+      "group-not-movable",
+      aboutGroup(group),
+      `group ${group} cannot be moved to "${flow.target}"${where}: ${reason}`,
+      { remedies: [{ text: isActive ? "Stop its consumers there" : "Fix that, or set its offsets yourself" }] }
+    )
+  })
+
+const findUnread: OffsetRule = ({ flow }, group, offsets) => {
+  const missing = offsets.filter(({ missesRecords }) => missesRecords)
+  if (missing.length === 0) return []
+  const where = listFirst(missing.map((at) => `${partitionNameOf(at)} from offset ${at.position}`))
+  const counts = missing.map(({ missedRecords }) => missedRecords)
+  const records = counts.every((count) => count !== null) ? sum(counts) : null
+  const count = records === null ? "" : `${records} in `
+  return [makeFinding(
+    "unread-records",
+    aboutGroup(group),
+    `group ${group} has unread records that are not on "${flow.target}" (${count}${where}): they precede the flow's start, or the target has deleted them`,
+    { records, remedies: [{ text: `Let the group read them on "${flow.source}" first` }] }
+  )]
+}
+
+const findRereads: OffsetRule = ({ flow }, group, offsets) => {
+  const early = offsets.filter(({ exact, readAgain, targetPosition }) =>
+    targetPosition !== null && (!exact || readAgain > 0)
+  )
+  if (early.length === 0) return []
+  const records = early.every(({ readAgain }) => readAgain > 0) ? sum(early.map(({ readAgain }) => readAgain)) : null
+  const what = records === null ? "may read some records" : `will read ${pluralize(records, "record")}`
+  const why = early.find(({ reason }) => reason !== null)?.reason ?? "the records have another order there"
+  return [makeFinding(
+    "group-rereads",
+    aboutGroup(group),
+    `group ${group} ${what} of ${listPartitions(early)} again on "${flow.target}": ${why}`,
+    { records }
+  )]
+}
+
+const findAhead: OffsetRule = ({ file, flow }, group, offsets) => {
+  const skipping = offsets.filter(({ ahead }) => ahead?.writer === "unknown")
+  if (skipping.length === 0) return []
+  const records = sum(skipping.map(({ ahead }) => ahead?.records ?? 0))
+  const skipped = `${pluralize(records, "record")} of ${listPartitions(skipping)}`
+  const command = makeCommand("offsets translate", file, { flow: flow.name, group, commit: true, rewind: true })
+  return [makeFinding(
+    "group-ahead",
+    aboutGroup(group),
+    `group ${group} has later offsets on "${flow.target}" than on "${flow.source}", and would skip ${skipped}`,
+    { records, remedies: [{ text: `To rewind it while it has no members on "${flow.target}"`, command }] }
+  )]
+}
+
+const findUnsafeMetadata: OffsetRule = ({ flow }, group, offsets) => {
+  const unsafe = offsets.filter(({ hasUnsafeMetadata }) => hasUnsafeMetadata)
+  if (unsafe.length === 0) return []
+  const where = listPartitions(unsafe)
+  return [makeFinding(
+    "commit-metadata",
+    aboutGroup(group),
+    `group ${group} has commit metadata in ${where}, whose offsets differ on "${flow.target}". If the metadata lists offsets, the application may skip records or process them again`,
+    { remedies: [{ text: `Let the application finish all its records on "${flow.source}" first` }] }
+  )]
+}
+
+export const assessOffsets: OffsetRule = (at, group, offsets) =>
+  [findStuck, findUnread, findRereads, findAhead, findUnsafeMetadata].flatMap((rule) => rule(at, group, offsets))
