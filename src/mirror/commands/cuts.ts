@@ -8,6 +8,7 @@ import {
   type ControlRecords,
   CutRecord,
   PassedCutRecord,
+  PassedOverRecord,
   PromotedRecord
 } from "../control/records.ts"
 
@@ -63,3 +64,9 @@ export const listOpenCuts = (records: ControlRecords): ReadonlyArray<Cut> =>
 /** False once the target topic was recreated. */
 export const isCutIn = (cut: Cut, { id, name }: { readonly name: string; readonly id: string }): boolean =>
   cut.target === name && !wasRecreated(cut.targetId, id)
+
+/** By partition: the target offset below which an operator has accepted the target's own records. Empty if none has. */
+export const findPassedOver = (
+  records: ControlRecords,
+  { id, name }: { readonly name: string; readonly id: string }
+): ReadonlyArray<number> => PassedOverRecord.get(records, [name, id]) ?? []

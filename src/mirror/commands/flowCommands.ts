@@ -9,6 +9,7 @@ import {
   PromotedRecord,
   DirectionRecord,
   type RecordKind,
+  SelectionRecord,
   SkipRecord,
   StrandedRecord
 } from "../control/records.ts"
@@ -23,7 +24,7 @@ export interface FlowCommands {
   readonly namedTopics: ReadonlySet<string>
   readonly stateOf: (topic: string) => LifecycleState
   readonly may: (action: TopicAction, topic: string) => boolean
-  /** Changes whenever `reverse` opens or closes a topic. Empty if it never has. */
+  /** Changes whenever `reverse` opens or closes a topic or the selection. Empty if it never has. */
   readonly turns: string
   /** Whether the group consumes the topic on the target, so that group sync leaves those offsets alone. */
   readonly hasMoved: (group: string, topic: string) => boolean
@@ -59,7 +60,8 @@ export const readCommands = (records: ControlRecords): FlowCommands => {
     ...readSkips(records),
     hasMoved: (group, topic) => moved.get(group)?.has(topic) === true,
     defaultState,
-    turns: DirectionRecord.list(records).map(([, { turn }]) => turn).join(),
+    turns: [...DirectionRecord.list(records), ...SelectionRecord.list(records)]
+      .map(([, { isOpen, turn }]) => `${turn} ${isOpen}`).join(),
     namedTopics: new Set(states.keys()),
     stateOf,
     may: (action, topic) => permits(stateOf(topic), action)

@@ -190,7 +190,7 @@ export const StrandedRecord = defineKind("stranded", OnePart, Flag)
 
 /**
  * [topic]: `reverse` has opened or closed this direction, for the `turn`th time in both. The other fields describe the direction
- * that opens (commands/directions.ts).
+ * that opens (commands/directions.ts). With `isDropped`, none opens: a cluster no longer has the topic that was mirrored.
  */
 export const DirectionRecord = defineKind(
   "direction",
@@ -200,7 +200,12 @@ export const DirectionRecord = defineKind(
     isOpen: Schema.Boolean,
     topicId: Text,
     targetId: Text,
-    partitions: Schema.Array(Schema.Struct({ done: Ranges, targetOffset: Schema.Number }))
+    partitions: Schema.Array(Schema.Struct({
+      done: Ranges,
+      targetOffset: Schema.Number,
+      backlog: Schema.optionalKey(Schema.Struct({ from: Schema.Number, to: Schema.Number }))
+    })),
+    isDropped: Schema.optionalKey(Schema.Literal(true))
   }))
 )
 
@@ -228,6 +233,19 @@ export const TombstoneCheckRecord = defineKind(
   OnePart,
   json(Schema.Struct({ turn: Schema.Number, atMs: Schema.Number, ends: Offsets, deletedKeys: Schema.Number }))
 )
+
+/** []: `reverse` has given new topics to this direction, or taken them from it, for the `turn`th time in both. Ordered. */
+export const SelectionRecord = defineKind(
+  "selection",
+  Schema.Tuple([]),
+  json(Schema.Struct({ turn: Schema.Number, isOpen: Schema.Boolean }))
+)
+
+/** []: the topics that the target had at the first promotion of a failover, and that the flow had never written. */
+export const OwnTopicsRecord = defineKind("own-topics", Schema.Tuple([]), json(Schema.Array(Text)))
+
+/** [target topic, its id]: its end offsets at the last `resume --pass-over`. Its own records below them stay on the target. */
+export const PassedOverRecord = defineKind("passed-over", TwoParts, json(Offsets))
 
 /** [version, command id]: a proposed version of the ordered records (orderedRecords.ts). */
 export const VersionRecord = defineKind(

@@ -14,7 +14,7 @@ import { listTopics } from "../../util/plural.ts"
 import { isHeartbeats } from "../topics/naming.ts"
 import { dropsAll, predictTargetTopic } from "../transforms/routed.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
-import { checkHasHadRecords } from "./hasHadRecords.ts"
+import { checkHasHadRecords } from "../../admin/hasHadRecords.ts"
 import { isRetained, readMirroredOffsets } from "./mirroredOffsets.ts"
 
 export const emptyTarget: Guard = {

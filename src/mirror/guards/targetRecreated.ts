@@ -20,7 +20,7 @@ import { hasStoredId, compareTargetIds, type TopicRoute } from "../topics/target
 import { dropsAll, isRerouted, predictTargetTopic, listReroutedTopics } from "../transforms/routed.ts"
 import type { Facts } from "./facts.ts"
 import type { Finding, Guard } from "./guard.ts"
-import { checkHasHadRecords } from "./hasHadRecords.ts"
+import { checkHasHadRecords } from "../../admin/hasHadRecords.ts"
 import { isRetained, type MirroredOffsets, readMirroredOffsets } from "./mirroredOffsets.ts"
 import { findTopics } from "../../admin/findTopics.ts"
 

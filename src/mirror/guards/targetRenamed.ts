@@ -25,7 +25,7 @@ import { listStoredRoutes } from "../topics/targetIds.ts"
 import { predictTargetTopic } from "../transforms/routed.ts"
 import type { Facts, FlowEnds } from "./facts.ts"
 import type { Finding, Guard, GuardResult } from "./guard.ts"
-import { checkHasHadRecords, type HasHadRecords } from "./hasHadRecords.ts"
+import { checkHasHadRecords, type HasHadRecords } from "../../admin/hasHadRecords.ts"
 import { type MirroredOffsets, readMirroredOffsets } from "./mirroredOffsets.ts"
 import { appendPeriod, findFormerTargets, lastPeriod, type NameHistory, truncateHistory } from "./targetNameHistory.ts"
 

@@ -7,7 +7,7 @@ import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import { slotKeyOf } from "../../txn/ledger/positions.ts"
 import type { LedgerState } from "../../txn/ledger/ledgerState.ts"
 import type { Cluster } from "../../wire/cluster.ts"
-import { flowOfControlTopic, openReadOnlyControlLog } from "../control/controlLog.ts"
+import { type FlowRecords, readAllControlLogs } from "../control/allControlLogs.ts"
 import { findTopic } from "../../admin/internalTopic.ts"
 import { type MirroredTopic, listSourcePartitions } from "../topics/selectTopics.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
@@ -28,38 +28,17 @@ export interface OtherFlow {
   readonly cutTopics: ReadonlySet<string>
 }
 
-const CONCURRENCY = 8
-
-/** The timeout for reading one flow's control topic. */
-const READ_TIMEOUT_MS = 5_000
-
-const readFlow = Effect.fnUntraced(function*(cluster: Cluster, name: string) {
-  const log = yield* openReadOnlyControlLog(cluster, name)
-  const controlRecords = yield* log.read
-  return {
-    name,
-    isRead: log.problem() === null,
-    groups: listLedgerGroups(controlRecords),
-    routes: listStoredRoutes(controlRecords, ["target", "routed"]),
-    cutTopics: new Set(listCuts(controlRecords).map(({ target }) => target))
-  }
-}, Effect.scoped)
-
-/**
- * Lists the flows that have a control topic on the cluster. If a topic is unreadable, as a retired flow's may be, `isRead` is
- * false.
- */
-export const listFlowsWritingTo = Effect.fnUntraced(function*(cluster: Cluster) {
-  const names = (yield* cluster.retrying(cluster.allTopics)).flatMap(({ name }) => flowOfControlTopic(name) ?? [])
-  return yield* Effect.forEach(
-    names,
-    (name): Effect.Effect<OtherFlow> =>
-      Effect.timeout(readFlow(cluster, name), READ_TIMEOUT_MS).pipe(
-        Effect.orElseSucceed(() => ({ name, isRead: false, groups: [], routes: [], cutTopics: new Set<string>() }))
-      ),
-    { concurrency: CONCURRENCY }
-  )
+const toOtherFlow = ({ isRead, name, records }: FlowRecords): OtherFlow => ({
+  name,
+  isRead,
+  groups: listLedgerGroups(records),
+  routes: listStoredRoutes(records, ["target", "routed"]),
+  cutTopics: new Set(listCuts(records).map(({ target }) => target))
 })
+
+/** Lists the flows that have a control topic on the cluster. */
+export const listFlowsWritingTo = (cluster: Cluster) =>
+  Effect.map(readAllControlLogs(cluster), (flows) => flows.map(toOtherFlow))
 
 /** The offset after the last mirrored record of a partition. 0 if the ledger has none. */
 export const mirroredEndOffset = (state: LedgerState, sourceId: string, at: SourcePartition): number =>

@@ -4,7 +4,7 @@
  * A target topic is resolved only by the source topic's id. Records of a topic that is paused, or that no refresh has
  * seen yet, have no target topic and wait.
  */
-import { Effect } from "effect"
+import { Clock, Effect } from "effect"
 import type { CreationHooks } from "../../admin/createTopics.ts"
 import { findTopics } from "../../admin/findTopics.ts"
 import { LogOnChange } from "../../util/logOnChange.ts"
@@ -24,6 +24,10 @@ import { makeTargetTopics, type TargetTopics } from "./targetTopics.ts"
 import type { Log } from "../../util/log.ts"
 import type { FlowState } from "../status/flowState.ts"
 import { TopicIndex } from "./topicIndex.ts"
+import { isAdopted } from "../commands/directions.ts"
+import { describeFinding } from "../findings/finding.ts"
+import { isApplicationTopic } from "./adoption.ts"
+import { describeWithheld } from "./withheldTopics.ts"
 
 export interface FlowTopicsOptions extends ConnectedFlow {
   /** Runs in each refresh, after the target topics are created and before the flow subscribes to new ones. */
@@ -50,6 +54,8 @@ const MAX_STATUS_TOPICS = 3
 const MAX_LOGGED_TOPICS = 5
 /** The /status task that reports what start-up is waiting for. */
 const START_TASK = "start"
+/** The /status task that names the topics which a reversed flow has adopted, and those which it has not. */
+const ADOPTION_TASK = "new topics"
 
 export class FlowTopics {
   readonly #options: FlowTopicsOptions
@@ -201,6 +207,7 @@ export class FlowTopics {
 
       const before = this.#mirrored.bySource
       this.#reportChanges(found, before)
+      this.#reportAdoption(found, yield* Clock.currentTimeMillis)
       this.#found = found
       this.#mirrored = new TopicIndex(topics)
       state.updateTopicIds(topics)
@@ -210,6 +217,26 @@ export class FlowTopics {
       }
       return hasOtherNames
     })
+  }
+
+  #reportAdoption({ topics, withheld }: RefreshResult, atMs: number): void {
+    const { config, controlLog, flow, state } = this.#options
+    const adopted = topics.map(({ source }) => source)
+      .filter((topic) => isAdopted(controlLog.cached(), topic) && isApplicationTopic(flow, topic))
+    const findings = withheld.map((one) => describeWithheld(config.path, flow, one))
+    for (const one of findings) {
+      this.#problemLog.report(one.subject.name, one.severity === "note" ? "info" : "warn", describeFinding(one))
+    }
+    const { note: notes = [], risk: risks = [] } = Object.groupBy(findings, ({ severity }) => severity)
+    const reasons = [
+      ...risks.map(describeFinding),
+      ...adopted.length === 0
+        ? []
+        : [`new on "${flow.source}", and mirrored to "${flow.target}": ${adopted.join(", ")}`],
+      ...notes.map(describeFinding)
+    ]
+    if (reasons.length === 0) state.tasks.delete(ADOPTION_TASK)
+    else state.task(ADOPTION_TASK, { state: risks.length > 0 ? "problem" : "ok", reasons, atMs })
   }
 
   #reportAdded(added: ReadonlyArray<MirroredTopic>): void {

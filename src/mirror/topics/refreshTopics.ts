@@ -29,7 +29,9 @@ import { type Identities, readIdentities, type TargetResolution, resolveTargetTo
 import { mergeConfigs, type ConfigRules, configsAtCreation } from "./configs.ts"
 import { type CreationHooks, ensureTopics } from "../../admin/createTopics.ts"
 import { type MirroredTopic, selectTopics, type TopicProblem } from "./selectTopics.ts"
-import { makeDirectionFilter } from "../commands/directions.ts"
+import { hasSelectionMoved, makeDirectionFilter } from "../commands/directions.ts"
+import { readAdoption } from "./adoption.ts"
+import type { WithheldTopic } from "./withheldTopics.ts"
 
 type Lookup = Pick<ConnectedFlow, "flow" | "clusters" | "naming" | "controlLog">
 
@@ -49,6 +51,8 @@ export interface RefreshResult {
   readonly problems: ReadonlyArray<TopicProblem>
   /** Topics that match but are skipped to prevent a loop. */
   readonly leftOut: ReadonlyArray<TopicProblem>
+  /** Topics that match, but that neither this direction nor the opposite one mirrors. */
+  readonly withheld: ReadonlyArray<WithheldTopic>
   /** Recreated topics that wait for the operator (on.topic.recreated: pause). */
   readonly paused: ReadonlyArray<TopicProblem>
   /** Topics that were recreated since the last refresh, each with a message for the log. */
@@ -115,11 +119,12 @@ const awaitsLeader = (options: RefreshTopicsOptions, { resolution }: ResolvedTop
 
 /** Control records with the start offsets of newly seen topics. A recreated topic starts at its first record. */
 const makeStartRecords = Effect.fnUntraced(function*(
-  { clusters: { source }, flow, isFirst }: RefreshTopicsOptions,
+  { clusters: { source }, controlLog, flow, isFirst }: RefreshTopicsOptions,
   found: ReadonlyArray<ResolvedTopic>
 ) {
-  // auto.offset.reset does not apply to a topic that appears after start-up.
-  const startOf = (topic: string) => findTopicStart(flow, topic) ?? (isFirst ? flow.autoOffsetReset : "earliest")
+  // auto.offset.reset does not apply to a topic that appears after start-up, or after a reversal.
+  const isInitial = isFirst && !hasSelectionMoved(controlLog.cached())
+  const startOf = (topic: string) => findTopicStart(flow, topic) ?? (isInitial ? flow.autoOffsetReset : "earliest")
   // The start offsets of a share group with members can no longer be set.
   const mustSkip = !isFirst && flow.groupProtocol.value === "share"
   const of = (kind: TargetResolution["kind"]) =>
@@ -147,15 +152,26 @@ export const resolveTopics = Effect.fnUntraced(function*(options: Lookup) {
   const [records, identities] = yield* loadIdentities(options, all)
   const selected = yield* selectTopics(target, all, naming, (topic) => RemoteTopicRecord.get(records, [topic]) === true)
   const isOpen = makeDirectionFilter(flow, records)
-  const found = yield* resolveTargets(options, selected.topics.filter((topic) => isOpen(topic.source)), identities)
+  const outside = selected.topics.filter((topic) => !isOpen(topic.source))
+  const { adopted, withheld } = yield* readAdoption(flow, options.clusters, records, outside)
+  const own = selected.topics.filter((topic) => isOpen(topic.source) || adopted.includes(topic.source))
+  const found = yield* resolveTargets(options, own, identities)
   const onSource = new Set(all.map(({ name }) => name))
-  return { all, onSource, matching: selected.topics.length, selected, found, topics: found.flatMap(withTarget) }
+  return {
+    all,
+    onSource,
+    matching: selected.topics.length,
+    selected,
+    found,
+    withheld,
+    topics: found.flatMap(withTarget)
+  }
 })
 
 export const refreshTopics = Effect.fn("topicPass")(function*(
   options: RefreshTopicsOptions
 ): Effect.fn.Return<RefreshResult, WireError> {
-  const { found, onSource, selected } = yield* resolveTopics(options)
+  const { found, onSource, selected, withheld } = yield* resolveTopics(options)
   // Decided once: this process may become the leader during the refresh.
   const waiting = found.filter((one) => awaitsLeader(options, one))
   const ready = found.filter((one) => !waiting.includes(one))
@@ -198,6 +214,7 @@ export const refreshTopics = Effect.fn("topicPass")(function*(
       }))
     ],
     leftOut: selected.leftOut,
+    withheld,
     paused: found.flatMap(({ resolution, topic }) =>
       resolution.kind === "paused" ? [{ topic: topic.source, reason: resolution.reason }] : []
     ),

@@ -8,6 +8,7 @@ import { openSender, type SendResult } from "../../mirror/commands/sender.ts"
 import { connectFlow, connectTarget } from "../../mirror/connect.ts"
 import { findVersion } from "../../mirror/control/orderedRecords.ts"
 import { type ControlRecords, SourceTopicRecord } from "../../mirror/control/records.ts"
+import { makeFileFilter } from "../../mirror/topics/naming.ts"
 import { readTopicMapping } from "../../mirror/topics/readMapping.ts"
 import { listTopics } from "../../util/plural.ts"
 import { planResumeCuts, type ResumeCuts } from "./resumeCuts.ts"
@@ -78,7 +79,9 @@ const describeEffects = (
       : `no longer promoted, and mirrored again: ${listTopics(promoted)}. Stop the producers on "${target}"`
   ],
   ...passOver
-    ? [`group sync may now move groups past the records that were produced on "${target}"`]
+    ? [
+      `group sync may now move groups past the records that were produced on "${target}". They stay there, and reverse does not copy them`
+    ]
     : withOwnRecords.length === 0
     ? []
     : [
@@ -93,7 +96,8 @@ const describeEffects = (
 const openFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
   const clusters = yield* connectTarget(config, flow)
   const sender = yield* openSender(clusters, flow.name)
-  return { flow, sender, target: clusters.target, known: new Set(listKnownTopics(sender.records)) }
+  const known = new Set([...listKnownTopics(sender.records)].filter(makeFileFilter(config, flow)))
+  return { flow, sender, target: clusters.target, known }
 })
 
 /** `own`: the flow's topics that the command names. Null: the whole flow. */
@@ -103,7 +107,8 @@ const planPause = Effect.fnUntraced(function*(
   own: ReadonlyArray<string> | null,
   { command, passOver }: Command
 ) {
-  const isSelected = (topic: string): boolean => own?.includes(topic) ?? true
+  const isInFile = makeFileFilter(config, flow)
+  const isSelected = (topic: string): boolean => own?.includes(topic) ?? isInFile(topic)
   const planCuts = (records: ControlRecords) =>
     command === "pause" ? Effect.succeed(NO_CUTS) : planResumeCuts(target, flow, records, { isSelected, passOver })
   yield* sender.assertSupported
@@ -118,14 +123,15 @@ const planPause = Effect.fnUntraced(function*(
       if (version !== checkedAt + 1) cuts = yield* planCuts(records)
       promoted = listInState(records, ["promoted"]).filter(isSelected)
       yield* sender.write(cuts.before)
-      return planStates(records, { command, topics: own ?? [], isWholeFlow: own === null }, version)
+      const unselected = own === null ? [...listKnownTopics(records)].filter((topic) => !isInFile(topic)) : []
+      return planStates(records, { command, topics: own ?? [], isWholeFlow: own === null, unselected }, version)
     }))
     return {
       flow: flow.name,
       topics: own,
       ...yield* sender.send([...changes, ...cuts.after]),
-      pausedTopics: listInState(sender.records, ["paused", "promoted"]),
-      promotedTopics: listInState(sender.records, ["promoted"]),
+      pausedTopics: listInState(sender.records, ["paused", "promoted"]).filter(isInFile),
+      promotedTopics: listInState(sender.records, ["promoted"]).filter(isInFile),
       notes: describeEffects(config, flow, { command, passOver }, promoted, cuts)
     }
   })

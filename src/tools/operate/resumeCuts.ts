@@ -1,5 +1,7 @@
 /** The cuts that `resume` stores or lets group sync pass, before the flow writes after the target's own records. */
 import { Effect } from "effect"
+import { findTopics } from "../../admin/findTopics.ts"
+import { endOffsets, toPartitionCounts, toTopicLogs } from "../../admin/listOffsets.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import {
   type Cut,
@@ -15,10 +17,11 @@ import {
   type ControlRecord,
   type ControlRecords,
   PassedCutRecord,
+  PassedOverRecord,
   PromotedRecord
 } from "../../mirror/control/records.ts"
 import type { Cluster } from "../../wire/cluster.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import { partitionName, partitionNames } from "../../wire/partitionName.ts"
 import { findEarlierPauses, listStoredTopics, readMirroredTopics } from "./mirroredTopics.ts"
 import { listTopics } from "../../util/plural.ts"
 import { refuse } from "./selection.ts"
@@ -38,6 +41,15 @@ export interface ResumeCuts {
   readonly withOwnRecords: ReadonlyArray<string>
 }
 
+/** Stores where the target topics end, so that a later `reverse` leaves the records before that on the target. */
+const planPassedOver = Effect.fnUntraced(function*(target: Cluster, names: ReadonlyArray<string>) {
+  const topics = yield* findTopics(target, names)
+  const ends = yield* endOffsets(target, toTopicLogs(toPartitionCounts(topics)), false)
+  return [...topics.values()].map(({ id, name, partitions }) =>
+    PassedOverRecord.make([name, id], partitionNames(name, partitions.length).map((at) => ends.get(at) ?? 0))
+  )
+})
+
 export const planResumeCuts = Effect.fnUntraced(function*(
   target: Cluster,
   flow: ResolvedFlow,
@@ -50,7 +62,8 @@ export const planResumeCuts = Effect.fnUntraced(function*(
   const before: Array<ControlRecord> = []
   const after: Array<ControlRecord> = !passOver ? [] : [
     ...listOpenCuts(records).filter(({ topic }) => isSelected(topic)).map((cut) => makePassedRecord(cut, "allowed")),
-    ...selected.map(({ source }) => PassedCutRecord.make(otherFlowCutKey(source), "allowed"))
+    ...selected.map(({ source }) => PassedCutRecord.make(otherFlowCutKey(source), "allowed")),
+    ...yield* planPassedOver(target, selected.flatMap((topic) => topic.target ?? []))
   ]
   const withOwnRecords = new Set<string>()
   if (stopped.length > 0) {

@@ -3,7 +3,7 @@ import { Effect, Result, type Scope } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { CommandError, type CommandSender, openSender } from "../../mirror/commands/sender.ts"
 import { findFlow, listDirections } from "../../config/reverseFlow.ts"
-import { listClosedTopics, makeDirectionFilter } from "../../mirror/commands/directions.ts"
+import { hasSelection, listClosedTopics, makeDirectionFilter } from "../../mirror/commands/directions.ts"
 import { connectTarget, type FlowClusters, connectFlow } from "../../mirror/connect.ts"
 import { openReadOnlyControlLog } from "../../mirror/control/controlLog.ts"
 import { SourceTopicRecord } from "../../mirror/control/records.ts"
@@ -38,10 +38,12 @@ export const findDirections = (
   const [, reverse] = listDirections(flow)
   if (reverse === undefined) return Effect.succeed([flow])
   const fromTarget = Effect.map(readControlRecords(config, flow), (records) => {
-    const closed = new Set(listClosedTopics(records))
-    if (!(topics ?? [...closed]).some((topic) => closed.has(topic))) return [flow]
-    const names = topics ?? SourceTopicRecord.list(records).map(([[name]]) => name)
-    return names.every((name) => closed.has(name)) ? [reverse] : [flow, reverse]
+    const isForward = makeDirectionFilter(flow, records)
+    const closed = listClosedTopics(records)
+    const isReversed = (topic: string) => hasSelection(flow, records) ? closed.includes(topic) : !isForward(topic)
+    const names = topics ?? [...closed, ...SourceTopicRecord.list(records).map(([[name]]) => name)]
+    if (!names.some(isReversed)) return [flow]
+    return names.every(isReversed) ? [reverse] : [flow, reverse]
   })
   if (topics === undefined) return fromTarget
   // The flow's target is the source of its reversed topics, and may be down or silent. Only their own target is needed.

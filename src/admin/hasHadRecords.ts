@@ -1,10 +1,10 @@
 /** Determines whether topics have ever held a record. */
 import { Effect } from "effect"
-import { findTopics } from "../../admin/findTopics.ts"
-import { toPartitionCounts, toTopicLogs, reachableEnds } from "../../admin/listOffsets.ts"
-import type { Cluster } from "../../wire/cluster.ts"
-import { isDenied, orIfDenied } from "../../wire/denied.ts"
-import { partitionNames } from "../../wire/partitionName.ts"
+import { findTopics } from "./findTopics.ts"
+import { toPartitionCounts, toTopicLogs, reachableEnds } from "./listOffsets.ts"
+import type { Cluster } from "../wire/cluster.ts"
+import { isDenied, orIfDenied } from "../wire/denied.ts"
+import { partitionNames } from "../wire/partitionName.ts"
 
 /** "maybe" includes a topic that is deleted or that the principal may not describe. `unknown` holds a temporary error. */
 export type HasHadRecords = "never" | "maybe" | { readonly unknown: string }

@@ -1,0 +1,166 @@
+/**
+ * Decides which new topics of the primary a direction mirrors, once a flow has been reversed. Both clusters then have topics
+ * that the file selects, so a name no longer shows where a topic belongs.
+ */
+import { Effect } from "effect"
+import { findTopics } from "../../admin/findTopics.ts"
+import { oppositeOf } from "../../config/reverseFlow.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
+import type { WireError } from "../../wire/errors.ts"
+import { isTopicId } from "../../wire/topicId.ts"
+import { hasSelection, hasSelectionMoved, makeDirectionFilter } from "../commands/directions.ts"
+import type { FlowClusters } from "../connect.ts"
+import { controlTopicName, openReadOnlyControlLog } from "../control/controlLog.ts"
+import {
+  type ControlRecords,
+  DirectionRecord,
+  OwnTopicsRecord,
+  PromotedRecord,
+  SourceTopicRecord
+} from "../control/records.ts"
+import { checkHasHadRecords, type HasHadRecords } from "../../admin/hasHadRecords.ts"
+import { type FlowRecords, readAllControlLogs } from "../control/allControlLogs.ts"
+import { isHeartbeats } from "./naming.ts"
+import type { MirroredTopic } from "./selectTopics.ts"
+import { listStoredRoutes } from "./targetIds.ts"
+import type { WithheldReason, WithheldTopic } from "./withheldTopics.ts"
+
+/** A flow stores a target topic's id just after it has created the topic. */
+const OTHER_FLOW_DELAY = "3 seconds"
+
+type BothClusters = Pick<FlowClusters, "source" | "target">
+
+export interface StandbyTopic {
+  readonly id: string
+  readonly hasHadRecords: HasHadRecords
+}
+
+export interface AdoptionFacts {
+  readonly flow: Pick<ResolvedFlow, "reverses">
+  readonly records: ControlRecords
+  readonly oppositeRecords: ControlRecords
+  /** The standby's topics that have the name of a candidate. */
+  readonly onStandby: ReadonlyMap<string, StandbyTopic>
+  /** The other flows that write to either cluster. */
+  readonly otherFlows: ReadonlyArray<FlowRecords>
+}
+
+/** By topic id: the flow that writes the topic. */
+export const indexWriters = (flows: AdoptionFacts["otherFlows"]): ReadonlyMap<string, string> =>
+  new Map(
+    flows.flatMap(({ name, records }) =>
+      listStoredRoutes(records, ["target", "routed"]).map(({ targetId }) => [targetId, name] as const)
+    )
+  )
+
+/** Returns a function that tells why a topic of the primary is not adopted, or null if it is. Pure. */
+export const makeAdoptionRule = ({ flow, onStandby, oppositeRecords, otherFlows, records }: AdoptionFacts) => {
+  const writers = indexWriters(otherFlows)
+  const unread = otherFlows.find(({ isRead }) => !isRead)
+  const ownNames = flow.reverses === undefined ? [] : OwnTopicsRecord.get(oppositeRecords, [])
+  const own = ownNames === undefined ? null : new Set(ownNames)
+  /** By the id of a topic on the primary: the topic on the standby that it was mirrored to or from. */
+  const partners = new Map([
+    ...listStoredRoutes(records).map(({ sourceId, targetId }) => [sourceId, targetId] as const),
+    ...listStoredRoutes(oppositeRecords).map(({ sourceId, targetId }) => [targetId, sourceId] as const)
+  ])
+  return ({ source, sourceId, target }: MirroredTopic): WithheldReason | null => {
+    const { hasHadRecords = "never", id: standbyId = "" } = onStandby.get(target) ?? {}
+    const writer = writers.get(sourceId) ?? writers.get(standbyId)
+    const partner = partners.get(sourceId)
+    if (writer !== undefined) return { kind: "other flow", flow: writer }
+    if (hasHadRecords === "maybe") return { kind: "both sides" }
+    if (hasHadRecords !== "never") return { kind: "unknown", why: hasHadRecords.unknown }
+    if (partner !== undefined && partner !== standbyId) return { kind: "partner deleted" }
+    if (partner === undefined && own?.has(source) !== false) return { kind: "own", isCertain: own !== null }
+    if (!isTopicId(sourceId)) return { kind: "unknown", why: "the cluster has no topic ids" }
+    if (unread === undefined) return null
+    return {
+      kind: "unknown",
+      why: `${controlTopicName(unread.name)} cannot be read, and that flow may write the topic`
+    }
+  }
+}
+
+export const readOtherFlows = Effect.fnUntraced(function*(flow: ResolvedFlow, { source, target }: BothClusters) {
+  const own = [flow.name, oppositeOf(flow).name]
+  return [...yield* readAllControlLogs(source, own), ...yield* readAllControlLogs(target, own)]
+})
+
+export const readStandbyTopics = Effect.fnUntraced(function*({ target }: BothClusters, names: ReadonlyArray<string>) {
+  const found = yield* findTopics(target, names)
+  const check = yield* checkHasHadRecords(target, [...found.keys()])
+  return new Map<string, StandbyTopic>(found.values().map(({ id, name }) => [name, { id, hasHadRecords: check(name) }]))
+})
+
+/** Each direction has its own heartbeats and dead letters, which no application needs on the other cluster. */
+export const isApplicationTopic = (flow: ResolvedFlow, topic: string): boolean =>
+  !isHeartbeats(topic, flow.replicationPolicySeparator) && topic !== flow.deadLetter?.topic
+
+const readOppositeRecords = Effect.fnUntraced(function*(flow: ResolvedFlow, { source }: BothClusters) {
+  const log = yield* openReadOnlyControlLog(source, oppositeOf(flow).name)
+  return { oppositeRecords: yield* log.read, problem: log.problem() }
+}, Effect.scoped)
+
+/** Returns a test for the topics that the opposite direction has, or that an unfinished `reverse` is handing over. */
+const makeOppositeFilter = (flow: ResolvedFlow, oppositeRecords: ControlRecords) => {
+  const isOpen = makeDirectionFilter(oppositeOf(flow), oppositeRecords)
+  const stored = new Set(SourceTopicRecord.list(oppositeRecords).map(([[topic]]) => topic))
+  return (topic: string): boolean => {
+    const direction = DirectionRecord.get(oppositeRecords, [topic])
+    return direction === undefined ? stored.has(topic) && isOpen(topic) : direction.isDropped !== true
+  }
+}
+
+export interface Adoption {
+  readonly adopted: ReadonlyArray<string>
+  readonly withheld: ReadonlyArray<WithheldTopic>
+}
+
+const NO_ADOPTION: Adoption = { adopted: [], withheld: [] }
+
+const readAdoptionRule = Effect.fnUntraced(function*(
+  flow: ResolvedFlow,
+  clusters: BothClusters,
+  known: Pick<AdoptionFacts, "oppositeRecords" | "records">,
+  topics: ReadonlyArray<MirroredTopic>
+) {
+  const facts = { ...known, flow, onStandby: yield* readStandbyTopics(clusters, topics.map(({ target }) => target)) }
+  const otherFlows = topics.length === 0 ? [] : yield* readOtherFlows(flow, clusters)
+  const rule = makeAdoptionRule({ ...facts, otherFlows })
+  const adoptsAny = hasSelection(flow, known.records) && topics.some((topic) => rule(topic) === null)
+  if (otherFlows.length === 0 || !adoptsAny) return rule
+  yield* Effect.sleep(OTHER_FLOW_DELAY)
+  return makeAdoptionRule({ ...facts, otherFlows: yield* readOtherFlows(flow, clusters) })
+})
+
+/** `outside`: the source's topics that the file selects, and that are not in this direction. Changes nothing. */
+export const readAdoption = Effect.fnUntraced(function*(
+  flow: ResolvedFlow,
+  clusters: BothClusters,
+  records: ControlRecords,
+  outside: ReadonlyArray<MirroredTopic>
+): Effect.fn.Return<Adoption, WireError> {
+  const isSourcePrimary = hasSelectionMoved(records) ? hasSelection(flow, records) : flow.reverses !== undefined
+  const candidates = outside.filter(({ source }) =>
+    isApplicationTopic(flow, source) && DirectionRecord.get(records, [source]) === undefined
+  )
+  if (!isSourcePrimary || flow.opensTopics !== undefined || candidates.length === 0) return NO_ADOPTION
+  const { oppositeRecords, problem } = yield* readOppositeRecords(flow, clusters)
+  const isOpposite = makeOppositeFilter(flow, oppositeRecords)
+  const free = candidates.filter(({ source }) => !isOpposite(source))
+  const rule = yield* readAdoptionRule(flow, clusters, { records, oppositeRecords }, free)
+  const explain = (topic: MirroredTopic): WithheldReason | null => {
+    if (problem !== null) return { kind: "unknown", why: problem }
+    if (isOpposite(topic.source)) return { kind: "not reversed" }
+    // `records` may be a live cache, in which `reverse` has closed the selection during the reads above.
+    return rule(topic) ?? (hasSelection(flow, records) ? null : { kind: "not reversed" })
+  }
+  const judged = candidates
+    .filter(({ source }) => !isOpposite(source) || PromotedRecord.get(oppositeRecords, [source]) !== undefined)
+    .map((topic) => ({ topic: topic.source, reason: explain(topic) }))
+  return {
+    adopted: judged.flatMap(({ reason, topic }) => reason === null ? [topic] : []),
+    withheld: judged.flatMap(({ reason, topic }) => reason === null ? [] : [{ topic, reason }])
+  }
+})
