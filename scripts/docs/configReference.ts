@@ -105,6 +105,8 @@ flows:
 |---|---|
 | \`\${env:NAME}\` | an environment variable |
 | \`\${file:PATH:KEY}\` | a value from a Java properties file; a relative path starts from the configuration file's directory |
+| \`\${java:PATH:KEY}\` | the same, as a Java client uses it: without surrounding spaces, and with the references in it replaced |
+| \`\${librdkafka:PATH:KEY}\` | a value from a librdkafka or kcat file, in which a backslash is an ordinary character |
 | \`$\${\` | a literal \`\${\` |
 
 A reference may appear anywhere in a value. An unresolved reference is an error, and substituted text is not scanned

@@ -17,19 +17,14 @@ import { importMm2, listWarnings } from "./mm2/import.ts"
 import { readMm2 } from "./mm2/parse.ts"
 import { readProperties } from "./properties.ts"
 import { readText } from "./readText.ts"
-import { type Environment, type LoadedFile, referencedFiles, replaceReferences } from "./references.ts"
+import { type Environment, type LoadedFile, listJavaValues, referencedFiles, replaceReferences } from "./references.ts"
 import { parseRegistryConnection, REGISTRY_SETTINGS } from "./registrySettings.ts"
 import { isTreeMap, readTree, type SourceTree, type Tree } from "./tree.ts"
 import type { ClientSettingValues, ResolvedCluster, ResolvedConfig } from "./types.ts"
 
 const loadProperties = (path: string, folder: string): Effect.Effect<LoadedFile> =>
   readText(resolve(folder, path)).pipe(
-    Effect.map((text): LoadedFile => {
-      const file = readProperties(text)
-      return file.malformed.length === 0
-        ? { ok: true, file }
-        : { ok: false, why: `line ${file.malformed[0]} has a malformed \\u escape` }
-    }),
+    Effect.map((text): LoadedFile => ({ ok: true, file: readProperties(text), text })),
     Effect.catch((why) => Effect.succeed<LoadedFile>({ ok: false, why }))
   )
 
@@ -127,6 +122,9 @@ export const parseConfig = Effect.fn("parseConfig")(
     const folder = dirname(resolve(path))
     const files = new Map<string, LoadedFile>()
     for (const file of referencedFiles(root)) files.set(file, yield* loadProperties(file, folder))
+    for (const file of referencedFiles(listJavaValues(root, files))) {
+      files.set(file, yield* loadProperties(file, folder))
+    }
     const replaced = replaceReferences(root, { env, files })
     const resolution = resolveFile({ path, folder, source: tree, root: replaced.tree })
     const wire = (yield* Effect.all(clusterClients(resolution.clusters).map(validateClient))).flat()

@@ -90,6 +90,16 @@ export const readProperties = (text: string): PropertiesFile => {
   return { entries, lines, malformed }
 }
 
+/** Reads `key=value` lines as librdkafka's tools do: a backslash is an ordinary character. */
+export const readLibrdkafkaFile = (text: string): ReadonlyMap<string, string> =>
+  new Map(
+    text.split(/\r\n|\n|\r/).flatMap((line) => {
+      const at = line.indexOf("=")
+      const key = line.slice(0, Math.max(at, 0)).trim()
+      return key === "" || key.startsWith("#") ? [] : [[key, line.slice(at + 1).trim()] as const]
+    })
+  )
+
 /**
  * Distinguishes a properties file from YAML: by its extension, or else by whether the first non-comment line is `key =
  * value`.

@@ -4,21 +4,25 @@
  * - The first colon ends the provider and the second ends the path, so a key may contain colons but a path may not.
  * - A relative path starts from the directory of the configuration file.
  * - Substituted text is not scanned again.
+ * - `java` and `librdkafka` are like `file`, but give the value that such a client would use. Java trims it and replaces
+ *   the references in it. librdkafka's files have no escapes.
  * - `$${` is a literal `${`. `${name}` without a colon is left alone, because RegexRouter uses it.
  * - Unlike in Kafka, an unresolved reference is an error and never becomes literal text.
  */
 import { isSecretSetting } from "../wire/settings.ts"
 import type { Problem } from "./problems.ts"
 import { problem } from "./problems.ts"
-import type { PropertiesFile } from "./properties.ts"
+import { type PropertiesFile, readLibrdkafkaFile } from "./properties.ts"
 import { type Path, renderPath, type Tree } from "./tree.ts"
 
 /** Also matches an unclosed reference, to the end of the text: searching on inside it would take quadratic time. */
 const REFERENCE = /\$?\$\{([^}:]{0,100}):(?:([^}:]*):)?([^}]*)\}?/g
 
+const FILE_PROVIDERS: ReadonlySet<string | undefined> = new Set(["file", "java", "librdkafka"])
+
 export type Environment = Readonly<Record<string, string | undefined>>
 /** A parsed properties file, or the reason why it cannot be read. */
-export type LoadedFile = { readonly ok: true; readonly file: PropertiesFile } | {
+export type LoadedFile = { readonly ok: true; readonly file: PropertiesFile; readonly text: string } | {
   readonly ok: false
   readonly why: string
 }
@@ -41,11 +45,18 @@ export const referencedFiles = (tree: Tree): ReadonlySet<string> => {
   for (const text of strings(tree)) {
     for (const [all, provider, path] of text.matchAll(REFERENCE)) {
       if (!all.endsWith("}")) continue
-      if (provider === "file" && path !== undefined && path !== "" && !all.startsWith("$$")) paths.add(path)
+      if (FILE_PROVIDERS.has(provider) && path !== undefined && path !== "" && !all.startsWith("$$")) paths.add(path)
     }
   }
   return paths
 }
+
+/** The values of a tree's `java` references, which may refer to further files. */
+export const listJavaValues = (tree: Tree, files: ReferenceSources["files"]): ReadonlyArray<string> =>
+  strings(tree).flatMap((text) => [...text.matchAll(REFERENCE)]).flatMap(([, provider, path = "", key = ""]) => {
+    const loaded = files.get(path)
+    return provider === "java" && loaded?.ok ? loaded.file.entries.get(key) ?? [] : []
+  })
 
 /** The referenced text, or why there is none. */
 const find = (
@@ -60,22 +71,36 @@ const find = (
     return (Object.hasOwn(env, key) ? env[key] : undefined) ??
       { what: `needs the environment variable ${key}, which is not set` }
   }
-  if (provider !== "file") {
+  if (!FILE_PROVIDERS.has(provider)) {
     const allowed = "${env:NAME}, ${file:PATH:KEY}, or $${ for a plain ${"
     return { what: `refers to a provider named ${JSON.stringify(provider)}`, allowed }
   }
   if (!path || key === "") return { what: incomplete, allowed: "${file:PATH:KEY}" }
   const loaded = files.get(path)
   if (!loaded?.ok) return { what: `needs the file ${path}, which cannot be read${loaded ? ` (${loaded.why})` : ""}` }
-  return loaded.file.entries.get(key) ?? { what: `needs the key ${key} of ${path}, which has no such key` }
+  const { file } = loaded
+  if (provider !== "librdkafka" && file.malformed.length > 0) {
+    const why = `line ${file.malformed[0]} has a malformed \\u escape`
+    return { what: `needs the file ${path}, which cannot be read (${why})` }
+  }
+  const entries = provider === "librdkafka" ? readLibrdkafkaFile(loaded.text) : file.entries
+  return entries.get(key) ?? { what: `needs the key ${key} of ${path}, which has no such key` }
 }
 
-const replaceText = (text: string, at: Path, sources: ReferenceSources, problems: Array<Problem>): string =>
+const replaceText = (
+  text: string,
+  at: Path,
+  sources: ReferenceSources,
+  problems: Array<Problem>,
+  isNested = false
+): string =>
   text.replace(REFERENCE, (all: string, provider: string, path: string | undefined, key: string) => {
     if (!all.endsWith("}")) return all
     if (all.startsWith("$$")) return all.slice(1)
     const found = find(provider, path, key, sources)
-    if (typeof found === "string") return found
+    if (typeof found === "string") {
+      return provider === "java" && !isNested ? replaceText(found, at, sources, problems, true).trim() : found
+    }
     // In a password, what looks like a reference may be part of the password.
     const isLiteral = found.allowed !== undefined && isSecretSetting(String(at.at(-1)))
     const what = isLiteral ? "has a ${...} that is not a valid reference" : found.what

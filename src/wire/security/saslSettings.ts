@@ -21,6 +21,9 @@ const MODULES: Readonly<Record<Mechanism, string>> = {
   "AWS_MSK_IAM": "IAMLoginModule"
 }
 
+/** Both only carry a user name and a password, so working Java files mix them up. */
+const PASSWORD_MODULES = new Set(["PlainLoginModule", "ScramLoginModule"])
+
 const mentionsKerberos = (settings: ClientSettings): boolean =>
   ["service.name", "keytab"].some((name) => text(settings, `sasl.kerberos.${name}`)) ||
   (text(settings, "sasl.jaas.config") ?? "").includes(MODULES.GSSAPI)
@@ -41,7 +44,8 @@ export const jaasOf = (settings: ClientSettings, mechanism: Mechanism): JaasEntr
   const line = secret(settings, "sasl.jaas.config")
   if (line === undefined || line.trim() === "") return null
   const entry = parseJaas(line)
-  if (entry.module !== MODULES[mechanism]) {
+  const hasPassword = PASSWORD_MODULES.has(entry.module) && PASSWORD_MODULES.has(MODULES[mechanism])
+  if (entry.module !== MODULES[mechanism] && !hasPassword) {
     throw invalidSetting(
       "sasl.jaas.config",
       line,

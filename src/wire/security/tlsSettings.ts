@@ -6,7 +6,8 @@
  * and again for a new connection if one has changed (client/brokerPool.ts).
  */
 import { createPrivateKey, X509Certificate } from "node:crypto"
-import { readFileSync, statSync } from "node:fs"
+import { readdirSync, readFileSync, statSync } from "node:fs"
+import { join } from "node:path"
 import {
   type ConnectionOptions,
   createSecureContext,
@@ -132,9 +133,39 @@ const trustStorePem = (settings: ClientSettings): Pem | null => {
   return store && { setting, text: store.kind === "pem" ? store.text : readTrustStore(settings, store) }
 }
 
+/** Null if the path is not a folder that can be listed. */
+const listFolder = (path: string): ReadonlyArray<string> | null => {
+  try {
+    return readdirSync(path).map((name) => join(path, name))
+  } catch {
+    return null
+  }
+}
+
+/** A folder of certificates often has subfolders, dangling links and private files too. */
+const readCertificates = (path: string): ReadonlyArray<string> => {
+  try {
+    return statSync(path).isFile() ? readFileSync(path, "utf8").match(CERTIFICATE) ?? [] : []
+  } catch {
+    return []
+  }
+}
+
+/** As in librdkafka, the location is a file, a folder, or `probe` for the system's certificates. */
+const caLocationPem = (settings: ClientSettings): Pem | null => {
+  const setting = "ssl.ca.location"
+  const location = text(settings, setting) ?? ""
+  if (location === "" || location === "probe") return null
+  const files = listFolder(location)
+  return files === null
+    ? firstPem(settings, [setting], FROM_DER)
+    : { setting, text: [...new Set(files.flatMap(readCertificates))].join("\n") }
+}
+
 /** The configured CA certificates, or null for the default ones. Throws SettingsError. */
 export const loadTrustedCas = (settings: ClientSettings): Pem | null => {
-  const found = firstPem(settings, ["ssl.ca.location", "ssl.ca.pem", "ssl.truststore.certificates"], FROM_DER) ??
+  const found = caLocationPem(settings) ??
+    firstPem(settings, ["ssl.ca.pem", "ssl.truststore.certificates"], FROM_DER) ??
     trustStorePem(settings)
   if (found !== null) checkCertificates(settings, found)
   return found

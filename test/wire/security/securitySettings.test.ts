@@ -199,9 +199,9 @@ describe("security settings", () => {
       [{ "sasl.mechanism": "PLAIN", "sasl.username": "a" }, "sasl.password", /jaas/],
       [jaas(`PlainLoginModule required username="a" password="hunter2"`), "sasl.jaas.config", /semicolon/],
       [
-        jaas(`org.x.ScramLoginModule required username="a" password="hunter2";`),
+        jaas(`org.x.Krb5LoginModule required username="a" password="hunter2";`),
         "sasl.jaas.config",
-        /names ScramLoginModule/
+        /names Krb5LoginModule/
       ],
       [{ "sasl.mechanism": "PLAIN", "sasl.username": "a", "sasl.password": "hunter2\0" }, "sasl.username", /NUL/],
       [{ "sasl.mechanism": "OAUTHBEARER" }, "sasl.oauthbearer.token.endpoint.url", /https/],
