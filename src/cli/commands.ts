@@ -45,6 +45,7 @@ export const COMMANDS = {
       "source-alias": { value: "NAME", text: "the source's name in the file" },
       "target-alias": { value: "NAME", text: "the target's name in the file" },
       topic: TOPICS_OPTION,
+      offsets: { value: "translated|equal", text: "equal keeps every record's offset (default translated)" },
       out: { value: "FILE", text: "the file to create (default onceover.yaml)" },
       json: JSON_OPTION
     }

@@ -17,7 +17,9 @@ export const parseInit = ({ choices, has, text, topics }: Options): InitRequest 
     alias: text(`${end}-alias`),
     properties: text(`${end}-config`)
   })
-  return { purpose, out: text("out") ?? "onceover.yaml", source: cluster("source"), target: cluster("target"), topics }
+  const [offsets] = choices("offsets", ["translated", "equal"] as const)
+  const out = text("out") ?? "onceover.yaml"
+  return { purpose, out, source: cluster("source"), target: cluster("target"), topics, offsets }
 }
 
 /** Without `yaml`, only checks that nothing is at the path. */

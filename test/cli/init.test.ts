@@ -12,6 +12,11 @@ import { program } from "../../src/cli/program.ts"
 import { loadConfig } from "../../src/config/load.ts"
 import { runService } from "../../src/mirror/service.ts"
 import { checkService } from "../../src/tools/check/check.ts"
+import { decodeRecords } from "../../src/wire/batch/records.ts"
+import { parseSasl } from "../../src/wire/security/saslSettings.ts"
+import { loadTrustedCas } from "../../src/wire/security/tlsSettings.ts"
+import { alterGroupOffsets } from "../../src/admin/groups.ts"
+import { makeCluster } from "../../src/wire/client/clusterClient.ts"
 import * as Code from "../../src/wire/protocol/errorCodes.ts"
 import { minimal } from "../kit/configFile.ts"
 import { makeEmbedded } from "../kit/embedded/embedded.ts"
@@ -20,6 +25,7 @@ import { releasePorts, takePorts } from "../kit/ports.ts"
 import { securedCluster } from "../kit/securedCluster.ts"
 import { makeFlowWorld } from "../mirror/flowWorld.ts"
 
+const ENV = { KAFKA_PASSWORD: "hunter2" }
 const root = mkdtempSync(join(tmpdir(), "onceover-init-"))
 afterAll(() => rmSync(root, { recursive: true }))
 const newPath = (name = "onceover.yaml"): string => join(mkdtempSync(join(root, "case-")), name)
@@ -28,7 +34,7 @@ const runCommand = Effect.fnUntraced(function*(...args: ReadonlyArray<string>) {
   let printed = ""
   const print = (text: string) => void (printed += text)
   const code = yield* program(parseCommandLine(args), {
-    env: {},
+    env: ENV,
     out: print,
     err: print,
     terminals: { out: false, err: false },
@@ -50,6 +56,8 @@ const makeWorld = Effect.gen(function*() {
   return { ...world, addresses: { east, west }, init }
 })
 
+const readFlow = (path: string) => parse(readFileSync(path, "utf8")).flows[0]
+
 const mirror = Effect.fnUntraced(function*(path: string) {
   const config = { ...yield* loadConfig(path, {}), http: null }
   assert.deepStrictEqual(config.warnings, [])
@@ -67,11 +75,14 @@ describe("onceover init", () => {
         const { code, printed } = yield* world.init(out, purpose, "--source-alias", "shop")
         assert.strictEqual(code, 0, printed)
         assert.include(printed, "1 topic, in share mode")
-        assert.isBelow(readFileSync(out, "utf8").split("\n").length, 30)
+        assert.isBelow(readFileSync(out, "utf8").split("\n").length, 50)
         assert.strictEqual((yield* loadConfig(out, {})).flows[0]?.control.isFailoverStrict, purpose !== "aggregation")
         assert.strictEqual(world.west.state.topics.size, 0)
         yield* mirror(out)
         assert.deepStrictEqual(world.values(topic), ["a", "b"])
+        const batches = world.west.state.topics.get(topic)?.partitions[0]?.log.batches ?? []
+        assert.deepStrictEqual(batches.flatMap(({ view }) => decodeRecords(view)).flatMap(({ headers }) => headers), [])
+        assert.strictEqual(readFlow(out)["on.source.gap"], "continue")
       }))
   }
 
@@ -83,10 +94,137 @@ describe("onceover init", () => {
       world.append("app-registry", 0, "y")
       yield* world.init(other, "recovery", "--topic", "app.registry")
       yield* mirror(other)
-      assert.include((yield* world.init(first, "migration")).printed, "topics.exclude leaves out app.registry,")
+      assert.include(
+        (yield* world.init(first, "migration")).printed,
+        "topics.exclude leaves out app.registry, because flow primary-to-standby"
+      )
       yield* mirror(first)
       assert.deepStrictEqual(["app.registry", "app-registry", "orders"].map(world.values), [["x"], ["y"], ["a", "b"]])
-      assert.notMatch((yield* world.init(second, "migration")).printed, /leaves out.*orders/)
+      yield* world.init(second, "migration")
+      assert.deepStrictEqual(readFlow(second), readFlow(first))
+    }))
+
+  it.live("excludes what a retired pilot left on the target, and warns if --topic names it", () =>
+    Effect.gen(function*() {
+      const [world, pilot] = [yield* makeWorld, newPath()]
+      yield* world.init(pilot, "migration", "--topic", "orders")
+      yield* mirror(pilot)
+      assert.strictEqual((yield* runCommand("retire", pilot, "--flow", readFlow(pilot).name, "--yes")).code, 0)
+      assert.match(
+        (yield* world.init(newPath(), "migration")).printed,
+        /0 topics.*orders, because the target has records/s
+      )
+      const { printed } = yield* world.init(newPath(), "migration", "--topic", "orders")
+      assert.match(printed, /1 topic.*orders, although the target has records/s)
+    }))
+
+  it.live("leaves out the platform's topics and groups and the registry's log, but not ksqlDB's", () =>
+    Effect.gen(function*() {
+      const [world, out] = [yield* makeWorld, newPath()]
+      const ksql = "_confluent-ksql-default__command_topic"
+      const platform = [
+        "_confluent-metrics",
+        "_confluent_balancer_api_state",
+        "strimzi.cruisecontrol.metrics",
+        "_schemas"
+      ]
+      for (const topic of [ksql, ...platform]) world.east.createTopic(topic)
+      const east = yield* makeCluster("east", { "bootstrap.servers": world.addresses.east })
+      for (const group of ["_confluent-controlcenter-1", "_confluent-ksql-query_1"]) {
+        yield* alterGroupOffsets(east, group, "consumer", [{ topic: "orders", partition: 0, offset: 1, metadata: "" }])
+      }
+      const { printed } = yield* world.init(out, "migration")
+      for (const word of [...platform, "schemas.mode", "_confluent-controlcenter-1"]) assert.include(printed, word)
+      assert.notInclude(printed, "ksql")
+      yield* mirror(out)
+      assert.sameMembers([...world.west.state.topics.keys()].filter((name) => !name.startsWith("__")), [ksql, "orders"])
+    }))
+
+  it.live("writes a file that keeps offsets", () =>
+    Effect.gen(function*() {
+      const [world, out] = [yield* makeWorld, newPath()]
+      assert.include((yield* world.init(out, "migration", "--offsets", "equal")).printed, "in consumer mode")
+      yield* mirror(out)
+      world.append("orders", 0, "c")
+      yield* mirror(out)
+      const batches = world.west.state.topics.get("orders")?.partitions[0]?.log.batches ?? []
+      const records = batches.flatMap(({ view }) => decodeRecords(view))
+      assert.deepStrictEqual(records.map(({ offset, value }) => `${offset} ${value}`), ["0 a", "1 b", "2 c"])
+    }))
+
+  it.live("keeps the provenance header if another flow mirrors into the source", () =>
+    Effect.gen(function*() {
+      const [{ addresses: { east, west }, init }, there, back] = [yield* makeWorld, newPath(), newPath()]
+      yield* init(there, "migration")
+      yield* mirror(there)
+      const { printed } = yield* runCommand(
+        "init",
+        "--source",
+        west,
+        "--target",
+        east,
+        "--for",
+        "migration",
+        "--out",
+        back
+      )
+      assert.include(printed, "To fail back, run onceover reverse")
+      assert.deepStrictEqual([there, back].map((path) => readFlow(path)["provenance.header.enabled"]), [false, true])
+    }))
+
+  it.live("chooses consumer mode for a distant target", () =>
+    Effect.gen(function*() {
+      const [world, out] = [yield* makeWorld, newPath()]
+      world.west.faults(() => ({ kind: "delay", requestMs: 20, responseMs: 20 }))
+      assert.include((yield* world.init(out, "migration")).printed, "in consumer mode")
+      assert.include(readFileSync(out, "utf8"), "A round trip takes")
+    }))
+
+  it.live("uses a client file's connection settings, and names the others", () =>
+    Effect.gen(function*() {
+      const [world, out, file] = [yield* makeWorld, newPath(), newPath("client.properties")]
+      const used = { "max.request.size": "900000", "connections.max.idle.ms": "180000" }
+      const unused = {
+        "schema.registry.url": "http://127.0.0.1:1",
+        "group.id": "app",
+        "linger.ms": "5",
+        "metadata.max.age.ms": "-1"
+      }
+      writeFileSync(
+        file,
+        [...Object.entries({ ...used, ...unused }).map((entry) => entry.join("=")), "hunter2"].join("\n")
+      )
+      const { printed } = yield* world.init(out, "migration", "--target-config", file)
+      for (const key of Object.keys(unused)) assert.include(printed, key)
+      assert.notInclude(printed, "hunter2")
+      const { clusters } = yield* loadConfig(out, {})
+      assert.deepStrictEqual(clusters.get("new")?.settings, { "bootstrap.servers": world.addresses.west, ...used })
+    }))
+
+  it.live("reads a password as the file's own client does", () =>
+    Effect.gen(function*() {
+      const [world, secrets] = [yield* makeWorld, newPath("secrets.properties")]
+      writeFileSync(secrets, "password=hunter3")
+      const jaas = (module: string, password: string) =>
+        `sasl.jaas.config=org.x.${module}LoginModule required username="app" password="${password}";`
+      for (
+        const [lines, password] of [
+          ["sasl.username=app\nsasl.password=hunter2 ", "hunter2"],
+          ["sasl.username=app\nsasl.password=hunter\\t\\u2\\", "hunter\\t\\u2\\"],
+          [jaas("Scram", "hunter2"), "hunter2"],
+          [`config.providers=env\n${jaas("Plain", "${env:KAFKA_PASSWORD}")}`, "hunter2"],
+          [`config.providers=file\n${jaas("Plain", `\${file:${secrets}:password}`)}`, "hunter3"]
+        ]
+      ) {
+        const [out, file] = [newPath(), newPath("client.properties")]
+        writeFileSync(file, `${lines}\nsasl.mechanism=PLAIN\nssl.key.password=hunter4 \n`)
+        const { code, printed } = yield* world.init(out, "migration", "--target-config", file)
+        assert.strictEqual(code, 0, printed)
+        assert.notInclude(printed + readFileSync(out, "utf8"), "hunter")
+        const settings = (yield* loadConfig(out, ENV)).clusters.get("new")?.settings ?? {}
+        assert.deepStrictEqual(parseSasl(settings), { mechanism: "PLAIN", username: "app", password })
+        assert.strictEqual(settings["ssl.key.password"], "hunter4")
+      }
     }))
 
   it.live("gives each pair of clusters its own prefix, flow name and group", () =>
@@ -146,6 +284,11 @@ describe("onceover init", () => {
         out
       )
       assert.strictEqual(code, 0, printed)
+      assert.include(
+        loadTrustedCas({ "ssl.ca.location": dirname(settings["ssl.ca.location"]) })?.text,
+        readFileSync(settings["ssl.ca.location"], "utf8").trim()
+      )
+      assert.isNull(loadTrustedCas({ "ssl.ca.location": "probe" }))
       assert.include(readFileSync(out, "utf8"), "${file:client.properties:ssl.keystore.location}")
     }))
 

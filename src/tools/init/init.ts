@@ -1,27 +1,18 @@
 /** `onceover init`: composes a first file that fits two clusters and a purpose. Changes nothing on the clusters. */
 import { Effect, Schema } from "effect"
 import { createHash } from "node:crypto"
-import { SAFE_REPLICAS } from "../../admin/createTopics.ts"
-import { describeBrokerConfigs } from "../../admin/describeConfigs.ts"
-import { findTopics } from "../../admin/findTopics.ts"
-import { findTopic } from "../../admin/internalTopic.ts"
-import { endOffsets, startOffsets, toPartitionCounts, toTopicLogs } from "../../admin/listOffsets.ts"
 import { parseConfig } from "../../config/load.ts"
 import { renderProblem } from "../../config/problems.ts"
 import type { Environment } from "../../config/references.ts"
-import type { ResolvedFlow } from "../../config/types.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { connectFlow, type FlowClusters } from "../../mirror/connect.ts"
-import { controlTopicName } from "../../mirror/control/controlLog.ts"
-import { shareGroupConfigs } from "../../mirror/ledger/start/prepareShareGroup.ts"
 import { shareClusters } from "../../mirror/sharedClusters.ts"
 import { readTopicMapping } from "../../mirror/topics/readMapping.ts"
-import type { MirroredTopic } from "../../mirror/topics/selectTopics.ts"
-import { prepareGroup } from "../../share/groupConfig.ts"
 import { listTopics } from "../../util/plural.ts"
-import type { Cluster } from "../../wire/cluster.ts"
-import { partitionNames } from "../../wire/partitionName.ts"
-import { referToCredentials } from "./credentials.ts"
-import { type FirstFile, type Line, type Purpose, renderFirstFile } from "./firstFile.ts"
+import { chooseHeader, chooseMode, chooseReplicas } from "./choices.ts"
+import { referToClientFile } from "./clientFile.ts"
+import { excludeGroups, excludeTopics, findExclusions, warnOfNamedTopics } from "./exclusions.ts"
+import { type FilePart, type FirstFile, type Line, type Purpose, renderFirstFile, toPattern } from "./firstFile.ts"
 
 export interface InitRequest {
   readonly purpose: Purpose
@@ -30,6 +21,8 @@ export interface InitRequest {
   readonly target: InitCluster
   /** null: every topic. */
   readonly topics: ReadonlyArray<string> | null
+  /** Default: translated. */
+  readonly offsets?: "translated" | "equal" | undefined
 }
 
 interface InitCluster {
@@ -65,6 +58,18 @@ const STRICT: Line = [
   "promote and reverse stop for a risk too, until you fix it or accept it with --allow."
 ]
 
+const EQUAL_OFFSETS: Line = [
+  "offsets",
+  "equal",
+  "Records keep their offsets, so stored offsets and checkpoints stay valid. onceover reverse cannot mirror such a flow back."
+]
+
+const PAST_GAPS: Line = [
+  "on.source.gap",
+  "continue",
+  "If retention deletes records before they are mirrored, as it may during the first copy, the flow reports that and keeps running."
+]
+
 const TEMPLATES = {
   migration: {
     aliases: ["old", "new"],
@@ -89,16 +94,19 @@ const TEMPLATES = {
   }
 } as const satisfies Record<Purpose, { aliases: unknown; header: string; flow: ReadonlyArray<Line> }>
 
-const toPattern = (topic: string): string => topic.replaceAll(/[^\w-]/g, "\\$&")
 const shortHash = (text: string): string => createHash("sha256").update(text).digest("hex").slice(0, 6)
 
 const readCluster = Effect.fnUntraced(function*(request: InitRequest, end: "source" | "target") {
   const { address, properties } = request[end]
-  const credentials = properties === null ? [] : yield* Effect.mapError(
-    referToCredentials(properties, request.out),
-    (what) => new InitArgumentError({ message: `--${end}-config ${properties} ${what}` })
+  const option = `--${end}-config ${properties}`
+  const { lines, unused } = properties === null ? { lines: [], unused: [] } : yield* Effect.mapError(
+    referToClientFile(properties, request.out),
+    (what) => new InitArgumentError({ message: `${option} ${what}` })
   )
-  return [["bootstrap.servers", address], ...credentials] satisfies ReadonlyArray<Line>
+  return {
+    lines: [["bootstrap.servers", address], ...lines],
+    warnings: unused.length === 0 ? [] : [`${option} has settings that are not used: ${unused.join("; ")}`]
+  } satisfies FilePart
 })
 
 /** Loads the file as `run` will. */
@@ -108,41 +116,39 @@ const loadDraft = (file: FirstFile, { out }: InitRequest, env: Environment) =>
     Effect.mapError(({ problems }) => new InitArgumentError({ message: problems.map(renderProblem).join("\n") }))
   )
 
-const chooseMode = Effect.fnUntraced(
-  function*(source: Cluster, flow: ResolvedFlow): Effect.fn.Return<Line, { message: string }> {
-    if (((yield* source.retrying(source.features)).get("share.version") ?? 0) === 0) {
-      return ["group.protocol", "consumer", "The source has no share groups."]
-    }
-    const [denied] = (yield* prepareGroup({ cluster: source, ...shareGroupConfigs(flow), mode: "validate" })).warnings
-    return denied === undefined
-      ? ["group.protocol", "share", "The source has share groups, so workers can outnumber partitions."]
-      : [
-        "group.protocol",
-        "consumer",
-        `Share mode needs the group config ${denied.key}, which the source does not let onceover set.`
-      ]
+const warnOfAbsentTopics = (
+  named: InitRequest["topics"],
+  found: ReadonlyArray<string>,
+  principal: string
+): FilePart => {
+  const absent = named?.filter((topic) => !found.includes(topic)) ?? []
+  const hint = `If ${principal} has no ACLs yet, grant those of onceover check --print-acls, and run init again`
+  return {
+    lines: [],
+    warnings: found.length > 0 && absent.length === 0
+      ? []
+      : [`the source has no ${named === null ? "topic" : `topic ${listTopics(absent)}`} to mirror now. ${hint}`]
   }
-)
+}
 
-/** Empty if the target's default is safe. */
-const chooseReplicas = Effect.fnUntraced(function*(target: Cluster) {
-  const key = "default.replication.factor"
-  const wanted = Math.min(SAFE_REPLICAS, (yield* target.retrying(target.brokers)).length)
-  const configs = yield* Effect.orElseSucceed(describeBrokerConfigs(target, [key]), () => null)
-  const line: Line = ["replication.factor", wanted, `The target's ${key} is lower, or could not be read.`]
-  return Number(configs?.get(key) ?? 1) < wanted ? [line] : []
-})
-
-/** The source topics whose target topic holds records that this flow did not write, such as the target's own `_schemas`. */
-const findOccupied = Effect.fnUntraced(
-  function*({ target }: FlowClusters, flow: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>) {
-    if (topics.length === 0 || (yield* findTopic(target, controlTopicName(flow.name))) !== undefined) return []
-    const counts = toPartitionCounts(yield* findTopics(target, topics.map((topic) => topic.target)))
-    const starts = yield* startOffsets(target, toTopicLogs(counts))
-    const ends = yield* endOffsets(target, toTopicLogs(counts), false)
-    return topics.filter(({ target: name }) =>
-      partitionNames(name, counts.get(name) ?? 0).some((at) => ends.get(at) !== starts.get(at))
-    ).map(({ source }) => source)
+/** Makes the decisions that depend on the clusters. */
+const fitToClusters = Effect.fnUntraced(
+  function*(config: ResolvedConfig, flow: ResolvedFlow, clusters: FlowClusters, named: InitRequest["topics"]) {
+    const { source, target } = clusters
+    const selected = (yield* readTopicMapping(config, flow, clusters)).topics
+    const names = selected.map((topic) => topic.source)
+    const exclusions = yield* findExclusions(target, flow, selected)
+    const excluded = new Set(named === null ? exclusions.flatMap((exclusion) => exclusion.topics) : [])
+    const { mode, reason } = yield* chooseMode(clusters, flow)
+    const parts: ReadonlyArray<FilePart> = [
+      named === null ? excludeTopics(flow, exclusions) : warnOfNamedTopics(exclusions),
+      warnOfAbsentTopics(named, names, source.principal),
+      yield* excludeGroups(source, flow),
+      { lines: [["group.protocol", mode, reason]], warnings: [] },
+      yield* chooseHeader(source, flow, names),
+      yield* chooseReplicas(target)
+    ]
+    return { mode, parts, topics: names.filter((name) => !excluded.has(name)) }
   }
 )
 
@@ -150,10 +156,11 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
   const template = TEMPLATES[request.purpose]
   const settings = [yield* readCluster(request, "source"), yield* readCluster(request, "target")] as const
   const target = request.target.alias ?? template.aliases[1]
+  const isEqual = request.offsets === "equal"
   const draft = (source: string, ...lines: ReadonlyArray<Line>): FirstFile => ({
     header: template.header,
-    clusters: [[source, settings[0]], [target, settings[1]]],
-    flow: [["source", source], ["target", target], ...template.flow, ...lines]
+    clusters: [[source, settings[0].lines], [target, settings[1].lines]],
+    flow: [["source", source], ["target", target], ...template.flow, isEqual ? EQUAL_OFFSETS : PAST_GAPS, ...lines]
   })
   const alias = request.source.alias ?? template.aliases[0]
   if (alias === target) {
@@ -161,11 +168,16 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
   }
   const first = yield* loadDraft(draft(alias), request, env)
   const clusters = yield* connectFlow(first.config, first.flow)
-  // Files for other clusters or topics must not get the same topic prefix, internal topics or group.
+  // Files for other clusters, topics or offsets must not get the same topic prefix, internal topics or group.
   const source = request.purpose === "aggregation"
     ? request.source.alias ?? `${alias}-${shortHash(clusters.sourceId)}`
     : alias
-  const scope = [clusters.sourceId, clusters.targetId, ...request.topics?.toSorted() ?? []]
+  const scope = [
+    clusters.sourceId,
+    clusters.targetId,
+    ...request.topics?.toSorted() ?? [],
+    ...isEqual ? ["offsets=equal"] : []
+  ]
   const name = `${source}-to-${target}-${shortHash(scope.join(" "))}`
   const identity: ReadonlyArray<Line> = [
     ["name", name, "The flow's progress is stored under these two names: keep them once it has run."],
@@ -173,29 +185,12 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
     ["topics", request.topics?.map(toPattern) ?? [".*"], "Regular expressions on the whole name."]
   ]
   const { config, flow } = yield* loadDraft(draft(source, ...identity), request, env)
-  const { topics } = yield* readTopicMapping(config, flow, clusters)
-  const occupied = request.topics === null ? yield* findOccupied(clusters, flow, topics) : []
-  const exclude: Line = [
-    "topics.exclude",
-    [...flow.topicsExclude, ...occupied.map(toPattern)],
-    `The first ${flow.topicsExclude.length} are the default. The other topics have records on the target already; remove one to append to it.`
-  ]
-  const mode = yield* chooseMode(clusters.source, flow)
-  const replicas = yield* chooseReplicas(clusters.target)
-  const mirrored = topics.map((topic) => topic.source).filter((topic) => !occupied.includes(topic))
-  const absent = request.topics?.filter((topic) => !mirrored.includes(topic)) ?? []
+  const { mode, parts, topics } = yield* fitToClusters(config, flow, clusters, request.topics)
   return {
-    yaml: renderFirstFile(draft(source, ...identity, ...occupied.length === 0 ? [] : [exclude], mode, ...replicas)),
-    mode: String(mode[1]),
-    topics: mirrored,
-    warnings: [
-      ...occupied.length === 0 ? [] : [
-        `topics.exclude leaves out ${
-          listTopics(occupied)
-        }, because the target has records there already. If another mirror wrote them, run onceover with that mirror's file instead`
-      ],
-      ...absent.length === 0 ? [] : [`the source has no topic ${listTopics(absent)} to mirror now`]
-    ]
+    yaml: renderFirstFile(draft(source, ...identity, ...parts.flatMap(({ lines }) => lines))),
+    mode,
+    topics,
+    warnings: [...settings, ...parts].flatMap(({ warnings }) => warnings)
   } satisfies InitReport
 })
 

@@ -1,0 +1,95 @@
+/** The settings of a first file that depend on what the clusters offer. */
+import { Effect } from "effect"
+import { SAFE_REPLICAS } from "../../admin/createTopics.ts"
+import { describeBrokerConfigs } from "../../admin/describeConfigs.ts"
+import { oppositeOf, whyIrreversible } from "../../config/reverseFlow.ts"
+import type { GroupProtocol, ResolvedFlow } from "../../config/types.ts"
+import type { FlowClusters } from "../../mirror/connect.ts"
+import { listFlowsWritingTo } from "../../mirror/ledger/otherFlows.ts"
+import { shareGroupConfigs } from "../../mirror/ledger/start/prepareShareGroup.ts"
+import { prepareGroup } from "../../share/groupConfig.ts"
+import type { Cluster } from "../../wire/cluster.ts"
+import { metadata } from "../../wire/messages/metadata.ts"
+import { nowMs } from "../../wire/retry.ts"
+import { type FilePart, type Line, NO_PART } from "./firstFile.ts"
+
+const ROUND_TRIP_SAMPLES = 8
+
+/** The fastest of several requests, since load and new connections only add time. */
+const measureRoundTripMs = Effect.fnUntraced(function*(cluster: Cluster) {
+  let fastestMs = Infinity
+  for (let sample = 0; sample < ROUND_TRIP_SAMPLES; sample++) {
+    const startedMs = yield* nowMs
+    yield* cluster.retrying(cluster.request({ kind: "any" }, metadata, { topics: [], allowAutoTopicCreation: false }))
+    fastestMs = Math.min(fastestMs, (yield* nowMs) - startedMs)
+  }
+  return Math.round(fastestMs)
+})
+
+/** The most record locks that brokers allow a partition by default. */
+const RECORD_LOCKS = 4_000
+/** If a partition's locks allow fewer records per second than this, they limit the flow before its CPU does. */
+const MIN_SHARE_RATE = 40_000
+
+/** A record stays locked for up to two round trips to the source and four to the target. Null if that is no limit. */
+const describeLockLimit = (sourceMs: number, targetMs: number): string | null => {
+  const rate = Math.round(RECORD_LOCKS * 1000 / (2 * sourceMs + 4 * targetMs))
+  return rate >= MIN_SHARE_RATE
+    ? null
+    : `A round trip takes ${sourceMs} ms to the source and ${targetMs} ms to the target, so in share mode ` +
+      `record locks would limit a partition to about ${rate} records per second.`
+}
+
+const whyNotShareMode = Effect.fnUntraced(function*({ source, target }: FlowClusters, flow: ResolvedFlow) {
+  if (flow.equalOffsets !== undefined) return "Equal offsets need consumer mode."
+  if (((yield* source.retrying(source.features)).get("share.version") ?? 0) === 0) {
+    return "The source has no share groups."
+  }
+  const [denied] = (yield* prepareGroup({ cluster: source, ...shareGroupConfigs(flow), mode: "validate" })).warnings
+  if (denied !== undefined) {
+    return `Share mode needs the group config ${denied.key}, which the source does not let onceover set.`
+  }
+  return describeLockLimit(yield* measureRoundTripMs(source), yield* measureRoundTripMs(target))
+})
+
+export const chooseMode = Effect.fnUntraced(function*(clusters: FlowClusters, flow: ResolvedFlow) {
+  const obstacle = yield* whyNotShareMode(clusters, flow)
+  const mode: GroupProtocol = obstacle === null ? "share" : "consumer"
+  return { mode, reason: obstacle ?? "The source has share groups, so workers can outnumber partitions." }
+})
+
+/** Empty if the target's default is safe. */
+export const chooseReplicas = Effect.fnUntraced(function*(target: Cluster) {
+  const key = "default.replication.factor"
+  const wanted = Math.min(SAFE_REPLICAS, (yield* target.retrying(target.brokers)).length)
+  const configs = yield* Effect.orElseSucceed(describeBrokerConfigs(target, [key]), () => null)
+  const line: Line = ["replication.factor", wanted, `The target's ${key} is lower, or could not be read.`]
+  return Number(configs?.get(key) ?? 1) < wanted ? { lines: [line], warnings: [] } : NO_PART
+})
+
+const HEADER = "provenance.header.enabled"
+
+/** `reverse` prevents loops with cuts. Only the header can stop a loop through another flow. */
+export const chooseHeader = Effect.fnUntraced(function*(
+  source: Cluster,
+  flow: ResolvedFlow,
+  topics: ReadonlyArray<string>
+): Effect.fn.Return<FilePart, { message: string }> {
+  if (whyIrreversible(flow) !== null) return NO_PART
+  const selected = new Set(topics)
+  const inbound = (yield* listFlowsWritingTo(source)).find(({ name, routes }) =>
+    name !== oppositeOf(flow).name && routes.some(({ target }) => selected.has(target))
+  )
+  if (inbound === undefined) {
+    const comment = "Records arrive unchanged, and onceover reverse needs no header. " +
+      "Turn it on before the first run if another flow will mirror these topics back, as in an active/active pair or a ring."
+    return { lines: [[HEADER, false, comment]], warnings: [] }
+  }
+  return {
+    lines: [[HEADER, true, `Flow ${inbound.name} mirrors into the source's topics, so records could loop.`]],
+    warnings: [
+      `flow ${inbound.name} mirrors into the source's topics. To fail back, run onceover reverse with that flow's file instead. ` +
+      `To mirror both ways at once, both flows need ${HEADER}: true`
+    ]
+  }
+})
