@@ -1,0 +1,36 @@
+/** What the parts of one cluster client share. */
+import { Effect } from "effect"
+import type { BrokerNode, Cluster } from "../cluster.ts"
+import { nowMs, type RetryOptions } from "../retry.ts"
+import type { ClientConfig } from "../settings.ts"
+import type { BrokerPool } from "./brokerPool.ts"
+import { MetadataCache } from "./metadataCache.ts"
+import { Quotas } from "./throttle.ts"
+
+export interface ClientState extends Pick<Cluster, "name" | "principal"> {
+  readonly config: ClientConfig
+  readonly pool: BrokerPool
+  readonly cache: MetadataCache
+  /** By `coordinatorKey`. */
+  readonly coordinators: Map<string, BrokerNode>
+  readonly quotas: Quotas
+  /** The APIs whose malformed response has been logged. */
+  readonly undecodable: Set<string>
+  /** Metadata from before this time has expired. */
+  readonly oldestFreshMs: Effect.Effect<number>
+  readonly backoff: Pick<RetryOptions, "backoffMs" | "backoffMaxMs">
+  /** Routing a request can take further requests, for metadata or a coordinator. */
+  readonly request: Cluster["request"]
+}
+
+export const makeClientState = (
+  given: Pick<ClientState, "config" | "name" | "pool" | "principal" | "request">
+): ClientState => ({
+  ...given,
+  cache: new MetadataCache(),
+  coordinators: new Map(),
+  quotas: new Quotas(),
+  undecodable: new Set(),
+  oldestFreshMs: Effect.map(nowMs, (now) => now - given.config.metadataMaxAgeMs),
+  backoff: { backoffMs: given.config.retryBackoffMs, backoffMaxMs: given.config.retryBackoffMaxMs }
+})

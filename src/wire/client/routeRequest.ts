@@ -1,0 +1,111 @@
+/**
+ * Routes a request to its broker, negotiates the version and honours throttling.
+ *
+ * Connections are opened at first use. A request is sent at most once; another broker is tried only if the first could
+ * not be reached, before anything was sent.
+ */
+import { Clock, Effect } from "effect"
+import type { Cluster, Destination } from "../cluster.ts"
+import { ConnectionError, type WireError } from "../errors.ts"
+import { monotonicMs, retryWithin } from "../retry.ts"
+import { acquireAny } from "./anyBroker.ts"
+import { negotiateVersion } from "./apiVersions.ts"
+import { type PooledConnection, unsentWithin } from "./brokerPool.ts"
+import type { ClientState } from "./clientState.ts"
+import { purposeOf } from "./connectionKeys.ts"
+import { coordinatorKey, invalidateCoordinator, isCoordinator, requestCoordinator } from "./coordinators.ts"
+import { fetchMetadata, readBrokers } from "./metadataRequests.ts"
+import { awaitThrottleEnd } from "./throttle.ts"
+
+const acquire = Effect.fnUntraced(function*(client: ClientState, to: Destination, purpose: string, timeoutMs: number) {
+  const { cache, config, pool } = client
+  const node = yield* findNode(client, to, timeoutMs)
+  if (node === undefined) return yield* acquireAny(pool, [...cache.brokers.values()], config, purpose)
+  return yield* Effect.tapError(pool.acquire({ host: node.host, port: node.port }, purpose), () => {
+    // The broker may have moved, so refresh its address at the next lookup.
+    cache.brokersAtMs = -Infinity
+    return invalidateCoordinator(client, to)
+  })
+})
+
+/** Returns undefined if any broker may serve the request. */
+const findNode = Effect.fnUntraced(function*(client: ClientState, to: Destination, timeoutMs: number) {
+  const { backoff, cache, coordinators, name } = client
+  if (to.kind === "any") return undefined
+  if (to.kind === "controller") return (yield* readBrokers(client)).get(cache.controllerId)
+  if (isCoordinator(to)) {
+    return coordinators.get(coordinatorKey(to)) ??
+      (yield* retryWithin(requestCoordinator(client, to), { ...backoff, timeoutMs: timeoutMs * 0.9 }))
+  }
+  if (!(yield* readBrokers(client)).has(to.id)) yield* fetchMetadata(client, [])
+  const what = `the cluster ${name} currently has no broker ${to.id}`
+  return cache.brokers.get(to.id) ??
+    (yield* new ConnectionError({ address: `broker ${to.id}`, kind: "resolve", outcome: "unsent", what }))
+})
+
+export const connect = (
+  client: ClientState,
+  to: Destination,
+  purpose: string,
+  timeoutMs = client.config.requestTimeoutMs
+): Effect.Effect<PooledConnection, WireError> =>
+  unsentWithin(acquire(client, to, purpose, timeoutMs), timeoutMs, client.name, "no connection to a broker")
+
+/** The fast path of almost every request: an already open connection to a cached broker, or null. */
+const findOpen = (
+  { cache, config, coordinators, pool }: ClientState,
+  to: Destination,
+  purpose: string,
+  now: number
+): PooledConnection | null => {
+  const isFresh = to.kind === "broker" && cache.brokersAtMs >= now - config.metadataMaxAgeMs
+  const node = isFresh ? cache.brokers.get(to.id) : isCoordinator(to) ? coordinators.get(coordinatorKey(to)) : undefined
+  return node === undefined ? null : pool.open(node, purpose)
+}
+
+export const makeRequest = (client: ClientState): Cluster["request"] => (to, api, value, options = {}) =>
+  Clock.clockWith((clock) => {
+    const { cache, config, quotas } = client
+    const send = (ready: PooledConnection, leftMs: number) => {
+      const { link, versions } = ready
+      return Effect.flatMap(negotiateVersion(link.address, versions, api, options), (version) => {
+        const body = typeof value === "function" ? value(version) : value
+        return Effect.matchEffect(link.send(api, version, body, Math.max(1, leftMs)), {
+          onSuccess: (response) => {
+            quotas.learn(ready, api.name, response as object, clock)
+            return Effect.succeed(response)
+          },
+          onFailure: (error) => {
+            // The broker may have moved, so refresh its address at the next lookup.
+            if (error._tag === "ConnectionError" && error.kind === "timeout") cache.brokersAtMs = -Infinity
+            return Effect.andThen(logUndecodable(client, link.address, api.name, error), Effect.fail(error))
+          }
+        })
+      })
+    }
+    const timeoutMs = options.timeoutMs ?? config.requestTimeoutMs
+    const startedMs = monotonicMs(clock)
+    const purpose = purposeOf(api, options)
+    const open = findOpen(client, to, purpose, startedMs)
+    if (open !== null && open.throttledUntilMs <= startedMs) return send(open, timeoutMs)
+    return Effect.gen(function*() {
+      const ready = yield* connect(client, to, purpose, timeoutMs)
+      const leftMs = timeoutMs - (monotonicMs(clock) - startedMs)
+      return yield* send(ready, yield* awaitThrottleEnd(ready, leftMs, options.waitsForQuota === true))
+    })
+  })
+
+/** Logged here, once per API, because many callers retry until a timeout and would hide the cause. */
+const logUndecodable = (
+  { name, undecodable }: ClientState,
+  address: string,
+  api: string,
+  error: WireError
+): Effect.Effect<void> => {
+  if (error._tag !== "ProtocolError" || error.own === true || undecodable.has(api)) return Effect.void
+  undecodable.add(api)
+  return Effect.logWarning(
+    `Could not decode a response from ${address} ("${name}"): ${error.message}. ` +
+      "The broker, or a proxy in between, does not follow the Kafka protocol as this client knows it."
+  )
+}
