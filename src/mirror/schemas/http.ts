@@ -10,6 +10,7 @@ import { Agent as HttpsAgent, request as httpsRequest } from "node:https"
 import type { RegistryConnection, RegistryEndpoint } from "../../config/registrySettings.ts"
 import { isObject, parseJson } from "../../util/json.ts"
 import { RegistryError } from "./registry.ts"
+import { toServerName } from "../../wire/network/dial.ts"
 
 export interface HttpRequest {
   readonly method: "GET" | "POST" | "PUT" | "DELETE"
@@ -57,7 +58,14 @@ const exchange = async (
     accept: `${MEDIA_TYPE}, application/json`,
     ...(payload === undefined ? {} : { "content-type": MEDIA_TYPE, "content-length": payload.length })
   }
-  const options = { agent, method, headers, signal, path: url.pathname.replace(/\/$/, "") + path }
+  const options = {
+    agent,
+    method,
+    headers,
+    signal,
+    servername: toServerName(url.hostname),
+    path: url.pathname.replace(/\/$/, "") + path
+  }
   return new Promise((resolve, reject) => {
     const request = (url.protocol === "https:" ? httpsRequest : httpRequest)(url, options, (response) => {
       const chunks: Array<Buffer> = []

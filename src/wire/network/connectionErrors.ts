@@ -50,6 +50,9 @@ const TLS: Readonly<Record<string, string>> = {
 }
 const TLS_PLAIN =
   "the listener does not use TLS; check the port, or set security.protocol to PLAINTEXT or SASL_PLAINTEXT"
+/** A load balancer without a live broker does this, and so does a plaintext listener. It is retried, as it may be an outage. */
+const HANDSHAKE_CLOSED =
+  "the peer closed the connection during the TLS handshake: a load balancer or proxy has no running broker, or the listener on this port does not use TLS"
 const PLAIN_TLS = "the listener uses TLS; set security.protocol to SSL or SASL_SSL"
 
 /** A failed SASL exchange. `code` is the broker's error code, or 0 if this client rejected the broker's message. */
@@ -69,7 +72,6 @@ interface ErrorLike {
 
 const describeTlsError = (failed: ErrorLike): string | null => {
   const code = String(failed.code ?? "")
-  const message = String(failed.message ?? "")
   const known = TLS[code]
   if (known !== undefined) return known
   if (code === "ERR_TLS_CERT_ALTNAME_INVALID") {
@@ -78,7 +80,7 @@ const describeTlsError = (failed: ErrorLike): string | null => {
     }); connect to a host name that it lists, or set ssl.endpoint.identification.algorithm to none`
   }
   if (
-    message.includes("secure TLS connection was established") || code === "ERR_SSL_WRONG_VERSION_NUMBER" ||
+    code === "ERR_SSL_WRONG_VERSION_NUMBER" ||
     code === "ERR_SSL_PACKET_LENGTH_TOO_LONG" || code === "ERR_SSL_HTTP_REQUEST"
   ) {
     return `the TLS handshake failed: ${TLS_PLAIN}`
@@ -159,6 +161,9 @@ export const describeFailure = (at: ConnectionContext, error: unknown): Connecti
   for (const e of (error instanceof AggregateError ? error.errors : [error]) as ReadonlyArray<ErrorLike>) {
     const tls = describeTlsError(e)
     if (tls !== null) return failure(at, "tls", tls)
+    if (String(e.message).includes("secure TLS connection was established")) {
+      return failure(at, "closed", HANDSHAKE_CLOSED)
+    }
     const code = String(e.code ?? "")
     if (RESOLVE.has(code)) return failure(at, "resolve", `the host name cannot be resolved (${code})`)
     if (NETWORK[code] !== undefined) return failure(at, code === "ETIMEDOUT" ? "timeout" : "refused", NETWORK[code])

@@ -22,6 +22,17 @@ export const ATTEMPT_TIMEOUT = {
   autoSelectFamilyAttemptTimeout: Math.max(getDefaultAutoSelectFamilyAttemptTimeout(), 1_000)
 }
 
+const DNS_LABEL = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/i
+
+/**
+ * The name to send as SNI, or "" for none. A Java server aborts the handshake on a name with an underscore or a trailing dot.
+ * Without SNI, the certificate is still checked against the host.
+ */
+export const toServerName = (host: string): string => {
+  const name = host.replace(/\.$/, "")
+  return isIP(name) === 0 && name.split(".").every((label) => DNS_LABEL.test(label)) ? name : ""
+}
+
 /** The socket owns a buffer from `onread.buffer` until it calls `onread.callback`, and then requests the next one. */
 export const dial = (
   { host, port }: HostPort,
@@ -32,6 +43,6 @@ export const dial = (
   const options = { host, port, onread, ...ATTEMPT_TIMEOUT }
   const socket = tls === null
     ? connectTcp(options, onConnect)
-    : connectTls({ ...tls, ...options, ...(isIP(host) === 0 ? { servername: host } : {}) }, onConnect)
+    : connectTls({ ...tls, ...options, servername: toServerName(host) }, onConnect)
   return socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS)
 }

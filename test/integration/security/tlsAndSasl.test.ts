@@ -227,7 +227,7 @@ describe("TLS", () => {
     Effect.gen(function*() {
       const plain = yield* Effect.flip(clusterId(at("TLS", {})))
       assert.match(plain.message, /TLS.*security\.protocol|security\.protocol.*SSL/)
-      yield* failsWith(at("PLAINTEXT", { "security.protocol": "SSL", ...trust() }), "tls", /does not use TLS/)
+      yield* failsWith(at("PLAINTEXT", { "security.protocol": "SSL", ...trust() }), "closed", /does not use TLS/)
     }))
 })
 
