@@ -14,17 +14,18 @@ import { ledgerViewOf } from "../../txn/ledger/positions.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { WireError } from "../../wire/errors.ts"
-import { partitionIndexes, partitionName, topicIn } from "../../wire/partitionName.ts"
+import { partitionIndexes, partitionName, partitionNameOf } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
 import type { ControlRecords } from "../../mirror/control/records.ts"
 import { readEndOffsets, hasReachedLso } from "../../admin/endOffsets.ts"
 import { firstOffsetToMirror } from "../../mirror/topics/topicIds.ts"
-import { endOffsets } from "../../admin/listOffsets.ts"
+import { endOffsets, startOffsets } from "../../admin/listOffsets.ts"
 import { readGroupProgress } from "../../admin/groupProgress.ts"
-import type { MirroredTopic } from "../../mirror/topics/selectTopics.ts"
+import { listSourcePartitions, type MirroredTopic } from "../../mirror/topics/selectTopics.ts"
 import { readFlowLedger } from "../../mirror/ledger/otherFlows.ts"
 import { findRequiredOffsets, type RequiredOffsets } from "./requiredOffsets.ts"
-import { readCommands } from "../../mirror/commands/flowCommands.ts"
+import { readCommands, selectPermitted } from "../../mirror/commands/flowCommands.ts"
+import { findReplay } from "../../mirror/commands/replays.ts"
 
 type Offsets = ReadonlyMap<string, number>
 
@@ -70,6 +71,25 @@ const fetchPositions = (request: BoundsRequest, ends: Offsets): Effect.Effect<Of
 const totalLag = (at: Offsets | null, ends: Offsets): number =>
   at === null ? 0 : [...ends].reduce((sum, [name, end]) => sum + Math.max(0, end - (at.get(name) ?? 0)), 0)
 
+/**
+ * The end offsets that the flow is going to reach. A group may never get an offset in a partition that retention has emptied, or
+ * that has had no record since the flow started at its end.
+ */
+const selectAwaited = Effect.fnUntraced(function*(request: BoundsRequest, ends: Offsets) {
+  const { clusters: { source }, controlRecords, flow, topics } = request
+  const mirroring = selectPermitted(readCommands(controlRecords), "records", topics)
+  const logStarts = yield* startOffsets(source, mirroring)
+  const awaited = new Map<string, number>()
+  for (const at of mirroring.flatMap(listSourcePartitions)) {
+    const name = partitionNameOf(at)
+    const first = findReplay(controlRecords, at)?.from ??
+      firstOffsetToMirror(controlRecords, startOf(flow, at.topic), at)
+    const end = ends.get(name) ?? 0
+    if (end > Math.max(first ?? 0, logStarts.get(name) ?? 0)) awaited.set(name, end)
+  }
+  return awaited
+})
+
 /** Must run before the target's end offsets are read, so that every record that the ledger lists as mirrored is below them. */
 const readRequiredOffsets = (request: BoundsRequest, at: Offsets | null, ends: Offsets): Effect.Effect<SourceBounds> =>
   Effect.gen(function*() {
@@ -100,8 +120,7 @@ export const awaitSourceBounds = (request: BoundsRequest): Effect.Effect<SourceB
   Effect.gen(function*() {
     const ends = yield* endOffsets(request.clusters.source, request.topics, request.committed)
     let at = yield* fetchPositions(request, ends)
-    const { may } = readCommands(request.controlRecords)
-    const awaited = new Map([...ends].filter(([name]) => may("records", topicIn(name))))
+    const awaited = totalLag(at, ends) === 0 ? ends : yield* selectAwaited(request, ends)
     let left = totalLag(at, awaited)
     let movedAt = yield* nowMs
     while (left > 0 && (yield* nowMs) - movedAt < STALL_MS) {

@@ -260,3 +260,22 @@ it.live("verify notes that the ledger cannot be read", () =>
     world.west.faults(unseen(world.west, ledgerTopicName("flow")))
     assert.match((yield* verified(world)).notes.join("\n"), /ledger, if it has one, cannot be read/)
   }), LONG)
+
+describe("verify does not wait for a share group in a partition without records to mirror", () => {
+  it.live.each([
+    { why: "retention has emptied it", flow: {}, logStart: 2 },
+    { why: "the flow started at its end", flow: LATEST, logStart: 0 }
+  ])("because $why", ({ flow, logStart }) =>
+    Effect.gen(function*() {
+      const world = yield* makeFlowWorld({ "group.protocol": "share", ...flow })
+      world.east.createTopic("orders", { partitions: 2 })
+      world.append("orders", 1, "x", "y")
+      world.east.deleteRecords("orders", 1, logStart)
+      yield* mirrorEach(world, {}, "a", "b")
+      // A real broker reports no start offset before the first acknowledgement.
+      const key = sharePartitionKey(world.east.state.topics.get("orders")!.id, 1)
+      world.east.state.shareGroups.get("flow")!.partitions.delete(key)
+      const { flows } = yield* verifyService(yield* world.config({}), ALL, ({ waiting }) => assert.notExists(waiting))
+      assert.deepStrictEqual(flows[0]!.partitions.map(({ backlog, equal }) => [equal, backlog]), [[true, 0], [true, 0]])
+    }), LONG)
+})
