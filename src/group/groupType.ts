@@ -11,6 +11,9 @@ import { listGroups } from "../wire/messages/listGroups.ts"
 /** Group types as Kafka names them. */
 export type GroupType = "classic" | "consumer" | "share" | "streams"
 
+/** The group.protocol with which a flow can use a group of each type. */
+const PROTOCOLS: Readonly<Record<string, string>> = { classic: "consumer", consumer: "consumer", share: "share" }
+
 export class GroupCollisionError extends Schema.TaggedError<GroupCollisionError>()("GroupCollisionError", {
   groupId: Schema.String,
   wanted: Schema.String,
@@ -19,7 +22,13 @@ export class GroupCollisionError extends Schema.TaggedError<GroupCollisionError>
   override get message(): string {
     const conflict =
       `a ${this.exists} group of this name exists on the source, but the flow needs a ${this.wanted} group`
-    return `group.id ${this.groupId}: ${conflict}. If the flow's group.protocol was changed, set another group.id (${this.groupId}-${this.wanted}) and keep the flow's name: its ledger records what was mirrored, so nothing is duplicated. A flow without a ledger (at-least-once) mirrors everything again from auto.offset.reset, because the two group types track progress separately`
+    const otherId = `set another group.id (${this.groupId}-${this.wanted})`
+    const protocol = PROTOCOLS[this.exists]
+    if (protocol === undefined) {
+      return `group.id ${this.groupId}: ${conflict}. It is another application's, so ${otherId}`
+    }
+    const example = protocol === "consumer" ? ", as after MirrorMaker 1" : ""
+    return `group.id ${this.groupId}: ${conflict}. To continue from that group's offsets${example}, set group.protocol: ${protocol}. If you ${otherId} instead, the flow mirrors everything again from auto.offset.reset, unless it has already run exactly-once under its present name: then its ledger has the progress`
   }
 }
 
