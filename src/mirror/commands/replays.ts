@@ -3,9 +3,10 @@
  * replay (flow/startReplays.ts) and adds a ReplayStartRecord.
  */
 import type { RangeSet } from "../../util/offsetRanges.ts"
-import type { SourcePartition } from "../../wire/partitionName.ts"
+import { partitionIndexes, type SourcePartition } from "../../wire/partitionName.ts"
 import { isTopicId } from "../../wire/topicId.ts"
 import { type ControlRecords, ReplayClaimRecord, ReplayRecord, ReplayStartRecord } from "../control/records.ts"
+import { readCommands } from "./flowCommands.ts"
 
 type ValueOf<Kind extends { readonly get: (...args: never) => unknown }> = NonNullable<ReturnType<Kind["get"]>>
 
@@ -50,6 +51,22 @@ export const findReplay = (records: ControlRecords, at: SourcePartition): Replay
 
 export const listReplays = (records: ControlRecords): ReadonlyArray<Replay> =>
   ReplayRecord.list(records).map(([key, requested]) => toReplay(records, key, requested))
+
+/**
+ * The paused topics that have a replay. A run of the flow that starts with such a topic never writes it, and restarts when it is
+ * resumed. An operator may delete the target topic meanwhile, and only a flow without writes can determine that nothing was lost.
+ */
+export const listPausedReplays = (
+  records: ControlRecords,
+  topics: ReadonlyArray<{ readonly source: string; readonly sourceId: string; readonly partitions: number }>
+): ReadonlySet<string> => {
+  const { stateOf } = readCommands(records)
+  const paused = topics.filter(({ partitions, source: topic, sourceId: topicId }) =>
+    stateOf(topic) === "paused" &&
+    partitionIndexes(partitions).some((partition) => findReplay(records, { topic, topicId, partition }) !== null)
+  )
+  return new Set(paused.map(({ source }) => source))
+}
 
 export const isClaimed = (records: ControlRecords, { generation, partition, start, topicId }: Replay): boolean =>
   start !== null || ReplayClaimRecord.get(records, [topicId, String(partition)]) === generation

@@ -8,6 +8,7 @@ import { ReplayRequested } from "../errors.ts"
 import { runLanes } from "./lanes.ts"
 import { Control, Flow, Ledger, Topics } from "./services.ts"
 import { toTopicState } from "../commands/topicStates.ts"
+import { listPausedReplays } from "../commands/replays.ts"
 
 /** How often a flow without lanes checks whether it is stopping or has a topic again. */
 const IDLE_POLL_MS = 200
@@ -15,8 +16,10 @@ const MAX_LOGGED_TOPICS = 5
 
 const unpausedTopics = Effect.gen(function*() {
   const { follower } = yield* Control
-  const { topics } = yield* Topics
-  return (): ReadonlyArray<string> => topics.names.filter((topic) => follower.commands.may("records", topic))
+  const { recordsAtStart, topics } = yield* Topics
+  const deferred = listPausedReplays(recordsAtStart, topics.list)
+  return (): ReadonlyArray<string> =>
+    topics.names.filter((topic) => follower.commands.may("records", topic) && !deferred.has(topic))
 })
 
 export const updateSubscriptions = Effect.gen(function*() {
@@ -28,8 +31,10 @@ export const updateSubscriptions = Effect.gen(function*() {
 export const assertNoNewReplay = Effect.gen(function*() {
   const { recordsAtStart, topics } = yield* Topics
   const records = (yield* Control).controlLog.cached()
-  const permitted = selectPermitted(readCommands(records), "replays", topics.list)
-  const replayed = findNewReplays(recordsAtStart, records, permitted)
+  const commands = readCommands(records)
+  const requested = findNewReplays(recordsAtStart, records, selectPermitted(commands, "replays", topics.list))
+  const resumed = listPausedReplays(recordsAtStart, selectPermitted(commands, "records", topics.list))
+  const replayed = [...new Set([...requested, ...resumed])]
   if (replayed.length === 0) return
   const what = `restarting the flow to replay ${listFirst(replayed, MAX_LOGGED_TOPICS, ", ")}`
   return yield* new ReplayRequested({ what })

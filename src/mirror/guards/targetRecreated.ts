@@ -12,8 +12,13 @@ import { reachableEnds, reachableStarts } from "../../admin/listOffsets.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionNames } from "../../wire/partitionName.ts"
 import { formatFullReplay } from "../commands/commandText.ts"
-import { findReplay, writesTo } from "../commands/replays.ts"
-import { type ControlRecords, TargetRecreatedRecord } from "../control/records.ts"
+import { findReplay, listPausedReplays, replayStartKey, writesTo } from "../commands/replays.ts"
+import {
+  type ControlRecord,
+  type ControlRecords,
+  ReplayStartRecord,
+  TargetRecreatedRecord
+} from "../control/records.ts"
 import { isHeartbeats } from "../topics/naming.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { hasStoredId, compareTargetIds, type TopicRoute } from "../topics/targetIds.ts"
@@ -33,25 +38,24 @@ const keyOf = ({ sourceId, target }: Pick<TopicRoute, "sourceId" | "target">) =>
 
 /**
  * Returns the source offsets below which records may have gone to the deleted target topic. Uses the source's end offsets
- * after a timeout, and once lanes are running, because their commits may trail their writes.
+ * after a timeout, and for topics that lanes may be writing, because their commits may trail their writes.
  */
-const readLostOffsets = (
+const readLostOffsets = Effect.fnUntraced(function*(
   facts: Facts,
   topics: ReadonlyArray<MirroredTopic>,
-  isFirstPass: boolean
-): Effect.Effect<MirroredOffsets, WireError> => {
-  const endOffsets = Effect.map(
-    reachableEnds(facts.clusters.source, topics, false),
-    ({ found }): MirroredOffsets => (topic) =>
-      partitionNames(topic.source, topic.partitions).map((at) => found.get(at) ?? Number.MAX_SAFE_INTEGER)
+  isIdle: (topic: MirroredTopic) => boolean
+): Effect.fn.Return<MirroredOffsets, WireError> {
+  const idle = topics.filter(isIdle)
+  const mirrored = idle.length === 0 ? null : yield* readMirroredOffsets(facts, idle, () => true).pipe(
+    Effect.timeout(READ_TIMEOUT_MS),
+    Effect.orElseSucceed(() => null)
   )
-  return isFirstPass
-    ? readMirroredOffsets(facts, topics, () => true).pipe(
-      Effect.timeout(READ_TIMEOUT_MS),
-      Effect.catch(() => endOffsets)
-    )
-    : endOffsets
-}
+  const { found: ends } = yield* reachableEnds(facts.clusters.source, topics, false)
+  return (topic) =>
+    mirrored !== null && idle.includes(topic)
+      ? mirrored(topic)
+      : partitionNames(topic.source, topic.partitions).map((at) => ends.get(at) ?? Number.MAX_SAFE_INTEGER)
+})
 
 /**
  * Selects the target topics whose ids to track. One that transforms may never write to is tracked only once it has records:
@@ -82,6 +86,19 @@ const dropReplayed = (
     return replay !== null && writesTo(replay, targetId) ? Math.min(offset, replay.from) : offset
   })
 
+/** A replay that had written nothing to the deleted target topic starts at the beginning of the new one. */
+const moveUnwrittenReplays = (
+  records: ControlRecords,
+  { source: topic, sourceId: topicId }: MirroredTopic,
+  targetId: string,
+  lost: ReadonlyArray<number>
+): ReadonlyArray<ControlRecord> =>
+  lost.flatMap((offset, partition) => {
+    const replay = findReplay(records, { topic, topicId, partition })
+    if (replay === null || writesTo(replay, targetId) || offset > replay.from) return []
+    return [ReplayStartRecord.make(replayStartKey(replay), { targetId, targetOffset: 0 })]
+  })
+
 const describeRecreated = (
   { config, flow }: Facts,
   { source, target }: MirroredTopic,
@@ -105,7 +122,8 @@ const describeRecreated = (
 }
 
 export const makeTargetRecreated = (): Guard => {
-  let isFirstPass = true
+  /** The topics that no lane of this run has written. Null in the first pass, which precedes all lanes. */
+  let idle: ReadonlySet<string> | null = null
   return {
     task: "targets",
     subject: "for recreated target topics",
@@ -125,8 +143,9 @@ export const makeTargetRecreated = (): Guard => {
       ].filter((topic) => !isHeartbeats(topic.source, flow.replicationPolicySeparator))
       // With equal offsets, a new target topic gets all records again.
       const recreated = written.filter((topic) => replaced.includes(topic) && flow.equalOffsets === undefined)
-      const lost = recreated.length === 0 ? () => [] : yield* readLostOffsets(facts, recreated, isFirstPass)
-      isFirstPass = false
+      const isIdle = (topic: MirroredTopic): boolean => idle?.has(topic.source) ?? true
+      const lost = recreated.length === 0 ? () => [] : yield* readLostOffsets(facts, recreated, isIdle)
+      idle = listPausedReplays(known, facts.topics.filter(isIdle))
       const added = new Map(recreated.map((topic) => TargetRecreatedRecord.make(keyOf(topic), lost(topic))))
       const affected = written.flatMap((topic) => {
         const offsets = TargetRecreatedRecord.get(added, keyOf(topic)) ?? TargetRecreatedRecord.get(known, keyOf(topic))
@@ -137,7 +156,12 @@ export const makeTargetRecreated = (): Guard => {
         ? new Map<string, number>()
         : (yield* reachableStarts(source, affected)).found
       const findings: Array<Finding> = []
-      const records = [...entries]
+      const records = [
+        ...recreated.flatMap((topic) =>
+          moveUnwrittenReplays(known, topic, existing.get(topic.target)?.id ?? "", lost(topic))
+        ),
+        ...entries
+      ]
       for (const topic of affected) {
         if (isRetained(topic, topic.offsets, logStarts)) {
           findings.push(describeRecreated(facts, topic, topic.offsets))

@@ -154,6 +154,32 @@ describe.concurrent("replay", () => {
       )
     }
 
+    it.live(
+      `refills a target topic that is deleted while its replay is paused (${protocol})`,
+      () =>
+        Effect.gen(function*() {
+          const world = yield* makeMirrored({ "group.protocol": protocol })
+          yield* command(world, "pause", [])
+          yield* command(world, "replay", FULL)
+          yield* Effect.scoped(Effect.gen(function*() {
+            yield* world.run
+            yield* world.until(
+              "the replay to start",
+              () => world.lines.includes("Info a-0: replay 1 starts at offset 0")
+            )
+            yield* deleteCopy(world)
+            yield* command(world, "resume", [])
+            yield* world.until("the new copies", () => values(world) === "0123" && values(world, 1) === "xy")
+          }))
+          assert.include((yield* command(world, "replay", FULL)).text, "add --generation 2")
+          yield* catchUp(world)
+          assert.notInclude(world.lines.join("\n"), "lacks the records")
+          assert.isTrue(yield* isVerified(world))
+          assert.strictEqual(yield* translate(world, 2), 2)
+        }),
+      LONG
+    )
+
     it.live(`appends the rest of one partition while two processes run (${protocol})`, () =>
       Effect.gen(function*() {
         const world = yield* makeMirrored({ "group.protocol": protocol })
@@ -211,8 +237,8 @@ describe.concurrent("replay", () => {
         const key = sharePartitionKey(world.east.state.topics.get("a")!.id, 0)
         world.east.state.shareGroups.get("flow")!.partitions.set(key, newSharePartition(4, 0))
         yield* command(world, "resume", [])
-        yield* world.until("the new copies", () => values(world) === "01230123")
-        assert.strictEqual(values(world, 1), "xyxy")
+        yield* world.until("the new copies", () => copies(world).length >= 8 && copies(world, 1).length >= 4)
+        assert.deepStrictEqual([values(world), values(world, 1)], ["01230123", "xyxy"])
       }),
     LONG
   )
