@@ -3,50 +3,50 @@
  * rejects, by default, timestamps more than an hour in the future.
  */
 import { Effect } from "effect"
-import type { DescribedConfig } from "../../admin/describeConfigs.ts"
+import { type ConfigValues, valuesOf } from "../../admin/describeConfigs.ts"
 import { ADVISORY, type Guard, warnings } from "./guard.ts"
+import { predictTargetConfigs } from "../topics/predictConfigs.ts"
 
 const TYPE = "message.timestamp.type"
 const LIMITS = ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"] as const
-
-type TopicConfig = ReadonlyArray<Pick<DescribedConfig, "name" | "value">>
-
-const valueOf = (config: TopicConfig, name: string): string | null =>
-  config.find((entry) => entry.name === name)?.value ?? null
+const UNLIMITED = "9223372036854775807"
 
 /** Each result completes the message "topic NAME ...". */
-export const compareTimestampConfigs = (source: TopicConfig, target: TopicConfig): ReadonlyArray<string> => {
+export const compareTimestampConfigs = (source: ConfigValues, target: ConfigValues): ReadonlyArray<string> => {
   // With LogAppendTime the broker ignores the limits.
-  if (valueOf(target, TYPE) === "LogAppendTime") {
-    return valueOf(source, TYPE) === "LogAppendTime"
+  if (target.get(TYPE) === "LogAppendTime") {
+    return source.get(TYPE) === "LogAppendTime"
       ? []
       : [`overwrites record timestamps: ${TYPE} is LogAppendTime. Set it to CreateTime to keep them`]
   }
   return LIMITS.flatMap((name) => {
-    const targetLimit = valueOf(target, name)
-    if (targetLimit === null || Number(targetLimit) >= Number.MAX_SAFE_INTEGER) return []
+    const targetLimit = target.get(name)
+    if (targetLimit === undefined || Number(targetLimit) >= Number.MAX_SAFE_INTEGER) return []
     // A source before Kafka 3.6 has no such config.
-    const sourceLimit = valueOf(source, name)
-    return sourceLimit !== null && BigInt(sourceLimit) <= BigInt(targetLimit) ? [] : [
+    const sourceLimit = source.get(name)
+    return sourceLimit !== undefined && BigInt(sourceLimit) <= BigInt(targetLimit) ? [] : [
       `rejects timestamps that the source accepts: ${name} is ${targetLimit} on the target and ${
         sourceLimit ?? "unknown"
-      } on the source. This config is not synced; raise it on the target`
+      } on the source. Such a record blocks its partition. This config is not synced; raise it on the target topic, or for all topics that do not override it with: kafka-configs.sh --bootstrap-server ADDRESS --alter --entity-type brokers --entity-default --add-config log.${name}=${
+        sourceLimit ?? UNLIMITED
+      }`
     ]
   })
 }
 
-/** One warning per difference. Topics whose configs may not be described are skipped. */
+/** One warning per difference, also for topics that are not created yet. Topics whose configs may not be described are skipped. */
 export const timestampLimits: Guard = {
   ...ADVISORY,
   task: "timestamps",
   subject: "the timestamp limits of the target topics",
   run: Effect.fnUntraced(function*(facts) {
     const sourceConfigs = yield* facts.sourceConfigs
-    const targetConfigs = yield* facts.targetConfigs
+    const described = { source: sourceConfigs, target: yield* facts.targetConfigs }
+    const targetConfigs = yield* predictTargetConfigs(facts.clusters.targetAdmin, facts.flow, facts.topics, described)
     const differences = facts.topics.flatMap((topic) => {
       const [source, target] = [sourceConfigs.get(topic.source), targetConfigs.get(topic.target)]
-      return source?.ok === true && target?.ok === true
-        ? compareTimestampConfigs(source.settings, target.settings).map((text) => ({ text, name: topic.target }))
+      return source?.ok === true && target !== undefined
+        ? compareTimestampConfigs(valuesOf(source.settings), target).map((text) => ({ text, name: topic.target }))
         : []
     })
     return warnings(

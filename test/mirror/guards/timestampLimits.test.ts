@@ -1,14 +1,17 @@
-import { assert, describe, it } from "vitest"
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { valuesOf } from "../../../src/admin/describeConfigs.ts"
 import { compareTimestampConfigs } from "../../../src/mirror/guards/timestampLimits.ts"
+import { makeFlowWorld } from "../flowWorld.ts"
 
 const HOUR = "3600000"
 const NONE = "9223372036854775807"
 const settings = (after: string | null, before: string | null, type = "CreateTime") =>
-  [
+  valuesOf([
     ["message.timestamp.type", type],
     ["message.timestamp.after.max.ms", after],
     ["message.timestamp.before.max.ms", before]
-  ].map(([name, value]) => ({ name: name as string, value: value as string | null }))
+  ].map(([name, value]) => ({ name: name as string, value: value as string | null })))
 
 describe("timestamp configs of a target topic", () => {
   it("cause a warning if a limit is stricter than on the source", () => {
@@ -34,3 +37,22 @@ describe("timestamp configs of a target topic", () => {
     assert.deepStrictEqual(compareTimestampConfigs(settings(NONE, NONE, "LogAppendTime"), own), [])
   })
 })
+
+it.live("check predicts the warning for a topic that the flow has yet to create", () =>
+  Effect.gen(function*() {
+    const world = yield* makeFlowWorld()
+    world.east.configure("broker", "", { "message.timestamp.after.max.ms": NONE })
+    world.east.createTopic("orders")
+    const predict = (flow = {}) =>
+      Effect.map(world.check(flow), ({ flows }) =>
+        flows[0]!.warnings.filter((line) => line.includes("rejects timestamps")))
+    assert.isEmpty(yield* predict({ "config.properties.exclude": ["min.insync.replicas"] }))
+    const predicted = yield* predict()
+    assert.lengthOf(predicted, 1)
+    yield* world.runAs({}, { untilCaughtUp: true })
+    assert.include(world.lines, `Warn ${predicted[0]}`)
+
+    const [, name = "", value = ""] = /--add-config log\.(\S+)=(\d+)$/.exec(predicted[0] ?? "") ?? []
+    world.west.configure("broker", "", { [name]: value })
+    assert.isEmpty(yield* predict())
+  }), { timeout: 60_000 })
