@@ -164,6 +164,27 @@ export const logStartOffset = (cluster: Cluster, topic: string, partition: numbe
     (found) => found.get(partitionName(topic, partition)) ?? 0
   )
 
+/** The timestamp of a partition's first record, or null if it has none. Does not retry. */
+export const readFirstTimestamp = Effect.fnUntraced(function*(cluster: Cluster, topic: string, partition: number) {
+  const send = (leader: Destination, led: PartitionsByTopic) =>
+    queryLeader(cluster, leader, led, { timestamp: 0, committed: false })
+  const topics = yield* cluster.leaders([topic])
+  let firstMs = -1
+  const missing = yield* sendToLeaders(
+    cluster,
+    listOffsets.name,
+    topics,
+    new Map([[topic, [partition]]]),
+    send,
+    (_, found) => {
+      firstMs = found.timestamp
+    }
+  )
+  const [error] = missing.values()
+  if (error !== undefined) return yield* Effect.andThen(cluster.invalidate(topic), Effect.fail(error))
+  return firstMs < 0 ? null : firstMs
+})
+
 /** The end of every partition. */
 export const endOffsets = (cluster: Cluster, topics: Topics, committed: boolean) =>
   listAll(cluster, partitionsOf(topics), { timestamp: LATEST, committed })

@@ -212,8 +212,8 @@ export class EqualLane {
   }
 
   get #pad(): Effect.Effect<never> {
-    const { log, state, target, task } = this.#options
-    const step = makePadder(target, this.#owned, this.#append)
+    const { log, state, task } = this.#options
+    const step = makePadder(this.#options, this.#owned, this.#append)
     let [loggedAtMs, turn] = [-Infinity, 0]
     return Effect.forever(Effect.gen({ self: this }, function*() {
       const changed = this.#needsPadding.next

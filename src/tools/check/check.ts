@@ -25,10 +25,9 @@ import { readTopicMapping } from "../../mirror/topics/readMapping.ts"
 import { checkGuards } from "../../mirror/guards/runner.ts"
 import { previewSourceGaps } from "./checkSource.ts"
 import { buildChain } from "../../mirror/transforms/build.ts"
-import { describeIsolation } from "../isolation.ts"
 import { findDirections } from "../operate/selection.ts"
 import { findTopics } from "../../admin/findTopics.ts"
-import { checkEqualOffsets } from "./checkEqual.ts"
+import { checkOffsetMode } from "./checkOffsetMode.ts"
 
 export interface CheckedTopic {
   readonly source: string
@@ -186,14 +185,11 @@ const examine = Effect.fnUntraced(function*(
   const control = yield* checkControl({ ...connected, topics, guarantee: choice.effective, exists })
   warnings.push(...control.problems)
   problems.push(...control.missingAcls.filter(stopsFlow).map(describeMissingAcl))
-  if (flow.equalOffsets !== undefined) {
-    add(yield* checkEqualOffsets(clusters, controlLog, topics, flow.equalOffsets.maxPadding))
-  }
   if (flow.schemas !== null) {
     const { checkSchemas } = yield* Effect.promise(() => import("./checkSchemas.ts"))
     add(yield* checkSchemas(config, flow, { clusters, chain, topics }))
   }
-  if (choice.effective === "exactly-once" && !flow.equalOffsets) warnings.push(describeIsolation(flow.target))
+  add(yield* checkOffsetMode(connected, topics, choice.effective))
   return {
     rights: control.missingAcls,
     changes: [...changes, ...control.changes],

@@ -1,10 +1,9 @@
 /** For `offsets: equal`: whether each topic qualifies, and what its padding would cost. */
 import { Clock, Effect } from "effect"
+import { describeTopicConfigs } from "../../admin/describeConfigs.ts"
 import { endOffsets, startOffsets } from "../../admin/listOffsets.ts"
 import { fetchPartition } from "../../group/fetch/fetchPartition.ts"
 import { readCommands } from "../../mirror/commands/flowCommands.ts"
-import type { FlowClusters } from "../../mirror/connect.ts"
-import type { ControlLog } from "../../mirror/control/controlLog.ts"
 import { readExpirationMs } from "../../mirror/equal/append.ts"
 import { findObstacle } from "../../mirror/equal/gaps.ts"
 import {
@@ -14,9 +13,11 @@ import {
   findStartProblem
 } from "../../mirror/equal/messages.ts"
 import { listCompacted } from "../../mirror/equal/ownedPartitions.ts"
-import { PADDING_COST } from "../../mirror/equal/padding.ts"
+import { estimatePadding } from "../../mirror/equal/padding.ts"
 import { isUnbegun, listPartitions, MISSING, readTargetLogs } from "../../mirror/equal/targetLogs.ts"
 import { deliveredBatches } from "../../mirror/sources/delivery.ts"
+import type { ConnectedFlow } from "../../mirror/topics/connectedFlow.ts"
+import { predictTargetConfigs } from "../../mirror/topics/predictConfigs.ts"
 import type { MirroredTopic } from "../../mirror/topics/selectTopics.ts"
 import { formatBytes } from "../../util/byteSize.ts"
 import { FetchSizeOnTimeout } from "../../wire/client/fetchSizeOnTimeout.ts"
@@ -24,10 +25,17 @@ import { partitionNameOf } from "../../wire/partitionName.ts"
 
 const SAMPLE_BYTES = 256 * 1024
 const CONCURRENCY = 8
+const COMPRESSION = "compression.type"
+
+const describeCost = (padding: number, compressionType = "producer"): string => {
+  const { bytes, isRecompressed, seconds } = estimatePadding(padding, compressionType)
+  const time = `${isRecompressed ? "at least" : "about"} ${seconds} s of broker CPU`
+  const cause = isRecompressed ? ` with ${COMPRESSION}=${compressionType}` : ""
+  return ` after ${padding} offsets of padding: ${time}, and ${formatBytes(bytes)} per replica${cause}`
+}
 
 export const checkEqualOffsets = Effect.fnUntraced(function*(
-  { source, target, targetAdmin }: FlowClusters,
-  controlLog: ControlLog,
+  { clusters: { source, target, targetAdmin }, controlLog, flow }: ConnectedFlow,
   all: ReadonlyArray<MirroredTopic>,
   maxPadding: number
 ) {
@@ -60,14 +68,15 @@ export const checkEqualOffsets = Effect.fnUntraced(function*(
   })
 
   const checked = yield* Effect.forEach(logs, checkPartition, { concurrency: CONCURRENCY })
+  const configs = yield* predictTargetConfigs(targetAdmin, flow, topics, {
+    source: yield* describeTopicConfigs(source, topics.map((topic) => topic.source), [COMPRESSION]),
+    target: yield* describeTopicConfigs(targetAdmin, [...new Set(topics.map((topic) => topic.target))], [COMPRESSION])
+  })
   const [changes, problems]: [Array<string>, Array<string>] = [[], []]
   for (const [topic, partitions] of Map.groupBy(checked, ({ at }) => at.topic)) {
     const blocked = partitions.find(({ problem }) => problem !== null)
     const padding = partitions.reduce((sum, one) => sum + one.padding, 0)
-    const [seconds, bytes] = [Math.ceil(padding / PADDING_COST.offsetsPerSecond), padding * PADDING_COST.bytesPerOffset]
-    const cost = ` after ${padding} offsets of padding: about ${seconds} s of broker CPU, and ${
-      formatBytes(bytes)
-    } per replica`
+    const cost = describeCost(padding, configs.get(partitions[0]?.at.target ?? "")?.get(COMPRESSION))
     if (blocked === undefined) changes.push(`topic ${topic} qualifies for offsets: equal${padding > 0 ? cost : ""}`)
     else problems.push(`${partitionNameOf(blocked.at)} does not qualify for offsets: equal: ${blocked.problem}`)
   }

@@ -238,7 +238,7 @@ describe.concurrent("offsets: equal", () => {
         assert.deepStrictEqual(problems, [])
         assert.include(
           changes,
-          "topic a qualifies for offsets: equal after 1000000000 offsets of padding: about 120 s of broker CPU, and 540 MB per replica"
+          "topic a qualifies for offsets: equal after 1000000000 offsets of padding: about 120 s of broker CPU, and 870 MB per replica"
         )
         assert.include(warnings.join(), "--add-config producer.id.expiration.ms=345600000")
         world.west.configure("broker", "", { "producer.id.expiration.ms": "345600000" })

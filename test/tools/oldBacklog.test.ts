@@ -1,0 +1,20 @@
+import { assert, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { makeFlowWorld } from "../mirror/flowWorld.ts"
+
+it.live("check warns that markers will be newer than the records, for old backlogs only", () =>
+  Effect.gen(function*() {
+    const world = yield* makeFlowWorld()
+    for (const topic of ["old", "recent", "expired"]) {
+      world.east.createTopic(topic)
+      world.east.append(topic, 0, [{ value: "a", timestampMs: Date.now() - (topic === "recent" ? 0 : 86_400_000) }])
+    }
+    world.east.deleteRecords("expired", 0, 1)
+    const warn = (flow = {}) =>
+      Effect.map(world.check(flow), ({ flows }) => flows[0]!.warnings.filter((line) => line.includes("markers")).join())
+    assert.match(yield* warn(), /^the backlog of old is more than an hour old/)
+    assert.isEmpty(yield* warn({ "delivery.guarantee": "at-least-once" }))
+    assert.isEmpty(yield* warn({ "auto.offset.reset": "latest" }))
+    yield* world.runAs({}, { untilCaughtUp: true })
+    assert.isEmpty(yield* warn())
+  }), { timeout: 60_000 })
