@@ -115,7 +115,7 @@ const build = (command: CommandName, options: Options, positionals: ReadonlyArra
     }
     case "reverse": {
       const stranded = choices("stranded", STRANDED_POLICIES)[0] ?? null
-      return { command, file, request: { ...shared, stranded }, json }
+      return { command, file, request: { ...shared, stranded, allow: choices("allow", ACCEPTABLE_CODES) }, json }
     }
     case "pause":
     case "resume":

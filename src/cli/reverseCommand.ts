@@ -1,55 +1,61 @@
 /** Formats the report of `onceover reverse` for a terminal. */
 import type { ReversedFlow, ReverseReport } from "../tools/reverse/report.ts"
-import { listTopics } from "../util/plural.ts"
 import { partitionName } from "../wire/partitionName.ts"
+import { type Detail, layOutReport, listNames, shortenLines } from "./detail.ts"
+import { renderFindings } from "./findingLines.ts"
 import { indent, table } from "./table.ts"
 
 const formatStranded = (
   { reversed, source, stranded, target }: ReversedFlow,
-  report: ReverseReport
+  report: ReverseReport,
+  detail: Detail
 ): ReadonlyArray<string> =>
   stranded.length === 0 ? [] : [
     !reversed
       ? `stranded on "${target}":`
       : report.stranded === "mirror"
-      ? `stranded, and copied to "${source}" after its newer records, so groups may read records again:`
+      ? `stranded, and copied to "${source}" after its newer records:`
       : `stranded, and left on "${target}" only:`,
-    indent(table(
-      ["partition", "from offset", "records"],
-      stranded.map((
-        { offset, partition, records, topic }
-      ) => [partitionName(topic, partition), String(offset), String(records)]),
-      new Set([1, 2])
-    ))
+    ...shortenLines(
+      table(
+        ["partition", "from offset", "records"],
+        stranded.map((
+          { offset, partition, records, topic }
+        ) => [partitionName(topic, partition), String(offset), String(records)]),
+        new Set([1, 2])
+      ).split("\n"),
+      detail
+    ).map((line) => indent(line))
   ]
 
-const formatFlow = (flow: ReversedFlow, report: ReverseReport): string => {
-  const { name, problems, processes, repeated, reversed, source, target, topics, warnings } = flow
+const formatFlow = (flow: ReversedFlow, report: ReverseReport, detail: Detail): string => {
+  const { adoptedTopics, findingDetails, name, problems, processes, repeated, reversed, source, target, topics } = flow
   const verdict = reversed
     ? repeated ? "was reversed already" : "is reversed"
     : report.dryRun
     ? problems.length === 0 ? "can be reversed" : "can NOT be reversed"
     : "is NOT reversed"
   const lines = [
-    `topics: ${listTopics(topics)}`,
-    ...formatStranded(flow, report),
+    `topics: ${listNames(topics, detail) || "none"}`,
+    ...adoptedTopics.length === 0 ? [] : [`new topics on "${source}": ${listNames(adoptedTopics, detail)}`],
+    ...formatStranded(flow, report, detail),
     ...processes.map((who) => `confirmed by ${who}`),
     ...reversed && !repeated && processes.length === 0
       ? ["no process is running; mirroring begins when one starts"]
       : [],
-    ...warnings.map((warning) => `warning: ${warning}`),
-    ...problems.map((problem) => `problem: ${problem}`)
+    ...renderFindings(findingDetails, detail)
   ]
   return `${name}  ${source} -> ${target}  ${verdict}\n${indent(lines.join("\n"))}`
 }
 
 const formatSummary = ({ dryRun, flows, next, ok }: ReverseReport): string => {
   if (dryRun) return `Dry run: nothing was changed. ${ok ? "No" : "A"} problem was found.`
-  if (!ok) return "NOT reversed. The clients stay where they are. Fix the problems above, and run reverse again."
-  const done = flows.every(({ repeated }) => repeated) ? "Nothing was changed." : "Reversed."
+  if (!ok) return "NOT reversed. The clients stay where they are. Fix the problems, and run reverse again."
+  const done = flows.every(({ repeated, reversed }) => repeated || !reversed) ? "Nothing was changed." : "Reversed."
+  if (next.length === 0) return done
   const commands = next.map((command) => `${command} --wait`).join(" and ")
   return `${done} The clients stay where they are. To move them back, run the following, and stop them when it waits for them: ${commands}`
 }
 
-export const renderReverse = (report: ReverseReport): string =>
-  `${[...report.flows.map((flow) => formatFlow(flow, report)), formatSummary(report)].join("\n\n")}\n`
+export const renderReverse = (report: ReverseReport, detail: Detail = "full"): string =>
+  layOutReport(formatSummary(report), report.flows.map((flow) => formatFlow(flow, report, detail)), detail)

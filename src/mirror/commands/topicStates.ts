@@ -9,20 +9,21 @@ export type LifecycleState = TopicState | "stranded" | "closed"
 
 export type StateCommand = "pause" | "resume" | "promote" | "copy stranded" | "close" | "open"
 
+export const isPromoted = (state: LifecycleState): boolean => state === "promoted" || state === "stranded"
+
 /** Null: the command is refused in this state. */
 export const nextState = (state: LifecycleState, command: StateCommand): LifecycleState | null => {
   if (command === "open") return "mirroring"
   if (state === "closed") return null
-  const isPromoted = state === "promoted" || state === "stranded"
   switch (command) {
     case "pause":
-      return isPromoted ? "promoted" : "paused"
+      return isPromoted(state) ? "promoted" : "paused"
     case "resume":
       return "mirroring"
     case "promote":
       return "promoted"
     case "copy stranded":
-      return isPromoted ? "stranded" : null
+      return isPromoted(state) ? "stranded" : null
     case "close":
       return state === "promoted" ? "closed" : null
   }

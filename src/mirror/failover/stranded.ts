@@ -4,25 +4,35 @@ import { describeTopicConfigs } from "../../admin/describeConfigs.ts"
 import { endOffsets, startOffsets } from "../../admin/listOffsets.ts"
 import { whyIrreversible } from "../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
+import { readRange } from "../../group/fetch/rangeReader.ts"
+import { between, type RangeSet, size, subtract } from "../../util/offsetRanges.ts"
 import { listFirst } from "../../util/text.ts"
 import type { Cluster } from "../../wire/cluster.ts"
-import { partitionIndexes, partitionName, partitionNameOf } from "../../wire/partitionName.ts"
+import { partitionNameOf, type SourcePartition, type TopicPartition } from "../../wire/partitionName.ts"
 import { wasRecreated } from "../../wire/topicId.ts"
 import { makeCommand } from "../commands/commandText.ts"
-import { listCurrentCuts } from "../commands/cuts.ts"
+import { type Cut, listCurrentCuts } from "../commands/cuts.ts"
+import { findOpenings } from "../commands/directions.ts"
 import type { ControlRecords } from "../control/records.ts"
 import { aboutTopic, type Finding, makeFinding, type Remedy } from "../findings/finding.ts"
-import { hasNoRecords } from "../progress/emptyTail.ts"
-import type { MirroredTopic } from "../topics/selectTopics.ts"
+import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
 
-export interface StrandedTail {
-  readonly topic: string
-  readonly partition: number
-  readonly from: number
+export interface StrandedCount extends TopicPartition {
+  /** The first offset past the cut that the log still has. */
+  readonly offset: number
+  readonly records: number
+  /** The offsets past the cut that the old primary has deleted. */
+  readonly expired: number
+}
+
+export interface StrandedTail extends StrandedCount {
   readonly isCompacted: boolean
 }
 
 const CONCURRENCY = 8
+const FETCH_BYTES = 256 * 1024
+/** The service takes snapshots all the time, so one counts only this far in a partition. */
+const SNAPSHOT_LIMIT = 1_000
 
 /** Stranded records would follow newer ones, and compaction would then keep the older value of a key. */
 export const findCompacted = (clusters: ReadonlyArray<Cluster>, names: ReadonlyArray<string>) =>
@@ -38,33 +48,51 @@ export const findCompacted = (clusters: ReadonlyArray<Cluster>, names: ReadonlyA
       )
   )
 
+/** Omits the partitions that have nothing past their cut. A count that reaches `limit` is a lower bound. */
+export const countStranded = Effect.fnUntraced(function*(
+  source: Cluster,
+  topics: ReadonlyArray<MirroredTopic & { readonly cut: Cut }>,
+  controlRecords: ControlRecords,
+  limit = Infinity
+) {
+  const [starts, ends] = [yield* startOffsets(source, topics), yield* endOffsets(source, topics, false)]
+  const stableEnds = yield* endOffsets(source, topics, true)
+  const reading = { cluster: source, committed: true, purpose: "stranded", maxBytes: FETCH_BYTES, onProgress: () => {} }
+  const countIn = Effect.fnUntraced(function*(at: SourcePartition, cut: number, copies: RangeSet) {
+    const name = partitionNameOf(at)
+    const offset = Math.max(cut, starts.get(name) ?? 0)
+    const stable = Math.max(offset, stableEnds.get(name) ?? 0)
+    // An open transaction may still commit, so its offsets count as records.
+    let records = size(between(stable, ends.get(name) ?? 0))
+    for (const { first, last } of subtract(between(offset, stable), copies)) {
+      yield* readRange(reading, { ...at, from: first, to: last + 1 }, (found) => (records += found.length) < limit)
+    }
+    const expired = size(subtract(between(cut, offset), copies))
+    return { topic: at.topic, partition: at.partition, offset, records, expired } satisfies StrandedCount
+  })
+  const counts = topics.flatMap((topic) => {
+    const offsets = wasRecreated(topic.cut.topicId, topic.sourceId) ? [] : topic.cut.sourceOffsets
+    const openings = findOpenings(controlRecords, topic)
+    return listSourcePartitions(topic).map((at) =>
+      countIn(at, offsets[at.partition] ?? 0, openings?.[at.partition]?.done ?? [])
+    )
+  })
+  return (yield* Effect.all(counts, { concurrency: CONCURRENCY })).filter(({ expired, records }) =>
+    expired + records > 0
+  )
+})
+
 export const readStrandedTails = Effect.fnUntraced(
   function*(source: Cluster, topics: ReadonlyArray<MirroredTopic>, records: ControlRecords) {
     const cuts = new Map(listCurrentCuts(records).map((cut) => [cut.topic, cut]))
-    const promoted = topics.filter((topic) => cuts.has(topic.source))
-    const [starts, ends] = [yield* startOffsets(source, promoted), yield* endOffsets(source, promoted, false)]
-    const tails = promoted.flatMap(({ partitions, source: topic, sourceId: topicId }) => {
-      const cut = cuts.get(topic)
-      const offsets = cut === undefined || wasRecreated(cut.topicId, topicId) ? [] : cut.sourceOffsets
-      return partitionIndexes(partitions).map((partition) => {
-        const name = partitionName(topic, partition)
-        const from = Math.max(offsets[partition] ?? 0, starts.get(name) ?? 0)
-        return { topic, topicId, partition, from, end: ends.get(name) ?? 0 }
-      }).filter(({ end, from }) => from < end)
+    const promoted = topics.flatMap((topic) => {
+      const cut = cuts.get(topic.source)
+      return cut === undefined ? [] : [{ ...topic, cut }]
     })
-    const found = yield* Effect.filter(
-      tails,
-      (at) => Effect.map(hasNoRecords(source, at, at.from, at.end, true), (isEmpty) => !isEmpty),
-      { concurrency: CONCURRENCY }
-    )
+    const found = (yield* countStranded(source, promoted, records, SNAPSHOT_LIMIT)).filter((one) => one.records > 0)
     if (found.length === 0) return []
     const compacted = new Set(yield* findCompacted([source], [...new Set(found.map(({ topic }) => topic))]))
-    return found.map(({ from, partition, topic }): StrandedTail => ({
-      topic,
-      partition,
-      from,
-      isCompacted: compacted.has(topic)
-    }))
+    return found.map((count): StrandedTail => ({ ...count, isCompacted: compacted.has(count.topic) }))
   }
 )
 
@@ -89,11 +117,18 @@ export const findStrandedRecords = (
   tails: ReadonlyArray<StrandedTail>
 ): ReadonlyArray<Finding> =>
   [...Map.groupBy(tails, ({ topic }) => topic)].map(([topic, ofTopic]) => {
-    const where = listFirst(ofTopic.map((tail) => `${partitionNameOf(tail)} from offset ${tail.from}`).sort())
+    const where = listFirst(ofTopic.map((tail) => `${partitionNameOf(tail)} from offset ${tail.offset}`).sort())
+    const count = ofTopic.reduce((sum, { records }) => sum + records, 0)
+    const isExact = ofTopic.every(({ records }) => records < SNAPSHOT_LIMIT)
     return makeFinding(
       "records-past-cut",
       aboutTopic(topic),
-      `"${flow.source}" has records that were not mirrored before the promotion: ${where}. Stop its producers`,
-      { remedies: [adviseOnStranded(file, flow, topic, ofTopic.some(({ isCompacted }) => isCompacted))] }
+      `"${flow.source}" has records that were not mirrored before the promotion: ${where} (${
+        isExact ? "" : "at least "
+      }${count} in all). Stop its producers`,
+      {
+        records: isExact ? count : null,
+        remedies: [adviseOnStranded(file, flow, topic, ofTopic.some(({ isCompacted }) => isCompacted))]
+      }
     )
   })

@@ -1,6 +1,7 @@
 /** The findings about topics that the target lacks, or has otherwise than the source. Pure. */
 import { makeCommand } from "../commands/commandText.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../findings/finding.ts"
+import { describeWithheld } from "../topics/withheldTopics.ts"
 import { isInScope } from "./scope.ts"
 import { type FailoverSnapshot, listUsedTopics, type TopicSnapshot } from "./snapshot.ts"
 import type { FlowTopic } from "./topicInventory.ts"
@@ -31,13 +32,9 @@ const assessTopic = (snapshot: TopicSnapshot, topic: FlowTopic): ReadonlyArray<F
 }
 
 const findUnmirrored = ({ file, flow, inventory, scope }: TopicSnapshot): ReadonlyArray<Finding> =>
-  inventory.others.filter(({ kind, name }) => kind === "unmirrored" && isInScope(flow, scope, name))
-    .map(({ name, reason }) => {
-      const message = `${name} on "${flow.source}" is not mirrored to "${flow.target}": ${reason}`
-      const command = makeCommand("reverse", file, { flow: (flow.reverses ?? flow).name, topic: name })
-      const remedies = [{ text: "To mirror it", command }, { text: "To leave it out, add it to topics.exclude" }]
-      return makeFinding("topic-not-mirrored", aboutTopic(name), message, { remedies })
-    })
+  (inventory.withheld ?? []).filter(({ topic }) => isInScope(flow, scope, topic)).map((one) =>
+    describeWithheld(file, flow, one)
+  )
 
 export const findUnequalOffsets = (
   { flow, unequal }: Pick<FailoverSnapshot, "flow" | "unequal">

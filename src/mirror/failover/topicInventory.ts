@@ -1,16 +1,15 @@
 /** Lists every topic of a flow's source, and what the flow does with it. It starts from the cluster's own list. */
 import { Effect } from "effect"
 import { oppositeOf } from "../../config/reverseFlow.ts"
-import { makeDirectionFilter } from "../commands/directions.ts"
 import { readCommands } from "../commands/flowCommands.ts"
 import type { LifecycleState } from "../commands/topicStates.ts"
 import type { FlowClusters } from "../connect.ts"
-import { openReadOnlyControlLog } from "../control/controlLog.ts"
 import type { ControlRecords } from "../control/records.ts"
 import { isInternal, makeFileFilter, namingOf } from "../topics/naming.ts"
 import { resolveTopics } from "../topics/refreshTopics.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listStoredTopics } from "../topics/storedTopics.ts"
+import type { WithheldTopic } from "../topics/withheldTopics.ts"
 import type { FlowReader } from "./reader.ts"
 
 /** A topic that the file selects, and that this direction mirrors or has mirrored. */
@@ -41,24 +40,15 @@ export interface TopicInventory {
   readonly topics: ReadonlyArray<FlowTopic>
   /** Without the internal topics of Kafka and of mirrors. Empty if the source was not read. */
   readonly others: ReadonlyArray<OtherTopic>
+  /** The reasons for the unmirrored ones. */
+  readonly withheld?: ReadonlyArray<WithheldTopic>
 }
-
-/** Returns a test for the topics whose clients are on the flow's target, as the opposite direction knows. */
-const readOppositeFilter = Effect.fnUntraced(function*({ flow }: FlowReader, { source }: FlowClusters) {
-  const opposite = oppositeOf(flow)
-  const records = yield* (yield* openReadOnlyControlLog(source, opposite.name)).read
-  const { may } = readCommands(records)
-  const stored = new Set(listStoredTopics(opposite, records).map((topic) => topic.source))
-  return (topic: string): boolean => stored.has(topic) && may("groups", topic)
-}, Effect.scoped)
 
 const readSourceTopics = Effect.fnUntraced(function*(reader: FlowReader, clusters: FlowClusters) {
   const { config, controlLog, flow } = reader
   const naming = namingOf(config, flow, clusters)
-  const { all, found, selected } = yield* resolveTopics({ clusters, controlLog, flow, naming })
-  const isOpen = makeDirectionFilter(flow, controlLog.cached())
-  const hasClosed = selected.topics.some(({ source }) => !isOpen(source))
-  const isOpposite = hasClosed ? yield* readOppositeFilter(reader, clusters) : () => false
+  const { all, found, selected, withheld } = yield* resolveTopics({ clusters, controlLog, flow, naming })
+  const unmirrored = new Set(withheld.map(({ topic }) => topic))
   const loops = new Map(selected.leftOut.map(({ reason, topic }) => [topic, reason]))
   const siblings = config.flows.flatMap((one) => [one, oppositeOf(one)])
     .filter(({ name, source, target }) => name !== flow.name && source === flow.source && target === flow.target)
@@ -69,9 +59,9 @@ const readSourceTopics = Effect.fnUntraced(function*(reader: FlowReader, cluster
     const verdict = naming.verdict(name)
     const reason = loops.get(name) ?? (verdict.mirrored ? null : verdict.reason)
     if (reason === null) {
-      return isOpposite(name)
-        ? { name, kind: "opposite", reason: `it is mirrored from "${flow.target}"` }
-        : { name, kind: "unmirrored", reason: "it was not reversed" }
+      return unmirrored.has(name)
+        ? { name, kind: "unmirrored", reason: "neither direction mirrors it" }
+        : { name, kind: "opposite", reason: `it is mirrored from "${flow.target}"` }
     }
     const sibling = siblings.find(({ selects }) => selects(name))
     return sibling === undefined
@@ -89,15 +79,16 @@ const readSourceTopics = Effect.fnUntraced(function*(reader: FlowReader, cluster
         ? { ...topic, onSource: "recreated" as const }
         : { ...topic, target: resolution.target, onSource: "present" as const }
     ),
-    others: others.map(({ name }) => name).sort().map(explain)
+    others: others.map(({ name }) => name).sort().map(explain),
+    withheld
   }
 })
 
 export const readTopicInventory = Effect.fnUntraced(function*(reader: FlowReader, records: ControlRecords) {
   const { clusters, config, flow, target } = reader
-  const { others, topics } = clusters.isKnown
+  const { others, topics, withheld } = clusters.isKnown
     ? yield* readSourceTopics(reader, clusters.value)
-    : { topics: [], others: [] }
+    : { topics: [], others: [], withheld: [] }
   const onTarget = new Map((yield* target.retrying(target.allTopics)).map((one) => [one.name, one.partitions.length]))
   const { targetName } = namingOf(config, flow, { sourceId: "source", targetId: "target" })
   const isInFile = makeFileFilter(config, flow)
@@ -122,7 +113,8 @@ export const readTopicInventory = Effect.fnUntraced(function*(reader: FlowReader
       targetPartitions: onTarget.get(topic.target) ?? null,
       isStored: stored.has(topic.source)
     })).sort((a, b) => a.source < b.source ? -1 : 1),
-    others
+    others,
+    withheld
   }
   return inventory
 })

@@ -6,6 +6,7 @@ import { Effect } from "effect"
 import { findTopics } from "../../admin/findTopics.ts"
 import { oppositeOf } from "../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
+import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { isTopicId } from "../../wire/topicId.ts"
 import { hasSelection, hasSelectionMoved, makeDirectionFilter } from "../commands/directions.ts"
@@ -30,7 +31,7 @@ const OTHER_FLOW_DELAY = "3 seconds"
 
 type BothClusters = Pick<FlowClusters, "source" | "target">
 
-export interface StandbyTopic {
+export interface ListedTopic {
   readonly id: string
   readonly hasHadRecords: HasHadRecords
 }
@@ -39,8 +40,9 @@ export interface AdoptionFacts {
   readonly flow: Pick<ResolvedFlow, "reverses">
   readonly records: ControlRecords
   readonly oppositeRecords: ControlRecords
-  /** The standby's topics that have the name of a candidate. */
-  readonly onStandby: ReadonlyMap<string, StandbyTopic>
+  /** By name. Each has at least the topics that are judged, if its cluster does. */
+  readonly onPrimary: ReadonlyMap<string, ListedTopic>
+  readonly onStandby: ReadonlyMap<string, ListedTopic>
   /** The other flows that write to either cluster. */
   readonly otherFlows: ReadonlyArray<FlowRecords>
 }
@@ -54,7 +56,9 @@ export const indexWriters = (flows: AdoptionFacts["otherFlows"]): ReadonlyMap<st
   )
 
 /** Returns a function that tells why a topic of the primary is not adopted, or null if it is. Pure. */
-export const makeAdoptionRule = ({ flow, onStandby, oppositeRecords, otherFlows, records }: AdoptionFacts) => {
+export const makeAdoptionRule = (
+  { flow, onPrimary, onStandby, oppositeRecords, otherFlows, records }: AdoptionFacts
+) => {
   const writers = indexWriters(otherFlows)
   const unread = otherFlows.find(({ isRead }) => !isRead)
   const ownNames = flow.reverses === undefined ? [] : OwnTopicsRecord.get(oppositeRecords, [])
@@ -64,16 +68,18 @@ export const makeAdoptionRule = ({ flow, onStandby, oppositeRecords, otherFlows,
     ...listStoredRoutes(records).map(({ sourceId, targetId }) => [sourceId, targetId] as const),
     ...listStoredRoutes(oppositeRecords).map(({ sourceId, targetId }) => [targetId, sourceId] as const)
   ])
-  return ({ source, sourceId, target }: MirroredTopic): WithheldReason | null => {
+  return ({ source, target }: Pick<MirroredTopic, "source" | "target">): WithheldReason | null => {
+    const sourceId = onPrimary.get(source)?.id ?? ""
     const { hasHadRecords = "never", id: standbyId = "" } = onStandby.get(target) ?? {}
     const writer = writers.get(sourceId) ?? writers.get(standbyId)
     const partner = partners.get(sourceId)
     if (writer !== undefined) return { kind: "other flow", flow: writer }
-    if (hasHadRecords === "maybe") return { kind: "both sides" }
+    const isUnusedCopy = partner === standbyId && onPrimary.get(source)?.hasHadRecords === "never"
+    if (hasHadRecords === "maybe") return { kind: isUnusedCopy ? "standby only" : "both sides" }
     if (hasHadRecords !== "never") return { kind: "unknown", why: hasHadRecords.unknown }
     if (partner !== undefined && partner !== standbyId) return { kind: "partner deleted" }
     if (partner === undefined && own?.has(source) !== false) return { kind: "own", isCertain: own !== null }
-    if (!isTopicId(sourceId)) return { kind: "unknown", why: "the cluster has no topic ids" }
+    if (!isTopicId(sourceId)) return { kind: "unknown", why: "its topic id is unknown" }
     if (unread === undefined) return null
     return {
       kind: "unknown",
@@ -87,10 +93,10 @@ export const readOtherFlows = Effect.fnUntraced(function*(flow: ResolvedFlow, { 
   return [...yield* readAllControlLogs(source, own), ...yield* readAllControlLogs(target, own)]
 })
 
-export const readStandbyTopics = Effect.fnUntraced(function*({ target }: BothClusters, names: ReadonlyArray<string>) {
-  const found = yield* findTopics(target, names)
-  const check = yield* checkHasHadRecords(target, [...found.keys()])
-  return new Map<string, StandbyTopic>(found.values().map(({ id, name }) => [name, { id, hasHadRecords: check(name) }]))
+const readListedTopics = Effect.fnUntraced(function*(cluster: Cluster, names: ReadonlyArray<string>) {
+  const found = yield* findTopics(cluster, names)
+  const check = yield* checkHasHadRecords(cluster, [...found.keys()])
+  return new Map<string, ListedTopic>(found.values().map(({ id, name }) => [name, { id, hasHadRecords: check(name) }]))
 })
 
 /** Each direction has its own heartbeats and dead letters, which no application needs on the other cluster. */
@@ -103,10 +109,11 @@ const readOppositeRecords = Effect.fnUntraced(function*(flow: ResolvedFlow, { so
 }, Effect.scoped)
 
 /** Returns a test for the topics that the opposite direction has, or that an unfinished `reverse` is handing over. */
-const makeOppositeFilter = (flow: ResolvedFlow, oppositeRecords: ControlRecords) => {
+const makeOppositeFilter = (flow: ResolvedFlow, records: ControlRecords, oppositeRecords: ControlRecords) => {
   const isOpen = makeDirectionFilter(oppositeOf(flow), oppositeRecords)
   const stored = new Set(SourceTopicRecord.list(oppositeRecords).map(([[topic]]) => topic))
   return (topic: string): boolean => {
+    if (DirectionRecord.get(records, [topic]) !== undefined) return true
     const direction = DirectionRecord.get(oppositeRecords, [topic])
     return direction === undefined ? stored.has(topic) && isOpen(topic) : direction.isDropped !== true
   }
@@ -125,7 +132,9 @@ const readAdoptionRule = Effect.fnUntraced(function*(
   known: Pick<AdoptionFacts, "oppositeRecords" | "records">,
   topics: ReadonlyArray<MirroredTopic>
 ) {
-  const facts = { ...known, flow, onStandby: yield* readStandbyTopics(clusters, topics.map(({ target }) => target)) }
+  const onPrimary = yield* readListedTopics(clusters.source, topics.map(({ source }) => source))
+  const onStandby = yield* readListedTopics(clusters.target, topics.map(({ target }) => target))
+  const facts = { ...known, flow, onPrimary, onStandby }
   const otherFlows = topics.length === 0 ? [] : yield* readOtherFlows(flow, clusters)
   const rule = makeAdoptionRule({ ...facts, otherFlows })
   const adoptsAny = hasSelection(flow, known.records) && topics.some((topic) => rule(topic) === null)
@@ -142,12 +151,10 @@ export const readAdoption = Effect.fnUntraced(function*(
   outside: ReadonlyArray<MirroredTopic>
 ): Effect.fn.Return<Adoption, WireError> {
   const isSourcePrimary = hasSelectionMoved(records) ? hasSelection(flow, records) : flow.reverses !== undefined
-  const candidates = outside.filter(({ source }) =>
-    isApplicationTopic(flow, source) && DirectionRecord.get(records, [source]) === undefined
-  )
+  const candidates = outside.filter(({ source }) => isApplicationTopic(flow, source))
   if (!isSourcePrimary || flow.opensTopics !== undefined || candidates.length === 0) return NO_ADOPTION
   const { oppositeRecords, problem } = yield* readOppositeRecords(flow, clusters)
-  const isOpposite = makeOppositeFilter(flow, oppositeRecords)
+  const isOpposite = makeOppositeFilter(flow, records, oppositeRecords)
   const free = candidates.filter(({ source }) => !isOpposite(source))
   const rule = yield* readAdoptionRule(flow, clusters, { records, oppositeRecords }, free)
   const explain = (topic: MirroredTopic): WithheldReason | null => {

@@ -7,7 +7,7 @@ export type WithheldReason =
   /** `isCertain` is false if an earlier release promoted the flow, and did not store the target's topics. */
   | { readonly kind: "own"; readonly isCertain: boolean }
   | { readonly kind: "other flow"; readonly flow: string }
-  | { readonly kind: "partner deleted" | "both sides" | "not reversed" }
+  | { readonly kind: "partner deleted" | "both sides" | "standby only" | "not reversed" }
   | { readonly kind: "unknown"; readonly why: string }
 
 export interface WithheldTopic {
@@ -53,6 +53,8 @@ export const describeWithheld = (file: string, flow: NamedDirection, { reason, t
         `"${target}" has other records under that name`,
         adviseFreshCopy(file, flow, topic)
       )
+    case "standby only":
+      return report("standby-only-topic", `only "${target}" has records of it, which are mirrored after a failback`)
     case "not reversed":
       return report("topic-not-reversed", "it has not been reversed", mirror)
     case "unknown":

@@ -12,6 +12,7 @@ import { planStates } from "../../mirror/commands/flowCommands.ts"
 import { CommandError, type CommandSender, nameProcesses } from "../../mirror/commands/sender.ts"
 import { type ControlRecords, PromotedRecord } from "../../mirror/control/records.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../mirror/findings/finding.ts"
+import { storeOwnTopics } from "../../mirror/topics/ownTopics.ts"
 import { makeFileFilter } from "../../mirror/topics/naming.ts"
 import { ledgerViewOf } from "../../txn/ledger/positions.ts"
 import { listTopics } from "../../util/plural.ts"
@@ -86,8 +87,12 @@ export interface HandOverOptions {
 type PromotionVersions = ReadonlyMap<string, number | undefined>
 
 const storeStates = Effect.fnUntraced(
-  function*({ config, flow, onStep }: CommandRun, { beforeStoring, isWholeFlow, sender, topics }: HandOverOptions) {
+  function*(
+    { config, flow, onStep }: CommandRun,
+    { beforeStoring, isWholeFlow, sender, target, topics }: HandOverOptions
+  ) {
     onStep("storing the state")
+    yield* storeOwnTopics(target, flow, sender)
     const isInFile = makeFileFilter(config, flow)
     const changes = yield* sender.order((records, version) => {
       const unselected = listStoredTopics(flow, records).map(({ source }) => source).filter((one) => !isInFile(one))

@@ -1,158 +1,98 @@
 /** What must hold before a direction is closed and the opposite one opened. Changes nothing. */
 import { Effect } from "effect"
-import { findTopics } from "../../admin/findTopics.ts"
-import { startOffsets } from "../../admin/listOffsets.ts"
-import { oppositeOf, whyIrreversible } from "../../config/reverseFlow.ts"
-import { readRange } from "../../group/fetch/rangeReader.ts"
-import { formatCommand } from "../../mirror/commands/commandText.ts"
-import type { Cut } from "../../mirror/commands/cuts.ts"
-import { findOpenings, makeDirectionFilter } from "../../mirror/commands/directions.ts"
+import { whyIrreversible } from "../../config/reverseFlow.ts"
+import { makeCommand } from "../../mirror/commands/commandText.ts"
+import { CommandError, nameProcesses } from "../../mirror/commands/sender.ts"
+import { findActiveProducers, QUIET_PERIOD, readSourceEnds } from "../../mirror/failover/sourceEnds.ts"
+import { countStranded, findCompacted } from "../../mirror/failover/stranded.ts"
+import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../mirror/findings/finding.ts"
 import { listTopicReplays } from "../../mirror/flow/startReplays.ts"
-import { namingOf } from "../../mirror/topics/naming.ts"
-import type { FlowClusters } from "../../mirror/connect.ts"
-import { type ControlRecords, TargetRecreatedRecord } from "../../mirror/control/records.ts"
-import { listFlowsWritingTo } from "../../mirror/ledger/otherFlows.ts"
-import type { MirroredTopic } from "../../mirror/topics/selectTopics.ts"
-import { readIdentities } from "../../mirror/topics/topicIds.ts"
-import { between, subtract } from "../../util/offsetRanges.ts"
-import { listTopics } from "../../util/plural.ts"
-import { partitionIndexes, partitionName } from "../../wire/partitionName.ts"
-import { isTopicId } from "../../wire/topicId.ts"
-import { checkService } from "../check/check.ts"
-import { describeMissingAcl } from "../../mirror/sync/missingAcls.ts"
-import { listStoredTopics } from "../operate/mirroredTopics.ts"
+import { pluralize } from "../../util/plural.ts"
 import { verifyTopics } from "../promote/drain.ts"
-import type { CommandRun } from "../operate/commandRun.ts"
+import { readDirections } from "./openings.ts"
+import { checkOppositeFlow } from "./oppositeFlow.ts"
+import { listOpening, type ReversalPlan } from "./plan.ts"
 import type { StrandedPartition } from "./report.ts"
+import { type Reversal, SECOND_FLOW } from "./reversal.ts"
+import { listStoppedReaders } from "./stoppedReaders.ts"
+import { judgeStranded } from "./strandedFindings.ts"
 
-export interface Promotion extends CommandRun {
-  readonly draft: { topics: ReadonlyArray<string>; readonly problems: Array<string>; readonly warnings: Array<string> }
-  readonly isSelected: (topic: string) => boolean
+export interface ReversalChecks {
+  readonly findings: ReadonlyArray<Finding>
+  readonly stranded: ReadonlyArray<StrandedPartition>
 }
 
-export const BY_HAND = "Fail back with a second flow instead (docs/failover.md, \"Failback without reverse\")"
-
-const CONCURRENCY = 8
-const FETCH_BYTES = 1024 * 1024
-
-/** A promoted topic as the old source has it, with its latest cut. */
-export interface CutTopic extends MirroredTopic {
-  readonly cut: Cut
-}
-
-/** Finds what would make positions or copies inexact. `cuts`: by topic. Returns the topics that both clusters still have. */
-export const checkTopics = Effect.fnUntraced(function*(
-  { config, draft, flow }: Promotion,
-  clusters: FlowClusters,
-  records: ControlRecords,
-  cuts: ReadonlyMap<string, Cut>
-) {
-  const { source, target } = clusters
-  const onSource = yield* findTopics(source, draft.topics)
-  const onTarget = new Map((yield* target.retrying(target.allTopics)).map((topic) => [topic.name, topic]))
-  const own = new Set([flow.name, oppositeOf(flow).name])
-  const writers = new Map(
-    [...yield* listFlowsWritingTo(source), ...yield* listFlowsWritingTo(target)].filter(({ name }) => !own.has(name))
-      .flatMap(({ name, routes }) => routes.map(({ targetId }) => [targetId, name] as const))
-  )
-  const identities = readIdentities(records)
+const checkFlow = Effect.fnUntraced(function*({ flow, sender }: Reversal) {
+  yield* sender.assertSupported
+  const older = (yield* sender.processes)?.filter(({ hasStates }) => !hasStates) ?? []
+  if (older.length > 0) {
+    return yield* new CommandError({
+      what: `an older release runs this flow (${nameProcesses(older)}). Upgrade or stop it`
+    })
+  }
   const why = whyIrreversible(flow.reverses ?? flow)
-  if (why !== null) draft.problems.push(`flow ${flow.name} cannot be reversed, because ${why}. ${BY_HAND}`)
-
-  const explain = (name: string): CutTopic | string => {
-    const [cut, here, there] = [cuts.get(name), onSource.get(name), onTarget.get(name)]
-    if (here === undefined || there === undefined) {
-      return `"${here === undefined ? flow.source : flow.target}" has no such topic`
-    }
-    if (cut?.target !== name) return "it has another name on the target"
-    if (!isTopicId(here.id) || !isTopicId(there.id)) return "a cluster has no topic ids"
-    const isReplaced = TargetRecreatedRecord.get(records, [name, here.id])?.some((offset) => offset > 0) === true
-    if (cut.topicId !== here.id || cut.targetId !== there.id || isReplaced || (identities.get(name)?.size ?? 0) > 1) {
-      return "it was recreated"
-    }
-    const writer = writers.get(here.id) ?? writers.get(there.id)
-    if (writer !== undefined) return `flow ${writer} also writes to it`
-    return { source: name, sourceId: here.id, target: name, partitions: here.partitions.length, cut }
-  }
-  const topics = why !== null ? [] : draft.topics.flatMap((name) => {
-    const found = explain(name)
-    if (typeof found !== "string") return [found]
-    draft.problems.push(`${name} cannot be reversed, because ${found}. Name the other topics with --topic. ${BY_HAND}`)
-    return []
-  })
-  const waiting = listTopicReplays(records, topics).filter(({ replay }) => replay.start === null)
-  for (const topic of new Set(waiting.map((one) => one.topic.source))) {
-    const cancel = formatCommand("replay", config.path, { flow: flow.name, topic })
-    draft.problems.push(`${topic} has a replay that has not started. Withdraw it with ${cancel} --cancel`)
-  }
-  if (flow.reverses === undefined) {
-    const { verdict } = namingOf(config, flow, clusters)
-    const known = new Set(listStoredTopics(flow, records).flatMap((topic) => topic.target ?? []))
-    const isOpen = makeDirectionFilter(flow, records)
-    const local = [...onTarget.keys()].filter((name) => verdict(name).mirrored && !known.has(name) && isOpen(name))
-    if (local.length > 0) {
-      draft.warnings.push(
-        `these topics on "${flow.target}" were never mirrored, and are not mirrored back: ${listTopics(local)}`
-      )
-    }
-  }
-  return topics
+  if (why === null) return []
+  const message = `flow ${flow.name} cannot be reversed, because ${why}`
+  return [makeFinding("reverse-flow-blocked", aboutFlow(flow.name), message, { remedies: [SECOND_FLOW] })]
 })
 
-/** Counts the old source's records that were never mirrored. `ends`: its high watermarks. */
-export const countStranded = Effect.fnUntraced(function*(
-  { draft, flow }: Promotion,
-  { source }: FlowClusters,
-  records: ControlRecords,
-  topics: ReadonlyArray<CutTopic>,
-  ends: ReadonlyMap<string, number>
-) {
-  const starts = yield* startOffsets(source, topics)
-  const reading = { cluster: source, committed: true, purpose: "reverse", maxBytes: FETCH_BYTES, onProgress: () => {} }
-  const all = topics.flatMap((topic) => partitionIndexes(topic.partitions).map((partition) => ({ topic, partition })))
-  const counted = yield* Effect.forEach(
-    all,
-    Effect.fnUntraced(function*({ partition, topic }) {
-      const name = partitionName(topic.source, partition)
-      const [cut = 0, end = 0] = [topic.cut.sourceOffsets[partition], ends.get(name)]
-      if (end < cut) {
-        draft.problems.push(
-          `${name} on "${flow.source}" ends at offset ${end}, but was mirrored up to ${cut}: it has lost records. ${BY_HAND}`
-        )
-      }
-      const offset = Math.max(cut, starts.get(name) ?? 0)
-      const copies = findOpenings(records, topic)?.[partition]?.done ?? []
-      let count = 0
-      for (const { first, last } of subtract(between(offset, end), copies)) {
-        const range = { topic: topic.source, topicId: topic.sourceId, partition, from: first, to: last + 1 }
-        yield* readRange(reading, range, (found) => (count += found.length) > 0)
-      }
-      return { topic: topic.source, partition, offset, records: count } satisfies StrandedPartition
-    }),
-    { concurrency: CONCURRENCY }
+const findWaitingReplays = ({ continued, inventory: { file, flow, records } }: ReversalPlan): ReadonlyArray<Finding> =>
+  listTopicReplays(records, continued).filter(({ replay }) => replay.start === null).map((
+    { topic: { source: topic } }
+  ) =>
+    makeFinding("replay-waiting", aboutTopic(topic), `${topic} has a replay that has not started`, {
+      remedies: [{
+        text: "To withdraw it",
+        command: makeCommand("replay", file, { flow: flow.name, topic, cancel: true })
+      }]
+    })
   )
-  return counted.filter((partition) => partition.records > 0)
+
+/** Finds the topics that have grown on the old source since the inventory. */
+export const checkProducers = ({ clusters, flow }: Reversal, { continued, inventory }: ReversalPlan) =>
+  Effect.map(readSourceEnds(clusters.source, continued), (now) => findActiveProducers(flow.source, inventory.ends, now))
+
+const checkStranded = Effect.fnUntraced(function*(reversal: Reversal, { continued, inventory }: ReversalPlan) {
+  const { clusters: { source, target }, flow, request } = reversal
+  const counts = yield* countStranded(source, continued, inventory.records)
+  const stranded = counts.filter(({ records }) => records > 0).map(({ expired: _, ...partition }) => partition)
+  const names = [...new Set(stranded.map(({ topic }) => topic))]
+  const compacted = names.length === 0 ? [] : yield* findCompacted([source, target], names)
+  const directions = yield* readDirections(reversal, inventory, continued)
+  const readers = request.stranded === "leave" ? [] : yield* listStoppedReaders(reversal, stranded, directions)
+  return { stranded, findings: judgeStranded({ file: inventory.file, flow, request, counts, compacted, readers }) }
 })
 
-/** Records of another producer before the cut would not be mirrored back, and groups would be moved past them. */
-export const checkForeignRecords = Effect.fnUntraced(function*(promotion: Promotion, topics: ReadonlyArray<string>) {
-  const { draft, flow } = promotion
-  const verified = yield* verifyTopics(promotion, new Set(topics), { stores: false })
+/** Records of another producer before the cut are not mirrored back, and a failback moves groups past them. */
+const checkTargetOnlyRecords = Effect.fnUntraced(function*(reversal: Reversal, { continued }: ReversalPlan) {
+  const { source, target } = reversal.flow
+  const verified = yield* verifyTopics(reversal, new Set(continued.map((topic) => topic.source)), { stores: false })
   const problem = verified?.problem ?? verified?.partitions.find((one) => one.problem !== null)?.problem ?? null
-  if (problem !== null) draft.problems.push(`could not compare the clusters: ${problem}`)
-  const foreign = new Set(verified?.partitions.flatMap((one) => one.foreign > 0 ? one.sourceTopics : []))
-  if (foreign.size === 0) return
-  draft.problems.push(
-    `another producer wrote to ${listTopics([...foreign])} on "${flow.target}" before the promotion. ${BY_HAND}`
-  )
+  if (problem !== null) return yield* new CommandError({ what: `could not compare the clusters: ${problem}` })
+  const affected = verified?.partitions.filter(({ foreign }) => foreign > 0) ?? []
+  return [...Map.groupBy(affected, ({ sourceTopics }) => sourceTopics.join())].map(([topic, partitions]) => {
+    const records = partitions.reduce((sum, { foreign }) => sum + foreign, 0)
+    const count = pluralize(records, "record")
+    const message =
+      `another producer wrote to ${topic} on "${target}" before the promotion, so "${source}" will lack ${count}`
+    const text = `If the applications need them after a failback, produce them again on "${target}"`
+    return makeFinding("target-only-records", aboutTopic(topic), message, { records, remedies: [{ text }] })
+  })
 })
 
-/** `check` for the direction that will open. */
-export const checkOpposite = Effect.fnUntraced(function*({ config, draft, flow }: Promotion) {
-  const opposite = { ...oppositeOf(flow), enabled: true, opensTopics: draft.topics }
-  const [checked] = (yield* checkService({ ...config, flows: [opposite] })).flows
-  const problems = checked?.problems ?? []
-  const missing = (checked?.rights ?? []).map(describeMissingAcl).filter((message) => !problems.includes(message))
-  draft.problems.push(...problems.map((problem) => `flow ${opposite.name}: ${problem}`))
-  draft.warnings.push(...missing.map((message) => `flow ${opposite.name}: ${message}`))
+/** The later checks read records, so they run only if the earlier ones have found no problem. */
+export const checkReversal = Effect.fnUntraced(function*(reversal: Reversal, plan: ReversalPlan) {
+  const ofFlow = yield* checkFlow(reversal)
+  if (ofFlow.length > 0) return { findings: ofFlow, stranded: [] }
+  reversal.onStep("checking the topics")
+  const opening = [...listOpening(plan), ...plan.adopted]
+  const [ofOpposite] = yield* Effect.all([checkOppositeFlow(reversal, opening), Effect.sleep(QUIET_PERIOD)], {
+    concurrency: 2
+  })
+  const early = [...ofOpposite, ...findWaitingReplays(plan), ...yield* checkProducers(reversal, plan)]
+  if (plan.continued.length === 0 || early.some(({ severity }) => severity === "problem")) {
+    return { findings: early, stranded: [] }
+  }
+  const { findings, stranded } = yield* checkStranded(reversal, plan)
+  return { stranded, findings: [...early, ...findings, ...yield* checkTargetOnlyRecords(reversal, plan)] }
 })

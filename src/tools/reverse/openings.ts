@@ -1,132 +1,94 @@
-/** Determines where the opposite direction begins, and prepares its internal topics. */
+/** Determines where the opposite direction begins. Changes nothing. */
 import { Effect } from "effect"
-import type { ResolvedFlow } from "../../config/types.ts"
-import { listCuts, listCutsWithRecords, makePassedRecord } from "../../mirror/commands/cuts.ts"
-import type { Direction, Opening } from "../../mirror/commands/directions.ts"
-import { findReplay } from "../../mirror/commands/replays.ts"
-import { CommandError, type CommandSender } from "../../mirror/commands/sender.ts"
-import type { FlowClusters } from "../../mirror/connect.ts"
-import {
-  type ControlRecords,
-  DirectionRecord,
-  LedgerGroupRecord,
-  SourceTopicRecord,
-  TargetIdRecord
-} from "../../mirror/control/records.ts"
-import { readGenerations } from "../../mirror/offsets/generations.ts"
-import { targetMapOf } from "../../mirror/offsets/offsetMap.ts"
-import { ensureOffsetsTopic, openOffsetsTopic } from "../../mirror/offsets/offsetsTopic.ts"
-import { findFirstRecord } from "../../mirror/offsets/ownRecords.ts"
-import { slotsOf, writeDone, writeEntries } from "../../txn/ledger/bypassPeriods.ts"
-import { openLedger } from "../../txn/ledger/sharedLedger.ts"
-import { makeProducer } from "../../txn/producer/producer.ts"
-import { type OffsetRange, type RangeSet, rangeSet, subtract } from "../../util/offsetRanges.ts"
-import type { Cluster } from "../../wire/cluster.ts"
-import { partitionIndexes, partitionName, partitionNameOf } from "../../wire/partitionName.ts"
 import type { Partition } from "../../group/fetch/fetchPartition.ts"
-import type { MirroredTopics } from "../operate/mirroredTopics.ts"
-import { BY_HAND, type CutTopic } from "./checks.ts"
+import { findPassedOver, isCutIn, listOpenCuts } from "../../mirror/commands/cuts.ts"
+import type { Direction, Opening } from "../../mirror/commands/directions.ts"
+import { CommandError } from "../../mirror/commands/sender.ts"
+import { listCopies } from "../../mirror/offsets/copyIndex.ts"
+import { between, intersect, type RangeSet, subtract } from "../../util/offsetRanges.ts"
+import { partitionIndexes, partitionName, partitionNameOf } from "../../wire/partitionName.ts"
+import { type MirroredTopics, readMirroredTopics } from "../operate/mirroredTopics.ts"
+import type { ReversalInventory } from "./inventory.ts"
+import { type Reversal, SECOND_FLOW } from "./reversal.ts"
+import type { CutTopic } from "./sortTopics.ts"
+import { getLastTurn } from "./turns.ts"
 
 /** An opening is stored in one control record. */
 const MAX_OWN_RANGES = 1_000
+const CONCURRENCY = 8
 
 const refuse = (at: Partition, why: string): CommandError =>
-  new CommandError({ what: `${partitionNameOf(at)} cannot be reversed, because ${why}. ${BY_HAND}` })
+  new CommandError({
+    what: `${
+      partitionNameOf(at)
+    } cannot be reversed, because ${why}. Name the other topics with --topic. ${SECOND_FLOW.text}`
+  })
 
-/** Those of the `unmapped` ranges that hold records, and not only markers or aborted records. */
-const listOwnRanges = Effect.fnUntraced(function*(target: Cluster, at: Partition, unmapped: RangeSet) {
-  const own: Array<OffsetRange> = []
-  for (let rest = unmapped, first; (first = rest[0]?.first) !== undefined;) {
-    const { isRecord, offset } = yield* findFirstRecord(target, at, rest, Infinity)
-    if (!isRecord && offset === first) {
+/** The ranges between the flow's copies that hold the target's own records, each from its first record on. */
+const findOwnRanges = Effect.fnUntraced(
+  function*({ classifier, copies }: MirroredTopics, at: Partition, offsets: RangeSet) {
+    const { approximate, unlisted } = listCopies(copies, at, offsets)
+    if (approximate.length > 0) {
+      return yield* refuse(at, "the offset map no longer distinguishes the flow's records from the target's own")
+    }
+    const { foreign, unknown: [unread] } = yield* classifier.findForeign(copies, at, offsets, "all")
+    if (unread !== undefined) {
       return yield* new CommandError({
-        what: `could not read ${partitionNameOf(at)} on "${target.name}" at offset ${offset}`
+        what: `could not read ${partitionNameOf(at)} on the new primary at offset ${unread.first}`
       })
     }
-    const last = isRecord ? rest.find((range) => range.last >= offset)?.last ?? offset : offset - 1
-    if (isRecord && own.push({ first: offset, last }) > MAX_OWN_RANGES) {
-      return yield* refuse(at, "its own records and the flow's alternate too often")
-    }
-    rest = subtract(rest, [{ first: 0, last }])
+    const own = unlisted.flatMap((range) => between(intersect(foreign, [range])[0]?.first ?? Infinity, range.last + 1))
+    return own.length > MAX_OWN_RANGES ? yield* refuse(at, "its own records and the flow's alternate too often") : own
   }
-  return own
+)
+
+/** From `first` to `end`, the target's own records may alternate with the flow's copies. After `end` there are no copies. */
+const findOpening = Effect.fnUntraced(function*(mirrored: MirroredTopics, at: Partition, first: number, end: number) {
+  const own = yield* findOwnRanges(mirrored, at, between(first, end))
+  const to = Math.max(end, mirrored.high.get(partitionNameOf(at)) ?? 0)
+  const from = own[0]?.first ?? (yield* mirrored.classifier.findFirstForeign(mirrored.copies, at, between(end, to))) ??
+    to
+  return { done: subtract(between(0, end), own), backlog: { from, to } }
 })
 
 /**
- * The opposite direction copies every record from the oldest cut on that records may have followed, except this direction's
- * copies. `sourceEnds`: the old source's end offsets. What precedes them is mirrored, or left stranded.
+ * The opposite direction copies every record from the oldest open cut on, except this direction's copies and the records that
+ * `resume --pass-over` has left on the target. What the old source has by now is mirrored, or left stranded.
  */
-export const planDirection = Effect.fnUntraced(function*(
-  target: Cluster,
-  { map, metadata, starts }: MirroredTopics,
-  records: ControlRecords,
-  { cut, partitions, source: topic, sourceId }: CutTopic,
-  sourceEnds: ReadonlyMap<string, number>
+export const readDirections = Effect.fnUntraced(function*(
+  { clusters, flow, sender }: Reversal,
+  inventory: ReversalInventory,
+  topics: ReadonlyArray<CutTopic>
 ) {
-  const oldest = listCutsWithRecords(records).find((one) => one.topic === topic) ?? cut
-  const count = Math.max(partitions, metadata.get(topic)?.partitions.length ?? 0)
-  const openings = yield* Effect.forEach(
-    partitionIndexes(count),
-    Effect.fnUntraced(function*(partition) {
-      const at = { topic, topicId: cut.targetId, partition }
+  const records = yield* sender.read
+  const mirrored = yield* readMirroredTopics(clusters.target, flow, inventory.stored, records)
+  const openCuts = Map.groupBy(listOpenCuts(records), ({ topic }) => topic)
+  const readDirection = Effect.fnUntraced(function*({ cut, partitions, source: topic, sourceId }: CutTopic) {
+    const target = { name: topic, id: cut.targetId }
+    const oldest = openCuts.get(topic)?.find((one) => isCutIn(one, target)) ?? cut
+    const passedOver = findPassedOver(records, target)
+    const readOpening = (partition: number) => {
       const name = partitionName(topic, partition)
-      const first = Math.max(oldest.targetOffsets[partition] ?? 0, starts.get(name) ?? 0)
+      const first = Math.max(
+        oldest.targetOffsets[partition] ?? 0,
+        passedOver[partition] ?? 0,
+        mirrored.starts.get(name) ?? 0
+      )
       const end = Math.max(first, cut.targetOffsets[partition] ?? 0)
-      const runs = first === end
-        ? []
-        : targetMapOf(map.sourcePartition(sourceId, partition), topic, partition)?.runs.all ?? []
-      const replayedAt = findReplay(records, { topic, topicId: sourceId, partition })?.start?.targetOffset ?? -1
-      if (first < end && (replayedAt > first || runs.some(({ high, loose }) => loose && high >= first))) {
-        return yield* refuse(at, "the offset map no longer tells the flow's records from the target's own")
-      }
-      const copies = rangeSet(runs.map(({ high, target: low }) => ({ first: low, last: high })))
-      const own = yield* listOwnRanges(target, at, subtract(rangeSet([{ first, last: end - 1 }]), copies))
-      return {
-        done: subtract(rangeSet([{ first: 0, last: end - 1 }]), own),
-        targetOffset: sourceEnds.get(name) ?? 0
-      } satisfies Opening
-    })
-  )
-  const turn = (DirectionRecord.get(records, [topic])?.turn ?? 0) + 1
-  return { turn, isOpen: false, topicId: cut.targetId, targetId: sourceId, partitions: openings } satisfies Direction
-})
-
-/** Enters what the direction must not copy in its ledger and offset map. Call before it opens; it can be repeated. */
-export const prepareDirection = Effect.fnUntraced(function*(
-  flow: ResolvedFlow,
-  clusters: FlowClusters,
-  sender: CommandSender,
-  directions: ReadonlyMap<string, Direction>
-) {
-  const fail = (problem: string | null) =>
-    problem === null ? Effect.void : Effect.fail(new CommandError({ what: problem }))
-  const cuts = listCuts(sender.records).filter(({ topic }) => directions.has(topic))
-  yield* sender.write([
-    ...flow.reverses === undefined ? [] : [LedgerGroupRecord.make([flow.groupId], true)],
-    ...[...directions].flatMap(([topic, { targetId, topicId }]) => [
-      SourceTopicRecord.make([topic, topicId], { suffix: "", cluster: clusters.sourceId }),
-      TargetIdRecord.make([topic, topicId], targetId)
-    ]),
-    ...cuts.map((cut) => makePassedRecord(cut, "reversed"))
-  ])
-  const done = [...directions].flatMap(([topic, { partitions, topicId }]) =>
-    partitions.map(({ done: ranges }, partition) => ({ topic, topicId, partition, ranges }))
-  )
-  const ledger = yield* openLedger({ ...clusters, flow: flow.name, patienceMs: flow.ledgerPatienceMs, log: () => {} })
-  const producer = yield* makeProducer({ cluster: clusters.target, purpose: `reverse-${flow.name}` })
-  yield* ledger.reader.toEnd
-  yield* fail(yield* writeDone(ledger, producer, slotsOf(clusters.sourceId, done)))
-  // Marks the ledger as initialized, even if nothing is done.
-  yield* fail(yield* writeEntries(producer, ledger.topic.name, [{ kind: "snapshot", decidedBelow: 0, slots: [] }]))
-  yield* fail(yield* ensureOffsetsTopic(clusters.targetAdmin, flow.name))
-  const generationOf = readGenerations(sender.records)
-  const sources = done.map(({ partition, ranges, topicId }) => ({
-    topicId,
-    partition,
-    ...generationOf(topicId, partition),
-    covered: ranges,
-    targets: []
-  }))
-  const map = yield* openOffsetsTopic(clusters.target, flow.name, clusters.sourceId)
-  yield* map.append([{ clusterId: clusters.sourceId, sources }])
+      return Effect.map(
+        findOpening(mirrored, { topic, topicId: cut.targetId, partition }, first, end),
+        (opening): Opening => ({ ...opening, targetOffset: inventory.ends.high.get(name) ?? 0 })
+      )
+    }
+    const count = Math.max(partitions, mirrored.metadata.get(topic)?.partitions.length ?? 0)
+    const direction: Direction = {
+      turn: getLastTurn(inventory, topic) + 1,
+      isOpen: false,
+      topicId: cut.targetId,
+      targetId: sourceId,
+      partitions: yield* Effect.forEach(partitionIndexes(count), readOpening)
+    }
+    return [topic, direction] as const
+  })
+  return new Map(yield* Effect.forEach(topics, readDirection, { concurrency: CONCURRENCY }))
 })

@@ -1,4 +1,5 @@
 /** The request and the result of `onceover reverse`. The result is the JSON document of --json. */
+import type { ReportedFindings } from "../../mirror/findings/verdict.ts"
 import type { TopicPartition } from "../../wire/partitionName.ts"
 import type { Selection } from "../operate/selection.ts"
 
@@ -7,6 +8,8 @@ export const STRANDED_POLICIES = ["mirror", "leave"] as const
 export interface ReverseRequest extends Selection {
   /** What happens to the records that only the old source has. Null: refuse if there are any. */
   readonly stranded: (typeof STRANDED_POLICIES)[number] | null
+  /** The codes of the findings that do not stop the command. */
+  readonly allow?: ReadonlyArray<string>
   readonly dryRun: boolean
 }
 
@@ -17,11 +20,13 @@ export interface StrandedPartition extends TopicPartition {
 }
 
 /** The direction that the command opens. */
-export interface ReversedFlow {
+export interface ReversedFlow extends ReportedFindings {
   readonly name: string
   readonly source: string
   readonly target: string
   readonly topics: ReadonlyArray<string>
+  /** The topics that were created on the source since the promotion. They are mirrored too. */
+  readonly adoptedTopics: ReadonlyArray<string>
   /** The topics are mirrored in this direction now. */
   readonly reversed: boolean
   /** An earlier command has opened this direction, and this one changes nothing. */
@@ -29,9 +34,6 @@ export interface ReversedFlow {
   readonly stranded: ReadonlyArray<StrandedPartition>
   /** The running processes that have confirmed the change. */
   readonly processes: ReadonlyArray<string>
-  /** Each has its remedy. Empty on success. */
-  readonly problems: ReadonlyArray<string>
-  readonly warnings: ReadonlyArray<string>
 }
 
 export interface ReverseReport extends Pick<ReverseRequest, "dryRun" | "stranded"> {

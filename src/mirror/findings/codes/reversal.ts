@@ -4,19 +4,19 @@ import type { FindingDefinitions } from "../definition.ts"
 export const REVERSAL_FINDINGS = {
   "own-topic": {
     severity: "note",
-    isAcceptable: true,
+    isAcceptable: false,
     about:
       "The new primary had this topic before the failover, and the flow never wrote it. It is not copied to the standby, although `topics` selects it. To mirror it, run `reverse --topic`."
   },
   "other-flow-topic": {
     severity: "note",
-    isAcceptable: true,
+    isAcceptable: false,
     about:
       "Another flow writes this topic, so this flow does not adopt it after a `reverse`. Fail it over and back with the flow that writes it."
   },
   "deleted-topic-kept": {
     severity: "note",
-    isAcceptable: true,
+    isAcceptable: false,
     about:
       "A mirrored topic was deleted on one cluster. The other cluster keeps its topic, and onceover does not bring the deleted one back by itself. Delete the remaining topic too or, once it is on the primary, mirror it again with `reverse --topic`."
   },
@@ -31,5 +31,89 @@ export const REVERSAL_FINDINGS = {
     isAcceptable: true,
     about:
       "The primary has a topic that the file selects, but no direction mirrors it, for example because `reverse --topic` named only other topics. A failback would leave its records behind. Run `reverse --topic` for it."
+  },
+  "standby-only-topic": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "The old primary got this topic just before the failover, and its copy on the new primary is still empty. It is mirrored again after the failback, unless a client writes to the copy meanwhile."
+  },
+  "topic-stranded": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "The old primary has a topic that the flow found only after the promotion, so the new primary has none of its records. To use it now, `resume` and `promote` it with `--topic`. With `--allow`, it stays where it is, and is mirrored after the failback."
+  },
+  "topic-recreated": {
+    severity: "problem",
+    isAcceptable: true,
+    about:
+      "The topic was deleted and recreated on one cluster, so the two topics of that name no longer correspond. Save what you need from the standby's topic, delete it, and run `reverse --topic`, which makes a new copy. With `--allow`, the other topics are reversed without it."
+  },
+  "topic-truncated": {
+    severity: "problem",
+    isAcceptable: true,
+    about:
+      "The old primary has lost records that it had when they were mirrored. Delete the topic there, and run `reverse --topic`, which makes a new copy. With `--allow`, the other topics are reversed without it."
+  },
+  "topic-irreversible": {
+    severity: "problem",
+    isAcceptable: true,
+    about:
+      "The topic cannot be mirrored back, for example because it has another name on the target, or another flow writes it too. The message has the remedy. With `--allow`, the other topics are reversed, and this one keeps its state."
+  },
+  "flow-partly-reversed": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "Only some topics are reversed, so a topic that is created on their new primary is not mirrored. Once all topics are promoted, run `reverse` without `--topic`."
+  },
+  "reverse-flow-blocked": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The opposite direction could not run, because of the flow's settings or a missing ACL. Nothing was changed. `check --print-acls` lists the grants for both directions."
+  },
+  "reverse-flow-limited": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "The opposite direction would copy records, but lacks an ACL for another task, such as syncing group offsets or topic configs. `check --print-acls` lists the grants for both directions."
+  },
+  "replay-waiting": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "A replay was requested for a promoted topic, and would start when the topic is next mirrored in that direction. Withdraw it with `replay --cancel` before you reverse the topic."
+  },
+  "stranded-records": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The old primary has records that never reached the new one. Choose `--stranded mirror` to copy them after the newer records, or `--stranded leave` to keep them on the old primary only."
+  },
+  "stranded-in-compacted": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "A compacted topic has stranded records. Their copies would follow newer records, so compaction would keep a key's older value. Reverse that topic with `--topic` and `--stranded leave`, and then the others."
+  },
+  "stranded-expired": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "The old primary has deleted offsets past the cut, usually by retention while it was down. Any records there are lost, and the count is an upper bound. The remaining stranded records can still be copied."
+  },
+  "stranded-reread": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "Stranded records come after the new primary's records there, but before them on the old primary. A group that has not read their copies by the failback resumes at the first stranded record, and reads all later ones again. Let the group run before the failback."
+  },
+  "target-only-records": {
+    severity: "problem",
+    isAcceptable: true,
+    about:
+      "Another producer, such as a test, wrote to the standby before it was promoted. Those records are not mirrored back. With `--allow` they stay on that cluster only, and a group that has not read them by the failback never does."
   }
 } as const satisfies FindingDefinitions

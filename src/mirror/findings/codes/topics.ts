@@ -39,12 +39,6 @@ export const TOPIC_FINDINGS = {
     about:
       "The target has no copy of a topic that the file selects. The copy was deleted, or the flow could not create it."
   },
-  "topic-not-mirrored": {
-    severity: "risk",
-    isAcceptable: true,
-    about:
-      "The file selects a topic of the primary, but neither direction mirrors it, so a failback would leave it behind. Mirror it with `reverse --topic`, or add it to `topics.exclude`."
-  },
   "source-topic-gone": {
     severity: "note",
     isAcceptable: false,

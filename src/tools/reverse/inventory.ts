@@ -1,0 +1,94 @@
+/** Reads the topics of both clusters, and what both directions have stored about them. Changes nothing. */
+import { Effect } from "effect"
+import { findTopics } from "../../admin/findTopics.ts"
+import { checkHasHadRecords } from "../../admin/hasHadRecords.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
+import { type Cut, listCurrentCuts } from "../../mirror/commands/cuts.ts"
+import { readCommands } from "../../mirror/commands/flowCommands.ts"
+import { isPromoted } from "../../mirror/commands/topicStates.ts"
+import type { FlowRecords } from "../../mirror/control/allControlLogs.ts"
+import type { ControlRecords } from "../../mirror/control/records.ts"
+import { readSourceEnds, type SourceEnds } from "../../mirror/failover/sourceEnds.ts"
+import { isApplicationTopic, type ListedTopic, readOtherFlows } from "../../mirror/topics/adoption.ts"
+import { makeFileFilter } from "../../mirror/topics/naming.ts"
+import { readTopicMapping } from "../../mirror/topics/readMapping.ts"
+import type { Cluster } from "../../wire/cluster.ts"
+import { partitionIndexes } from "../../wire/partitionName.ts"
+import { listStoredTopics, type StoredTopic } from "../../mirror/topics/storedTopics.ts"
+import { readMirroredTopics } from "../operate/mirroredTopics.ts"
+import type { Reversal } from "./reversal.ts"
+
+/** Plain data. It has only the topics that the file selects. */
+export interface ReversalInventory {
+  readonly file: string
+  /** The direction that closes. */
+  readonly flow: ResolvedFlow
+  readonly records: ControlRecords
+  readonly oppositeRecords: ControlRecords
+  readonly otherFlows: ReadonlyArray<FlowRecords>
+  readonly onSource: ReadonlyMap<string, ListedTopic & { readonly partitions: number }>
+  readonly onTarget: ReversalInventory["onSource"]
+  /** The topics that this direction has stored, also deleted ones. */
+  readonly stored: ReadonlyArray<StoredTopic>
+  /** The source's topics that belong to this direction, also those that no process has seen yet. */
+  readonly current: ReadonlyArray<string>
+  /** The paused topics of which the flow has mirrored a record. */
+  readonly begun: ReadonlySet<string>
+  /** By promoted topic. */
+  readonly cuts: ReadonlyMap<string, Cut>
+  /** Of the promoted topics that the command names. */
+  readonly ends: SourceEnds
+}
+
+/** `known` topics are requested by name, so that a missing ACL is an error, and is not taken for a deletion. */
+const listSelected = Effect.fnUntraced(
+  function*(cluster: Cluster, known: ReadonlyArray<string>, isSelected: (topic: string) => boolean) {
+    const listed = (yield* cluster.retrying(cluster.allTopics)).map(({ name }) => name).filter(isSelected)
+    const topics = yield* findTopics(cluster, [...new Set([...known, ...listed])])
+    const check = yield* checkHasHadRecords(cluster, [...topics.keys()])
+    return new Map(
+      topics.values().map((
+        { id, name, partitions }
+      ) => [name, { id, partitions: partitions.length, hasHadRecords: check(name) }])
+    )
+  }
+)
+
+export const readInventory = Effect.fnUntraced(
+  function*({ clusters, config, flow, opposite, request, sender }: Reversal) {
+    const records: ControlRecords = new Map(sender.records)
+    const { may, stateOf } = readCommands(records)
+    const isInFile = makeFileFilter(config, flow)
+    const isSelected = (topic: string): boolean => isInFile(topic) && isApplicationTopic(flow, topic)
+    const stored = listStoredTopics(flow, records).filter(({ source }) => isSelected(source))
+    const promoted = stored.filter(({ source }) => isPromoted(stateOf(source)))
+    const paused = stored.filter(({ source }) => !may("records", source) && !isPromoted(stateOf(source)))
+    const mirrored = yield* readMirroredTopics(clusters.target, flow, [...promoted, ...paused], records)
+    const hasBegun = (topic: StoredTopic): boolean =>
+      partitionIndexes(mirrored.countPartitions(topic)).some((partition) =>
+        mirrored.mirroredEndOf(topic, partition) > 0
+      )
+    // An interrupted command may have left a topic without a stored cut.
+    const cuts = [...promoted.flatMap((topic) => mirrored.cutsOf(topic, Infinity)), ...listCurrentCuts(records)]
+    const current = (yield* readTopicMapping(config, flow, clusters)).found.map(({ topic }) => topic)
+      .filter(({ source }) => isSelected(source))
+    const named = current.filter(({ source }) =>
+      isPromoted(stateOf(source)) && request.topics?.includes(source) !== false
+    )
+    const inventory: ReversalInventory = {
+      file: config.path,
+      flow,
+      records,
+      oppositeRecords: new Map(opposite.sender.records),
+      otherFlows: yield* readOtherFlows(flow, clusters),
+      onSource: yield* listSelected(clusters.source, stored.map(({ source }) => source), isSelected),
+      onTarget: yield* listSelected(clusters.target, stored.flatMap(({ target }) => target ?? []), isSelected),
+      stored,
+      current: current.map(({ source }) => source),
+      begun: new Set(paused.filter(hasBegun).map(({ source }) => source)),
+      cuts: new Map(cuts.map((cut) => [cut.topic, cut])),
+      ends: yield* readSourceEnds(clusters.source, named)
+    }
+    return inventory
+  }
+)

@@ -1,0 +1,77 @@
+/** Decides what stranded records mean for a reversal. The advice to leave records always names one topic. Pure. */
+import type { ResolvedFlow } from "../../config/types.ts"
+import { makeCommand } from "../../mirror/commands/commandText.ts"
+import type { StrandedCount } from "../../mirror/failover/stranded.ts"
+import { aboutGroup, aboutTopic, type Finding, makeFinding, type Remedy } from "../../mirror/findings/finding.ts"
+import { pluralize } from "../../util/plural.ts"
+import type { ReverseRequest } from "./report.ts"
+import type { StoppedReader } from "./stoppedReaders.ts"
+
+export interface StrandedFacts {
+  readonly file: string
+  /** The direction that closes. */
+  readonly flow: Pick<ResolvedFlow, "source" | "target">
+  readonly request: ReverseRequest
+  readonly counts: ReadonlyArray<StrandedCount>
+  /** The topics with stranded records that either cluster may compact. */
+  readonly compacted: ReadonlyArray<string>
+  readonly readers: ReadonlyArray<StoppedReader>
+}
+
+const repeatWith = ({ file, request }: StrandedFacts, topic: ReverseRequest["topics"], stranded: string) =>
+  makeCommand("reverse", file, { flow: request.flow, topic, stranded, allow: request.allow ?? null })
+
+const adviseLeaving = (facts: StrandedFacts, topic: string): Remedy => ({
+  text: `To keep the stranded records on "${facts.flow.source}" only, where no group reads them`,
+  command: repeatWith(facts, [topic], "leave")
+})
+
+const reportStranded = (facts: StrandedFacts, topic: string, records: number): ReadonlyArray<Finding> => {
+  const { compacted, flow: { source, target }, request } = facts
+  const what = `${topic} on "${source}" has ${pluralize(records, "stranded record")}, which never reached "${target}"`
+  const report = (code: Finding["code"], message: string, ...remedies: ReadonlyArray<Remedy>) => [
+    makeFinding(code, aboutTopic(topic), message, { records, remedies })
+  ]
+  if (request.stranded === "leave") return []
+  if (compacted.includes(topic)) {
+    const why = "The topic may be compacted, so a late copy could replace a key's newer value"
+    return report("stranded-in-compacted", `${what}. ${why}`, adviseLeaving(facts, topic))
+  }
+  if (request.stranded === "mirror") return []
+  const command = repeatWith(facts, compacted.length > 0 ? [topic] : request.topics, "mirror")
+  const copy = { text: "To copy them there, after the newer records", command }
+  return report("stranded-records", what, copy, adviseLeaving(facts, topic))
+}
+
+/** The deleted offsets may have held markers, or records that expired before the flow began. */
+const reportExpired = ({ flow: { source, target } }: StrandedFacts, topic: string, records: number): Finding =>
+  makeFinding(
+    "stranded-expired",
+    aboutTopic(topic),
+    `"${source}" has deleted up to ${pluralize(records, "record")} of ${topic} that never reached "${target}"`,
+    { records }
+  )
+
+const reportReader = (facts: StrandedFacts, { group, records, topic }: StoppedReader): Finding => {
+  const { source, target } = facts.flow
+  const count = pluralize(records, "record")
+  const message =
+    `group ${group} is stopped, and would read up to ${count} of ${topic} again after a failback, because "${source}" has the stranded records before them`
+  const text = `To avoid that, start the group on "${target}", and let it read the copied records before the failback`
+  return makeFinding("stranded-reread", aboutGroup(group), message, {
+    records,
+    remedies: [{ text }, adviseLeaving(facts, topic)]
+  })
+}
+
+export const judgeStranded = (facts: StrandedFacts): ReadonlyArray<Finding> => [
+  ...[...Map.groupBy(facts.counts, ({ topic }) => topic)].flatMap(([topic, partitions]) => {
+    const records = partitions.reduce((sum, one) => sum + one.records, 0)
+    const expired = partitions.reduce((sum, one) => sum + one.expired, 0)
+    return [
+      ...records > 0 ? reportStranded(facts, topic, records) : [],
+      ...expired > 0 ? [reportExpired(facts, topic, expired)] : []
+    ]
+  }),
+  ...facts.readers.filter(({ topic }) => !facts.compacted.includes(topic)).map((reader) => reportReader(facts, reader))
+]
