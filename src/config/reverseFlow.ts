@@ -1,13 +1,15 @@
 /** The reverse flow, which mirrors a flow's topics back after `onceover reverse`. No file lists it. Pure. */
 import type { ResolvedConfig, ResolvedFlow } from "./types.ts"
+import { offsetModeOf } from "./offsetMode.ts"
 
 const SUFFIX = ".reverse"
 
 /** Why the flow's topics cannot be reversed; null if its settings allow it. */
 export const whyIrreversible = (flow: ResolvedFlow): string | null =>
-  flow.equalOffsets !== undefined
-    ? "it keeps offsets (offsets: equal)"
-    : flow.replicationPolicy !== "identity"
+  offsetModeOf(flow).refusals.reverse ?? findIrreversibleSetting(flow)
+
+const findIrreversibleSetting = (flow: ResolvedFlow): string | null =>
+  flow.replicationPolicy !== "identity"
     ? "it does not keep topic names (replication.policy)"
     : flow.deliveryGuarantee !== "exactly-once" || !flow.exactlyOnceBindings.includes("ledger")
     ? "it runs without the ledger"

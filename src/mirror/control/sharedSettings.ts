@@ -7,6 +7,7 @@
 import { createHash } from "node:crypto"
 import { basename } from "node:path"
 import type { ResolvedFlow, TransformSpec } from "../../config/types.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 /** Short values by config key. */
 export type SharedSettings = Readonly<Record<string, string>>
@@ -50,7 +51,7 @@ export const sharedSettings = (flow: ResolvedFlow, sourceId: string): SharedSett
     "auto.offset.reset": flow.autoOffsetReset,
     "topic.start": flow.topicStart.map(([pattern, start]) => `${pattern}: ${start}`).join(", "),
     "isolation.level": flow.isolationLevel,
-    offsets: flow.equalOffsets === undefined ? "translated" : "equal",
+    offsets: offsetModeOf(flow).name,
     "delivery.guarantee": flow.deliveryGuarantee,
     "exactly.once.bindings": flow.exactlyOnceBindings.join(", "),
     "exactly.once.fallback": flow.exactlyOnceFallback,

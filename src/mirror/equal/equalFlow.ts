@@ -21,6 +21,7 @@ import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { describePadding, nameTarget } from "./messages.ts"
 import type { EqualPartition, TargetLog } from "./targetLogs.ts"
 import { hasPadding, listPartitions, MISSING, readProducerId, readTargetLogs } from "./targetLogs.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 type Ends = { readonly source: Cluster; readonly target: Cluster }
 type ReadRecords = Effect.Effect<ControlRecords, WireError>
@@ -116,7 +117,7 @@ export const openIdentityMap = (target: Cluster, sourceId: string, read: ReadRec
 export const findUnequal = Effect.fnUntraced(
   function*(flow: ResolvedFlow, target: Cluster, read: ReadRecords, partitions: ReadonlyArray<EqualPartition>) {
     const [padded, problems, warnings]: [Array<string>, Array<string>, Array<string>] = [[], [], []]
-    if (flow.equalOffsets === undefined) return { padded, problems, warnings }
+    if (!offsetModeOf(flow).keepsOffsets) return { padded, problems, warnings }
     const cutOf = indexCuts(yield* read)
     for (const [at, log] of yield* readTargetLogs(target, read, partitions)) {
       if (typeof log === "string") {

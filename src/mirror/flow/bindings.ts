@@ -15,6 +15,7 @@ import type { SettingsError } from "../../wire/settings.ts"
 import type { FlowClusters } from "../connect.ts"
 import type { Log } from "../../util/log.ts"
 import { equalOffsets } from "../equal/equalFlow.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 export interface BindingHooks {
   readonly onStall: (stall: Stall) => void
@@ -77,7 +78,7 @@ export const chooseGuarantee = (
   Effect.flatMap(parseProducerSettings(targetSettings(config, flow)), (settings) =>
     chooseBinding({
       wanted: flow.deliveryGuarantee,
-      order: flow.equalOffsets === undefined ? flow.exactlyOnceBindings : ["equal-offsets"],
+      order: offsetModeOf(flow).bindings,
       fallback: flow.exactlyOnceFallback,
       candidates: bindingCandidates(clusters, flow, settings, hooks)
     }))

@@ -9,18 +9,20 @@ import { describeLoop, describeShared } from "../equal/messages.ts"
 import { ReplayRequested } from "../errors.ts"
 import { loopsBack } from "../topics/topology.ts"
 import { Clusters, Control, Flow, Topics } from "./services.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 /** Undefined if the flow translates offsets. */
 export const openEqualLane = Effect.fnUntraced(function*(name: string, n: number) {
   const { config, flow, log, rebind, state } = yield* Flow
-  if (flow.equalOffsets === undefined) return undefined
+  const mode = offsetModeOf(flow)
+  if (mode.name !== "equal") return undefined
   const { source, target, targetAdmin } = yield* Clusters
   const { controlLog, follower } = yield* Control
   const { ensureOutput, outputs, topics } = yield* Topics
   const purpose = `produce-${name}`
   yield* Effect.addFinalizer(() => target.release(purpose))
   return new EqualLane({
-    ...flow.equalOffsets,
+    maxPadding: mode.maxPadding,
     source,
     target,
     controlLog,

@@ -19,6 +19,7 @@ import { laneLayer, startLayer } from "./layers.ts"
 import { runLeaderTasks } from "./leaderTasks.ts"
 import { Clusters, Control, Flow, Guarantee, Ledger, Monitor, OffsetMap, Schemas, Topics } from "./services.ts"
 import { awaitEqualEnds } from "../equal/equalFlow.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 /** The refresh interval while a target topic could not be created: a quota or a missing ACL may pass. */
 const RETRY_MISSING_MS = 10_000
@@ -88,10 +89,10 @@ const awaitCaughtUp = Effect.fnUntraced(function*(catchUp: CatchUp, progress: Pr
     ...yield* Topics,
     lastStep: (yield* Schemas)?.finish,
     byLedger: ledger.progress,
-    repaired: flow.equalOffsets === undefined
-      ? ledger.awaitRepairs
-      : (abandonReason) =>
-        awaitEqualEnds(clusters, { groupId: flow.groupId, read, topics: progress.topics() }, abandonReason),
+    repaired: offsetModeOf(flow).resumesFromTarget ?
+      (abandonReason) =>
+        awaitEqualEnds(clusters, { groupId: flow.groupId, read, topics: progress.topics() }, abandonReason) :
+      ledger.awaitRepairs,
     finish: (yield* OffsetMap).finalSync(leadership),
     hasOtherProcess: Effect.match(listProcesses(clusters.target, flow.name), {
       onSuccess: (processes) => (processes?.length ?? 0) > 1,

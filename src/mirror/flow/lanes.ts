@@ -23,6 +23,7 @@ import { isLooping, needsProvenance, withProvenance } from "../topics/provenance
 import type { Header } from "../transforms/transform.ts"
 import { Clusters, Control, Flow, Guarantee, Ledger, OffsetMap, Routing, Schemas, Topics } from "./services.ts"
 import { openEqualLane } from "./equalLane.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 /** Ends once `stopping` is true and every lane has finished its transactions. */
 export const runLanes = Effect.fnUntraced(
@@ -82,7 +83,7 @@ export const runLanes = Effect.fnUntraced(
         onStall,
         listener: equal,
         ...(startAt === null ? {} : { startAt }),
-        withoutLedger: ledger === null && flow.equalOffsets === undefined,
+        withoutLedger: ledger === null && !offsetModeOf(flow).resumesFromTarget,
         mirroredBefore: (topic, partition) =>
           mirroredBefore(
             findReplay(controlLog.cached(), { topic, topicId: topics.find(topic)?.sourceId ?? "", partition })

@@ -17,6 +17,7 @@ import { unknownTopics } from "./unknownTopics.ts"
 import { weakDurability } from "./weakDurability.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { offsetsSwitch } from "./offsetsSwitch.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 const makeAllGuards = (): ReadonlyArray<Guard> => [
   offsetsSwitch,
@@ -49,8 +50,13 @@ const NOT_FOR_REVERSE_FLOWS = [
   twoWayGroups
 ]
 
+/** If the target's end offset is the progress, the group's offsets do not matter, and a loop blocks its partition. */
+const ONLY_FOR_GROUP_PROGRESS = [alreadyMirrored, emptyTarget, endlessLoops]
+
+const appliesTo = (flow: ResolvedFlow, guard: Guard): boolean =>
+  !(flow.reverses !== undefined && NOT_FOR_REVERSE_FLOWS.includes(guard)) &&
+  !(offsetModeOf(flow).resumesFromTarget && ONLY_FOR_GROUP_PROGRESS.includes(guard))
+
 /** Call again each time a flow starts, because some guards keep state between topic refreshes. */
-export const makeGuards = (flow: Pick<ResolvedFlow, "equalOffsets" | "reverses"> = {}): ReadonlyArray<Guard> =>
-  makeAllGuards().filter((guard) => flow.reverses === undefined || !NOT_FOR_REVERSE_FLOWS.includes(guard))
-    // With equal offsets the target's end is the progress, whatever the group has committed, and a loop blocks.
-    .filter((guard) => flow.equalOffsets === undefined || ![alreadyMirrored, emptyTarget, endlessLoops].includes(guard))
+export const makeGuards = (flow?: ResolvedFlow): ReadonlyArray<Guard> =>
+  makeAllGuards().filter((guard) => flow === undefined || appliesTo(flow, guard))

@@ -10,18 +10,20 @@ import { hasPadding, listPartitions, MISSING, readProducerId, readTargetLogs } f
 import { offsetsTopicName } from "../offsets/offsetsTopic.ts"
 import type { Facts } from "./facts.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 const findRefusal = Effect.fnUntraced(
   function*({ clusters: { source, target }, config, controlLog, flow, topics }: Facts) {
-    if (flow.equalOffsets === undefined && readProducerId(controlLog.cached()) === null) return null
+    const isEqual = offsetModeOf(flow).name === "equal"
+    if (!isEqual && readProducerId(controlLog.cached()) === null) return null
     const names = [ledgerTopicName(flow.name), offsetsTopicName(flow.name)]
     // With the control topic, because a request fails if the principal may describe none of its topics.
     const existing = yield* target.retrying(target.topics([...names, controlTopicName(flow.name)]))
     const found = names.find((name) => existing.has(name))
-    if (flow.equalOffsets !== undefined && found !== undefined) {
+    if (isEqual && found !== undefined) {
       return `flow ${flow.name} has run with translated offsets ("${flow.target}" has ${found}). offsets: equal needs a new flow name, a new group.id, and target topics that are new`
     }
-    if (flow.equalOffsets !== undefined || found !== undefined || flow.groupProtocol.value !== "consumer") return null
+    if (isEqual || found !== undefined || flow.groupProtocol.value !== "consumer") return null
     // Other bindings continue from the group's offsets, which trail the target after a crash.
     const progress = yield* readGroupProgress("consumer", source, flow.groupId, topics)
     const open = (yield* readTargetLogs(target, controlLog.read, listPartitions(topics))).filter(([at, log]) =>

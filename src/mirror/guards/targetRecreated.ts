@@ -28,6 +28,7 @@ import type { Finding, Guard } from "./guard.ts"
 import { checkHasHadRecords } from "../../admin/hasHadRecords.ts"
 import { isRetained, type MirroredOffsets, readMirroredOffsets } from "./mirroredOffsets.ts"
 import { findTopics } from "../../admin/findTopics.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 type WrittenTopic = MirroredTopic & TopicRoute
 
@@ -142,7 +143,7 @@ export const makeTargetRecreated = (): Guard => {
         ...rerouted
       ].filter((topic) => !isHeartbeats(topic.source, flow.replicationPolicySeparator))
       // With equal offsets, a new target topic gets all records again.
-      const recreated = written.filter((topic) => replaced.includes(topic) && flow.equalOffsets === undefined)
+      const recreated = offsetModeOf(flow).resumesFromTarget ? [] : written.filter((topic) => replaced.includes(topic))
       const isIdle = (topic: MirroredTopic): boolean => idle?.has(topic.source) ?? true
       const lost = recreated.length === 0 ? () => [] : yield* readLostOffsets(facts, recreated, isIdle)
       idle = listPausedReplays(known, facts.topics.filter(isIdle))

@@ -13,6 +13,7 @@ import type { Facts } from "./facts.ts"
 import { ADVISORY, type Finding, type Guard } from "./guard.ts"
 import { orIfDenied } from "../../wire/denied.ts"
 import { findTopics } from "../../admin/findTopics.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 /** The partitions in one reassignment command. */
 const MAX_PARTITIONS = 12
@@ -26,7 +27,7 @@ const writtenTopics = ({ binding, chain, flow, topics }: Facts): Record<"source"
   const written = { source: new Map<string, number>(), target: new Map<string, number>() }
   if (binding === "ledger") written.target.set(ledgerTopicName(name), -1)
   written.target.set(controlTopicName(name), -1)
-  if (offsets.map && binding !== "equal-offsets") written.target.set(offsetsTopicName(name), -1)
+  if (offsets.map && offsetModeOf(flow).storesMap) written.target.set(offsetsTopicName(name), -1)
   if (deadLetter !== null) written.target.set(deadLetter.topic, deadLetter.replicationFactor)
   if (offsets.checkpoints) {
     written.target.set(checkpointsTopic(flow.sourceAlias, offsets.internalSeparator), offsets.checkpointsReplicas)

@@ -12,6 +12,7 @@ import { deadLetter, type DeadLetter } from "../copy/deadLetters.ts"
 import type { FlowTopics } from "./flowTopics.ts"
 import { makeTargetTopics, type TargetTopics } from "./targetTopics.ts"
 import type { Log } from "../../util/log.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 export interface OutputTopicsOptions {
   readonly flow: ResolvedFlow
@@ -81,9 +82,9 @@ export class OutputTopics {
       log(
         "warn",
         `topic ${topic} or some of its partitions no longer exist on the target. They will be recreated, ${
-          flow.equalOffsets === undefined
-            ? "but only onceover replay mirrors their records again"
-            : "and mirrored again"
+          offsetModeOf(flow).resumesFromTarget
+            ? "and mirrored again"
+            : "but only onceover replay mirrors their records again"
         }`
       )
     }

@@ -29,6 +29,7 @@ import {
 import { HEARTBEATS, checkpointsTopic, offsetSyncsTopic } from "../../mirror/topics/naming.ts"
 import { offsetsTopicName } from "../../mirror/offsets/offsetsTopic.ts"
 import { ownGroups } from "../../mirror/sync/internalGroups.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 type MissingAcls = Effect.Effect<ReadonlyArray<MissingAcl>, WireError>
 
@@ -63,7 +64,7 @@ const mirroredTopics = ({ exists, flow, topics }: CheckContext, { admin, source,
     ]),
     missingOnTopics(writer, existing, [
       ...need(true, "no records are written", "WRITE"),
-      ...need(flow.equalOffsets !== undefined, "partitions may be blocked (offsets: equal)", "READ", "DELETE"),
+      ...need(true, "partitions may be blocked (offsets: equal)", ...offsetModeOf(flow).targetOperations),
       ...need(offsets.map && offsets.syncGroups, "group offsets are not synced (sync.group.offsets.enabled)", "READ")
     ]),
     missingOnTopics(admin, existing, [
@@ -90,8 +91,8 @@ const ownTopics = ({ flow, guarantee }: CheckContext, { admin, source, writer }:
     add(topic, `the topic is not written (${setting})`, ["WRITE"], [], at)
 
   add(controlTopicName(flow.name), "recreated topics are not remembered across restarts", ["READ", "WRITE"])
-  const isTranslated = flow.equalOffsets === undefined
-  if (isTranslated && flow.deliveryGuarantee === "exactly-once" && flow.exactlyOnceBindings.includes("ledger")) {
+  const { bindings, isTransactional, storesMap } = offsetModeOf(flow)
+  if (isTransactional && bindings.includes("ledger")) {
     const topic = ledgerTopicName(flow.name)
     add(topic, "exactly-once is unavailable without the ledger", ["READ", "WRITE"], [
       "DESCRIBE_CONFIGS",
@@ -99,7 +100,7 @@ const ownTopics = ({ flow, guarantee }: CheckContext, { admin, source, writer }:
     ])
     add(topic, "the ledger grows without bound", ["DELETE"])
   }
-  if (isTranslated && offsets.map && guarantee !== null) {
+  if (storesMap && offsets.map && guarantee !== null) {
     add(offsetsTopicName(flow.name), "there is no offset map (offset.map.enabled)", ["READ", "WRITE"])
     add(offsetsTopicName(flow.name), "the offset map grows without bound", ["DELETE"])
   }

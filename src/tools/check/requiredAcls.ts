@@ -14,6 +14,7 @@ import { checkpointsTopic, HEARTBEATS, namingOf, offsetSyncsTopic } from "../../
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import { principalOf } from "../../wire/security/principal.ts"
 import { type NamePattern, toLiteral, toNamePatterns, toPrefix } from "./aclPatterns.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 export interface MirrorGrant extends NamePattern {
   /** The cluster's alias. */
@@ -80,7 +81,7 @@ const grantMirroredTopics = (context: GrantContext): Grants => {
     ...admin("TOPIC", targets, "CREATE", "ALTER", "DESCRIBE_CONFIGS"),
     ...when((flow.reverses ?? flow).control.syncSettings, admin("TOPIC", targets, "ALTER_CONFIGS")),
     ...when(flow.control.syncTopicDeletes, admin("TOPIC", targets, "DELETE")),
-    ...when(flow.equalOffsets !== undefined, writer("TOPIC", targets, "DELETE"))
+    ...writer("TOPIC", targets, ...offsetModeOf(flow).targetOperations)
   ]
 }
 
@@ -90,7 +91,7 @@ const grantOwnResources = ({ admin, flow, reader, writer }: GrantContext): Grant
   const topics = [ledger, toLiteral(offsetsTopicName(flow.name)), toLiteral(controlTopicName(flow.name))]
   const group = [toLiteral(flow.groupId)]
   const leaderGroup = [toLiteral(leaderGroupId(flow.name))]
-  const isTransactional = flow.deliveryGuarantee === "exactly-once" && flow.equalOffsets === undefined
+  const { isTransactional } = offsetModeOf(flow)
   return [
     ...reader("GROUP", group, "READ", "DELETE"),
     ...when(flow.groupProtocol.value === "share", reader("GROUP", group, "ALTER_CONFIGS")),

@@ -12,6 +12,7 @@ import type { Cluster } from "../../wire/cluster.ts"
 import { metadata } from "../../wire/messages/metadata.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { type FilePart, type Line, NO_PART } from "./firstFile.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 const ROUND_TRIP_SAMPLES = 8
 
@@ -41,7 +42,7 @@ const describeLockLimit = (sourceMs: number, targetMs: number): string | null =>
 }
 
 const whyNotShareMode = Effect.fnUntraced(function*({ source, target }: FlowClusters, flow: ResolvedFlow) {
-  if (flow.equalOffsets !== undefined) return "Equal offsets need consumer mode."
+  if (offsetModeOf(flow).name === "equal") return "Equal offsets need consumer mode."
   if (((yield* source.retrying(source.features)).get("share.version") ?? 0) === 0) {
     return "The source has no share groups."
   }

@@ -14,6 +14,7 @@ import { orIfDenied } from "../../wire/denied.ts"
 import { partitionNames } from "../../wire/partitionName.ts"
 import { CommentedList, type FilePart, NO_PART, toPattern } from "./firstFile.ts"
 import { PLATFORM_GROUPS, PLATFORM_TOPICS, REGISTRY_TOPIC } from "./platform.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 /** Source topics that a new flow should not mirror. */
 export interface TopicExclusion {
@@ -54,7 +55,7 @@ const findOccupied = Effect.fnUntraced(
     const ends = yield* endOffsets(target, toTopicLogs(counts), false)
     const flows = yield* listFlowsWritingTo(target)
     // Equal offsets need a log that has never had a record.
-    const isUsed = (at: string): boolean => ends.get(at) !== (flow.equalOffsets === undefined ? starts.get(at) : 0)
+    const isUsed = (at: string): boolean => ends.get(at) !== (offsetModeOf(flow).keepsOffsets ? 0 : starts.get(at))
     const whyOccupied = ({ target: topic }: MirroredTopic): string | null => {
       const writers = flows.filter(({ routes }) => routes.some((route) => route.target === topic))
       if (!counts.has(topic) || writers.some(({ name }) => name === flow.name)) return null

@@ -47,6 +47,7 @@ import type { Bound } from "../verify/options.ts"
 import { applyInFlows, refuse, type TopicInFlow, assertPartition, planInFlows } from "./selection.ts"
 import { findOpenings } from "../../mirror/commands/directions.ts"
 import { planEqualReplay } from "./replayEqual.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 export interface ReplayRequest {
   readonly command: "replay"
@@ -194,7 +195,7 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
   if (!hasSeen(records, mirrored)) {
     return yield* refuse(`the flow has not mirrored ${topic} yet. topic.start sets where it begins`)
   }
-  if (flow.equalOffsets !== undefined) {
+  if (offsetModeOf(flow).resumesFromTarget) {
     const isWhole = request.from === "earliest" && only === null && request.generation === null
     const result: ReplayResult = yield* planEqualReplay(found, isWhole)
     return { apply: Effect.succeed(result) }

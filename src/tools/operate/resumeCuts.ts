@@ -25,6 +25,7 @@ import { partitionName, partitionNames } from "../../wire/partitionName.ts"
 import { findEarlierPauses, listStoredTopics, readMirroredTopics } from "./mirroredTopics.ts"
 import { listTopics } from "../../util/plural.ts"
 import { refuse } from "./selection.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 const CONCURRENCY = 8
 
@@ -77,7 +78,7 @@ export const planResumeCuts = Effect.fnUntraced(function*(
         const promotedAt = PromotedRecord.get(records, [topic.source])
         const known = stored.get(topic.source)?.filter(({ version }) => version === promotedAt) ?? []
         for (const cut of known.length > 0 ? known : mirrored.cutsOf(topic, promotedAt ?? nextVersion)) {
-          const hasOwnRecords = (flow.equalOffsets !== undefined && hasGrown(cut, mirrored.high)) ||
+          const hasOwnRecords = (offsetModeOf(flow).keepsOffsets && hasGrown(cut, mirrored.high)) ||
             (yield* mirrored.hasOwnRecords(cut))
           if (hasOwnRecords) withOwnRecords.add(topic.source)
           else if (promotedAt === undefined && !mayBePromoted(topic.source)) continue
@@ -88,7 +89,7 @@ export const planResumeCuts = Effect.fnUntraced(function*(
       { concurrency: CONCURRENCY, discard: true }
     )
   }
-  if (flow.equalOffsets !== undefined && withOwnRecords.size > 0) {
+  if (offsetModeOf(flow).keepsOffsets && withOwnRecords.size > 0) {
     return yield* refuse(
       `"${flow.target}" has grown past the flow's last record of ${
         listTopics([...withOwnRecords])

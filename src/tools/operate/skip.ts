@@ -14,6 +14,7 @@ import { ledgerViewOf } from "../../txn/ledger/positions.ts"
 import { contains, rangeSet } from "../../util/offsetRanges.ts"
 import { partitionName, type TopicPartition } from "../../wire/partitionName.ts"
 import { applyInFlows, inFlow, refuse, type TopicInFlow, assertPartition, planInFlows } from "./selection.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 export interface SkipRequest extends TopicPartition {
   readonly command: "skip"
@@ -56,11 +57,8 @@ const isProcessed = Effect.fnUntraced(function*(
 const planSkip = Effect.fnUntraced(function*(found: TopicInFlow, request: SkipRequest) {
   const { flow, mirrored: { sourceId: topicId }, sender } = found
   const { offset, partition, topic } = request
-  if (flow.equalOffsets !== undefined) {
-    return yield* refuse(
-      "a flow with offsets: equal cannot leave a record out. Make the target accept it, or mirror the topic in another flow"
-    )
-  }
+  const refusal = offsetModeOf(flow).refusals.skip
+  if (refusal !== undefined) return yield* refuse(refusal)
   const at = { topic, topicId, partition }
   const isRepeated = contains(readCommands(sender.records).skippedIn(at), offset)
   yield* sender.assertSupported

@@ -25,6 +25,7 @@ import type { Bound, VerifyOptions } from "./options.ts"
 import type { Comparison, MapIds, SourceGroup, SourceRange, TargetRange } from "./ranges.ts"
 import { findOpenings } from "../../mirror/commands/directions.ts"
 import { findTopics } from "../../admin/findTopics.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 type Offsets = ReadonlyMap<string, number>
 
@@ -201,7 +202,7 @@ const planTargets = Effect.fnUntraced(function*(
         to: Math.max(from, Math.min(ends.get(name) ?? 0, end)),
         leaderEpoch: metadata.get(topic)?.partitions[partition]?.leaderEpoch,
         ...configs,
-        ...flow.equalOffsets && { hashing: { ...configs.hashing, offsets: true as const } }
+        ...offsetModeOf(flow).keepsOffsets && { hashing: { ...configs.hashing, offsets: true as const } }
       }
       ranges.set(name, open.has(name) && range.to < end ? failOpenTransaction(name) : Effect.succeed(range))
     }
