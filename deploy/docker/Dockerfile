@@ -39,19 +39,20 @@ RUN apt-get update \
 WORKDIR /opt/onceover
 COPY --from=packages /opt/onceover/node_modules ./node_modules
 COPY package.json ./
+COPY bin/onceover ./bin/onceover
 COPY src/metrics/page ./dist/metrics/page
 COPY --from=program /opt/onceover/dist/program ./dist/program
 # For --version, since the build context has no .git: --build-arg COMMIT=$(git rev-parse --short HEAD)
 ARG COMMIT=""
-RUN echo "$COMMIT" > dist/commit && node dist/program/main.js --version
+RUN echo "$COMMIT" > dist/commit \
+  && chmod 755 bin/onceover && ln -s /opt/onceover/bin/onceover /usr/local/bin/onceover \
+  && onceover --version
 ENV NODE_ENV=production
-# As in bin/onceover.
-ENV MALLOC_ARENA_MAX=1 MALLOC_MMAP_THRESHOLD_=327680 MALLOC_TRIM_THRESHOLD_=16777216 MIMALLOC_ALLOW_LARGE_OS_PAGES=0
 # By number, so that runAsNonRoot can be checked.
 USER 1000:1000
 EXPOSE 8080
 # Alive is not caught up: an orchestrator asks /health/ready for that.
 HEALTHCHECK --interval=15s --timeout=5s --start-period=30s --retries=3 \
   CMD ["node", "-e", "fetch('http://127.0.0.1:8080/health/live').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
-ENTRYPOINT ["node", "--max-semi-space-size=2", "--heap-growing-percent=100", "--incremental-marking-soft-trigger=70", "--incremental-marking-hard-trigger=90", "--expose-gc", "/opt/onceover/dist/program/main.js"]
+ENTRYPOINT ["/opt/onceover/bin/onceover"]
 CMD ["run", "/etc/onceover/onceover.yaml"]

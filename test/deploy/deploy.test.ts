@@ -187,12 +187,11 @@ describe("the deployments", () => {
     }
   })
 
-  it("give the image the settings of Node and of the allocators that bin/onceover has", () => {
-    const [script, image] = [read("../bin/onceover"), read("docker/Dockerfile")]
-    const variables = Array.from(script.matchAll(/\$\{(\w*MALLOC\w+):-(\d+)\}/g), ([, name, is]) => `${name}=${is}`)
-    const flags = script.split("\n").filter((line) => line.startsWith("flags=")).join(" ").match(/--[\w=-]+/g)
-    assert.deepStrictEqual(/^ENV (MALLOC.*)$/m.exec(image)?.[1]?.split(" "), variables)
-    assert.deepStrictEqual(/^ENTRYPOINT .*$/m.exec(image)?.[0].match(/--[\w=-]+/g), flags)
+  it("start the image through bin/onceover, which sets up Node and the allocators, and put it on the PATH", () => {
+    const image = read("docker/Dockerfile")
+    assert.include(image, "ENTRYPOINT [\"/opt/onceover/bin/onceover\"]")
+    assert.include(image, "ln -s /opt/onceover/bin/onceover /usr/local/bin/onceover")
+    assert.include(read("../.dockerignore"), "!bin/onceover\n")
   })
 
   it("run without root, write nothing to their image, and ask the paths that are served", () => {
