@@ -102,6 +102,8 @@ export const COMMANDS = {
       "from-file": { value: "PATH", text: "translate: a checkpoint (Spark's JSON, or CSV); - is standard input" },
       reverse: { value: null, text: "translate: from the target back to the source" },
       commit: { value: null, text: "translate: commit the offsets of groups that are empty" },
+      rewind: { value: null, text: "translate --group --commit: also move the group backward" },
+      as: { value: "NAME", text: "translate --group: use this group id on the target" },
       flow: { value: "NAME", text: "the flow, if the file has more than one", instead: "run once for each flow" },
       all: ALL_OPTION,
       json: JSON_OPTION

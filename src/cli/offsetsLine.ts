@@ -13,6 +13,9 @@ export interface OffsetsLine {
 
 const parseQuestion = (action: string, { forbid, has, number, text }: Options): OffsetsQuestion => {
   const [group, reverse, commit] = [text("group"), has("reverse"), has("commit")]
+  if (action === "list" || group === null) forbid(["as", "rewind"], "belongs to offsets translate --group")
+  if (reverse) forbid(["as", "rewind"], "cannot be combined with --reverse")
+  if (!commit) forbid(["rewind"], "needs --commit")
   if (action === "list") {
     forbid(
       ["topic", "partition", "offset", "reverse", "commit", "all-groups", "from-file"],
@@ -30,7 +33,9 @@ const parseQuestion = (action: string, { forbid, has, number, text }: Options): 
   }
   if (group !== null) {
     forbid(["topic", "partition", "offset"], "cannot be combined with --group")
-    return { kind: "group", group, reverse, commit }
+    const as = text("as")
+    if (as === "") reject("--as needs a group id")
+    return { kind: "group", group, reverse, commit, ...as !== null && { as }, ...has("rewind") && { rewind: true } }
   }
   const topic = text("topic") ??
     reject("translate needs --group GROUP, --all-groups, --from-file PATH, or --topic TOPIC with --offset N")

@@ -97,7 +97,7 @@ export const INSTRUMENTS = {
   ),
   onceover_control_problems: gauge("Problems in a control task's last pass. /status lists them.", ["task"]),
   onceover_group_partitions: gauge(
-    "Partitions of a source group, by the state of their offsets on the target: synced, behind (not committed because sync is disabled), active (the group has members on the target), unbegun (a share group with no progress there yet), unmapped, failed. Reported by the leader process only.",
+    "Partitions of a source group, by the state of their offsets on the target: synced, behind (not committed because sync is disabled), ahead (the offset on the target would skip records), active (the group has members on the target), unbegun (a share group with no progress there yet), unmapped, failed. Reported by the leader process only.",
     ["group", "state"]
   ),
   onceover_group_behind_records: gauge(

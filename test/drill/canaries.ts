@@ -15,17 +15,17 @@ export interface Canary extends Patch {
 export const CANARIES: Readonly<Record<string, Canary>> = {
   "passes-the-cut": {
     invariant: 1,
-    file: "mirror/offsets/cutHolds.ts",
-    find: /cut === undefined \? wanted/,
-    replace: "true ? wanted",
+    file: "mirror/offsets/searches.ts",
+    find: /cut === undefined \? Infinity/,
+    replace: "true ? Infinity",
     seed: 74,
     theme: "failover"
   },
   "commits-early-offsets": {
     invariant: 2,
     file: "mirror/sync/groupSync.ts",
-    find: /offset: (row\.targetPosition \?\? 0)/,
-    replace: "offset: Math.max(0, ($1) - 2)",
+    find: /\.\.\.request\.target, \.\.\.commit/,
+    replace: "$&, offset: Math.max(0, commit.offset - 2)",
     seed: 38,
     theme: "failover"
   },

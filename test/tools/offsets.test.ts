@@ -212,7 +212,7 @@ describe("a group on the source", () => {
       }
       const end = { topic: "east.orders", partition: 0, offset: 3, metadata: "" }
       yield* alterGroupOffsets(yield* world.west.cluster("admin"), "app", "consumer", [end])
-      assert.deepInclude((yield* commit(world))[0], { state: "synced", targetOffset: 2, committed: 3 })
+      assert.deepInclude((yield* commit(world))[0], { state: "ahead", targetOffset: 2, committed: 3 })
       const question = { kind: "group", group: "app", reverse: true, commit: true } as const
       const [back] = yield* offsetsOf(yield* world.config({}), { flow: null, question })
       assert.deepInclude(back, { state: "synced", committed: 3 })

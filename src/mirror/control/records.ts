@@ -109,6 +109,13 @@ export const CopiedAclRecord = defineKind("acl", OnePart, Flag)
 /** [group id]: the ledger has tracked this source group. */
 export const LedgerGroupRecord = defineKind("ledger-group", OnePart, Flag)
 
+/** [group id, target topic]: partitions, each with the source offset that was last synced and its target offset. */
+export const SyncedOffsetsRecord = defineKind(
+  "synced",
+  TwoParts,
+  json(Schema.Array(Schema.Tuple([Schema.Number, Schema.Number, Schema.Number])))
+)
+
 /** []: the flow is running without its offset map, in this mode. */
 export const UnmappedModeRecord = defineKind("unnoted", Schema.Tuple([]), Text)
 

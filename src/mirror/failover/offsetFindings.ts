@@ -77,17 +77,35 @@ const findAhead: OffsetRule = ({ file, flow }, group, offsets) => {
   )]
 }
 
+const findUnmirrored: OffsetRule = ({ flow }, group, offsets) => {
+  const passing = offsets.filter(({ unmirroredRecords }) => unmirroredRecords > 0)
+  if (passing.length === 0) return []
+  const records = sum(passing.map(({ unmirroredRecords }) => unmirroredRecords))
+  const skipped = `${pluralize(records, "unread record")} of ${listPartitions(passing)}`
+  return [makeFinding(
+    "unread-before-start",
+    aboutGroup(group),
+    `moving group ${group} makes it skip ${skipped} that only "${flow.target}" has, from before mirroring began`,
+    { records, remedies: [{ text: `If the application needs them, let it read them on "${flow.target}" first` }] }
+  )]
+}
+
 const findUnsafeMetadata: OffsetRule = ({ flow }, group, offsets) => {
   const unsafe = offsets.filter(({ hasUnsafeMetadata }) => hasUnsafeMetadata)
   if (unsafe.length === 0) return []
   const where = listPartitions(unsafe)
+  const effect = unsafe.every(({ metadata }) => metadata === "")
+    ? "The metadata lists finished records and is not copied, so the application processes them again"
+    : "If the metadata lists offsets, the application may skip records or process them again"
   return [makeFinding(
     "commit-metadata",
     aboutGroup(group),
-    `group ${group} has commit metadata in ${where}, whose offsets differ on "${flow.target}". If the metadata lists offsets, the application may skip records or process them again`,
+    `group ${group} has commit metadata in ${where}, whose offsets differ on "${flow.target}". ${effect}`,
     { remedies: [{ text: `Let the application finish all its records on "${flow.source}" first` }] }
   )]
 }
 
 export const assessOffsets: OffsetRule = (at, group, offsets) =>
-  [findStuck, findUnread, findRereads, findAhead, findUnsafeMetadata].flatMap((rule) => rule(at, group, offsets))
+  [findStuck, findUnread, findRereads, findAhead, findUnmirrored, findUnsafeMetadata].flatMap((rule) =>
+    rule(at, group, offsets)
+  )

@@ -6,12 +6,16 @@
  * while the topic is only unavailable. If it starts to reject records, the flow restarts (binding.ts) and checks it here again.
  */
 import { Effect, type Scope } from "effect"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 import { findTopics } from "../../admin/findTopics.ts"
-import type { ResolvedConfig } from "../../config/types.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { groupFilter, type GroupSnapshot, makeGroupRefresh, mayRunOnBoth } from "../sync/selectGroups.ts"
-import { type GroupOffset, type GroupSyncOptions, syncGroups } from "../sync/groupSync.ts"
-import { formatCommand } from "../commands/commandText.ts"
+import { reportGroups } from "../sync/groupMessages.ts"
+import type { GroupOffset } from "../sync/groupOffset.ts"
+import { makeGroupPass, type RunGroupPass } from "../sync/groupPass.ts"
+import { SyncedOffsets } from "../sync/syncedOffsets.ts"
+import { makeFlowTranslator, type TranslatedFlow } from "./flowTranslator.ts"
+import { type GroupSyncOptions, syncGroups } from "../sync/groupSync.ts"
 import { selectPermitted } from "../commands/flowCommands.ts"
 import type { CommandFollower } from "../commands/follower.ts"
 import type { Leadership } from "../control/leader.ts"
@@ -19,15 +23,9 @@ import type { ControlRecords } from "../control/records.ts"
 import { readGenerations } from "../offsets/generations.ts"
 import { toPartitionCounts, endOffsets, toTopicLogs, reachableStarts } from "../../admin/listOffsets.ts"
 import { readGroupProgress } from "../../admin/groupProgress.ts"
-import { listFirst } from "../../util/text.ts"
 import { findUnwritableTopics } from "../../admin/authorizedOperations.ts"
-import type { ControlTask, TaskReport } from "../control/tasks.ts"
-import type { ConnectedFlow } from "../topics/connectedFlow.ts"
-import type { MirroredTopic } from "../topics/selectTopics.ts"
+import type { ControlTask } from "../control/tasks.ts"
 import type { Log } from "../../util/log.ts"
-import { findTwoWayTopics } from "../topics/twoWayTopics.ts"
-import { watchOtherWriters } from "../topics/sharedTargets.ts"
-import type { FloorRule } from "../offsets/lowerBounds.ts"
 import type { MapRecordBuilder } from "../lane/laneContext.ts"
 import { makeMapRecordBuilder, topicIdOf } from "../offsets/laneRecords.ts"
 import { makeCompaction } from "../offsets/compaction.ts"
@@ -36,19 +34,13 @@ import type { SourceEntry } from "../offsets/record.ts"
 import { watchMirrors } from "../sync/internalGroups.ts"
 import { ensureOffsetsTopic, type OffsetsTopic, openOffsetsTopic } from "../offsets/offsetsTopic.ts"
 import { looseRun } from "../offsets/run.ts"
-import { Translator } from "../offsets/translator.ts"
+import type { Translator } from "../offsets/translator.ts"
 import { beginUnmappedPeriod, endUnmappedPeriod } from "../offsets/unmappedPeriods.ts"
 import { partitionIndexes, partitionName, partitionNames } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
-import { OtherDirection } from "../offsets/otherDirection.ts"
 import { openIdentityMap } from "../equal/equalFlow.ts"
 
-export interface FlowOffsetsOptions extends Pick<ConnectedFlow, "flow" | "clusters" | "controlLog"> {
-  /** The effective guarantee. */
-  readonly guarantee: "exactly-once" | "at-least-once"
-  readonly topics: () => ReadonlyArray<MirroredTopic>
-  /** Needed because its other flows may write to the same topics. */
-  readonly config: ResolvedConfig
+export interface FlowOffsetsOptions extends TranslatedFlow {
   /** onceover's own groups on the source. */
   readonly ownGroups: () => ReadonlySet<string>
   readonly follower: Pick<CommandFollower, "commands" | "withCommands">
@@ -62,14 +54,14 @@ export interface FlowOffsetsOptions extends Pick<ConnectedFlow, "flow" | "cluste
 export interface FlowOffsets {
   /** Call once per lane. Returns null if the flow has no offset map. */
   readonly newMapRecordBuilder: () => MapRecordBuilder | null
+  /** These two are null if the flow has no offset map. They may be used while the tasks run. */
+  readonly translator: Translator | null
+  readonly passGroups: RunGroupPass | null
   /** Run by the leader. */
   readonly tasks: ReadonlyArray<ControlTask>
   /** Syncs groups one last time before `--until-caught-up` exits, if this process is the leader. */
   readonly finalSync: (leadership: Leadership) => Effect.Effect<void>
 }
-
-export const floorRule = (mode: "share" | "consumer", guarantee: FlowOffsetsOptions["guarantee"]): FloorRule =>
-  mode === "consumer" ? "order" : guarantee === "exactly-once" ? "transactions" : "samples"
 
 /** Timeout of the final group sync. */
 const FINAL_SYNC_MS = 10_000
@@ -153,65 +145,12 @@ const reportMissingMap = ({ flow, log }: FlowOffsetsOptions, reason: string): Co
   return { name: "offset-map", intervalMs: COMPACTION_CHECK_MS, pass }
 }
 
-const STATE_TEXT: Readonly<Record<string, string>> = {
-  active: "is left unchanged on the target",
-  unmapped: "has no translated offset",
-  unbegun: "has no translated offset yet",
-  failed: "cannot be synced to the target"
-}
-
-/** A rejected commit names the target partition, since a transform may have chosen it. */
-const partitionToReport = (row: GroupOffset): string =>
-  row.state === "failed"
-    ? partitionName(row.targetTopic, row.targetPartition)
-    : partitionName(row.topic, row.partition)
-
-/** One message per group and reason. */
-export const describeGroupStates = (
-  rows: ReadonlyArray<GroupOffset>,
-  states: ReadonlySet<string>
-): ReadonlyArray<string> => {
-  const found = Map.groupBy(
-    rows.filter((row) => states.has(row.state)),
-    (row) => `group ${row.group} ${STATE_TEXT[row.state] ?? row.state}: ${row.reason ?? ""}`
-  )
-  return [...found].map(([message, of]) => {
-    const [first] = of
-    return first === undefined || first.topic === ""
-      ? message
-      : `${message} (${of.length === 1 ? partitionToReport(first) : `${of.length} partitions`})`
-  })
-}
-
-/** One message for all groups: a principal with DESCRIBE on the cluster can list every group. */
-const describeDeniedGroups = (alias: string, rows: ReadonlyArray<GroupOffset>): ReadonlyArray<string> => {
-  if (rows.length === 0) return []
-  const groups = listFirst(rows.map(({ group }) => group))
-  return [`groups are not synced because the principal may not DESCRIBE them on "${alias}": ${groups}`]
-}
-
-const describeHeldGroups = (
-  { config, flow }: FlowOffsetsOptions,
-  rows: ReadonlyArray<GroupOffset>
-): ReadonlyArray<string> =>
-  [...Map.groupBy(rows.filter(({ isHeld, state }) => isHeld === true && state !== "active"), ({ topic }) => topic)]
-    .map(([topic, held]) =>
-      `groups are not moved past the records that were produced to ${topic} on "${flow.target}", which they have not read: ${
-        listFirst([...new Set(held.map(({ group }) => group))])
-      }. After a failover they would read the later records again. To let them skip those produced on "${flow.target}" instead, run: ${
-        formatCommand("resume", config.path, { flow: flow.name, topic })
-      } --pass-over`
-    )
-
-const PROBLEM_STATES = new Set(["failed", "unmapped"])
-const INFO_STATES = new Set(["active", "unbegun"])
-
 const groupTask = (
   options: FlowOffsetsOptions,
-  translator: Translator,
+  { synced, translator }: Pick<GroupSyncOptions, "synced" | "translator">,
   endUnmapped: Effect.Effect<void, WireError>,
   onRows: (rows: ReadonlyArray<GroupOffset>) => void
-): ControlTask => {
+): ControlTask & { readonly passGroups: RunGroupPass } => {
   const { clusters, flow, follower, topics } = options
   const settings = flow.offsets
   const mirrors = watchMirrors(clusters.target, topics)
@@ -221,6 +160,11 @@ const groupTask = (
   const sync: GroupSyncOptions = {
     ...clusters,
     translator,
+    synced,
+    hasEqualOffsets: offsetModeOf(flow).keepsOffsets,
+    includesMoved: false,
+    policy: "background",
+    commit: settings.syncGroups,
     topics: () => selectPermitted(follower.commands, "groups", topics()),
     withCommands: follower.withCommands,
     // After a `reverse`, the members on the target were this application's own.
@@ -242,21 +186,18 @@ const groupTask = (
       others = yield* mirrors(found.groups)
       snapshot = { ...found, groups: found.groups.filter(({ id }) => !others.has(id)) }
       refreshedAtMs = now
+      yield* synced.retain(new Set(found.groups.map(({ id }) => id)))
     }
     yield* endUnmapped
-    const all = yield* syncGroups(sync, snapshot, settings.syncGroups)
-    const readable = all.filter(({ closed }) => closed !== true)
-    onRows(readable)
-    return {
-      changed: readable.filter((row) => row.state === "synced" && row.targetCurrent !== row.targetPosition).length,
-      problems: [...describeGroupStates(readable, PROBLEM_STATES), ...describeHeldGroups(options, readable)],
-      notes: [
-        ...describeGroupStates(readable, INFO_STATES),
-        ...describeDeniedGroups(flow.source, all.filter(({ closed }) => closed))
-      ]
-    } satisfies TaskReport
+    const { rows } = yield* syncGroups(sync, snapshot)
+    onRows(rows.filter(({ closed }) => closed !== true))
+    return reportGroups(options.config.path, flow, rows)
   })
-  return { name: "groups", intervalMs: settings.syncGroupsIntervalMs, pass }
+  const passGroups: RunGroupPass = (request) =>
+    makeGroupPass({ flow, clusters, translator, synced, topics: topics(), own: others.union(options.ownGroups()) })(
+      request
+    )
+  return { name: "groups", intervalMs: settings.syncGroupsIntervalMs, pass, passGroups }
 }
 
 /** How often the leader checks whether compaction is due. */
@@ -280,14 +221,20 @@ const compactionTask = (
   return { name: "offset-map", intervalMs: COMPACTION_CHECK_MS, pass }
 }
 
-const withoutMap: FlowOffsets = { newMapRecordBuilder: () => null, tasks: [], finalSync: () => Effect.void }
+const withoutMap: FlowOffsets = {
+  newMapRecordBuilder: () => null,
+  translator: null,
+  passGroups: null,
+  tasks: [],
+  finalSync: () => Effect.void
+}
 
 /** Call after the flow's first topic refresh. */
 export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<FlowOffsets, WireError, Scope.Scope> =>
   Effect.gen(function*() {
-    const { clusters, config, flow, guarantee, topics } = options
+    const { clusters, flow, topics } = options
     const endUnmapped = endUnmappedPeriod(options.controlLog, clusters.source, topics)
-    const isStored = flow.equalOffsets === undefined
+    const isStored = offsetModeOf(flow).storesMap
     const opened = flow.offsets.map && isStored ? yield* openMap(options, endUnmapped) : null
     const stored = typeof opened === "string" ? null : opened
     const topic = isStored ? stored : openIdentityMap(clusters.target, clusters.sourceId, options.controlLog.read)
@@ -296,20 +243,11 @@ export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<Flow
       const reports = typeof opened === "string" ? [reportMissingMap(options, opened)] : []
       return { ...withoutMap, tasks: [...reports, ...yield* mm2Tasks(options, null)] }
     }
-    const translator = new Translator({
-      ...clusters,
-      offsets: topic,
-      other: new OtherDirection(clusters.source, yield* Effect.scope),
-      controlLog: options.controlLog,
-      rule: floorRule(flow.groupProtocol.value, guarantee),
-      transactional: guarantee === "exactly-once",
-      groupId: flow.groupId,
-      topics,
-      findTwoWay: (mirrored) => findTwoWayTopics(config, flow, clusters, mirrored),
-      findSharedTargets: yield* watchOtherWriters(config, flow, clusters.target)
-    })
+    const translator = yield* makeFlowTranslator(options, topic)
+    const synced = new SyncedOffsets(options.controlLog)
+    yield* Effect.addFinalizer(() => synced.store(() => true))
     let rows: ReadonlyArray<GroupOffset> = []
-    const groups = groupTask(options, translator, endUnmapped, (found) => {
+    const groups = groupTask(options, { translator, synced }, endUnmapped, (found) => {
       rows = found
       options.onGroups(found)
     })
@@ -320,6 +258,8 @@ export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<Flow
       for (const task of others) yield* task.pass
     })
     return {
+      translator,
+      passGroups: groups.passGroups,
       newMapRecordBuilder: () =>
         stored && makeMapRecordBuilder(stored.name, clusters.sourceId, readGenerations(options.recordsAtStart)),
       tasks: [

@@ -8,6 +8,7 @@ import { slotKeyOf } from "../../txn/ledger/positions.ts"
 import type { LedgerState } from "../../txn/ledger/ledgerState.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { type FlowRecords, readAllControlLogs } from "../control/allControlLogs.ts"
+import { StartPositionRecord } from "../control/records.ts"
 import { findTopic } from "../../admin/internalTopic.ts"
 import { type MirroredTopic, listSourcePartitions } from "../topics/selectTopics.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
@@ -26,6 +27,8 @@ export interface OtherFlow {
   readonly routes: ReturnType<typeof listStoredRoutes>
   /** The target topics that have a cut. */
   readonly cutTopics: ReadonlySet<string>
+  /** By source topic id: where auto.offset.reset started each partition. Empty for the earliest offsets. */
+  readonly startOffsets: ReadonlyMap<string, ReadonlyArray<number | null>>
 }
 
 const toOtherFlow = ({ isRead, name, records }: FlowRecords): OtherFlow => ({
@@ -33,6 +36,9 @@ const toOtherFlow = ({ isRead, name, records }: FlowRecords): OtherFlow => ({
   isRead,
   groups: listLedgerGroups(records),
   routes: listStoredRoutes(records, ["target", "routed"]),
+  startOffsets: new Map(
+    StartPositionRecord.list(records).map(([[id], start]) => [id, typeof start === "string" ? [] : start])
+  ),
   cutTopics: new Set(listCuts(records).map(({ target }) => target))
 })
 

@@ -10,8 +10,8 @@ import type { BindingName } from "../../txn/binding.ts"
 import type { SharedLedger } from "../../txn/ledger/sharedLedger.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionNames } from "../../wire/partitionName.ts"
-import { type ControlRecords, UnorderedEndRecord, UnorderedPeriodRecord } from "../control/records.ts"
-import type { MirroredTopic } from "../topics/selectTopics.ts"
+import { UnorderedEndRecord, UnorderedPeriodRecord } from "../control/records.ts"
+import { readPeriods } from "./periods.ts"
 import type { FlowGroup } from "./groupState.ts"
 
 type Process = FlowGroup & { readonly binding: BindingName }
@@ -22,20 +22,12 @@ export const isUnordered = ({ binding, mode }: Process): boolean => binding === 
 export const beginUnorderedPeriod = (process: Process): Effect.Effect<void, WireError> =>
   isUnordered(process) ? process.controlLog.write([UnorderedPeriodRecord.make([], randomUUID())]) : Effect.void
 
-/** Below this source offset, a record may have a copy from an unordered period. */
-export const unorderedBelow = (records: ControlRecords, topic: MirroredTopic, partition: number): number => {
-  const period = UnorderedPeriodRecord.get(records, [])
-  if (period === undefined) return 0
-  const end = UnorderedEndRecord.get(records, [topic.source, topic.sourceId])
-  return end?.period === period ? end.offsets[partition] ?? 0 : Infinity
-}
-
 /** Ends the period for each selected topic whose end offsets the source reports, unless a process bypasses the ledger. */
 export const endUnorderedPeriod = Effect.fnUntraced(function*(process: Process, ledger: SharedLedger | null) {
   const records = process.controlLog.cached()
   const period = UnorderedPeriodRecord.get(records, [])
   if (period === undefined || isUnordered(process)) return
-  const open = process.topics().filter((topic) => unorderedBelow(records, topic, 0) === Infinity)
+  const open = process.topics().filter((topic) => readPeriods(records, topic)(0).unordered === Infinity)
   if (open.length === 0) return
   if (ledger !== null) yield* ledger.reader.toEnd
   if (ledger?.reader.state().bypass) return

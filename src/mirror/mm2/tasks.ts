@@ -2,7 +2,7 @@
 import { Clock, Effect, type Scope } from "effect"
 import { makeProducer } from "../../txn/producer/producer.ts"
 import type { Cluster } from "../../wire/cluster.ts"
-import type { GroupOffset } from "../sync/groupSync.ts"
+import type { GroupOffset } from "../sync/groupOffset.ts"
 import { type Emit, type EmitterOptions, findLatestOffsetSync, makeEmitter, toCheckpoints } from "./emitters.ts"
 import { heartbeatRecord, offsetSyncRecord } from "./formats.ts"
 import { type ControlTask, reportFailure, type TaskReport } from "../control/tasks.ts"
@@ -11,6 +11,7 @@ import { partitionIndexes } from "../../wire/partitionName.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { FlowClusters } from "../connect.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
+import { findLowestUnmapped } from "../offsets/bounds.ts"
 import { topicIdOf } from "../offsets/laneRecords.ts"
 import { targetMapOf } from "../offsets/offsetMap.ts"
 import type { OffsetMapReader } from "../offsets/offsetsTopic.ts"
@@ -77,9 +78,10 @@ const makeOffsetSyncTask = (
       partitionIndexes(one.partitions).map((partition) => {
         const slot = topic.map.sourcePartition(topicIdOf(one.source, one.sourceId), partition)
         const found = targetMapOf(slot, one.target, partition)
-        if (found === null) return null
+        const snapshot = translator.latest
+        if (found === null || snapshot === null) return null
         const at = { topic: one.source, partition }
-        return findLatestOffsetSync(found.runs, translator.floorOf(one, partition), at)
+        return findLatestOffsetSync(found.runs, findLowestUnmapped(snapshot, { topic: one, partition }), at)
       }).filter((sync) => sync !== null).map(offsetSyncRecord)
     )
   return { name: "offset-syncs", intervalMs: syncGroupsIntervalMs, pass: Effect.suspend(() => emit(listSyncs())) }

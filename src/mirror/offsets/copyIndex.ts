@@ -2,7 +2,8 @@
 import type { Partition } from "../../group/fetch/fetchPartition.ts"
 import { intersect, type OffsetRange, type RangeSet, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
-import { type ControlRecords, ReplayRecord, ReplayStartRecord } from "../control/records.ts"
+import { wasRecreated } from "../../wire/topicId.ts"
+import { type ControlRecords, ReplayRecord, ReplayStartRecord, TargetIdRecord } from "../control/records.ts"
 import { replacedBelow } from "../topics/targetIds.ts"
 import { generationOf, type OffsetMap, type SourcePartitionMap } from "./offsetMap.ts"
 import type { Runs } from "./runs.ts"
@@ -37,11 +38,14 @@ export const indexCopies = (map: OffsetMap, records: ControlRecords): CopyIndex 
   return { records, partitions: Map.groupBy(all, partitionNameOf) }
 }
 
-/** Superseded copies precede their replay's first one. None remains if the target topic was recreated. */
+/** The offset below which the runs apply: 0 if they went to a deleted topic. Superseded copies precede their replay's. */
 const findLimit = (records: ControlRecords, { entry, isSuperseded }: IndexedRuns, at: Partition): number => {
-  if (!isSuperseded) return Infinity
   const key = [entry.topicId, String(entry.partition)] as const
   const start = ReplayStartRecord.get(records, [...key, String(generationOf(entry))])
+  if (!isSuperseded) {
+    const targetId = TargetIdRecord.get(records, [at.topic, entry.topicId]) ?? at.topicId
+    return wasRecreated(targetId, at.topicId) && start?.targetId !== at.topicId ? 0 : Infinity
+  }
   const latest = ReplayRecord.get(records, key)
   const request = [latest, latest?.replaced].find((one) => one?.generation === generationOf(entry))
   const wasDeleted = request ? request.earlierTargetId !== at.topicId : false

@@ -32,9 +32,15 @@ const MAX_SAMPLES = 256
  */
 const MARKERS = 2
 
+/** By target partition name. */
+export interface Floors {
+  readonly stable: ReadonlyMap<string, number>
+  readonly samples: ReadonlyMap<string, ReadonlyArray<EndOffsetSample>>
+}
+
 export class FloorTracker {
   readonly #stable = new Map<string, number>()
-  readonly #samples = new Map<string, Array<EndOffsetSample>>()
+  readonly #samples = new Map<string, ReadonlyArray<EndOffsetSample>>()
 
   /**
    * Call with a target partition's end offset before `stable` and `addSample`. An end offset below an earlier one means
@@ -51,7 +57,7 @@ export class FloorTracker {
   }
 
   addSample(partition: string, sample: EndOffsetSample): void {
-    const samples = this.#samples.get(partition) ?? []
+    const samples = [...this.#samples.get(partition) ?? []]
     const last = samples[samples.length - 1]
     if (last !== undefined && last.source === sample.source && last.target <= sample.target) samples.pop()
     samples.push(sample)
@@ -61,24 +67,34 @@ export class FloorTracker {
     )
   }
 
-  /**
-   * Returns the lowest target offset that an unmapped record can have, or null if that is not known yet. `open` is the
-   * first unmapped source offset at or after the consumer's position. `before` is the target offset after the last
-   * mapped record before `open`.
-   */
-  of(rule: FloorRule, partition: string, open: number, before: OffsetBound | null): number | null {
-    const stable = this.#stable.get(partition)
-    switch (rule) {
-      case "order": {
-        const end = before?.offset ?? 0
-        return before?.exact === true && stable !== undefined && stable - end <= MARKERS ? Math.max(stable, end) : end
-      }
-      case "transactions":
-        return stable ?? null
-      case "samples": {
-        const applicable = (this.#samples.get(partition) ?? []).filter((sample) => sample.source <= open)
-        return applicable.length === 0 ? null : Math.max(...applicable.map((sample) => sample.target))
-      }
+  get current(): Floors {
+    return { stable: new Map(this.#stable), samples: new Map(this.#samples) }
+  }
+}
+
+/**
+ * Returns the lowest target offset that an unmapped record can have, or null if that is not known yet. `open` is the
+ * first unmapped source offset at or after the consumer's position. `before` is the target offset after the last
+ * mapped record before `open`.
+ */
+export const findFloor = (
+  floors: Floors,
+  rule: FloorRule,
+  partition: string,
+  open: number,
+  before: OffsetBound | null
+): number | null => {
+  const stable = floors.stable.get(partition)
+  switch (rule) {
+    case "order": {
+      const end = before?.offset ?? 0
+      return before?.exact === true && stable !== undefined && stable - end <= MARKERS ? Math.max(stable, end) : end
+    }
+    case "transactions":
+      return stable ?? null
+    case "samples": {
+      const applicable = (floors.samples.get(partition) ?? []).filter((sample) => sample.source <= open)
+      return applicable.length === 0 ? null : Math.max(...applicable.map((sample) => sample.target))
     }
   }
 }

@@ -1,24 +1,8 @@
-/**
- * The offset map of a flow, which is the union of its map records, and offset translation. Pure.
- *
- * A position is the next offset that a consumer will read. It translates to the lowest target offset of any unconsumed
- * record, so no record is skipped, whatever order they were written in. A record that is not in the map yet (not mirrored,
- * or its map record is unread) counts with the lowest offset that it can have: the floor.
- */
+/** The offset map of a flow, which is the union of its map records. Pure. */
 import { partitionNameOf, type TopicPartition } from "../../wire/partitionName.ts"
-import {
-  add,
-  between,
-  EMPTY,
-  firstUncovered,
-  intersect,
-  type RangeSet,
-  subtract,
-  union
-} from "../../util/offsetRanges.ts"
+import { add, between, EMPTY, intersect, type RangeSet, subtract, union } from "../../util/offsetRanges.ts"
 import type { MapGeneration, MapRecord, SourceEntry } from "./record.ts"
 import { Runs, runsBelow, runsFrom } from "./runs.ts"
-import { lower, type OffsetBound } from "./run.ts"
 
 export interface SourcePartitionMap {
   readonly topicId: string
@@ -43,20 +27,6 @@ export const targetMapOf = (
   topic: string,
   partition: number
 ): TargetPartitionMap | null => entry?.targets.get(targetKey(topic, partition)) ?? null
-
-export type Translation =
-  | {
-    readonly kind: "at"
-    readonly offset: number
-    /** "record": the offset of a mapped record. "floor": the next record is not mapped yet, and will be here or later. */
-    readonly by: "record" | "floor"
-  }
-  /**
-   * A lower bound: some unconsumed records were mirrored before the map existed, or compaction dropped their exact
-   * offsets.
-   */
-  | { readonly kind: "about"; readonly offset: number }
-  | { readonly kind: "unknown"; readonly reason: string }
 
 const entryBelow = (entry: SourceEntry, offset: number): SourceEntry => ({
   ...entry,
@@ -198,43 +168,6 @@ export class OffsetMap {
       for (const targetMap of entry.targets.values()) targetMap.runs.mergeOldest(limit)
     }
   }
-}
-
-export interface TranslationRequest {
-  /** The next source offset that the consumer will read. */
-  readonly position: number
-  /** No unmapped record has, or will get, a target offset below this. */
-  readonly floor: number
-  /** The lowest target offset of an unconsumed record that the source has as a copy (otherDirection.ts). */
-  readonly original?: OffsetBound | null | undefined
-}
-
-/** Translates a source position to an offset in one target partition. */
-export const translate = (
-  targetMap: TargetPartitionMap | null,
-  { floor, original = null, position }: TranslationRequest
-): Translation => {
-  const copy = targetMap?.runs.from(position) ?? null
-  const found = copy === null ? original : lower(copy, original)
-  if (found === null || floor < found.offset) return { kind: "at", offset: floor, by: "floor" }
-  return found.exact ? { kind: "at", offset: found.offset, by: "record" } : { kind: "about", offset: found.offset }
-}
-
-/**
- * Translates a target position back: returns the lowest source offset of any record at or after `position`. Records that
- * are not mirrored yet count as unconsumed. The result is never below `logStart`, where auto.offset.reset would apply.
- */
-export const translateBack = (
-  entry: Pick<SourcePartitionMap, "covered">,
-  targetMap: TargetPartitionMap,
-  position: number,
-  logStart: number
-): Translation => {
-  const open = firstUncovered(entry.covered, logStart)
-  const found = targetMap.runs.inverse.from(position)
-  if (found === null || open <= found.offset) return { kind: "at", offset: open, by: "floor" }
-  const offset = Math.max(found.offset, logStart)
-  return found.exact ? { kind: "at", offset, by: "record" } : { kind: "about", offset }
 }
 
 /** The offsets in [from, to) that were not processed. */

@@ -29,6 +29,8 @@ export interface CopiedBack {
   readonly runs: ReadonlyArray<Runs>
   /** The target offsets that it has processed. */
   readonly covered: RangeSet
+  /** The target offset at which it started. It has copied no earlier record. */
+  readonly began: number
   /** Null unless `reverse` has opened this direction. */
   readonly opening: Opening | null
   /** Its maps could be read. */
@@ -37,7 +39,12 @@ export interface CopiedBack {
   readonly hasCut: boolean
 }
 
+/** Returns null if no flow is known to have copied the topic the other way. */
+export type FindCopiedBack = (topic: string, partition: number) => CopiedBack | null
+
 interface TopicPair {
+  /** Where auto.offset.reset started the other direction, by partition. */
+  readonly starts: ReadonlyArray<number | null>
   /** Identifies the target topic in the other direction's maps. */
   readonly mapKey: string
   readonly maps: ReadonlyArray<OffsetsTopic>
@@ -46,6 +53,19 @@ interface TopicPair {
 }
 
 const NEW_PARTITION: Opening = { done: EMPTY, targetOffset: 0 }
+
+const toCopiedBack = (pair: TopicPair, topic: string, partition: number): CopiedBack => {
+  const entries = pair.maps.flatMap(({ map }) => map.sourcePartition(pair.mapKey, partition) ?? [])
+  const runs = entries.flatMap((entry) => targetMapOf(entry, topic, partition)?.runs ?? [])
+  return {
+    runs,
+    covered: entries.reduce((all, { covered }) => union(all, covered), EMPTY),
+    began: Math.min(pair.starts[partition] ?? 0, ...runs.map(({ sourceStart }) => sourceStart)),
+    opening: pair.openings === null ? null : pair.openings[partition] ?? NEW_PARTITION,
+    isRead: pair.maps.length > 0,
+    hasCut: pair.hasCut
+  }
+}
 
 export class OtherDirection {
   /** Null while it is down: only the openings are known then. */
@@ -71,11 +91,11 @@ export class OtherDirection {
   })
 
   /** Call before this flow's own map is read, so that the other direction's covers no copy that is missing there. */
-  refresh(
+  read(
     topics: ReadonlyArray<MirroredTopic>,
     targets: ReadonlyMap<string, TopicMetadata>,
     records: ControlRecords
-  ): Effect.Effect<void, WireError> {
+  ): Effect.Effect<FindCopiedBack, WireError> {
     return Effect.gen({ self: this }, function*() {
       const candidates = topics.flatMap((topic) => {
         const id = topic.source === topic.target ? targets.get(topic.target)?.id : undefined
@@ -105,25 +125,16 @@ export class OtherDirection {
         const maps = flows.flatMap(({ name }) => read.get(name) ?? [])
         const hasCut = flows.some(({ cutTopics }) => cutTopics.has(topic.source))
         if (maps.length > 0 || openings !== null) {
-          pairs.set(topic.source, { mapKey: topicIdOf(topic.target, id), maps, openings, hasCut })
+          const starts = flows[0]?.startOffsets.get(id) ?? []
+          pairs.set(topic.source, { mapKey: topicIdOf(topic.target, id), maps, starts, openings, hasCut })
         }
       }
       this.#pairs = pairs
+      return (topic, partition) => {
+        const pair = pairs.get(topic)
+        return pair === undefined ? null : toCopiedBack(pair, topic, partition)
+      }
     })
-  }
-
-  /** Null if no flow is known to have copied the topic the other way. */
-  of(topic: string, partition: number): CopiedBack | null {
-    const pair = this.#pairs.get(topic)
-    if (pair === undefined) return null
-    const entries = pair.maps.flatMap(({ map }) => map.sourcePartition(pair.mapKey, partition) ?? [])
-    return {
-      runs: entries.flatMap((entry) => targetMapOf(entry, topic, partition)?.runs ?? []),
-      covered: entries.reduce((all, { covered }) => union(all, covered), EMPTY),
-      opening: pair.openings === null ? null : pair.openings[partition] ?? NEW_PARTITION,
-      isRead: pair.maps.length > 0,
-      hasCut: pair.hasCut
-    }
   }
 }
 

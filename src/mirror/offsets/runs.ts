@@ -101,12 +101,20 @@ export class Runs {
   get targetEnd(): number {
     return this.#targetEnd
   }
+  /** The lowest source offset; Infinity if there is no run. */
+  get sourceStart(): number {
+    return this.#runs.at(0)?.source ?? Infinity
+  }
   get all(): ReadonlyArray<Run> {
     return this.#runs.slice()
   }
   /** The runs at indexes [from, to). */
   slice(from: number, to: number): ReadonlyArray<Run> {
     return this.#runs.slice(from, to)
+  }
+  /** The runs from a source offset on. */
+  listFrom(source: number): ReadonlyArray<Run> {
+    return runsFrom(this.#runs.slice(this.#runs.indexAfter(source), this.size), source)
   }
   /** The target offset after the last run that ends at or before a source offset; null if there is none. */
   endBefore(source: number): OffsetBound | null {

@@ -7,27 +7,15 @@ import { Effect } from "effect"
 import type { PartitionRange } from "../../group/fetch/rangeReader.ts"
 import { splitBatches } from "../../wire/batch/recordBatch.ts"
 import { sendFetch } from "../../wire/client/sendFetch.ts"
-import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
+import type { Cluster } from "../../wire/cluster.ts"
 import { partitionName, partitionNameOf } from "../../wire/partitionName.ts"
-import type { OffsetMap } from "./offsetMap.ts"
-import { OwnRecordFinder } from "./ownRecords.ts"
-import { type OtherDirection, startAfter } from "./otherDirection.ts"
-
-type Offsets = ReadonlyMap<string, number>
+import { between } from "../../util/offsetRanges.ts"
+import type { TargetClassifier } from "./classifier.ts"
+import { findEndOfCopies } from "./copyIndex.ts"
+import { startAfter } from "./otherDirection.ts"
+import type { MapSnapshot, PartitionOffsets } from "./snapshot.ts"
 
 const CONCURRENCY = 8
-
-/** By target partition name: the offset after the last mapped record, of any source topic. */
-export const readMappedEnds = (map: OffsetMap): Offsets => {
-  const ends = new Map<string, number>()
-  for (const { targets } of map.sources) {
-    for (const target of targets.values()) {
-      const name = partitionNameOf(target)
-      ends.set(name, Math.max(ends.get(name) ?? 0, target.runs.targetEnd))
-    }
-  }
-  return ends
-}
 
 /** Room for a few markers. */
 const TAIL_BYTES = 512
@@ -62,70 +50,59 @@ const findOnlyMarkers = <Tail extends PartitionRange>(target: Cluster, leader: n
   )
 }
 
+/** The offsets after the flow's last record in each target partition. */
+const listTailRanges = ({ copiedBack, copies, target: { ends, starts, topics } }: MapSnapshot) =>
+  [...topics.values()].flatMap(({ id: topicId, name: topic, partitions }) =>
+    partitions.map(({ leader, partition }) => {
+      const name = partitionName(topic, partition)
+      const endOfCopies = findEndOfCopies(copies, { topic, topicId, partition })
+      const from = Math.max(endOfCopies, starts.get(name) ?? 0, startAfter(copiedBack(topic, partition)))
+      const to = Math.max(from, ends.get(name) ?? 0)
+      return { name, topic, topicId, partition, leader, from, to, followsCopy: from > 0 && from === endOfCopies }
+    })
+  )
+
 export class TargetTails {
   readonly #target: Cluster
-  readonly #finder: OwnRecordFinder
-  readonly #transactional: boolean
-  #tails: Offsets = new Map()
+  readonly #classifier: TargetClassifier
   /** Partitions in which a marker was found after the flow's last record. */
   readonly #withMarkers = new Set<string>()
 
-  constructor(target: Cluster, transactional: boolean) {
+  constructor(target: Cluster, classifier: TargetClassifier) {
     this.#target = target
-    this.#finder = new OwnRecordFinder(target)
-    this.#transactional = transactional
+    this.#classifier = classifier
   }
 
-  of(partition: string): number {
-    return this.#tails.get(partition) ?? 0
-  }
-
-  /** `ends` must have been fetched before `map` was read. */
-  readonly refresh = Effect.fnUntraced(
-    { self: this },
-    function*(
-      this: TargetTails,
-      map: OffsetMap,
-      topics: ReadonlyMap<string, TopicMetadata>,
-      starts: Offsets,
-      ends: Offsets,
-      other: OtherDirection
-    ) {
-      const mappedEnds = readMappedEnds(map)
-      const tails = new Map<string, number>()
-      const open = [...topics.values()].flatMap(({ id: topicId, name: topic, partitions }) =>
-        partitions.flatMap(({ leader, partition }) => {
-          const name = partitionName(topic, partition)
-          const from = Math.max(
-            mappedEnds.get(name) ?? 0,
-            starts.get(name) ?? 0,
-            startAfter(other.of(topic, partition))
-          )
-          const to = ends.get(name) ?? from
-          // A committed transaction ends in a marker, so a single offset after its last record needs no fetch.
-          const isKnown = to <= from ||
-            (to === from + 1 && this.#transactional && this.#withMarkers.has(name) && from === mappedEnds.get(name))
-          tails.set(name, isKnown ? Math.max(from, to) : from)
-          return isKnown ? [] : [{ name, topic, topicId, partition, leader, from, to }]
-        })
-      )
+  read(snapshot: MapSnapshot): Effect.Effect<PartitionOffsets> {
+    return Effect.gen({ self: this }, function*() {
+      const ranges = listTailRanges(snapshot)
+      const open = ranges.filter(({ followsCopy, from, name, to }) => {
+        // A committed transaction ends in a marker, so a single offset after its last record needs no fetch.
+        const isMarker = to === from + 1 && followsCopy && snapshot.transactional && this.#withMarkers.has(name)
+        return to > from && !isMarker
+      })
       const onlyMarkers = yield* Effect.forEach(
         Map.groupBy(open, ({ leader }) => leader),
         ([leader, led]) => findOnlyMarkers(this.#target, leader, led),
         { concurrency: CONCURRENCY }
       )
       const empty = new Set(onlyMarkers.flat())
-      yield* Effect.forEach(
+      const foreign = yield* Effect.forEach(
         open,
         (at) =>
-          Effect.map(empty.has(at) ? Effect.succeed(at.to) : this.#finder.find(at, at), (offset) => {
-            tails.set(at.name, offset)
-            if (offset > at.from && at.from === mappedEnds.get(at.name)) this.#withMarkers.add(at.name)
-            else this.#withMarkers.delete(at.name)
-          }),
-        { concurrency: CONCURRENCY, discard: true }
+          empty.has(at)
+            ? Effect.succeed(null)
+            : this.#classifier.findFirstForeign(snapshot.copies, at, between(at.from, at.to)),
+        { concurrency: CONCURRENCY }
       )
-      this.#tails = tails
-    }
-  )
+      const tails = new Map(ranges.map(({ name, to }) => [name, to]))
+      for (const [n, { followsCopy, from, name, to }] of open.entries()) {
+        const tail = foreign[n] ?? to
+        tails.set(name, tail)
+        if (tail > from && followsCopy) this.#withMarkers.add(name)
+        else this.#withMarkers.delete(name)
+      }
+      return tails
+    })
+  }
 }

@@ -15,24 +15,10 @@ import type { WireError } from "../../wire/errors.ts"
 import { partitionNames } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
 import type { ControlLog } from "../control/controlLog.ts"
-import {
-  type ControlRecords,
-  UnmappedEndRecord,
-  UnmappedModeRecord,
-  UnmappedProcessRecord
-} from "../control/records.ts"
+import { UnmappedEndRecord, UnmappedModeRecord, UnmappedProcessRecord } from "../control/records.ts"
 import { reachableEnds } from "../../admin/listOffsets.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { topicIdOf } from "./laneRecords.ts"
-
-const endKey = (topicId: string, mode: GroupProtocol): readonly [string] | readonly [string, string] =>
-  mode === "share" ? [topicId, mode] : [topicId]
-
-/** The mode of the current unmapped period; null if there is none. It is "share" if any process uses a share group. */
-const currentMode = (records: ControlRecords): GroupProtocol | null => {
-  const mode = UnmappedModeRecord.get(records, [])
-  return mode === undefined ? null : mode === "consumer" ? "consumer" : "share"
-}
+import { findUnmappedMode, unmappedEndKey } from "../ledger/periods.ts"
 
 const HEARTBEAT_MS = 60_000
 /** A process without a heartbeat for this long is presumed dead. */
@@ -51,7 +37,7 @@ export const beginUnmappedPeriod = Effect.fnUntraced(function*(
   const key = [randomUUID()] as const
   let heartbeats = 0
   const heartbeat = Effect.flatMap(controlLog.read, (known) => {
-    const now = currentMode(known)
+    const now = findUnmappedMode(known)
     const entries = now === "share" || now === mode ? [] : [UnmappedModeRecord.make([], mode)]
     return controlLog.write([...entries, UnmappedProcessRecord.make(key, heartbeats++)])
   })
@@ -77,7 +63,7 @@ export const endUnmappedPeriod = (
   let lastSeen: ReadonlyMap<string, { readonly value: number; readonly sinceMs: number }> = new Map()
   return Effect.gen(function*() {
     const known = yield* controlLog.read
-    const mode = currentMode(known)
+    const mode = findUnmappedMode(known)
     if (mode === null) return
     const now = yield* nowMs
     lastSeen = new Map(
@@ -93,31 +79,11 @@ export const endUnmappedPeriod = (
     if (missing.size > 0) return
     const ends = list.map(({ partitions, source: name, sourceId }) =>
       UnmappedEndRecord.make(
-        endKey(topicIdOf(name, sourceId), mode),
+        unmappedEndKey({ source: name, sourceId }, mode),
         partitionNames(name, partitions).map((at) => found.get(at) ?? null)
       )
     )
     const processes = [...lastSeen.keys()].map((id) => UnmappedProcessRecord.tombstone([id]))
     yield* controlLog.write([...ends, UnmappedModeRecord.tombstone([]), ...processes])
   })
-}
-
-/** Below this source offset, the target may have records that are not in the map. Infinity: at any offset. */
-export type UnmappedBelow = (topicId: string, partition: number) => number
-
-/**
- * Finds the source offsets that may have been mirrored without the offset map. `mode` is the flow's current
- * group.protocol.
- */
-export const unmappedBelow = (records: ControlRecords, mode: GroupProtocol): UnmappedBelow => {
-  const relevant: ReadonlyArray<GroupProtocol> = mode === "share" ? ["share", "consumer"] : ["share"]
-  const now = currentMode(records)
-  if (now !== null && relevant.includes(now)) return () => Infinity
-  const ends = new Map<string, ReadonlyArray<ReadonlyArray<number | null>>>()
-  const endsOf = (topicId: string): ReadonlyArray<ReadonlyArray<number | null>> => {
-    const found = relevant.map((one) => UnmappedEndRecord.get(records, endKey(topicId, one)) ?? [])
-    ends.set(topicId, found)
-    return found
-  }
-  return (topicId, partition) => Math.max(0, ...(ends.get(topicId) ?? endsOf(topicId)).map((of) => of[partition] ?? 0))
 }

@@ -1,11 +1,17 @@
 /** One pass of group sync on request, whose result says what each group would read on the target. */
 import { Effect } from "effect"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { WireError } from "../../wire/errors.ts"
 import type { FlowClusters } from "../connect.ts"
 import type { Translator } from "../offsets/translator.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { type GroupOffset, syncGroups } from "./groupSync.ts"
+import type { TranslationSnapshot } from "../offsets/snapshot.ts"
+import { countRereads } from "../offsets/unreadRecords.ts"
+import type { CommitPolicy } from "./groupCommit.ts"
+import type { GroupOffset } from "./groupOffset.ts"
+import { syncGroups } from "./groupSync.ts"
+import type { SyncedOffsets } from "./syncedOffsets.ts"
 import { groupFilter, makeGroupRefresh, type SourceGroup } from "./selectGroups.ts"
 
 export { type OffsetRow, toRow } from "./offsetRow.ts"
@@ -15,29 +21,32 @@ export interface OpenFlow {
   readonly clusters: FlowClusters
   readonly topics: ReadonlyArray<MirroredTopic>
   readonly translator: Translator
+  readonly synced: SyncedOffsets
   /** The source groups that belong to onceover itself. */
   readonly own: ReadonlySet<string>
 }
 
 export interface AssessedOffset extends GroupOffset {
+  /** The flow has processed every record that the group has read. */
+  readonly isMirrored: boolean
   /** How many records the group reads again on the target. */
   readonly readAgain: number
   /** The source has records after the group's offset that the group will not read on the target. */
   readonly missesRecords: boolean
   /** How many those are. Null if they could not be counted. */
   readonly missedRecords: number | null
-  /** The group's offset on the target is past this many records that it has not read on the source. */
-  readonly ahead: { readonly records: number; readonly writer: "onceover" | "unknown" } | null
-  /** The commit metadata may refer to source offsets, which differ on the target. */
-  readonly hasUnsafeMetadata: boolean
 }
 
 export interface GroupPassRequest {
   /** Source topics. */
   readonly topics: ReadonlySet<string>
-  /** Null: the groups that `groups` and `groups.exclude` select. */
+  /** Null: the groups that `groups` and `groups.exclude` select, except where `promote --group` has moved them. */
   readonly groups: ReadonlySet<string> | null
   readonly commit: boolean
+  /** Default: "hand-over". */
+  readonly policy?: Exclude<CommitPolicy, "background">
+  /** With a single group: the group id that receives its offsets. */
+  readonly as?: string | undefined
 }
 
 export interface GroupPassResult {
@@ -53,31 +62,49 @@ export type RunGroupPass = (request: GroupPassRequest) => Effect.Effect<GroupPas
 
 const CONCURRENCY = 8
 
-const assessOffset = Effect.fnUntraced(function*({ topics, translator }: OpenFlow, row: GroupOffset) {
-  const topic = topics.find(({ source }) => source === row.topic)
-  const { partition, position, targetCurrent, targetPartition, targetPosition, targetTopic } = row
-  const plain = { ...row, readAgain: 0, missesRecords: false, missedRecords: 0, ahead: null, hasUnsafeMetadata: false }
-  if (topic === undefined || position === null) return plain
-  const missesRecords = yield* translator.missesRecords(topic, partition, position)
-  const moves = row.state !== "active" && !row.firstOffset && targetPosition !== null
-  const at = {
-    topic: targetTopic,
-    partition: targetPartition,
-    offset: Math.max(targetPosition ?? 0, targetCurrent ?? 0)
+const assessOffset = Effect.fnUntraced(function*(
+  translator: Translator,
+  snapshot: TranslationSnapshot,
+  topic: MirroredTopic | undefined,
+  row: GroupOffset
+): Effect.fn.Return<AssessedOffset> {
+  const { ahead, partition, position, targetCommitted, targetPosition } = row
+  if (topic === undefined || position === null) {
+    return { ...row, readAgain: 0, missesRecords: false, missedRecords: 0, isMirrored: true }
   }
-  const readAgain = moves ? translator.countRereads(topic, partition, position, at) : 0
-  return { ...plain, readAgain, missesRecords, missedRecords: missesRecords ? null : 0 }
+  const request = { topic, partition, position, target: { topic: row.targetTopic, partition: row.targetPartition } }
+  const missedRecords = yield* translator.countMissed(snapshot, request)
+  // A group with members on the target keeps its offsets. Records before a group's first offset were never consumed.
+  const moves = row.state !== "active" && !row.firstOffset && targetPosition !== null
+  const kept = ahead?.writer === "onceover" ? 0 : targetCommitted ?? 0
+  const readAgain = moves ? countRereads(snapshot, request, Math.max(targetPosition, kept)) : 0
+  const isMirrored = yield* translator.hasMapped(snapshot, request)
+  return { ...row, readAgain, missesRecords: missedRecords !== 0, missedRecords, isMirrored }
 })
 
 export const makeGroupPass = (opened: OpenFlow): RunGroupPass =>
-  Effect.fnUntraced(function*({ commit, groups, topics }) {
-    const { clusters, flow, own, translator } = opened
+  Effect.fnUntraced(function*({ as, commit, groups, policy = "hand-over", topics }) {
+    const { clusters, flow, own, synced, translator } = opened
     const selected = opened.topics.filter(({ source }) => topics.has(source))
     const isSelected = groupFilter(flow.offsets.groups, flow.offsets.groupsExclude, () => own)
-    const matches = (id: string) => groups?.has(id) ?? isSelected(id)
-    const sync = { ...clusters, translator, topics: () => selected, matches, shown: true }
-    const listing = yield* makeGroupRefresh(sync)
-    const rows = yield* syncGroups(sync, listing, commit)
-    const offsets = yield* Effect.forEach(rows, (row) => assessOffset(opened, row), { concurrency: CONCURRENCY })
-    return { groups: listing.groups, offsets, own }
+    const selection = {
+      ...clusters,
+      topics: () => selected,
+      matches: (id: string) => groups?.has(id) ?? isSelected(id)
+    }
+    const listing = yield* makeGroupRefresh(selection)
+    const hasEqualOffsets = offsetModeOf(flow).keepsOffsets
+    const { rows, snapshot } = yield* syncGroups({
+      ...selection,
+      translator,
+      synced,
+      hasEqualOffsets,
+      includesMoved: groups !== null,
+      policy,
+      commit,
+      as
+    }, listing)
+    const byName = new Map(selected.map((topic) => [topic.source, topic]))
+    const assess = (row: GroupOffset) => assessOffset(translator, snapshot, byName.get(row.topic), row)
+    return { groups: listing.groups, offsets: yield* Effect.forEach(rows, assess, { concurrency: CONCURRENCY }), own }
   })

@@ -6,7 +6,7 @@
  * lists the groups that the ledger has tracked. Without a ledger, only the default group id identifies the old one.
  *
  * Groups of flows in other configuration files are recognised by their default ids (groups.exclude), by their commit
- * metadata in consumer mode (groupSync.ts), and by their control topics if they write to the same target.
+ * metadata in consumer mode (groupPositions.ts), and by their control topics if they write to the same target.
  */
 import { Effect } from "effect"
 import { defaultGroupId } from "../../config/flow.ts"

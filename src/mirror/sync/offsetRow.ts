@@ -1,6 +1,6 @@
 /** A translated offset as commands report it. Pure. */
 import type { GroupKind } from "../../admin/groupOffsets.ts"
-import type { GroupOffset } from "./groupSync.ts"
+import type { GroupOffset } from "./groupOffset.ts"
 
 export interface OffsetRow {
   readonly flow: string
@@ -24,12 +24,6 @@ export interface OffsetRow {
   readonly reason: string | null
 }
 
-/** `row.targetCurrent` was fetched before the commit. A commit only sets a missing offset or moves one forward. */
-const committedAfter = ({ firstOffset, state, targetCurrent, targetPosition }: GroupOffset): number | null => {
-  if (state !== "synced" || targetPosition === null) return targetCurrent
-  return targetCurrent === null ? targetPosition : firstOffset ? targetCurrent : Math.max(targetCurrent, targetPosition)
-}
-
 export const toRow = (flow: string, row: GroupOffset & Pick<OffsetRow, "readAgain">): OffsetRow => ({
   flow,
   group: row.group,
@@ -42,7 +36,7 @@ export const toRow = (flow: string, row: GroupOffset & Pick<OffsetRow, "readAgai
   targetOffset: row.targetPosition,
   exact: row.exact,
   readAgain: row.readAgain,
-  committed: committedAfter(row),
+  committed: row.targetCommitted,
   state: row.state,
   reason: row.reason
 })

@@ -4,7 +4,7 @@ import { readEndOffsets } from "../../admin/endOffsets.ts"
 import { findTopic } from "../../admin/internalTopic.ts"
 import { reachableStarts, toPartitionCounts, toTopicLogs } from "../../admin/listOffsets.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
-import type { Cut } from "../../mirror/commands/cuts.ts"
+import { type Cut, findPassedOver } from "../../mirror/commands/cuts.ts"
 import { findVersion } from "../../mirror/control/orderedRecords.ts"
 import { type ControlRecords, PauseRecord } from "../../mirror/control/records.ts"
 import type { StoredTopic } from "../../mirror/topics/storedTopics.ts"
@@ -119,6 +119,7 @@ export const readMirroredTopics = Effect.fnUntraced(
         targetOffsets: partitionIndexes(partitions.length).map((partition) =>
           Math.max(
             endOfCopies({ topic: name, topicId: id, partition }),
+            findPassedOver(records, { name, id })[partition] ?? 0,
             findOpenings(records, topic, id)?.[partition]?.targetOffset ?? 0
           )
         )

@@ -1,7 +1,7 @@
 /** The messages about groups in the log and in /status. */
 import { assert, describe, it } from "@effect/vitest"
-import type { GroupOffset } from "../../../src/mirror/sync/groupSync.ts"
-import { describeGroupStates } from "../../../src/mirror/flow/offsetTasks.ts"
+import type { GroupOffset } from "../../../src/mirror/sync/groupOffset.ts"
+import { describeGroupStates } from "../../../src/mirror/sync/groupMessages.ts"
 
 const row = (state: GroupOffset["state"], partition = 0): GroupOffset => ({
   group: "app",
@@ -14,7 +14,11 @@ const row = (state: GroupOffset["state"], partition = 0): GroupOffset => ({
   targetPosition: 1,
   exact: true,
   targetCurrent: null,
+  targetCommitted: null,
   metadata: "",
+  hasUnsafeMetadata: false,
+  ahead: null,
+  unmirroredRecords: 0,
   state,
   reason: "because",
   firstOffset: false

@@ -5,12 +5,14 @@
 import { assert, describe, it } from "vitest"
 import fc from "fast-check"
 import type { Output } from "../../../src/mirror/copy/copyUnit.ts"
-import { type FloorRule, FloorTracker } from "../../../src/mirror/offsets/lowerBounds.ts"
+import { findFloor, type FloorRule, FloorTracker } from "../../../src/mirror/offsets/lowerBounds.ts"
 import type { WrittenBatch } from "../../../src/mirror/lane/laneContext.ts"
 import { buildMapRecord } from "../../../src/mirror/offsets/laneRecords.ts"
 import { decodeMapRecord, encodeMapRecord, type MapRecord } from "../../../src/mirror/offsets/record.ts"
-import { OffsetMap, translate, translateBack } from "../../../src/mirror/offsets/offsetMap.ts"
-import { firstUncovered } from "../../../src/util/offsetRanges.ts"
+import { OffsetMap } from "../../../src/mirror/offsets/offsetMap.ts"
+import { findResumePoint } from "../../../src/mirror/offsets/resume.ts"
+import { translateBack } from "../../../src/mirror/offsets/resumeBack.ts"
+import { makeSnapshot, requestAt, TARGET_NAME } from "./snapshots.ts"
 
 const CLUSTER = "cluster-a"
 const SOURCE = { topic: "t", topicId: "AAAAAAAAAAAAAAAAAAAAAQ", partition: 0 }
@@ -125,15 +127,11 @@ const answer = (
 ): number | null => {
   const map = mapOf(world.notes.slice(0, seen))
   map.pruneBelow(SOURCE.topicId, 0, start, new Map())
-  const place = placeOf(map)
   const floors = new FloorTracker()
   // Every transaction that had committed when the map was read is in the map.
-  if (markers) floors.stable("p", world.ends[seen] as number)
-  const open = firstUncovered(map.sourcePartition(SOURCE.topicId, 0)?.covered ?? [], Math.max(position, start))
-  const floor = floors.of(rule, "p", open, place?.runs.endBefore(open) ?? null)
-  if (floor === null) return null
-  const found = translate(place, { position, floor })
-  return found.kind === "unknown" ? null : found.offset
+  if (markers) floors.stable(TARGET_NAME, world.ends[seen] as number)
+  const snapshot = makeSnapshot(map, { rule, floors: floors.current, sourceStarts: new Map([["t-0", start]]) })
+  return findResumePoint(snapshot, requestAt(position), []).offset
 }
 
 describe("a translated position", () => {
@@ -265,9 +263,8 @@ describe("a translated position", () => {
           const place = placeOf(map)
           if (slot === null || place === null) return
           for (let position = 0; position <= (world.ends.at(-1) ?? 0); position++) {
-            const found = translateBack(slot, place, position, start)
-            assert.notStrictEqual(found.kind, "unknown")
-            if (found.kind === "unknown") continue
+            const found = translateBack(slot.covered, place.runs, position, start)
+            assert.isNotNull(found.offset)
             assert.isAtLeast(found.offset, start)
             // Records before the position on the target are consumed. No other record may be before the translated offset.
             const lost = world.wanted.filter((record) =>
@@ -288,10 +285,10 @@ describe("end offset samples for at-least-once in share mode", () => {
     floors.addSample("p", { source: 100, target: 40 })
     floors.addSample("p", { source: 200, target: 150 })
     floors.addSample("p", { source: 300, target: 260 })
-    assert.strictEqual(floors.of("samples", "p", 250, null), 150)
-    assert.strictEqual(floors.of("samples", "p", 300, null), 260)
-    assert.isNull(floors.of("samples", "p", 99, null))
+    assert.strictEqual(findFloor(floors.current, "samples", "p", 250, null), 150)
+    assert.strictEqual(findFloor(floors.current, "samples", "p", 300, null), 260)
+    assert.isNull(findFloor(floors.current, "samples", "p", 99, null))
     floors.addSample("p", { source: 0, target: 300 })
-    assert.strictEqual(floors.of("samples", "p", 5, null), 300)
+    assert.strictEqual(findFloor(floors.current, "samples", "p", 5, null), 300)
   })
 })

@@ -7,7 +7,8 @@ import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import type { ControlLog } from "../../../src/mirror/control/controlLog.ts"
 import { offsetsOf } from "../../../src/tools/offsets.ts"
 import { alterGroupOffsets } from "../../../src/admin/groups.ts"
-import { beginUnmappedPeriod, unmappedBelow, endUnmappedPeriod } from "../../../src/mirror/offsets/unmappedPeriods.ts"
+import { readPeriods } from "../../../src/mirror/ledger/periods.ts"
+import { beginUnmappedPeriod, endUnmappedPeriod } from "../../../src/mirror/offsets/unmappedPeriods.ts"
 import { decodeRecords } from "../../../src/wire/batch/records.ts"
 import { fetch } from "../../../src/wire/messages/fetch.ts"
 import { passing } from "../../kit/passing.ts"
@@ -137,7 +138,7 @@ describe("an unmapped period", () => {
       east.append("orders", 0, [{ value: "a" }])
       const topics = [{ source: "orders", sourceId: "", target: "orders", partitions: 1 }]
       const end = endUnmappedPeriod(controlLog, yield* east.cluster("flow"), () => topics)
-      const below = () => unmappedBelow(kept, "share")("orders", 0)
+      const below = () => readPeriods(kept, { source: "orders", sourceId: "" })(0).unmapped
       const killed = yield* Scope.make()
       yield* Scope.provide(beginUnmappedPeriod(controlLog, "share"), killed)
       for (let minutes = 0; minutes < 10; minutes++) {

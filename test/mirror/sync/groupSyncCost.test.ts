@@ -5,6 +5,7 @@ import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import type { ControlLog } from "../../../src/mirror/control/controlLog.ts"
 import { alterGroupOffsets } from "../../../src/admin/groups.ts"
 import { syncGroups } from "../../../src/mirror/sync/groupSync.ts"
+import { SyncedOffsets } from "../../../src/mirror/sync/syncedOffsets.ts"
 import type { MirroredTopic } from "../../../src/mirror/topics/selectTopics.ts"
 import { ensureOffsetsTopic, openOffsetsTopic } from "../../../src/mirror/offsets/offsetsTopic.ts"
 import { OtherDirection } from "../../../src/mirror/offsets/otherDirection.ts"
@@ -50,8 +51,19 @@ describe("a group sync", () => {
         Effect.gen(function*() {
           walks = 0
           const groups = some.map((id) => ({ id, kind: "consumer" as const, empty: true, broker: 0 }))
-          const options = { source, target, translator, topics, matches: () => true }
-          const rows = yield* syncGroups(options, { groups, ends: new Map(), since: new Map() }, false)
+          const options = {
+            source,
+            target,
+            translator,
+            topics,
+            matches: () => true,
+            synced: new SyncedOffsets(controlLog),
+            policy: "background" as const,
+            commit: false,
+            hasEqualOffsets: false,
+            includesMoved: false
+          }
+          const { rows } = yield* syncGroups(options, { groups, ends: new Map(), since: new Map() })
           assert.deepStrictEqual(rows.map(({ group }) => group), some)
           return walks
         })

@@ -114,7 +114,7 @@ describe("a share group that has acknowledged nothing in a partition", () => {
         const topics = [{ topicName: "east.orders", topicId, partitions }]
         return { kind: "answer", response: { groups: [{ groupId: "app", topics }] } }
       })
-      assert.deepStrictEqual(yield* translated(world), ["synced", "synced"])
+      assert.deepStrictEqual(yield* translated(world), ["ahead its offset on the target would skip 1 record", "synced"])
       assert.strictEqual((yield* onWest(world))[0], offset)
     }), LONG)
 

@@ -49,6 +49,13 @@ export const GROUP_FINDINGS = {
     about:
       "A group has not read records that the target lacks, because they precede the flow's start or the target has deleted them. Let the group read them on the source first."
   },
+  "unread-before-start": {
+    severity: "risk",
+    isAcceptable: true,
+    acceptedBy: "unread-records",
+    about:
+      "A failback moves a group past records that it has never read. They precede the flow's start, so only the cluster that the group returns to has them."
+  },
   "group-rereads": {
     severity: "risk",
     isAcceptable: true,

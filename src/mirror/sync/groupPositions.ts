@@ -1,0 +1,105 @@
+/** Reads the groups' offsets on both clusters, for a pass of group sync. */
+import { Effect } from "effect"
+import { parseCommitMetadata } from "../../admin/commitMetadata.ts"
+import { fetchOffsetsOfGroups, type Positions } from "../../admin/groupOffsets.ts"
+import type { Group } from "../../admin/groups.ts"
+import { reachableEnds, toTopicLogs } from "../../admin/listOffsets.ts"
+import type { Cluster } from "../../wire/cluster.ts"
+import { isDenied } from "../../wire/denied.ts"
+import type { WireError } from "../../wire/errors.ts"
+import { partitionNameOf } from "../../wire/partitionName.ts"
+import type { PlannedOffset } from "./compareOffsets.ts"
+import { type GroupOffset, toBlankOffset } from "./groupOffset.ts"
+import type { GroupSnapshot, LogEndOffsets, SourceGroup } from "./selectGroups.ts"
+import { confirmPositions, minPosition } from "./sharePositions.ts"
+
+/** A group with translated offsets that may need a commit. */
+export interface PendingGroup {
+  readonly group: SourceGroup
+  /** Its id on the target. */
+  readonly targetId: string
+  /** The group as the target lists it. */
+  readonly there: Group | undefined
+  readonly positions: Positions
+  readonly offsets: ReadonlyArray<PlannedOffset>
+}
+
+/** Groups processed concurrently. */
+export const GROUP_CONCURRENCY = 4
+
+const NO_PARTITION = { topic: "", partition: -1 }
+
+/** Recognises another mirror's group under any name: its members put the topic id in the commit metadata. */
+const isMirrorGroup = (positions: Positions): boolean =>
+  positions.values().some(({ metadata }) => parseCommitMetadata(metadata).topicId !== null)
+
+const toUnreadableRow = (group: SourceGroup, error: WireError): GroupOffset => ({
+  ...toBlankOffset(group, NO_PARTITION, NO_PARTITION),
+  reason: `could not read its offsets on the source: ${error.message}`,
+  closed: isDenied(error)
+})
+
+/**
+ * Reads the source groups' offsets, and returns a failed row for each unreadable group. A long open transaction does not
+ * delay this: the offsets committed before it are used.
+ */
+export const readSourceOffsets = (source: Cluster, { ends, groups }: GroupSnapshot) =>
+  Effect.map(fetchOffsetsOfGroups(source, groups, false), (fetched) => {
+    const sourceOffsets = new Map<string, Positions>()
+    const failed: Array<GroupOffset> = []
+    for (const group of groups) {
+      const positions = fetched.get(group.id)
+      if (positions === undefined) continue
+      if (!(positions instanceof Map)) failed.push(toUnreadableRow(group, positions as WireError))
+      else if (!isMirrorGroup(positions)) {
+        sourceOffsets.set(
+          group.id,
+          new Map([...positions].map(([name, at]) => [name, { ...at, offset: minPosition(at, ends.get(name)) }]))
+        )
+      }
+    }
+    return { sourceOffsets, failed }
+  })
+
+/**
+ * Also fetches groups that ListGroups omitted: one that the principal may not describe may exist, and must not be rewound.
+ * With `confirm`, a share group's offset that seems to be missing is fetched again, as it may only be unreadable for the moment.
+ */
+export const readTargetOffsets = Effect.fnUntraced(function*(
+  target: Cluster,
+  pending: ReadonlyArray<PendingGroup>,
+  confirm: boolean
+): Effect.fn.Return<ReadonlyMap<string, Positions | WireError>> {
+  const groups = pending.map(({ group: { kind }, targetId: id, there }) => ({
+    id,
+    kind,
+    broker: there?.broker ?? null
+  }))
+  const fetched = new Map(yield* fetchOffsetsOfGroups(target, groups))
+  yield* Effect.forEach(confirm ? pending : [], ({ offsets, targetId, there }) => {
+    const current = fetched.get(targetId)
+    if (!(current instanceof Map) || there?.empty === false) return Effect.void
+    const names = offsets.filter(({ row }) => row.state === "behind").map(({ request }) =>
+      partitionNameOf(request.target)
+    )
+    const confirmed = Effect.catch(confirmPositions(target, targetId, current, new Set(names)), Effect.succeed)
+    return Effect.map(confirmed, (found) => void fetched.set(targetId, found))
+  }, { concurrency: GROUP_CONCURRENCY, discard: true })
+  return fetched
+})
+
+/** The end offsets of the target partitions in which share groups are compared. */
+export const readTargetEnds = (
+  target: Cluster,
+  open: ReadonlyArray<PendingGroup>
+): Effect.Effect<LogEndOffsets, WireError> => {
+  const counts = new Map<string, number>()
+  for (const { group, offsets } of open) {
+    if (group.kind !== "share") continue
+    for (const { row: { targetPartition: n, targetTopic: name } } of offsets) {
+      counts.set(name, Math.max(n + 1, counts.get(name) ?? 0))
+    }
+  }
+  if (counts.size === 0) return Effect.succeed(new Map())
+  return Effect.map(reachableEnds(target, toTopicLogs(counts), false), ({ found }) => found)
+}
