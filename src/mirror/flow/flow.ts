@@ -9,6 +9,7 @@ import { findReplay, mirroredBefore } from "../commands/replays.ts"
 import { listProcesses } from "../control/otherProcesses.ts"
 import { FlowStopped } from "../errors.ts"
 import { stopIfFatal } from "../ledger/ledgerWatch.ts"
+import { makeGapRules } from "../progress/gapRules.ts"
 import { observeLag, type ProgressTracker } from "../progress/lag.ts"
 import { watchAndStoreLag } from "../progress/lastKnownEnds.ts"
 import { firstOffsetToMirror } from "../topics/topicIds.ts"
@@ -68,6 +69,7 @@ const trackProgress = Effect.fnUntraced(function*(ledger: SharedLedger | null) {
   const { controlLog, follower } = yield* Control
   return {
     ...yield* Monitor,
+    gapRules: makeGapRules(controlLog.cached),
     mirroredBefore: (at) => mirroredBefore(findReplay(controlLog.cached(), at)),
     topics: () => topics.list,
     onLag: (topic, partition, lag) => metrics.lag(topics.targetOf(topic), partition, lag),

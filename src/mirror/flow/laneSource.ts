@@ -11,12 +11,14 @@ import type { ShareError } from "../../share/errors.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { WireError } from "../../wire/errors.ts"
-import { format, intersect, type RangeSet } from "../../util/offsetRanges.ts"
-import type { TopicPartition } from "../../wire/partitionName.ts"
+import { firstUncovered, format, type RangeSet } from "../../util/offsetRanges.ts"
+import type { SourcePartition, TopicPartition } from "../../wire/partitionName.ts"
 import { type ClientConfig, type ClientSettings, parseClientConfig, type SettingsError } from "../../wire/settings.ts"
 import { describeNotReplayed } from "../commands/replays.ts"
 import type { Source } from "../sources/delivery.ts"
+import type { GapRules } from "../progress/gapRules.ts"
 import { isPurged } from "../progress/purges.ts"
+import { describeGap } from "../progress/sourceGaps.ts"
 import type { TransactionBudget } from "../lane/transactionBudget.ts"
 import { laneBufferBytes } from "../lane/transactionSizer.ts"
 import type { Log } from "../../util/log.ts"
@@ -47,7 +49,9 @@ export interface LaneSourceOptions {
   readonly startAt?: StartAt
   readonly withoutLedger: boolean
   /** Consumer mode: the offsets that a replay mirrors again although the target has them. */
-  readonly mirroredBefore?: (topic: string, partition: number) => RangeSet
+  readonly mirroredBefore: (at: SourcePartition) => RangeSet
+  readonly gapRules: GapRules
+  readonly topicIdOf: (topic: string) => string
   /**
    * Called if the source no longer has offsets that were still to be mirrored and on.source.gap is `fail`. The flow
    * must stop.
@@ -134,6 +138,26 @@ const shareSource = (options: LaneSourceOptions, client: ClientConfig, maxBytes:
     onEvent: reportShareEvent(options)
   })
 
+/** Returns how many offsets at the start of the gap the consumer skips, whatever on.source.gap is. */
+const excuseGap = Effect.fnUntraced(function*(options: LaneSourceOptions, gap: GapError) {
+  const { gapRules, log, metrics } = options
+  const { from, partition, to, topic } = gap
+  if (options.listener !== undefined) return 0
+  if (yield* isPurged(options.cluster, { topic, partition, to })) return to - from
+  const at = { topic, topicId: options.topicIdOf(topic), partition }
+  const countLeading = (offsets: RangeSet): number => Math.min(firstUncovered(offsets, from), to) - from
+  const [harmless, mirrored] = [countLeading(gapRules.listHarmless(at)), countLeading(options.mirroredBefore(at))]
+  if (harmless > 0) return harmless
+  if (mirrored > 0) {
+    log("warn", describeNotReplayed(`${topic}-${partition}`, from, from + mirrored))
+    return mirrored
+  }
+  if (to > gapRules.findAcceptedEnd(at)) return 0
+  metrics.sourceGap(gap.count)
+  log("warn", describeGap({ topic, partition, from, to, atLeast: gap.count, atMost: gap.count }))
+  return gap.count
+})
+
 const groupSource = Effect.fnUntraced(function*(options: LaneSourceOptions, maxBytes: number) {
   const { flow, log, metrics } = options
   const clock = yield* Effect.clockWith(Effect.succeed)
@@ -162,14 +186,7 @@ const groupSource = Effect.fnUntraced(function*(options: LaneSourceOptions, maxB
       refreshTopicsMs: flow.refreshTopicsIntervalMs,
       onAssignment: options.assignments.of(options.lane),
       onCommit: metrics.offsetCommit,
-      excuseGap: Effect.fnUntraced(function*({ from, partition, to, topic }) {
-        if (options.listener !== undefined) return 0
-        if (yield* isPurged(options.cluster, { topic, partition, to })) return to - from
-        const [range] = intersect(options.mirroredBefore?.(topic, partition) ?? [], [{ first: from, last: to - 1 }])
-        if (range?.first !== from) return 0
-        log("warn", describeNotReplayed(`${topic}-${partition}`, from, range.last + 1))
-        return range.last + 1 - from
-      }),
+      excuseGap: (gap) => excuseGap(options, gap),
       onGap: (gap: GapError) => {
         if (gap.kind === "recreated") return
         metrics.sourceGap(gap.count)

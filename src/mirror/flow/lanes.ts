@@ -15,6 +15,7 @@ import { withStartFilter } from "../ledger/start/stored.ts"
 import { trackRedeliveries } from "../repair/redeliveries.ts"
 import { withRepairEvents, withRepairs } from "../repair/repairs.ts"
 import { makeAssignments } from "../sources/assignments.ts"
+import { makeGapRules } from "../progress/gapRules.ts"
 import { makeLaneSource } from "./laneSource.ts"
 import { TopicTurns, withTurns } from "../lane/topicTurns.ts"
 import { makeLimitReporter } from "../status/brokerLimits.ts"
@@ -84,10 +85,9 @@ export const runLanes = Effect.fnUntraced(
         listener: equal,
         ...(startAt === null ? {} : { startAt }),
         withoutLedger: ledger === null && !offsetModeOf(flow).resumesFromTarget,
-        mirroredBefore: (topic, partition) =>
-          mirroredBefore(
-            findReplay(controlLog.cached(), { topic, topicId: topics.find(topic)?.sourceId ?? "", partition })
-          ),
+        topicIdOf: (topic) => topics.find(topic)?.sourceId ?? "",
+        mirroredBefore: (at) => mirroredBefore(findReplay(controlLog.cached(), at)),
+        gapRules: makeGapRules(controlLog.cached),
         onGap: (reason) => Deferred.doneUnsafe(gap, Effect.succeed(reason))
       })
       yield* Effect.acquireRelease(

@@ -31,7 +31,7 @@ export interface GuardContext extends Omit<ConnectedFlow, "naming"> {
   /** Compares the group's offsets with the source's logs. Returns the gap that stops the flow, if there is one. */
   readonly findSourceGap: (
     topics: ReadonlyArray<MirroredTopic>,
-    mirrored: Required<Pick<ProgressTracker, "doneIn" | "mirroredBefore">>
+    mirrored: Required<Pick<ProgressTracker, "doneIn" | "gapRules" | "mirroredBefore">>
   ) => Effect.Effect<string | null, WireError>
 }
 

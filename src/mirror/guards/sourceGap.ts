@@ -10,6 +10,7 @@ import type { SourcePartition } from "../../wire/partitionName.ts"
 import { ProtocolError } from "../../wire/protocol/bytes.ts"
 import { findReplay, mirroredBefore } from "../commands/replays.ts"
 import { readFlowLedger } from "../ledger/otherFlows.ts"
+import { makeGapRules } from "../progress/gapRules.ts"
 import { observeLag, type SourceMonitor } from "../progress/lag.ts"
 import type { GuardContext } from "./facts.ts"
 import type { Guard } from "./guard.ts"
@@ -46,6 +47,7 @@ export const sourceGap: Guard = {
         })
       const gap = yield* findSourceGap(topics, {
         doneIn,
+        gapRules: makeGapRules(controlLog.cached),
         mirroredBefore: (at) => mirroredBefore(findReplay(controlLog.cached(), at))
       })
       return { findings: gap === null ? [] : [{ severity: "refuse", message: gap }] }

@@ -8,6 +8,7 @@ import { reachableEnds, reachableStarts } from "../../admin/listOffsets.ts"
 import { type ProgressMap, readGroupProgress } from "../../admin/groupProgress.ts"
 import { type MirroredTopic, listSourcePartitions } from "../topics/selectTopics.ts"
 import { describeNotReplayed } from "../commands/replays.ts"
+import type { GapRules } from "./gapRules.ts"
 import { LagAges } from "./lagAge.ts"
 import { isPurged } from "./purges.ts"
 import type { GapWatch, SourceGap } from "./sourceGaps.ts"
@@ -26,7 +27,9 @@ export interface SourceMonitor {
   readonly state: FlowState
   /** Used in share mode only. */
   readonly gaps: GapWatch
-  readonly onGap: (gap: SourceGap) => void
+  /** An accepted gap never stops the flow. */
+  readonly onGap: (gap: SourceGap, isAccepted?: boolean) => void
+  readonly gapRules?: GapRules
   /** The offsets that a replay mirrors again although the target has them. Their deletion loses nothing. */
   readonly mirroredBefore?: (at: SourcePartition) => RangeSet
   /** Null if the consumer detects truncation itself. */
@@ -84,7 +87,7 @@ const reportGaps = Effect.fnUntraced(function*(
     const name = partitionNameOf(at)
     const [logStart, highWatermark, progress] = [starts.get(name), high.get(name), found.get(name)]
     if (logStart === undefined || highWatermark === undefined) continue
-    const done = yield* parts.doneIn(at)
+    const done = union(yield* parts.doneIn(at), parts.gapRules?.listHarmless(at) ?? [])
     const acknowledged = union(parts.state.acknowledgedIn(name), done)
     const { lag: left = null, position: groupStart = null } = progress ?? {}
     const sample = { ...at, groupStart, left, logStart, highWatermark }
@@ -92,7 +95,7 @@ const reportGaps = Effect.fnUntraced(function*(
     if (gap === null || (yield* isPurged(parts.cluster, gap))) continue
     const lost = parts.gaps.check({ ...sample, acknowledged: union(acknowledged, parts.mirroredBefore?.(at) ?? []) })
     if (lost === null) parts.log("warn", describeNotReplayed(name, gap.from, gap.to))
-    else parts.onGap(lost)
+    else parts.onGap(lost, lost.to <= (parts.gapRules?.findAcceptedEnd(at) ?? 0))
   }
 })
 
@@ -136,8 +139,9 @@ export const observeLag = Effect.fnUntraced(function*(parts: ProgressTracker): E
   const starts = (yield* reachableStarts(parts.cluster, topics)).found
   const found = yield* progressOf(parts, topics)
   const share = parts.mode === "share"
-  yield* reportTruncations(parts, topics, both, found)
-  if (share) yield* reportGaps(parts, topics, found, starts)
+  const watched = new Set(topics.filter(({ source }) => parts.gapRules?.isWatched(source) ?? true))
+  yield* reportTruncations(parts, [...watched], both, found)
+  if (share) yield* reportGaps(parts, [...watched], found, starts)
   const progress = share ? addOwnAcknowledgements(parts.state, found) : found
   // Skip topics that were removed during the requests, or their lag gauge would never be cleared.
   const now = new Map(parts.topics().map(({ source, sourceId }) => [source, sourceId]))
@@ -157,7 +161,13 @@ export const observeLag = Effect.fnUntraced(function*(parts: ProgressTracker): E
       state.lag = Math.min(Math.max(0, end - position), left)
       state.position = state.lag === 0 ? Math.max(position, end) : position
       if (share && known !== undefined) {
-        parts.gaps.advance(topic.source, partition, state.position)
+        // An unwatched topic keeps its position, so that its gap is found if it is mirrored again.
+        const isChecked = watched.has(topic) || known.lag === 0
+        parts.gaps.advance(
+          topic.source,
+          partition,
+          isChecked ? state.position : parts.gaps.position(name) ?? known.position
+        )
         parts.state.forgetAcknowledged(name, found.get(name)?.position ?? 0)
       } else if (share && starts.has(name) && parts.gaps.position(name) === null) {
         // The group reports no position before its first acknowledgement, and may be past a gap by the next check.

@@ -26,8 +26,8 @@ export const makeSourceMonitor = (
 ): SourceMonitor => {
   const mode = flow.groupProtocol.value
   /** Only offsets that the flow has certainly not read stop it. Anything else is a warning. */
-  const report = (message: string, records: number, isCertain: boolean): void => {
-    const stops = flow.onSourceGap === "fail" && isCertain
+  const report = (message: string, records: number, mayStop: boolean): void => {
+    const stops = flow.onSourceGap === "fail" && mayStop
     metrics.sourceGap(records)
     log(stops ? "error" : "warn", message)
     if (stops) Deferred.doneUnsafe(gap, Effect.succeed(`${message} (on.source.gap is fail)`))
@@ -41,7 +41,7 @@ export const makeSourceMonitor = (
     log,
     onLagSeconds: (byTopic) => metrics.lagSeconds?.(byTopic),
     gaps: new GapWatch(),
-    onGap: (found) => report(describeGap(found), found.atMost, found.atLeast > 0),
+    onGap: (found, isAccepted = false) => report(describeGap(found), found.atMost, found.atLeast > 0 && !isAccepted),
     // A consumer without a ledger detects truncation itself, when it validates its position.
     truncations: mode === "share" || binding === "ledger" ? new TruncationWatch(source) : null,
     onTruncated: (found) => report(describeTruncation(found), found.before - found.at, true)

@@ -34,14 +34,17 @@ export const previewSourceGaps = (
       if (topics.length === 0) return null
       const logStarts = (yield* reachableStarts(source, topics)).found
       const committed = yield* readGroupProgress("consumer", source, flow.groupId, topics)
-      for (const { partitions, source: topic, sourceId: topicId } of topics) {
+      const { findAcceptedEnd, isWatched, listHarmless } = mirrored.gapRules
+      for (const { partitions, source: topic, sourceId: topicId } of topics.filter((one) => isWatched(one.source))) {
         for (const [partition, name] of partitionNames(topic, partitions).entries()) {
           const [from = Infinity, to = 0] = [committed.get(name)?.position, logStarts.get(name)]
           if (from >= to || (yield* isPurged(source, { topic, partition, to }))) continue
           const at = { topic, topicId, partition }
           const done = union(binding === "ledger" ? yield* mirrored.doneIn(at) : [], mirrored.mirroredBefore(at))
-          const lost = size(subtract(between(from, to), done))
-          if (lost > 0) monitor.onGap({ topic, partition, from, to, atLeast: lost, atMost: lost })
+          const lost = size(subtract(between(from, to), union(done, listHarmless(at))))
+          if (lost > 0) {
+            monitor.onGap({ topic, partition, from, to, atLeast: lost, atMost: lost }, to <= findAcceptedEnd(at))
+          }
         }
       }
       return yield* findGap(topics, mirrored)

@@ -318,7 +318,7 @@ const compareSums = (comparison: Comparison, task: TargetTask, pair: RangePair, 
         notes: [
           ...report.notes,
           ...(target.topicId === "" && expected.total > 0 ? ["the target has no such partition"] : []),
-          ...(found.otherWriters > 0 ? [UNMARKED] : []),
+          ...(found.otherWriters > 0 && pair.otherWriters === "unmarked" ? [UNMARKED] : []),
           ...(caveat === null ? [] : [`${caveat}, so a lost record may have been dead-lettered`]),
           ...(partial ? [compacted && differences === 0 ? SAMPLED : PARTIAL] : [])
         ],

@@ -68,7 +68,9 @@ export const explain = Effect.fnUntraced(function*(
 
   const margins = new Map(sources.map(({ margin, topic }) => [topic, margin]))
   let missing = undelivered.filter(({ offset, topic }) => offset >= (margins.get(topic) ?? 0))
-  const own = pair.otherWriters === "unmarked" ? [] : allExtra
+  const own = pair.otherWriters === "unmarked"
+    ? []
+    : allExtra.filter(({ offset }) => offset >= (target.passedOver ?? 0))
   let extra = own.filter(({ offset }) => offset >= pair.targetMargin)
 
   const sourceCompacted = sources.some(({ compacted }) => compacted)

@@ -6,7 +6,7 @@ import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
 import { ProtocolError } from "../../wire/protocol/bytes.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { between, firstUncovered, intersect, size, union } from "../../util/offsetRanges.ts"
-import { isCutIn, listCurrentCuts, listCutsWithRecords } from "../../mirror/commands/cuts.ts"
+import { findPassedOver, isCutIn, listCurrentCuts, listCutsWithRecords } from "../../mirror/commands/cuts.ts"
 import { type FlowCommands, readCommands } from "../../mirror/commands/flowCommands.ts"
 import { findReplay } from "../../mirror/commands/replays.ts"
 import { type ControlRecords, PromotedRecord } from "../../mirror/control/records.ts"
@@ -188,6 +188,7 @@ const planTargets = Effect.fnUntraced(function*(
     const configs = configsOf(topic)
     const source = sources.get(topic)
     const openings = source === undefined ? null : findOpenings(controlRecords, source, topicId)
+    const passedOver = findPassedOver(controlRecords, { name: topic, id: topicId })
     const cut = cuts.get(topic)?.find((one) => isCutIn(one, { name: topic, id: topicId }))
     for (const partition of partitionIndexes(partitions)) {
       const name = partitionName(topic, partition)
@@ -201,6 +202,7 @@ const planTargets = Effect.fnUntraced(function*(
         from,
         to: Math.max(from, Math.min(ends.get(name) ?? 0, end)),
         leaderEpoch: metadata.get(topic)?.partitions[partition]?.leaderEpoch,
+        passedOver: passedOver[partition],
         ...configs,
         ...offsetModeOf(flow).keepsOffsets && { hashing: { ...configs.hashing, offsets: true as const } }
       }

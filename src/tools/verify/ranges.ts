@@ -87,6 +87,8 @@ export const trimToFlowStart = (range: SourceRange): SourceRange => {
 
 /** One target partition, with the bounds that it had when the comparison started. */
 export interface TargetRange extends LogRange {
+  /** `resume --pass-over` has accepted the foreign records below this offset. */
+  readonly passedOver?: number | undefined
   readonly hashing: HashOptions
   readonly compacted: boolean
 }

@@ -1,0 +1,31 @@
+/** How a failover changes the meaning of offsets that the source has deleted before the flow read them. Pure. */
+import { between, EMPTY, type RangeSet, union } from "../../util/offsetRanges.ts"
+import type { SourcePartition } from "../../wire/partitionName.ts"
+import { findOpenings } from "../commands/directions.ts"
+import { type ControlRecords, PromotedRecord, StrandedRecord } from "../control/records.ts"
+
+export interface GapRules {
+  /** False for a promoted topic: the flow no longer reads it, and `reverse` reports what the source has lost. */
+  readonly isWatched: (topic: string) => boolean
+  /** The offsets that held nothing to copy when `reverse` opened the direction, such as the other direction's last marker. */
+  readonly listHarmless: (at: SourcePartition) => RangeSet
+  /**
+   * A gap below this offset is reported, but does not stop the flow and its other topics. The records were stranded, or had
+   * waited for `reverse`, so the oldest were about to expire.
+   */
+  readonly findAcceptedEnd: (at: SourcePartition) => number
+}
+
+export const makeGapRules = (current: () => ControlRecords): GapRules => {
+  const isStranded = (topic: string): boolean => StrandedRecord.get(current(), [topic]) === true
+  const findOpening = ({ partition, topic, topicId }: SourcePartition) =>
+    findOpenings(current(), { source: topic, sourceId: topicId })?.[partition]
+  return {
+    isWatched: (topic) => PromotedRecord.get(current(), [topic]) === undefined || isStranded(topic),
+    listHarmless: (at) => {
+      const opening = findOpening(at)
+      return opening === undefined ? EMPTY : union(opening.done, between(0, opening.backlog?.from ?? 0))
+    },
+    findAcceptedEnd: (at) => isStranded(at.topic) ? Infinity : findOpening(at)?.backlog?.to ?? 0
+  }
+}
