@@ -21,6 +21,11 @@ const FLOW_OPTION: OptionInfo = {
   text: "only this flow (default: every enabled flow)",
   instead: "run once for each flow"
 }
+const ALLOW_OPTION = {
+  value: "FINDING",
+  text: "go on despite the findings with this code, which the report names; may be repeated",
+  repeatable: true
+} as const
 const TOPICS_OPTION: OptionInfo = {
   value: "TOPIC",
   text: "only this source topic; may be repeated (default: every topic)",
@@ -131,11 +136,7 @@ export const COMMANDS = {
         text: "compare while the clients run, then wait for them to stop (90s, 10m, 2h; default 1h)"
       },
       force: { value: null, text: "the source is down: promote, and report what may be missing" },
-      allow: {
-        value: "FINDING",
-        text: "go on despite the findings with this code, which the report names; may be repeated",
-        repeatable: true
-      },
+      allow: ALLOW_OPTION,
       "dry-run": { value: null, text: "perform the checks, and change nothing" },
       all: ALL_OPTION,
       json: JSON_OPTION
@@ -148,6 +149,7 @@ export const COMMANDS = {
       flow: FLOW_OPTION,
       topic: { ...TOPICS_OPTION, text: "only this topic; may be repeated (default: every promoted topic)" },
       stranded: { value: "mirror|leave", text: "copy the records that only the old source has, or leave them there" },
+      allow: ALLOW_OPTION,
       "dry-run": { value: null, text: "perform the checks, and change nothing" },
       all: ALL_OPTION,
       json: JSON_OPTION

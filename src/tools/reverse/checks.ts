@@ -36,7 +36,9 @@ const checkFlow = Effect.fnUntraced(function*({ flow, sender }: Reversal) {
   return [makeFinding("reverse-flow-blocked", aboutFlow(flow.name), message, { remedies: [SECOND_FLOW] })]
 })
 
-export const findWaitingReplays = ({ continued, inventory: { file, flow, records } }: ReversalPlan): ReadonlyArray<Finding> =>
+export const findWaitingReplays = (
+  { continued, inventory: { file, flow, records } }: ReversalPlan
+): ReadonlyArray<Finding> =>
   listTopicReplays(records, continued).filter(({ replay }) => replay.start === null).map((
     { topic: { source: topic } }
   ) =>
