@@ -337,6 +337,7 @@ export interface CreationHooks {
     topics: ReadonlyArray<string>,
     defaults: ConfigValues
   ) => Effect.Effect<ReadonlyMap<string, ReadonlyArray<TopicConfig>>, WireError>
+  readonly beforeCreating?: (topics: ReadonlyArray<string>) => Effect.Effect<void>
   readonly onRejected: (topic: string, config: string, reason: string) => void
   /** Not called for a topic that another client created first. */
   readonly onCreated: (topics: ReadonlyArray<{ readonly name: string; readonly id: string }>) => Effect.Effect<void>
@@ -360,6 +361,7 @@ export const ensureTopics = Effect.fn("ensureTopics")(function*(
   const configs = hooks === null || names.length === 0
     ? null
     : yield* hooks.configsOf(names, yield* readTopicDefaults(cluster, names))
+  if (hooks?.beforeCreating !== undefined && names.length > 0) yield* hooks.beforeCreating(names)
   const missing = names.length === 0 ? [] : (yield* stillWanted).filter(({ name }) => !known.has(name))
   const specs = missing.map((topic) => ({ ...topic, configs: configs?.get(topic.name) ?? [] }))
   const results = yield* createTopics(cluster, specs, { replicas })

@@ -46,7 +46,7 @@ const makeReverseFlow = (flow: ResolvedFlow): ResolvedFlow => ({
   transforms: [],
   schemas: null,
   // The cuts prevent loops. The provenance header cannot: an application may copy it to its own records.
-  control: { ...flow.control, provenance: false, syncAcls: false, syncTopicDeletes: false },
+  control: { ...flow.control, provenance: false, syncAcls: flow.control.aclScope === "all", syncTopicDeletes: false },
   offsets: { ...flow.offsets, checkpoints: false, heartbeats: false, heartbeatsMirrored: false, offsetSyncs: false },
   consumerOverrides: selectConnectionSettings(flow.producerOverrides),
   producerOverrides: selectConnectionSettings(flow.consumerOverrides),

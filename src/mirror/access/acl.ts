@@ -129,6 +129,12 @@ export const dedupeAcls = (acls: ReadonlyArray<Acl>): ReadonlyArray<Acl> => [
   ...new Map(acls.map((acl) => [aclKey(acl), acl])).values()
 ]
 
+export const omitAcls = (acls: ReadonlyArray<Acl>, omitted: ReadonlyArray<Acl>): ReadonlyArray<Acl> => {
+  if (acls.length === 0 || omitted.length === 0) return acls
+  const keys = new Set(omitted.map(aclKey))
+  return acls.filter((acl) => !keys.has(aclKey(acl)))
+}
+
 export const describePattern = ({ patternType, resourceName, resourceType }: ResourcePattern): string => {
   const noun = RESOURCE_TYPES.get(resourceType)?.noun ?? "resource"
   return patternType === PREFIXED ? `${noun} prefix ${resourceName}` : `${noun} ${resourceName}`

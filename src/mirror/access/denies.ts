@@ -39,6 +39,12 @@ const intersect = (denied: string, allowed: string, any: string): string | null 
 const intersectHosts = (denied: string, allowed: string): string | null =>
   intersect(denied, allowed, WILDCARD) ?? (denied.includes("/") || allowed.includes("/") ? denied : null)
 
+/** Whether the DENY takes anything from the ALLOW, on the resources that both match. */
+export const isLimitedBy = (allow: Acl, deny: Acl): boolean =>
+  intersect(deny.principal, allow.principal, ANY_PRINCIPAL) !== null &&
+  intersectHosts(deny.host, allow.host) !== null &&
+  listCoveredOperations(allow).some((operation) => coversOperation(deny, operation))
+
 /** Both indexes hold only DENYs, with the target's principals. */
 export const findMissingDenies = (
   { acl, origin }: AclCopy,

@@ -5,6 +5,7 @@ import { assessGroups, findUnsyncedGroups } from "./groupFindings.ts"
 import type { FailoverSnapshot } from "./snapshot.ts"
 import { findStrandedRecords } from "./stranded.ts"
 import { assessTopics } from "./topicFindings.ts"
+import { assessAccess } from "./accessFindings.ts"
 
 /** One finding stands for all parts that are unknown because the source was not read. */
 const findOutage = ({ flow, sourceOutage }: FailoverSnapshot): ReadonlyArray<Finding> => {
@@ -25,6 +26,7 @@ export const listFindings = (snapshot: FailoverSnapshot): ReadonlyArray<Finding>
     ...findOutage(snapshot),
     ...assessTopics(snapshot),
     ...assess("the records past the cut", snapshot.stranded, (tails) => findStrandedRecords(file, flow, tails)),
+    ...assessAccess(snapshot.access),
     ...findUnsyncedGroups(snapshot),
     ...assess("the groups", snapshot.groups, (groups) => assessGroups(snapshot, groups))
   ]

@@ -20,6 +20,7 @@ import {
   toNames,
   type TopicInventory
 } from "./topicInventory.ts"
+import { type AccessSnapshot, readAccess } from "./access.ts"
 
 /** The first part of a snapshot, which determines what the others cover. */
 export interface TopicSnapshot {
@@ -39,6 +40,7 @@ export interface FailoverSnapshot extends TopicSnapshot {
   /** Why the source was not read, or null if it was. */
   readonly sourceOutage: string | null
   readonly groups: Observed<GroupInventory>
+  readonly access: AccessSnapshot | null
   readonly stranded: Observed<ReadonlyArray<StrandedTail>>
   /** With `offsets: equal`: the target partitions that do not have the source's offsets. */
   readonly unequal: { readonly padded: ReadonlyArray<string>; readonly warnings: ReadonlyArray<string> }
@@ -98,6 +100,7 @@ export const readSnapshot = Effect.fnUntraced(function*(reader: FlowReader, scop
       clusters,
       ({ source }) => readStrandedTails(source, listed.promoted.filter(isComparable), context.records)
     ),
+    access: readAccess(reader, context),
     unequal: readUnequal(reader, listed)
   }, { concurrency: "unbounded" })
   const snapshot: FailoverSnapshot = {

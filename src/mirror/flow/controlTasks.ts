@@ -1,16 +1,12 @@
 /** The flow's periodic tasks that sync topic configs, ACLs and deletions. Only the leader process runs them. */
 import { Effect } from "effect"
-import { adminSettings, targetSettings } from "../../config/clients.ts"
-import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
-import type { WireError } from "../../wire/errors.ts"
-import { principalOf } from "../../wire/security/principal.ts"
-import { syncAcls } from "../sync/aclSync.ts"
+import { needsAclSync, syncAcls } from "../sync/aclSync.ts"
 import { selectPermitted } from "../commands/flowCommands.ts"
 import type { CommandFollower } from "../commands/follower.ts"
 import { makeDeleteSync } from "../sync/deletions.ts"
 import { readConfigHistories } from "../sync/configHistory.ts"
 import { syncTopicConfigs } from "../sync/configSync.ts"
-import { type ControlTask, type TaskReport } from "../control/tasks.ts"
+import { type ControlTask } from "../control/tasks.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import type { FlowTopics } from "../topics/flowTopics.ts"
 import { type ManagedTargets, findManagedTargets } from "../topics/managedTargets.ts"
@@ -22,16 +18,12 @@ export interface ControlParts extends ConnectedFlow {
   readonly log: Log
 }
 
-/** The principal that produces to the target. ACL sync must never copy a DENY that locks it out. */
-export const targetPrincipal = (config: ResolvedConfig, flow: ResolvedFlow): string | null =>
-  principalOf(targetSettings(config, flow)) ?? principalOf(adminSettings(config, flow, "target"))
-
 export const makeControlTasks = (parts: ControlParts): ReadonlyArray<ControlTask> => {
   const { clusters, config, flow, log, naming, controlLog, follower, topics } = parts
   const { withCommands } = follower
   const { control } = flow
   const onChange = (message: string): void => log("info", message)
-  const onOwn = (what: string, pass: (own: ManagedTargets) => Effect.Effect<TaskReport, WireError>) =>
+  const onOwn = (what: string, pass: (own: ManagedTargets) => ControlTask["pass"]) =>
     Effect.gen(function*() {
       const own = yield* findManagedTargets(parts, topics.list)
       const report = yield* pass(own)
@@ -59,22 +51,11 @@ export const makeControlTasks = (parts: ControlParts): ReadonlyArray<ControlTask
       )
     })
   }
-  if (control.syncAcls) {
+  if (needsAclSync(flow, controlLog.cached())) {
     tasks.push({
       name: "acls",
       intervalMs: control.syncAclsIntervalMs,
-      pass: onOwn("ACLs", (own) =>
-        syncAcls({
-          ...clusters,
-          naming: own.naming,
-          topics: () => own.topics,
-          withCommands,
-          controlLog,
-          principal: targetPrincipal(config, flow),
-          strict: control.aclsStrict,
-          dryRun: control.aclsDryRun,
-          onChange
-        }))
+      pass: onOwn("ACLs", (own) => syncAcls({ config, flow, clusters, controlLog, ...own, withCommands, onChange }))
     })
   }
   if (control.syncTopicDeletes) {

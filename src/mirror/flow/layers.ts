@@ -32,6 +32,7 @@ import { openFlowOffsets } from "./offsetTasks.ts"
 import { assertNoNewReplay } from "./pausing.ts"
 import { Clusters, Control, Flow, Guarantee, Ledger, Monitor, OffsetMap, Routing, Schemas, Topics } from "./services.ts"
 import { listClosedTopics } from "../commands/directions.ts"
+import { blockNewTopics } from "../access/changeBlocks.ts"
 
 const makeFlow = Effect.fnUntraced(function*(config: ResolvedConfig, handle: FlowHandle) {
   const { groupId, groupProtocol, source } = handle.flow
@@ -141,6 +142,7 @@ const prepareTopics = Effect.gen(function*() {
     state,
     log,
     isLeader: leadership.leads,
+    beforeCreating: (created) => blockNewTopics(connected, created),
     onSelected: (selection) => guards.refresh(selection),
     onForget: forget
   })

@@ -32,6 +32,8 @@ import { describeWithheld } from "./withheldTopics.ts"
 export interface FlowTopicsOptions extends ConnectedFlow {
   /** Runs in each refresh, after the target topics are created and before the flow subscribes to new ones. */
   readonly onSelected: (selection: TopicSelection) => Effect.Effect<void, WireError>
+  /** Runs before these topics are created on the target. */
+  readonly beforeCreating?: (topics: ReadonlyArray<MirroredTopic>) => Effect.Effect<void>
   readonly isLeader: () => boolean
   readonly state: FlowState
   readonly log: Log
@@ -80,12 +82,15 @@ export class FlowTopics {
     this.#options = options
     this.#problemLog = new LogOnChange(options.log)
     this.rules = makeConfigRules(flow.control)
-    this.#creation = makeCreationHooks(
+    const hooks = makeCreationHooks(
       options,
       this.rules,
       (target) => this.#sourcesOf(target),
       (...rejection) => this.#reportRejectedConfig(...rejection)
     )
+    const beforeCreating = (names: ReadonlyArray<string>) =>
+      options.beforeCreating?.(names.flatMap((name) => this.#all.byTarget.get(name) ?? [])) ?? Effect.void
+    this.#creation = { ...hooks, beforeCreating }
     this.targets = makeTargetTopics(clusters.targetAdmin, flow.replicationFactor, {
       ...this.#creation,
       onCreated: (created) => Effect.andThen(this.#creation.onCreated(created), this.#storeTargetIds(created))

@@ -1,19 +1,17 @@
 /** Dry-runs a flow's control tasks for `check`: the ACLs they lack, and the topic configs and ACLs they would change on the target. */
 import { Effect } from "effect"
-import { describeAcl } from "../../mirror/sync/acls.ts"
-import { planAclSync } from "../../mirror/sync/aclSync.ts"
+import { needsAclSync, previewAclSync } from "../../mirror/sync/aclSync.ts"
 import { isDenied } from "../../wire/denied.ts"
 import { findMissingAcls } from "./checkAcls.ts"
 import type { CheckContext } from "./checkContext.ts"
 import { describeConfigChange, makeConfigRules } from "../../mirror/topics/configs.ts"
 import { readConfigHistories } from "../../mirror/sync/configHistory.ts"
 import { planConfigs } from "../../mirror/sync/configPlan.ts"
-import { targetPrincipal } from "../../mirror/flow/controlTasks.ts"
 import { findManagedTargets } from "../../mirror/topics/managedTargets.ts"
 
 /** `changes`: one message for each change that `run` would make on the target. `problems`: the checks that could not be completed. */
 export const checkControl = Effect.fnUntraced(function*(context: CheckContext) {
-  const { clusters, config, controlLog, exists, flow } = context
+  const { clusters, controlLog, exists, flow } = context
   const missingAcls = yield* findMissingAcls(context)
   const own = yield* findManagedTargets(context, context.topics)
   const changes: Array<string> = []
@@ -35,21 +33,14 @@ export const checkControl = Effect.fnUntraced(function*(context: CheckContext) {
       problems.push(...found.unreadable.map(({ reason }) => reason))
     }
   }
-  if (!flow.control.syncAcls) return { missingAcls, changes, problems }
-  const principal = targetPrincipal(config, flow)
-  const plan = yield* planAclSync({ ...clusters, ...own, topics: () => own.topics, principal, controlLog }).pipe(
-    Effect.catchTag("BrokerError", (error) => {
+  if (!needsAclSync(flow, controlLog.cached())) return { missingAcls, changes, problems }
+  const planned = yield* previewAclSync({ ...context, ...own }).pipe(
+    Effect.catchTag(["BrokerError", "AclError", "CommandError"], (error) => {
       // An authorization error is already reported as a missing ACL.
-      if (!isDenied(error)) problems.push(error.message)
+      if (error._tag !== "BrokerError" || !isDenied(error)) problems.push(error.message)
       return Effect.succeed(null)
     })
   )
-  const aclChanges = plan === null ? [] : [
-    ...plan.missing.map((acl) => `would create ACL: ${describeAcl(acl)}`),
-    ...(flow.control.aclsStrict ? plan.revoked : [])
-      .map((acl) => `would delete ACL, which the source has revoked: ${describeAcl(acl)}`),
-    ...plan.notes,
-    ...own.describeUnmanaged("ACLs")
-  ]
+  const aclChanges = planned === null ? [] : [...planned, ...own.describeUnmanaged("ACLs")]
   return { missingAcls, changes: [...changes, ...aclChanges], problems }
 })

@@ -151,7 +151,10 @@ const grantFailover = ({ admin, flow, reader, writer }: GrantContext): Grants =>
 }
 
 const grantAclChanges = ({ admin, flow: { control }, reader }: GrantContext): Grants =>
-  when(control.syncAcls, [...reader("CLUSTER", CLUSTER, "DESCRIBE"), ...admin("CLUSTER", CLUSTER, "ALTER")])
+  when(control.syncAcls || control.isStandbyReadOnly, [
+    ...reader("CLUSTER", CLUSTER, control.isStandbyReadOnly ? "ALTER" : "DESCRIBE"),
+    ...admin("CLUSTER", CLUSTER, "ALTER")
+  ])
 
 const grantDirection = (context: GrantContext): Grants => [
   ...grantMirroredTopics(context),

@@ -23,6 +23,8 @@ import {
 } from "./selection.ts"
 import { listClosedTopics } from "../../mirror/commands/directions.ts"
 import { nextState, toTopicState } from "../../mirror/commands/topicStates.ts"
+import { describeFinding } from "../../mirror/findings/finding.ts"
+import { blockResumed, unblockResumed } from "./standbyAccess.ts"
 
 export interface PauseResult extends SendResult {
   readonly flow: string
@@ -97,25 +99,29 @@ const openFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: Resol
   const clusters = yield* connectTarget(config, flow)
   const sender = yield* openSender(clusters, flow.name)
   const known = new Set([...listKnownTopics(sender.records)].filter(makeFileFilter(config, flow)))
-  return { flow, sender, target: clusters.target, known }
+  return { flow, sender, clusters, known }
 })
 
 /** `own`: the flow's topics that the command names. Null: the whole flow. */
 const planPause = Effect.fnUntraced(function*(
   config: ResolvedConfig,
-  { flow, sender, target }: Effect.Success<ReturnType<typeof openFlow>>,
+  { clusters, flow, sender }: Effect.Success<ReturnType<typeof openFlow>>,
   own: ReadonlyArray<string> | null,
   { command, passOver }: Command
 ) {
   const isInFile = makeFileFilter(config, flow)
   const isSelected = (topic: string): boolean => own?.includes(topic) ?? isInFile(topic)
   const planCuts = (records: ControlRecords) =>
-    command === "pause" ? Effect.succeed(NO_CUTS) : planResumeCuts(target, flow, records, { isSelected, passOver })
+    command === "pause"
+      ? Effect.succeed(NO_CUTS)
+      : planResumeCuts(clusters.target, flow, records, { isSelected, passOver })
   yield* sender.assertSupported
   let cuts: ResumeCuts = yield* planCuts(sender.records)
   let promoted: ReadonlyArray<string> = []
   const checkedAt = findVersion(sender.records).version
   const apply = Effect.gen(function*() {
+    const direction = { config, flow, clusters, sender }
+    const findings = command === "resume" ? yield* blockResumed(direction, isSelected) : []
     const changes = yield* sender.order(Effect.fnUntraced(function*(records, version) {
       const { stateOf } = readCommands(records)
       const refused = own?.find((topic) => nextState(stateOf(topic), command) === null)
@@ -126,13 +132,15 @@ const planPause = Effect.fnUntraced(function*(
       const unselected = own === null ? [...listKnownTopics(records)].filter((topic) => !isInFile(topic)) : []
       return planStates(records, { command, topics: own ?? [], isWholeFlow: own === null, unselected }, version)
     }))
+    const sent = yield* sender.send([...changes, ...cuts.after])
+    if (command === "resume") yield* unblockResumed(direction, isSelected)
     return {
       flow: flow.name,
       topics: own,
-      ...yield* sender.send([...changes, ...cuts.after]),
+      ...sent,
       pausedTopics: listInState(sender.records, ["paused", "promoted"]).filter(isInFile),
       promotedTopics: listInState(sender.records, ["promoted"]).filter(isInFile),
-      notes: describeEffects(config, flow, { command, passOver }, promoted, cuts)
+      notes: [...describeEffects(config, flow, { command, passOver }, promoted, cuts), ...findings.map(describeFinding)]
     }
   })
   return { flow, apply }

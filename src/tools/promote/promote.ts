@@ -6,6 +6,7 @@ import { Effect } from "effect"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { isActiveClient } from "../../mirror/failover/activity.ts"
 import { nowMs } from "../../wire/retry.ts"
+import { blockSource, copyAcls, unblockSourceAtEnd, unblockTarget } from "./access.ts"
 import { checkTarget, findStranded, takeSnapshot } from "./account.ts"
 import { drainAndVerify } from "./catchUp.ts"
 import { checkClients, recheckClients } from "./clients.ts"
@@ -20,7 +21,7 @@ import { copySchemas, releaseSubjects } from "./schemas.ts"
 import { awaitClients, findLasting } from "./wait.ts"
 
 /** Brings the target up to date, as the running flow would. A dry run only compares. */
-const CATCH_UP: Phase = [copySchemas, drainAndVerify]
+const CATCH_UP: Phase = [copySchemas, copyAcls, drainAndVerify]
 
 const CHECKS: ReadonlyArray<Phase> = [
   [checkTarget, findStranded, checkClients],
@@ -28,16 +29,18 @@ const CHECKS: ReadonlyArray<Phase> = [
 ]
 
 const PLANNED: ReadonlyArray<Phase> = [
+  [unblockSourceAtEnd],
   ...CHECKS,
+  [blockSource],
   [moveGroups, recheckClients],
-  [promoteTopics, releaseSubjects, findStranded]
+  [promoteTopics, unblockTarget, releaseSubjects, findStranded]
 ]
 
 /** No operator is asked to stop the clients while a flow has a finding that this would not clear. */
 const BEFORE_WAITING: Phase = [checkTarget, ...CATCH_UP, findLasting]
 
 /** No finding stops a forced promotion, so it acts first, and then reads what there is to report. */
-const FORCED: Phase = [refusePadding, promoteTopics, releaseSubjects, takeSnapshot, readTarget]
+const FORCED: Phase = [refusePadding, promoteTopics, unblockTarget, releaseSubjects, takeSnapshot, readTarget]
 
 const FORCED_DRY_RUN: Phase = [refusePadding, listOpenTransactions, takeSnapshot, readTarget]
 

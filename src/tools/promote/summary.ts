@@ -30,7 +30,9 @@ export const collectFindings = (
   const isUndrained = request.dryRun && findings.some(({ code }) => code === "backlog-to-drain")
   const soften = (finding: Finding): Finding =>
     isUndrained && CATALOG[finding.code].isTransient === true ? { ...finding, severity: "note" } : finding
+  // A promotion either needs a killed attempt's write blocks, or removes them.
   return [...findings, ...snapshot === undefined ? [] : listFindings(snapshot).map(soften)]
+    .filter(({ code }) => request.dryRun || code !== "primary-blocked")
 }
 
 const NOTHING = {

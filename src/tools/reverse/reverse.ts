@@ -13,6 +13,7 @@ import { type FindingPolicy, mustStop, reportFindings } from "../../mirror/findi
 import { listTopics } from "../../util/plural.ts"
 import { beginRun, toFailures } from "../operate/commandRun.ts"
 import { refuse, selectFlows, unknownTopicError } from "../operate/selection.ts"
+import { turnAccess } from "./access.ts"
 import { checkReversal, type ReversalChecks } from "./checks.ts"
 import { closeDirection } from "./closeDirection.ts"
 import { readInventory } from "./inventory.ts"
@@ -104,9 +105,11 @@ const apply = Effect.fnUntraced(function*(checked: ReversalOutcome) {
   if (!hasChanges(plan)) return checked
   const closed = yield* runStage(checked, closeDirection(reversal, plan, stranded))
   if (isStopped(closed)) return closed
+  const blocked = yield* runStage(closed, turnAccess(reversal, plan))
+  if (isStopped(blocked)) return blocked
   return yield* Effect.matchEffect(reversal.watch(openDirection(reversal, listOpening(plan))), {
-    onFailure: (error) => runStage(closed, Effect.fail(error)),
-    onSuccess: ({ confirm }) => runStage({ ...closed, isOpened: true }, confirm)
+    onFailure: (error) => runStage(blocked, Effect.fail(error)),
+    onSuccess: ({ confirm }) => runStage({ ...blocked, isOpened: true }, confirm)
   })
 })
 

@@ -1,120 +1,102 @@
-/** ACL sync, pass by pass. The clusters are fakes, because the in-memory broker has no ACLs. */
+/** ACL sync, pass by pass, when requests fail. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { type Acl, aclKey, ALLOW, LITERAL, OPERATIONS, TOPIC_RESOURCE } from "../../../src/mirror/access/acl.ts"
-import { syncAcls } from "../../../src/mirror/sync/aclSync.ts"
-import type { ControlLog } from "../../../src/mirror/control/controlLog.ts"
-import { makeNaming } from "../../../src/mirror/topics/naming.ts"
-import type { Cluster } from "../../../src/wire/cluster.ts"
-import { createAcls } from "../../../src/wire/messages/createAcls.ts"
-import { deleteAcls } from "../../../src/wire/messages/deleteAcls.ts"
-import type { Decoded } from "../../../src/wire/protocol/schema.ts"
+import { isAllow, isDeny } from "../../../src/mirror/access/acl.ts"
+import { describeAcls } from "../../../src/wire/messages/describeAcls.ts"
+import { CLUSTER_AUTHORIZATION_FAILED } from "../../../src/wire/protocol/errorCodes.ts"
+import { makeAccessWorld } from "../access/accessWorld.ts"
 
 const REQUEST_TIMED_OUT = 7
 const POLICY_VIOLATION = 44
-
-const read = (topic: string): Acl => ({
-  resourceType: TOPIC_RESOURCE,
-  resourceName: topic,
-  patternType: LITERAL,
-  principal: "User:alice",
-  host: "*",
-  operation: OPERATIONS.indexOf("READ"),
-  permissionType: ALLOW
-})
-
-/** `refuses` sets the error code of the next CreateAcls, and whether it takes effect anyway. */
-const clusterWith = (...given: ReadonlyArray<Acl>) => {
-  const acls = new Map(given.map((acl) => [aclKey(acl), acl]))
-  const next: { refuses: { readonly code: number; readonly done: boolean } | null } = { refuses: null }
-  const answer = (key: number, value: unknown) => {
-    if (key === createAcls.key) {
-      const { creations } = value as Decoded<typeof createAcls.request.fields>
-      const { code, done } = next.refuses ?? { code: 0, done: true }
-      next.refuses = null
-      for (const { resourcePatternType: patternType, ...acl } of done ? creations : []) {
-        acls.set(aclKey({ ...acl, patternType }), { ...acl, patternType })
-      }
-      return { results: creations.map(() => ({ errorCode: code, errorMessage: null })) }
-    }
-    if (key === deleteAcls.key) {
-      const { filters } = value as Decoded<typeof deleteAcls.request.fields>
-      for (const { resourceNameFilter } of filters) acls.delete(aclKey(read(resourceNameFilter ?? "")))
-      return { filterResults: filters.map(() => ({ errorCode: 0, errorMessage: null })) }
-    }
-    const resources = [...acls.values()].map((acl) => ({ ...acl, acls: [acl] }))
-    return { errorCode: 0, errorMessage: null, resources }
-  }
-  const request = (_to: unknown, api: { readonly key: number }, value: unknown) =>
-    Effect.sync(() => answer(api.key, value))
-  const cluster = { name: "fake", request, retrying: (effect: unknown) => effect } as unknown as Cluster
-  return { acls, next, cluster }
-}
-
-const notes = (): ControlLog => {
-  const kept = new Map<string, string>()
-  return {
-    cached: () => kept,
-    read: Effect.sync(() => new Map(kept)),
-    write: (entries) =>
-      Effect.sync(() => {
-        for (const [key, value] of entries) {
-          if (value === null) kept.delete(key)
-          else kept.set(key, value)
-        }
-      }),
-    problem: () => null
-  }
-}
-
-const world = () => {
-  const source = clusterWith(read("t"))
-  const target = clusterWith()
-  const pass = syncAcls({
-    source: source.cluster,
-    targetAdmin: target.cluster,
-    naming: makeNaming({
-      sourceAlias: "east",
-      targetAlias: "west",
-      aliases: new Set(["east", "west"]),
-      policy: "default",
-      separator: ".",
-      mapping: new Map(),
-      include: [".*"],
-      exclude: []
-    }),
-    topics: () => [{ source: "t", sourceId: "", target: "east.t", partitions: 1 }],
-    controlLog: notes(),
-    principal: "User:mirror",
-    strict: true,
-    dryRun: false,
-    onChange: () => undefined
-  })
-  return { source, target, pass }
-}
+const READS = "ALLOW alice READ topic orders"
+const STRICT = { "sync.topic.acls.strict": true }
+const FULL = { "sync.acls": "all", "standby.read.only": true }
 
 describe("a copied ACL", () => {
-  it.effect("is deleted when the source revokes it, even if its CreateAcls timed out", () =>
+  it.live("is deleted when the source revokes it, even if its CreateAcls timed out", () =>
     Effect.gen(function*() {
-      const { pass, source, target } = world()
-      target.next.refuses = { code: REQUEST_TIMED_OUT, done: true }
-      assert.lengthOf((yield* pass).problems, 1)
-      assert.deepStrictEqual([...target.acls.keys()], [aclKey(read("east.t"))])
-      yield* pass
-      source.acls.clear()
-      assert.strictEqual((yield* pass).changed, 1)
-      assert.deepStrictEqual([...target.acls.keys()], [])
+      const { east, sync, west } = yield* makeAccessWorld(STRICT, READS)
+      west.reject = () => REQUEST_TIMED_OUT
+      assert.lengthOf((yield* sync()).problems, 1)
+      west.reject = () => 0
+      west.add(READS)
+      yield* sync()
+      east.remove(READS)
+      assert.strictEqual((yield* sync()).changed, 1)
+      assert.deepStrictEqual(west.list(), [])
     }))
 
-  it.effect("is not treated as the flow's if the target rejected it and an operator then created it", () =>
+  it.live("is not treated as the flow's if the target rejected it and an operator then created it", () =>
     Effect.gen(function*() {
-      const { pass, source, target } = world()
-      target.next.refuses = { code: POLICY_VIOLATION, done: false }
-      assert.lengthOf((yield* pass).problems, 1)
-      target.acls.set(aclKey(read("east.t")), read("east.t"))
-      yield* pass
-      source.acls.clear()
-      assert.strictEqual((yield* pass).changed, 0)
-      assert.deepStrictEqual([...target.acls.keys()], [aclKey(read("east.t"))])
+      const { east, sync, west } = yield* makeAccessWorld(STRICT, READS)
+      west.reject = () => POLICY_VIOLATION
+      assert.lengthOf((yield* sync()).problems, 1)
+      west.reject = () => 0
+      west.add(READS)
+      yield* sync()
+      east.remove(READS)
+      assert.strictEqual((yield* sync()).changed, 0)
+      assert.isTrue(west.has(READS))
+    }))
+
+  it.live("never takes effect without its DENY, whichever request is rejected", () =>
+    Effect.gen(function*() {
+      const acls = ["ALLOW alice READ topic *", "DENY alice READ topic ord*"]
+      const { east, sync, west } = yield* makeAccessWorld(STRICT, ...acls, "ALLOW bob READ topic orders")
+      west.reject = (acl) => isDeny(acl) ? POLICY_VIOLATION : 0
+      yield* sync()
+      assert.deepStrictEqual([west.allows("alice READ topic orders"), west.allows("bob READ topic orders")], [
+        false,
+        true
+      ])
+      west.reject = () => 0
+      yield* sync()
+      east.remove(...acls)
+      west.reject = (acl) => isAllow(acl) ? POLICY_VIOLATION : 0
+      yield* sync()
+      assert.isFalse(west.allows("alice READ topic orders"))
+    }))
+
+  it.live("stays if the source refuses to list its ACLs, and the findings say so", () =>
+    Effect.gen(function*() {
+      const { assess, clusters, sync, west } = yield* makeAccessWorld(FULL, READS)
+      yield* sync()
+      const response = { errorCode: CLUSTER_AUTHORIZATION_FAILED, errorMessage: null, resources: [] }
+      clusters.east.faults(({ apiKey }) => apiKey === describeAcls.key ? { kind: "answer", response } : null)
+      assert.match((yield* Effect.flip(sync())).message, /CLUSTER_AUTHORIZATION_FAILED/)
+      assert.isTrue(west.has(READS))
+      assert.deepStrictEqual((yield* assess()).map(({ code }) => code), ["not-checked"])
+    }))
+})
+
+describe("a write block", () => {
+  const WRITES = "ALLOW alice WRITE topic orders"
+  const BLOCK = "DENY alice WRITE topic orders"
+
+  it.live("is listed with the copies by check and by the dry run, which change nothing", () =>
+    Effect.gen(function*() {
+      const { clusters, sync, west } = yield* makeAccessWorld(FULL, WRITES, "ALLOW alice READ group app*")
+      const dry = (yield* sync({ "sync.topic.acls.dry.run": true })).notes.join()
+      for (const text of [dry, JSON.stringify(yield* clusters.check({}))]) {
+        assert.match(
+          text,
+          /write block.*DENY User:alice .* WRITE topic orders.*ALLOW .* WRITE topic orders.*group prefix app/
+        )
+      }
+      assert.deepStrictEqual(west.list(), [])
+    }))
+
+  it.live("is removed with the setting, unless the source has the same DENY by then", () =>
+    Effect.gen(function*() {
+      const { east, sync, west } = yield* makeAccessWorld(FULL, WRITES, "ALLOW bob ALL topic orders")
+      yield* sync()
+      east.add(BLOCK)
+      yield* sync({ "standby.read.only": false })
+      assert.deepStrictEqual([west.has(BLOCK), west.allows("bob WRITE topic orders")], [true, true])
+      east.remove(BLOCK)
+      yield* sync()
+      assert.isTrue(west.has(BLOCK))
+      yield* sync({ "standby.read.only": false })
+      assert.isFalse(west.has(BLOCK))
     }))
 })

@@ -1,4 +1,71 @@
 /** The findings about the ACLs, users and quotas of applications. */
 import type { FindingDefinitions } from "../definition.ts"
 
-export const ACCESS_FINDINGS = {} as const satisfies FindingDefinitions
+export const ACCESS_FINDINGS = {
+  "access-lost": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "A principal may do something on the primary that it may not do on the standby, so its application would fail after a failover. Run the printed commands in their order, or set `sync.acls: all`."
+  },
+  "access-narrowed": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "An ALLOW on a prefix, or on every group or transactional id, was copied only to the names that exist, usually because it would also open something that belongs to the standby. An application that uses a new name after the failover is denied. If the wider access is acceptable, run the printed commands."
+  },
+  "access-too-wide": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "An ALLOW that onceover copied earlier allows something that the primary denies, and onceover cannot add the DENY. Remove the ALLOW with the printed command, and grant something narrower."
+  },
+  "acl-not-copied": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "A principal has an ACL on the cluster, or on every topic. onceover copies no cluster ACL except IDEMPOTENT_WRITE, and copies `*` only to the mirrored topics. Grant it yourself if the principal needs it on the standby."
+  },
+  "acl-revoked": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "onceover's copy of an ACL was deleted while its cluster was the primary, but the other cluster still has the original. onceover neither deletes your ACLs nor copies this one again. Remove the original, or create the copy again."
+  },
+  "acl-sync-failed": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "`promote` could not copy the latest changes of the ACLs. Fix the cause that the message gives, and run it again."
+  },
+  "user-missing": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "A SCRAM user of the primary cannot log in to the standby with the same mechanism. Kafka does not reveal passwords, so create the user with the printed command."
+  },
+  "quota-differs": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "A client quota differs between the clusters. Quotas depend on the hardware, so onceover does not copy them. The printed command does."
+  },
+  "writes-not-blocked": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "`standby.read.only` is set, but onceover cannot keep applications from writing to a topic on one of the clusters. The message says why. Fix that, or remove the setting."
+  },
+  "standby-written": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "An application was still writing to a topic when `reverse` or `resume` made its cluster the standby, so the topic got no write blocks: they could make the application drop records. Move the application, and then run the printed command."
+  },
+  "primary-blocked": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "Applications cannot write to a topic on the primary, because a `promote` is running or was killed, or because `resume` could not reach that cluster. Run `promote` again to finish the failover, or `resume` to stay."
+  }
+} as const satisfies FindingDefinitions

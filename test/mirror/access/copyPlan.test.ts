@@ -14,8 +14,8 @@ import {
   OPERATIONS,
   TOPIC_RESOURCE
 } from "../../../src/mirror/access/acl.ts"
-import { planAcls } from "../../../src/mirror/sync/acls.ts"
-import { fetchTopicAcls } from "../../../src/mirror/sync/aclSync.ts"
+import { planCopies } from "../../../src/mirror/access/copyPlan.ts"
+import { fetchAcls } from "../../../src/mirror/access/aclRequests.ts"
 import type { TopicVerdict } from "../../../src/mirror/topics/naming.ts"
 
 const PREFIXED = 4
@@ -42,14 +42,18 @@ const naming = {
 const plan = (
   source: ReadonlyArray<Acl>,
   target: ReadonlyArray<Acl> = [],
-  more: Partial<Parameters<typeof planAcls>[0]> = {}
+  more: Partial<Parameters<typeof planCopies>[0]> = {}
 ) =>
-  planAcls({
+  planCopies({
     source,
     target,
     naming,
     topics: [{ source: "t", target: "east.t" }, { source: "u", target: "east.u" }],
-    principal: "User:mirror",
+    mirror: ["User:mirror"],
+    handedOver: [],
+    targetOwn: [],
+    isRevoking: true,
+    full: null,
     copied: new Set(),
     earlierTopics: [],
     ...more
@@ -130,7 +134,7 @@ describe("unlike in MirrorMaker 2", () => {
   })
 
   it("any DENY is assumed to apply to the mirror if only the brokers know its principal (TLS, OAuth)", () => {
-    const unknown = { principal: null }
+    const unknown = { mirror: null }
     const deny = (op: string) => plan([acl("DENY", op, "t", { principal: "User:dave" })], [], unknown)
     assert.deepStrictEqual(deny("ALL").missing.map(describeAcl), ["DENY User:dave from * to READ topic east.t"])
     assert.match(deny("ALL").notes.join(), /may lock the mirror out .*: it is copied as DENY READ/)
@@ -166,7 +170,9 @@ describe("a DENY on a prefix", () => {
 
   it("limits an earlier release's copy, even after the source has revoked the ALLOW", () => {
     for (const acls of [source, source.slice(1)]) {
-      assert.deepStrictEqual(plan(acls, earlier, { copied }).missing, [acl("DENY", "READ", "east.t")])
+      assert.deepStrictEqual(plan(acls, earlier, { copied, isRevoking: false }).missing, [
+        acl("DENY", "READ", "east.t")
+      ])
     }
   })
 
@@ -179,10 +185,10 @@ describe("a DENY on a prefix", () => {
 
   it("withholds the ALLOW if it could lock the mirror out", () => {
     const acls = [acl("ALLOW", "READ", "*"), acl("DENY", "ALL", "t", { patternType: PREFIXED })]
-    const { missing, notes } = plan(acls, [], { principal: null })
+    const { missing, notes } = plan(acls, [], { mirror: null })
     assert.deepStrictEqual(missing, [acl("ALLOW", "READ", "east.u")])
     assert.match(notes.join(), /READ topic east.t is not copied/)
-    assert.deepStrictEqual(plan(acls, earlier, { principal: null, copied }).missing, [acl("DENY", "READ", "east.t")])
+    assert.deepStrictEqual(plan(acls, earlier, { mirror: null, copied }).missing, [acl("DENY", "READ", "east.t")])
   })
 })
 
@@ -223,7 +229,7 @@ describe("revoked ACLs", () => {
 it.effect("a cluster without the ACL API has no ACLs to sync, and causes no error", () =>
   Effect.scoped(Effect.gen(function*() {
     const embedded = yield* makeEmbedded()
-    const fiber = yield* Effect.forkChild(fetchTopicAcls(yield* embedded.cluster("flow")))
+    const fiber = yield* Effect.forkChild(fetchAcls(yield* embedded.cluster("flow")))
     for (let i = 0; i < 100 && fiber.pollUnsafe() === undefined; i++) yield* TestClock.adjust(50)
     assert.isNull(yield* Fiber.join(fiber))
   })))

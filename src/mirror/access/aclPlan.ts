@@ -1,0 +1,164 @@
+/** Plans every change to the target's ACLs: the copies and the write blocks. Pure. */
+import { type FlowCommands, readCommands } from "../commands/flowCommands.ts"
+import {
+  type ControlRecord,
+  type ControlRecords,
+  CopiedAclRecord,
+  RevokedAclRecord,
+  TargetNamesRecord,
+  WritableTopicRecord
+} from "../control/records.ts"
+import { type Acl, aclKey, aclOfKey, isAllow, isDeny, omitAcls, toLiteral, TOPIC_RESOURCE } from "./acl.ts"
+import { type AclContext, copiesAll, type SourceAcls, type TargetAcls } from "./aclState.ts"
+import type { CopyInputs } from "./copyInputs.ts"
+import { type CopyPlan, NO_COPIES, planCopies } from "./copyPlan.ts"
+import { getPrincipalMapping, listMirrorPrincipals, mapPrincipals } from "./principals.ts"
+import { listInternalResources } from "./resources.ts"
+import type { AclRoute } from "./topicCopies.ts"
+import { forgetBlock, listBlocks, planBlocks, type UnblockableTopic } from "./writeBlocks.ts"
+import { AclIndex } from "./authorizer.ts"
+import { findOriginals } from "./revokedCopies.ts"
+
+export interface AclFacts extends Pick<AclContext, "config" | "flow" | "naming" | "topics"> {
+  readonly records: ControlRecords
+  /** Null if the source has no authorizer, or was not read. */
+  readonly source: SourceAcls | null
+  readonly target: TargetAcls
+}
+
+export interface AclStep {
+  readonly action: "create" | "delete"
+  readonly role: "copy" | "block"
+  readonly acls: ReadonlyArray<Acl>
+}
+
+export interface AclPlan {
+  /** In this order, the target never allows more in between than before or after. */
+  readonly steps: ReadonlyArray<AclStep>
+  /** Tombstones to write after the steps. */
+  readonly obsolete: ReadonlyArray<ControlRecord>
+  readonly inputs: CopyInputs
+  readonly copies: CopyPlan
+  readonly unblockable: ReadonlyArray<UnblockableTopic>
+}
+
+/** Returns a test for the source topics whose standby is the target. After a whole `promote`, no new topic is one. */
+export const makeStandbyFilter = ({ defaultState, may, namedTopics }: FlowCommands) => {
+  const isTargetPrimary = defaultState !== "mirroring" && namedTopics.values().some((topic) => !may("acls", topic))
+  return (topic: string): boolean => may("acls", topic) && (namedTopics.has(topic) || !isTargetPrimary)
+}
+
+/** The target's ACLs without its blocks. A block that is also the copy of a DENY counts as the copy. */
+export const omitTargetBlocks = (acls: ReadonlyArray<Acl>, records: ControlRecords): ReadonlyArray<Acl> =>
+  omitAcls(
+    acls,
+    listBlocks(records, "target").filter((block) => CopiedAclRecord.get(records, [aclKey(block)]) !== true)
+  )
+
+const classifyTopics = ({ flow, records, target, topics }: AclFacts) => {
+  const commands = readCommands(records)
+  const isSynced = copiesAll(flow) ? makeStandbyFilter(commands) : (topic: string) => commands.may("acls", topic)
+  const earlierTopics = TargetNamesRecord.list(records).flatMap(([[source], names]) =>
+    names.map((name): AclRoute => ({ source, target: name.target }))
+  )
+  const known = [...earlierTopics, ...topics]
+  const synced = new Set(known.filter(({ source }) => isSynced(source)).map((route) => route.target))
+  const ownTopics = new Set(target.topics).difference(synced)
+  return {
+    topics: topics.filter(({ source }) => isSynced(source)),
+    earlierTopics: known,
+    handedOver: [...ownTopics.intersection(new Set(known.map((route) => route.target)))],
+    ownTopics: [...ownTopics]
+  }
+}
+
+const toCopyInputs = (facts: AclFacts): CopyInputs => {
+  const { config, flow, naming, records, source, target } = facts
+  const { ownTopics, ...topics } = classifyTopics(facts)
+  const mapping = getPrincipalMapping(flow)
+  const listKeys = (kind: typeof CopiedAclRecord) => new Set(kind.list(records).map(([[key]]) => key))
+  return {
+    ...topics,
+    naming,
+    source: mapPrincipals(mapping, source?.acls ?? []),
+    target: omitTargetBlocks(target.acls, records),
+    targetOwn: [
+      ...listInternalResources(config),
+      ...ownTopics.map((name) => toLiteral(TOPIC_RESOURCE, name)),
+      ...target.targetNames
+    ],
+    mirror: listMirrorPrincipals(config, flow, "target"),
+    copied: listKeys(CopiedAclRecord),
+    isRevoking: flow.control.aclsStrict || copiesAll(flow),
+    full: !copiesAll(flow) ? null : {
+      sourceNames: target.sourceNames,
+      sourceMirror: (listMirrorPrincipals(config, flow, "source") ?? []).map((name) => mapping.get(name) ?? name),
+      inherited: new Set(mapPrincipals(mapping, source?.inherited ?? []).map(aclKey)),
+      withdrawn: listKeys(RevokedAclRecord),
+      mayBeOpen: target.mayBeOpen
+    }
+  }
+}
+
+/** The target's ACLs once the copies are made, without blocks. */
+export const listPlannedAcls = ({ copies, inputs }: Pick<AclPlan, "copies" | "inputs">): ReadonlyArray<Acl> => [
+  ...omitAcls(inputs.target, copies.revoked),
+  ...copies.missing
+]
+
+const planTargetBlocks = ({ config, flow, records, target, topics }: AclFacts, acls: ReadonlyArray<Acl>) => {
+  const isStandby = makeStandbyFilter(readCommands(records))
+  const standby = topics.filter((route) =>
+    isStandby(route.source) && WritableTopicRecord.get(records, [route.target]) !== true
+  )
+  const names = new Set(standby.map((route) => route.target))
+  const wanted = flow.control.isStandbyReadOnly ? standby : []
+  const { blocks, unblockable } = planBlocks({
+    config,
+    flow,
+    side: "target",
+    acls,
+    topics: wanted,
+    mayBeOpen: target.mayBeOpen
+  })
+  const recorded = listBlocks(records, "target")
+  const effective = omitAcls(recorded, omitAcls(recorded, target.acls))
+  const stale = omitAcls(recorded, blocks).filter(({ resourceName }) => names.has(resourceName))
+  return { blocks, unblockable, missing: omitAcls(blocks, effective), stale }
+}
+
+/** The keys of deleted copies that the operator has restored, or whose originals are gone too. */
+const listResolved = ({ full, source, target }: CopyInputs): ReadonlyArray<string> => {
+  if (full === null || full.withdrawn.size === 0) return []
+  const [originals, present] = [new AclIndex(source), new Set(target.map(aclKey))]
+  return [...full.withdrawn].filter((key) => {
+    const acl = aclOfKey(key)
+    return acl === null || present.has(key) || findOriginals(originals, acl).length === 0
+  })
+}
+
+export const planAcls = (facts: AclFacts): AclPlan => {
+  const inputs = toCopyInputs(facts)
+  const copies = facts.source !== null && facts.flow.control.syncAcls ? planCopies(inputs) : NO_COPIES
+  const planned = listPlannedAcls({ copies, inputs })
+  const { blocks, missing, stale, unblockable } = planTargetBlocks(facts, planned)
+  // A DENY that turns from a copy into a block, or back, only gets the other record.
+  const revoked = omitAcls(copies.revoked, blocks)
+  const lifted = omitAcls(stale, planned)
+  const steps: ReadonlyArray<AclStep> = [
+    { action: "create", role: "block", acls: missing },
+    { action: "create", role: "copy", acls: copies.missing.filter(isDeny) },
+    { action: "create", role: "copy", acls: copies.missing.filter(isAllow) },
+    { action: "delete", role: "copy", acls: revoked.filter(isAllow) },
+    { action: "delete", role: "copy", acls: revoked.filter(isDeny) },
+    { action: "delete", role: "block", acls: lifted }
+  ]
+  const obsolete = [
+    ...[...copies.forgotten, ...omitAcls(copies.revoked, revoked).map(aclKey)].map((key) =>
+      CopiedAclRecord.tombstone([key])
+    ),
+    ...omitAcls(stale, lifted).map((block) => forgetBlock("target", block)),
+    ...(facts.source === null ? [] : listResolved(inputs)).map((key) => RevokedAclRecord.tombstone([key]))
+  ]
+  return { steps: steps.filter(({ acls }) => acls.length > 0), obsolete, inputs, copies, unblockable }
+}

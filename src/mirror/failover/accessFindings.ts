@@ -1,0 +1,85 @@
+/** Names the applications that could not log in or work after a failover. Pure. */
+import { listTopics } from "../../util/plural.ts"
+import { isAllow, toLiteral, TOPIC_RESOURCE } from "../access/acl.ts"
+import { listPlannedAcls, planAcls } from "../access/aclPlan.ts"
+import { copiesAll } from "../access/aclState.ts"
+import { AclIndex } from "../access/authorizer.ts"
+import { AccessComparison } from "../access/compareAccess.ts"
+import { getPrincipalMapping, listMirrorPrincipals, makePrincipalMapper, mapPrincipals } from "../access/principals.ts"
+import { aboutFlow, aboutPrincipal, type Finding, makeFinding } from "../findings/finding.ts"
+import { knownOr } from "../findings/observed.ts"
+import type { AccessSnapshot, ComparedAcls } from "./access.ts"
+import { assessAcls } from "./aclFindings.ts"
+import { findLeftoverBlocks, findUnblockable } from "./blockFindings.ts"
+import { findDifferingQuotas, findMissingUsers } from "./loginFindings.ts"
+
+const reportUnchecked = ({ flow }: AccessSnapshot, what: string, reason: string): Finding =>
+  makeFinding("not-checked", aboutFlow(flow.name), `could not check ${what}: ${reason}`)
+
+/** One finding, because one missing grant usually hides all three. */
+const findUnreadable = (snapshot: AccessSnapshot): ReadonlyArray<Finding> => {
+  const { acls, flow: { control }, quotas, users } = snapshot
+  const parts = [["ACLs", acls], ["SCRAM users", users], ["quotas", quotas]] as const
+  const unknown = parts.flatMap(([name, part]) => part.isKnown ? [] : [{ name, reason: part.reason }])
+  const [first] = unknown
+  // A file that turns the ACL sync off is for clusters whose access is managed elsewhere.
+  if (first === undefined || !(control.syncAcls || control.isFailoverStrict || control.isStandbyReadOnly)) return []
+  return [reportUnchecked(snapshot, `the applications' ${unknown.map(({ name }) => name).join(", ")}`, first.reason)]
+}
+
+/** No list of ACLs shows who uses a topic that is open to everyone. */
+const findOpenTopics = (
+  snapshot: AccessSnapshot,
+  { facts, maySourceBeOpen, source }: ComparedAcls
+): ReadonlyArray<Finding> => {
+  const { flow, topics } = snapshot
+  const isOpen = source === null ? flow.control.isFailoverStrict || copiesAll(flow) : maySourceBeOpen
+  if (facts === null || facts.target.mayBeOpen || !isOpen) return []
+  const index = new AclIndex(source?.acls ?? [])
+  const open = topics.map((topic) => topic.source).filter((name) =>
+    index.listCovering(toLiteral(TOPIC_RESOURCE, name)).length === 0
+  )
+  const reason =
+    `they may need no ACL on "${flow.source}", but "${flow.target}" has an authorizer. Grant them access there`
+  return open.length === 0 ? [] : [reportUnchecked(snapshot, `the clients of ${listTopics(open)}`, reason)]
+}
+
+const findUnnamed = ({ flow }: AccessSnapshot, principals: ReadonlySet<string>): ReadonlyArray<Finding> => {
+  const map = makePrincipalMapper(getPrincipalMapping(flow))
+  return [...principals].filter((principal) => map(principal) === null).map((principal) => {
+    const message =
+      `${principal} would lose access on "${flow.target}": acls.principal.mapping gives its name to another principal`
+    return makeFinding("access-lost", aboutPrincipal(principal), message, {
+      remedies: [{ text: "Map it to a name of its own" }]
+    })
+  })
+}
+
+export const assessAccess = (snapshot: AccessSnapshot | null): ReadonlyArray<Finding> => {
+  if (snapshot === null) return []
+  const { config, flow, quotas, topics, users } = snapshot
+  const acls = knownOr(snapshot.acls, null)
+  const mirror = new Set(listMirrorPrincipals(config, flow, "source"))
+  const applications = acls?.source?.acls.filter(({ principal }) => !mirror.has(principal)) ?? []
+  const source = mapPrincipals(getPrincipalMapping(flow), applications)
+  const plan = acls?.facts ? planAcls(acls.facts) : null
+  // The next sync, at the latest promote's own, makes the planned copies.
+  const isSynced = acls?.mayAlter.target === true && !flow.control.aclsDryRun
+  const target = plan === null ? [] : isSynced ? listPlannedAcls(plan) : plan.inputs.target
+  const comparison = new AccessComparison(source, target, topics)
+  // A principal without an ALLOW may be a super user.
+  const granted = new Set([...source, ...target].filter(isAllow).map(({ principal }) => principal))
+  const moves = (principal: string): boolean =>
+    !mirror.has(principal) && (comparison.usesTopics(principal) || !granted.has(principal))
+  return [
+    ...findUnreadable(snapshot),
+    ...findLeftoverBlocks(snapshot),
+    ...acls === null
+      ? []
+      : [...findOpenTopics(snapshot, acls), ...findUnblockable(snapshot, acls, plan?.unblockable ?? [])],
+    ...plan === null ? [] : assessAcls({ config, flow, plan, comparison }),
+    ...findUnnamed(snapshot, new Set(applications.filter(isAllow).map(({ principal }) => principal))),
+    ...users.isKnown ? findMissingUsers(snapshot, users.value, moves) : [],
+    ...quotas.isKnown ? findDifferingQuotas(snapshot, quotas.value, moves) : []
+  ]
+}

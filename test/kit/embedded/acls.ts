@@ -1,0 +1,120 @@
+/** Gives an embedded cluster ACLs, SCRAM users and quotas. It stores and lists them, but does not enforce them. */
+import {
+  type Acl,
+  aclKey,
+  ALLOW,
+  CLUSTER_RESOURCE,
+  DENY,
+  GROUP_RESOURCE,
+  LITERAL,
+  PREFIXED,
+  toOperation,
+  TOPIC_RESOURCE,
+  TRANSACTIONAL_ID_RESOURCE
+} from "../../../src/mirror/access/acl.ts"
+import { AclIndex } from "../../../src/mirror/access/authorizer.ts"
+import type { ClientQuota } from "../../../src/mirror/access/logins.ts"
+import { createAcls } from "../../../src/wire/messages/createAcls.ts"
+import { deleteAcls } from "../../../src/wire/messages/deleteAcls.ts"
+import { describeAcls } from "../../../src/wire/messages/describeAcls.ts"
+import { describeClientQuotas } from "../../../src/wire/messages/describeClientQuotas.ts"
+import { describeUserScramCredentials } from "../../../src/wire/messages/describeUserScramCredentials.ts"
+import type { Embedded } from "./embedded.ts"
+import { handler } from "./handlers/handler.ts"
+import { makeApiVersionsHandler } from "./handlers/apiVersions.ts"
+
+export const RESOURCE_TYPES: Readonly<Record<string, number>> = {
+  topic: TOPIC_RESOURCE,
+  group: GROUP_RESOURCE,
+  cluster: CLUSTER_RESOURCE,
+  "transactional-id": TRANSACTIONAL_ID_RESOURCE
+}
+
+/** "ALLOW alice READ topic orders", optionally followed by a host. A name that ends with * is a prefix. */
+export const parseAcl = (text: string): Acl => {
+  const [permission, user, operation = "", type = "", name = "", host = "*"] = text.split(" ")
+  const isPrefix = name !== "*" && name.endsWith("*")
+  return {
+    resourceType: RESOURCE_TYPES[type]!,
+    resourceName: isPrefix ? name.slice(0, -1) : name,
+    patternType: isPrefix ? PREFIXED : LITERAL,
+    principal: `User:${user}`,
+    host,
+    operation: toOperation(operation),
+    permissionType: permission === "ALLOW" ? ALLOW : DENY
+  }
+}
+
+const OK = { errorCode: 0, errorMessage: null }
+const SCRAM_SHA_512 = { mechanism: 2, iterations: 4096 }
+
+export class EmbeddedAcls {
+  readonly stored = new Map<string, Acl>()
+  readonly users = new Set<string>()
+  readonly quotas: Array<ClientQuota> = []
+  /** The error code for creating or deleting this ACL. Unless it is 0, nothing changes. */
+  reject: (acl: Acl) => number = () => 0
+
+  list(): ReadonlyArray<Acl> {
+    return [...this.stored.values()]
+  }
+
+  add(...texts: ReadonlyArray<string>): void {
+    for (const acl of texts.map(parseAcl)) this.stored.set(aclKey(acl), acl)
+  }
+
+  remove(...texts: ReadonlyArray<string>): void {
+    for (const acl of texts.map(parseAcl)) this.stored.delete(aclKey(acl))
+  }
+
+  has(text: string): boolean {
+    return this.stored.has(aclKey(parseAcl(text)))
+  }
+
+  /** "alice READ topic orders" */
+  allows(request: string): boolean {
+    return new AclIndex(this.list()).allows(parseAcl(`ALLOW ${request}`))
+  }
+
+  change(action: "add" | "remove", acl: Acl) {
+    const errorCode = this.reject(acl)
+    if (errorCode === 0 && action === "add") this.stored.set(aclKey(acl), acl)
+    if (errorCode === 0 && action === "remove") this.stored.delete(aclKey(acl))
+    return { ...OK, errorCode }
+  }
+}
+
+/** Call it before a client connects. Listings ignore their filters, and deletions must name an ACL exactly. */
+export const installAcls = ({ driver: { engine } }: Embedded): EmbeddedAcls => {
+  const acls = new EmbeddedAcls()
+  const handlers = [
+    makeApiVersionsHandler(() => [...engine.handlers]),
+    handler(describeAcls, () => ({ ...OK, resources: acls.list().map((acl) => ({ ...acl, acls: [acl] })) })),
+    handler(createAcls, ({ request }) => ({
+      results: request.creations.map(({ resourcePatternType, ...acl }) =>
+        acls.change("add", { ...acl, patternType: resourcePatternType })
+      )
+    })),
+    handler(deleteAcls, ({ request }) => ({
+      filterResults: request.filters.map((filter) => ({
+        matchingAcls: [],
+        ...acls.change("remove", {
+          resourceType: filter.resourceTypeFilter,
+          resourceName: filter.resourceNameFilter!,
+          patternType: filter.patternTypeFilter,
+          principal: filter.principalFilter!,
+          host: filter.hostFilter!,
+          operation: filter.operation,
+          permissionType: filter.permissionType
+        })
+      }))
+    })),
+    handler(describeUserScramCredentials, () => ({
+      ...OK,
+      results: [...acls.users].map((user) => ({ ...OK, user, credentialInfos: [SCRAM_SHA_512] }))
+    })),
+    handler(describeClientQuotas, () => ({ ...OK, entries: acls.quotas }))
+  ]
+  for (const one of handlers) engine.setHandler(one)
+  return acls
+}
