@@ -19,8 +19,8 @@ const findIrreversibleSetting = (flow: ResolvedFlow): string | null =>
     ? "it has no offset map (offset.map.enabled)"
     : flow.transforms.length > 0
     ? "it has transforms"
-    : flow.schemas !== null
-    ? "it mirrors schemas (schemas.mode)"
+    : flow.schemas?.mode === "preserve-ids"
+    ? "it keeps schema ids, which both registries may assign after a failover (schemas.mode: translate-ids can be reversed)"
     : null
 
 const reverseFlows = new WeakMap<ResolvedFlow, ResolvedFlow>()
@@ -44,7 +44,7 @@ const makeReverseFlow = (flow: ResolvedFlow): ResolvedFlow => ({
   exactlyOnceBindings: ["ledger"],
   exactlyOnceFallback: "fail",
   transforms: [],
-  schemas: null,
+  schemas: flow.schemas?.mode === "translate-ids" ? flow.schemas : null,
   // The cuts prevent loops. The provenance header cannot: an application may copy it to its own records.
   control: { ...flow.control, provenance: false, syncAcls: flow.control.aclScope === "all", syncTopicDeletes: false },
   offsets: { ...flow.offsets, checkpoints: false, heartbeats: false, heartbeatsMirrored: false, offsetSyncs: false },

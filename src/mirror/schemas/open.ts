@@ -34,6 +34,8 @@ export interface CopierOptions {
 /** What the copier, the periodic copy and `check` share. */
 export interface SchemaContext extends RegistryPair {
   readonly settings: SchemaSettings
+  /** The target has the originals, so what the first direction chose for its copies must not come back. */
+  readonly isReverseFlow: boolean
   readonly mirrored: () => TopicTargets
   readonly route: RouteSubject
   readonly catalog: SourceCatalog
@@ -76,6 +78,7 @@ export const openContext = Effect.fnUntraced(
     const naming = namingOf(config, { ...flow, topics: [".*"], topicsExclude: [] }, clusters)
     const parts = {
       ...registries,
+      isReverseFlow: flow.reverses !== undefined,
       catalog: new SourceCatalog(registries.source),
       route: makeSubjectRouter(settings, naming, mirrored),
       writer: settings.mode === "preserve-ids" ? makeImporter(registries) : makeRegistrar(registries)

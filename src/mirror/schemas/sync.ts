@@ -265,14 +265,14 @@ export class SchemaSync {
     defaults: RegistryCall<readonly [string | null, string | null]>
   ): RegistryCall<void> {
     return Effect.gen({ self: this }, function*() {
-      const { catalog, source, target } = this.#context
+      const { catalog, isReverseFlow, source, target } = this.#context
       const state = this.#stateOf(subject)
       if (!catalog.cached(subject)?.length) return
       const [sourceDefault, targetDefault] = yield* defaults
       const own = yield* source.compatibility(subject)
       const level = own ?? (isSelected ? sourceDefault : null)
       for (const name of level === null || level === state.level ? [] : targets.slice(0, isSelected ? undefined : 1)) {
-        const current = (yield* target.compatibility(name)) ?? (own === null ? targetDefault : null)
+        const current = (yield* target.compatibility(name)) ?? (own === null || isReverseFlow ? targetDefault : null)
         if (!this.#mayWrite(topic)) return
         if (current !== level) yield* target.setCompatibility(name, level as string)
       }

@@ -10,6 +10,7 @@ export interface VersionCopierOptions extends RegistryPair {
   readonly catalog: SourceCatalog
   readonly route: RouteSubject
   readonly writer: VersionWriter
+  readonly isReverseFlow: boolean
   /** If true, a version that the target lacks is not written, and the result for it is null. */
   readonly readOnly: boolean
   /** Called for each version that was written or, if read-only, that is missing. */
@@ -35,7 +36,7 @@ type Copy = (
 ) => RegistryCall<TargetVersion | null>
 
 export const makeVersionCopier = (
-  { catalog, onCopy, readOnly, route, source, target, writer }: VersionCopierOptions
+  { catalog, isReverseFlow, onCopy, readOnly, route, source, target, writer }: VersionCopierOptions
 ) => {
   const subjects = new Map<string, TargetSubject>()
 
@@ -100,8 +101,9 @@ export const makeVersionCopier = (
       const kept = originals.filter(({ isDeleted }) => !isDeleted)
       const live = yield* target.versions(subject, "live")
       const isOnlyCopies = live.every((version) => originals.some((one) => numberOf(one) === version))
-      // The source can register a deleted schema again, and its copy is then a deleted version.
-      for (const key of kept.map(keyOf)) {
+      // The source can register a deleted schema again, and its copy is then a deleted version. In a reverse flow,
+      // such a version is rather one whose deletion was never copied.
+      for (const key of isReverseFlow ? [] : kept.map(keyOf)) {
         const { copy, version = NaN } = copies.get(key) ?? {}
         if (copy === undefined || live.includes(version) || !isAllowed()) continue
         copies.set(key, { ...yield* writer.write(copy), copy })
