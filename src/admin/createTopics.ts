@@ -298,13 +298,21 @@ export const findUncreatableTopics = (
 ): Effect.Effect<ReadonlyMap<string, BrokerError>, WireError> =>
   Effect.map(createTopics(cluster, topics, { replicas, validateOnly: true }), errorsOf)
 
-const requestPartitions = (cluster: Cluster, topics: ReadonlyArray<TopicSpec>) =>
+const requestPartitions = (cluster: Cluster, topics: ReadonlyArray<TopicSpec>, validateOnly = false) =>
   submit(cluster, "CreatePartitions", topics, (chunk) =>
     cluster.request(CONTROLLER, createPartitions, {
       topics: chunk.map(({ name, partitions }) => ({ name, count: partitions, assignments: null })),
       timeoutMs: TIMEOUT_MS,
-      validateOnly: false
+      validateOnly
     }, { timeoutMs: 2 * TIMEOUT_MS }).pipe(Effect.map((response) => response.results)))
+
+/** The topics that could not grow to these partition counts, each with the broker's error. Changes nothing. */
+export const validatePartitions = (cluster: Cluster, topics: ReadonlyArray<TopicSpec>) =>
+  Effect.map(
+    requestPartitions(cluster, topics, true),
+    // INVALID_PARTITIONS: another client has added them.
+    (results) => new Map([...errorsOf(results)].filter(([, { code }]) => code !== INVALID_PARTITIONS))
+  )
 
 /** The topics that have too few partitions, or are not in the metadata yet. */
 const findTooSmall = (cluster: Cluster, topics: ReadonlyArray<TopicSpec>) =>

@@ -121,6 +121,7 @@ const build = (command: CommandName, options: Options, positionals: ReadonlyArra
     case "resume":
     case "skip":
     case "replay":
+    case "keys":
     case "retire":
       return { command: "operate", file, request: parseOperate(command, options), json }
     case "import-mm2":

@@ -195,6 +195,16 @@ export const COMMANDS = {
       json: JSON_OPTION
     }
   },
+  keys: {
+    argument: "FILE",
+    text: "find deleted keys that the standby still has",
+    options: {
+      flow: FLOW_OPTION,
+      topic: { value: "TOPIC", text: "the compacted source topic", instead: "run once for each topic" },
+      delete: { value: null, text: "write their tombstones to the primary again; stop the topic's producers first" },
+      json: JSON_OPTION
+    }
+  },
   retire: {
     argument: "FILE",
     text: "delete a flow's internal topics and groups",

@@ -1,11 +1,13 @@
 /** Formats the results of the commands that change what a flow does. */
 import type { SendResult } from "../mirror/commands/sender.ts"
+import type { KeysReport, KeysResult } from "../tools/keys/keys.ts"
 import type { CancelReplayReport } from "../tools/operate/cancelReplay.ts"
 import type { OperateReport } from "../tools/operate/operate.ts"
 import type { PauseReport, PauseResult } from "../tools/operate/pause.ts"
 import type { ReplayedPartition, ReplayReport, ReplayResult } from "../tools/operate/replay.ts"
 import type { RetireReport } from "../tools/operate/retire.ts"
 import type { SkipReport } from "../tools/operate/skip.ts"
+import { pluralize } from "../util/plural.ts"
 import { listFirst } from "../util/text.ts"
 import { partitionName } from "../wire/partitionName.ts"
 
@@ -80,6 +82,19 @@ const describeRetire = ({ deleted, flow, problems, resources }: RetireReport): R
   ...(deleted ? [] : ["Nothing was changed. Add --yes to retire the flow."])
 ]
 
+const describeKeys = ({ deletes, topic }: KeysReport, result: KeysResult): ReadonlyArray<string> => {
+  const { count, flow, keys, primary, standby } = result
+  if (count === 0) return [`flow ${flow}: no tombstone of ${topic} was lost between "${primary}" and "${standby}"`]
+  return [
+    `flow ${flow}: ${topic} has ${pluralize(count, "key")} with a value on "${standby}" and no record on "${primary}"`,
+    ...keys.map(({ key, partition }) => `  ${partitionName(topic, partition)}: ${key}`),
+    ...count > keys.length ? [`  and ${count - keys.length} more`] : [],
+    deletes
+      ? `Wrote ${pluralize(count, "tombstone")} to "${primary}", for the flow to mirror to "${standby}".`
+      : "No key was deleted. To delete them, stop the topic's producers and add --delete."
+  ]
+}
+
 const describe = (report: OperateReport): ReadonlyArray<string> => {
   switch (report.command) {
     case "pause":
@@ -89,6 +104,8 @@ const describe = (report: OperateReport): ReadonlyArray<string> => {
       return describeSkip(report)
     case "replay":
       return "cancel" in report ? describeCancel(report) : describeReplay(report)
+    case "keys":
+      return report.flows.flatMap((result) => describeKeys(report, result))
     case "retire":
       return describeRetire(report)
   }
@@ -97,6 +114,8 @@ const describe = (report: OperateReport): ReadonlyArray<string> => {
 export const renderOperate = (report: OperateReport): string => `${describe(report).join("\n")}\n`
 
 export const isOperateOk = (report: OperateReport): boolean =>
-  report.command === "replay"
+  report.command === "keys"
+    ? report.deletes || report.flows.every(({ count }) => count === 0)
+    : report.command === "replay"
     ? "cancel" in report || report.requested
     : report.command !== "retire" || (report.deleted && report.problems.length === 0)

@@ -25,6 +25,8 @@ export const parseOperate = (command: OperateRequest["command"], options: Option
       return { command, flow, topics, ...has("pass-over") ? { passOver: true } : {} }
     case "replay":
       return parseReplay(options)
+    case "keys":
+      return { command, flow, topic: text("topic") ?? reject("keys needs --topic TOPIC"), deletes: has("delete") }
     case "retire":
       return { command, flow: flow ?? reject("retire needs --flow NAME"), yes: has("yes") }
     case "skip": {

@@ -1,7 +1,9 @@
 /** What a failover would leave behind, as findings. Pure. Clients that still run are no part of it (activity.ts). */
 import { aboutFlow, type Finding, makeFinding } from "../findings/finding.ts"
 import type { Observed } from "../findings/observed.ts"
+import { findConfigDifferences } from "./configFindings.ts"
 import { assessGroups, findUnsyncedGroups } from "./groupFindings.ts"
+import { findMissedTombstones } from "./keyFindings.ts"
 import type { FailoverSnapshot } from "./snapshot.ts"
 import { findStrandedRecords } from "./stranded.ts"
 import { assessTopics } from "./topicFindings.ts"
@@ -27,6 +29,8 @@ export const listFindings = (snapshot: FailoverSnapshot): ReadonlyArray<Finding>
     ...assessTopics(snapshot),
     ...assess("the records past the cut", snapshot.stranded, (tails) => findStrandedRecords(file, flow, tails)),
     ...assessAccess(snapshot.access),
+    ...assess("the topic configs", snapshot.configs, (configs) => findConfigDifferences(flow, configs)),
+    ...assess("the compacted topics", snapshot.compacted, (topics) => findMissedTombstones(file, flow, topics)),
     ...findUnsyncedGroups(snapshot),
     ...assess("the groups", snapshot.groups, (groups) => assessGroups(snapshot, groups))
   ]

@@ -9,6 +9,8 @@ export interface FailoverScope {
   readonly groups: ReadonlySet<string>
   /** The file's other flows move too. */
   readonly hasOtherFlows: boolean
+  /** The command has compared the keys of compacted topics, and reports the result itself. */
+  readonly areKeysCompared?: boolean
   /** The topics that count as promoted earlier, where their stored state does not decide that. */
   readonly promoted?: ReadonlySet<string>
 }

@@ -7,6 +7,8 @@ import type { ResolvedFlow } from "../../config/types.ts"
 import type { ControlRecords } from "../control/records.ts"
 import { findUnequal, listBegun } from "../equal/equalFlow.ts"
 import { knownOr, type Observed, observeFrom } from "../findings/observed.ts"
+import { type CompactedTopic, readCompactedTopics } from "../sync/tombstones.ts"
+import { type ConfigComparison, readConfigs } from "./configs.ts"
 import type { SnapshotContext } from "./context.ts"
 import { type GroupInventory, listTopicsOf, type MovingOffsets, readGroupInventory } from "./groupInventory.ts"
 import type { FlowReader } from "./reader.ts"
@@ -41,6 +43,8 @@ export interface FailoverSnapshot extends TopicSnapshot {
   readonly sourceOutage: string | null
   readonly groups: Observed<GroupInventory>
   readonly access: AccessSnapshot | null
+  readonly configs: Observed<ConfigComparison>
+  readonly compacted: Observed<ReadonlyArray<CompactedTopic>>
   readonly stranded: Observed<ReadonlyArray<StrandedTail>>
   /** With `offsets: equal`: the target partitions that do not have the source's offsets. */
   readonly unequal: { readonly padded: ReadonlyArray<string>; readonly warnings: ReadonlyArray<string> }
@@ -96,6 +100,11 @@ export const readSnapshot = Effect.fnUntraced(function*(reader: FlowReader, scop
   const topics = listUsedTopics({ ...listed, groups }).filter(isComparable)
   const context: SnapshotContext = { ...reader, records: listed.records, topics }
   const parts = yield* Effect.all({
+    configs: observeFrom(clusters, (both) => readConfigs(context, both)),
+    compacted: observeFrom(
+      clusters,
+      (both) => readCompactedTopics({ ...reader, clusters: both }, context.records, scope.areKeysCompared ? [] : topics)
+    ),
     stranded: observeFrom(
       clusters,
       ({ source }) => readStrandedTails(source, listed.promoted.filter(isComparable), context.records)

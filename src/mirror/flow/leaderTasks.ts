@@ -4,6 +4,7 @@ import type { ControlLog } from "../control/controlLog.ts"
 import { type ControlTask, runTasks } from "../control/tasks.ts"
 import { watchHangingTransactions } from "./hangingTransactions.ts"
 import { listReroutedTopics } from "../transforms/routed.ts"
+import { watchTombstones } from "../sync/tombstones.ts"
 import { makeControlTasks } from "./controlTasks.ts"
 import { Clusters, Control, Flow, Ledger, OffsetMap, Routing, Topics } from "./services.ts"
 
@@ -48,6 +49,7 @@ export const runLeaderTasks = Effect.gen(function*() {
   yield* Effect.all([
     syncTasks.length === 0 ? Effect.void : leadership.whileLeading(runAll(syncTasks)),
     tasks.length === 0 ? Effect.void : leadership.whileLeading(Effect.ensuring(runAll(tasks), clearGroupMetrics)),
+    leadership.whileLeading(watchTombstones({ ...run, clusters, controlLog }, () => topics.list)),
     ledger === null
       ? Effect.void
       : leadership.whileLeading(

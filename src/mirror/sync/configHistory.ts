@@ -43,8 +43,10 @@ export const findEarlierRecords = Effect.fnUntraced(function*(
   }))
 })
 
-const chooseNewer = (own: ConfigBaseline | undefined, opposite: ConfigBaseline | undefined): ConfigBaseline | null =>
-  opposite !== undefined && opposite.turn > (own?.turn ?? -1) ? swapSides(opposite) : own ?? null
+/** A baseline of a later turn belongs to a deleted topic of the same name. */
+const chooseNewest = (turn: number, own?: ConfigBaseline, opposite?: ConfigBaseline): ConfigBaseline | null =>
+  [own ?? [], opposite === undefined ? [] : swapSides(opposite)].flat()
+    .filter((baseline) => baseline.turn <= turn).sort((a, b) => b.turn - a.turn)[0] ?? null
 
 /** By topic. A topic that has another name on the target cannot be reversed, and has none. */
 export const readConfigHistories = Effect.fnUntraced(function*(
@@ -65,7 +67,7 @@ export const readConfigHistories = Effect.fnUntraced(function*(
   return new Map(topics.map((topic) => [topic.source, {
     turn: topic.turn,
     isReverseFlow: flow.reverses !== undefined,
-    baseline: chooseNewer(topic.own, ConfigBaselineRecord.get(opposite, [topic.source])),
+    baseline: chooseNewest(topic.turn, topic.own, ConfigBaselineRecord.get(opposite, [topic.source])),
     hasEarlierRecords: withEarlierRecords.has(topic)
   }]))
 })

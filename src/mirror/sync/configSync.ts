@@ -8,10 +8,8 @@ import { isDeepStrictEqual } from "node:util"
 import { alterTopicConfigs } from "../../admin/alterConfigs.ts"
 import { splitIntoChunks } from "../../admin/chunkRequests.ts"
 import type { Cluster } from "../../wire/cluster.ts"
-import type { WireError } from "../../wire/errors.ts"
 import { UNKNOWN_TOPIC_OR_PARTITION } from "../../wire/protocol/errorCodes.ts"
 import type { WithCommands } from "../commands/follower.ts"
-import type { ControlLog } from "../control/controlLog.ts"
 import { ConfigBaselineRecord, type ControlRecord } from "../control/records.ts"
 import type { TaskReport } from "../control/tasks.ts"
 import { advanceBaseline, type ConfigHistory } from "../topics/configBaseline.ts"
@@ -23,7 +21,7 @@ export interface ConfigSyncOptions extends ConfigPlanOptions {
   /** Limits the changes to the topics whose state permits them. Default: all do. */
   readonly withCommands?: WithCommands
   /** Stores the baselines of `histories`. */
-  readonly store?: ControlLog["write"]
+  readonly store?: (records: ReadonlyArray<ControlRecord>) => Effect.Effect<void, { readonly message: string }>
   readonly onChange: (message: string) => void
 }
 
@@ -97,7 +95,7 @@ const makeBaselineRecords = (
 const applyPlans = Effect.fnUntraced(function*(
   { histories, onChange, store, targetAdmin }: ConfigSyncOptions,
   all: ReadonlyArray<ConfigPlan>
-): Effect.fn.Return<TaskReport, WireError> {
+): Effect.fn.Return<TaskReport, { readonly message: string }> {
   const { deleted, rejections } = yield* sendConfigChanges(targetAdmin, all)
   // A topic that was deleted after it was described is left to the next topic refresh.
   const plans = all.filter(({ topic }) => !deleted.has(topic))

@@ -2,6 +2,7 @@
 import type { Effect } from "effect"
 import type { ResolvedConfig } from "../../config/types.ts"
 import type { CommandError } from "../../mirror/commands/sender.ts"
+import { checkKeys, type KeysReport, type KeysRequest } from "../keys/keys.ts"
 import { cancelReplay, type CancelReplayReport, type CancelReplayRequest } from "./cancelReplay.ts"
 import { type PauseReport, type PauseRequest, setPaused } from "./pause.ts"
 import { type ReplayReport, type ReplayRequest, replayTopic } from "./replay.ts"
@@ -14,8 +15,9 @@ export type OperateRequest =
   | ReplayRequest
   | CancelReplayRequest
   | RetireRequest
+  | KeysRequest
 
-export type OperateReport = PauseReport | SkipReport | ReplayReport | CancelReplayReport | RetireReport
+export type OperateReport = PauseReport | SkipReport | ReplayReport | CancelReplayReport | RetireReport | KeysReport
 
 export const operate = (
   config: ResolvedConfig,
@@ -29,6 +31,8 @@ export const operate = (
       return skipRecord(config, request)
     case "replay":
       return "cancel" in request ? cancelReplay(config, request) : replayTopic(config, request)
+    case "keys":
+      return checkKeys(config, request)
     case "retire":
       return retireFlow(config, request)
   }

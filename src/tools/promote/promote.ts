@@ -10,6 +10,7 @@ import { blockSource, copyAcls, unblockSourceAtEnd, unblockTarget } from "./acce
 import { checkTarget, findStranded, takeSnapshot } from "./account.ts"
 import { drainAndVerify } from "./catchUp.ts"
 import { checkClients, recheckClients } from "./clients.ts"
+import { findDeletedKeys, syncConfigs } from "./configs.ts"
 import { listOpenTransactions, readTarget, refusePadding } from "./forced.ts"
 import { moveGroups } from "./moveGroups.ts"
 import type { PromoteCommand } from "./open.ts"
@@ -21,7 +22,7 @@ import { copySchemas, releaseSubjects } from "./schemas.ts"
 import { awaitClients, findLasting } from "./wait.ts"
 
 /** Brings the target up to date, as the running flow would. A dry run only compares. */
-const CATCH_UP: Phase = [copySchemas, copyAcls, drainAndVerify]
+const CATCH_UP: Phase = [syncConfigs, copySchemas, copyAcls, drainAndVerify, findDeletedKeys]
 
 const CHECKS: ReadonlyArray<Phase> = [
   [checkTarget, findStranded, checkClients],

@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { whyIrreversible } from "../../config/reverseFlow.ts"
 import { makeCommand } from "../../mirror/commands/commandText.ts"
 import { CommandError, nameProcesses } from "../../mirror/commands/sender.ts"
+import type { ControlRecord } from "../../mirror/control/records.ts"
 import { findActiveProducers, QUIET_PERIOD, readSourceEnds } from "../../mirror/failover/sourceEnds.ts"
 import { countStranded, findCompacted } from "../../mirror/failover/stranded.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../mirror/findings/finding.ts"
@@ -16,10 +17,12 @@ import type { StrandedPartition } from "./report.ts"
 import { type Reversal, SECOND_FLOW } from "./reversal.ts"
 import { listStoppedReaders } from "./stoppedReaders.ts"
 import { judgeStranded } from "./strandedFindings.ts"
+import { checkTopicChanges } from "./topicChanges.ts"
 
 export interface ReversalChecks {
   readonly findings: ReadonlyArray<Finding>
   readonly stranded: ReadonlyArray<StrandedPartition>
+  readonly keyChecks?: ReadonlyArray<ControlRecord>
 }
 
 const checkFlow = Effect.fnUntraced(function*({ flow, sender }: Reversal) {
@@ -96,5 +99,10 @@ export const checkReversal = Effect.fnUntraced(function*(reversal: Reversal, pla
     return { findings: early, stranded: [] }
   }
   const { findings, stranded } = yield* checkStranded(reversal, plan)
-  return { stranded, findings: [...early, ...findings, ...yield* checkTargetOnlyRecords(reversal, plan)] }
+  const { findings: ofChanges, keyChecks } = yield* checkTopicChanges(reversal, plan)
+  return {
+    stranded,
+    keyChecks,
+    findings: [...early, ...findings, ...ofChanges, ...yield* checkTargetOnlyRecords(reversal, plan)]
+  }
 })

@@ -21,6 +21,7 @@ import { openDirection } from "./openDirection.ts"
 import { hasChanges, listOpening, planReversal, type ReversalPlan } from "./plan.ts"
 import type { ReversedFlow, ReverseReport, ReverseRequest } from "./report.ts"
 import { connectReversal, type Reversal, SECOND_FLOW, type StageResult } from "./reversal.ts"
+import { carryChangesBack } from "./topicChanges.ts"
 
 interface PlannedReversal {
   readonly reversal: Reversal
@@ -107,7 +108,11 @@ const apply = Effect.fnUntraced(function*(checked: ReversalOutcome) {
   if (isStopped(closed)) return closed
   const blocked = yield* runStage(closed, turnAccess(reversal, plan))
   if (isStopped(blocked)) return blocked
-  return yield* Effect.matchEffect(reversal.watch(openDirection(reversal, listOpening(plan))), {
+  const open = Effect.andThen(
+    carryChangesBack(reversal, plan, checked.keyChecks),
+    openDirection(reversal, listOpening(plan))
+  )
+  return yield* Effect.matchEffect(reversal.watch(open), {
     onFailure: (error) => runStage(blocked, Effect.fail(error)),
     onSuccess: ({ confirm }) => runStage({ ...blocked, isOpened: true }, confirm)
   })

@@ -126,7 +126,7 @@ export const isStale = (state: KeyState, { target, targetMargin }: RangePair): b
   )
 }
 
-const formatKey = (prefix: string): string => {
+export const formatKey = (prefix: string): string => {
   const shown = prefix.slice(0, PREFIX_BYTES)
   const text = /^[ -~]*$/.test(shown) ? shown : `0x${Buffer.from(shown, "latin1").toString("hex")}`
   return prefix.length > PREFIX_BYTES ? `${text}...` : text

@@ -1,26 +1,200 @@
-/** Topic configs and partition counts through a failover and back. */
+/** Topic configs, partition counts and deleted keys through a failover and back. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger } from "effect"
+import { parseCommandLine } from "../../../src/cli/commandLine.ts"
+import { isOperateOk, renderOperate } from "../../../src/cli/operateCommand.ts"
+import { ConfigBaselineRecord } from "../../../src/mirror/control/records.ts"
+import { listFindings } from "../../../src/mirror/failover/assess.ts"
+import { WHOLE_FLOW } from "../../../src/mirror/failover/scope.ts"
+import { readSnapshot } from "../../../src/mirror/failover/snapshot.ts"
+import type { Finding } from "../../../src/mirror/findings/finding.ts"
+import type { ReportedFindings } from "../../../src/mirror/findings/verdict.ts"
+import { openReader } from "../../../src/mirror/flow/openReader.ts"
+import { operate } from "../../../src/tools/operate/operate.ts"
 import { reverseService } from "../../../src/tools/reverse/reverse.ts"
+import { incrementalAlterConfigs } from "../../../src/wire/messages/incrementalAlterConfigs.ts"
+import type { Plain } from "../../kit/configFile.ts"
 import type { Embedded } from "../../kit/embedded/embedded.ts"
-import { valuesOf } from "../../mirror/flowWorld.ts"
+import { growTopic } from "../../kit/embedded/model/topics.ts"
+import { brokersOf, valuesOf } from "../../mirror/flowWorld.ts"
 import { LONG, makeLifecycleWorld } from "./world.ts"
 
-const YEAR = "31536000000"
-const configOf = (cluster: Embedded, name: string) => cluster.state.settings.get("topic:orders")?.get(name)
+const [HOUR, WEEK, YEAR] = ["3600000", "604800000", "31536000000"]
+const POLICY_VIOLATION = 44
+
+type Report = { readonly flows: ReadonlyArray<ReportedFindings> }
+
+const configsOf = (cluster: Embedded) => Object.fromEntries(cluster.state.settings.get("topic:orders") ?? [])
+const findingsOf = ({ flows }: Report) => flows.flatMap(({ findingDetails }) => findingDetails)
+
+/** Returns the findings that stopped the command. */
+const assertStops = (report: Report, ...codes: ReadonlyArray<string>) => {
+  const stops = findingsOf(report).filter(({ outcome }) => outcome === "stops")
+  assert.deepStrictEqual<unknown>(stops.map(({ code }) => code), codes, stops.map(({ message }) => message).join("\n"))
+  return stops
+}
+
+const makeWorld = Effect.fnUntraced(function*(flow: Plain = {}) {
+  const world = yield* makeLifecycleWorld({ "failover.strict": true, ...flow })
+  const reverse = reverseService(world.loaded, { flow: null, topics: null, stranded: "leave", dryRun: false })
+  /** Does what a remedy's kafka-configs.sh does. */
+  const alterAsPrinted = ({ remedies }: Finding, choice = 0): void => {
+    const words = remedies[choice]!.command!
+    const option = (name: string) => words[words.indexOf(`--${name}`) + 1]!
+    const cluster = [world.east, world.west].find((one) =>
+      brokersOf(one).some(({ host, port }) => `${host}:${port}` === option("bootstrap-server"))
+    )!
+    cluster.configure("topic", option("entity-name"), Object.fromEntries([option("add-config").split("=")]))
+  }
+  const runAsPrinted = ({ remedies }: Finding) => {
+    const line = parseCommandLine(remedies[0]!.command!.slice(1))
+    assert(line.command === "operate")
+    return operate(world.loaded, line.request)
+  }
+  const readStanding = openReader(world.loaded, world.loaded.flows[0]!).pipe(
+    Effect.flatMap((reader) => readSnapshot(reader, WHOLE_FLOW)),
+    Effect.map(listFindings),
+    Effect.scoped
+  )
+  return { ...world, alterAsPrinted, runAsPrinted, readStanding, reverse: Effect.provide(reverse, Logger.layer([])) }
+})
 
 describe.concurrent("topic configs", () => {
-  it.live("follow the direction", () =>
+  it.live("are applied by promote, which names those that stay different", () =>
     Effect.gen(function*() {
-      const world = yield* makeLifecycleWorld({ "sync.topic.configs.interval.seconds": 1 })
-      yield* world.run
-      yield* world.until("the first records", () => world.values("orders").length === 3)
-      assert.isTrue((yield* world.promote()).ok)
-      world.west.configure("topic", "orders", { "retention.ms": YEAR })
-      world.produceOnTarget("d")
-      yield* reverseService(world.loaded, { flow: null, topics: null, stranded: null, dryRun: false })
-        .pipe(Effect.provide(Logger.layer([])))
-      yield* world.until("the record", () => valuesOf(world.east, "orders").length === 4)
-      yield* world.until("the retention", () => configOf(world.east, "retention.ms") === YEAR)
+      const world = yield* makeWorld()
+      yield* world.catchUp
+      world.east.configure("topic", "orders", { "retention.ms": YEAR, "message.timestamp.type": "LogAppendTime" })
+      growTopic(world.east.state, world.east.state.topics.get("orders")!, 2)
+      assert.lengthOf((yield* world.readStanding).filter(({ code }) => code === "config-pending"), 2)
+      assert.notProperty(configsOf(world.west), "retention.ms")
+      const report = yield* world.promote()
+      assertStops(report)
+      assert.include(configsOf(world.west), { "retention.ms": YEAR })
+      assert.lengthOf(world.west.state.topics.get("orders")!.partitions, 2)
+      assert.deepStrictEqual(
+        findingsOf(report).flatMap(({ code, message }) => code.startsWith("config-") ? [message] : []),
+        [
+          `orders: message.timestamp.type is LogAppendTime on "east" and CreateTime on "west". Each cluster keeps its own value`
+        ]
+      )
+    }), LONG)
+
+  it.live("stop promote if the target rejects one, or has more partitions", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      world.west.createTopic("orders", { partitions: 2 })
+      yield* world.catchUp
+      world.east.configure("topic", "orders", { "retention.ms": YEAR })
+      const responses = [{
+        resourceType: 2,
+        resourceName: "orders",
+        errorCode: POLICY_VIOLATION,
+        errorMessage: "too long"
+      }]
+      world.west.faults(({ apiKey }) =>
+        apiKey === incrementalAlterConfigs.key ? { kind: "answer", response: { throttleTimeMs: 0, responses } } : null
+      )
+      const [rejected] = assertStops(yield* world.promote(), "config-not-synced", "partitions-differ")
+      world.alterAsPrinted(rejected!)
+      assertStops(yield* world.promote({ allow: ["partitions-differ"] }))
+    }), LONG)
+
+  it.live.each(["this release", "an earlier release"])(
+    "survive a round trip that %s began",
+    (release) =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld({ "topic.settings.pinned": { orders: ["segment\\.ms"] } })
+        world.east.configure("topic", "orders", { "retention.ms": WEEK })
+        yield* world.catchUp
+        assertStops(yield* world.promote())
+        const [key, value] = ConfigBaselineRecord.tombstone(["orders"])
+        if (release === "an earlier release") world.west.append("__onceover_control_flow", 0, [{ key, value }])
+        const raised = { "retention.ms": YEAR, "max.message.bytes": "3000000" }
+        world.west.configure("topic", "orders", { ...raised, "segment.ms": HOUR })
+        world.produceOnTarget("x".repeat(2_000_000))
+        assertStops(yield* world.reverse)
+        assert.deepStrictEqual(configsOf(world.east), raised)
+        assertStops(yield* world.promote({ to: "east" }))
+        assertStops(yield* world.reverse)
+        assert.deepStrictEqual(configsOf(world.east), raised)
+        assert.include(configsOf(world.west), { ...raised, "segment.ms": HOUR })
+      }),
+    LONG
+  )
+
+  it.live(
+    "wait for the operator if both clusters changed them, or if they would delete records",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld({ "sync.topic.configs.interval.seconds": 1 })
+        yield* world.catchUp
+        assertStops(yield* world.promote())
+        world.east.configure("topic", "orders", { "segment.ms": YEAR })
+        world.west.configure("topic", "orders", { "segment.ms": HOUR, "retention.ms": HOUR })
+        const [conflict, shorter] = assertStops(yield* world.reverse, "config-conflict", "config-deletes-records")
+        assert.deepStrictEqual(configsOf(world.east), { "segment.ms": YEAR })
+        world.alterAsPrinted(conflict!, 1)
+        world.alterAsPrinted(shorter!)
+        assertStops(yield* world.reverse)
+        world.west.configure("topic", "orders", { "cleanup.policy": "compact", "flush.ms": HOUR })
+        yield* world.run
+        yield* world.until("the sync", () => world.lines.some((line) => line.includes("cleanup.policy is not changed")))
+        assert.deepStrictEqual(configsOf(world.east), { "segment.ms": YEAR, "retention.ms": HOUR, "flush.ms": HOUR })
+      }),
+    LONG
+  )
+})
+
+describe.concurrent("a key whose tombstone was cleaned before it was mirrored", () => {
+  const makeCompactedWorld = Effect.gen(function*() {
+    const world = yield* makeWorld()
+    world.east.createTopic("users", { settings: { "cleanup.policy": "compact", "delete.retention.ms": "1" } })
+    world.east.append("users", 0, [{ key: "bob", value: "old" }])
+    yield* world.catchUp
+    return world
+  })
+
+  const deleteAndClean = (cluster: Embedded): void => {
+    const tombstone = cluster.append("users", 0, [{ key: "bob", value: null }])
+    cluster.append("users", 0, [{ key: "ada", value: "new" }])
+    cluster.punchHole("users", 0, 0, tombstone)
+  }
+
+  it.live("stops a late reverse, until it is deleted again", () =>
+    Effect.gen(function*() {
+      const world = yield* makeCompactedWorld
+      assertStops(yield* world.promote())
+      deleteAndClean(world.west)
+      world.east.append("users", 0, [{ key: "cy", value: "stranded" }])
+      const [finding] = assertStops(yield* world.reverse, "deleted-keys")
+      assert.strictEqual(finding!.records, 1)
+      assert.include(renderOperate(yield* world.runAsPrinted(finding!)), "users-0: bob\nWrote 1 tombstone")
+      assertStops(yield* world.reverse)
+      assertStops(yield* world.promote({ to: "east" }))
+      assert.deepStrictEqual(valuesOf(world.east, "users"), ["new", "null", "old", "stranded"])
+    }), LONG)
+
+  it.live("is a risk after an outage, and is not deleted while a producer runs", () =>
+    Effect.gen(function*() {
+      const world = yield* makeCompactedWorld
+      const readRisks = Effect.map(world.readStanding, (all) => all.filter(({ code }) => code.includes("keys")))
+      deleteAndClean(world.east)
+      yield* world.catchUp
+      const [doubt] = yield* readRisks
+      assert.strictEqual(doubt?.code, "keys-not-compared")
+      assert.isFalse(isOperateOk(yield* world.runAsPrinted(doubt!)))
+      const [deleted] = yield* readRisks
+      assert.strictEqual(deleted?.code, "deleted-keys")
+
+      const produce = Effect.sync(() => world.east.append("users", 0, [{ key: "ada", value: "new" }]))
+      const producer = Effect.forever(Effect.delay(produce, 200))
+      const refusal = yield* Effect.raceFirst(Effect.flip(world.runAsPrinted(deleted!)), producer)
+      assert.include(refusal.message, "Stop its producers")
+      assert.notInclude(valuesOf(world.east, "users"), "null")
+
+      assert.isTrue(isOperateOk(yield* world.runAsPrinted(deleted!)))
+      assertStops(yield* world.promote())
+      assert.include(valuesOf(world.west, "users"), "null")
     }), LONG)
 })
