@@ -11,6 +11,7 @@ import { readGroupProgress } from "../../admin/groupProgress.ts"
 import { endOffsets, offsetsAtTime, startOffsets, toPartitionCounts, toTopicLogs } from "../../admin/listOffsets.ts"
 import { startOf } from "../../config/flowStart.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
+import { listSubscriptions } from "../../group/subscriptions.ts"
 import { formatCancelReplay } from "../../mirror/commands/commandText.ts"
 import { readCommands } from "../../mirror/commands/flowCommands.ts"
 import {
@@ -32,6 +33,7 @@ import {
   TargetNamesRecord
 } from "../../mirror/control/records.ts"
 import { readFlowLedger } from "../../mirror/ledger/otherFlows.ts"
+import { makeFileFilter } from "../../mirror/topics/naming.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../mirror/topics/selectTopics.ts"
 import { listStoredRoutes, replacedBelow } from "../../mirror/topics/targetIds.ts"
 import { firstOffsetToMirror } from "../../mirror/topics/topicIds.ts"
@@ -41,6 +43,7 @@ import { LedgerState } from "../../txn/ledger/ledgerState.ts"
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import { ledgerViewOf, startPosition } from "../../txn/ledger/positions.ts"
 import { endOf, rangeSet, union } from "../../util/offsetRanges.ts"
+import { listTopics } from "../../util/plural.ts"
 import { partitionName, partitionNameOf, type SourcePartition } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
 import type { Bound } from "../verify/options.ts"
@@ -186,6 +189,20 @@ const hasSeen = (records: ControlRecords, { source, sourceId }: MirroredTopic): 
 const describeRequests = (records: ControlRecords, partitions: ReadonlyArray<SourcePartition>): string =>
   partitions.map((at) => findReplay(records, at)).map((replay) => [replay?.generation, replay?.requested]).join()
 
+/** A replay stops the whole flow until its group is empty, and another deployment's members would never leave. */
+const assertGroupUnshared = Effect.fnUntraced(function*(config: ResolvedConfig, { clusters, flow }: TopicInFlow) {
+  const isSelected = makeFileFilter(config, flow)
+  // If the members are unknown, the flow reports them while it waits, and --cancel ends that wait.
+  const subscriptions = yield* Effect.orElseSucceed(listSubscriptions(clusters.source, flow.groupId), () => [])
+  const foreign = new Set(subscriptions.filter((topics) => !topics.some(isSelected)).flat())
+  if (foreign.size === 0) return
+  return yield* refuse(
+    `another flow or application reads ${
+      listTopics([...foreign])
+    } in group ${flow.groupId}. Kafka moves only an empty group, so this flow would stop until those members leave. Stop them, run this command again, and start them once the replay has started`
+  )
+})
+
 const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: TopicInFlow, request: ReplayRequest) {
   const { flow, mirrored, sender } = found
   const { partition: only, topic, yes } = request
@@ -264,6 +281,7 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
   if (changes.length > 0 && request.generation !== null && request.generation !== generation) {
     return yield* refuse(`--generation is ${request.generation}, but the next replay of ${topic} is ${generation}`)
   }
+  if (changes.length > 0) yield* assertGroupUnshared(config, found)
   const { may, stateOf } = readCommands(records)
   if (!may("records", topic)) notes.add(`${topic} is ${stateOf(topic)}: nothing is written until resume`)
   const result: ReplayResult = {

@@ -13,7 +13,9 @@ import { verifyService } from "../../../src/tools/verify/verify.ts"
 import { encodeEntry } from "../../../src/txn/ledger/entry.ts"
 import { decodeRecords } from "../../../src/wire/batch/records.ts"
 import { alterShareGroupOffsets } from "../../../src/wire/messages/alterShareGroupOffsets.ts"
+import { shareGroupDescribe } from "../../../src/wire/messages/shareGroupDescribe.ts"
 import { GROUP_AUTHORIZATION_FAILED } from "../../../src/wire/protocol/errorCodes.ts"
+import { editResponses } from "../../kit/embedded/intercept.ts"
 import { sharePartitionKey } from "../../kit/embedded/model/shareGroup.ts"
 import { newSharePartition } from "../../kit/embedded/model/sharePartition.ts"
 import { acquire, member } from "../../kit/shareMember.ts"
@@ -180,6 +182,27 @@ describe.concurrent("replay", () => {
       LONG
     )
 
+    it.live(
+      `is refused while another flow shares the group, and works once that has stopped (${protocol})`,
+      () =>
+        Effect.gen(function*() {
+          const world = yield* makeMirrored({ "group.protocol": protocol, topics: ["a"] })
+          world.east.createTopic("b")
+          world.append("b", 0, "b")
+          yield* Effect.scoped(Effect.gen(function*() {
+            yield* world.runAs({ name: "other", topics: ["b"] })
+            yield* world.until("the other flow's record", () => world.values("east.b").length === 1)
+            const { message } = yield* Effect.flip(command(world, "replay", FULL))
+            assert.include(message, "nothing was changed: another flow or application reads b in group flow")
+            assert.notInclude(world.values("__onceover_control_flow").join(), "generation")
+          }))
+          yield* command(world, "replay", FULL)
+          yield* catchUp(world)
+          assert.strictEqual(values(world), "01230123")
+        }),
+      LONG
+    )
+
     it.live(`appends the rest of one partition while two processes run (${protocol})`, () =>
       Effect.gen(function*() {
         const world = yield* makeMirrored({ "group.protocol": protocol })
@@ -275,6 +298,14 @@ describe.concurrent("replay", () => {
         world.east.createTopic("other")
         world.append("other", 0, "o")
         yield* acquire(yield* member(yield* Effect.orDie(world.east.cluster("other")), "flow", ["other"]), 1)
+        // The command does not see that client, as if it had joined just after the check.
+        editResponses(world.east, shareGroupDescribe, (response) => ({
+          ...response,
+          groups: response.groups.map((group) => ({
+            ...group,
+            members: group.members.filter(({ subscribedTopicNames }) => !subscribedTopicNames.includes("other"))
+          }))
+        }))
         yield* world.run
         world.append("a", 0, "4")
         yield* world.until("the new record", () => values(world).endsWith("4"))
