@@ -93,6 +93,16 @@ export const readAsGroup = (
     return records
   })
 
+/** Where a seek by time lands in partition 0; -1 if it finds no record. */
+export const findOffsetAtTime = (cluster: Bootstrap, topic: string, timeMs: number): Promise<number | undefined> =>
+  using(cluster, "seek", async (consumer) => {
+    const [found] = await call<ReadonlyArray<GroupOffset>>(
+      "offsetsForTimes",
+      (done) => consumer.offsetsForTimes([{ topic, partition: 0, offset: timeMs }], 30_000, done as never)
+    )
+    return found?.offset
+  })
+
 export interface ActiveMember {
   readonly leave: () => Promise<void>
 }
