@@ -20,6 +20,7 @@ export const makeOptions = (given: ReadonlyMap<string, ReadonlyArray<string>>) =
   const read = <A>(name: string, allowed: string, parse: (text: string) => A) =>
     readAll(name, allowed, parse)[0] ?? null
   return {
+    all,
     text,
     read,
     has: (name: string): boolean => given.has(name),

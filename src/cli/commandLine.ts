@@ -14,6 +14,7 @@ import { COMMANDS, type CommandName, type OptionInfo, SHELLS } from "./commands.
 import { parseInit } from "./initCommand.ts"
 import { type OffsetsLine, parseOffsets } from "./offsetsLine.ts"
 import { parseOperate } from "./operateLine.ts"
+import { parsePromote } from "./promoteLine.ts"
 import { parseVerifyOptions } from "./verifyArguments.ts"
 import { hasStrayUserInfo, HIDDEN, holdsSecret } from "../wire/settings.ts"
 import { type ReverseRequest, STRANDED_POLICIES } from "../tools/reverse/report.ts"
@@ -63,13 +64,6 @@ const parseUrl = (text: string): URL | null => {
   return url !== null && /^https?:$/.test(url.protocol) && !hasStrayUserInfo(url) ? url : null
 }
 
-const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000 }
-
-const parseDuration = (text: string): number | null => {
-  const [, count, unit = ""] = /^([1-9]\d{0,5})([smh])$/.exec(text) ?? []
-  return count === undefined ? null : Number(count) * (UNIT_MS[unit] ?? 0)
-}
-
 /** parseArgs has no optional values. `--wait` takes the next argument if that looks like a number, with or without a unit. */
 const fillOptionalValue = (arg: string, n: number, args: ReadonlyArray<string>): string =>
   arg === "--wait" && !/^\d+(\.\d+)?[a-z\d]*$/i.test(args[n + 1] ?? "") ? "--wait=1h" : arg
@@ -85,7 +79,7 @@ const parseStatusAddress = ({ has, text }: Options, [file, extra]: ReadonlyArray
 }
 
 const build = (command: CommandName, options: Options, positionals: ReadonlyArray<string>): CommandLine => {
-  const { choices, has, read, text, topics } = options
+  const { choices, has, text, topics } = options
   const json = has("json")
   if (command === "status") return { command, ...parseStatusAddress(options, positionals), json, watch: has("watch") }
   if (command === "init") {
@@ -106,13 +100,8 @@ const build = (command: CommandName, options: Options, positionals: ReadonlyArra
       return { command, file, untilCaughtUp: has("until-caught-up") }
     case "check":
       return { command: has("print-acls") ? "print-acls" : command, file, json }
-    case "promote": {
-      const allow = choices("allow", ACCEPTABLE_CODES)
-      const waitMs = read("wait", "a duration such as 90s, 10m or 2h", parseDuration) ?? undefined
-      if (has("wait") && has("force")) reject("--wait cannot be combined with --force")
-      const request = { ...shared, allow, waitMs, to: text("to") ?? undefined, force: has("force") }
-      return { command, file, request, json }
-    }
+    case "promote":
+      return { command, file, request: parsePromote(options), json }
     case "reverse": {
       const stranded = choices("stranded", STRANDED_POLICIES)[0] ?? null
       return { command, file, request: { ...shared, stranded, allow: choices("allow", ACCEPTABLE_CODES) }, json }

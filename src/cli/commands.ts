@@ -130,6 +130,17 @@ export const COMMANDS = {
     options: {
       flow: FLOW_OPTION,
       topic: TOPICS_OPTION,
+      topics: { value: "RE", text: "the source topics whose whole name matches", instead: "join the patterns with |" },
+      group: {
+        value: "GROUP",
+        text: "move this stopped group while its topics go on being mirrored; may be repeated",
+        repeatable: true
+      },
+      groups: {
+        value: "RE",
+        text: "the same for the groups whose whole id matches",
+        instead: "join the patterns with |"
+      },
       to: { value: "CLUSTER", text: "the cluster that takes the clients; required once a topic was reversed" },
       wait: {
         value: "[DURATION]",

@@ -47,15 +47,37 @@ const formatPartitions = (partitions: ReadonlyArray<RecoveryPoint>, detail: Deta
     describeHealthy: (count) => `${pluralize(count, "partition")} had no lag`
   })
 
+/** Whether all that the command names in this flow has moved. */
+const isDone = ({ groupMove, promoted, topics }: PromotedFlow): boolean =>
+  groupMove === null ? promoted : groupMove.isDone && (promoted || topics.length === 0)
+
+/** The cluster that takes the clients. */
+const destinationOf = ({ groupMove, source, target }: PromotedFlow): string =>
+  groupMove?.isBack === true ? source : target
+
+const formatVerdict = (flow: PromotedFlow, { dryRun }: PromoteReport): string => {
+  const isOk = flow.problems.length === 0
+  const [subject, is, done] = flow.groupMove !== null && flow.topics.length === 0
+    ? ["the groups ", "are", "moved"]
+    : ["", "is", "promoted"]
+  if (isDone(flow)) return `${subject}${is} ${done}${isOk ? "" : ", with problems"}`
+  return dryRun ? `${subject}can ${isOk ? "" : "NOT "}be ${done}` : `${subject}${is} NOT ${done}`
+}
+
+const formatGroupMove = (flow: PromotedFlow, detail: Detail): ReadonlyArray<string> => {
+  const { alreadyMoved, groupMove, groupsMoved } = flow
+  const describe = (ids: ReadonlyArray<string>, what: string) =>
+    ids.length === 0
+      ? []
+      : [`${pluralize(ids.length, "group")} ${what} "${destinationOf(flow)}": ${listNames(ids, detail)}`]
+  return [
+    ...describe(groupMove?.isBack === true ? groupMove.groups : [], groupsMoved ? "moved back to" : "to move back to"),
+    ...describe([...new Set([...alreadyMoved, ...groupMove?.earlier ?? []])], "already on")
+  ]
+}
+
 const formatFlow = (flow: PromotedFlow, report: PromoteReport, detail: Detail): string => {
-  const { alreadyPromoted, endedTransactions: ended, groups, partitions, problems, topics, verified } = flow
-  const verdict = flow.promoted
-    ? problems.length === 0 ? "is promoted" : "is promoted, with problems"
-    : !report.dryRun
-    ? "is NOT promoted"
-    : problems.length === 0
-    ? "can be promoted"
-    : "can NOT be promoted"
+  const { alreadyPromoted, endedTransactions: ended, groups, partitions, topics, verified } = flow
   const others = topics.filter((topic) => !alreadyPromoted.includes(topic))
   const state = flow.promoted ? "promoted" : flow.paused ? "paused" : "not promoted"
   const facts = [
@@ -65,6 +87,7 @@ const formatFlow = (flow: PromotedFlow, report: PromoteReport, detail: Detail): 
       `${pluralize(ended.length, "open transaction")} ${report.dryRun ? "to end" : "ended"}: ${listFirst(ended)}`
     ]),
     ...(groups.length > 0 || (report.ok && others.length > 0) ? [formatGroups(flow, report, detail)] : []),
+    ...formatGroupMove(flow, detail),
     ...[...Map.groupBy(flow.leftBehind, ({ reason }) => reason)].map(([reason, left]) =>
       `${pluralize(left.length, "group")} left behind (${reason}): ${listNames(left.map(({ id }) => id), detail)}`
     ),
@@ -79,20 +102,27 @@ const formatFlow = (flow: PromotedFlow, report: PromoteReport, detail: Detail): 
   ]
   const findings = renderFindings(flow.findingDetails, detail)
   const lines = detail === "brief" ? [...findings, ...facts] : [...facts, ...findings]
-  return `${flow.name}  ${flow.source} -> ${flow.target}  ${verdict}\n${indent(lines.join("\n").trimEnd())}`
+  return `${flow.name}  ${flow.source} -> ${flow.target}  ${formatVerdict(flow, report)}\n${
+    indent(lines.join("\n").trimEnd())
+  }`
 }
 
 /** What is true now, and what to do next. */
 const formatSummary = ({ dryRun, flows, force, ok }: PromoteReport): string => {
   if (dryRun) return `Dry run: nothing was changed. ${ok ? "No" : "A"} problem was found.`
-  const promoted = flows.filter((flow) => flow.promoted)
-  const targets = [...new Set(promoted.map(({ target }) => `"${target}"`))].join(", ")
+  const promoted = flows.filter(isDone)
+  const targets = [...new Set(promoted.map((flow) => `"${destinationOf(flow)}"`))].join(", ")
   const next = "Fix the problems above, and run promote again."
   if (promoted.length === 0) {
     const moved = flows.some(({ groupsMoved }) => groupsMoved)
       ? "Only the groups above were moved"
       : "No group was moved"
     return `NOT promoted. ${moved}, and every topic keeps its state. Do not start the clients on the target. ${next}`
+  }
+  if (promoted.every(({ topics }) => topics.length === 0)) {
+    return ok
+      ? `Moved. The topics are still mirrored. Start the groups' consumers on ${targets}.`
+      : `Not finished. ${next}`
   }
   if (!ok) return `Not finished, but these flows are promoted: ${promoted.map(({ name }) => name).join(", ")}. ${next}`
   return [
@@ -106,7 +136,7 @@ const formatSummary = ({ dryRun, flows, force, ok }: PromoteReport): string => {
 
 /** Empty unless clients are to move. */
 const formatChecklist = ({ dryRun, flows }: PromoteReport): string => {
-  const items = new Set(flows.flatMap(({ checklist, promoted }) => dryRun || promoted ? checklist : []))
+  const items = new Set(flows.flatMap((flow) => dryRun || isDone(flow) ? flow.checklist : []))
   return items.size === 0 ? "" : `\nBefore the clients start:\n${[...items].map((item) => `  - ${item}\n`).join("")}`
 }
 

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { configurationReference } from "../../scripts/docs/configReference.ts"
 import { PREDICATE_TYPES, TRANSFORM_TYPES } from "../../src/config/transforms.ts"
+import { findingsReference } from "../../scripts/docs/findingsReference.ts"
 import { metricsReference } from "../../scripts/docs/metricsReference.ts"
 import { projectRoot } from "../kit/paths.ts"
 
@@ -15,5 +16,6 @@ describe("the generated pages", () => {
     const types = [...Object.keys(TRANSFORM_TYPES), ...Object.keys(PREDICATE_TYPES)]
     assert.deepStrictEqual(types.filter((type) => !page("transforms.md").includes(`\n| \`${type}\` |`)), [])
   })
+  it("docs/findings.md is current (npm run docs)", () => assert.strictEqual(page("findings.md"), findingsReference()))
   it("docs/metrics.md is current (npm run docs)", () => assert.strictEqual(page("metrics.md"), metricsReference()))
 })

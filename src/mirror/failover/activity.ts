@@ -12,25 +12,31 @@ export interface ClientActivity {
 }
 
 /** A consumer that assigns its own partitions is no member, so a commit between the readings counts too. */
-const findActiveGroups = (
-  snapshot: TopicSnapshot,
-  before: ClientActivity,
-  now: ClientActivity
+export const findActiveGroups = (
+  alias: string,
+  before: ReadonlyArray<ListedGroup>,
+  now: ReadonlyArray<ListedGroup>
 ): ReadonlyArray<Finding> => {
-  const { flow, pending, scope } = snapshot
-  const topics = new Set(toNames(pending))
   const listCommits = ({ id, kind, positions }: ListedGroup): ReadonlyArray<string> =>
-    (positions ?? []).filter(({ topic }) => kind === "consumer" && (topics.has(topic) || scope.groups.has(id)))
-      .map(({ offset, partition, topic }) => JSON.stringify([id, topic, partition, offset]))
-  const known = new Set(before.groups.flatMap(listCommits))
-  return listAffectedGroups(snapshot, now.groups)
-    .filter(({ exclusion }) => exclusion === null)
-    .filter((group) => group.empty === false || listCommits(group).some((commit) => !known.has(commit)))
+    kind === "share"
+      ? []
+      : (positions ?? []).map(({ offset, partition, topic }) => JSON.stringify([id, topic, partition, offset]))
+  const known = new Set(before.flatMap(listCommits))
+  const remedies = [{ text: "Stop its consumers" }]
+  return now.filter((group) => group.empty === false || listCommits(group).some((commit) => !known.has(commit)))
     .map(({ id }) =>
-      makeFinding("consumers-active", aboutGroup(id), `group ${id} is still active on "${flow.source}"`, {
-        remedies: [{ text: "Stop its consumers" }]
-      })
+      makeFinding("consumers-active", aboutGroup(id), `group ${id} is still active on "${alias}"`, { remedies })
     )
+}
+
+/** The groups that move, with only those of their offsets that do. */
+const listMovingGroups = (snapshot: TopicSnapshot, groups: ReadonlyArray<ListedGroup>): ReadonlyArray<ListedGroup> => {
+  const topics = new Set(toNames(snapshot.pending))
+  return listAffectedGroups(snapshot, groups).filter(({ exclusion }) => exclusion === null).map((group) =>
+    snapshot.scope.groups.has(group.id)
+      ? group
+      : { ...group, positions: group.positions?.filter(({ topic }) => topics.has(topic)) ?? null }
+  )
 }
 
 export const findActiveClients = (
@@ -39,7 +45,7 @@ export const findActiveClients = (
   now: ClientActivity
 ): ReadonlyArray<Finding> => [
   ...findActiveProducers(snapshot.flow.source, before.ends, now.ends),
-  ...findActiveGroups(snapshot, before, now)
+  ...findActiveGroups(snapshot.flow.source, before.groups, listMovingGroups(snapshot, now.groups))
 ]
 
 export const isActiveClient = ({ code }: Finding): boolean => code === "producers-active" || code === "consumers-active"

@@ -3,6 +3,7 @@ import { listFirst } from "../../util/text.ts"
 import { makeCommand } from "../commands/commandText.ts"
 import { aboutFlow, aboutGroup, type Finding, makeFinding } from "../findings/finding.ts"
 import { BY_DEFAULT, type GroupInventory, type ListedGroup, listTopicsOf } from "./groupInventory.ts"
+import { assessGroupMoves } from "./groupMoves.ts"
 import { assessOffsets, isStuck } from "./offsetFindings.ts"
 import { isInScope } from "./scope.ts"
 import type { FailoverSnapshot, TopicSnapshot } from "./snapshot.ts"
@@ -109,6 +110,7 @@ export const assessGroups = (snapshot: TopicSnapshot, inventory: GroupInventory)
   const offsets = Map.groupBy(inventory.offsets, ({ group }) => group)
   return [
     ...affected.flatMap(findExcluded),
+    ...assessGroupMoves(snapshot, inventory),
     ...findHidden(snapshot, inventory),
     ...findSplitGroups(snapshot, affected.filter(({ id }) => offsets.has(id))),
     ...[...offsets].flatMap(([group, ofGroup]) => assessOffsets(snapshot, group, ofGroup))

@@ -7,6 +7,8 @@ export interface FailoverScope {
   readonly topics: ReadonlySet<string> | null
   /** The groups that move in all their topics, also in those that go on being mirrored. */
   readonly groups: ReadonlySet<string>
+  /** The groups that the command names, but that were moved earlier. */
+  readonly movedGroups?: ReadonlySet<string>
   /** The file's other flows move too. */
   readonly hasOtherFlows: boolean
   /** The command has compared the keys of compacted topics, and reports the result itself. */

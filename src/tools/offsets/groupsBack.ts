@@ -93,7 +93,8 @@ type FetchedGroup = Effect.Success<ReturnType<typeof fetchGroupOffsets>>
 const planPartition = (
   { flow }: OpenFlow,
   { findCurrent, group, kind, snapshot }: FetchedGroup,
-  all: ReadonlyArray<ReverseOffset>
+  all: ReadonlyArray<ReverseOffset>,
+  rewind: boolean
 ) => {
   const lowest = findLowest(all)
   const { began, partition, topic } = lowest.back
@@ -108,9 +109,17 @@ const planPartition = (
     : translateMetadata(lowest.at.metadata, hasSameOffsets)
   const isUnbegun = all.every(({ firstOffset }) => firstOffset)
   // A later offset on the source is the group's own, from before the failover.
+  const distance = current === null || offset === null ? 0 : current.offset - offset
+  const ahead = rewind && distance > 0 ? { records: distance, writer: "unknown" as const } : null
   const { commit, state } = offset === null
     ? { commit: null, state: isUnbegun && current !== null ? "synced" : "unmapped" }
-    : planCommit("forward", { kind, translated: { offset, metadata }, current, ahead: null, firstOffset: isUnbegun })
+    : planCommit(rewind ? "rewind" : "forward", {
+      kind,
+      translated: { offset, metadata },
+      current,
+      ahead,
+      firstOffset: isUnbegun
+    })
   const rows = all.map(({ at, firstOffset, result, targetOffset }): OffsetRow => ({
     flow: flow.name,
     group,
@@ -132,31 +141,34 @@ const planPartition = (
   return { rows, commits: commit === null ? [] : [{ topic, partition, ...commit }] }
 }
 
-export const translateGroupBack = Effect.fnUntraced(function*(opened: OpenFlow, group: string, commit: boolean) {
-  const { source } = opened.clusters
-  const fetched = yield* fetchGroupOffsets(opened, group)
-  const found = yield* Effect.forEach(fetched.positions, (at) => {
-    const targetOffset = typeof at.position === "number" ? at.position : null
-    return Effect.map(
-      resumeBack(source, fetched.snapshot, at, targetOffset ?? 0),
-      (back): ReadonlyArray<ReverseOffset> => {
-        if (back === null) return []
-        const result = typeof at.position === "number" ? back : toUnknownPoint(at.position)
-        return [{ at, firstOffset: at.firstOffset, targetOffset, back, result }]
-      }
-    )
-  }, { concurrency: CONCURRENCY })
-  const bySource = Map.groupBy(found.flat(), ({ back }) => partitionNameOf(back))
-  const plans = [...bySource.values()].map((all) => planPartition(opened, fetched, all))
-  const offsets = commit ? plans.flatMap(({ commits }) => commits) : []
-  const outcomes = yield* commitGroup(source, { id: group, kind: fetched.kind }, offsets)
-  return plans.flatMap(({ rows }) => rows).map((row): OffsetRow => {
-    const failure = outcomes.get(partitionName(row.sourceTopic, row.sourcePartition))
-    if (failure === undefined || (failure?.state === "active" && row.state === "synced")) return row
-    if (failure === null) return { ...row, committed: row.sourceOffset, state: "synced" }
-    return { ...row, ...failure, readAgain: failure.state === "active" ? 0 : row.readAgain }
-  })
-})
+/** `rewind`: the group has not consumed on the source since it left, so a reset on the target is carried back. */
+export const translateGroupBack = Effect.fnUntraced(
+  function*(opened: OpenFlow, group: string, commit: boolean, { rewind = false } = {}) {
+    const { source } = opened.clusters
+    const fetched = yield* fetchGroupOffsets(opened, group)
+    const found = yield* Effect.forEach(fetched.positions, (at) => {
+      const targetOffset = typeof at.position === "number" ? at.position : null
+      return Effect.map(
+        resumeBack(source, fetched.snapshot, at, targetOffset ?? 0),
+        (back): ReadonlyArray<ReverseOffset> => {
+          if (back === null) return []
+          const result = typeof at.position === "number" ? back : toUnknownPoint(at.position)
+          return [{ at, firstOffset: at.firstOffset, targetOffset, back, result }]
+        }
+      )
+    }, { concurrency: CONCURRENCY })
+    const bySource = Map.groupBy(found.flat(), ({ back }) => partitionNameOf(back))
+    const plans = [...bySource.values()].map((all) => planPartition(opened, fetched, all, rewind))
+    const offsets = commit ? plans.flatMap(({ commits }) => commits) : []
+    const outcomes = yield* commitGroup(source, { id: group, kind: fetched.kind }, offsets)
+    return plans.flatMap(({ rows }) => rows).map((row): OffsetRow => {
+      const failure = outcomes.get(partitionName(row.sourceTopic, row.sourcePartition))
+      if (failure === undefined || (failure?.state === "active" && row.state === "synced")) return row
+      if (failure === null) return { ...row, committed: row.sourceOffset, state: "synced" }
+      return { ...row, ...failure, readAgain: failure.state === "active" ? 0 : row.readAgain }
+    })
+  }
+)
 
 export const translateAllGroupsBack = Effect.fnUntraced(
   function*(config: ResolvedConfig, opened: OpenFlow, commit: boolean) {

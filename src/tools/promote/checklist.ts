@@ -11,10 +11,16 @@ export const listChecklist = (
   promoted: PromotedFlow,
   { force, hasStreamsGroup }: { readonly force: boolean; readonly hasStreamsGroup: boolean }
 ): ReadonlyArray<string> => {
-  const { groups, target, topics } = promoted
+  const { groupMove, groups, source, target, topics } = promoted
+  const outputs =
+    `if the application writes to a mirrored topic, that topic must move with it (promote --topic), or its producer must stay on "${
+      groupMove?.isBack === true ? target : source
+    }"`
+  if (groupMove?.isBack === true) return [outputs]
   const isTransactional = flow.deliveryGuarantee === "exactly-once" && flow.equalOffsets === undefined
   const hasStreams = hasStreamsGroup || topics.some((topic) => /-(changelog|repartition)$/.test(topic))
   const items: ReadonlyArray<readonly [boolean, string]> = [
+    [groupMove !== null, outputs],
     [isTransactional, describeIsolation(target)],
     [
       isTransactional && groups.some(({ kind }) => kind === "share"),

@@ -14,7 +14,10 @@ const POLL_MS = 1_000
 /** Past the deadline of `--wait`, a drain goes on only while it makes progress. */
 const LATE_STALL_MS = 10_000
 
-/** Fails once the flow has not processed a record for `STALL_MS`. */
+export const isStalled = (movedAtMs: number, atMs: number, deadlineMs: number): boolean =>
+  atMs - movedAtMs >= (atMs < deadlineMs ? STALL_MS : LATE_STALL_MS)
+
+/** Fails once the flow is stalled. */
 const watchProgress = Effect.fnUntraced(function*({ onWait }: CommandRun, service: RunningService, deadlineMs: number) {
   let [processed, movedAtMs] = [0, yield* nowMs]
   while (true) {
@@ -27,7 +30,7 @@ const watchProgress = Effect.fnUntraced(function*({ onWait }: CommandRun, servic
     if (recordsAcknowledged + recordsMirrored > processed) {
       ;[processed, movedAtMs] = [recordsAcknowledged + recordsMirrored, now]
     }
-    if (now - movedAtMs < (now < deadlineMs ? STALL_MS : LATE_STALL_MS)) continue
+    if (!isStalled(movedAtMs, now, deadlineMs)) continue
     return yield* Effect.fail({
       message: `no record was mirrored for ${Math.floor((now - movedAtMs) / 1000)} s: ${
         reason ?? "the flow's group has delivered none to this process"

@@ -1,9 +1,47 @@
-/** The stage that commits the groups' translated offsets on the target. */
+/** The stages that move groups to the target. */
 import { Effect } from "effect"
-import { readGroupInventory } from "../../mirror/failover/groupInventory.ts"
-import { listMovingOffsets, movesAnything } from "../../mirror/failover/snapshot.ts"
+import { hasActiveMembers } from "../../group/groupType.ts"
+import { makeMovedRecord } from "../../mirror/commands/movedGroups.ts"
+import type { ControlRecord } from "../../mirror/control/records.ts"
+import { type ListedGroup, readGroupInventory } from "../../mirror/failover/groupInventory.ts"
+import { listMovingOffsets, movesAnything, type TopicSnapshot } from "../../mirror/failover/snapshot.ts"
+import { toNames } from "../../mirror/failover/topicInventory.ts"
+import { aboutFlow, makeFinding } from "../../mirror/findings/finding.ts"
 import { requireKnown, toKnown } from "../../mirror/findings/observed.ts"
+import { listFirst } from "../../util/text.ts"
+import { partitionIndexes, partitionNameOf } from "../../wire/partitionName.ts"
+import { nowMs } from "../../wire/retry.ts"
+import { drain, isStalled } from "./drain.ts"
 import type { Stage } from "./promotion.ts"
+
+const POLL_MS = 250
+
+/** Waits until the mirror has passed the offsets of the groups that `--group` names. The snapshot reports it if not. */
+export const awaitMirror: Stage = Effect.fnUntraced(function*(promotion, { topics: { inventory, scope } }) {
+  const { deadlineMs, flow, onStep, onWait, reader, request } = promotion
+  if (scope.groups.size === 0 || !flow.enabled) return {}
+  onStep("waiting until the records that the groups have read are mirrored")
+  const { source } = yield* requireKnown(reader.clusters)
+  const topics = new Set(toNames(inventory.topics.filter(({ state }) => state === "mirroring")))
+  let progress = { positions: "", sinceMs: yield* nowMs }
+  while (true) {
+    const { offsets } = yield* reader.passGroups({ topics, groups: scope.groups, commit: false })
+    const waiting = offsets.filter(({ isMirrored }) => !isMirrored)
+    if (waiting.length === 0) return {}
+    if (request.dryRun) {
+      const message = "the groups have read records that are not mirrored yet; promote waits for those first"
+      return { findings: [makeFinding("backlog-to-drain", aboutFlow(flow.name), message)] }
+    }
+    if (!(yield* hasActiveMembers(source, flow.groupId))) {
+      return { drained: true, findings: yield* drain(promotion, deadlineMs) }
+    }
+    const [positions, now] = [waiting.map(({ targetPosition }) => targetPosition).join(), yield* nowMs]
+    if (positions !== progress.positions) progress = { positions, sinceMs: now }
+    if (isStalled(progress.sinceMs, now, deadlineMs)) return {}
+    onWait(listFirst([...new Set(waiting.map(partitionNameOf))]))
+    yield* Effect.sleep(POLL_MS)
+  }
+})
 
 /** The result replaces the snapshot's groups, so the findings describe what was committed. */
 export const moveGroups: Stage = Effect.fnUntraced(function*({ onStep, reader }, { snapshot }) {
@@ -12,4 +50,34 @@ export const moveGroups: Stage = Effect.fnUntraced(function*({ onStep, reader },
   const { source } = yield* requireKnown(reader.clusters)
   const groups = yield* readGroupInventory(reader, source, listMovingOffsets(snapshot), true)
   return { groupsMoved: true, snapshot: { ...snapshot, groups: toKnown(groups) } }
+})
+
+const makeMoveRecords = (
+  { inventory, records }: TopicSnapshot,
+  { id, positions }: ListedGroup
+): ReadonlyArray<ControlRecord> => {
+  const byTopic = Map.groupBy(positions ?? [], ({ topic }) => topic)
+  return inventory.topics.filter(({ source }) => byTopic.has(source)).map(({ partitions, source }) => {
+    const offsets = new Map(byTopic.get(source)?.map(({ offset, partition }) => [partition, offset]))
+    return makeMovedRecord(
+      records,
+      id,
+      source,
+      partitionIndexes(partitions).map((partition) => offsets.get(partition) ?? null)
+    )
+  })
+}
+
+/**
+ * Makes group sync leave the named groups alone. Until the processes confirm that, one of them may still commit an offset that
+ * it read before the group stopped, so the offsets are then committed once more.
+ */
+export const storeMoves: Stage = Effect.fnUntraced(function*({ onStep, reader, sender }, { snapshot }) {
+  if (snapshot === undefined || snapshot.scope.groups.size === 0) return {}
+  onStep("storing the move")
+  const { groups, groupTopics } = listMovingOffsets(snapshot)
+  const named = (yield* requireKnown(snapshot.groups)).groups.filter(({ id }) => groups.has(id))
+  const { warnings } = yield* sender.send(named.flatMap((group) => makeMoveRecords(snapshot, group)))
+  yield* reader.passGroups({ topics: groupTopics, groups, commit: true })
+  return { findings: warnings.map((message) => makeFinding("not-fenced", aboutFlow(snapshot.flow.name), message)) }
 })

@@ -13,7 +13,7 @@ import { beginRun, type WatchedRun } from "../operate/commandRun.ts"
 import { refuse, selectFlows, unknownTopicError } from "../operate/selection.ts"
 import type { ComparisonCache, Promotion } from "./promotion.ts"
 import type { PromoteRequest } from "./report.ts"
-import { resolveScope } from "./resolveScope.ts"
+import { filterByPattern, namesGroups, resolveScope } from "./resolveScope.ts"
 
 export interface PromoteCommand extends Pick<Promotion, "config" | "deadlineMs" | "request"> {
   readonly onProgress: (line: string) => void
@@ -35,6 +35,9 @@ const formatWithTarget = ({ config, request }: PromoteCommand, to: string): stri
   formatCommand("promote", config.path, {
     flow: request.flow,
     topic: request.topics,
+    topics: request.topicPattern ?? null,
+    group: request.groups ?? null,
+    groups: request.groupPattern ?? null,
     to,
     allow: request.allow ?? null,
     wait: request.waitMs === undefined ? null : `${request.waitMs / 1000}s`,
@@ -48,7 +51,9 @@ const isAffected = (command: PromoteCommand, snapshot: TopicSnapshot): Effect.Ef
   const hasTopics = listScopeTopics(snapshot).length > 0
   if (flow.reverses !== undefined) return Effect.succeed(hasTopics)
   const isInFile = makeFileFilter(command.config, flow)
-  const reversed = DirectionRecord.list(records).find(([[topic]]) => isInFile(topic) && isInScope(flow, scope, topic))
+  const reversed = DirectionRecord.list(records).find(([[topic]]) =>
+    isInFile(topic) && (namesGroups(command.request) || isInScope(flow, scope, topic))
+  )
   if (reversed === undefined) return Effect.succeed(hasTopics || scope.topics === null)
   if (command.request.to !== undefined) return Effect.succeed(hasTopics)
   const [[topic], { isOpen }] = reversed
@@ -63,8 +68,8 @@ const openPromotion = Effect.fnUntraced(function*(command: PromoteCommand, run: 
   const { config, deadlineMs, request } = command
   const { flow, onWait } = run
   const reader = yield* connect(config, flow, request)
-  const atStart = yield* resolveScope(reader, request)
-  if (!(yield* isAffected(command, atStart))) return []
+  const { atStart, groupMove } = yield* resolveScope(reader, request)
+  if (!(yield* isAffected(command, atStart)) && groupMove === null) return []
   // A first start is the job of `run`, which may have to import MirrorMaker 2's offsets.
   if (atStart.records.size === 0 || (request.force && atStart.pending.length === 0)) {
     return yield* new CommandError({
@@ -75,24 +80,62 @@ const openPromotion = Effect.fnUntraced(function*(command: PromoteCommand, run: 
   const sender = yield* openSender(reader, flow.name, onWait)
   const comparisons = command.comparisons.get(flow.name) ?? { unsaved: new Map(), storedAtMs: -Infinity }
   command.comparisons.set(flow.name, comparisons)
-  const promotion: Promotion = { ...run, request, deadlineMs, reader, sender, comparisons, atStart }
+  const promotion: Promotion = { ...run, request, deadlineMs, reader, sender, comparisons, atStart, groupMove }
   return [promotion]
 })
 
-const selectTargetFlows = ({ config, request: { flow, to } }: PromoteCommand) => {
+const selectTargetFlows = ({ config, request }: PromoteCommand) => {
+  const { flow, to } = request
   const named = selectFlows(config, flow)
   if (to === undefined) return Effect.succeed(named)
   const aliases = [...new Set(named.flatMap(({ source, target }) => [source, target]))]
+  // Groups may also return to the source of a flow.
+  const leadsThere = ({ source, target }: ResolvedFlow): boolean =>
+    target === to || (source === to && namesGroups(request))
   return aliases.includes(to)
-    ? Effect.succeed(named.flatMap(listDirections).filter(({ target }) => target === to))
+    ? Effect.succeed(named.flatMap(listDirections).filter(leadsThere))
     : Effect.fail(refuse(`--to names "${to}", but the flows' clusters have the aliases ${aliases.join(", ")}`))
+}
+
+/** Why the command cannot do all that it names, or null. */
+const findUnknown = (
+  request: PromoteRequest,
+  flows: ReadonlyArray<ResolvedFlow>,
+  promotions: ReadonlyArray<Promotion>
+): CommandError | null => {
+  const { groupPattern, to, topicPattern } = request
+  const refuseDirection = (what: string) =>
+    refuse(`${what} mirrored to "${to ?? flows[0]?.target}" now. To mirror promoted topics back, run reverse`)
+  const topics = promotions.flatMap(({ atStart }) => listScopeTopics(atStart))
+  const groups = promotions.flatMap(({ groupMove }) =>
+    groupMove === null ? [] : [...groupMove.groups, ...groupMove.earlier]
+  )
+  const [topic] = new Set(request.topics).difference(new Set(topics))
+  if (topic !== undefined) {
+    return to === undefined
+      ? unknownTopicError(flows, topic)
+      : refuseDirection(`${topic} is not`)
+  }
+  const [group] = new Set(request.groups).difference(new Set(groups))
+  if (group !== undefined) {
+    return refuse(
+      `no group "${group}" has offsets in a topic that is being mirrored. Check its id, that groups and groups.exclude select it, and that the principal may DESCRIBE it`
+    )
+  }
+  if (topicPattern !== undefined && filterByPattern(topicPattern, topics).length === 0) {
+    return refuse("--topics matches the whole name of no mirrored topic")
+  }
+  if (groupPattern !== undefined && filterByPattern(groupPattern, groups).length === 0) {
+    return refuse("--groups matches the whole id of no group that reads a mirrored topic")
+  }
+  return promotions.length === 0 ? refuseDirection("no topic is") : null
 }
 
 const CONCURRENCY = 4
 
 /** Fails if the command names something that no flow has. `failures`: the flows that could not be opened. */
 export const openPromotions = Effect.fnUntraced(function*(command: PromoteCommand) {
-  const { config, onProgress, request: { to, topics } } = command
+  const { config, onProgress, request } = command
   const flows = yield* selectTargetFlows(command)
   const opened = yield* Effect.forEach(flows, (flow) => {
     const run = beginRun(config, flow, onProgress)
@@ -102,14 +145,7 @@ export const openPromotions = Effect.fnUntraced(function*(command: PromoteComman
     })
   }, { concurrency: CONCURRENCY })
   const [promotions, failures] = [opened.flatMap((one) => one.promotions), opened.flatMap((one) => one.failures)]
-  if (failures.length > 0) return { promotions, failures }
-
-  const refuseDirection = (what: string) =>
-    refuse(`${what} mirrored to "${to ?? flows[0]?.target}" now. To mirror promoted topics back, run reverse`)
-  const [unknown] = new Set(topics).difference(new Set(promotions.flatMap(({ atStart }) => listScopeTopics(atStart))))
-  if (unknown !== undefined) {
-    return yield* to === undefined ? unknownTopicError(flows, unknown) : refuseDirection(`${unknown} is not`)
-  }
-  if (promotions.length === 0) return yield* refuseDirection("no topic is")
-  return { promotions, failures }
+  // What seems unknown may belong to a flow that has failed.
+  const unknown = failures.length > 0 ? null : findUnknown(request, flows, promotions)
+  return unknown === null ? { promotions, failures } : yield* unknown
 })

@@ -12,12 +12,13 @@ import { drainAndVerify } from "./catchUp.ts"
 import { checkClients, recheckClients } from "./clients.ts"
 import { findDeletedKeys, syncConfigs } from "./configs.ts"
 import { listOpenTransactions, readTarget, refusePadding } from "./forced.ts"
-import { moveGroups } from "./moveGroups.ts"
+import { awaitMirror, moveGroups, storeMoves } from "./moveGroups.ts"
 import type { PromoteCommand } from "./open.ts"
 import { runPhases } from "./phases.ts"
 import { promoteTopics } from "./promoteTopics.ts"
 import type { Phase } from "./promotion.ts"
 import type { PromoteReport, PromoteRequest } from "./report.ts"
+import { checkReturning, forgetMoves, returnGroups } from "./returnGroups.ts"
 import { copySchemas, releaseSubjects } from "./schemas.ts"
 import { awaitClients, findLasting } from "./wait.ts"
 
@@ -25,16 +26,16 @@ import { awaitClients, findLasting } from "./wait.ts"
 const CATCH_UP: Phase = [syncConfigs, copySchemas, copyAcls, drainAndVerify, findDeletedKeys]
 
 const CHECKS: ReadonlyArray<Phase> = [
-  [checkTarget, findStranded, checkClients],
-  [...CATCH_UP, takeSnapshot, recheckClients]
+  [checkTarget, findStranded, checkReturning, checkClients],
+  [...CATCH_UP, awaitMirror, takeSnapshot, recheckClients]
 ]
 
 const PLANNED: ReadonlyArray<Phase> = [
   [unblockSourceAtEnd],
   ...CHECKS,
   [blockSource],
-  [moveGroups, recheckClients],
-  [promoteTopics, unblockTarget, releaseSubjects, findStranded]
+  [moveGroups, returnGroups, recheckClients],
+  [storeMoves, forgetMoves, promoteTopics, unblockTarget, releaseSubjects, findStranded]
 ]
 
 /** No operator is asked to stop the clients while a flow has a finding that this would not clear. */

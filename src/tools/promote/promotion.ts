@@ -7,7 +7,7 @@ import type { FailoverSnapshot, TopicSnapshot } from "../../mirror/failover/snap
 import type { Finding } from "../../mirror/findings/finding.ts"
 import type { WatchedRun } from "../operate/commandRun.ts"
 import type { VerifiedFlow } from "../verify/report.ts"
-import type { PromotedFlow, PromoteRequest, RecoveryPoint } from "./report.ts"
+import type { GroupMove, PromotedFlow, PromoteRequest, RecoveryPoint } from "./report.ts"
 
 /** What the comparisons of one command share, also across the rounds of `--wait`. */
 export interface ComparisonCache {
@@ -25,6 +25,8 @@ export interface Promotion extends WatchedRun {
   readonly comparisons: ComparisonCache
   /** The topics and control records when the command began. */
   readonly atStart: TopicSnapshot
+  /** Null unless the command names a group of this flow. */
+  readonly groupMove: GroupMove | null
 }
 
 /** What the stages so far have read, found and done. */

@@ -7,6 +7,11 @@ import type { Selection } from "../operate/selection.ts"
 import type { VerifiedFlow } from "../verify/report.ts"
 
 export interface PromoteRequest extends Selection {
+  /** The groups to move ahead of their topics. Without `topics` or `topicPattern`, no topic is promoted then. */
+  readonly groups?: ReadonlyArray<string>
+  /** Regular expressions that add to `topics` and `groups`. */
+  readonly topicPattern?: string
+  readonly groupPattern?: string
   /** The alias of the cluster that takes the clients. Required once a topic was reversed. */
   readonly to?: string | undefined
   readonly allow?: ReadonlyArray<FindingCode>
@@ -29,6 +34,15 @@ export interface RecoveryPoint {
   readonly lagAt: string | null
 }
 
+/** What --group means in one flow. */
+export interface GroupMove {
+  /** The groups return from the flow's target to its source. */
+  readonly isBack: boolean
+  readonly groups: ReadonlyArray<string>
+  /** The named groups that are on that cluster already. Their offsets stay as they are. */
+  readonly earlier: ReadonlyArray<string>
+}
+
 export interface PromotedFlow extends ReportedFindings {
   readonly name: string
   readonly source: string
@@ -47,6 +61,10 @@ export interface PromotedFlow extends ReportedFindings {
   readonly groups: ReadonlyArray<{ readonly id: string; readonly kind: GroupKind }>
   /** The other groups that have offsets in the topics on the source. Empty with --force, which cannot see them. */
   readonly leftBehind: ReadonlyArray<{ readonly id: string; readonly reason: string }>
+  /** Null without --group. `isDone`: the groups belong to that cluster now. */
+  readonly groupMove: (GroupMove & { readonly isDone: boolean }) | null
+  /** The groups of these topics that --group has moved earlier. They keep their offsets on the target. */
+  readonly alreadyMoved: ReadonlyArray<string>
   /** The command has committed offsets on the target. */
   readonly groupsMoved: boolean
   /** No record of the topics is mirrored now. */

@@ -1,12 +1,16 @@
 /** Determines what a `promote` command covers in one flow. */
 import { Effect } from "effect"
+import { compilePatterns } from "../../config/pattern.ts"
+import { readMovedGroups } from "../../mirror/commands/movedGroups.ts"
+import { listApplicationGroups, listTopicsOf } from "../../mirror/failover/groupInventory.ts"
 import type { FlowReader } from "../../mirror/failover/reader.ts"
-import { WHOLE_FLOW } from "../../mirror/failover/scope.ts"
-import { applyScope, readTopicSnapshot, type TopicSnapshot } from "../../mirror/failover/snapshot.ts"
+import { type FailoverScope, WHOLE_FLOW } from "../../mirror/failover/scope.ts"
+import { applyScope, listMovingOffsets, readTopicSnapshot, type TopicSnapshot } from "../../mirror/failover/snapshot.ts"
 import { toNames } from "../../mirror/failover/topicInventory.ts"
+import { requireKnown } from "../../mirror/findings/observed.ts"
 import { listStoredTopics } from "../../mirror/topics/storedTopics.ts"
 import { findEarlierPauses, readMirroredTopics } from "../operate/mirroredTopics.ts"
-import type { PromoteRequest } from "./report.ts"
+import type { GroupMove, PromoteRequest } from "./report.ts"
 
 /** An earlier release stored only a pause. A topic that has its own records on the target since then was promoted. */
 const findPromoted = Effect.fnUntraced(function*({ flow, target }: FlowReader, snapshot: TopicSnapshot) {
@@ -22,11 +26,55 @@ const findPromoted = Effect.fnUntraced(function*({ flow, target }: FlowReader, s
   return promoted
 })
 
+export const namesGroups = ({ groupPattern, groups }: PromoteRequest): boolean => (groups ?? groupPattern) !== undefined
+
+export const filterByPattern = (pattern: string | undefined, names: ReadonlyArray<string>): ReadonlyArray<string> => {
+  const matcher = compilePatterns(pattern === undefined ? [] : [pattern])
+  return names.filter((name) => matcher?.test(name) === true)
+}
+
+/** Null: the whole flow. */
+const resolveTopics = (request: PromoteRequest, { flow, inventory }: TopicSnapshot): ReadonlySet<string> | null => {
+  const { to, topicPattern, topics } = request
+  if (to !== undefined && to !== flow.target) return new Set()
+  if (topics === null && topicPattern === undefined && !namesGroups(request)) return null
+  return new Set([...topics ?? [], ...filterByPattern(topicPattern, toNames(inventory.topics))])
+}
+
+const resolveGroups = Effect.fnUntraced(
+  function*(reader: FlowReader, request: PromoteRequest, snapshot: TopicSnapshot) {
+    if (!namesGroups(request) || snapshot.inventory.topics.length === 0) return null
+    const { groupPattern, groups: names = [], to = reader.flow.target } = request
+    const { source } = yield* requireKnown(reader.clusters)
+    const { groupTopics } = listMovingOffsets(snapshot)
+    const reading = (yield* listApplicationGroups(reader, source))
+      .filter((group) => group.exclusion === null && !listTopicsOf(group).isDisjointFrom(groupTopics))
+    const moved = readMovedGroups(snapshot.records)
+    const known = [...new Set([...reading.map(({ id }) => id), ...moved.keys()])]
+    const named = [...new Set([...known.filter((id) => names.includes(id)), ...filterByPattern(groupPattern, known)])]
+      .sort()
+    if (named.length === 0) return null
+    const isBack = to !== reader.flow.target
+    const move: GroupMove = {
+      isBack,
+      groups: named.filter((id) => moved.has(id) === isBack),
+      earlier: named.filter((id) => moved.has(id) !== isBack)
+    }
+    return move
+  }
+)
+
 export const resolveScope = Effect.fnUntraced(function*(reader: FlowReader, request: PromoteRequest) {
-  const { flow, force, topics } = request
-  const scope = { ...WHOLE_FLOW, topics: topics === null ? null : new Set(topics), hasOtherFlows: flow === null }
-  const snapshot = yield* readTopicSnapshot(reader, scope)
+  const whole = yield* readTopicSnapshot(reader, WHOLE_FLOW)
+  const groupMove = yield* resolveGroups(reader, request, whole)
+  const forward = groupMove?.isBack === false ? groupMove : null
+  const scope: FailoverScope = {
+    topics: resolveTopics(request, whole),
+    groups: new Set(forward?.groups),
+    movedGroups: new Set(forward?.earlier),
+    hasOtherFlows: request.flow === null
+  }
   // A repeated --force reports on all its topics again.
-  const promoted = force ? new Set<string>() : yield* findPromoted(reader, snapshot)
-  return applyScope(snapshot, { ...scope, promoted })
+  const promoted = request.force ? new Set<string>() : yield* findPromoted(reader, applyScope(whole, scope))
+  return { atStart: applyScope(whole, { ...scope, promoted }), groupMove }
 })

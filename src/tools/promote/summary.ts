@@ -1,6 +1,7 @@
 /** Turns the outcome of one flow's promotion into its report. */
 import type { ResolvedFlow } from "../../config/types.ts"
 import { readCommands } from "../../mirror/commands/flowCommands.ts"
+import { readMovedGroups } from "../../mirror/commands/movedGroups.ts"
 import { listFindings } from "../../mirror/failover/assess.ts"
 import { listLeftBehind } from "../../mirror/failover/groupFindings.ts"
 import { isInScope } from "../../mirror/failover/scope.ts"
@@ -43,6 +44,8 @@ const NOTHING = {
   offsets: [],
   groups: [],
   leftBehind: [],
+  groupMove: null,
+  alreadyMoved: [],
   groupsMoved: false,
   paused: false,
   promoted: false,
@@ -106,6 +109,17 @@ const summarizeGroups = (snapshot: FailoverSnapshot | undefined): Partial<Promot
   }
 }
 
+const summarizeMoves = ({ atStart, groupMove, sender }: Promotion) => {
+  const movedNow = readMovedGroups(sender.records)
+  const pending = new Set(toNames(atStart.pending))
+  const earlier = [...readMovedGroups(atStart.records)].filter(([, topics]) => !pending.isDisjointFrom(topics))
+  return {
+    alreadyMoved: earlier.map(([id]) => id).sort(),
+    groupMove: groupMove &&
+      { ...groupMove, isDone: groupMove.groups.every((id) => movedNow.has(id) !== groupMove.isBack) }
+  }
+}
+
 export const summarizePromotion = (promotion: Promotion, outcome: PromotionOutcome): PromotedFlow => {
   const { flow, request } = promotion
   const report: PromotedFlow = {
@@ -120,6 +134,7 @@ export const summarizePromotion = (promotion: Promotion, outcome: PromotionOutco
     partitions: outcome.partitions ?? [],
     groups: outcome.syncedGroups ?? [],
     ...summarizeGroups(outcome.snapshot),
+    ...summarizeMoves(promotion),
     ...summarizeTopics(promotion, outcome.topics),
     ...summarizeFindings(promotion, outcome)
   }

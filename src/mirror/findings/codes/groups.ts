@@ -75,5 +75,24 @@ export const GROUP_FINDINGS = {
     isTransient: true,
     about:
       "A group has commit metadata that onceover does not understand, and its offsets differ on the target. Some clients, such as Confluent's Parallel Consumer, list unfinished offsets there. Let the application finish its records before it moves."
+  },
+  "group-ahead-of-mirror": {
+    severity: "problem",
+    isAcceptable: false,
+    isTransient: true,
+    about:
+      "A group that `promote --group` moves has read records that are not mirrored yet, and would read them again on the target. The command waits for the mirror, and reports this only if the topic is paused or the mirror makes no progress."
+  },
+  "group-on-both-sides": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "A group that `promote --group` has moved has committed on the old cluster since, so it may process records on both clusters. Stop the consumers that should not run. If the application went back on purpose, move the group back with `promote --group --to`."
+  },
+  "streams-state-left": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "A Kafka Streams application cannot move without its changelog and repartition topics, because it writes to them. Name them with `--topic` or `--topics`."
   }
 } as const satisfies FindingDefinitions

@@ -1,0 +1,106 @@
+/** `promote` names what it would leave behind, and each printed remedy ends its finding. */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { removeTopic } from "../../mirror/removeTopic.ts"
+import { hasRead } from "../../mirror/worldGroups.ts"
+import { assertStoppedBy, runLine, runRemedy } from "./commandLine.ts"
+import { LONG, makeLifecycleWorld } from "./world.ts"
+
+/** Group "app" has also read x of "clicks", but not y. */
+const makeWorld = Effect.fnUntraced(function*(flow = {}) {
+  const world = yield* makeLifecycleWorld({ "failover.strict": true, ...flow })
+  world.east.createTopic("clicks")
+  world.append("clicks", 0, "x", "y")
+  yield* world.catchUp
+  yield* hasRead(world, "app", "clicks", 1)
+  return world
+})
+
+describe.concurrent("promote", () => {
+  it.live("carries a reset over, and stops for a test's offsets until they are rewound", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      yield* hasRead(world, "app", "orders", 1)
+      yield* hasRead(world, "billing", "orders", 0)
+      yield* world.commitOnTarget("billing", 2)
+      const [finding] = assertStoppedBy(yield* world.promote(), "group-ahead billing")
+      assert.strictEqual(finding.records, 2)
+      yield* runRemedy(world, finding)
+      assertStoppedBy(yield* world.promote())
+      assert.deepStrictEqual([world.unread("app"), world.unread("billing")], [["b", "c"], ["a", "b", "c"]])
+    }), LONG)
+
+  it.live(
+    "names an excluded topic that a group reads before it waits, and again when it is repeated",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld({ "topics.exclude": ["clicks"] })
+        assertStoppedBy(yield* runLine(world, "promote --wait 1h"), "group-split app")
+        for (const line of ["promote --allow group-split", "promote"]) {
+          const { ok, text } = yield* runLine(world, line)
+          assert.isTrue(ok, text)
+          assert.match(text, /1 topic left out \(topics.exclude matches it\): clicks[^]*group app also reads clicks/)
+        }
+      }),
+    LONG
+  )
+
+  it.live("names the mirrored topic in which a group would stay behind", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      const [finding] = assertStoppedBy(yield* world.promote({ topics: ["orders"] }), "group-split app")
+      assertStoppedBy(yield* runRemedy(world, finding))
+      assertStoppedBy(yield* world.promote({ topics: ["orders"] }))
+      assert.deepStrictEqual([world.unread("app"), world.unread("app", "clicks")], [[], ["y"]])
+    }), LONG)
+
+  it.live("stops for the backlog of a paused topic, and names a deleted one", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      yield* world.command("pause")
+      world.append("orders", 0, "d")
+      yield* removeTopic(world.east, "clicks")
+      const [finding] = assertStoppedBy(yield* world.promote(), "backlog orders")
+      yield* runRemedy(world, finding)
+      assert.match((yield* world.promote()).text, /no longer lists clicks[^]*Promoted\./)
+      assert.deepStrictEqual(world.unread("app"), ["d"])
+    }), LONG)
+
+  it.live("stops for a topic that was created during a pause", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      yield* world.command("pause")
+      world.east.createTopic("views")
+      const { flows: [flow] } = yield* world.promote()
+      yield* runRemedy(world, flow.findingDetails.find(({ code }) => code === "target-topic-missing"))
+      assertStoppedBy(yield* world.promote())
+      assert.isTrue(world.west.state.topics.has("views"))
+    }), LONG)
+
+  it.live("claims no mirrored offset of a deleted copy when it is forced", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld({ "replication.policy": "default" })
+      yield* world.command("pause")
+      yield* removeTopic(world.west, "east.orders")
+      yield* runLine(world, "replay --topic orders --from earliest --yes")
+      const { flows: [flow], ok, text } = yield* world.promote({ force: true })
+      assert.isTrue(ok, text)
+      const mirrored = flow.partitions.filter(({ lastOffset }) => lastOffset !== null)
+      assert.deepStrictEqual(mirrored.map(({ topic }) => topic), ["clicks"])
+      assert.match(text, /"east" could not be listed[^]*"west" has no topic east.orders/)
+    }), LONG)
+
+  it.live("warns of unordered records and of an open transaction when it is forced", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld({ ordering: "none" })
+      const log = world.west.log("orders", 0)
+      const stable = log.endOffset
+      world.produceOnTarget("undecided")
+      log.producers.set(4711, { ...log.producers.values().next().value, transactionStart: stable })
+      const { flows: [flow] } = yield* world.promote({ force: true })
+      assert.includeMembers(flow.findingDetails.map(({ code }) => code), [
+        "records-unordered",
+        "target-transaction-open"
+      ])
+    }), LONG)
+})
