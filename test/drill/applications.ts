@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import type { Group } from "./client.ts"
 import type { Side } from "./clusters.ts"
-import type { Oracle } from "./oracle.ts"
+import type { Oracle } from "./oracle/oracle.ts"
 import type { Log } from "./view.ts"
 import type { World } from "./world.ts"
 
@@ -133,13 +133,8 @@ export const deleteTopic = Effect.fnUntraced(function*(world: World, oracle: Ora
   if (log === undefined) return
   world.note(`delete ${log.topic} on ${side}`)
   oracle.deletingTopic(side)
-  const client = world.clients[side]
-  yield* client.deleteTopic(log.topic)
+  yield* world.clients[side].deleteTopic(log.topic, log.topicId)
   world.view.forget(side, log.topic)
-  // The broker learns of the deletion after the controller has confirmed it.
-  while ((yield* client.describeTopics([log.topic])).some(({ topicId }) => topicId === log.topicId)) {
-    yield* Effect.sleep(50)
-  }
 })
 
 export const growTopic = Effect.fnUntraced(function*(world: World, oracle: Oracle, side: Side) {
@@ -147,7 +142,7 @@ export const growTopic = Effect.fnUntraced(function*(world: World, oracle: Oracl
   if (logs[0] === undefined) return
   world.note(`grow ${logs[0].topic} on ${side} to ${logs.length + 1} partitions`)
   oracle.isSettled = false
-  if (side === oracle.route.target) oracle.isPlain = false
+  if (side === oracle.route.target) oracle.incidents.add("target-grown")
   oracle.grownTo = side === oracle.route.target ? logs.length + 1 : oracle.grownTo
   yield* world.clients[side].growTopic(logs[0].topic, logs.length + 1)
   yield* world.until(() => logsOn(oracle, side).length !== logs.length, METADATA_TIMEOUT_MS, 50)

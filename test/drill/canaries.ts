@@ -3,13 +3,12 @@
  * switches. After a refactoring, update a patch that no longer matches so that it plants the same bug.
  */
 import type { Patch } from "./hooks.ts"
-import type { Violation } from "./oracle.ts"
+import type { Violation } from "./oracle/violation.ts"
 
 export interface Canary extends Patch {
   readonly invariant: Violation["invariant"]
-  /** Where the search starts: the seed that last detected the bug, and its theme. */
-  readonly seed: number
-  readonly theme: string
+  /** A history in histories/ that passes without the bug. */
+  readonly script: string
 }
 
 export const CANARIES: Readonly<Record<string, Canary>> = {
@@ -18,55 +17,83 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     file: "mirror/offsets/searches.ts",
     find: /cut === undefined \? Infinity/,
     replace: "true ? Infinity",
-    seed: 74,
-    theme: "failover"
+    script: "resume-after-writes"
   },
   "commits-early-offsets": {
     invariant: 2,
     file: "mirror/sync/groupSync.ts",
     find: /\.\.\.request\.target, \.\.\.commit/,
     replace: "$&, offset: Math.max(0, commit.offset - 2)",
-    seed: 38,
-    theme: "failover"
+    script: "planned-promotion"
   },
   "syncs-promoted-groups": {
     invariant: 3,
     file: "mirror/commands/topicStates.ts",
     find: /promoted: \[\]/,
     replace: `promoted: ["groups"]`,
-    seed: 48,
-    theme: "failover"
+    script: "planned-promotion"
   },
   "deletes-despite-a-cut": {
     invariant: 4,
     file: "mirror/sync/deletions.ts",
     find: /const cuts = listCuts\(records\)/,
     replace: "const cuts = []",
-    seed: 151,
-    theme: "deletion"
+    script: "source-deleted-after-cut"
   },
   "adopts-archived-records": {
     invariant: 6,
     file: "mirror/ledger/prepare.ts",
     find: /rangeSet\(listRedelivered\(records, at\)\)/,
     replace: "[]",
-    seed: 7861,
-    theme: "blocked"
+    script: "guarantee-switch-with-archived-records"
   },
   "promotes-despite-a-refusal": {
     invariant: 5,
-    file: "tools/promote/promote.ts",
-    find: /if \(!force && !dryRun/,
-    replace: "if (false && !dryRun",
-    seed: 38,
-    theme: "failover"
+    file: "tools/promote/phases.ts",
+    find: /isBlocked \|\| all\.some\(isStopped\)/,
+    replace: "isBlocked",
+    script: "planned-promotion"
   },
   "advises-the-wrong-skip": {
     invariant: 6,
     file: "mirror/commands/commandText.ts",
     find: /String\(value\)/,
     replace: `String(name === "offset" ? value - 1 : value)`,
-    seed: 21,
-    theme: "blocked"
+    script: "rejected-record"
+  },
+  "follows-a-deleted-copy": {
+    invariant: 1,
+    file: "mirror/offsets/bounds.ts",
+    find: /anywhere\("recreated-target"\)/,
+    replace: "[]",
+    script: "recreated-target-first-records"
+  },
+  "overlooks-a-reset": {
+    invariant: 7,
+    file: "mirror/sync/compareOffsets.ts",
+    find: /records === 0/,
+    replace: "true",
+    script: "reset-before-promotion"
+  },
+  "carries-no-config-back": {
+    invariant: 8,
+    file: "mirror/sync/configPlan.ts",
+    find: /selectChanges\(wanted,/,
+    replace: "selectChanges([],",
+    script: "round-trip"
+  },
+  "adopts-no-topic": {
+    invariant: 9,
+    file: "mirror/topics/adoption.ts",
+    find: /reason === null \? \[topic\] : \[\]/,
+    replace: "[]",
+    script: "round-trip"
+  },
+  "advises-leaving-every-topic": {
+    invariant: 10,
+    file: "tools/reverse/strandedFindings.ts",
+    find: /\[topic\], "leave"/,
+    replace: `null, "leave"`,
+    script: "stranded-in-two-topics"
   }
 }

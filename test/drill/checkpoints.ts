@@ -1,7 +1,7 @@
 /** A job that keeps its offsets outside Kafka, and has them translated by `offsets translate --from-file`. */
 import { Effect } from "effect"
 import { runCommand } from "./operator.ts"
-import type { Oracle } from "./oracle.ts"
+import type { Oracle } from "./oracle/oracle.ts"
 import type { World } from "./world.ts"
 
 const FILE = "checkpoint.csv"

@@ -11,6 +11,7 @@ import { createPartitions } from "../../src/wire/messages/createPartitions.ts"
 import { createTopics } from "../../src/wire/messages/createTopics.ts"
 import { deleteRecords } from "../../src/wire/messages/deleteRecords.ts"
 import { deleteTopics } from "../../src/wire/messages/deleteTopics.ts"
+import { describeConfigs } from "../../src/wire/messages/describeConfigs.ts"
 import { describeShareGroupOffsets } from "../../src/wire/messages/describeShareGroupOffsets.ts"
 import { endTxn } from "../../src/wire/messages/endTxn.ts"
 import { fetch } from "../../src/wire/messages/fetch.ts"
@@ -42,7 +43,11 @@ export interface Member {
   readonly memberId: string
   readonly generationId: number
 }
+/** The value of a tombstone, or of padding. */
+export const NO_VALUE = "null"
+
 export interface Message {
+  readonly key?: string | undefined
   readonly value: string
   readonly headers: ReadonlyArray<RecordHeader>
   /** How far the timestamp is in the future. */
@@ -57,6 +62,7 @@ const TIMEOUT_MS = 30_000
 /** The drill's members and transactions outlive any history, so they need no heartbeats. */
 const LIFETIME_MS = 900_000
 const GROUP_ID_NOT_FOUND = 69
+const TOPIC_RESOURCE = 2
 const GROUP_RESOURCE = 32
 
 /** Every error code in a response, at any depth. */
@@ -66,9 +72,10 @@ const errorCodes = (value: unknown): ReadonlyArray<unknown> =>
     : Object.entries(value).flatMap(([key, inner]) => /errorCode$/i.test(key) ? [inner] : errorCodes(inner))
 
 const toMessages = (batch: BatchView) =>
-  decodeRecords(batch).map(({ headers, offset, value }) => ({
+  decodeRecords(batch).map(({ headers, key, offset, value }) => ({
     offset,
-    value: String(value),
+    key: key?.toString(),
+    value: value?.toString() ?? NO_VALUE,
     headers: headers.map(({ key, value }) => ({ key: Buffer.from(key), value: value && Buffer.from(value) }))
   }))
 
@@ -111,8 +118,34 @@ export class Client {
     return this.#call(ANY, createTopics, 7, { topics })
   }
 
-  deleteTopic(name: string) {
-    return this.#call(ANY, deleteTopics, 5, { topicNames: [name], timeoutMs: TIMEOUT_MS }, (code) => code === 3)
+  deleteTopic(name: string, id: string | undefined): Effect.Effect<void> {
+    return Effect.gen({ self: this }, function*() {
+      yield* this.#call(ANY, deleteTopics, 5, { topicNames: [name], timeoutMs: TIMEOUT_MS }, (code) => code === 3)
+      // The broker learns of the deletion after the controller has confirmed it.
+      while ((yield* this.describeTopics([name])).some(({ topicId }) => topicId === id)) yield* Effect.sleep(50)
+    })
+  }
+
+  describeConfigs(topic: string): Effect.Effect<ReadonlyMap<string, string | null>> {
+    const resources = [{ resourceType: TOPIC_RESOURCE, resourceName: topic, configurationKeys: null }]
+    return Effect.map(
+      this.#call(ANY, describeConfigs, 4, { resources }),
+      ({ results }) => new Map(results[0]!.configs.map(({ name, value }) => [name, value]))
+    )
+  }
+
+  setConfig(topic: string, name: string, value: string): Effect.Effect<void> {
+    const resources = [{
+      resourceType: TOPIC_RESOURCE,
+      resourceName: topic,
+      configs: [{ name, configOperation: 0, value }]
+    }]
+    return Effect.gen({ self: this }, function*() {
+      yield* this.#call(ANY, incrementalAlterConfigs, 1, { resources, validateOnly: false })
+      for (let ms = 0; ms < TIMEOUT_MS && (yield* this.describeConfigs(topic)).get(name) !== value; ms += 50) {
+        yield* Effect.sleep(50)
+      }
+    })
   }
 
   growTopic(name: string, count: number) {
@@ -160,11 +193,11 @@ export class Client {
     return Effect.gen({ self: this }, function*() {
       const nowMs = yield* Clock.currentTimeMillis
       const records = encodeBatch(
-        messages.map(({ aheadMs = 0, headers, value }, offset) => ({
+        messages.map(({ aheadMs = 0, headers, key, value }, offset) => ({
           offset,
           timestamp: BigInt(nowMs + aheadMs),
-          key: null,
-          value: Buffer.from(value),
+          key: key === undefined ? null : Buffer.from(key),
+          value: value === NO_VALUE ? null : Buffer.from(value),
           headers
         })),
         { codec: "none", ...transaction === null ? {} : { ...transaction, baseSequence: 0, transactional: true } }

@@ -1,8 +1,11 @@
 /** The two clusters of a drill: embedded ones in virtual time, or real brokers that several seeds share. */
 import { Clock, Effect, Exit, Random, Scheduler, Scope } from "effect"
+import { decodeRecords } from "../../src/wire/batch/records.ts"
 import { makeBrokerPool } from "../../src/wire/client/brokerPool.ts"
+import { type EmbeddedAcls, installAcls } from "../kit/embedded/acls.ts"
 import { makeEmbedded } from "../kit/embedded/embedded.ts"
 import { makeEmbeddedPool } from "../kit/embedded/link.ts"
+import type { Log } from "../kit/embedded/model/partitionLog.ts"
 import { Dice } from "../simulation/dice.ts"
 import { Gate, Loop } from "../simulation/loop.ts"
 
@@ -14,6 +17,10 @@ export interface Clusters {
   /** Starts the name of every topic, group and flow. */
   readonly prefix: string
   readonly openPool: (side: Side) => typeof makeBrokerPool
+  /** The embedded clusters store ACLs, but do not enforce them. The real brokers have no authorizer. */
+  readonly acls?: Readonly<Record<Side, EmbeddedAcls>>
+  /** Runs the log cleaner on a topic's first partition. Real brokers choose their own time. */
+  readonly compact?: (side: Side, topic: string) => void
 }
 
 /** Runs `work` on a pair of clusters, with the clock that they use. */
@@ -51,6 +58,26 @@ const makeCluster = Effect.fnUntraced(function*(side: Side, seed: number) {
   return embedded
 })
 
+/** Removes the batches that hold only superseded records, or tombstones that hide nothing. The last batch is the active segment. */
+const compact = (log: Log): void => {
+  const batches = log.batches.map((batch) => ({
+    batch,
+    records: batch.view.isControl ? [] : decodeRecords(batch.view)
+  }))
+  // Only the applications' records supersede others here, since a transaction of the mirror may have been aborted.
+  const plain = batches.flatMap(({ batch, records }) => batch.view.isTransactional ? [] : records)
+  const latest = new Map(plain.map(({ key, offset }) => [`${key}`, offset]))
+  const keptKeys = new Set<string>()
+  log.batches = batches.filter(({ records }, index) => {
+    const isNeeded = records.length === 0 || index === batches.length - 1 ||
+      records.some(({ key, offset, value }) =>
+        offset >= (latest.get(`${key}`) ?? 0) && (value !== null || keptKeys.has(`${key}`))
+      )
+    for (const { key } of isNeeded ? records : []) keptKeys.add(`${key}`)
+    return isNeeded
+  }).map(({ batch }) => batch)
+}
+
 /** Ends a run that loops without advancing virtual time. */
 const MAX_EVENTS = 2_000_000
 
@@ -62,6 +89,8 @@ export const embeddedStage: Stage = async (seed, work) => {
     return yield* work({
       bootstrap: { east: "east:9001", west: "west:9001" },
       prefix: "",
+      acls: { east: installAcls(embedded.east), west: installAcls(embedded.west) },
+      compact: (side, topic) => compact(embedded[side].log(topic, 0)),
       openPool: (side) => (config) => makeEmbeddedPool(embedded[side].driver, config.clientId, config)
     })
   }).pipe(

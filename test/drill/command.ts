@@ -1,10 +1,13 @@
 /** The drill's command line: runs seeds, and prints the first failure of each rule as a transcript. */
 import { Effect } from "effect"
+import { existsSync, mkdirSync, writeFileSync } from "node:fs"
+import { basename, join } from "node:path"
 import { scriptOptions } from "../kit/scriptOptions.ts"
 import { CANARIES } from "./canaries.ts"
 import type { Stage } from "./clusters.ts"
 import type { History, Result } from "./history.ts"
 import { installHooks } from "./hooks.ts"
+import { formatScript, listScripts, readScript } from "./scripts.ts"
 import { THEMES } from "./themes.ts"
 
 const OPTIONS = {
@@ -12,6 +15,8 @@ const OPTIONS = {
   count: { type: "string", default: "1" },
   kafka: { type: "string", default: "embedded" },
   parallel: { type: "string", default: "4" },
+  script: { type: "string" },
+  save: { type: "string" },
   canary: { type: "string" },
   theme: { type: "string" },
   rule: { type: "string" },
@@ -43,7 +48,11 @@ export const drillCommand = async (args: ReadonlyArray<string>, print: (text: st
   const [first, count, parallel] = [Number(values.seed), Number(values.count), Number(values.parallel)]
   const canary = CANARIES[values.canary ?? ""]
   const isReal = values.kafka === "real"
+  const scripts = values.script === "all" ? listScripts() : values.script?.split(",")
   const mistakes = [
+    ...(scripts ?? []).flatMap((name) =>
+      name.endsWith(".json") && existsSync(name) ? [] : checkChoice("--script", name, listScripts())
+    ),
     ...[first, count, parallel].every((n) => Number.isSafeInteger(n) && n > 0)
       ? []
       : ["--seed, --count and --parallel take a positive whole number"],
@@ -57,44 +66,47 @@ export const drillCommand = async (args: ReadonlyArray<string>, print: (text: st
   }
   installHooks(canary === undefined ? [] : [canary])
   const { drawHistory, runHistory, shrink } = await import("./history.ts")
-  const startedMs = performance.now()
-  let seedsRun = 0
-  const failures = new Map<string, Array<number>>()
+  const histories = new Map(
+    scripts?.map((name) => [basename(name, ".json"), readScript(name)]) ??
+      Array.from({ length: count }, (_, n) => [`${first + n}`, drawHistory(first + n, values.theme)])
+  )
+  let runs = 0
+  const failures = new Map<string, Array<string>>()
 
-  const runSeed = async (seed: number, stage: Stage): Promise<void> => {
+  const runOne = async (name: string, history: History, stage: Stage): Promise<void> => {
     // A canary has to be detected only once.
     if (canary !== undefined && failures.size > 0) return
-    seedsRun++
-    const history = drawHistory(seed)
+    runs++
     const result = await runHistory(history, stage)
     const violations = result.violations.filter(({ invariant, rule }) =>
       rule.includes(values.rule ?? "") && invariant === (canary?.invariant ?? invariant)
     )
-    if (count === 1 && violations.length === 0) print(formatTranscript(history, result, values.log))
-    for (const { invariant, rule } of violations) {
+    if (histories.size === 1 && violations.length === 0) print(formatTranscript(history, result, values.log))
+    for (const { detail, invariant, rule } of violations) {
       const title = `invariant ${invariant}: ${rule}`
       const isFirst = !failures.has(title)
-      failures.set(title, [...failures.get(title) ?? [], seed])
-      print(`seed ${seed} breaks ${title}`)
+      failures.set(title, [...failures.get(title) ?? [], name])
+      print(`${name} breaks ${title}: ${detail}`)
       if (!isFirst) continue
       // Real brokers do not repeat a run.
       const small = isReal || values["no-shrink"] ? history : await shrink(history, rule, stage)
       print(`${formatTranscript(small, small === history ? result : await runHistory(small, stage), values.log)}\n`)
+      if (values.save === undefined) continue
+      mkdirSync(values.save, { recursive: true })
+      writeFileSync(join(values.save, `${name}.json`), formatScript(small))
     }
   }
-  const seeds = Array.from({ length: count }, (_, n) => first + n)
-    .filter((seed) => values.theme === undefined || drawHistory(seed).theme === values.theme)
   await withStage(isReal, (stage) =>
     Effect.runPromise(
-      Effect.forEach(seeds, (seed) => Effect.promise(() => runSeed(seed, stage)), {
+      Effect.forEach(histories, ([name, history]) => Effect.promise(() => runOne(name, history, stage)), {
         concurrency: isReal ? parallel : 1
       })
     ))
 
-  for (const [title, seeds] of [...failures].sort()) print(`${title}: seeds ${seeds.join(" ")}`)
+  for (const [title, names] of [...failures].sort()) print(`${title}: ${names.join(" ")}`)
   const failed = new Set([...failures.values()].flat()).size
-  print(
-    `${seedsRun} seeds from ${first}: ${failed} failed, in ${((performance.now() - startedMs) / 1000).toFixed(0)} s`
-  )
+  const { system, user } = process.cpuUsage()
+  const what = scripts === undefined ? `seeds from ${first}` : "scripts"
+  print(`${runs} ${what}: ${failed} failed, in ${((system + user) / 1e6).toFixed(0)} CPU seconds`)
   return failed === 0 ? 0 : 1
 }

@@ -21,6 +21,7 @@ const QUERY = "?drill"
 const REPLACED: Readonly<Record<string, string>> = {
   "wire/client/brokerPool.ts": "makeBrokerPool",
   "config/readText.ts": "readText",
+  "cli/initCommand.ts": "createFile",
   "cli/logging.ts": "makePino",
   "mirror/flow/instanceId.ts": "claimInstance",
   "metrics/processMetrics.ts": "registerProcessMetrics",

@@ -7,7 +7,7 @@ import type * as Pool from "../../src/wire/client/brokerPool.ts"
 export class Host extends Context.Service<Host, {
   readonly name: string
   readonly openPool: typeof Pool.makeBrokerPool
-  readonly files: ReadonlyMap<string, string>
+  readonly files: Map<string, string>
   readonly log: (message: string) => void
 }>()("drill/Host") {}
 
@@ -19,6 +19,9 @@ export const readText = (path: string) =>
     const text = files.get(path)
     return text === undefined ? Effect.fail("there is no such file") : Effect.succeed(text)
   })
+
+export const createFile = (path: string, text?: string) =>
+  Host.use(({ files }) => text === undefined ? Effect.void : Effect.sync(() => void files.set(path, text)))
 
 export const makePino: typeof Logging.makePino = ({ level }) => {
   const { log } = Context.getUnsafe(Fiber.getCurrent()!.context, Host)

@@ -1,4 +1,6 @@
 /** One run of an onceover command, as its operator sees it: the arguments, the exit code and the output. */
+import type { FindingCode } from "../../src/mirror/findings/catalog.ts"
+import type { JudgedFinding } from "../../src/mirror/findings/verdict.ts"
 import type { Route } from "./setup.ts"
 
 /** The fields of the `--json` reports that the oracle reads. */
@@ -7,8 +9,10 @@ export interface FlowReport {
   readonly flow?: string
   readonly topics?: ReadonlyArray<string> | null
   readonly problems?: ReadonlyArray<string>
+  readonly findingDetails?: ReadonlyArray<JudgedFinding>
   readonly alreadyPromoted?: ReadonlyArray<string>
   readonly paused?: boolean
+  readonly stranded?: ReadonlyArray<{ readonly topic: string }>
   readonly reversed?: boolean
   readonly partitions?: ReadonlyArray<
     { readonly partition: number; readonly from: number; readonly to: number; readonly repeated: boolean }
@@ -20,7 +24,9 @@ const listMessages = (value: unknown): ReadonlyArray<string> =>
   typeof value === "string"
     ? value.includes(" ") ? [value] : []
     : typeof value === "object" && value !== null
-    ? Object.entries(value).flatMap(([key, inner]) => key === "processes" ? [] : listMessages(inner))
+    ? Object.entries(value).flatMap(([key, inner]) =>
+      key === "processes" || key === "findingDetails" ? [] : listMessages(inner)
+    )
     : []
 
 export class Invocation {
@@ -36,19 +42,24 @@ export class Invocation {
   hasReachedTarget = true
   /** A process was frozen or cut off from the target at some time while it ran. */
   hasMissedProcess = false
-  #flows: ReadonlyArray<FlowReport> = []
+  flows: ReadonlyArray<FlowReport> = []
 
   constructor(args: ReadonlyArray<string>, routes: ReadonlyArray<Route>) {
     this.args = args
-    const [flow, topic, to] = [this.option("--flow"), this.option("--topic"), this.option("--to")]
+    const [flow, to] = [this.option("--flow")?.replace(/\.reverse$/, ""), this.option("--to")]
+    const topics = args.filter((_, index) => args[index - 1] === "--topic")
     this.routes = routes.filter((route) =>
-      (flow ?? route.flow) === route.flow && (topic ?? route.topic) === route.topic &&
+      (flow ?? route.flow) === route.flow && (topics.length === 0 || topics.includes(route.topic)) &&
       (to ?? route.target) === route.target
     )
   }
 
   get name(): string {
     return this.args[0] ?? ""
+  }
+
+  get isPlannedPromotion(): boolean {
+    return this.name === "promote" && !this.has("--force")
   }
 
   has(flag: string): boolean {
@@ -61,16 +72,31 @@ export class Invocation {
 
   finish(code: number, out: string): void {
     this.code = code
-    if (out.startsWith("{")) this.#flows = (JSON.parse(out) as { flows?: ReadonlyArray<FlowReport> }).flows ?? []
+    if (out.startsWith("{")) this.flows = (JSON.parse(out) as { flows?: ReadonlyArray<FlowReport> }).flows ?? []
   }
 
   report({ flow, turns }: Route): FlowReport | undefined {
-    return this.#flows.find((one) => (one.name ?? one.flow) === (turns % 2 === 0 ? flow : `${flow}.reverse`))
+    return this.flows.find((one) => (one.name ?? one.flow) === (turns % 2 === 0 ? flow : `${flow}.reverse`))
+  }
+
+  /** Whether the report has the route's topic in its scope. */
+  lists(route: Route): boolean {
+    return this.report(route)?.topics?.includes(route.topic) === true
+  }
+
+  /** Of one flow, or of all. */
+  findings(route?: Route): ReadonlyArray<JudgedFinding> {
+    return (route === undefined ? this.flows : [this.report(route)]).flatMap((flow) => flow?.findingDetails ?? [])
+  }
+
+  /** Whether a finding with one of the codes has this topic or group as its subject. */
+  names(route: Route, name: string, ...codes: ReadonlyArray<FindingCode>): boolean {
+    return this.findings(route).some(({ code, subject }) => subject.name === name && codes.includes(code))
   }
 
   /** Of one flow, or of all. */
   messages(route?: Route): ReadonlyArray<string> {
-    return [...new Set(listMessages(route === undefined ? this.#flows : this.report(route)))]
+    return [...new Set(listMessages(route === undefined ? this.flows : this.report(route)))]
   }
 
   toString(): string {

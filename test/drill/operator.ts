@@ -2,20 +2,21 @@
 import { Deferred, Effect, Fiber, Latch } from "effect"
 import { endTransactions, followReports } from "./applications.ts"
 import { Invocation } from "./invocation.ts"
-import type { Oracle } from "./oracle.ts"
+import { judgeWriteAccess } from "./oracle/access.ts"
+import { judgeClaims } from "./oracle/claims.ts"
+import { beginCommand, endCommand } from "./oracle/commands.ts"
+import { findDuty, judgeExit, judgeReadOnly } from "./oracle/exitCodes.ts"
+import { judgeLossClaim } from "./oracle/losses.ts"
+import type { Oracle } from "./oracle/oracle.ts"
 import { KILLED, Process } from "./process.ts"
 import { FILE } from "./setup.ts"
-import { changesState, hasSucceeded } from "./topicState.ts"
+import type { RequestPoint } from "./steps.ts"
 import type { World } from "./world.ts"
 
 /** Something that happens while a command runs. */
-export interface Interruption {
-  /** It happens before the command's request of this number. */
-  readonly at: number
-  /** Only requests that change a cluster are counted. */
-  readonly countsWrites: boolean
+export interface Interruption extends RequestPoint {
   /** The network holds the command's requests until `run` is done. */
-  readonly holds: boolean
+  readonly holds?: boolean
   readonly run: (command: Process) => Effect.Effect<void>
 }
 
@@ -24,7 +25,6 @@ const WRITES = new Set(["Produce", "OffsetCommit", "AlterShareGroupOffsets", "In
 const COMMAND_TIMEOUT_MS = 300_000
 const RUN_TIMEOUT_MS = 200_000
 const MARKER_TIMEOUT_MS = 1000
-const EXIT_USAGE = 2
 
 const interrupt = Effect.fnUntraced(function*(world: World, process: Process, interruption: Interruption) {
   const reached = Deferred.makeUnsafe<"reached">()
@@ -44,33 +44,6 @@ const interrupt = Effect.fnUntraced(function*(world: World, process: Process, in
   yield* network.open
 })
 
-/** Why a command must succeed, or null if it may be refused. */
-const findDuty = (world: World, command: Invocation, oracles: ReadonlyArray<Oracle>): string | null => {
-  if (!changesState(command) || oracles.length === 0 || !oracles.every(({ isStarted }) => isStarted)) return null
-  // With equal offsets, later records cannot follow the target's own.
-  if (command.name === "resume" && oracles.some((one) => one.hasEqualOffsets && one.isTargetWritten)) return null
-  if (command.name !== "promote" || command.has("--force")) return "although its target is up"
-  const sources = new Set(oracles.map(({ route }) => route.source))
-  if (world.transactions.size > 0 || [...world.members.values()].some(({ side }) => sources.has(side))) return null
-  if (oracles.every((oracle) => oracle.is("promoted") && oracle.isSettled)) return "when it was repeated"
-  const isPlain = world.members.size === 0 && world.oracles.every((oracle) => oracle.isPlain) &&
-    oracles.every((oracle) => oracle.is("mirroring")) && !("delivery.guarantee" in world.settings)
-  return isPlain ? "although nothing was wrong" : null
-}
-
-const judgeExit = (world: World, command: Invocation, duty: string | null, wasDown: ReadonlySet<string>): void => {
-  const isPlanned = command.name === "promote" && !command.has("--force")
-  if (duty === null || command.code === 0 || command.code === KILLED || command.code === EXIT_USAGE) return
-  const name = `${command.name}${command.has("--force") ? " --force" : ""}`
-  if (isPlanned ? command.isUndisturbed : command.hasReachedTarget) {
-    return world.fail({ invariant: 5, rule: `${name} failed ${duty}`, detail: `${command}` })
-  }
-  const left = command.routes.find((route) => !wasDown.has(route.target) && !hasSucceeded(command, route))
-  if (command.has("--force") && wasDown.size > 0 && left !== undefined) {
-    world.fail({ invariant: 5, rule: `${name} left a flow whose target is up`, detail: left.flow })
-  }
-}
-
 /** `args` lacks the file and `--json`. `only` limits the topics that the operator means. */
 export const runCommand = Effect.fnUntraced(function*(
   world: World,
@@ -86,7 +59,7 @@ export const runCommand = Effect.fnUntraced(function*(
   world.running.add(command)
   if (command.name === "reverse") world.view.watch(world.groups)
   world.noteFaults()
-  for (const oracle of oracles) oracle.begin(command)
+  for (const oracle of oracles) beginCommand(oracle, command)
   const process = new Process(world, `c${world.next()}`, [...args, FILE, ...command.name === "run" ? [] : ["--json"]])
   world.note(`${process.name}: onceover ${command}`)
   world.processes.push(process)
@@ -110,13 +83,17 @@ export const runCommand = Effect.fnUntraced(function*(
   world.note(`  ${process.name} exits with ${command.code}`)
   for (const message of [...command.messages(), ...command.code === 0 ? [] : process.lines.slice(-1)]) {
     world.note(`    ${message}`)
+    judgeLossClaim(world, message)
   }
   // Readers get the copies of stranded records only after the transactions that precede them.
   if (command.name === "reverse" && command.code === 0 && command.has("mirror")) yield* endTransactions(world, true)
   // The markers of a transaction that has just been committed may still be on their way.
   const areDecided = () => oracles.every(({ targets }) => targets.every(({ end, next }) => next >= end))
   yield* world.until(areDecided, MARKER_TIMEOUT_MS, 200)
-  for (const oracle of oracles) oracle.end(command)
+  for (const oracle of oracles) endCommand(oracle, command)
+  if (command.isPlannedPromotion && command.isUndisturbed) judgeClaims(world, command)
+  for (const oracle of oracles) judgeWriteAccess(world, oracle, command)
+  judgeReadOnly(world, command, process)
   judgeExit(world, command, duty, wasDown)
   yield* followReports(world)
   return { command, process }

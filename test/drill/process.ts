@@ -18,7 +18,7 @@ const pipeline = await Effect.runPromise(loadPipeline)
 
 export interface Machine {
   readonly clusters: Clusters
-  readonly files: ReadonlyMap<string, string>
+  readonly files: Map<string, string>
   /** The clusters that refuse connections. */
   readonly down: ReadonlySet<Side>
   /** Receives each line of a process's log and standard error. */
@@ -36,6 +36,8 @@ export class Process {
   code: number | null = null
   out = ""
   readonly lines: Array<string> = []
+  /** The kinds of request that it has sent. */
+  readonly apis = new Set<string>()
   isFrozen = false
   /** Runs before each request, and may delay it. */
   beforeRequest: (api: string) => Effect.Effect<void> = () => Effect.void
@@ -111,7 +113,10 @@ export class Process {
     const sendRaw = link.sendRaw.bind(link)
     const gate = this.#gate.await
     link.sendRaw = (request) =>
-      Effect.suspend(() => this.beforeRequest(request.name)).pipe(
+      Effect.suspend(() => {
+        this.apis.add(request.name)
+        return this.beforeRequest(request.name)
+      }).pipe(
         Effect.andThen(gate),
         Effect.flatMap(() => Effect.exit(sendRaw(request))),
         Effect.flatMap((exit) => Effect.andThen(gate, exit))

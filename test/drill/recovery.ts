@@ -2,6 +2,9 @@
 import { Deferred, Effect } from "effect"
 import { deleteTopic, endTransactions, followReports, produce } from "./applications.ts"
 import { runCommand } from "./operator.ts"
+import { judgeUnreportedLosses, mayStopFlow } from "./oracle/losses.ts"
+import type { Oracle } from "./oracle/oracle.ts"
+import { closeReversal } from "./oracle/reversal.ts"
 import { FILE } from "./setup.ts"
 import type { World } from "./world.ts"
 
@@ -31,9 +34,6 @@ export const stopService = Effect.fnUntraced(function*(world: World, host: strin
   process.signal("SIGKILL")
 })
 
-/** The refusals of `reverse` that repeating it cannot change. */
-const IRREVERSIBLE = /cannot be reversed|another producer wrote/
-
 /** Repeats a `reverse` that was interrupted or refused, once nothing is in its way. */
 export const finishReversal = Effect.fnUntraced(function*(world: World, stranded: string) {
   for (const oracle of world.oracles) {
@@ -43,12 +43,12 @@ export const finishReversal = Effect.fnUntraced(function*(world: World, stranded
     const { flow, topic } = oracle.route
     const isPromoted = oracle.is("promoted")
     const args = ["reverse", "--flow", flow, "--topic", topic, "--stranded", stranded]
-    const { command, process } = yield* runCommand(world, args)
+    const { command } = yield* runCommand(world, args)
     if (!oracle.isReversing) continue
-    oracle.endReversal()
-    const told = [...command.messages(), ...process.lines.slice(-1)].join(" ")
-    const isStoppedByGap = told.includes("on.source.gap") && world.oracles.some(({ mayHaveGap }) => mayHaveGap)
-    if (isPromoted && oracle.isStarted && !isStoppedByGap && !(IRREVERSIBLE.test(told) && !oracle.isPlain)) {
+    closeReversal(oracle)
+    // `reverse` refuses a topic whose two logs do not continue each other.
+    const hasCause = oracle.hasTrouble || oracle.had("both-sides-written", "target-expired")
+    if (isPromoted && oracle.isStarted && !hasCause) {
       world.fail({ invariant: 5, rule: "reverse failed although nothing was wrong", detail: `${command}` })
     }
   }
@@ -104,15 +104,11 @@ const follow = Effect.fnUntraced(function*(world: World, message: string) {
   return true
 })
 
-/** A topic may wait for another only while its flow is stopped by a source gap, or starts a replay. */
-const judgeIsolation = (world: World): void => {
-  for (const oracle of world.oracles) {
-    const flow = world.oracles.filter(({ route }) => route.flow === oracle.route.flow)
-    if (oracle.hasTrouble || !oracle.is("mirroring") || oracle.missing.length === 0) continue
-    if (flow.some(({ mayHaveGap, replays }) => mayHaveGap || replays > 0)) continue
-    world.fail({ invariant: 6, rule: "a sound topic waits for the operator", detail: oracle.describeMissing() })
-  }
-}
+/** Topics that lack records, although nothing is wrong with them and their flow has no reason to stop. */
+const listSoundLaggards = (world: World): ReadonlyArray<Oracle> =>
+  world.oracles.filter((oracle) =>
+    !oracle.hasTrouble && oracle.is("mirroring") && oracle.missing.length > 0 && !mayStopFlow(world, oracle.route.flow)
+  )
 
 export const recover = Effect.fnUntraced(function*(world: World) {
   world.note("-- the faults stop")
@@ -130,22 +126,20 @@ export const recover = Effect.fnUntraced(function*(world: World) {
   for (const oracle of world.oracles) {
     for (const log of oracle.sources.slice(0, 1)) yield* produce(world, oracle, log, { count: 1 })
   }
-  const countMissing = (all = world.oracles) =>
-    all.reduce((sum, oracle) => sum + (oracle.is("mirroring") ? oracle.missing.length : 0), 0)
+  const countMissing = () =>
+    world.oracles.reduce((sum, oracle) => sum + (oracle.is("mirroring") ? oracle.missing.length : 0), 0)
   const followed = new Set<string>()
   for (let round = 0, idle = 0; round < MAX_ROUNDS && idle < IDLE_ROUNDS; round++) {
     const before = countMissing()
     if (yield* world.until(() => countMissing() === 0, ROUND_MS)) break
     idle = countMissing() < before ? 0 : idle + 1
     // Sound topics get their time before any advice is followed.
-    const isFlowStopped = world.oracles.some(({ mayHaveGap, replays }) => mayHaveGap || replays > 0)
-    if (!isFlowStopped && countMissing(world.oracles.filter(({ hasTrouble }) => !hasTrouble)) > 0) {
-      if (idle < IDLE_ROUNDS - 1) {
-        yield* startServices
-        continue
-      }
-      judgeIsolation(world)
+    const laggards = listSoundLaggards(world)
+    if (laggards.length > 0 && idle < IDLE_ROUNDS - 1) {
+      yield* startServices
+      continue
     }
+    for (const oracle of laggards) oracle.fail(6, "a sound topic waits for the operator", oracle.describeMissing())
     for (const message of [...world.services.values()].flatMap(({ lines }) => lines).reverse()) {
       const key = `${parseCommand(message) ?? message}`
       if (followed.has(key) || !(yield* follow(world, message))) continue
@@ -162,8 +156,6 @@ export const recover = Effect.fnUntraced(function*(world: World) {
         ? "records never arrive"
         : "records are not restored"
       world.fail({ invariant: 6, rule, detail: oracle.describeMissing() })
-    } else if (oracle.lost?.copies === 0 && oracle.lost.skipped === "no" && !world.hasClaimedLoss) {
-      world.fail({ invariant: 5, rule: "did not report a loss", detail: oracle.lost.value })
-    }
+    } else judgeUnreportedLosses(oracle)
   }
 })

@@ -2,6 +2,7 @@
 import type { Dice } from "../simulation/dice.ts"
 import type { Group } from "./client.ts"
 import type { Clusters, Side } from "./clusters.ts"
+import { LIVE_TOPICS } from "./life/life.ts"
 import type { Theme } from "./themes.ts"
 
 export type Settings = Readonly<Record<string, unknown>>
@@ -22,6 +23,8 @@ export interface Setup {
   /** `two-flows`: one for each topic. `two-way`: each cluster's `orders` is mirrored to the other, under a prefix. */
   readonly layout: "one-flow" | "two-flows" | "two-way"
   readonly settings: Settings
+  /** The file also has the settings that `onceover init` writes. */
+  readonly usesInit?: boolean
   readonly processes: number
   readonly partitions: number
 }
@@ -34,18 +37,47 @@ export const drawSetup = (dice: Dice, { chances = {}, settings: fixed }: Theme):
     layout: draw("two-way", 0.06) ? "two-way" : draw("two-flows", 0.2) ? "two-flows" : "one-flow",
     settings: Object.assign({}, ...variations.map(([, settings]) => settings), fixed) as Settings,
     processes: draw("processes", 0.25) ? 2 : 1,
-    partitions: dice.pick([1, 1, 2])
+    partitions: dice.pick([1, 1, 2]),
+    usesInit: draw("init", 0.5)
+  }
+}
+
+const without = (settings: Settings, key: string): Settings =>
+  Object.fromEntries(Object.entries(settings).filter(([other]) => other !== key))
+
+/** Changes to the file. */
+export const EDIT_NAMES = ["tasks", "start", "deadLetters", "mode"] as const
+export type EditName = typeof EDIT_NAMES[number]
+
+export const EDITS: Readonly<Record<EditName, (settings: Settings, prefix: string) => Settings>> = {
+  tasks: (settings) => ({ ...settings, "tasks.max": settings["tasks.max"] === 2 ? 1 : 2 }),
+  start: (settings) => without(settings, "topic.start"),
+  deadLetters: (settings, prefix) =>
+    settings["offsets"] === "equal" ? settings : ({
+      ...settings,
+      "on.record.refused": "deadletter",
+      "errors.deadletterqueue.topic.name": `${prefix}dead-letters`,
+      "errors.deadletterqueue.topic.replication.factor": 1
+    }),
+  mode: (settings) => {
+    if (settings["offsets"] === "equal") return settings
+    // Without the ledger, a new group starts over. So such a flow changes its guarantee instead, and may still duplicate.
+    const [key, one, other] = "delivery.guarantee" in settings
+      ? ["delivery.guarantee", "at-least-once", "exactly-once"] as const
+      : ["group.protocol", "consumer", "share"] as const
+    return { ...settings, [key]: settings[key] === one ? other : one }
   }
 }
 
 /** Setups that are one step closer to the defaults. */
 export const simplifySetup = (setup: Setup): ReadonlyArray<Setup> => [
   ...setup.layout === "one-flow" ? [] : [{ ...setup, layout: "one-flow" } as const],
+  ...setup.usesInit ? [{ ...setup, usesInit: false }] : [],
   ...setup.processes === 1 ? [] : [{ ...setup, processes: 1 }],
   ...setup.partitions === 1 ? [] : [{ ...setup, partitions: 1 }],
   ...Object.keys(setup.settings).map((key) => ({
     ...setup,
-    settings: Object.fromEntries(Object.entries(setup.settings).filter(([other]) => other !== key))
+    settings: without(setup.settings, key)
   }))
 ]
 
@@ -59,6 +91,13 @@ export interface Route {
   /** How often the topic has been reversed. */
   readonly turns: number
 }
+
+export const reverseRoute = (route: Route): Route => ({
+  ...route,
+  source: route.target,
+  target: route.source,
+  turns: route.turns + 1
+})
 
 const keepsNames = ({ layout, settings }: Setup): boolean =>
   layout !== "two-way" && settings["replication.policy"] === undefined
@@ -89,7 +128,7 @@ export const listGroups = (prefix: string): ReadonlyArray<Group> => [
 export const FILE = "/etc/onceover/mirror.yaml"
 
 /** JSON is YAML. */
-export const renderFile = (setup: Setup, settings: Settings, { bootstrap, prefix }: Clusters): string =>
+export const renderFile = (setup: Setup, settings: Settings, { acls, bootstrap, prefix }: Clusters): string =>
   JSON.stringify({
     clusters: { east: { "bootstrap.servers": bootstrap.east }, west: { "bootstrap.servers": bootstrap.west } },
     http: { listen: false },
@@ -97,10 +136,13 @@ export const renderFile = (setup: Setup, settings: Settings, { bootstrap, prefix
       name,
       source: routes[0]!.source,
       target: routes[0]!.target,
-      topics: routes.map(({ topic }) => topic),
+      topics: [
+        ...routes.map(({ topic }) => topic),
+        ...setup.layout === "one-flow" ? [`${prefix}(${LIVE_TOPICS.join("|")})`] : []
+      ],
       // A group has one protocol, so changing the protocol takes a new group.
       "group.id": `onceover-${name}-${String(settings["group.protocol"] ?? "share")}`,
       ...keepsNames(setup) ? { "replication.policy": "identity" } : {},
-      ...settings
+      ...acls === undefined ? without(without(settings, "sync.acls"), "standby.read.only") : settings
     }))
   })

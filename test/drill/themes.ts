@@ -4,13 +4,11 @@
  */
 export interface Theme {
   readonly weight: number
-  /** Earlier seeds do not draw this theme, so adding it leaves their histories as they are. */
-  readonly firstSeed?: number
-  /** Keys of ALL_STEPS; a repeated one is more likely, and `a+b` is one after the other. Absent: a random third of all kinds. */
+  /** Keys of draws.ts; a repeated one is more likely, and `a+b` is one after the other. Absent: a random third of all kinds. */
   readonly steps?: string
   /** The least and the most draws from `steps`. */
   readonly length?: readonly [number, number]
-  /** Chances that replace those in setup.ts, by the name of a setting or a layout, or `processes` for a second process. */
+  /** Chances that replace those in setup.ts, by the name of a setting or a layout, `init`, or `processes` for a second process. */
   readonly chances?: Readonly<Record<string, number>>
   /** Settings that every seed of the theme has. */
   readonly settings?: Readonly<Record<string, unknown>>
@@ -45,36 +43,59 @@ export const THEMES: Readonly<Record<string, Theme>> = {
   },
   reverse: {
     weight: 5,
-    firstSeed: 10_000,
     steps:
       "reverse reverse reverse reverse promote force resume pause straggle reset grow retention kill freeze down wake start",
     chances: { "replication.policy": 0, "delivery.guarantee": 0, "two-way": 0, "group.protocol": 0.4 }
   },
-  rewind: { weight: 1, firstSeed: 10_000, length: [4, 10], steps: "promote+reset+wait force+reset+wait resume" },
+  rewind: { weight: 1, length: [4, 10], steps: "promote+reset+wait force+reset+wait resume" },
   twoWay: {
     weight: 1,
-    firstSeed: 10_000,
     length: [4, 10],
     steps: "stop+flood+skip+start flood poison skip",
     chances: { "two-way": 1 }
   },
   replayAgain: {
     weight: 2,
-    firstSeed: 10_000,
     length: [2, 6],
     steps: "pause+replay+retention+resume replay+wait+emptyTarget+replay stop+twoReplays+start"
   },
   equal: {
     weight: 4,
-    firstSeed: 30_000,
     steps:
       "promote force resume pause reset straggle translate catchUp retention retention create grow deleteSource deleteTarget deleteTarget+replay replay skip kill freeze freeze stop start down wake wake",
     settings: { offsets: "equal", "group.protocol": "consumer" },
     chances: { "delivery.guarantee": 0, "topic.start": 0, "auto.offset.reset": 0, "two-way": 0, processes: 0.5 }
   },
+  life: {
+    weight: 5,
+    length: [3, 5],
+    steps: "days+failOver+days+protect+days+probe",
+    chances: {
+      init: 1,
+      "replication.policy": 0,
+      "delivery.guarantee": 0,
+      "topic.start": 0,
+      "auto.offset.reset": 0,
+      "two-way": 0,
+      "two-flows": 0
+    }
+  },
+  staged: {
+    weight: 2,
+    length: [10, 20],
+    steps:
+      "moveGroup moveGroup moveGroup rehearse rehearse checkpoint reset join stop start promote promoteLive reverse",
+    chances: { "replication.policy": 0, "delivery.guarantee": 0, "two-way": 0 }
+  },
+  access: {
+    weight: 2,
+    length: [8, 16],
+    steps: "promote promote force resume resume pause reverse reverse create kill freeze down wake wake start",
+    settings: { "sync.acls": "all", "standby.read.only": true },
+    chances: { "replication.policy": 0, "delivery.guarantee": 0, "two-way": 0 }
+  },
   startAgain: {
     weight: 1,
-    firstSeed: 10_000,
     length: [4, 10],
     steps: "reload+wait reload+wait stop+start",
     chances: { "topic.start": 1 }

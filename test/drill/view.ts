@@ -1,6 +1,6 @@
 /** What an application that reads everything sees of the two clusters: topics, records and committed offsets. */
 import { Effect } from "effect"
-import type { Client, Group, Message, TopicPartition } from "./client.ts"
+import { type Client, type Group, type Message, NO_VALUE, type TopicPartition } from "./client.ts"
 import { type Side, SIDES } from "./clusters.ts"
 
 export interface Entry extends Message {
@@ -40,10 +40,21 @@ export class Log implements TopicPartition {
   }
 }
 
+export const toValues = (entries: ReadonlyArray<Entry>): ReadonlySet<string> =>
+  new Set(entries.map(({ value }) => value))
+
+export interface Move {
+  readonly kind: "moved"
+  readonly log: Log
+  readonly group: string
+  readonly from?: number
+  readonly to: number
+}
+
 export type Change =
   | { readonly kind: "created" | "deleted"; readonly log: Log }
   | { readonly kind: "appended"; readonly log: Log; readonly entry: Entry }
-  | { readonly kind: "moved"; readonly log: Log; readonly group: string; readonly from?: number; readonly to: number }
+  | Move
 
 export class View {
   readonly #clients: Readonly<Record<Side, Client>>
@@ -117,7 +128,7 @@ export class View {
         const log = logs.find((one) => one.topicId === topicId && one.partition === partition)!
         Object.assign(log, { start, end, next })
         // Padding has no value, and applications stay away from it.
-        const entries = messages.filter(({ value }) => value !== "null")
+        const entries = messages.filter(({ value }) => value !== NO_VALUE)
         log.entries.push(...entries)
         for (const entry of entries) changes.push({ kind: "appended", log, entry })
       }

@@ -3,7 +3,12 @@ import { Clock, Effect } from "effect"
 import { type Client, type Group, type Member, openClient, type Transaction } from "./client.ts"
 import type { Clusters, Side } from "./clusters.ts"
 import type { Invocation } from "./invocation.ts"
-import { Oracle, type Violation } from "./oracle.ts"
+import { Life } from "./life/life.ts"
+import { grantAccess, judgeAcls } from "./oracle/access.ts"
+import { judgeChanges } from "./oracle/changes.ts"
+import { judgeLossClaim } from "./oracle/losses.ts"
+import { Oracle } from "./oracle/oracle.ts"
+import type { Violation } from "./oracle/violation.ts"
 import { type Machine, Process } from "./process.ts"
 import { FILE, listGroups, listRoutes, renderFile, type Settings, type Setup } from "./setup.ts"
 import { View } from "./view.ts"
@@ -14,8 +19,6 @@ export interface Line {
   readonly isLog: boolean
 }
 
-const LOSS_CLAIM = /on\.source\.gap|before (?:they were|it was) mirrored/
-
 const RECONNECT_MS = 2000
 
 export class World implements Machine {
@@ -25,6 +28,7 @@ export class World implements Machine {
   readonly groups: ReadonlyArray<Group>
   readonly view: View
   readonly oracles: ReadonlyArray<Oracle>
+  readonly life: Life
   readonly files = new Map<string, string>()
   readonly down = new Set<Side>()
   readonly #cutOffUntilMs = { east: 0, west: 0 }
@@ -41,7 +45,6 @@ export class World implements Machine {
   /** The first violation of each rule. */
   readonly violations = new Map<string, Violation>()
   settings: Settings = {}
-  hasClaimedLoss = false
   #count = 0
   readonly #elapsedMs: () => number
 
@@ -51,6 +54,7 @@ export class World implements Machine {
     this.clients = clients
     const startMs = clock.currentTimeMillisUnsafe()
     this.#elapsedMs = () => clock.currentTimeMillisUnsafe() - startMs
+    this.life = new Life(clusters.prefix)
     this.groups = listGroups(clusters.prefix)
     const routes = listRoutes(setup, clusters.prefix)
     const namesOn = (side: Side) => routes.map((route) => route.source === side ? route.topic : route.targetTopic)
@@ -60,6 +64,7 @@ export class World implements Machine {
     this.oracles = routes.map((route) => new Oracle(route, this.view, setup.settings, names, (one) => this.fail(one)))
     for (const oracle of this.oracles) this.sides.set(oracle, oracle.route.source)
     this.configure(setup.settings)
+    grantAccess(this)
   }
 
   static open(setup: Setup, clusters: Clusters) {
@@ -87,10 +92,7 @@ export class World implements Machine {
   onLine(process: Process, line: string): void {
     this.note(`    ${process.name}: ${line}`, true)
     if (line.includes("internal error")) this.fail({ invariant: 5, rule: "internal error", detail: line })
-    if (!LOSS_CLAIM.test(line)) return
-    this.hasClaimedLoss = true
-    if (this.oracles.some(({ mayHaveGap }) => mayHaveGap)) return
-    this.fail({ invariant: 5, rule: "claimed a loss that did not happen", detail: line })
+    judgeLossClaim(this, line)
   }
 
   /** Writes the file. Processes read it when they start or reload. */
@@ -113,6 +115,13 @@ export class World implements Machine {
       this.note(`${host}: onceover run`)
       return process.start
     })
+  }
+
+  startOutage(side: Side): void {
+    this.note(`${side} is down`)
+    this.down.add(side)
+    for (const process of this.processes) process.disconnect(side)
+    this.noteFaults()
   }
 
   endOutages(): void {
@@ -143,7 +152,8 @@ export class World implements Machine {
   /** Reads both clusters, and judges what onceover has changed. */
   readonly observe: Effect.Effect<void> = Effect.suspend(() =>
     Effect.map(this.view.refresh, (changes) => {
-      for (const oracle of this.oracles) oracle.judge(changes)
+      for (const oracle of this.oracles) judgeChanges(oracle, changes)
+      judgeAcls(this)
     })
   )
 

@@ -1,6 +1,6 @@
 /** The states that a topic can be in, as far as exit codes and reports tell its operator. */
-import type { Invocation } from "./invocation.ts"
-import type { Route } from "./setup.ts"
+import type { Invocation } from "../invocation.ts"
+import type { Route } from "../setup.ts"
 
 export type TopicState = "mirroring" | "paused" | "promoted"
 
@@ -10,7 +10,8 @@ const TRANSITIONS: Readonly<Record<string, (state: TopicState) => TopicState>> =
   promote: () => "promoted"
 }
 
-export const changesState = (command: Invocation): boolean => command.name in TRANSITIONS && !command.has("--dry-run")
+export const changesState = (command: Invocation): boolean =>
+  command.name in TRANSITIONS && !command.has("--dry-run") && !command.has("--group")
 
 /** `promote --force` promotes every flow that it can, whatever its exit code. */
 export const hasSucceeded = (command: Invocation, route: Route): boolean =>
@@ -19,7 +20,7 @@ export const hasSucceeded = (command: Invocation, route: Route): boolean =>
 const apply = (command: Invocation, route: Route, state: TopicState): ReadonlyArray<TopicState> => {
   const next = TRANSITIONS[command.name]!(state)
   if (!hasSucceeded(command, route)) return command.code !== null && command.isUndisturbed ? [state] : [state, next]
-  if (command.name !== "promote" || command.report(route)?.topics?.includes(route.topic) === true) return [next]
+  if (command.name !== "promote" || command.lists(route)) return [next]
   // The flow has no such topic now. It is paused if it appears later.
   return command.has("--topic") ? [state, next] : [TRANSITIONS["pause"]!(state), next]
 }

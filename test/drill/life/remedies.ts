@@ -1,0 +1,84 @@
+/** An operator who has to get a command through, and does what its findings say. */
+import { Effect } from "effect"
+import type { JudgedFinding } from "../../../src/mirror/findings/verdict.ts"
+import type { Invocation } from "../invocation.ts"
+import { runCommand } from "../operator.ts"
+import { FILE } from "../setup.ts"
+import type { World } from "../world.ts"
+import { readImage, toGroup } from "./topicImage.ts"
+
+const MAX_ATTEMPTS = 8
+
+/** The advice for one topic must leave no other topic's records behind. */
+const judgeSideEffects = (world: World, { subject }: JudgedFinding, remedy: Invocation): void => {
+  if (subject.kind !== "topic" || remedy.option("--stranded") !== "leave") return
+  const other = remedy.flows.flatMap(({ stranded = [] }) => stranded).find(({ topic }) => topic !== subject.name)
+  if (other === undefined) return
+  const detail = `${remedy}, for ${subject.name}, leaves records of ${other.topic}`
+  world.fail({ invariant: 10, rule: "advice for one topic costs another its records", detail })
+}
+
+/** The operator has saved the records that only the standby has. */
+const deleteOnStandby = Effect.fnUntraced(function*(world: World, topic: string) {
+  const client = world.clients[world.life.standby]
+  const [found] = yield* client.describeTopics([topic])
+  world.note(`delete ${topic} on ${world.life.standby}`)
+  yield* client.deleteTopic(topic, found?.topicId)
+})
+
+/** Brings over a topic that the failover had left behind. */
+const promoteLate = Effect.fnUntraced(function*(world: World, name: string): Effect.fn.Return<void> {
+  const { primary, topics } = world.life
+  yield* insist(world, ["promote", "--topic", name, "--to", primary], true)
+  const topic = topics.find((one) => one.name === name)
+  if (topic?.configs === null) topic.startOver((yield* readImage(world.clients[primary], name))?.configs)
+})
+
+/** Runs the finding's first onceover command, after the deletion that its text asks for. Returns false if it has none. */
+const followRemedy = Effect.fnUntraced(function*(world: World, finding: JudgedFinding) {
+  const { command: words, text = "" } = finding.remedies.find(({ command }) => command?.[0] === "onceover") ?? {}
+  if (words === undefined) return false
+  const { name } = finding.subject
+  if (text.includes(`delete ${name}`) && text.includes(`"${world.life.standby}"`)) yield* deleteOnStandby(world, name)
+  const { command } = yield* runCommand(world, words.slice(1).filter((word) => word !== FILE))
+  judgeSideEffects(world, finding, command)
+  if (text.includes("promote the topic")) yield* promoteLate(world, name)
+  return true
+})
+
+/** Nothing may hold up a topic, or its group, that users have only written and read. */
+const judgeObstacle = (world: World, { code, message, subject }: JudgedFinding): void => {
+  const topic = world.life.topics.find(({ name }) => subject.name === name || subject.name === toGroup(name).name)
+  // A reset may leave a group ahead on the standby.
+  if (topic === undefined || topic.hazards.size > 0 || (code === "group-ahead" && topic.hasCommitted)) return
+  world.fail({ invariant: 10, rule: `${code} holds up a sound topic`, detail: message })
+}
+
+/**
+ * Repeats a command until it exits with 0, and returns that run, or null. The operator tries each remedy once and then adds
+ * `--allow`. With `accepts`, `--allow` comes first.
+ */
+export const insist = Effect.fnUntraced(function*(world: World, args: ReadonlyArray<string>, accepts: boolean) {
+  const [allowed, tried] = [new Set<string>(), new Set<string>()]
+  let obstacles: ReadonlyArray<JudgedFinding> = []
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+    const { command } = yield* runCommand(world, [...args, ...[...allowed].flatMap((code) => ["--allow", code])])
+    if (command.code === 0) return command
+    const progress = allowed.size + tried.size
+    obstacles = command.findings().filter(({ outcome }) => outcome === "stops")
+    for (const finding of obstacles) {
+      judgeObstacle(world, finding)
+      const key = `${finding.code} ${finding.subject.name}`
+      const tries = !tried.has(key) && !(accepts && finding.allow !== null)
+      if (tries && (yield* followRemedy(world, finding))) tried.add(key)
+      else if (finding.allow !== null) allowed.add(finding.allow)
+    }
+    if (allowed.size + tried.size === progress) break
+  }
+  world.fail({
+    invariant: 6,
+    rule: `${args[0]} has no way past ${obstacles[0]?.code}`,
+    detail: obstacles[0]?.message ?? ""
+  })
+  return null
+})

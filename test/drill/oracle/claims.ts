@@ -1,0 +1,77 @@
+/** A finding of `promote` must be true of its own subject, whether it stops the command or excuses a result. */
+import type { FindingCode } from "../../../src/mirror/findings/catalog.ts"
+import type { Finding } from "../../../src/mirror/findings/finding.ts"
+import type { Invocation } from "../invocation.ts"
+import type { Log } from "../view.ts"
+import type { World } from "../world.ts"
+import { mayStopFlow } from "./losses.ts"
+import type { Oracle } from "./oracle.ts"
+import { predictOutlook } from "./promotion.ts"
+
+interface Claim {
+  readonly world: World
+  /** The subject's name. */
+  readonly name: string
+  /** Null if the finding only says what may happen. */
+  readonly records: number | null
+}
+
+const listContents = (logs: ReadonlyArray<Log>): string =>
+  logs.map((log) => log.slice().map(({ value }) => value)).join(";")
+
+const hasMember = ({ name, world }: Claim, side: string): boolean =>
+  world.members.entries().some(([group, member]) => group.name === name && member.side === side)
+
+const isStopped = (oracle: Oracle, { world }: Claim): boolean =>
+  oracle.hasTrouble || !oracle.is("mirroring") || mayStopFlow(world, oracle.route.flow)
+
+/** The target is not simply the source's records, once each and in order. */
+const isTangled = (oracle: Oracle): boolean =>
+  !oracle.isExactlyOnce || oracle.had("replay", "both-sides-written", "source-deleted", "target-deleted")
+
+/** Whether a topic bears a finding out. For a finding about a group or flow, one of its topics must. */
+const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => boolean>> = {
+  "producers-active": ({ sources }) => sources.some(({ end, next }) => next < end),
+  "consumers-active": ({ route }, claim) => hasMember(claim, route.source),
+  "backlog": isStopped,
+  "records-past-cut": ({ isSettled, states }) => states.includes("promoted") && !isSettled,
+  "differences": (oracle) =>
+    (oracle.incidents.size > 0 || !oracle.isExactlyOnce) &&
+    listContents(oracle.sources) !== listContents(oracle.targets),
+  "target-topic-missing": ({ targets }) => targets.length === 0,
+  "partitions-differ": ({ sources, targets }) => sources.length !== targets.length,
+  "group-not-movable": (oracle, claim) => hasMember(claim, oracle.route.target) || isStopped(oracle, claim),
+  "group-split": (oracle, { name, world }) =>
+    world.oracles.some((other) =>
+      other !== oracle && [...other.sources, ...other.targets].some((log) => log.committed.has(name))
+    ),
+  // onceover cannot determine which records went to a deleted target topic.
+  "unread-records": (oracle, { name }) =>
+    oracle.had("target-deleted") || predictOutlook(oracle, name).absent.length > 0,
+  "group-ahead": (oracle, { name }) => predictOutlook(oracle, name).skipped.length > 0,
+  "group-rereads": (oracle, { name, records }) =>
+    isTangled(oracle) && (records === null || predictOutlook(oracle, name).reread.length > 0)
+}
+
+const hasIncident = (oracle: Oracle): boolean => oracle.incidents.size > 0 || !oracle.isStarted
+
+const isAbout = ({ kind, name }: Finding["subject"], { route }: Oracle): boolean =>
+  kind !== "topic" || name === route.topic
+
+/** Call it when a planned `promote` has ended undisturbed. */
+export const judgeClaims = (world: World, command: Invocation): void => {
+  for (const { route } of world.oracles) {
+    const flow = world.oracles.filter((other) => other.route.flow === route.flow)
+    for (const { code, message, records, severity, subject } of command.findings(route)) {
+      const topics = flow.filter((oracle) => isAbout(subject, oracle))
+      const bearsOut = EVIDENCE[code] ?? hasIncident
+      if (severity === "note" || topics.length === 0) continue
+      if (topics.some((oracle) => bearsOut(oracle, { world, records, name: subject.name }))) continue
+      world.fail({
+        invariant: code === "group-rereads" ? 2 : 5,
+        rule: `promote reported ${code} without cause`,
+        detail: message
+      })
+    }
+  }
+}

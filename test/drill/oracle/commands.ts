@@ -1,0 +1,119 @@
+/** Follows a topic through the operator's commands, and holds each command to what it printed. */
+import type { Invocation } from "../invocation.ts"
+import { toValues } from "../view.ts"
+import type { Oracle, Written } from "./oracle.ts"
+import { judgeGroup, judgeTopic } from "./promotion.ts"
+import { beginReverse, endReverse } from "./reversal.ts"
+import { changesState, hasSucceeded, listOutcomes } from "./topicState.ts"
+import { listValues } from "./violation.ts"
+
+const findSkipped = (oracle: Oracle, command: Invocation): Written | undefined => {
+  const log = oracle.sources[Number(command.option("--partition"))]
+  const offset = Number(command.option("--offset"))
+  return oracle.written.values().find((record) => record.log === log && record.offset === offset)
+}
+
+const updateStates = (oracle: Oracle): void => {
+  oracle.states = listOutcomes(oracle.statesBefore, [...oracle.commands.keys()].filter(changesState), oracle.route)
+}
+
+export const beginCommand = (oracle: Oracle, command: Invocation): void => {
+  oracle.commands.set(command, new Map(oracle.written.values().map((record) => [record, record.copies])))
+  updateStates(oracle)
+  if (command.name === "reverse") beginReverse(oracle, command)
+  if (command.name === "replay" || command.name === "skip") {
+    oracle.incidents.add(command.name)
+    oracle.isSettled = false
+  }
+  if (command.name === "replay") {
+    const from = Number(command.option("--from")) || 0
+    for (const record of oracle.written.values()) if (record.offset >= from) record.replays.add(command)
+  }
+  const skipped = command.name === "skip" ? findSkipped(oracle, command) : undefined
+  if (skipped?.skipped === "no") skipped.skipped = "maybe"
+  if (command.name === "resume" && oracle.isTargetWritten) oracle.incidents.add("both-sides-written")
+  if (command.has("--pass-over")) oracle.abandon(oracle.targetOnly)
+}
+
+/** After two commands at once, only the report tells whether this one is a repetition. */
+const wasPromoted = ({ route, statesBefore }: Oracle, command: Invocation): boolean =>
+  statesBefore.join() === "promoted" ||
+  (statesBefore.includes("promoted") && command.report(route)?.alreadyPromoted?.includes(route.topic) === true)
+
+const endRefused = (oracle: Oracle, command: Invocation): void => {
+  if (!command.isUndisturbed) return
+  for (const { replays } of oracle.written.values()) replays.delete(command)
+  const isReportedPaused = command.report(oracle.route)?.paused === true && command.lists(oracle.route)
+  if (changesState(command) && oracle.statesBefore.join() === "mirroring" && isReportedPaused) {
+    oracle.fail(5, "a refused command changed a flow", `${command}: ${oracle.route.flow}`)
+    oracle.states = ["paused", "promoted"]
+  }
+}
+
+const endGroupMove = (oracle: Oracle, command: Invocation, group: string): void => {
+  if (oracle.is("promoted") || !oracle.sources.some(({ committed }) => committed.has(group))) return
+  if (command.isUndisturbed) judgeGroup(oracle, command, group)
+  oracle.readers.get(group)!.hasMoved = true
+}
+
+const endPromote = (oracle: Oracle, command: Invocation): void => {
+  if (command.has("--dry-run")) return
+  const isRepeated = wasPromoted(oracle, command)
+  const isJudged = command.isPlannedPromotion && command.isUndisturbed && !isRepeated
+  const group = command.option("--group")
+  if (group !== undefined) return endGroupMove(oracle, command, group)
+  if (isJudged) judgeTopic(oracle, command)
+  if (!command.lists(oracle.route)) return
+  for (const { topicId } of oracle.targets) oracle.promotedIds.add(topicId)
+  // A repeated command need not repeat the warning.
+  const isWarned = command.findings(oracle.route).some(({ code }) => code === "not-fenced") ||
+    (isRepeated && oracle.mayLeak)
+  const isUnfenced = !oracle.isExactlyOnce || oracle.hasEqualOffsets
+  oracle.mayLeak = isUnfenced && isWarned && (oracle.mayLeak || command.hasMissedProcess)
+  if (!isJudged) return
+  oracle.isSettled = true
+  for (const name of oracle.readers.keys()) judgeGroup(oracle, command, name)
+}
+
+const endReplay = (oracle: Oracle, command: Invocation): void => {
+  const before = oracle.commands.get(command)!
+  // A repetition replays only an emptied partition. Otherwise the report says what the target has deleted.
+  const isReported = command.messages(oracle.route).some((message) => message.includes("has since deleted"))
+  for (const { from, partition, repeated, to } of command.report(oracle.route)?.partitions ?? []) {
+    const present = toValues(oracle.targets[partition]?.slice() ?? [])
+    for (const record of oracle.toRecords(oracle.sources[partition]?.slice(from, to) ?? [])) {
+      if (repeated && (present.has(record.value) || (isReported && present.size > 0))) continue
+      record.owed = Math.max(record.owed, (before.get(record) ?? 0) + 1)
+    }
+  }
+}
+
+const AFTER_SUCCESS: Readonly<Record<string, (oracle: Oracle, command: Invocation) => void>> = {
+  promote: endPromote,
+  replay: endReplay,
+  pause: (oracle, command) => {
+    oracle.mayLeak ||= command.hasMissedProcess && !wasPromoted(oracle, command)
+  },
+  resume: (oracle) => {
+    oracle.mayLeak = oracle.isSettled = false
+  },
+  skip: (oracle, command) => {
+    const record = findSkipped(oracle, command)
+    if (record !== undefined && command.isUndisturbed) record.skipped = "yes"
+  },
+  run: (oracle, command) => {
+    if (!oracle.is("mirroring") || !command.isUndisturbed || oracle.missing.length === 0) return
+    oracle.fail(5, "caught up without records", listValues(oracle.missing))
+  }
+}
+
+/** The view must have been refreshed and judged since the command's exit. */
+export const endCommand = (oracle: Oracle, command: Invocation): void => {
+  updateStates(oracle)
+  if (command.name === "reverse") endReverse(oracle, command)
+  else if (hasSucceeded(command, oracle.route)) AFTER_SUCCESS[command.name]?.(oracle, command)
+  else endRefused(oracle, command)
+  if (oracle.commands.keys().some(({ code }) => code === null)) return
+  oracle.commands.clear()
+  oracle.statesBefore = oracle.states
+}

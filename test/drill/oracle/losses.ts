@@ -1,0 +1,37 @@
+/** A record that the source deletes before it is mirrored is reported, with its partition and offset. Nothing else is. */
+import type { World } from "../world.ts"
+import type { Oracle } from "./oracle.ts"
+import { listValues } from "./violation.ts"
+
+const LOSS_CLAIM = /on\.source\.gap|before (?:they were|it was) mirrored|before the flow had read them/
+
+/** Judges a line of a log or a report. */
+export const judgeLossClaim = (world: World, line: string): void => {
+  if (!LOSS_CLAIM.test(line)) return
+  const [, from = 0, to = Infinity] = /offsets (\d+) to (\d+)/.exec(line) ?? []
+  const named = world.oracles.flatMap((oracle) =>
+    [...line.matchAll(new RegExp(`${oracle.route.topic}-(\\d+)`, "g"))].map(([, index]) => ({
+      oracle,
+      partition: Number(index)
+    }))
+  )
+  if (named.length > 0 && !named.some(({ oracle, partition }) => oracle.gaps.has(partition))) {
+    world.fail({ invariant: 5, rule: "claimed a loss that did not happen", detail: line })
+  }
+  for (const { oracle: { unreportedLosses }, partition } of named) {
+    for (const record of unreportedLosses) {
+      const isCovered = record.offset >= Number(from) && record.offset <= Number(to)
+      if (record.log.partition === partition && isCovered) unreportedLosses.delete(record)
+    }
+  }
+}
+
+/** Call it once the topic has caught up. */
+export const judgeUnreportedLosses = (oracle: Oracle): void => {
+  const lost = [...oracle.unreportedLosses].filter((record) => record.copies === 0 && !oracle.isLeftOut(record))
+  if (lost.length > 0) oracle.fail(5, "did not report a loss", listValues(lost))
+}
+
+/** Under `on.source.gap: fail`, a gap in one topic stops all topics of its flow. */
+export const mayStopFlow = ({ oracles, settings }: World, flow: string): boolean =>
+  settings["on.source.gap"] !== "continue" && oracles.some(({ gaps, route }) => route.flow === flow && gaps.size > 0)

@@ -1,0 +1,57 @@
+/** After a planned `promote`, each topic and group is equivalent on the target, or a finding of the right kind names it. */
+import type { FindingCode } from "../../../src/mirror/findings/catalog.ts"
+import type { Invocation } from "../invocation.ts"
+import { toValues } from "../view.ts"
+import type { Oracle, Written } from "./oracle.ts"
+import { listValues } from "./violation.ts"
+
+/** What would go wrong for a group that started on the target now. */
+export interface Outlook {
+  readonly reread: ReadonlyArray<Written>
+  /** Past its offset on the source, and before its offset on the target. */
+  readonly skipped: ReadonlyArray<Written>
+  /** Past its offset on the source, and not on the target. */
+  readonly absent: ReadonlyArray<Written>
+}
+
+export const predictOutlook = (oracle: Oracle, group: string): Outlook => {
+  const { read } = oracle.readers.get(group)!
+  const sources = oracle.sources.filter(({ committed }) => committed.has(group))
+  const targets = sources.flatMap(({ partition }) => oracle.targets[partition] ?? [])
+  const unread = oracle.toRecords(sources.flatMap((log) => log.slice(log.committed.get(group))))
+  const ahead = oracle.toRecords(targets.flatMap((log) => log.slice(log.committed.get(group))))
+  const present = toValues(targets.flatMap((log) => log.slice()))
+  return {
+    reread: ahead.filter(({ value }) => read.has(value)),
+    skipped: unread.filter((record) => present.has(record.value) && !ahead.includes(record)),
+    absent: unread.filter(({ value }) => !present.has(value))
+  }
+}
+
+export const judgeGroup = (oracle: Oracle, command: Invocation, group: string): void => {
+  const reader = oracle.readers.get(group)!
+  if (reader.hasMoved) return
+  const { absent, reread, skipped } = predictOutlook(oracle, group)
+  const isNeeded = (record: Written) => reader.needs(record.value) && !oracle.isLeftOut(record)
+  // After `promote --group`, the topic is still mirrored.
+  const isLost = (record: Written) => isNeeded(record) && !(command.has("--group") && oracle.isOwed(record))
+  const expect = (invariant: 1 | 2 | 7, what: string, records: ReadonlyArray<Written>, code: FindingCode) => {
+    if (records.length === 0 || command.names(oracle.route, group, code, "group-not-movable")) return
+    oracle.fail(invariant, `promote did not name a group ${what}`, `${group}: ${listValues(records)}`)
+  }
+  expect(2, "that rereads", reread, "group-rereads")
+  expect(1, "whose unread records are missing", absent.filter(isLost), "unread-records")
+  expect(7, "that is ahead on the target", skipped.filter(isNeeded), "group-ahead")
+}
+
+export const judgeTopic = (oracle: Oracle, command: Invocation): void => {
+  const { route, sources, targets } = oracle
+  if (sources.length === 0) return
+  const expect = (isEquivalent: boolean, what: string, ...codes: ReadonlyArray<FindingCode>) => {
+    if (isEquivalent || command.names(route, route.topic, "target-topic-missing", ...codes)) return
+    oracle.fail(7, `promote did not name a topic ${what}`, route.topic)
+  }
+  expect(command.lists(route), "that it left out", "topic-not-reversed")
+  expect(targets.length >= sources.length, "that lacks partitions", "partitions-differ")
+  expect(oracle.missing.every(({ copies }) => copies > 0), "that lacks records", "differences")
+}

@@ -1,0 +1,11 @@
+/** A broken invariant. README.md lists them. */
+export interface Violation {
+  readonly invariant: 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10
+  /** The kind of failure, which shrinking keeps. */
+  readonly rule: string
+  readonly detail: string
+}
+
+export const listValues = (records: ReadonlyArray<{ readonly value: string }>): string =>
+  records.slice(0, 3).map(({ value }) => value).join(", ") +
+  (records.length > 3 ? ` and ${records.length - 3} more` : "")
