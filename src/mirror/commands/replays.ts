@@ -2,8 +2,9 @@
  * The replays of a flow, read from its control records. Pure. The command writes a ReplayRecord. A process then starts the
  * replay (flow/startReplays.ts) and adds a ReplayStartRecord.
  */
-import type { RangeSet } from "../../util/offsetRanges.ts"
 import { partitionIndexes, type SourcePartition } from "../../wire/partitionName.ts"
+import { between, intersect, type RangeSet, size, subtract, union } from "../../util/offsetRanges.ts"
+import { pluralize } from "../../util/plural.ts"
 import { isTopicId } from "../../wire/topicId.ts"
 import { type ControlRecords, ReplayClaimRecord, ReplayRecord, ReplayStartRecord } from "../control/records.ts"
 import { readCommands } from "./flowCommands.ts"
@@ -79,9 +80,22 @@ export const writesTo = ({ start }: Replay, targetId: string | undefined): boole
 export const keptBelow = ({ earlierTargetId, from, start }: Replay): number =>
   earlierTargetId !== null && (start === null || start.targetId === earlierTargetId) ? from : 0
 
-/** The source offsets whose copies from before the replay are in the topic that it writes to. */
-export const mirroredBefore = (replay: Replay | null): RangeSet =>
-  replay !== null && writesTo(replay, replay.earlierTargetId ?? undefined) ? replay.mirrored ?? [] : []
+/**
+ * The source offsets whose copies from before the replay are in the topic that it writes to. Until it starts, the group is
+ * still where the previous replay has put it, so that one's earlier offsets count too.
+ */
+export const mirroredBefore = (replay: Replay | null): RangeSet => {
+  if (replay === null || !writesTo(replay, replay.earlierTargetId ?? undefined)) return []
+  const { from, mirrored = [], replaced, start } = replay
+  return start === null ? union(mirrored, intersect(replaced?.mirrored ?? [], between(0, from))) : mirrored
+}
+
+/** A message for each range that the source deleted between the command and the replay's start, and that the target lacks. */
+export const describeExpired = (name: string, replay: Replay, firstOffset: number): ReadonlyArray<string> =>
+  subtract(between(replay.from, firstOffset), mirroredBefore(replay)).map((range) => {
+    const records = pluralize(size([range]), "record")
+    return `${name}: the source deleted offsets ${range.first} to ${range.last} before they were mirrored by the replay, so up to ${records} may be missing on the target`
+  })
 
 export const describeNotReplayed = (name: string, from: number, to: number): string =>
   `${name}: the source deleted offsets ${from} to ${

@@ -17,7 +17,15 @@ import {
   describeUnknownEnd,
   findStartProblem
 } from "./messages.ts"
-import { type EqualPartition, isUnbegun, MISSING, readTargetLogs, type TargetLog } from "./targetLogs.ts"
+import { hasWrittenUpTo } from "./producerState.ts"
+import {
+  type EqualPartition,
+  isUnbegun,
+  MISSING,
+  readProducerId,
+  readTargetLogs,
+  type TargetLog
+} from "./targetLogs.ts"
 
 /** An end offset that was seen longer ago than this may be outdated: the process was idle or frozen. */
 export const FRESH_MS = 1_000
@@ -144,7 +152,10 @@ export class OwnedPartitions {
         if (!needsStart(at, log)) continue
         if (start === undefined) logs.set(at, "the source's log start offset is unknown")
         else if (!isUnbegun(log)) {
-          if (log.end > start) logs.set(at, { ...log, problem: describeUnknownEnd(at, log.end) })
+          // A process may have been killed between its last write and its offset commit.
+          const isKnown = log.end <= start ||
+            (yield* hasWrittenUpTo(target, at, readProducerId(yield* controlLog.read), log.end))
+          if (!isKnown) logs.set(at, { ...log, problem: describeUnknownEnd(at, log.end) })
         } else if (start > (log.firstOffset ?? -1)) {
           const problem = findStartProblem(compacted.has(topic), start, maxPadding)
           logs.set(at, problem === null ? { ...log, firstOffset: start } : { ...log, problem })

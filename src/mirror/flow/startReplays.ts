@@ -30,7 +30,7 @@ import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { predictTargetTopic } from "../transforms/routed.ts"
 import { formatCancelReplay } from "../commands/commandText.ts"
-import { isClaimed, listReplays, type Replay, replayStartKey } from "../commands/replays.ts"
+import { describeExpired, isClaimed, listReplays, type Replay, replayStartKey } from "../commands/replays.ts"
 import { orderRecords } from "../commands/sender.ts"
 import { findTopics } from "../../admin/findTopics.ts"
 
@@ -108,6 +108,10 @@ const tryStart = Effect.fnUntraced(function*(options: StartReplaysOptions) {
     const logStart = Math.min(logStarts.get(partitionName(topic.source, partition)) ?? 0, to)
     return { topic: topic.source, topicId: topic.sourceId, partition, generation, from: Math.max(from, logStart) }
   })
+  for (const [index, at] of generations.entries()) {
+    const { replay } = pending[index] as TopicReplay
+    for (const message of describeExpired(partitionNameOf(at), replay, at.from)) log("warn", message)
+  }
   yield* beginGenerations(options, generations)
 
   const targetOf = (topic: MirroredTopic): string => predictTargetTopic(chain, topic.target) ?? topic.target

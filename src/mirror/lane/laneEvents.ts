@@ -23,7 +23,7 @@ export interface LaneEvents {
   readonly transaction: (outcome: "committed" | "aborted" | "fenced") => void
   readonly blocked: (delivery: Delivery, reason: string) => void
   /** Fires before `blocked` if a record is rejected or unreadable, so that the operator has to act. */
-  readonly rejected: (delivery: Delivery) => void
+  readonly rejected: (delivery: Delivery, offset?: number) => void
   readonly unblocked: (delivery: Delivery) => void
   readonly deadLettered: (delivery: Delivery, offset: number, error: Error) => void
   readonly skipped: (delivery: Delivery, offset: number, error: Error) => void

@@ -97,7 +97,11 @@ export const makeLaneReporter = (
       }
       state.block(at, reason)
     },
-    rejected: (delivery) => state.markNonRetriable(partitionOf(delivery)),
+    rejected: (delivery, offset) => {
+      const at = partitionOf(delivery)
+      if (offset !== undefined) at.rejectedOffset = offset
+      state.markNonRetriable(at)
+    },
     unblocked: (delivery) => {
       const at = partitionOf(delivery)
       if (at.state === "blocked") log("info", `${partitionNameOf(delivery)} is no longer blocked`)

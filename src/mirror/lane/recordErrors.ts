@@ -97,7 +97,7 @@ const handleRejectedRecord = Effect.fnUntraced(function*<E>(
         })
     )
     : Effect.succeed(`offset ${record.offset} is rejected: ${error.message}`)
-  const reportRejected = () => lane.options.events.rejected(item.delivery)
+  const reportRejected = () => lane.options.events.rejected(item.delivery, record.offset)
   if (lane.options.onRecordRefused === "block") {
     item.reason = suggestSkip(lane.options.skips, yield* explain, item.delivery, record.offset)
     reportRejected()

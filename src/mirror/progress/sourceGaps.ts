@@ -6,10 +6,11 @@
  * - At the first check only the broker's start offset, which can be stale, and its lag count are known.
  * - Later the upper bound is what neither this process nor the ledger has. It includes aborted and compacted offsets and,
  *   without a ledger, what other processes acknowledged. The group has passed any offset that an acknowledged one follows,
- *   so only the range that ends at the log start offset was certainly not read.
+ *   so only the range that ends at the log start offset was certainly not read. A record that the target has rejected is
+ *   certain too.
  */
 import { pluralize } from "../../util/plural.ts"
-import { between, type RangeSet, size, subtract } from "../../util/offsetRanges.ts"
+import { between, intersect, type RangeSet, size, subtract } from "../../util/offsetRanges.ts"
 import { topicIn, partitionName, partitionNameOf, type TopicPartition } from "../../wire/partitionName.ts"
 
 export interface SourceGap extends TopicPartition {
@@ -31,14 +32,17 @@ export interface GapSample extends TopicPartition {
   readonly highWatermark: number
   /** The offsets that this process remembers acknowledging, and those in the ledger. */
   readonly acknowledged: RangeSet
+  /** An offset that is known to have held a record, because the target rejected it. */
+  readonly rejectedOffset?: number | undefined
 }
 
 /** The lag count bounds the gap only at the first check, before the broker moves the group's start offset. */
 const findBounds = (sample: GapSample, from: number, isFirst: boolean): Pick<SourceGap, "atLeast" | "atMost"> => {
-  const { acknowledged, highWatermark, left, logStart } = sample
+  const { acknowledged, highWatermark, left, logStart, rejectedOffset = -1 } = sample
   const missing = subtract(between(from, logStart), acknowledged)
   const last = missing.at(-1)
-  if (!isFirst) return { atLeast: last?.last === logStart - 1 ? size([last]) : 0, atMost: size(missing) }
+  const rejected = size(intersect(missing, between(rejectedOffset, rejectedOffset + 1)))
+  if (!isFirst) return { atLeast: last?.last === logStart - 1 ? size([last]) : rejected, atMost: size(missing) }
   if (left === null) return { atLeast: 0, atMost: size(missing) }
   const atMost = Math.min(size(missing), left)
   const above = Math.max(0, highWatermark - logStart)

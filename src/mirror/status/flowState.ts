@@ -37,6 +37,8 @@ export interface PartitionState extends TopicPartition {
   mirroredTimestampMs: number
   /** For the last mirrored batch: the time from its oldest record's timestamp to the target's acknowledgement. */
   latencySeconds: number | null
+  /** The source offset of the last record that blocked the partition because the target rejected it. */
+  rejectedOffset?: number
   state: PartitionStateName
   reason: string | null
 }
