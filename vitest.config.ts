@@ -3,6 +3,7 @@
  * `npm run test:long` runs `slow` (simulations, process tests) and `integration` (the other tests on real brokers).
  * `npm run test:full` runs all four.
  * `npm run test:versions` runs the project `versions`: other Kafka versions and other brokers.
+ * `npm run test:engines` runs the project `engines`: real Spark and Flink jobs.
  */
 import { defineConfig } from "vitest/config"
 
@@ -45,7 +46,7 @@ export default defineConfig({
         test: {
           name: "unit",
           include: ["test/**/*.test.ts"],
-          exclude: ["test/integration/**", "test/versions/**", ...SLOW],
+          exclude: ["test/integration/**", "test/versions/**", "test/engines/**", ...SLOW],
           // More workers than cores, because many tests mostly wait for the embedded broker's timers.
           maxWorkers: 5,
           sequence: { groupOrder: 0 },
@@ -55,6 +56,7 @@ export default defineConfig({
       },
       { test: { name: "slow", include: SLOW, maxWorkers: 3, sequence: { groupOrder: 2 }, testTimeout: 240_000 } },
       { test: { ...onBrokers, name: "versions", include: ["test/versions/*.test.ts"], sequence: { groupOrder: 3 } } },
+      { test: { ...onBrokers, name: "engines", include: ["test/engines/*.test.ts"], sequence: { groupOrder: 4 } } },
       { test: { ...onBrokers, name: "smoke", include: SMOKE, sequence: { groupOrder: 1 } } },
       {
         test: {

@@ -9,6 +9,7 @@ const SUITES: Readonly<Record<string, { readonly checks: boolean; readonly proje
   quick: { checks: true, projects: ["unit", "smoke"] },
   long: { checks: false, projects: ["slow", "integration"] },
   versions: { checks: false, projects: ["versions"] },
+  engines: { checks: false, projects: ["engines"] },
   full: { checks: true, projects: ["unit", "smoke", "slow", "integration"] }
 }
 

@@ -105,6 +105,8 @@ export const COMMANDS = {
       partition: { value: "N", text: "translate --topic: the partition (default 0)" },
       offset: { value: "N", text: "translate --topic: the next offset to consume" },
       "from-file": { value: "PATH", text: "translate: a checkpoint (Spark's JSON, or CSV); - is standard input" },
+      "spark-checkpoint": { value: "DIR", text: "translate: a stopped Spark query's checkpoint, with its state" },
+      out: { value: "DIR", text: "translate --spark-checkpoint: the new folder for the translated copy" },
       reverse: { value: null, text: "translate: from the target back to the source" },
       commit: { value: null, text: "translate: commit the offsets of groups that are empty" },
       rewind: { value: null, text: "translate --group --commit: also move the group backward" },

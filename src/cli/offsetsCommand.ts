@@ -2,7 +2,7 @@
 import type { OffsetRow } from "../tools/offsets.ts"
 import { pluralize } from "../util/plural.ts"
 import { partitionName, partitionNameOf } from "../wire/partitionName.ts"
-import type { Section } from "./checkpointFile.ts"
+import type { Section } from "./checkpointSection.ts"
 import { type Detail, renderTable } from "./detail.ts"
 
 const formatOffset = (offset: number | null): string => offset === null ? "?" : String(offset)
@@ -80,15 +80,20 @@ export const renderCheckpoint = (
   if (rows.some((row) => row.sourceOffset === null || row.targetOffset === null)) return ""
   const [from, to] = reverse ? ["target", "source"] as const : ["source", "target"] as const
   const byPosition = Map.groupBy(rows, (row) => JSON.stringify(sideOf(row, from)))
-  const byResult = Map.groupBy(rows, (row) => partitionNameOf(sideOf(row, to)))
-  // Several target topics may lead back to one source partition. The job resumes at the lowest of their offsets.
-  const resolve = (row: OffsetRow) => {
-    const others = byResult.get(partitionNameOf(sideOf(row, to)))?.filter((one) => one.targetTopic !== row.targetTopic)
+  const findRows = ({ positions }: Section) => positions.flatMap((at) => byPosition.get(JSON.stringify(at)) ?? [])
+  const toKey = ({ consumer }: Section, row: OffsetRow) => `${partitionNameOf(sideOf(row, to))} ${consumer}`
+  const byResult = Map.groupBy(
+    sections.flatMap((section) => findRows(section).map((row) => ({ ...row, key: toKey(section, row) }))),
+    ({ key }) => key
+  )
+  // Several target topics may lead back to one source partition. A consumer resumes at the lowest of its offsets in them.
+  const resolve = (section: Section, row: OffsetRow) => {
+    const others = byResult.get(toKey(section, row))?.filter((one) => one.targetTopic !== row.targetTopic)
     return [row, ...others ?? []].map((one) => sideOf(one, to)).reduce((a, b) => b.offset < a.offset ? b : a)
   }
-  return sections.map(({ positions, render }) =>
-    `${render(positions.flatMap((at) => byPosition.get(JSON.stringify(at)) ?? []).map(resolve))}\n`
-  ).join("")
+  return sections.map((section) => `${section.render(findRows(section).map((row) => resolve(section, row)))}\n`).join(
+    ""
+  )
 }
 
 /** True if every offset is exact or, with --commit, if every offset is committed. */

@@ -1,6 +1,7 @@
 /** Parses the arguments of `onceover offsets`. */
 import type { OffsetsQuestion, OffsetsRequest } from "../tools/offsets.ts"
 import { type Options, reject } from "./arguments.ts"
+import type { SparkRequest } from "./sparkCommand.ts"
 
 export interface OffsetsLine {
   readonly command: "offsets"
@@ -9,6 +10,8 @@ export interface OffsetsLine {
   readonly request: OffsetsRequest
   /** The file that holds the positions of a "checkpoint" request. */
   readonly fromFile?: string
+  /** Set instead if a Spark checkpoint holds them. */
+  readonly spark?: SparkRequest
 }
 
 const parseQuestion = (action: string, { forbid, has, number, text }: Options): OffsetsQuestion => {
@@ -18,13 +21,14 @@ const parseQuestion = (action: string, { forbid, has, number, text }: Options): 
   if (!commit) forbid(["rewind"], "needs --commit")
   if (action === "list") {
     forbid(
-      ["topic", "partition", "offset", "reverse", "commit", "all-groups", "from-file"],
+      ["topic", "partition", "offset", "reverse", "commit", "all-groups", "from-file", "spark-checkpoint"],
       "belongs to offsets translate"
     )
     return { kind: "list", group }
   }
-  if (has("from-file")) {
-    forbid(["group", "all-groups", "topic", "partition", "offset", "commit"], "cannot be combined with --from-file")
+  const checkpoint = ["from-file", "spark-checkpoint"].find(has)
+  if (checkpoint !== undefined) {
+    forbid(["group", "all-groups", "topic", "partition", "offset", "commit"], `cannot be combined with --${checkpoint}`)
     return { kind: "checkpoint", positions: [], reverse }
   }
   if (has("all-groups")) {
@@ -45,6 +49,20 @@ const parseQuestion = (action: string, { forbid, has, number, text }: Options): 
   return { kind: "position", topic, partition, offset, reverse }
 }
 
+const parseSpark = ({ forbid, has, text }: Options): Pick<OffsetsLine, "spark"> => {
+  const folder = text("spark-checkpoint")
+  if (folder === null) {
+    forbid(["out"], "needs --spark-checkpoint")
+    return {}
+  }
+  forbid(["from-file"], "cannot be combined with --spark-checkpoint")
+  const out = text("out") ?? reject("--spark-checkpoint needs --out DIR")
+  if ([folder, out].some((path) => /^\w+:\//.test(path))) {
+    reject("--spark-checkpoint and --out take the path of a local folder; download the checkpoint, and upload its copy")
+  }
+  return { spark: { folder, out, flow: text("flow"), reverse: has("reverse") } }
+}
+
 export const parseOffsets = (options: Options, [action, file = "", extra]: ReadonlyArray<string>): OffsetsLine => {
   if (action !== "list" && action !== "translate") {
     return reject(`offsets needs list or translate${action === undefined ? "" : `, but got "${action}"`}`)
@@ -53,5 +71,6 @@ export const parseOffsets = (options: Options, [action, file = "", extra]: Reado
   if (extra !== undefined) reject(`offsets ${action} takes one configuration file, but got "${extra}" too`)
   const request = { flow: options.text("flow"), question: parseQuestion(action, options) }
   const fromFile = options.text("from-file")
-  return { command: "offsets", file, json: options.has("json"), request, ...fromFile === null ? {} : { fromFile } }
+  const checkpoint = { ...fromFile === null ? {} : { fromFile }, ...parseSpark(options) }
+  return { command: "offsets", file, json: options.has("json"), request, ...checkpoint }
 }

@@ -28,6 +28,8 @@ import type { Detail } from "./detail.ts"
 import { createFile, renderInit } from "./initCommand.ts"
 import { layerLogging, makePino } from "./logging.ts"
 import { parseCheckpoint } from "./checkpointFile.ts"
+import { listPositions } from "./checkpointSection.ts"
+import { openSparkCheckpoint, renderSpark, type SparkRequest, translateSparkCheckpoint } from "./sparkCommand.ts"
 import { readText } from "../config/readText.ts"
 import { describeCheckpoint, offsetsOk, renderCheckpoint, renderOffsets } from "./offsetsCommand.ts"
 import type { OffsetsLine } from "./offsetsLine.ts"
@@ -275,7 +277,7 @@ const translateCheckpoint = Effect.fnUntraced(function*(line: OffsetsLine, rever
     Effect.flatMap((text) => Effect.fromResult(parseCheckpoint(text))),
     Effect.mapError((reason) => new UsageError({ what: `--from-file ${fromFile} cannot be read: ${reason}` }))
   )
-  const question = { kind: "checkpoint", positions: sections.flatMap(({ positions }) => positions), reverse } as const
+  const question = { kind: "checkpoint", positions: listPositions(sections), reverse } as const
   return yield* runTool(line, edges, {
     flow,
     run: (pipeline, config) => pipeline.offsetsOf(config, { flow, question }),
@@ -287,8 +289,19 @@ const translateCheckpoint = Effect.fnUntraced(function*(line: OffsetsLine, rever
   })
 })
 
+const translateSpark = Effect.fnUntraced(function*(line: OffsetsLine, request: SparkRequest, edges: ProcessIo) {
+  const checkpoint = yield* openSparkCheckpoint(request)
+  return yield* runTool(line, edges, {
+    flow: request.flow,
+    run: (pipeline, config) => translateSparkCheckpoint(pipeline, config, checkpoint, request),
+    render: renderSpark,
+    isOk: ({ ok }) => ok
+  })
+})
+
 const offsets = (line: OffsetsLine, edges: ProcessIo) => {
   const { flow, question } = line.request
+  if (line.spark !== undefined) return translateSpark(line, line.spark, edges)
   if (question.kind === "checkpoint") return translateCheckpoint(line, question.reverse, edges)
   // An operator who names a group or a partition wants its offsets.
   const isOverview = question.kind === "all-groups" || (question.kind === "list" && question.group === null)

@@ -6,9 +6,6 @@ import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import { afterAll } from "vitest"
 import { parse, stringify } from "yaml"
-import { parseCommandLine } from "../../src/cli/commandLine.ts"
-import { loadPipeline } from "../../src/cli/ports.ts"
-import { program } from "../../src/cli/program.ts"
 import { loadConfig } from "../../src/config/load.ts"
 import { runService } from "../../src/mirror/service.ts"
 import { checkService } from "../../src/tools/check/check.ts"
@@ -24,26 +21,11 @@ import { serve } from "../kit/embedded/server.ts"
 import { releasePorts, takePorts } from "../kit/ports.ts"
 import { securedCluster } from "../kit/securedCluster.ts"
 import { makeFlowWorld } from "../mirror/flowWorld.ts"
+import { ENV, runCommand } from "./runCommand.ts"
 
-const ENV = { KAFKA_PASSWORD: "hunter2" }
 const root = mkdtempSync(join(tmpdir(), "onceover-init-"))
 afterAll(() => rmSync(root, { recursive: true }))
 const newPath = (name = "onceover.yaml"): string => join(mkdtempSync(join(root, "case-")), name)
-
-const runCommand = Effect.fnUntraced(function*(...args: ReadonlyArray<string>) {
-  let printed = ""
-  const print = (text: string) => void (printed += text)
-  const code = yield* program(parseCommandLine(args), {
-    env: ENV,
-    out: print,
-    err: print,
-    terminals: { out: false, err: false },
-    screen: null,
-    pipeline: loadPipeline,
-    setShutdownTimeout: () => {}
-  })
-  return { code, printed }
-})
 
 const makeWorld = Effect.gen(function*() {
   const world = yield* makeFlowWorld()
