@@ -30,6 +30,10 @@ const renderTopics = ({ topics }: Flow, detail: Detail): string => {
   )
 }
 
+/** A denied request can end the check before it lists the missing ACLs. */
+const lacksAcls = ({ problems, rights }: Flow): boolean =>
+  rights.length > 0 || problems.some((problem) => problem.includes("_AUTHORIZATION_FAILED"))
+
 const renderFlow = (flow: Flow, detail: Detail): string => {
   const labelLines = (label: string, texts: ReadonlyArray<string>) =>
     shortenLines(texts, detail).map((text) => `${label.padEnd(10)} ${text}`)
@@ -40,6 +44,7 @@ const renderFlow = (flow: Flow, detail: Detail): string => {
     ...labelLines("problem", flow.problems),
     ...labelLines("warning", flow.warnings),
     ...labelLines("ACL", flow.rights.map(describeMissingAcl)),
+    ...labelLines("ACL", lacksAcls(flow) ? ["to get every grant at once, run this command with --print-acls"] : []),
     ...labelLines("change", flow.changes),
     "",
     renderTopics(flow, detail)

@@ -182,7 +182,7 @@ const examine = Effect.fnUntraced(function*(
   add(yield* checkGuards({ ...connected, binding, findSourceGap, isTakenOver }, selection, phases))
   if (topics.length === 0) warnings.push("no source topic currently matches the flow")
   const exists = (name: string): boolean => onTarget.has(name)
-  const control = yield* checkControl({ ...connected, topics, guarantee: choice.effective, exists })
+  const control = yield* checkControl({ ...connected, topics, binding, guarantee: choice.effective, exists })
   warnings.push(...control.problems)
   problems.push(...control.missingAcls.filter(stopsFlow).map(describeMissingAcl))
   if (flow.schemas !== null) {

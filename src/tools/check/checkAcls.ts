@@ -76,7 +76,7 @@ const mirroredTopics = ({ exists, flow, topics }: CheckContext, { admin, source,
 }
 
 /** Checks the topics that onceover writes besides the mirrored ones. */
-const ownTopics = ({ flow, guarantee }: CheckContext, { admin, source, writer }: Principals): MissingAcls => {
+const ownTopics = ({ binding, flow, guarantee }: CheckContext, { admin, source, writer }: Principals): MissingAcls => {
   const { offsets } = flow
   const checks: Array<MissingAcls> = []
   /** `set`: the operations that the topic's creator needs. */
@@ -94,10 +94,9 @@ const ownTopics = ({ flow, guarantee }: CheckContext, { admin, source, writer }:
   const { bindings, isTransactional, storesMap } = offsetModeOf(flow)
   if (isTransactional && bindings.includes("ledger")) {
     const topic = ledgerTopicName(flow.name)
-    add(topic, "exactly-once is unavailable without the ledger", ["READ", "WRITE"], [
-      "DESCRIBE_CONFIGS",
-      "ALTER_CONFIGS"
-    ])
+    const fallback = binding === "ledger" ? null : "exactly-once is unavailable without the ledger"
+    add(topic, fallback ?? NO_TRANSACTIONS, ["READ", "WRITE"])
+    add(topic, fallback ?? "the ledger's topic configs cannot be corrected", [], ["DESCRIBE_CONFIGS", "ALTER_CONFIGS"])
     add(topic, "the ledger grows without bound", ["DELETE"])
   }
   if (storesMap && offsets.map && guarantee !== null) {
@@ -160,7 +159,9 @@ const groups = Effect.fnUntraced(
 const NO_PRODUCER =
   "no records are written. From Kafka 2.8, WRITE on any topic suffices; with MSK IAM, allow WriteDataIdempotently"
 
-export const stopsFlow = ({ feature }: MissingAcl): boolean => feature === NO_PRODUCER
+const NO_TRANSACTIONS = "no records are written, because the flow's transactions fail"
+
+export const stopsFlow = ({ feature }: MissingAcl): boolean => feature === NO_PRODUCER || feature === NO_TRANSACTIONS
 
 /** Returns the missing ACLs, by feature, principal and resource. */
 export const findMissingAcls = (context: CheckContext): MissingAcls => {
@@ -177,7 +178,7 @@ export const findMissingAcls = (context: CheckContext): MissingAcls => {
   // This transactional id cannot collide with a lane's, which ends in a lane number and an instance id.
   const probeId = transactionalIdOf("check", flow.name)
   const transactions = guarantee === "exactly-once"
-    ? missingOnTransactions(principals.writer, probeId, "onceover.*", "exactly-once is unavailable")
+    ? missingOnTransactions(principals.writer, probeId, "onceover.*", NO_TRANSACTIONS)
     : Effect.succeed([])
   const { offsets } = flow
   const writesToSource = (offsets.heartbeats && offsets.heartbeatsAt !== "target") ||

@@ -8,4 +8,5 @@ export interface CheckContext extends ConnectedFlow {
   readonly guarantee: "exactly-once" | "at-least-once" | null
   /** Whether a target topic exists. */
   readonly exists: (target: string) => boolean
+  readonly binding: string | null
 }

@@ -1,18 +1,19 @@
 /** A principal that lacks an ACL: the message names the error and the resource; where one topic is concerned, the others go on. */
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
+import type { GrantsReport } from "../../../src/tools/check/printAcls.ts"
 import { allow, authorizer, deny, type Permission, undeny } from "../../kit/acls.ts"
 import { createTopics, listTopics } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
 import { assertBothSay, endOfCheck } from "../../kit/failures.ts"
 import { type KafkaCluster, startCluster } from "../../kit/kafka.ts"
 import { load, makeRecords } from "../../kit/loader.ts"
-import { type Config, type FlowState, type Onceover, startOnceover } from "../../kit/onceover.ts"
+import { type Config, type FlowState, type Onceover, runOnceover, startOnceover } from "../../kit/onceover.ts"
 import { unique } from "../../kit/names.ts"
 import { until } from "../../kit/until.ts"
 import { untilBlocked } from "../../kit/mirrorRun.ts"
 
 const PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule"
-const users = ["mirror", "nogroup", "noread", "nowrite", "nocreate"] as const
+const users = ["mirror", "nogroup", "noread", "nowrite", "nocreate", "notxn", "newcomer"] as const
 type User = (typeof users)[number]
 const password = (user: User): string => `${user}-secret`
 
@@ -40,7 +41,7 @@ beforeAll(async () => {
     ["IDEMPOTENT_WRITE", "CLUSTER", "kafka-cluster"],
     ["DESCRIBE_CONFIGS", "CLUSTER", "kafka-cluster"]
   ]
-  for (const user of users) await allow(kafka, user, everything)
+  for (const user of users) if (user !== "newcomer") await allow(kafka, user, everything)
 })
 afterAll(() => kafka?.stop())
 
@@ -197,6 +198,44 @@ describe("a principal that may not", () => {
     } finally {
       await mirror.dispose()
     }
+  })
+
+  it("write transactions: check does not say that the flow would run", async () => {
+    const [one] = await twoTopics()
+    await deny(kafka, "notxn", [["WRITE", "TRANSACTIONAL_ID", "*"]])
+    const flow = { name: one, topics: [one], "delivery.guarantee": "exactly-once" }
+    const { code, output, said } = await endOfCheck(config(login("mirror"), login("notxn"), flow))
+    assert.strictEqual(code, 1, output)
+    assert.match(
+      said.join(),
+      /User:notxn lacks WRITE on TRANSACTIONAL_ID onceover\.\* of "west": no records are written/
+    )
+  })
+
+  it("do anything: check points to the printed ACLs, with which the flow runs and retires", async () => {
+    const [one] = await twoTopics()
+    const flow = { name: one, topics: [one], groups: ["app"], "delivery.guarantee": "exactly-once" }
+    const settings = config(login("newcomer"), login("newcomer"), flow)
+    const succeed = async (...args: ReadonlyArray<string>) => {
+      const { code, output } = await runOnceover({ config: settings, args })
+      assert.strictEqual(code, 0, output)
+      assert.notMatch(output, /AUTHORIZATION_FAILED|lacks|may not/)
+      return output
+    }
+    assert.match(
+      (await endOfCheck(settings)).output,
+      /User:newcomer lacks DESCRIBE on the group on "east".*--print-acls/s
+    )
+    const { grants }: GrantsReport = JSON.parse(await succeed("check", "--print-acls", "--json"))
+    const permissions = grants.flatMap(({ names, operations, patternType, resource }) =>
+      names.map((name) => patternType === "PREFIXED" ? `${name}*` : name)
+        .flatMap((name) => operations.map((operation): Permission => [operation as Permission[0], resource, name]))
+    )
+    await allow(kafka, "newcomer", permissions)
+    assert.include(await succeed("check"), "effective: exactly-once")
+    await succeed("run", "--until-caught-up")
+    assert.strictEqual(await arrived(`east.${one}`), 10)
+    await succeed("retire", "--flow", one, "--yes")
   })
 
   it("set what a share group needs: check and run say which setting, and what may happen", async () => {
