@@ -16,6 +16,7 @@ import { alterGroupOffsets } from "../../src/admin/groups.ts"
 import { makeCluster } from "../../src/wire/client/clusterClient.ts"
 import * as Code from "../../src/wire/protocol/errorCodes.ts"
 import { minimal } from "../kit/configFile.ts"
+import { installAcls } from "../kit/embedded/acls.ts"
 import { makeEmbedded } from "../kit/embedded/embedded.ts"
 import { serve } from "../kit/embedded/server.ts"
 import { releasePorts, takePorts } from "../kit/ports.ts"
@@ -152,6 +153,25 @@ describe("onceover init", () => {
       )
       assert.include(printed, "To fail back, run onceover reverse")
       assert.deepStrictEqual([there, back].map((path) => readFlow(path)["provenance.header.enabled"]), [false, true])
+    }))
+
+  it.live("copies all ACLs and makes the standby read-only if applications move between clusters with authorizers", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld
+      const choose = Effect.fnUntraced(function*(purpose: string) {
+        const out = newPath()
+        yield* world.init(out, purpose)
+        const [flow] = (yield* loadConfig(out, {})).flows
+        return [flow?.control.aclScope, flow?.control.isStandbyReadOnly]
+      })
+      installAcls(world.east)
+      assert.deepStrictEqual(yield* choose("migration"), ["topics", false])
+      installAcls(world.west)
+      assert.deepStrictEqual(yield* choose("migration"), ["all", true])
+      assert.deepStrictEqual(yield* choose("aggregation"), ["topics", false])
+      const response = { errorCode: Code.CLUSTER_AUTHORIZATION_FAILED, errorMessage: null, resources: [] }
+      world.west.faults(({ apiName }) => apiName === "DescribeAcls" ? { kind: "answer", response } : null)
+      assert.deepStrictEqual(yield* choose("recovery"), ["all", true])
     }))
 
   it.live("chooses consumer mode for a distant target", () =>

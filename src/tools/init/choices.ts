@@ -3,12 +3,15 @@ import { Effect } from "effect"
 import { SAFE_REPLICAS } from "../../admin/createTopics.ts"
 import { describeBrokerConfigs } from "../../admin/describeConfigs.ts"
 import { oppositeOf, whyIrreversible } from "../../config/reverseFlow.ts"
-import type { GroupProtocol, ResolvedFlow } from "../../config/types.ts"
+import type { GroupProtocol, ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { fetchAcls } from "../../mirror/access/aclRequests.ts"
+import { listMirrorPrincipals } from "../../mirror/access/principals.ts"
 import type { FlowClusters } from "../../mirror/connect.ts"
 import { listFlowsWritingTo } from "../../mirror/ledger/otherFlows.ts"
 import { shareGroupConfigs } from "../../mirror/ledger/start/prepareShareGroup.ts"
 import { prepareGroup } from "../../share/groupConfig.ts"
 import type { Cluster } from "../../wire/cluster.ts"
+import { orIfDenied } from "../../wire/denied.ts"
 import { metadata } from "../../wire/messages/metadata.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { type FilePart, type Line, NO_PART } from "./firstFile.ts"
@@ -92,5 +95,41 @@ export const chooseHeader = Effect.fnUntraced(function*(
       `flow ${inbound.name} mirrors into the source's topics. To fail back, run onceover reverse with that flow's file instead. ` +
       `To mirror both ways at once, both flows need ${HEADER}: true`
     ]
+  }
+})
+
+/** A denied request proves it too, and on the first day the mirror has no ACLs. */
+const hasAuthorizer = (cluster: Cluster) =>
+  orIfDenied(Effect.map(fetchAcls(cluster), (acls) => acls !== null), true).pipe(
+    // Hosted services without ACLs reject the request in their own ways.
+    Effect.catchTag("BrokerError", () => Effect.succeed(false))
+  )
+
+const ALL_ACLS: Line = [
+  "sync.acls",
+  "all",
+  "Copies the applications' ACLs on topics, groups and transactional ids, including WRITE, so that they work after promote. " +
+  "onceover check lists each ACL before run creates it."
+]
+
+const READ_ONLY: Line = [
+  "standby.read.only",
+  true,
+  "Denies applications WRITE on the standby's topics; a planned promote moves these ACLs to the old primary. " +
+  "A blocked producer gets TOPIC_AUTHORIZATION_FAILED, which is not retried: one that ignores errors drops its records."
+]
+
+const UNKNOWN_PRINCIPAL = "only the brokers know the mirror's principal, so a DENY could stop the mirror"
+
+export const chooseAccess = Effect.fnUntraced(function*(
+  config: ResolvedConfig,
+  flow: ResolvedFlow,
+  { source, target }: FlowClusters
+): Effect.fn.Return<FilePart, { message: string }> {
+  if (!flow.control.syncAcls || !(yield* hasAuthorizer(source)) || !(yield* hasAuthorizer(target))) return NO_PART
+  const isNamed = (["source", "target"] as const).every((side) => listMirrorPrincipals(config, flow, side) !== null)
+  return isNamed ? { lines: [ALL_ACLS, READ_ONLY], warnings: [] } : {
+    lines: [ALL_ACLS, ["standby.read.only", false, `Applications can write to the standby: ${UNKNOWN_PRINCIPAL}.`]],
+    warnings: [`applications will be able to write to the standby (standby.read.only): ${UNKNOWN_PRINCIPAL}`]
   }
 })

@@ -9,7 +9,7 @@ import { connectFlow, type FlowClusters } from "../../mirror/connect.ts"
 import { shareClusters } from "../../mirror/sharedClusters.ts"
 import { readTopicMapping } from "../../mirror/topics/readMapping.ts"
 import { listTopics } from "../../util/plural.ts"
-import { chooseHeader, chooseMode, chooseReplicas } from "./choices.ts"
+import { chooseAccess, chooseHeader, chooseMode, chooseReplicas } from "./choices.ts"
 import { referToClientFile } from "./clientFile.ts"
 import { excludeGroups, excludeTopics, findExclusions, warnOfNamedTopics } from "./exclusions.ts"
 import { type FilePart, type FirstFile, type Line, type Purpose, renderFirstFile, toPattern } from "./firstFile.ts"
@@ -122,7 +122,8 @@ const warnOfAbsentTopics = (
   principal: string
 ): FilePart => {
   const absent = named?.filter((topic) => !found.includes(topic)) ?? []
-  const hint = `If ${principal} has no ACLs yet, grant those of onceover check --print-acls, and run init again`
+  const hint =
+    `If ${principal} has no ACLs yet, grant those of onceover check --print-acls, delete this file and run init again`
   return {
     lines: [],
     warnings: found.length > 0 && absent.length === 0
@@ -146,6 +147,7 @@ const fitToClusters = Effect.fnUntraced(
       yield* excludeGroups(source, flow),
       { lines: [["group.protocol", mode, reason]], warnings: [] },
       yield* chooseHeader(source, flow, names),
+      yield* chooseAccess(config, flow, clusters),
       yield* chooseReplicas(target)
     ]
     return { mode, parts, topics: names.filter((name) => !excluded.has(name)) }
