@@ -27,6 +27,7 @@ import { ledgerViewOf } from "../../txn/ledger/positions.ts"
 import { between, endOf, firstUncovered, subtract, union } from "../../util/offsetRanges.ts"
 import { findTopics } from "../../admin/findTopics.ts"
 import { openIdentityMap } from "../../mirror/equal/equalFlow.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 export { listStoredTopics, type StoredTopic } from "../../mirror/topics/storedTopics.ts"
 
@@ -43,7 +44,7 @@ export const findEarlierPauses = (records: ControlRecords): (topic: string) => b
 const readOffsetMap = (target: Cluster, flow: ResolvedFlow, records: ControlRecords) =>
   Effect.scoped(Effect.gen(function*() {
     const none = { map: new OffsetMap(ANY_CLUSTER), isComplete: true, hasMap: false }
-    const isStored = flow.equalOffsets === undefined
+    const isStored = offsetModeOf(flow).storesMap
     if (isStored && (yield* findTopic(target, offsetsTopicName(flow.name))) === undefined) return none
     const topic = isStored
       ? yield* openOffsetsTopic(target, flow.name, ANY_CLUSTER)

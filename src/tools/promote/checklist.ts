@@ -2,6 +2,7 @@
 import type { ResolvedFlow } from "../../config/types.ts"
 import { describeIsolation } from "../isolation.ts"
 import type { PromotedFlow } from "./report.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 
 const CLEAR_STREAMS_STATE =
   "Kafka Streams: empty each instance's state.dir. It holds offsets of the other cluster, and the results would be wrong"
@@ -17,7 +18,7 @@ export const listChecklist = (
       groupMove?.isBack === true ? target : source
     }"`
   if (groupMove?.isBack === true) return [outputs]
-  const isTransactional = flow.deliveryGuarantee === "exactly-once" && flow.equalOffsets === undefined
+  const { isTransactional, keepsOffsets } = offsetModeOf(flow)
   const hasStreams = hasStreamsGroup || topics.some((topic) => /-(changelog|repartition)$/.test(topic))
   const items: ReadonlyArray<readonly [boolean, string]> = [
     [groupMove !== null, outputs],
@@ -38,7 +39,7 @@ export const listChecklist = (
     ],
     [force, `a group that is not listed above starts at its auto.offset.reset on "${target}"`],
     [
-      flow.equalOffsets === undefined,
+      !keepsOffsets,
       "offsets in checkpoints or databases (Flink, Spark) are not moved: convert them with offsets translate"
     ]
   ]
