@@ -14,6 +14,7 @@ const SLOW = [
   "test/**/*.sim.test.ts",
   "test/cli/{process,escaping,guides}.test.ts",
   "test/tools/lifecycle/*.test.ts",
+  "test/compatibility/releasedFlows.test.ts",
   "test/mirror/commands/replay.test.ts",
   "test/mirror/schemas/{copy,flow,polling,translateIds,uncheckedIds}.test.ts",
   "test/mirror/mm2/{importOffsets,takeOver}.test.ts",

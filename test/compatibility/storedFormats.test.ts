@@ -11,10 +11,8 @@ import * as controlRecords from "../../src/mirror/control/records.ts"
 import { decodeMapRecord, encodeMapRecord } from "../../src/mirror/offsets/record.ts"
 import { decodeEntry, encodeEntry } from "../../src/txn/ledger/entry.ts"
 import { transactionalIdOf } from "../../src/txn/ledger/knownTransactions.ts"
-import { BatchView } from "../../src/wire/batch/recordBatch.ts"
-import type { Embedded } from "../kit/embedded/embedded.ts"
-import { appendBatch, appendMarker } from "../kit/embedded/model/partitionLog.ts"
 import { makeFlowWorld } from "../mirror/flowWorld.ts"
+import { restoreTopics } from "./storedClusters.ts"
 
 const readFixture = (name: string) => JSON.parse(readFileSync(new URL(`0.1.0/${name}`, import.meta.url), "utf8"))
 const records = readFixture("records.json")
@@ -73,39 +71,13 @@ describe("records written by 0.1.0", () => {
   })
 })
 
-interface StoredTopic {
-  name: string
-  id: string
-  configs: Record<string, string>
-  partitions: Array<Array<string>>
-}
-
-const restore = (cluster: Embedded, topics: Array<StoredTopic>) => {
-  const options = { leaderEpoch: 0, nowMs: Date.now(), logAppendTime: false }
-  cluster.state.nextProducerId += 1_000
-  for (const { configs, id, name, partitions } of topics) {
-    const topic = cluster.createTopic(name, { partitions: partitions.length, settings: configs })
-    Object.assign(topic, { id })
-    partitions.forEach((batches, partition) => {
-      const log = cluster.log(name, partition)
-      for (const bytes of batches.map((batch) => Buffer.from(batch, "base64"))) {
-        const { isControl, producerEpoch: epoch, producerId } = new BatchView(bytes, 0)
-        if (isControl) appendMarker(log, { producerId, epoch, committed: true, transactionVersion: 2 }, options)
-        else appendBatch(log, bytes, options)
-      }
-    })
-  }
-  cluster.state.topicsById.clear()
-  for (const topic of cluster.state.topics.values()) cluster.state.topicsById.set(topic.id, topic)
-}
-
 describe("a target written by 0.1.0", () => {
   for (const mode of ["share", "consumer"]) {
     it.live(`is continued without a duplicate, and its old offsets are translated (${mode})`, () =>
       Effect.gen(function*() {
         const world = yield* makeFlowWorld({ "replication.policy": "identity", "group.protocol": mode })
-        restore(world.east, clusters.east)
-        restore(world.west, clusters.west)
+        restoreTopics(world.east, clusters.east)
+        restoreTopics(world.west, clusters.west)
         world.append("orders", 0, "d")
         // The group's offsets were not restored: only the old ledger can prevent duplicates.
         yield* world.runAs({}, { untilCaughtUp: true })

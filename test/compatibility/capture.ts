@@ -1,0 +1,36 @@
+/**
+ * Records what a release stores and prints. Copy this folder into a checkout of the release, run
+ * `node test/compatibility/capture.ts RELEASE` there, and copy the new folder back. Never capture a release again with later code.
+ */
+import { Effect } from "effect"
+import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { HISTORIES } from "./histories.ts"
+import { makeOperatorWorld } from "./operatorWorld.ts"
+import { saveCluster } from "./storedClusters.ts"
+import { listSurface } from "./surface.ts"
+
+const [release] = process.argv.slice(2)
+if (release === undefined) throw new Error("usage: capture.ts RELEASE")
+const folder = join(import.meta.dirname, release)
+mkdirSync(folder)
+
+for (const [name, { flow, play }] of Object.entries(HISTORIES)) {
+  const captured = await Effect.runPromise(Effect.scoped(Effect.gen(function*() {
+    const world = yield* makeOperatorWorld(flow)
+    yield* play(world)
+    const { east, fields, west } = world
+    return {
+      fields: [...fields].sort(),
+      east: yield* saveCluster(east.embedded),
+      west: yield* saveCluster(west.embedded)
+    }
+  })))
+  writeFileSync(join(folder, `${name}.json`), `${JSON.stringify(captured, null, 1)}\n`)
+}
+
+const earlier = globSync(join(import.meta.dirname, "*/surface.txt")).flatMap((file) =>
+  readFileSync(file, "utf8").split("\n")
+)
+const added = new Set(await Effect.runPromise(listSurface)).difference(new Set(earlier))
+writeFileSync(join(folder, "surface.txt"), `${[...added].sort().join("\n")}\n`)

@@ -1,0 +1,64 @@
+/** What an operator did with a release. capture.ts runs these on the release's code, and the tests on today's. */
+import { Effect } from "effect"
+import type { OperatorWorld } from "./operatorWorld.ts"
+
+/** Mirrors a, b and c. Group "app" has read all three, and group "slow" the first. */
+const mirror = Effect.fnUntraced(function*({ east, onceover }: OperatorWorld, logStart = 0) {
+  east.embedded.createTopic("orders")
+  Object.assign(east.embedded.log("orders", 0), { startOffset: logStart, endOffset: logStart })
+  east.produce("abc")
+  yield* east.consume("app", "c")
+  yield* east.consume("slow", "a")
+  yield* onceover("run FILE --until-caught-up")
+})
+
+const promote = Effect.fnUntraced(function*(world: OperatorWorld) {
+  yield* mirror(world)
+  yield* world.onceover("promote FILE --json")
+  world.west.produce("de")
+  yield* world.west.consume("app", "d")
+})
+
+const reverse = Effect.fnUntraced(function*(world: OperatorWorld) {
+  yield* promote(world)
+  yield* world.onceover("reverse FILE --json")
+  yield* world.onceover("run FILE --until-caught-up")
+})
+
+/** Leaves x stranded on east. */
+const force = Effect.fnUntraced(function*(world: OperatorWorld) {
+  yield* mirror(world)
+  world.east.produce("x")
+  yield* world.onceover("promote FILE --force --json")
+  world.west.produce("de")
+  yield* world.onceover("reverse FILE --dry-run --json", 1)
+})
+
+/** The commands that the other histories do not use. */
+const operate = Effect.fnUntraced(function*(world: OperatorWorld) {
+  const { east, onceover, west } = world
+  yield* mirror(world)
+  yield* onceover("check FILE --json")
+  yield* onceover("offsets list FILE --json")
+  yield* onceover("offsets translate FILE --group slow --commit --json")
+  yield* onceover("verify FILE --json")
+  west.produce("z")
+  yield* onceover("verify FILE --json", 1)
+  yield* onceover("pause FILE --json")
+  east.produce("d")
+  yield* onceover("skip FILE --topic orders --partition 0 --offset 3 --json")
+  yield* onceover("replay FILE --topic orders --from earliest --yes --json")
+  yield* onceover("replay FILE --topic orders --cancel --json")
+  yield* onceover("resume FILE --json")
+  yield* onceover("retire FILE --flow flow --json", 1)
+  east.embedded.createTopic("clicks")
+  yield* onceover("init --source EAST --target WEST --for migration --topic clicks --out NEW --json")
+})
+
+export const HISTORIES = {
+  promoted: { flow: { "group.protocol": "consumer" }, play: promote },
+  reversed: { flow: { "group.protocol": "share" }, play: reverse },
+  forced: { flow: { "group.protocol": "share" }, play: force },
+  equal: { flow: { offsets: "equal" }, play: (world: OperatorWorld) => mirror(world, 100) },
+  operated: { flow: { "group.protocol": "consumer" }, play: operate }
+}
