@@ -43,7 +43,7 @@ const FAR_LISTENER = "FAR"
 const SIDES = ["source", "target"] as const
 
 /** The test kit's brokers are set up to start quickly. This restores the JVM's and Kafka's defaults that matter under load. */
-const brokerOptions = (name: string, linkPort: number): ClusterOptions => ({
+const brokerOptions = (name: string, linkPort: number, properties: ClusterOptions["properties"]): ClusterOptions => ({
   name,
   listeners: [{ name: FAR_LISTENER, protocol: "PLAINTEXT", advertised: linkPort }],
   jvm: ["-Xmx1g", "-XX:TieredStopAtLevel=4", "-XX:-UseSerialGC", "-XX:+UseG1GC"],
@@ -54,7 +54,8 @@ const brokerOptions = (name: string, linkPort: number): ClusterOptions => ({
     "group.consumer.session.timeout.ms": "45000",
     "group.share.session.timeout.ms": "45000",
     "log.retention.check.interval.ms": "300000",
-    "log.cleaner.backoff.ms": "15000"
+    "log.cleaner.backoff.ms": "15000",
+    ...properties
   }
 })
 
@@ -91,10 +92,13 @@ const startChild = (command: string, args: ReadonlyArray<string>, cwd: string, e
   }
 }
 
-/** Starts two brokers, unless `existing` gives the addresses of a source and a target. */
-export const openSession = async (existing?: readonly [Bootstrap, Bootstrap]): Promise<Session> => {
+/** Starts two brokers with these extra `properties`, unless `existing` gives the addresses of a source and a target. */
+export const openSession = async (
+  existing?: readonly [Bootstrap, Bootstrap],
+  properties: ClusterOptions["properties"] = {}
+): Promise<Session> => {
   const linkPorts = await takePorts(existing === undefined ? 2 : 0)
-  const started = await startClusters(linkPorts.map((port, n) => brokerOptions(`bench-${SIDES[n]}`, port)))
+  const started = await startClusters(linkPorts.map((port, n) => brokerOptions(`bench-${SIDES[n]}`, port, properties)))
   const [source, target] = existing ?? started
   if (source === undefined || target === undefined) throw new Error("the benchmark needs a source and a target")
   const folder = makeWorkFolder("bench")
