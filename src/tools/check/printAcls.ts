@@ -1,7 +1,8 @@
 /** `onceover check --print-acls`: the `kafka-acls.sh` commands that grant what a file's flows need. Pure. */
 import type { OffsetStore } from "../../config/mm2/offsetStores.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
-import { type CommandWords, formatWords, toOptionWords } from "../../mirror/commands/commandText.ts"
+import { makeAdminCommand, toClusterAddress, toToolName } from "../../mirror/access/aclCommands.ts"
+import { type CommandWords, formatWords } from "../../mirror/commands/commandText.ts"
 import { coversPattern } from "./aclPatterns.ts"
 import { listRequiredGrants, type MirrorGrant } from "./requiredAcls.ts"
 
@@ -49,22 +50,14 @@ const dropImplied = (grants: ReadonlyArray<MirrorGrant>) => {
   })
 }
 
-/** kafka-acls.sh spells ALTER_CONFIGS as AlterConfigs. */
-const toToolName = (operation: string): string =>
-  operation.split("_").map((word) => word.charAt(0) + word.slice(1).toLowerCase()).join("")
-
-const toCommand = (config: ResolvedConfig, grant: Omit<PrintedGrant, "command">): CommandWords => [
-  "kafka-acls.sh",
-  ...toOptionWords({
-    "bootstrap-server": config.clusters.get(grant.cluster)?.settings["bootstrap.servers"] ?? null,
-    "command-config": `${grant.cluster}-admin.properties`,
+const toCommand = (config: ResolvedConfig, grant: Omit<PrintedGrant, "command">): CommandWords =>
+  makeAdminCommand("kafka-acls.sh", toClusterAddress(config, grant.cluster), {
     add: true,
     "allow-principal": grant.principal ?? UNKNOWN_PRINCIPAL,
     operation: grant.operations.map(toToolName),
     [grant.resource.toLowerCase().replace("_", "-")]: grant.resource === "CLUSTER" ? true : grant.names,
     "resource-pattern-type": grant.patternType === "PREFIXED" ? "prefixed" : null
   })
-]
 
 const listWarnings = ({ flows }: ResolvedConfig, grants: ReadonlyArray<PrintedGrant>): ReadonlyArray<string> => {
   const unnamed = new Set(grants.filter(({ principal }) => principal === null).map(({ cluster }) => cluster))
