@@ -20,7 +20,7 @@ export const offsetSettings = {
   ),
   "refresh.groups.interval.seconds": seconds.default(5).about("How often the source is checked for new groups."),
   "sync.group.offsets.enabled": flag.default(true).about(
-    "Whether to commit translated offsets on the target for the source's consumer groups and share groups. Offsets are translated record by record. A group with members on the target is never changed, and no offset is ever moved backwards."
+    "Whether to commit translated offsets on the target for the source's consumer groups and share groups. Offsets are translated record by record. A group with members on the target is never changed, and this sync never moves an offset backward."
   ),
   "sync.group.offsets.interval.seconds": seconds.default(5).about(
     "How often group offsets are compared. Only offsets that differ are committed."
