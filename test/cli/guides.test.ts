@@ -134,7 +134,7 @@ describe.concurrent("the commands as written", () => {
   it.live("of the guide to recovery skip nothing, bring stranded records home, and refill an empty cluster", () =>
     Effect.gen(function*() {
       const { east, west } = yield* makeClusters
-      const { commands, folder, next, service, waitFor } = yield* startReading("docs/recovery.md", east, west)
+      const { commands, folder, next, run, service, waitFor } = yield* startReading("docs/recovery.md", east, west)
       yield* waitFor(() => unread(west) === "c")
       east.stopBroker(1)
       writeFileSync(join(folder, "east.csv"), "topic,partition,offset\norders,0,3\n")
@@ -148,12 +148,16 @@ describe.concurrent("the commands as written", () => {
 
       east.startBroker(1)
       east.append("orders", 0, [{ value: "S" }])
+      // The group has no members, so the guide's table of failures applies.
+      assert.include((yield* run(commands[0]!)).out, "--allow stranded-reread")
+      commands[0] += " --allow stranded-reread"
       yield* next("reverse")
+      yield* work(west, "xy")
       yield* next("promote")
-      assert.deepStrictEqual([valuesFrom(east), unread(east)], ["abcSde", "Sde"])
+      assert.deepStrictEqual([valuesFrom(east), unread(east)], ["abcSdexy", "y"])
       yield* next("reverse")
       yield* work(east, "f")
-      yield* waitFor(() => valuesFrom(west) === "abcdeSf")
+      yield* waitFor(() => valuesFrom(west) === "abcdeSxyf")
       assert.deepStrictEqual(commands, [])
 
       // SIGKILL could abort the transaction of "f", which `valuesFrom` sees before it commits.

@@ -9,7 +9,7 @@ import type { ResolvedFlow } from "../../config/types.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { isTopicId } from "../../wire/topicId.ts"
-import { hasSelection, hasSelectionMoved, makeDirectionFilter } from "../commands/directions.ts"
+import { hasSelection, makeDirectionFilter } from "../commands/directions.ts"
 import type { FlowClusters } from "../connect.ts"
 import { controlTopicName, openReadOnlyControlLog } from "../control/controlLog.ts"
 import {
@@ -143,6 +143,10 @@ const readAdoptionRule = Effect.fnUntraced(function*(
   return makeAdoptionRule({ ...facts, otherFlows: yield* readOtherFlows(flow, clusters) })
 })
 
+/** Whether the clients of any topic use this direction's source. */
+const isInUse = (flow: ResolvedFlow, records: ControlRecords): boolean =>
+  hasSelection(flow, records) || DirectionRecord.list(records).some(([, { isOpen }]) => isOpen)
+
 /** `outside`: the source's topics that the file selects, and that are not in this direction. Changes nothing. */
 export const readAdoption = Effect.fnUntraced(function*(
   flow: ResolvedFlow,
@@ -150,9 +154,8 @@ export const readAdoption = Effect.fnUntraced(function*(
   records: ControlRecords,
   outside: ReadonlyArray<MirroredTopic>
 ): Effect.fn.Return<Adoption, WireError> {
-  const isSourcePrimary = hasSelectionMoved(records) ? hasSelection(flow, records) : flow.reverses !== undefined
   const candidates = outside.filter(({ source }) => isApplicationTopic(flow, source))
-  if (!isSourcePrimary || flow.opensTopics !== undefined || candidates.length === 0) return NO_ADOPTION
+  if (candidates.length === 0 || flow.opensTopics !== undefined || !isInUse(flow, records)) return NO_ADOPTION
   const { oppositeRecords, problem } = yield* readOppositeRecords(flow, clusters)
   const isOpposite = makeOppositeFilter(flow, records, oppositeRecords)
   const free = candidates.filter(({ source }) => !isOpposite(source))
@@ -161,7 +164,10 @@ export const readAdoption = Effect.fnUntraced(function*(
     if (problem !== null) return { kind: "unknown", why: problem }
     if (isOpposite(topic.source)) return { kind: "not reversed" }
     // `records` may be a live cache, in which `reverse` has closed the selection during the reads above.
-    return rule(topic) ?? (hasSelection(flow, records) ? null : { kind: "not reversed" })
+    if (hasSelection(flow, records)) return rule(topic)
+    // While both clusters have clients, either topic of a name may be the one in use, so none is advised to be deleted.
+    const reason = rule(topic)
+    return reason === null || reason.kind === "both sides" ? { kind: "not reversed" } : reason
   }
   const judged = candidates
     .filter(({ source }) => !isOpposite(source) || PromotedRecord.get(oppositeRecords, [source]) !== undefined)

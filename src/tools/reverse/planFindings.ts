@@ -3,6 +3,7 @@ import { oppositeOf } from "../../config/reverseFlow.ts"
 import { makeCommand } from "../../mirror/commands/commandText.ts"
 import { hasSelection } from "../../mirror/commands/directions.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../mirror/findings/finding.ts"
+import { isCreatedByFlow } from "../../mirror/topics/topicIds.ts"
 import { describeWithheld, makeReverseCommand } from "../../mirror/topics/withheldTopics.ts"
 import { listTopics } from "../../util/plural.ts"
 import type { ReversalInventory } from "./inventory.ts"
@@ -21,11 +22,14 @@ export const reportKeptTopic = (
 
 /** For a topic that the old source got too late to be promoted. */
 export const reportLateTopic = (
-  { file, flow, onSource, onTarget }: ReversalInventory,
+  { file, flow, onSource, onTarget, records }: ReversalInventory,
   topic: string
 ): ReadonlyArray<Finding> => {
   if (onSource.get(topic)?.hasHadRecords === "never") return []
-  if ((onTarget.get(topic)?.hasHadRecords ?? "never") !== "never") {
+  const there = onTarget.get(topic)
+  if (
+    there !== undefined && (there.hasHadRecords !== "never" || !isCreatedByFlow(records, { ...there, name: topic }))
+  ) {
     return [describeWithheld(file, oppositeOf(flow), { topic, reason: { kind: "both sides" } })]
   }
   const message = `${topic} was never mirrored or promoted, so its records stay on "${flow.source}" until a failback`

@@ -1,0 +1,69 @@
+/** Stranded and expired records at a reversal: the trouble of one topic costs the others nothing. */
+import { assert, describe, it } from "vitest"
+import { Effect } from "effect"
+import { makeRecoveryWorld } from "./recoveryWorld.ts"
+import { inVirtualTime } from "./virtualTime.ts"
+
+const FAILS_ON_GAPS = { "on.source.gap": "fail" }
+
+describe("reverse", () => {
+  it.each(["share", "consumer"])(
+    "reports expired stranded records, and copies the rest (%s)",
+    (protocol) =>
+      inVirtualTime(Effect.gen(function*() {
+        const settings = { ...FAILS_ON_GAPS, "group.protocol": protocol }
+        const { catchUp, east, follow, run, start, west } = yield* makeRecoveryWorld(["logs"], settings)
+        yield* catchUp
+        yield* run("promote --force")
+        for (const topic of ["orders", "logs"]) east.write(topic, "stu")
+        east.expireBefore("logs", "u")
+        const service = yield* start
+        yield* service.started
+        const reversed = yield* follow((yield* run("reverse", 1)).find("stranded-records", "orders"))
+        assert.strictEqual(reversed.find("stranded-expired", "logs").records, 2)
+        assert.deepStrictEqual([west.read("orders"), west.read("logs")], ["abcstu", "abcu"])
+        assert.notInclude((yield* service.status).flows.map(({ state }) => state), "failed")
+      }))
+  )
+
+  it(
+    "leaves only a compacted topic's records, and counts what a stopped group would reread",
+    () =>
+      inVirtualTime(Effect.gen(function*() {
+        const { catchUp, east, follow, run, west } = yield* makeRecoveryWorld(["prices"])
+        east.configure("topic", "prices", { "cleanup.policy": "compact" })
+        yield* catchUp
+        yield* run("promote --force")
+        for (const topic of ["orders", "prices"]) east.write(topic, "s")
+        west.write("orders", "wxyz")
+        yield* west.consumeThrough("app", "orders", "z")
+        const refused = yield* run("reverse --stranded mirror", 1)
+        assert.strictEqual(refused.find("stranded-reread", "app").records, 4)
+        yield* follow(refused.find("stranded-in-compacted", "prices"))
+        yield* run("reverse --stranded mirror --allow stranded-reread")
+        assert.deepStrictEqual([west.read("orders"), west.read("prices")], ["abcwxyzs", "abc"])
+        yield* west.consumeThrough("app", "orders", "s")
+        yield* run("promote --to east")
+        assert.deepStrictEqual([east.read("orders"), east.unread("app", "orders")], ["abcswxyz", ""])
+      }))
+  )
+
+  it(
+    "goes on if the new primary's oldest offsets expire, and reports only lost records",
+    () =>
+      inVirtualTime(Effect.gen(function*() {
+        const { catchUp, east, log, run, start, until, west } = yield* makeRecoveryWorld(["logs"], FAILS_ON_GAPS)
+        yield* catchUp
+        yield* run("promote --force")
+        for (const topic of ["orders", "logs"]) west.write(topic, "xyz")
+        yield* run("reverse")
+        west.expireBefore("orders", "x")
+        west.expireBefore("logs", "z")
+        const service = yield* start
+        yield* until(() => east.read("orders") === "abcxyz" && east.read("logs") === "abcz")
+        const gaps = log.filter((line) => line.includes("no longer has offsets"))
+        assert.deepStrictEqual(gaps.map((line) => line.split(":")[0]), ["logs-0"])
+        assert.strictEqual((yield* service.status).flows[1]!.totals.sourceGapRecords, 2)
+      }))
+  )
+})
