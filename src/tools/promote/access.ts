@@ -7,12 +7,15 @@ import { blocksWrites, listBlocks } from "../../mirror/access/writeBlocks.ts"
 import { formatCommand } from "../../mirror/commands/commandText.ts"
 import { readCommands } from "../../mirror/commands/flowCommands.ts"
 import { openAclContext } from "../../mirror/failover/access.ts"
-import { movesAnything } from "../../mirror/failover/snapshot.ts"
+import { movesAnything, type TopicSnapshot } from "../../mirror/failover/snapshot.ts"
 import { isComparable, toNames } from "../../mirror/failover/topicInventory.ts"
 import { aboutFlow, makeFinding } from "../../mirror/findings/finding.ts"
 import { requireKnown } from "../../mirror/findings/observed.ts"
 import { syncAcls } from "../../mirror/sync/aclSync.ts"
+import { makeFileFilter } from "../../mirror/topics/naming.ts"
+import { listStoredTopics } from "../../mirror/topics/storedTopics.ts"
 import { orIfDenied } from "../../wire/denied.ts"
+import { toFailures } from "../operate/commandRun.ts"
 import { toAclLog } from "../operate/standbyAccess.ts"
 import { recheckClients } from "./clients.ts"
 import type { Promotion, Stage } from "./promotion.ts"
@@ -80,13 +83,27 @@ export const blockSource: Stage = Effect.fnUntraced(function*(promotion, before)
   return yield* recheckClients(promotion, before)
 })
 
-/** Needs only the target. */
-export const unblockTarget: Stage = Effect.fnUntraced(function*({ flow, onStep, reader, sender }, { topics }) {
-  const { pending, promoted, scope } = topics
+/** Tests a target topic. A whole flow includes the topics that were blocked before it stored them, but not another file's. */
+const makeTargetFilter = ({ config, flow, sender }: Promotion, { pending, promoted, scope }: TopicSnapshot) => {
   const names = new Set([...pending, ...promoted].map(({ target }) => target))
-  const isSelected = (topic: string): boolean => scope.topics === null || names.has(topic)
+  const isInFile = makeFileFilter(config, flow)
+  const unselected = new Set(
+    listStoredTopics(flow, sender.records).filter(({ source }) => !isInFile(source)).map(({ target }) => target)
+  )
+  return (topic: string): boolean => names.has(topic) || (scope.topics === null && !unselected.has(topic))
+}
+
+/** Needs only the target. The topics are promoted by now, so the later stages run even if this one fails. */
+export const unblockTarget: Stage = Effect.fnUntraced(function*(promotion, { topics }) {
+  const { flow, onStep, reader, sender } = promotion
+  const isSelected = makeTargetFilter(promotion, topics)
   if (!listBlocks(sender.records, "target").some(({ resourceName }) => isSelected(resourceName))) return {}
   onStep(`allowing writes on "${flow.target}"`)
-  yield* removeBlocks({ cluster: reader.targetAdmin, side: "target", controlLog: toAclLog(sender) }, isSelected)
-  return {}
+  const site: AclSite = { cluster: reader.targetAdmin, side: "target", controlLog: toAclLog(sender) }
+  const findings = yield* Effect.match(removeBlocks(site, isSelected), {
+    onSuccess: () => [],
+    onFailure: ({ message }) =>
+      toFailures(flow, { message: `writes on "${flow.target}" may still be blocked: ${message}` })
+  })
+  return { findings }
 })

@@ -4,6 +4,8 @@ import { CommandError, type CommandSender } from "../../mirror/commands/sender.t
 import { SourceEndRecord } from "../../mirror/control/records.ts"
 import { listApplicationGroups, listTopicsOf } from "../../mirror/failover/groupInventory.ts"
 import { listScopeTopics, readUnequal } from "../../mirror/failover/snapshot.ts"
+import { aboutFlow, makeFinding } from "../../mirror/findings/finding.ts"
+import { observe } from "../../mirror/findings/observed.ts"
 import { listStoredTopics } from "../../mirror/topics/storedTopics.ts"
 import { listProducers } from "./fence.ts"
 import type { Stage } from "./promotion.ts"
@@ -43,7 +45,12 @@ export const readTarget: Stage = Effect.fnUntraced(
     const records = yield* sender.read
     const stored = listStoredTopics(flow, records).filter(({ source }) => names.has(source))
     const { findings, partitions, targets } = yield* readRecoveryPoints(reader.target, flow, stored, records)
-    const syncedGroups = (yield* listApplicationGroups(reader, reader.target))
+    const groups = yield* observe(listApplicationGroups(reader, reader.target))
+    if (!groups.isKnown) {
+      const message = `could not check which groups have offsets on "${flow.target}": ${groups.reason}`
+      return { findings: [...findings, makeFinding("not-checked", aboutFlow(flow.name), message)], partitions }
+    }
+    const syncedGroups = groups.value
       .filter((group) => group.exclusion === null && !listTopicsOf(group).isDisjointFrom(targets))
       .map(({ id, kind }) => ({ id, kind }))
     return { findings, partitions, syncedGroups }
