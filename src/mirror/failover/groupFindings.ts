@@ -2,12 +2,12 @@
 import { listFirst } from "../../util/text.ts"
 import { makeCommand } from "../commands/commandText.ts"
 import { aboutFlow, aboutGroup, type Finding, makeFinding } from "../findings/finding.ts"
-import { BY_DEFAULT, type GroupInventory, type ListedGroup, listTopicsOf } from "./groupInventory.ts"
+import { BY_DEFAULT, type GroupInventory, type ListedGroup, listTopicsOf, makeExclusion } from "./groupInventory.ts"
 import { assessGroupMoves } from "./groupMoves.ts"
 import { assessOffsets, isStuck } from "./offsetFindings.ts"
 import { isInScope } from "./scope.ts"
 import type { FailoverSnapshot, TopicSnapshot } from "./snapshot.ts"
-import { isPromoted, toNames } from "./topicInventory.ts"
+import { isPromoted, type OtherTopic, toNames } from "./topicInventory.ts"
 
 /** No application resumes these: the ids that a console consumer draws at random, and the default ids of other mirrors. */
 const DISPOSABLE = /^(console-consumer-\d+|onceover-.*)$/
@@ -59,6 +59,20 @@ const findHidden = (
   return [...denied, unlisted]
 }
 
+/** Why the group's offsets in a topic outside this flow do not move. Null if they do, or if that topic's flow reports it. */
+const whyUnmoved = (
+  { flow, scope }: TopicSnapshot,
+  group: string,
+  { kind, name, offsets, reason }: OtherTopic
+): string | null => {
+  if (kind === "opposite") return null
+  if (kind !== "other-flow" || !scope.hasOtherFlows) return reason
+  if (isInScope(flow, scope, name)) return null
+  if (!scope.groups.has(group)) return reason
+  const exclusion = offsets === undefined ? null : makeExclusion(offsets)(group)
+  return exclusion === null ? null : `${reason}, but leaves the group out (${exclusion})`
+}
+
 /** Groups that also read topics in which their offsets do not move. */
 const findSplitGroups = (snapshot: TopicSnapshot, moving: ReadonlyArray<ListedGroup>): ReadonlyArray<Finding> => {
   const { file, flow, inventory, scope } = snapshot
@@ -70,15 +84,15 @@ const findSplitGroups = (snapshot: TopicSnapshot, moving: ReadonlyArray<ListedGr
     const { id } = group
     const isNamed = scope.groups.has(id)
     const read = [...listTopicsOf(group)].sort()
-    const absent = read.flatMap((topic) => others.get(topic) ?? []).filter(({ kind, name }) =>
-      kind === "other-flow" ? !(scope.hasOtherFlows && (isNamed || isInScope(flow, scope, name))) : kind !== "opposite"
-    )
+    const absent = read.flatMap((topic) => others.get(topic) ?? [])
+      .map((other) => ({ name: other.name, reason: whyUnmoved(snapshot, id, other) }))
+      .filter(({ reason }) => reason !== null)
     const findings = absent.map(({ name, reason }) =>
       makeFinding(
         "group-split",
         aboutGroup(id),
         `group ${id} also reads ${name}, which does not move to "${flow.target}": ${reason}`,
-        { remedies: [{ text: "If the application still needs that topic, move it too" }] }
+        { remedies: [{ text: "If the application still needs that topic, move it too, with the group's offsets" }] }
       )
     )
     const unmoved = isNamed ? [] : read.filter((topic) => staying.has(topic))

@@ -41,7 +41,8 @@ export interface MovingOffsets {
 
 const NO_GROUPS: ReadonlySet<string> = new Set()
 
-const makeExclusion = ({ groups, groupsExclude, isGroupsExcludeSet, map }: OffsetSettings) => {
+/** Returns a function that gives the reason why a flow leaves a group out, or null. */
+export const makeExclusion = ({ groups, groupsExclude, isGroupsExcludeSet, map }: OffsetSettings) => {
   const isListed = groupFilter(groups, [], () => NO_GROUPS)
   const isSelected = groupFilter(groups, groupsExclude, () => NO_GROUPS)
   return (id: string): string | null => {

@@ -1,5 +1,6 @@
 /** Lists every topic of a flow's source, and what the flow does with it. It starts from the cluster's own list. */
 import { Effect } from "effect"
+import type { OffsetSettings } from "../../config/offsetSettings.ts"
 import { oppositeOf } from "../../config/reverseFlow.ts"
 import { readCommands } from "../commands/flowCommands.ts"
 import type { LifecycleState } from "../commands/topicStates.ts"
@@ -34,6 +35,8 @@ export interface OtherTopic {
    */
   readonly kind: "left-out" | "other-flow" | "opposite" | "unmirrored"
   readonly reason: string
+  /** With "other-flow": that flow's settings, which select its groups. */
+  readonly offsets?: OffsetSettings
 }
 
 export interface TopicInventory {
@@ -53,7 +56,7 @@ const readSourceTopics = Effect.fnUntraced(function*(reader: FlowReader, cluster
   const siblings = config.flows.flatMap((one) => [one, oppositeOf(one)])
     .filter(({ name, source, target }) => name !== flow.name && source === flow.source && target === flow.target)
     .filter(({ reverses }) => (reverses === undefined) === (flow.reverses === undefined))
-    .map((one) => ({ name: one.name, selects: makeFileFilter(config, one) }))
+    .map((one) => ({ name: one.name, offsets: one.offsets, selects: makeFileFilter(config, one) }))
 
   const explain = (name: string): OtherTopic => {
     const verdict = naming.verdict(name)
@@ -66,7 +69,7 @@ const readSourceTopics = Effect.fnUntraced(function*(reader: FlowReader, cluster
     const sibling = siblings.find(({ selects }) => selects(name))
     return sibling === undefined
       ? { name, kind: "left-out", reason }
-      : { name, kind: "other-flow", reason: `flow ${sibling.name} mirrors it` }
+      : { name, kind: "other-flow", reason: `flow ${sibling.name} mirrors it`, offsets: sibling.offsets }
   }
 
   const mirrored = new Set(found.map(({ topic }) => topic.source))

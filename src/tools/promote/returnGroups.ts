@@ -5,7 +5,7 @@ import { readMovedGroups } from "../../mirror/commands/movedGroups.ts"
 import { CommandError } from "../../mirror/commands/sender.ts"
 import { MovedGroupRecord } from "../../mirror/control/records.ts"
 import { findActiveGroups } from "../../mirror/failover/activity.ts"
-import { listApplicationGroups } from "../../mirror/failover/groupInventory.ts"
+import { listApplicationGroups, type ListedGroup, listTopicsOf } from "../../mirror/failover/groupInventory.ts"
 import { listLateCommits } from "../../mirror/failover/groupMoves.ts"
 import { QUIET_PERIOD } from "../../mirror/failover/sourceEnds.ts"
 import { isPromoted, toNames } from "../../mirror/failover/topicInventory.ts"
@@ -21,13 +21,16 @@ import type { Promotion, Stage } from "./promotion.ts"
 const listReturning = ({ groupMove }: Promotion): ReadonlyArray<string> =>
   groupMove?.isBack === true ? groupMove.groups : []
 
+const listOnTarget = ({ reader }: Promotion, ids: ReadonlyArray<string>) =>
+  Effect.map(listApplicationGroups(reader, reader.target), (all) => all.filter(({ id }) => ids.includes(id)))
+
 /** The source lacks the records that were produced to a promoted topic since. */
-const assertMirroring = ({ atStart: { inventory, records }, config, flow }: Promotion, group: string) => {
-  const read = readMovedGroups(records).get(group)
-  const promoted = toNames(inventory.topics.filter((topic) => isPromoted(topic) && read?.has(topic.source)))
+const assertMirroring = ({ atStart: { inventory }, config, flow }: Promotion, group: ListedGroup) => {
+  const read = listTopicsOf(group)
+  const promoted = toNames(inventory.topics.filter((topic) => isPromoted(topic) && read.has(topic.source)))
   if (promoted.length === 0) return Effect.void
   const reverse = formatCommand("reverse", config.path, { flow: flow.name, topic: promoted })
-  const what = `group ${group} reads ${
+  const what = `group ${group.id} reads ${
     listTopics(promoted)
   }, whose producers have moved to "${flow.target}". To mirror their records back first, run ${reverse}`
   return Effect.fail(new CommandError({ what }))
@@ -35,12 +38,9 @@ const assertMirroring = ({ atStart: { inventory, records }, config, flow }: Prom
 
 /** With `--wait`, this waits for the groups to stop. */
 const findActive = Effect.fnUntraced(function*(promotion: Promotion, ids: ReadonlyArray<string>) {
-  const { deadlineMs, flow, onStep, reader, request } = promotion
+  const { deadlineMs, flow, onStep, request } = promotion
   onStep(`checking that the groups have stopped on "${flow.target}"`)
-  const read = Effect.map(
-    listApplicationGroups(reader, reader.target),
-    (all) => all.filter(({ id }) => ids.includes(id))
-  )
+  const read = listOnTarget(promotion, ids)
   while (true) {
     const before = yield* read
     const active = findActiveGroups(flow.target, before, yield* Effect.delay(read, QUIET_PERIOD))
@@ -60,26 +60,38 @@ const assessReturn = (to: string, group: string, rows: ReadonlyArray<OffsetRow>)
   return [makeFinding("group-rereads", aboutGroup(group), message)]
 }
 
+/** The group has expired or was deleted there. Its move must still be able to end, or it would never be synced again. */
+const reportAbsent = ({ flow }: Promotion, group: string): Finding =>
+  makeFinding(
+    "not-checked",
+    aboutGroup(group),
+    `could not check what group ${group} has read on "${flow.target}", which no longer lists it. Its offsets on "${flow.source}" stay as they are`
+  )
+
 /** A reset on the target is carried back, unless the group has also gone on consuming on the source. */
 const translateBack = Effect.fnUntraced(function*(promotion: Promotion, commit: boolean) {
   const { atStart, config, flow, reader } = promotion
   const opened = yield* openFlow(config, flow)
   const onSource = yield* listApplicationGroups(reader, (yield* requireKnown(reader.clusters)).source)
   const moved = readMovedGroups(atStart.records)
-  const findings = yield* Effect.forEach(listReturning(promotion), (id) => {
+  const onTarget = yield* listOnTarget(promotion, listReturning(promotion))
+  const findings = yield* Effect.forEach(onTarget, ({ id }) => {
     const atMove = moved.get(id) ?? new Map()
     const rewind = !onSource.some((group) =>
       group.id === id && listLateCommits(group, atMove, new Set(atMove.keys())).length > 0
     )
     return Effect.map(translateGroupBack(opened, id, commit, { rewind }), (rows) => assessReturn(flow.source, id, rows))
   })
-  return findings.flat()
+  const absent = new Set(listReturning(promotion)).difference(new Set(onTarget.map(({ id }) => id)))
+  return [...findings.flat(), ...[...absent].map((id) => reportAbsent(promotion, id))]
 })
 
 export const checkReturning: Stage = Effect.fnUntraced(function*(promotion) {
-  const groups = listReturning(promotion)
+  if (promotion.groupMove?.isBack !== true) return {}
+  const { earlier, groups } = promotion.groupMove
+  // A group that has moved together with a topic has no record of its own, and so is among the earlier ones.
+  for (const group of yield* listOnTarget(promotion, [...groups, ...earlier])) yield* assertMirroring(promotion, group)
   if (groups.length === 0) return {}
-  for (const group of groups) yield* assertMirroring(promotion, group)
   return { findings: [...yield* findActive(promotion, groups), ...yield* translateBack(promotion, false)] }
 })
 

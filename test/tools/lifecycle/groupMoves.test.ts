@@ -56,6 +56,48 @@ describe.concurrent("promote --group", () => {
       assert.deepStrictEqual(world.unread("app"), ["c"])
     }), LONG)
 
+  it.live("names a topic of the group whose flow leaves the group out", () =>
+    Effect.gen(function*() {
+      const second = { name: "second", source: "east", target: "west", topics: ["clicks"], groups: ["web"] }
+      const world = yield* makeLifecycleWorld({ ...STRICT, topics: ["orders"] }, [second])
+      world.east.createTopic("clicks")
+      yield* hasRead(world, "app", "clicks", 0)
+      yield* world.runAs({}, { untilCaughtUp: true })
+      const [finding] = assertStoppedBy(yield* runLine(world, "promote --group app"), "group-split app")
+      assert.match(finding.message, /clicks.*flow second mirrors it, but leaves the group out/)
+    }), LONG)
+
+  it.live("ends the move of a group that has expired on the target", () =>
+    Effect.gen(function*() {
+      const world = yield* makeLifecycleWorld()
+      yield* hasRead(world, "app", "orders", 1)
+      yield* world.catchUp
+      yield* runLine(world, "promote --group app")
+      world.west.state.groups.delete("app")
+      const back = yield* runLine(world, "promote --group app --to east")
+      assertStoppedBy(back)
+      assert.include(back.text, "no longer lists it")
+      yield* world.catchUp
+      assert.deepStrictEqual(world.unread("app"), ["b", "c"])
+    }), LONG)
+
+  it.live(
+    "sends no group back that has moved with a promoted topic, until that is reversed",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeLifecycleWorld()
+        world.east.createTopic("clicks")
+        yield* hasRead(world, "app", "clicks", 0)
+        yield* world.catchUp
+        assertStoppedBy(yield* runLine(world, "promote --topic orders"))
+        const [finding] = assertStoppedBy(yield* runLine(world, "promote --group app --to east"), "step-failed flow")
+        assert.match(finding.message, /reverse .*--flow flow --topic orders$/)
+        assertStoppedBy(yield* runLine(world, "reverse --flow flow --topic orders"))
+        assertStoppedBy(yield* runLine(world, "promote --group app --to east"))
+      }),
+    LONG
+  )
+
   it.live("moves a Streams application only with its internal topics", () =>
     Effect.gen(function*() {
       const world = yield* makeLifecycleWorld(STRICT)
