@@ -5,7 +5,15 @@ import { Context, Effect, Layer } from "effect"
 import { mkdirSync } from "node:fs"
 import { join } from "node:path"
 import type { Browser, Page } from "playwright-core"
-import { HEALTHY, TROUBLED, TROUBLED_HISTORY } from "../test/kit/statusDocuments.ts"
+import {
+  HALF_MOVED,
+  HEALTHY,
+  MIGRATING,
+  status,
+  strayWrite,
+  TROUBLED,
+  TROUBLED_HISTORY
+} from "../test/kit/statusDocuments.ts"
 import { until } from "../test/kit/until.ts"
 import { DESKTOP, launch, open, PHONE, serve } from "./stand.ts"
 
@@ -19,9 +27,9 @@ const promised = <A>(of: () => Promise<A>) => Effect.promise(of)
 
 const waited = (what: string, condition: () => Promise<boolean>) => promised(() => until(condition, { what }))
 
-const opened = (look: Parameters<typeof open>[2]) =>
+const opened = (look: Parameters<typeof open>[2], document = TROUBLED) =>
   Effect.gen(function*() {
-    const stand = yield* serve(TROUBLED, TROUBLED_HISTORY)
+    const stand = yield* serve(document, TROUBLED_HISTORY)
     const shown = yield* open(yield* Chromium, stand.url, look)
     yield* promised(() => shown.page.waitForSelector(".tiles"))
     return { stand, ...shown }
@@ -56,6 +64,35 @@ layer(Chromium.layer)("the page", (it) => {
         })))
     }
   }
+
+  for (const [name, scheme, size] of [["desktop", "light", DESKTOP], ["phone", "dark", PHONE]] as const) {
+    it.effect(`shows a migration's progress and findings accessibly on a ${name}`, () =>
+      Effect.scoped(Effect.gen(function*() {
+        const { complaints, page } = yield* opened({ scheme, size }, status(MIGRATING))
+        yield* promised(() => page.screenshot({ path: join(pictures, `migration-${name}.png`), fullPage: true }))
+        const text = yield* promised(() => page.locator("section.flow").innerText())
+        assert.include(text, "Moved to west: 16 of 150 topics, 9 of 30 groups")
+        assert.include(text, "not ready, 4 findings. An outage of east would now lose the records of the last 2.5 s.")
+        assert.strictEqual(yield* promised(() => page.title()), "4 failover findings · onceover")
+        assert.strictEqual(yield* promised(() => page.evaluate("document.documentElement.scrollWidth")), size.width)
+        assert.deepStrictEqual([...yield* violations(page), ...complaints], [])
+      })))
+  }
+
+  it.effect("lists held-up topics first, and keeps a search while new findings arrive as text", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { page, stand } = yield* opened({ scheme: "light", size: DESKTOP }, status(MIGRATING))
+      const rows = page.getByRole("region", { name: "Topics of migration" }).locator("tbody tr")
+      assert.match(yield* promised(() => rows.first().innerText()), /events-70[^]*did not write[^]*on east by team-14/)
+      yield* promised(() => page.getByLabel("Search topics of migration").fill("TEAM-29"))
+      assert.strictEqual(yield* promised(() => rows.count()), 5)
+      const markup = "<img src=x>"
+      const findings = [{ ...strayWrite("events-149"), message: markup, text: markup }]
+      stand.status = status({ ...MIGRATING, failover: { ...HALF_MOVED, findings } })
+      yield* waited("the new finding", async () => (await rows.first().innerText()).includes(markup))
+      assert.strictEqual(yield* promised(() => rows.count()), 5)
+      assert.strictEqual(yield* promised(() => page.locator("img").count()), 0)
+    })))
 
   it.effect("shows blocked partitions, the effective guarantee and start failures, with their reasons", () =>
     Effect.scoped(Effect.gen(function*() {

@@ -21,6 +21,8 @@ tests:
       - { series: 'onceover_guarantee{flow="f",wanted="exactly-once",effective="exactly-once",binding="ledger"}', values: "1x120" }
       - { series: 'onceover_guarantee{flow="g",wanted="at-least-once",effective="at-least-once",binding="none"}', values: "1x120" }
       - { series: 'onceover_blocked_partitions{flow="f"}', values: "0x120" }
+      - { series: 'onceover_failover_ready{flow="f"}', values: "1x115 0x5" }
+      - { series: 'onceover_failover_findings{flow="f",code="own-topic",severity="note"}', values: "1x120" }
       - { series: 'onceover_source_gap_records_total{flow="f"}', values: "7x120" }
       - { series: 'onceover_dead_letters_total{flow="f"}', values: "7x120" }
       - { series: 'onceover_records_repaired_total{flow="f"}', values: "7x120" }
@@ -124,6 +126,8 @@ tests:
       - { series: 'onceover_dead_letters_total{flow="f"}', values: "0x110 3x10" }
       - { series: 'onceover_records_repaired_total{flow="f"}', values: "0x100 1x20" }
       - { series: 'onceover_control_problems{flow="f",task="acls"}', values: "1x120" }
+      - { series: 'onceover_failover_ready{flow="f"}', values: "0x120" }
+      - { series: 'onceover_failover_findings{flow="f",code="records-on-standby",severity="problem"}', values: "1x120" }
       - { series: 'nodejs_eventloop_delay_seconds{instance="a",job="onceover"}', values: "0.9x120" }
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
@@ -139,4 +143,6 @@ tests:
           - { labels: '{alertname="OnceoverDeadLetters"}', value: 1 }
           - { labels: '{alertname="OnceoverRecordsRepaired"}', value: 1 }
           - { labels: '{alertname="OnceoverControlProblem"}', value: 1 }
+          - { labels: '{alertname="OnceoverCannotFailOver"}', value: 1 }
+          - { labels: '{alertname="OnceoverWritesToWrongCluster"}', value: 1 }
           - { labels: '{alertname="OnceoverBusy"}', value: 1 }

@@ -60,6 +60,22 @@ groups:
           summary: Topic {{ $labels.topic }} of flow {{ $labels.flow }} lags by {{ $value | humanizeDuration }}.
           description: A failover now would lose the records of that period. /status shows whether the topic is paused, blocked or throttled.
 
+      - alert: OnceoverCannotFailOver
+        expr: min by (flow) (onceover_failover_ready) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A finding would stop a failover of flow {{ $labels.flow }}.
+          description: onceover status and onceover check print each finding with its remedy.
+
+      # It fires at once, because the primary's consumers miss every further record.
+      - alert: OnceoverWritesToWrongCluster
+        expr: max by (flow, code) (onceover_failover_findings{code=~"records-on-standby|records-past-cut"}) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} topics of flow {{ $labels.flow }} have records that their primary lacks."
+          description: A producer has written to the standby, or to the old primary after a promotion. onceover status names the topics.
+
       - alert: OnceoverPartitionsBlocked
         expr: max by (flow) (onceover_blocked_partitions) > 0
         for: 10m

@@ -3,6 +3,7 @@ import type { CheckReport } from "../tools/check/check.ts"
 import { describeMissingAcl } from "../mirror/sync/missingAcls.ts"
 import { pluralize } from "../util/plural.ts"
 import { type Detail, layOutReport, shortenLines, takeShown } from "./detail.ts"
+import { renderReadiness } from "./failoverLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { indent, table } from "./table.ts"
 
@@ -46,6 +47,7 @@ const renderFlow = (flow: Flow, detail: Detail): string => {
     ...labelLines("ACL", flow.rights.map(describeMissingAcl)),
     ...labelLines("ACL", lacksAcls(flow) ? ["to get every grant at once, run this command with --print-acls"] : []),
     ...labelLines("change", flow.changes),
+    ...(flow.findingDetails === undefined ? [] : renderReadiness(flow.findingDetails, detail)),
     "",
     renderTopics(flow, detail)
   ]
@@ -55,7 +57,11 @@ const renderFlow = (flow: Flow, detail: Detail): string => {
 const summarize = ({ flows, ok }: CheckReport, detail: Detail): string => {
   if (!flows.some(({ enabled }) => enabled)) return "No flow is enabled, so run would not start."
   if (!ok) return `Not every flow would run. Fix the problems ${detail === "brief" ? "below" : "above"}.`
-  return flows.every(({ enabled }) => enabled) ? "Every flow would run." : "Every enabled flow would run."
+  const verdict = flows.every(({ enabled }) => enabled) ? "Every flow would run." : "Every enabled flow would run."
+  const isHeldUp = flows.some(({ findingDetails = [] }) => findingDetails.some(({ outcome }) => outcome === "stops"))
+  return isHeldUp
+    ? `${verdict} A failover would stop for the problems ${detail === "brief" ? "below" : "above"}.`
+    : verdict
 }
 
 export const renderCheck = (report: CheckReport, detail: Detail = "full"): string => {

@@ -5,6 +5,7 @@
  */
 import { parseArgs } from "node:util"
 import { nearest } from "../config/nearest.ts"
+import type { Selection } from "../tools/operate/selection.ts"
 import type { InitRequest } from "../tools/init/init.ts"
 import type { OperateRequest } from "../tools/operate/operate.ts"
 import { ACCEPTABLE_CODES } from "../mirror/findings/catalog.ts"
@@ -28,6 +29,7 @@ type CommandRequest =
   | { readonly command: "run"; readonly file: string; readonly untilCaughtUp: boolean }
   | { readonly command: "check"; readonly file: string; readonly json: boolean }
   | { readonly command: "print-acls"; readonly file: string; readonly json: boolean }
+  | { readonly command: "plan"; readonly file: string; readonly request: Selection; readonly json: boolean }
   | OffsetsLine
   | { readonly command: "operate"; readonly file: string; readonly request: OperateRequest; readonly json: boolean }
   | { readonly command: "reverse"; readonly file: string; readonly request: ReverseRequest; readonly json: boolean }
@@ -98,6 +100,8 @@ const build = (command: CommandName, options: Options, positionals: ReadonlyArra
   switch (command) {
     case "run":
       return { command, file, untilCaughtUp: has("until-caught-up") }
+    case "plan":
+      return { command, file, request: { flow: text("flow"), topics }, json }
     case "check":
       return { command: has("print-acls") ? "print-acls" : command, file, json }
     case "promote":

@@ -126,6 +126,11 @@ export const COMMANDS = {
       json: { value: null, text: "print one JSON document; with --watch, one per line" }
     }
   },
+  plan: {
+    argument: "FILE",
+    text: "show what is left to move, and the next commands",
+    options: { flow: FLOW_OPTION, topic: TOPICS_OPTION, all: ALL_OPTION, json: JSON_OPTION }
+  },
   promote: {
     argument: "FILE",
     text: "fail over: drain, verify, move groups, stop mirroring",
@@ -224,6 +229,7 @@ export const COMMANDS = {
     options: {
       flow: { ...FLOW_OPTION, text: "the flow (required)" },
       yes: { value: null, text: "delete; without it, only list what would be deleted" },
+      force: { value: null, text: "delete although records are stranded (failover.strict)" },
       all: ALL_OPTION,
       json: JSON_OPTION
     }

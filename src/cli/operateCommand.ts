@@ -10,6 +10,9 @@ import type { SkipReport } from "../tools/operate/skip.ts"
 import { pluralize } from "../util/plural.ts"
 import { listFirst } from "../util/text.ts"
 import { partitionName } from "../wire/partitionName.ts"
+import type { Detail } from "./detail.ts"
+import { renderFindings } from "./findingLines.ts"
+import { indent } from "./table.ts"
 
 const MAX_TOPICS = 10
 const listTopics = (topics: ReadonlyArray<string>): string => listFirst(topics, MAX_TOPICS, ", ")
@@ -74,12 +77,21 @@ const describeCancel = ({ flows, topic }: CancelReplayReport): ReadonlyArray<str
     ...describeProcesses(result)
   ])
 
-const describeRetire = ({ deleted, flow, problems, resources }: RetireReport): ReadonlyArray<string> => [
+const adviseOnRetire = (findings: RetireReport["findingDetails"]): string =>
+  findings.some(({ outcome }) => outcome === "stops")
+    ? "Nothing was changed, because records are stranded. Resolve the problems above, or abandon the records with --yes --force."
+    : "Nothing was changed. Add --yes to retire the flow."
+
+const describeRetire = (
+  { deleted, findingDetails, flow, problems, resources }: RetireReport,
+  detail: Detail
+): ReadonlyArray<string> => [
   `flow ${flow}: ${resources.length === 0 ? "nothing to delete" : deleted ? "deleted" : "would delete"}`,
   ...resources.map(({ cluster, kind, name }) => `  ${kind} ${name} on "${cluster}"`),
   ...problems.map((problem) => `  ${problem}`),
+  ...renderFindings(findingDetails, detail).map(indent),
   "Mirrored topics are kept. If the flow is started again, it starts as a new flow and may duplicate their records.",
-  ...(deleted ? [] : ["Nothing was changed. Add --yes to retire the flow."])
+  ...(deleted ? [] : [adviseOnRetire(findingDetails)])
 ]
 
 const describeKeys = ({ deletes, topic }: KeysReport, result: KeysResult): ReadonlyArray<string> => {
@@ -95,7 +107,7 @@ const describeKeys = ({ deletes, topic }: KeysReport, result: KeysResult): Reado
   ]
 }
 
-const describe = (report: OperateReport): ReadonlyArray<string> => {
+const describe = (report: OperateReport, detail: Detail): ReadonlyArray<string> => {
   switch (report.command) {
     case "pause":
     case "resume":
@@ -107,11 +119,12 @@ const describe = (report: OperateReport): ReadonlyArray<string> => {
     case "keys":
       return report.flows.flatMap((result) => describeKeys(report, result))
     case "retire":
-      return describeRetire(report)
+      return describeRetire(report, detail)
   }
 }
 
-export const renderOperate = (report: OperateReport): string => `${describe(report).join("\n")}\n`
+export const renderOperate = (report: OperateReport, detail: Detail = "full"): string =>
+  `${describe(report, detail).join("\n")}\n`
 
 export const isOperateOk = (report: OperateReport): boolean =>
   report.command === "keys"

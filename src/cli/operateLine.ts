@@ -28,7 +28,12 @@ export const parseOperate = (command: OperateRequest["command"], options: Option
     case "keys":
       return { command, flow, topic: text("topic") ?? reject("keys needs --topic TOPIC"), deletes: has("delete") }
     case "retire":
-      return { command, flow: flow ?? reject("retire needs --flow NAME"), yes: has("yes") }
+      return {
+        command,
+        flow: flow ?? reject("retire needs --flow NAME"),
+        yes: has("yes"),
+        ...has("force") ? { force: true } : {}
+      }
     case "skip": {
       const topic = text("topic") ?? reject("skip needs --topic TOPIC")
       const partition = number("partition") ?? reject("skip needs --partition N")

@@ -12,6 +12,7 @@ export interface Failure {
 const importPipeline = async () => ({
   runService: (await import("../mirror/service.ts")).runService,
   checkService: (await import("../tools/check/check.ts")).checkService,
+  planService: (await import("../tools/plan/plan.ts")).planService,
   offsetsOf: (await import("../tools/offsets.ts")).offsetsOf,
   importMm2Offsets: (await import("../mirror/mm2/importOffsets.ts")).importMm2Offsets,
   verifyService: (await import("../tools/verify/verify.ts")).verifyService,

@@ -34,6 +34,7 @@ import { readText } from "../config/readText.ts"
 import { describeCheckpoint, offsetsOk, renderCheckpoint, renderOffsets } from "./offsetsCommand.ts"
 import type { OffsetsLine } from "./offsetsLine.ts"
 import { isOperateOk, renderOperate } from "./operateCommand.ts"
+import { renderPlan } from "./planCommand.ts"
 import type { Failure, Pipeline } from "./ports.ts"
 import { renderPromote } from "./promoteCommand.ts"
 import { fetchStatus, locateService, renderStatus } from "./statusCommand.ts"
@@ -198,7 +199,7 @@ const check = Effect.fnUntraced(function*(pipeline: Pipeline, config: ResolvedCo
   let checked = 0
   const showProgress = Effect.sync(() => printError(edges, `checked ${checked} of ${config.flows.length} flows`))
   return yield* Effect.raceFirst(
-    pipeline.checkService(config, { offsetStores, onFlowChecked: () => void checked++ }),
+    pipeline.checkService(config, { checksFailover: true, offsetStores, onFlowChecked: () => void checked++ }),
     config.flows.length === 1 ? Effect.never : Effect.forever(Effect.delay(showProgress, CHECK_PROGRESS_INTERVAL))
   )
 })
@@ -343,6 +344,13 @@ const dispatch = (line: CommandLine, edges: ProcessIo): Effect.Effect<number, Co
       return importMm2(line, edges)
     case "offsets":
       return offsets(line, edges)
+    case "plan":
+      return runTool(line, edges, {
+        flow: line.request.flow,
+        run: (pipeline, config) => pipeline.planService(config, line.request),
+        render: renderPlan,
+        isOk: () => true
+      })
     case "promote":
       return runTool(line, edges, {
         flow: line.request.flow,

@@ -6,6 +6,7 @@ import { type FlowStatus, StatusDocument } from "../metrics/status.ts"
 import { escapeStrings } from "../util/escapeControls.ts"
 import { pluralize } from "../util/plural.ts"
 import { type Detail, listNames, renderTable, shortenLines } from "./detail.ts"
+import { countOpenFindings, describeMoved, renderReadiness } from "./failoverLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { indent } from "./table.ts"
 import { partitionNameOf } from "../wire/partitionName.ts"
@@ -187,9 +188,28 @@ const formatControl = ({ control = [] }: FlowStatus, detail: Detail): ReadonlyAr
   ].map((text) => `control    ${text}`)
 }
 
+const formatLoss = ({ secondsAtRisk = null, source }: FlowStatus): ReadonlyArray<string> => {
+  if (secondsAtRisk === null) return []
+  const loss = secondsAtRisk === 0 ? "no records" : `the records of the last ${seconds(secondsAtRisk)}`
+  return [`at risk    an outage of "${source}" would now lose ${loss}`]
+}
+
+const formatFailover = ({ failover }: FlowStatus, detail: Detail): ReadonlyArray<string> => {
+  if (failover === undefined) return []
+  if (failover === null) return ["failover   not checked yet, or checked by another process"]
+  const isDone = failover.topics.length > 0 && failover.topics.every(({ moved }) => moved)
+  const hasBegun = [...failover.topics, ...failover.groups].some(({ moved }) => moved)
+  return [
+    ...renderReadiness(failover.findings, detail, isDone),
+    ...(hasBegun ? [`moved      ${describeMoved(failover)}`] : [])
+  ]
+}
+
 const renderFlow = (flow: FlowStatus, detail: Detail): string => {
   const lines = [
     `state      ${flow.state}${flow.reason === null ? "" : `: ${flow.reason}`} (since ${flow.since})`,
+    ...formatFailover(flow, detail),
+    ...formatLoss(flow),
     ...guaranteeLines(flow.guarantee, "not known yet"),
     `group      ${flow.mode}, ${pluralize(flow.lanes, "member")}`,
     `progress   ${formatProgress(flow)}`,
@@ -210,11 +230,14 @@ const renderFlow = (flow: FlowStatus, detail: Detail): string => {
   return `${flow.name}  ${flow.source} -> ${flow.target}\n${indent(lines.join("\n"))}`
 }
 
-const listTroubles = ({ control = [], partitions, state }: FlowStatus): ReadonlyArray<string> => {
+const listTroubles = ({ control = [], failover, guarantee, partitions, state }: FlowStatus): ReadonlyArray<string> => {
+  const findings = countOpenFindings(failover?.findings ?? [])
   const blocked = partitions.filter((partition) => partition.state === "blocked").length
   return [
     ...(state === "running" ? [] : [`its state is ${state}`]),
     ...(blocked === 0 ? [] : [`${pluralize(blocked, "partition is", "partitions are")} blocked`]),
+    ...((guarantee.effective ?? guarantee.wanted) === guarantee.wanted ? [] : [`it runs ${guarantee.effective}`]),
+    ...(findings === 0 ? [] : [`it has ${pluralize(findings, "failover finding")}`]),
     ...control.filter((task) => task.state === "problem").map(({ task }) => `the task "${task}" has a problem`)
   ]
 }

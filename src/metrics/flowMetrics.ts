@@ -8,6 +8,7 @@
  * and decoding the records would cost more than mirroring them. Counts are therefore exact, and quantiles accurate to one batch.
  */
 import { Effect, type Scope } from "effect"
+import type { FailoverStatus } from "./failoverStatus.ts"
 import { INSTRUMENTS, type InstrumentName, type Mode, OUTCOMES, SKIP_REASONS } from "./instruments.ts"
 import { type Counter, type Gauge, type Histogram, type Labels, makeSeries, type Series, SeriesMap } from "./series.ts"
 
@@ -123,6 +124,9 @@ const build = (
   const setTopicStates = replacing("onceover_topic_state")
   const setGroupLags = replacing("onceover_group_behind_records")
   const setGroupPartitions = replacing("onceover_group_partitions")
+  const setReady = replacing("onceover_failover_ready")
+  const setFindings = replacing("onceover_failover_findings")
+  const setAtRisk = replacing("onceover_failover_at_risk_seconds")
   const sums = { recordsMirrored: 0, bytesMirrored: 0 }
   let groupStates: ReadonlyArray<GroupSyncState> = []
   return {
@@ -186,6 +190,13 @@ const build = (
     },
     /** The last argument of `groups`. */
     groupStates: () => groupStates,
+    /** Replaces the result of the failover check. Null if this process does not run it. */
+    failover: (status: Pick<FailoverStatus, "ready" | "findings"> | null) => {
+      const byCode = Map.groupBy(status?.findings ?? [], ({ code }) => code)
+      setReady(status === null ? [] : [[{}, Number(status.ready)]])
+      setFindings([...byCode].map(([code, all]) => [{ code, severity: all[0]?.severity ?? "" }, all.length]))
+    },
+    secondsAtRisk: (seconds: number | null) => setAtRisk(seconds === null ? [] : [[{}, seconds]]),
     /** Replaces the states of all target topics. */
     topicStates: (states: ReadonlyArray<Readonly<Record<"topic" | "state", string>>>) =>
       setTopicStates(states.map((labels) => [labels, 1])),
@@ -194,7 +205,10 @@ const build = (
     partitionCount: (partitions: number) => count.set(partitions),
     offsetCommit: (seconds: number) => commit.observe(Math.max(0, seconds)),
     /** Removes the lag gauges when lag is no longer polled, because they would stay stale. Counters are kept. */
-    removeLag: () => [lags, lagAges].forEach((byTopic) => byTopic.remove()),
+    removeLag: () => {
+      for (const byTopic of [lags, lagAges]) byTopic.remove()
+      setAtRisk([])
+    },
     /** Removes the series of a topic that this process no longer mirrors. */
     forgetTopic: (topic: string) => [mirrored, lags, lagAges, times].forEach((byTopic) => byTopic.delete(topic)),
     /** Totals since the process started. */

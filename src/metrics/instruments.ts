@@ -104,6 +104,16 @@ export const INSTRUMENTS = {
     "Records that a group would consume again if it started on the target now: its translated source offsets minus its committed target offsets. Partitions without a committed target offset are not counted.",
     ["group"]
   ),
+  onceover_failover_ready: gauge(
+    "1 if no finding would stop promote, 0 otherwise. Records are not compared. Reported by the leader process only."
+  ),
+  onceover_failover_findings: gauge(
+    "Findings of the last failover check. /status gives their messages and remedies. Reported by the leader process only.",
+    ["code", "severity"]
+  ),
+  onceover_failover_at_risk_seconds: gauge(
+    "Seconds of records that an outage of the source would lose now: the highest lag of the topics that are not promoted. Absent while it is unknown."
+  ),
   onceover_blocked_partitions: gauge(
     "Partitions stalled because the target rejects a record, a transform fails on one, or fetching from the source fails. /status gives the reason."
   ),

@@ -19,7 +19,19 @@ export const PAGE_POLICY = [
   "trusted-types 'none'"
 ].join("; ")
 
-const SCRIPTS = ["main.js", "flow.js", "groups.js", "partitions.js", "plot.js", "scale.js", "format.js", "dom.js"]
+const SCRIPTS = [
+  "main.js",
+  "flow.js",
+  "failover.js",
+  "migration.js",
+  "searchTable.js",
+  "groups.js",
+  "partitions.js",
+  "plot.js",
+  "scale.js",
+  "format.js",
+  "dom.js"
+]
 
 const TYPES: Readonly<Record<string, string>> = {
   html: "text/html; charset=utf-8",

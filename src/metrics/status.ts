@@ -1,5 +1,6 @@
 /** The schema of /status, which `onceover status` displays. It is public API: fields may be added but never renamed. */
 import { Schema } from "effect"
+import { FailoverStatus } from "./failoverStatus.ts"
 
 export const FLOW_STATES = ["starting", "running", "blocked", "retrying", "failed", "stopping", "stopped"] as const
 export const FlowState = Schema.Literals(FLOW_STATES)
@@ -121,6 +122,10 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   ),
   /** Empty unless this process is the flow's leader. */
   groups: Schema.optionalKey(Schema.Array(GroupStatus)),
+  /** The seconds of records that an outage of the source would lose now. Null if unknown, or if every topic is promoted. */
+  secondsAtRisk: Schema.optionalKey(Schema.NullOr(Schema.Number)),
+  /** Null before the first check, and unless this process is the flow's leader. Absent for a flow without topics. */
+  failover: Schema.optionalKey(Schema.NullOr(FailoverStatus)),
   partitions: Schema.Array(PartitionStatus)
 }) {}
 

@@ -9,7 +9,7 @@ import { renderFrame, watchStatus } from "../../src/cli/watchCommand.ts"
 import { serveHttp } from "../../src/metrics/http.ts"
 import type { StatusInput } from "../../src/metrics/status.ts"
 import { runCli, startCli } from "../kit/cli.ts"
-import { NO_HISTORY, NOTHING } from "../kit/statusDocuments.ts"
+import { MIGRATING, NO_HISTORY, NOTHING } from "../kit/statusDocuments.ts"
 
 const totals = {
   ...NOTHING,
@@ -281,4 +281,16 @@ it("shows each topic as mirroring, paused or promoted", () => {
     renderStatus({ ...document, flows }),
     /mirroring  clicks\n +paused     audit\n +promoted   orders\n[^]*orders-0 .* promoted\n/
   )
+})
+
+it("fits 150 topics on a screen, with the verdict, the findings and the highest lag first", () => {
+  const migration = { ...document, flows: [MIGRATING] }
+  const text = renderStatus(migration, "brief")
+  assert.isBelow(text.split("\n").length, 32)
+  assert.match(text, /^Flow migration needs attention: it has 4 failover findings\./)
+  assert.include(text, "problem: events-70 has records on")
+  assert.include(text, "would now lose the records of the last 2.5 s")
+  assert.include(text, "16 of 150 topics, 9 of 30 groups")
+  assert.match(text, /state\n +events-149-0 /)
+  assert.lengthOf(renderStatus(migration).match(/^ +events-\d+-\d /gm) ?? [], 450)
 })

@@ -1,4 +1,5 @@
 /** Documents as /status and /history give them, for tests of what shows them: a service with every kind of trouble. */
+import type { FailoverStatus } from "../../src/metrics/failoverStatus.ts"
 import { type FlowHistory, type HistoryDocument, MAX_POINTS, STEP_SECONDS } from "../../src/metrics/history.ts"
 import type { StatusInput } from "../../src/metrics/status.ts"
 
@@ -165,3 +166,45 @@ export const TROUBLED_HISTORY: HistoryDocument = history({
 })
 
 export const HEALTHY: StatusInput = status(busy)
+
+const teams = Array.from({ length: 30 }, (_, n) => ({
+  group: `team-${n}`,
+  moved: n < 9,
+  topics: [0, 1, 2, 3, 4].map((part) => `events-${5 * n + part}`)
+}))
+
+const teamTopics = teams.flatMap(({ group, moved, topics }) =>
+  topics.map((topic) => ({ topic, readers: moved ? [] : [group] }))
+)
+
+export const strayWrite = (topic: string): FailoverStatus["findings"][number] => {
+  const message = `${topic} has records on "west" that the flow did not write`
+  return {
+    code: "records-on-standby",
+    severity: "risk",
+    subject: { kind: "topic", name: topic },
+    message,
+    records: 7,
+    remedies: [{ text: "Stop their producer" }],
+    outcome: "stops",
+    allow: "records-on-standby",
+    text: `${message}. Stop their producer`
+  }
+}
+
+export const HALF_MOVED: FailoverStatus = {
+  at: new Date(NOW_MS - 12_000).toISOString(),
+  ready: false,
+  findings: ["events-70", "events-71", "events-72", "events-99"].map(strayWrite),
+  groups: teams,
+  topics: teamTopics.map((topic, n) => ({ ...topic, state: n < 16 ? "promoted" : "mirroring", moved: n < 16 }))
+}
+
+/** 150 topics and 30 groups, of which 16 and 9 have moved. */
+export const MIGRATING: Flow = flow("migration", {
+  secondsAtRisk: 2.5,
+  failover: HALF_MOVED,
+  topics: HALF_MOVED.topics.map(({ moved, topic }) => ({ topic, state: moved ? "promoted" : "mirroring" })),
+  groups: teams.slice(9).map(({ group }) => ({ group, ready: true, behindRecords: 0, partitions: { synced: 15 } })),
+  partitions: teamTopics.flatMap(({ topic }, n) => [0, 1, 2].map((p) => partition(topic, p, { lag: n > 140 ? n : 0 })))
+})

@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Metric, Scope } from "effect"
 import { type FlowMetrics, makeFlowMetrics } from "../../src/metrics/flowMetrics.ts"
 import { type Instrument, INSTRUMENTS, type Mode } from "../../src/metrics/instruments.ts"
+import { HALF_MOVED } from "../kit/statusDocuments.ts"
 import { registerProcessMetrics } from "../../src/metrics/processMetrics.ts"
 import { prometheusText } from "../../src/metrics/text.ts"
 
@@ -22,6 +23,8 @@ const tellAll = (m: FlowMetrics): void => {
   m.recordAge("east.orders", 0.2, 0.1, 10)
   m.lag("east.orders", 3, 42)
   m.lagSeconds(new Map([["t", 1]]))
+  m.failover(HALF_MOVED)
+  m.secondsAtRisk(1)
   m.transaction("committed")
   m.duplicatesPrevented(5)
   m.recordsSkipped("error", 1)

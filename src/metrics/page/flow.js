@@ -1,6 +1,8 @@
 /** Renders one flow: state, effective guarantee, totals, plots and partitions. */
 import { element, setAttribute, setChildren, setText } from "./dom.js"
+import { makeFailover } from "./failover.js"
 import { makeGroups } from "./groups.js"
+import { makeMigration } from "./migration.js"
 import { makePartitions } from "./partitions.js"
 import { makePlot } from "./plot.js"
 import { brief, bytes, count, latency, counted, rate, span } from "./format.js"
@@ -116,9 +118,13 @@ const makeControl = () => {
     show: (/** @type {NonNullable<Flow["control"]>} */ tasks) => {
       const labels = tasks.map(({ state, task }) => `${task} ${state === "elsewhere" ? "by another process" : state}`)
       const problems = tasks.filter(({ reasons, state }) => state === "problem" && reasons.length > 0)
+      const adoptions = tasks.flatMap(({ reasons, state, task }) =>
+        task === "new topics" && state === "ok" ? reasons : []
+      )
       node.hidden = tasks.length === 0
       node.replaceChildren(
         element("p", { class: "quiet" }, [`Control tasks: ${labels.join(", ")}`]),
+        ...adoptions.slice(0, MAX_LISTED).map((reason) => element("p", { class: "quiet" }, [reason])),
         ...problems.map(({ reasons, task }) =>
           element("div", { class: "banner warn" }, [
             element("p", {}, [element("strong", {}, [task])]),
@@ -195,8 +201,10 @@ export const makeFlow = ({ mode, name }) => {
   const state = element("p", { class: "pill" })
   const banner = element("div", { class: "banner" })
   const limits = element("div")
-  const groups = makeGroups()
+  const groups = makeGroups(name)
   const guarantee = makeGuarantee()
+  const failover = makeFailover()
+  const migration = makeMigration(name)
   const control = makeControl()
   const tiles = {
     rate: makeTile("Throughput"),
@@ -217,8 +225,10 @@ export const makeFlow = ({ mode, name }) => {
     banner,
     limits,
     guarantee.node,
+    failover.node,
     control.node,
     element("dl", { class: "tiles" }, Object.values(tiles).map((tile) => tile.node)),
+    migration.node,
     plots,
     totals.node,
     groups.node,
@@ -235,6 +245,8 @@ export const makeFlow = ({ mode, name }) => {
       showLimits(flow, limits)
       groups.show(flow.groups ?? [])
       guarantee.show(flow.guarantee)
+      failover.show(flow, nowMs)
+      migration.show(flow)
       control.show(flow.control ?? [])
       const t = flow.totals
       const lagging = flow.partitions.filter((p) => p.lag !== null && p.lag > 0).length

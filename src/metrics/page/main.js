@@ -1,5 +1,6 @@
 /** The page's entry point. It polls /status and /history and renders them. */
 import { byId, setAttribute, setText } from "./dom.js"
+import { countOpenFindings } from "./failover.js"
 import { makeFlow, showFlows, toneOf } from "./flow.js"
 import { clock, counted, span } from "./format.js"
 
@@ -33,8 +34,17 @@ const overall = (status) => {
   const off = status.flows.filter((flow) => flow.state !== "running")
   if (status.flows.length === 0) return { text: "no flows", tone: "idle" }
   if (off.length === 0) {
+    const checked = status.flows.flatMap(({ failover }) => failover ?? [])
+    const open = checked.reduce((sum, failover) => sum + countOpenFindings(failover), 0)
+    if (open > 0) {
+      return { text: counted(open, "failover finding"), tone: checked.every(({ ready }) => ready) ? "warn" : "bad" }
+    }
+    const weaker = status.flows.filter(({ guarantee: { effective, wanted } }) => (effective ?? wanted) !== wanted)
+    if (weaker.length > 0) return { text: `${counted(weaker.length, "flow")} with a weaker guarantee`, tone: "warn" }
     const unready = status.flows.flatMap(({ groups = [] }) => groups.filter(({ ready }) => !ready))
     if (unready.length > 0) return { text: `${counted(unready.length, "group")} cannot fail over`, tone: "warn" }
+    const failing = status.flows.flatMap(({ control = [] }) => control.filter(({ state }) => state === "problem"))
+    if (failing.length > 0) return { text: `${counted(failing.length, "task")} with a problem`, tone: "warn" }
     return { text: status.flows.length === 1 ? "running" : `all ${status.flows.length} flows running`, tone: "good" }
   }
   const worst = off.some((flow) => toneOf(flow.state) === "bad") ? "bad" : "warn"

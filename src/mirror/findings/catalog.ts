@@ -5,11 +5,13 @@ import { FLOW_FINDINGS } from "./codes/flow.ts"
 import { GROUP_FINDINGS } from "./codes/groups.ts"
 import { REVERSAL_FINDINGS } from "./codes/reversal.ts"
 import { TOPIC_FINDINGS } from "./codes/topics.ts"
+import { WATCH_FINDINGS } from "./codes/watch.ts"
 import type { FindingDefinition } from "./definition.ts"
 
 const DEFINITIONS = {
   ...FLOW_FINDINGS,
   ...TOPIC_FINDINGS,
+  ...WATCH_FINDINGS,
   ...CONFIG_FINDINGS,
   ...GROUP_FINDINGS,
   ...ACCESS_FINDINGS,

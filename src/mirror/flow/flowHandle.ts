@@ -13,6 +13,8 @@ export interface FlowHandle {
   readonly stopping: () => boolean
   /** Set under `--until-caught-up`. */
   readonly catchUp: CatchUp | null
+  /** Whether its leader checks in the background that it could fail over. */
+  readonly checksFailover: boolean
   /** Completed at the first successful start. */
   readonly started: Deferred.Deferred<void>
   readonly ledgerMemory: LedgerMemory

@@ -6,6 +6,7 @@ import { watchHangingTransactions } from "./hangingTransactions.ts"
 import { listReroutedTopics } from "../transforms/routed.ts"
 import { watchTombstones } from "../sync/tombstones.ts"
 import { makeControlTasks } from "./controlTasks.ts"
+import { watchReadiness } from "./readinessTask.ts"
 import { Clusters, Control, Flow, Ledger, OffsetMap, Routing, Topics } from "./services.ts"
 
 /** Keeps a control topic that the target has rejected in the status and the metrics. */
@@ -50,6 +51,7 @@ export const runLeaderTasks = Effect.gen(function*() {
     syncTasks.length === 0 ? Effect.void : leadership.whileLeading(runAll(syncTasks)),
     tasks.length === 0 ? Effect.void : leadership.whileLeading(Effect.ensuring(runAll(tasks), clearGroupMetrics)),
     leadership.whileLeading(watchTombstones({ ...run, clusters, controlLog }, () => topics.list)),
+    watchReadiness,
     ledger === null
       ? Effect.void
       : leadership.whileLeading(

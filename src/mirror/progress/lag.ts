@@ -1,5 +1,5 @@
 /** Computes lag from the source's end offsets and the group's offsets, so the work of other processes counts too. */
-import { Effect } from "effect"
+import { Clock, Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { type RangeSet, union } from "../../util/offsetRanges.ts"
@@ -38,7 +38,7 @@ export interface SourceMonitor {
   /** Receives the end offsets of each `observeLag`. */
   readonly onEnds?: (ends: EndOffsets) => Effect.Effect<void>
   /** Receives the lag in seconds by target topic. */
-  readonly onLagSeconds?: (byTopic: ReadonlyMap<string, number>) => void
+  readonly onLagSeconds?: (byTopic: ReadonlyMap<string, number>, nowMs: number) => void
   readonly log: Log
 }
 
@@ -179,6 +179,7 @@ export const observeLag = Effect.fnUntraced(function*(parts: ProgressTracker): E
       parts.onLag(topic.source, partition, state.lag)
     }
   }
+  parts.state.lagPolledAtMs = yield* Clock.currentTimeMillis
 })
 
 const LAG_INTERVAL_MS = 5_000
@@ -189,7 +190,7 @@ export const watchLag = Effect.fnUntraced(function*(parts: ProgressTracker): Eff
     yield* Effect.catch(observeLag(parts), (error) => Effect.logDebug(`could not compute the lag: ${error.message}`))
     // Also after a failure: the records that were waiting keep getting older.
     const seconds = yield* ages.update()
-    parts.onLagSeconds?.(seconds)
+    parts.onLagSeconds?.(seconds, yield* Clock.currentTimeMillis)
     yield* Effect.sleep(LAG_INTERVAL_MS)
   }
 })

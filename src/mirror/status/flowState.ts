@@ -2,6 +2,7 @@
  * The live state of a flow, for /status, the health checks and the log. Each flow has one mutable instance, which its lanes update
  * and the HTTP server reads. A flow or partition that is not running has a readable reason.
  */
+import type { FailoverStatus } from "../../metrics/failoverStatus.ts"
 import type { TopicState } from "../../metrics/status.ts"
 import { type RangeSet, union } from "../../util/offsetRanges.ts"
 import { PAUSE_MS, type ThrottlePeriod } from "../../wire/client/throttle.ts"
@@ -53,6 +54,9 @@ export interface TaskState {
   readonly atMs: number | null
 }
 
+/** After this time without a poll of the lag, the source may have any number of new records. */
+const STALE_LAG_MS = 20_000
+
 export class FlowState {
   readonly name: string
   readonly source: string
@@ -88,6 +92,10 @@ export class FlowState {
   targetThrottle: () => ThrottlePeriod = () => ({ sinceMs: 0, untilMs: 0 })
   /** By alias, for each cluster that has throttled the flow; see ThrottlingStatus. */
   readonly throttling = new Map<string, { readonly seconds: number; readonly quota: string | null }>()
+  /** The result of the last failover check; null unless this process runs it. */
+  failover: FailoverStatus | null = null
+  /** When the source last reported its end offsets. */
+  lagPolledAtMs = -Infinity
   /** When the last wait for max.bytes.per.second ends. */
   rateLimitedUntilMs = -Infinity
   /** When records were last mirrored. */
@@ -151,6 +159,18 @@ export class FlowState {
       return null
     }
     return Math.max(sinceMs, this.#lastMirroredMs)
+  }
+
+  /** The seconds of records that an outage of the source would lose. Null if unknown, or if every topic is promoted. */
+  secondsAtRisk(nowMs: number): number | null {
+    if (nowMs - this.lagPolledAtMs > STALE_LAG_MS) return null
+    let most: number | null = null
+    for (const { lagSeconds, topic } of this.partitions.values()) {
+      if (this.topicStates.get(topic) === "promoted") continue
+      if (lagSeconds === null) return null
+      most = Math.max(most ?? 0, lagSeconds)
+    }
+    return most
   }
 
   get stalls(): ReadonlyArray<string> {

@@ -111,6 +111,8 @@ export const buildStatusDocument = (
       lanes: state.lanes,
       totals: metrics.totals(),
       lagSeconds: maxLagSeconds(state),
+      secondsAtRisk: state.secondsAtRisk(service.nowMs),
+      ...(state.failover === null && state.topicStates.size === 0 ? {} : { failover: state.failover }),
       pausedTopics: state.pausedTopics,
       topics: [...state.topicStates].map(([topic, topicState]) => ({ topic, state: topicState })),
       groups: metrics.groupStates().map(toGroupStatus),

@@ -25,6 +25,8 @@ import { readTopicMapping } from "../../mirror/topics/readMapping.ts"
 import { checkGuards } from "../../mirror/guards/runner.ts"
 import { previewSourceGaps } from "./checkSource.ts"
 import { buildChain } from "../../mirror/transforms/build.ts"
+import { readFindings } from "../readiness.ts"
+import type { JudgedFinding } from "../../mirror/findings/verdict.ts"
 import { findDirections } from "../operate/selection.ts"
 import { findTopics } from "../../admin/findTopics.ts"
 import { checkOffsetMode } from "./checkOffsetMode.ts"
@@ -59,6 +61,8 @@ export interface CheckedFlow {
   readonly changes: ReadonlyArray<string>
   readonly problems: ReadonlyArray<string>
   readonly warnings: ReadonlyArray<string>
+  /** What `promote` would find. These do not keep the flow from running. Absent unless the flow could be examined. */
+  readonly findingDetails?: ReadonlyArray<JudgedFinding>
 }
 
 export interface CheckedCluster {
@@ -77,6 +81,8 @@ export interface CheckReport {
 }
 
 export interface CheckOptions {
+  /** Also check whether each flow could fail over. */
+  readonly checksFailover?: boolean
   /** Called after each flow, to show progress. */
   readonly onFlowChecked?: () => void
   /** For a MirrorMaker 2 file: where `run` would import offsets from. */
@@ -228,7 +234,7 @@ const checkFlow = (
 /** Checks everything that `run` would use. Never fails: errors are in the report. */
 export const checkService = Effect.fnUntraced(function*(
   config: ResolvedConfig,
-  { offsetStores = [], onFlowChecked = () => {} }: CheckOptions = {}
+  { checksFailover = false, offsetStores = [], onFlowChecked = () => {} }: CheckOptions = {}
 ): Effect.fn.Return<CheckReport> {
   const clusters = yield* Effect.forEach([...config.clusters.keys()], (alias) => checkCluster(config, alias), {
     concurrency: "unbounded"
@@ -242,8 +248,14 @@ export const checkService = Effect.fnUntraced(function*(
         : Effect.orElseSucceed(findDirections(config, flow), () => [flow]),
     { concurrency: 8 }
   )
-  const checkOne = (flow: ResolvedFlow) =>
-    Effect.tap(checkFlow(config, flow, offsetStores), () => Effect.sync(onFlowChecked))
+  const checkOne = Effect.fnUntraced(function*(flow: ResolvedFlow) {
+    const checked = yield* checkFlow(config, flow, offsetStores)
+    const failover = checksFailover && checked.topics.length > 0
+      ? { findingDetails: yield* readFindings(config, flow) }
+      : {}
+    onFlowChecked()
+    return { ...checked, ...failover }
+  })
   const flows = yield* shareClusters(Effect.forEach(directions.flat(), checkOne, { concurrency: 8 }))
   const ok = flows.some((flow) => flow.enabled) && flows.every((flow) => flow.problems.length === 0)
   return { ok, clusters, flows }

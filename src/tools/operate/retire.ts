@@ -19,6 +19,8 @@ import { OpenCluster } from "../../mirror/sharedClusters.ts"
 import { retireTransactionalIds } from "../../txn/ledger/knownTransactions.ts"
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import type { Cluster } from "../../wire/cluster.ts"
+import type { JudgedFinding } from "../../mirror/findings/verdict.ts"
+import { judgeForRetire, readRetireFindings, toUncheckedRecords } from "./retireFindings.ts"
 import { inFlow, refuse, selectFlows } from "./selection.ts"
 import { listDirections, oppositeOf } from "../../config/reverseFlow.ts"
 
@@ -27,6 +29,8 @@ export interface RetireRequest {
   readonly flow: string
   /** False: only list what would be deleted. */
   readonly yes: boolean
+  /** Delete although records are stranded. */
+  readonly force?: boolean
 }
 
 export interface RetiredResource {
@@ -39,11 +43,13 @@ export interface RetiredResource {
 export interface RetireReport {
   readonly command: "retire"
   readonly flow: string
-  /** False without `--yes`: `resources` would be deleted. */
+  /** False without `--yes`, or if a finding stops the command: `resources` would be deleted. */
   readonly deleted: boolean
   readonly resources: ReadonlyArray<RetiredResource>
   /** What was left, and why. */
   readonly problems: ReadonlyArray<string>
+  /** What the flow leaves behind, in both directions. */
+  readonly findingDetails: ReadonlyArray<JudgedFinding>
 }
 
 interface Deletion extends RetiredResource {
@@ -107,24 +113,34 @@ const planRetirement = Effect.fnUntraced(function*(config: ResolvedConfig, flow:
     ...yield* planTarget(clusters, flow.name)
   ]
   const hasReverseFlow = source._tag === "Success" && source.success.hasReverseFlow
-  return { deletions, problems, hasReverseFlow, fence: retireTransactionalIds(clusters.target, flow.name) }
+  const findings = source._tag === "Success"
+    ? yield* readRetireFindings(config, flow)
+    : [toUncheckedRecords(flow, source.failure)]
+  return { deletions, findings, problems, hasReverseFlow, fence: retireTransactionalIds(clusters.target, flow.name) }
 })
 
-const retire = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow, yes: boolean) {
-  if (flow.reverses !== undefined) {
-    return yield* refuse(`a reverse flow is retired with its flow, ${flow.reverses.name}`)
+const retire = Effect.fnUntraced(
+  function*(config: ResolvedConfig, flow: ResolvedFlow, { force = false, yes }: RetireRequest) {
+    if (flow.reverses !== undefined) {
+      return yield* refuse(`a reverse flow is retired with its flow, ${flow.reverses.name}`)
+    }
+    const own = yield* planRetirement(config, flow)
+    const [, reverse] = own.hasReverseFlow ? listDirections(flow) : []
+    const plans = reverse === undefined ? [own] : [yield* planRetirement(config, reverse), own]
+    const findingDetails = judgeForRetire(
+      plans.flatMap(({ findings }) => findings),
+      flow.control.isFailoverStrict && !force
+    )
+    const deleted = yes && findingDetails.every(({ outcome }) => outcome !== "stops")
+    for (const { deletions, fence } of deleted ? plans : []) {
+      yield* fence
+      for (const { run } of deletions) yield* run
+    }
+    const resources = plans.flatMap(({ deletions }) => deletions).map(({ run: _, ...resource }) => resource)
+    const problems = plans.flatMap((plan) => plan.problems)
+    return { command: "retire", flow: flow.name, deleted, resources, problems, findingDetails } satisfies RetireReport
   }
-  const own = yield* planRetirement(config, flow)
-  const [, reverse] = own.hasReverseFlow ? listDirections(flow) : []
-  const plans = reverse === undefined ? [own] : [yield* planRetirement(config, reverse), own]
-  for (const { deletions, fence } of yes ? plans : []) {
-    yield* fence
-    for (const { run } of deletions) yield* run
-  }
-  const resources = plans.flatMap(({ deletions }) => deletions).map(({ run: _, ...resource }) => resource)
-  const problems = plans.flatMap((plan) => plan.problems)
-  return { command: "retire", flow: flow.name, deleted: yes, resources, problems } satisfies RetireReport
-})
+)
 
 export const retireFlow = (
   config: ResolvedConfig,
@@ -133,5 +149,5 @@ export const retireFlow = (
   const [flow] = selectFlows(config, request.flow)
   return flow === undefined
     ? Effect.fail(new CommandError({ what: `there is no flow "${request.flow}"` }))
-    : Effect.scoped(inFlow(flow, retire(config, flow, request.yes)))
+    : Effect.scoped(inFlow(flow, retire(config, flow, request)))
 }

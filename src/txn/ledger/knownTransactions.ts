@@ -5,9 +5,9 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"
-import { BrokerError, brokerError, type WireError } from "../../wire/errors.ts"
+import { BrokerError, type WireError } from "../../wire/errors.ts"
 import { describeTransactions } from "../../wire/messages/describeTransactions.ts"
-import { listTransactions } from "../../wire/messages/listTransactions.ts"
+import { listAllTransactions } from "../../admin/topicWrites.ts"
 import type { ProducerId } from "../../wire/protocol/bytes.ts"
 import { acquireProducerId, coordinatorOf } from "../producer/initProducerId.ts"
 import type { ProducerRefused } from "../producer/produceErrors.ts"
@@ -38,27 +38,18 @@ export const listFlowTransactions = (
   cluster: Cluster,
   flow: string
 ): Effect.Effect<ReadonlyArray<KnownTransaction>, WireError> =>
-  cluster.retrying(Effect.gen(function*() {
-    const found = yield* Effect.forEach(yield* cluster.brokers, ({ id }) =>
-      Effect.gen(function*() {
-        const response = yield* cluster.request({ kind: "broker", id }, listTransactions, {
-          stateFilters: [],
-          producerIdFilters: []
-        })
-        if (response.errorCode !== 0) {
-          return yield* brokerError("ListTransactions", response.errorCode, `broker ${id}`)
-        }
-        return response.transactionStates
-      }), { concurrency: "unbounded" })
-    return found.flat().filter(({ transactionalId }) => belongsTo(flow, transactionalId)).map((
-      { producerId, transactionState, transactionalId }
-    ): KnownTransaction => ({
-      transactionalId,
-      producerId,
-      binding: transactionalId.endsWith(".kip-1289") ? "kip-1289" : "ledger",
-      open: OPEN_STATES.has(transactionState)
-    }))
-  })).pipe(Effect.catchTag("UnsupportedError", () => Effect.succeed([])))
+  Effect.map(
+    listAllTransactions(cluster),
+    (all) =>
+      all.filter(({ transactionalId }) => belongsTo(flow, transactionalId)).map((
+        { producerId, transactionState, transactionalId }
+      ): KnownTransaction => ({
+        transactionalId,
+        producerId,
+        binding: transactionalId.endsWith(".kip-1289") ? "kip-1289" : "ledger",
+        open: OPEN_STATES.has(transactionState)
+      }))
+  ).pipe(Effect.catchTag("UnsupportedError", () => Effect.succeed([])))
 
 /**
  * Kafka cannot delete a transactional id, so one that is no longer in use is marked with this transaction timeout, which no

@@ -1,0 +1,35 @@
+/** Renders a flow's readiness to fail over, for `status`, `check` and `plan`. */
+import type { FailoverStatus } from "../metrics/failoverStatus.ts"
+import { pluralize } from "../util/plural.ts"
+import type { Detail } from "./detail.ts"
+import { renderFindings, type ShownFinding } from "./findingLines.ts"
+import { indent } from "./table.ts"
+
+const countMoved = (items: ReadonlyArray<{ readonly moved: boolean }>, noun: string): string =>
+  `${items.filter(({ moved }) => moved).length} of ${pluralize(items.length, noun)}`
+
+/** "16 of 150 topics, 9 of 30 groups" */
+export const describeMoved = ({ groups, topics }: Pick<FailoverStatus, "groups" | "topics">): string =>
+  `${countMoved(topics, "topic")}, ${countMoved(groups, "group")}`
+
+/** Problems and risks. */
+export const countOpenFindings = (findings: ReadonlyArray<ShownFinding>): number =>
+  findings.filter(({ severity }) => severity !== "note").length
+
+const describeReadiness = (findings: ReadonlyArray<ShownFinding>, isDone: boolean): string => {
+  const open = countOpenFindings(findings)
+  if (isDone) return open === 0 ? "done" : `done, with ${pluralize(open, "finding")}`
+  const stopping = findings.filter(({ outcome }) => outcome === "stops").length
+  if (stopping > 0) return `NOT ready: ${pluralize(stopping, "problem")} would stop promote`
+  return open === 0 ? "ready" : `ready, with ${pluralize(open, "warning")}`
+}
+
+/** `isDone`: every topic has failed over already. */
+export const renderReadiness = (
+  findings: ReadonlyArray<ShownFinding>,
+  detail: Detail,
+  isDone = false
+): ReadonlyArray<string> => [
+  `failover   ${describeReadiness(findings, isDone)}`,
+  ...renderFindings(findings, detail).map(indent)
+]

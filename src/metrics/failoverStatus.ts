@@ -1,0 +1,52 @@
+/** The part of /status that says whether a flow could fail over, and how far its clients have moved. It is public API. */
+import { Schema } from "effect"
+
+const Names = Schema.Array(Schema.String)
+
+/** A finding as the commands' `--json` has it in `findingDetails`, and as one line of text. */
+export const FindingStatus = Schema.Struct({
+  code: Schema.String,
+  severity: Schema.Literals(["problem", "risk", "note"]),
+  subject: Schema.Struct({ kind: Schema.Literals(["flow", "topic", "group", "principal"]), name: Schema.String }),
+  message: Schema.String,
+  records: Schema.NullOr(Schema.Number),
+  remedies: Schema.Array(Schema.Struct({ text: Schema.String, command: Schema.optionalKey(Names) })),
+  /** What `promote` would do about it. */
+  outcome: Schema.Literals(["stops", "allowed", "reported"]),
+  allow: Schema.NullOr(Schema.String),
+  /** The message with its remedies. */
+  text: Schema.String
+})
+
+export const TopicLocation = Schema.Struct({
+  /** Its name on the flow's source. */
+  topic: Schema.String,
+  /** "reversed": the opposite direction mirrors it. */
+  state: Schema.Literals(["mirroring", "paused", "promoted", "reversed"]),
+  /** Its producers belong on the flow's target. */
+  moved: Schema.Boolean,
+  /** The groups that still read it on the flow's source. */
+  readers: Names
+})
+export type TopicLocation = typeof TopicLocation.Type
+
+export const GroupLocation = Schema.Struct({
+  group: Schema.String,
+  /** Its members belong on the flow's target. */
+  moved: Schema.Boolean,
+  /** The flow's topics in which it has offsets. */
+  topics: Names
+})
+export type GroupLocation = typeof GroupLocation.Type
+
+export const FailoverStatus = Schema.Struct({
+  /** When the clusters were read, in ISO 8601. */
+  at: Schema.String,
+  /** No finding would stop `promote`. Records are not compared. */
+  ready: Schema.Boolean,
+  /** The most severe first. */
+  findings: Schema.Array(FindingStatus),
+  topics: Schema.Array(TopicLocation),
+  groups: Schema.Array(GroupLocation)
+})
+export type FailoverStatus = typeof FailoverStatus.Type

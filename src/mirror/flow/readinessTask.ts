@@ -1,0 +1,86 @@
+/** The leader's periodic failover check, for /status and the metrics. It uses the flow's connections and offset map. */
+import { Clock, Effect } from "effect"
+import type { FailoverStatus } from "../../metrics/failoverStatus.ts"
+import { LogOnChange } from "../../util/logOnChange.ts"
+import { type ClientLocations, locateClients } from "../failover/locations.ts"
+import type { FlowReader } from "../failover/reader.ts"
+import { judgeForFlow, makeReadinessCheck } from "../failover/readiness.ts"
+import { aboutFlow, describeFinding, makeFinding } from "../findings/finding.ts"
+import { toKnown } from "../findings/observed.ts"
+import type { JudgedFinding } from "../findings/verdict.ts"
+import { Clusters, Control, Flow, OffsetMap } from "./services.ts"
+
+/** The first check waits for the sync tasks, whose pending work would be findings. */
+const FIRST_DELAY_MS = 10_000
+/** A stray write is reported within a minute, even if one check just misses it. */
+const INTERVAL_MS = 20_000
+const TIMEOUT_MS = 60_000
+
+const makeCheck = Effect.gen(function*() {
+  const { config, flow } = yield* Flow
+  const clusters = yield* Clusters
+  const { passGroups, translator } = yield* OffsetMap
+  const reader: FlowReader = {
+    config,
+    flow,
+    clusters: toKnown(clusters),
+    target: clusters.target,
+    targetAdmin: clusters.targetAdmin,
+    controlLog: (yield* Control).controlLog,
+    passGroups: passGroups ?? (() => Effect.fail({ message: "the flow runs without an offset map" }))
+  }
+  return makeReadinessCheck(reader, translator).pipe(
+    Effect.map(({ findings, snapshot }) => ({ findings, locations: locateClients(snapshot) })),
+    Effect.timeoutOrElse({
+      duration: TIMEOUT_MS,
+      orElse: () => Effect.fail({ message: `the clusters did not respond within ${TIMEOUT_MS / 1000} s` })
+    }),
+    // The check only reports, so not even a bug in it may stop the mirror.
+    Effect.catchDefect((defect) => Effect.fail({ message: String(defect) })),
+    Effect.catch(({ message }) => {
+      const failure = makeFinding("step-failed", aboutFlow(flow.name), `the failover check failed: ${message}`)
+      return Effect.succeed({ findings: judgeForFlow(flow, [failure]), locations: null })
+    })
+  )
+})
+
+const toStatus = (
+  findings: ReadonlyArray<JudgedFinding>,
+  locations: ClientLocations | null,
+  atMs: number
+): FailoverStatus => ({
+  at: new Date(atMs).toISOString(),
+  ready: findings.every(({ outcome }) => outcome !== "stops"),
+  findings: findings.map((finding) => ({ ...finding, text: describeFinding(finding) })),
+  topics: locations?.topics ?? [],
+  groups: locations?.groups ?? []
+})
+
+/** A growing count of records is not logged again. The lanes already log why a cluster does not respond. */
+const listWarnings = ({ findings }: FailoverStatus) =>
+  findings.filter(({ code, outcome }) => outcome === "stops" && code !== "step-failed")
+    .map(({ code, subject, text }) => ({ level: "warn", id: `${code} ${subject.name}`, message: text } as const))
+
+/** Never ends, unless the service has no use for the check. */
+export const watchReadiness = Effect.gen(function*() {
+  const { checksFailover, log, metrics, state } = yield* Flow
+  if (!checksFailover) return
+  const { leadership } = yield* Control
+  const check = yield* makeCheck
+  const warnings = new LogOnChange(log)
+  const publish = (status: FailoverStatus | null): void => {
+    state.failover = status
+    metrics.failover(status)
+  }
+  const pass = Effect.gen(function*() {
+    const atMs = yield* Clock.currentTimeMillis
+    const { findings, locations } = yield* check
+    const status = toStatus(findings, locations ?? state.failover, atMs)
+    publish(status)
+    warnings.replaceAll(listWarnings(status))
+    yield* Effect.sleep(INTERVAL_MS)
+  })
+  yield* leadership.whileLeading(
+    Effect.forever(pass).pipe(Effect.delay(FIRST_DELAY_MS), Effect.ensuring(Effect.sync(() => publish(null))))
+  )
+})
