@@ -225,7 +225,9 @@ export const DirectionRecord = defineKind(
       targetOffset: Schema.Number,
       backlog: Schema.optionalKey(Schema.Struct({ from: Schema.Number, to: Schema.Number }))
     })),
-    isDropped: Schema.optionalKey(Schema.Literal(true))
+    isDropped: Schema.optionalKey(Schema.Literal(true)),
+    /** `reverse` has opened the topic paused, and has yet to replay and resume it. */
+    awaitsReplay: Schema.optionalKey(Schema.Boolean)
   }))
 )
 

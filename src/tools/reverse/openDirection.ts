@@ -19,7 +19,13 @@ import { setPaused } from "../operate/pause.ts"
 import { replayTopic } from "../operate/replay.ts"
 import { planForgetting, prepareDirection } from "./prepareDirection.ts"
 import type { Reversal } from "./reversal.ts"
-import { type BothDirections, getSelectionTurn, isSelectionUnopened, listUnopened } from "./turns.ts"
+import {
+  type BothDirections,
+  getSelectionTurn,
+  isSelectionUnopened,
+  listAwaitingReplay,
+  listUnopened
+} from "./turns.ts"
 
 /** The topics that are closed in the opening direction, although the old one has dropped them or never had them. */
 const listAbandoned = ({ flow }: Reversal, both: BothDirections): ReadonlySet<string> => {
@@ -65,7 +71,13 @@ const planOpening = (
       ...takesSelection || getsTopicsBack ? planUnpausing(reversal, records) : [],
       ...planStates(records, { command: "open", topics: due.map(([topic]) => topic), isWholeFlow: false }, version),
       ...due.filter((one) => needsReplay(records, ...one)).map(([topic]) => PauseRecord.make([topic], true)),
-      ...due.map(([topic, direction]) => DirectionRecord.make([topic], { ...direction, isOpen: true })),
+      ...due.map(([topic, direction]) =>
+        DirectionRecord.make([topic], {
+          ...direction,
+          isOpen: true,
+          awaitsReplay: needsReplay(records, topic, direction)
+        })
+      ),
       ...takesSelection ? [SelectionRecord.make([], { turn: getSelectionTurn(sender.records), isOpen: true })] : [],
       ...takesSelection ? [...listAbandoned(reversal, both)].flatMap(forget) : []
     ])
@@ -74,7 +86,7 @@ const planOpening = (
 
 /** The topic has opened paused, so that no new record precedes the replayed ones. */
 const copyAgain = Effect.fnUntraced(
-  function*({ config, onStep, opposite: { flow: { name: flow } } }: Reversal, topic: string) {
+  function*({ config, onStep, opposite: { flow: { name: flow }, sender } }: Reversal, topic: string) {
     onStep(`starting a new copy of ${topic}`)
     yield* replayTopic(config, {
       command: "replay",
@@ -86,6 +98,13 @@ const copyAgain = Effect.fnUntraced(
       yes: true
     })
     yield* setPaused(config, "resume", { flow, topics: [topic] })
+    const changes = yield* sender.order((records) => {
+      const direction = DirectionRecord.get(records, [topic])
+      return Effect.succeed(
+        direction === undefined ? [] : [DirectionRecord.make([topic], { ...direction, awaitsReplay: false })]
+      )
+    })
+    yield* sender.write(changes)
   }
 )
 
@@ -95,7 +114,6 @@ export const openDirection = Effect.fnUntraced(function*(reversal: Reversal, top
   reversal.onStep(`opening flow ${opposite.flow.name}`)
   const both = { records: yield* sender.read, oppositeRecords: yield* opposite.sender.read }
   const unopened = new Map([...listUnopened(both)].filter(([topic]) => topics.includes(topic)))
-  const replayed = [...unopened].filter((one) => needsReplay(both.oppositeRecords, ...one))
   yield* prepareDirection(opposite, unopened)
   if (request.topics === null && isSelectionUnopened(both)) {
     const abandoned = listAbandoned(reversal, both)
@@ -106,7 +124,8 @@ export const openDirection = Effect.fnUntraced(function*(reversal: Reversal, top
   )
   const confirm = Effect.gen(function*() {
     const { processes } = yield* opposite.sender.send(changes)
-    for (const [topic] of replayed) yield* copyAgain(reversal, topic)
+    const waiting = listAwaitingReplay({ oppositeRecords: opposite.sender.records })
+    for (const topic of waiting.filter((one) => topics.includes(one))) yield* copyAgain(reversal, topic)
     return { findings: [], processes }
   })
   return { confirm }

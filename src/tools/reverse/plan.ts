@@ -8,7 +8,7 @@ import { adviseFreshCopy, describeWithheld } from "../../mirror/topics/withheldT
 import type { ReversalInventory } from "./inventory.ts"
 import { reportKeptTopic, reportLateTopic, reportSelectionStays } from "./planFindings.ts"
 import { type CutTopic, reportIrreversible, type SortedTopics, sortTopics } from "./sortTopics.ts"
-import { getTurn, isSelectionUnopened, listUnopened } from "./turns.ts"
+import { getTurn, isSelectionUnopened, listAwaitingReplay, listUnopened } from "./turns.ts"
 
 export interface ReversalPlan {
   readonly inventory: ReversalInventory
@@ -18,7 +18,7 @@ export interface ReversalPlan {
   readonly continued: ReadonlyArray<CutTopic>
   /** The opposite direction copies these from their beginning, because `--topic` names them. */
   readonly fresh: ReadonlyArray<string>
-  /** An interrupted command has closed these. */
+  /** An interrupted command has closed these, and has not finished opening them. */
   readonly unopened: ReadonlyArray<string>
   /** These leave this direction, and count as new topics from then on. */
   readonly dropped: ReadonlyArray<string>
@@ -164,7 +164,8 @@ export const planReversal = (
     inventory,
     promoted: toNames(promoted),
     continued: promoted.flatMap((one) => one.kind === "reversible" ? [one.topic] : []),
-    unopened: [...listUnopened(inventory).keys()].filter((topic) => isNamed(topic) && inventory.onTarget.has(topic)),
+    unopened: [...listUnopened(inventory).keys(), ...listAwaitingReplay(inventory)]
+      .filter((topic) => isNamed(topic) && inventory.onTarget.has(topic)),
     reversedBefore: opposite.live.filter((topic) => isNamed(topic) && wasReversed(oppositeInventory, topic)),
     unpromoted: [...own.live, ...own.late].filter((topic) => isNamed(topic) && !wasReversed(inventory, topic)),
     findings: [...promoted.flatMap((one) => "finding" in one ? [one.finding] : []), ...changes.findings]

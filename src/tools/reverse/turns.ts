@@ -1,5 +1,6 @@
 /** Compares what the two directions have stored. A change closes one of them first, so that one has the higher turn. Pure. */
 import type { Direction } from "../../mirror/commands/directions.ts"
+import { readCommands } from "../../mirror/commands/flowCommands.ts"
 import { type ControlRecords, DirectionRecord, SelectionRecord } from "../../mirror/control/records.ts"
 
 export interface BothDirections {
@@ -25,3 +26,12 @@ export const listUnopened = ({ oppositeRecords, records }: BothDirections): Read
 
 export const isSelectionUnopened = ({ oppositeRecords, records }: BothDirections): boolean =>
   SelectionRecord.get(records, [])?.isOpen === false && getSelectionTurn(records) > getSelectionTurn(oppositeRecords)
+
+/** The topics that are open in the opposite direction, but whose new copy has not been started. */
+export const listAwaitingReplay = (
+  { oppositeRecords }: Pick<BothDirections, "oppositeRecords">
+): ReadonlyArray<string> => {
+  const { stateOf } = readCommands(oppositeRecords)
+  return DirectionRecord.list(oppositeRecords)
+    .flatMap(([[topic], { awaitsReplay }]) => awaitsReplay === true && stateOf(topic) === "paused" ? [topic] : [])
+}

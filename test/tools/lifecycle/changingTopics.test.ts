@@ -3,6 +3,7 @@ import { assert, describe, it } from "vitest"
 import { Effect } from "effect"
 import { makeRecoveryWorld } from "./recoveryWorld.ts"
 import { inVirtualTime } from "./virtualTime.ts"
+import { controlTopicName } from "../../../src/mirror/control/controlLog.ts"
 
 describe("a round trip", () => {
   it(
@@ -55,7 +56,12 @@ describe("a round trip", () => {
       east.write("off-both", "x")
       yield* until(() => west.read("off-both") === "x")
       assert.deepStrictEqual([east.has("off-east"), west.has("off-west"), west.read("off-east")], [false, false, "abc"])
-      yield* follow(restored.find("deleted-topic-kept", "off-west"))
+      // The first attempt is interrupted after it has opened the topic, and before its replay.
+      const mirrorAgain = follow(restored.find("deleted-topic-kept", "off-west"))
+      const isOpen = () => west.read(controlTopicName(restored.flows[0].name)).includes(`"awaitsReplay":true`)
+      yield* Effect.raceFirst(mirrorAgain, Effect.repeat(Effect.sleep(5), { until: isOpen }))
+      assert.isFalse((yield* mirrorAgain).flows[0].repeated)
+      assert.isTrue((yield* mirrorAgain).flows[0].repeated)
       yield* until(() => west.read("off-west") === "abc")
     })))
 
