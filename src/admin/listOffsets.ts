@@ -157,6 +157,13 @@ export const reachableStarts = (cluster: Cluster, topics: Topics) => reachableAt
 export const reachableAtTime = (cluster: Cluster, topics: Topics, timeMs: number) =>
   cluster.retrying(listReachable(cluster, partitionsOf(topics), { timestamp: timeMs, committed: false }))
 
+/** The end offset of one partition: its last stable offset if `committed`. */
+export const logEndOffset = (cluster: Cluster, topic: string, partition: number, committed: boolean) =>
+  Effect.map(
+    listAll(cluster, new Map([[topic, [partition]]]), { timestamp: LATEST, committed }),
+    (found) => found.get(partitionName(topic, partition)) ?? 0
+  )
+
 /** The log start offset of one partition. */
 export const logStartOffset = (cluster: Cluster, topic: string, partition: number): Effect.Effect<number, WireError> =>
   Effect.map(

@@ -1,7 +1,7 @@
 /** Compares the keys of compacted topics. Unlike `verify`, it reads both logs whole, whichever direction wrote them. */
 import { Effect } from "effect"
 import { findTopic } from "../../admin/internalTopic.ts"
-import { endOffsets, logStartOffset } from "../../admin/listOffsets.ts"
+import { logEndOffset, logStartOffset } from "../../admin/listOffsets.ts"
 import { oppositeOf } from "../../config/reverseFlow.ts"
 import type { Partition } from "../../group/fetch/fetchPartition.ts"
 import { type OnRecords, readRange } from "../../group/fetch/rangeReader.ts"
@@ -16,13 +16,34 @@ import { type CompactedTopic, type KeyedFlow, readCompactedTopics } from "../../
 import type { MirroredTopic } from "../../mirror/topics/selectTopics.ts"
 import type { Rec } from "../../wire/batch/records.ts"
 import type { Cluster } from "../../wire/cluster.ts"
-import { partitionIndexes, partitionNameOf } from "../../wire/partitionName.ts"
+import { partitionIndexes } from "../../wire/partitionName.ts"
 import { comparePartition } from "./comparePartition.ts"
 
 const FETCH_BYTES = 4 * 1024 * 1024
 const MAX_KEYS = 500_000
 const CONCURRENCY = 4
 const READ_ROUNDS = 3
+
+/** What the comparisons of one flow's topics share. */
+interface KeyContext extends KeyedFlow {
+  readonly records: ControlRecords
+  /** The opposite direction's control records. */
+  readonly opposite: ControlRecords
+  readonly listWriters: ReturnType<typeof listFlowsWritingTo>
+}
+
+export const readKeyContext = Effect.fnUntraced(
+  function*(parts: KeyedFlow, records: ControlRecords, topics: ReadonlyArray<CompactedTopic>) {
+    const { clusters: { source, target }, flow } = parts
+    const context: KeyContext = {
+      ...parts,
+      records,
+      opposite: topics.some(({ check }) => check.turn > 0) ? yield* readOppositeRecords(flow, source) : new Map(),
+      listWriters: yield* Effect.cached(listFlowsWritingTo(target))
+    }
+    return context
+  }
+)
 
 /** Also reads the records that arrive meanwhile, because they let the log cleaner remove their keys' earlier ones. */
 const readWholeLog = Effect.fnUntraced(
@@ -35,8 +56,7 @@ const readWholeLog = Effect.fnUntraced(
       return result instanceof Promise ? result.then((wanted) => isWanted = wanted) : isWanted = result
     }
     for (let round = 0; round < READ_ROUNDS; round++) {
-      const ends = yield* endOffsets(cluster, [{ source: at.topic, partitions: at.partition + 1 }], committed)
-      const to = ends.get(partitionNameOf(at)) ?? 0
+      const to = yield* logEndOffset(cluster, at.topic, at.partition, committed)
       if (to <= from || !isWanted) return
       yield* readRange(reading, { ...at, from, to }, visitWhileWanted)
       from = to
@@ -53,31 +73,26 @@ const openKeyMapping = Effect.fnUntraced(function*({ config, flow }: KeyedFlow, 
 })
 
 /** The target's records that have expired on the source, or never reached it: from before the flow's start, or stranded. */
-const readTargetOnly = Effect.fnUntraced(
-  function*({ clusters, flow }: KeyedFlow, records: ControlRecords, topic: CompactedTopic, targetId: string) {
-    const opposite = topic.check.turn > 0
-      ? yield* readOppositeRecords(flow, clusters.source)
-      : new Map<string, string>()
-    const start = StartPositionRecord.get(opposite, [targetId])
-    const cut = listCuts(opposite).findLast(({ topicId }) => topicId === targetId)
-    const openings = findOpenings(records, topic)
-    return (partition: number) => {
-      const flowStart = typeof start === "object" ? start[partition] ?? 0 : 0
-      const strandedFrom = cut === undefined ? Infinity : cut.sourceOffsets[partition] ?? 0
-      const strandedTo = openings === null ? Infinity : openings[partition]?.targetOffset ?? 0
-      return ({ offset, timestamp }: Rec): boolean =>
-        offset < flowStart || (offset >= strandedFrom && offset < strandedTo) ||
-        topic.readAtMs - Number(timestamp) > topic.retentionMs
-    }
+const findTargetOnly = ({ opposite, records }: KeyContext, topic: CompactedTopic, targetId: string) => {
+  const start = StartPositionRecord.get(opposite, [targetId])
+  const cut = listCuts(opposite).findLast(({ topicId }) => topicId === targetId)
+  const openings = findOpenings(records, topic)
+  return (partition: number) => {
+    const flowStart = typeof start === "object" ? start[partition] ?? 0 : 0
+    const strandedFrom = cut === undefined ? Infinity : cut.sourceOffsets[partition] ?? 0
+    const strandedTo = openings === null ? Infinity : openings[partition]?.targetOffset ?? 0
+    return ({ offset, timestamp }: Rec): boolean =>
+      offset < flowStart || (offset >= strandedFrom && offset < strandedTo) ||
+      topic.readAtMs - Number(timestamp) > topic.retentionMs
   }
-)
+}
 
 const comparePartitions = Effect.fnUntraced(
-  function*(parts: KeyedFlow, records: ControlRecords, topic: CompactedTopic) {
+  function*(parts: KeyContext, topic: CompactedTopic) {
     const { clusters: { source, target }, flow } = parts
     const copy = yield* findTopic(target, topic.target)
     if (copy === undefined) return []
-    const isTargetOnlyIn = yield* readTargetOnly(parts, records, topic, copy.id)
+    const isTargetOnlyIn = findTargetOnly(parts, topic, copy.id)
     const mapping = yield* openKeyMapping(parts, topic)
     const compare = (partition: number) => {
       const onSource = { topic: topic.source, topicId: topic.sourceId, partition }
@@ -104,16 +119,16 @@ const comparePartitions = Effect.fnUntraced(
 )
 
 /** Another flow's keys are not on this flow's source, and would be taken for deleted ones. */
-const assertOnlyWriter = Effect.fnUntraced(function*({ clusters, flow }: KeyedFlow, { target }: MirroredTopic) {
-  const other = (yield* listFlowsWritingTo(clusters.target))
+const assertOnlyWriter = Effect.fnUntraced(function*({ flow, listWriters }: KeyContext, { target }: MirroredTopic) {
+  const other = (yield* listWriters)
     .find(({ name, routes }) => name !== flow.name && routes.some((route) => route.target === target))
   if (other !== undefined) return yield* Effect.fail({ message: `flow ${other.name} also writes to ${target}` })
 })
 
 /** `deleted`: by partition. `check`: the result, to be stored. */
 export const compareKeys = Effect.fnUntraced(
-  function*(parts: KeyedFlow, records: ControlRecords, topic: CompactedTopic) {
-    const found = yield* comparePartitions(parts, records, topic)
+  function*(parts: KeyContext, topic: CompactedTopic) {
+    const found = yield* comparePartitions(parts, topic)
     const deletedKeys = found.reduce((sum, { deleted }) => sum + deleted.length, 0)
     if (deletedKeys > 0) yield* assertOnlyWriter(parts, topic)
     // A tombstone that still waits for the flow may yet be cleaned.
@@ -132,8 +147,9 @@ export const compareDoubtfulKeys = Effect.fnUntraced(function*(
 ) {
   const doubtful = (yield* readCompactedTopics(parts, records, topics)).filter(needsKeyComparison)
   if (doubtful.length > 0) parts.onStep("comparing the keys of compacted topics")
+  const context = yield* readKeyContext(parts, records, doubtful)
   const results = yield* Effect.forEach(doubtful, (topic) =>
-    Effect.match(compareKeys(parts, records, topic), {
+    Effect.match(compareKeys(context, topic), {
       onSuccess: ({ check }) => ({
         checks: [TombstoneCheckRecord.make([topic.source], check)],
         findings: check.deletedKeys === 0

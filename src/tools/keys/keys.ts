@@ -12,7 +12,7 @@ import { hasSameKeys, readCompactedTopics } from "../../mirror/sync/tombstones.t
 import { applyInFlows, planInFlows, refuse, type TopicInFlow } from "../operate/selection.ts"
 import { formatKey } from "../verify/lastValues.ts"
 import { LISTED } from "../verify/report.ts"
-import { compareKeys } from "./compareKeys.ts"
+import { compareKeys, readKeyContext } from "./compareKeys.ts"
 import { writeTombstones } from "./writeTombstones.ts"
 
 export interface KeysRequest {
@@ -72,7 +72,7 @@ const planKeys = Effect.fnUntraced(function*(config: ResolvedConfig, request: Ke
     return yield* refuse(`${request.topic} is not compacted on "${flow.source}", or its configs may not be described`)
   }
   const apply = Effect.gen(function*() {
-    const { check, deleted } = yield* compareKeys(parts, records, topic)
+    const { check, deleted } = yield* compareKeys(yield* readKeyContext(parts, records, [topic]), topic)
     const writes = request.deletes && check.deletedKeys > 0
     if (writes) yield* writeTombstones(clusters.source, topic, deleted)
     const stored = writes ? { ...check, deletedKeys: 0 } : check

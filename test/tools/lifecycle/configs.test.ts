@@ -1,7 +1,6 @@
 /** Topic configs, partition counts and deleted keys through a failover and back. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Logger } from "effect"
-import { parseCommandLine } from "../../../src/cli/commandLine.ts"
+import { Effect } from "effect"
 import { isOperateOk, renderOperate } from "../../../src/cli/operateCommand.ts"
 import { ConfigBaselineRecord } from "../../../src/mirror/control/records.ts"
 import { listFindings } from "../../../src/mirror/failover/assess.ts"
@@ -10,13 +9,12 @@ import { readSnapshot } from "../../../src/mirror/failover/snapshot.ts"
 import type { Finding } from "../../../src/mirror/findings/finding.ts"
 import type { ReportedFindings } from "../../../src/mirror/findings/verdict.ts"
 import { openReader } from "../../../src/mirror/flow/openReader.ts"
-import { operate } from "../../../src/tools/operate/operate.ts"
-import { reverseService } from "../../../src/tools/reverse/reverse.ts"
 import { incrementalAlterConfigs } from "../../../src/wire/messages/incrementalAlterConfigs.ts"
 import type { Plain } from "../../kit/configFile.ts"
 import type { Embedded } from "../../kit/embedded/embedded.ts"
 import { growTopic } from "../../kit/embedded/model/topics.ts"
 import { brokersOf, valuesOf } from "../../mirror/flowWorld.ts"
+import { assertStoppedBy, runLine, runRemedy } from "./commandLine.ts"
 import { LONG, makeLifecycleWorld } from "./world.ts"
 
 const [HOUR, WEEK, YEAR] = ["3600000", "604800000", "31536000000"]
@@ -27,16 +25,8 @@ type Report = { readonly flows: ReadonlyArray<ReportedFindings> }
 const configsOf = (cluster: Embedded) => Object.fromEntries(cluster.state.settings.get("topic:orders") ?? [])
 const findingsOf = ({ flows }: Report) => flows.flatMap(({ findingDetails }) => findingDetails)
 
-/** Returns the findings that stopped the command. */
-const assertStops = (report: Report, ...codes: ReadonlyArray<string>) => {
-  const stops = findingsOf(report).filter(({ outcome }) => outcome === "stops")
-  assert.deepStrictEqual<unknown>(stops.map(({ code }) => code), codes, stops.map(({ message }) => message).join("\n"))
-  return stops
-}
-
 const makeWorld = Effect.fnUntraced(function*(flow: Plain = {}) {
   const world = yield* makeLifecycleWorld({ "failover.strict": true, ...flow })
-  const reverse = reverseService(world.loaded, { flow: null, topics: null, stranded: "leave", dryRun: false })
   /** Does what a remedy's kafka-configs.sh does. */
   const alterAsPrinted = ({ remedies }: Finding, choice = 0): void => {
     const words = remedies[choice]!.command!
@@ -46,17 +36,12 @@ const makeWorld = Effect.fnUntraced(function*(flow: Plain = {}) {
     )!
     cluster.configure("topic", option("entity-name"), Object.fromEntries([option("add-config").split("=")]))
   }
-  const runAsPrinted = ({ remedies }: Finding) => {
-    const line = parseCommandLine(remedies[0]!.command!.slice(1))
-    assert(line.command === "operate")
-    return operate(world.loaded, line.request)
-  }
   const readStanding = openReader(world.loaded, world.loaded.flows[0]!).pipe(
     Effect.flatMap((reader) => readSnapshot(reader, WHOLE_FLOW)),
     Effect.map(listFindings),
     Effect.scoped
   )
-  return { ...world, alterAsPrinted, runAsPrinted, readStanding, reverse: Effect.provide(reverse, Logger.layer([])) }
+  return { ...world, alterAsPrinted, readStanding, reverse: runLine(world, "reverse --stranded leave") }
 })
 
 describe.concurrent("topic configs", () => {
@@ -69,13 +54,13 @@ describe.concurrent("topic configs", () => {
       assert.lengthOf((yield* world.readStanding).filter(({ code }) => code === "config-pending"), 2)
       assert.notProperty(configsOf(world.west), "retention.ms")
       const report = yield* world.promote()
-      assertStops(report)
+      assertStoppedBy(report)
       assert.include(configsOf(world.west), { "retention.ms": YEAR })
       assert.lengthOf(world.west.state.topics.get("orders")!.partitions, 2)
       assert.deepStrictEqual(
-        findingsOf(report).flatMap(({ code, message }) => code.startsWith("config-") ? [message] : []),
+        findingsOf(report).flatMap(({ code, message }) => code.startsWith("config-") ? [`${code} ${message}`] : []),
         [
-          `orders: message.timestamp.type is LogAppendTime on "east" and CreateTime on "west". Each cluster keeps its own value`
+          `config-differs orders: message.timestamp.type is LogAppendTime on "east" and CreateTime on "west". Each cluster keeps its own value`
         ]
       )
     }), LONG)
@@ -95,9 +80,9 @@ describe.concurrent("topic configs", () => {
       world.west.faults(({ apiKey }) =>
         apiKey === incrementalAlterConfigs.key ? { kind: "answer", response: { throttleTimeMs: 0, responses } } : null
       )
-      const [rejected] = assertStops(yield* world.promote(), "config-not-synced", "partitions-differ")
+      const [rejected] = assertStoppedBy(yield* world.promote(), "config-not-synced orders", "partitions-differ orders")
       world.alterAsPrinted(rejected!)
-      assertStops(yield* world.promote({ allow: ["partitions-differ"] }))
+      assertStoppedBy(yield* world.promote({ allow: ["partitions-differ"] }))
     }), LONG)
 
   it.live.each(["this release", "an earlier release"])(
@@ -107,16 +92,16 @@ describe.concurrent("topic configs", () => {
         const world = yield* makeWorld({ "topic.settings.pinned": { orders: ["segment\\.ms"] } })
         world.east.configure("topic", "orders", { "retention.ms": WEEK })
         yield* world.catchUp
-        assertStops(yield* world.promote())
+        assertStoppedBy(yield* world.promote())
         const [key, value] = ConfigBaselineRecord.tombstone(["orders"])
         if (release === "an earlier release") world.west.append("__onceover_control_flow", 0, [{ key, value }])
         const raised = { "retention.ms": YEAR, "max.message.bytes": "3000000" }
         world.west.configure("topic", "orders", { ...raised, "segment.ms": HOUR })
         world.produceOnTarget("x".repeat(2_000_000))
-        assertStops(yield* world.reverse)
+        assertStoppedBy(yield* world.reverse)
         assert.deepStrictEqual(configsOf(world.east), raised)
-        assertStops(yield* world.promote({ to: "east" }))
-        assertStops(yield* world.reverse)
+        assertStoppedBy(yield* world.promote({ to: "east" }))
+        assertStoppedBy(yield* world.reverse)
         assert.deepStrictEqual(configsOf(world.east), raised)
         assert.include(configsOf(world.west), { ...raised, "segment.ms": HOUR })
       }),
@@ -129,14 +114,18 @@ describe.concurrent("topic configs", () => {
       Effect.gen(function*() {
         const world = yield* makeWorld({ "sync.topic.configs.interval.seconds": 1 })
         yield* world.catchUp
-        assertStops(yield* world.promote())
+        assertStoppedBy(yield* world.promote())
         world.east.configure("topic", "orders", { "segment.ms": YEAR })
         world.west.configure("topic", "orders", { "segment.ms": HOUR, "retention.ms": HOUR })
-        const [conflict, shorter] = assertStops(yield* world.reverse, "config-conflict", "config-deletes-records")
+        const [conflict, shorter] = assertStoppedBy(
+          yield* world.reverse,
+          "config-conflict orders",
+          "config-deletes-records orders"
+        )
         assert.deepStrictEqual(configsOf(world.east), { "segment.ms": YEAR })
         world.alterAsPrinted(conflict!, 1)
         world.alterAsPrinted(shorter!)
-        assertStops(yield* world.reverse)
+        assertStoppedBy(yield* world.reverse)
         world.west.configure("topic", "orders", { "cleanup.policy": "compact", "flush.ms": HOUR })
         yield* world.run
         yield* world.until("the sync", () => world.lines.some((line) => line.includes("cleanup.policy is not changed")))
@@ -164,14 +153,14 @@ describe.concurrent("a key whose tombstone was cleaned before it was mirrored", 
   it.live("stops a late reverse, until it is deleted again", () =>
     Effect.gen(function*() {
       const world = yield* makeCompactedWorld
-      assertStops(yield* world.promote())
+      assertStoppedBy(yield* world.promote())
       deleteAndClean(world.west)
       world.east.append("users", 0, [{ key: "cy", value: "stranded" }])
-      const [finding] = assertStops(yield* world.reverse, "deleted-keys")
+      const [finding] = assertStoppedBy(yield* world.reverse, "deleted-keys users")
       assert.strictEqual(finding!.records, 1)
-      assert.include(renderOperate(yield* world.runAsPrinted(finding!)), "users-0: bob\nWrote 1 tombstone")
-      assertStops(yield* world.reverse)
-      assertStops(yield* world.promote({ to: "east" }))
+      assert.include(renderOperate(yield* runRemedy(world, finding!)), "users-0: bob\nWrote 1 tombstone")
+      assertStoppedBy(yield* world.reverse)
+      assertStoppedBy(yield* world.promote({ to: "east" }))
       assert.deepStrictEqual(valuesOf(world.east, "users"), ["new", "null", "old", "stranded"])
     }), LONG)
 
@@ -183,18 +172,18 @@ describe.concurrent("a key whose tombstone was cleaned before it was mirrored", 
       yield* world.catchUp
       const [doubt] = yield* readRisks
       assert.strictEqual(doubt?.code, "keys-not-compared")
-      assert.isFalse(isOperateOk(yield* world.runAsPrinted(doubt!)))
+      assert.isFalse(isOperateOk(yield* runRemedy(world, doubt!)))
       const [deleted] = yield* readRisks
       assert.strictEqual(deleted?.code, "deleted-keys")
 
       const produce = Effect.sync(() => world.east.append("users", 0, [{ key: "ada", value: "new" }]))
       const producer = Effect.forever(Effect.delay(produce, 200))
-      const refusal = yield* Effect.raceFirst(Effect.flip(world.runAsPrinted(deleted!)), producer)
+      const refusal = yield* Effect.raceFirst(Effect.flip(runRemedy(world, deleted!)), producer)
       assert.include(refusal.message, "Stop its producers")
       assert.notInclude(valuesOf(world.east, "users"), "null")
 
-      assert.isTrue(isOperateOk(yield* world.runAsPrinted(deleted!)))
-      assertStops(yield* world.promote())
+      assert.isTrue(isOperateOk(yield* runRemedy(world, deleted!)))
+      assertStoppedBy(yield* world.promote())
       assert.include(valuesOf(world.west, "users"), "null")
     }), LONG)
 })
