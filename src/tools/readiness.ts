@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import type { FlowReader } from "../mirror/failover/reader.ts"
 import { judgeForFlow, makeReadinessCheck, passNoGroups, toUnchecked } from "../mirror/failover/readiness.ts"
+import { findIrreversible } from "../mirror/failover/reversibility.ts"
 import { observe } from "../mirror/findings/observed.ts"
 import type { JudgedFinding } from "../mirror/findings/verdict.ts"
 import { openFlow } from "../mirror/flow/openFlow.ts"
@@ -18,9 +19,9 @@ export const readReadiness = Effect.fnUntraced(function*(reader: FlowReader) {
     : makeReadinessCheck({ ...reader, passGroups: () => Effect.fail({ message: opened.reason }) }, null)
 })
 
-/** A failure is a finding too. */
+/** Also reports whether the flow could fail back. A failure is a finding too. */
 export const readFindings = (config: ResolvedConfig, flow: ResolvedFlow): Effect.Effect<ReadonlyArray<JudgedFinding>> =>
   Effect.match(Effect.scoped(Effect.flatMap(openReader(config, flow), readReadiness)), {
-    onSuccess: ({ findings }) => findings,
+    onSuccess: ({ findings }) => [...findings, ...judgeForFlow(flow, findIrreversible(flow))],
     onFailure: (error) => judgeForFlow(flow, [toUnchecked(flow, "whether the flow can fail over", error)])
   })

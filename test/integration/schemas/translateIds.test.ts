@@ -192,6 +192,51 @@ describe("translate-ids", () => {
   )
 })
 
+describe("reverse with translate-ids", () => {
+  it("makes a schema that was registered on west readable on east, and keeps the keys' bytes", async () => {
+    const topic = unique("accounts")
+    const balance = { name: "balance", type: "int" }
+    const produce = async (
+      cluster: typeof source,
+      registry: Apicurio,
+      fields: ReadonlyArray<object>,
+      value: object
+    ) => {
+      const serializer = new SchemaRegistry({ host: registry.url })
+      const keyId = await register(registry, `${topic}-key`, avro("AccountKey", { name: "id", type: "string" }))
+      const valueId = await register(registry, `${topic}-value`, avro("Account", ...fields))
+      const key = await serializer.encode(keyId, { id: "ada" })
+      await load(cluster, [{ topic, partition: 0, key, value: await serializer.encode(valueId, value) }])
+    }
+    const config = configOf({
+      topics: [topic],
+      groups: [topic],
+      "schemas.mode": "translate-ids",
+      "replication.policy": "identity",
+      "group.protocol": "consumer"
+    })
+    const run = async (...args: ReadonlyArray<string>) => {
+      const { code, output } = await runOnceover({ config, args })
+      assert.strictEqual(code, 0, output)
+    }
+    await createTopic(source, topic, { configs: { "cleanup.policy": "compact" } })
+    await produce(source, east, [balance], { balance: 1 })
+    await start(config)
+    await run("promote")
+    await produce(target, west, [balance, { name: "tier", type: "string", default: "" }], { balance: 2, tier: "gold" })
+    await run("reverse")
+    await run("keys", "--topic", topic)
+    await run("promote", "--to", "east")
+
+    const [onEast, onWest] = [await readTopics(source, [topic]), await readTopics(target, [topic])]
+    assert.include((await decodeAll(east, onEast))[1], "gold")
+    assert.deepStrictEqual(await decodeAll(east, onEast), await decodeAll(west, onWest))
+    assert.deepStrictEqual(onEast[1]!.key, onEast[0]!.key)
+    assert.notDeepEqual(onEast[1]!.key, onWest[1]!.key)
+    assert.deepStrictEqual(await (await fetch(`${east.url}/subjects/${topic}-value/versions`)).json(), [1, 2])
+  })
+})
+
 describe("preserve-ids", () => {
   it("writes no record if the target's registry cannot keep the id, and suggests translate-ids", async () => {
     const topic = unique("kept")

@@ -1,6 +1,7 @@
 /** `reverse` for a flow that mirrors schemas, with two registry doubles. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger } from "effect"
+import { checkService } from "../../../src/tools/check/check.ts"
 import { promoteService } from "../../../src/tools/promote/promote.ts"
 import { reverseService } from "../../../src/tools/reverse/reverse.ts"
 import { decodeRecords } from "../../../src/wire/batch/records.ts"
@@ -20,6 +21,8 @@ describe("reverse with schemas", () => {
         const old = east.add("a-value", schema("Old"), { id: 10 })
         const current = east.add("a-value", schema("Current"), { id: 11 })
         world.write("a", [{ value: framed(current.id) }])
+        const firstDay = yield* checkService(yield* world.config({}), { checksFailover: true })
+        assert.include(firstDay.flows[0]!.findingDetails!.map(({ code }) => code), "flow-irreversible")
         yield* world.runAs({}, { untilCaughtUp: true })
         assert.isTrue((yield* promoteService(yield* world.config({}), { ...ALL, force: false })).ok)
 
