@@ -1,10 +1,12 @@
 /** Formats the results of the commands that change what a flow does. */
+import { formatWords } from "../mirror/commands/commandText.ts"
 import type { SendResult } from "../mirror/commands/sender.ts"
 import type { KeysReport, KeysResult } from "../tools/keys/keys.ts"
 import type { CancelReplayReport } from "../tools/operate/cancelReplay.ts"
 import type { OperateReport } from "../tools/operate/operate.ts"
 import type { PauseReport, PauseResult } from "../tools/operate/pause.ts"
 import type { ReplayedPartition, ReplayReport, ReplayResult } from "../tools/operate/replay.ts"
+import type { RemainingBlocks } from "../tools/operate/remainingBlocks.ts"
 import type { RetireReport } from "../tools/operate/retire.ts"
 import type { SkipReport } from "../tools/operate/skip.ts"
 import { pluralize } from "../util/plural.ts"
@@ -94,6 +96,13 @@ const describeRetire = (
   ...(deleted ? [] : [adviseOnRetire(findingDetails)])
 ]
 
+const describeBlocks = ({ cluster, commands, topics }: RemainingBlocks): ReadonlyArray<string> => [
+  `Writes to ${
+    listTopics(topics)
+  } stay blocked on "${cluster}". A retired flow forgets its blocks, so keep these commands, which remove them:`,
+  ...commands.map((command) => `  ${formatWords(command)}`)
+]
+
 const describeKeys = ({ deletes, topic }: KeysReport, result: KeysResult): ReadonlyArray<string> => {
   const { count, flow, keys, primary, standby } = result
   if (count === 0) return [`flow ${flow}: no tombstone of ${topic} was lost between "${primary}" and "${standby}"`]
@@ -119,7 +128,7 @@ const describe = (report: OperateReport, detail: Detail): ReadonlyArray<string> 
     case "keys":
       return report.flows.flatMap((result) => describeKeys(report, result))
     case "retire":
-      return describeRetire(report, detail)
+      return [...describeRetire(report, detail), ...report.writeBlocks.flatMap(describeBlocks)]
   }
 }
 

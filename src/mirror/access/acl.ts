@@ -102,16 +102,17 @@ export const moveAcl = (acl: Acl, { patternType, resourceName }: ResourcePattern
   { ...acl, patternType, resourceName }
 )
 
-export const aclKey = (acl: Acl): string =>
-  JSON.stringify([
-    acl.resourceType,
-    acl.patternType,
-    acl.resourceName,
-    acl.principal,
-    acl.host,
-    acl.operation,
-    acl.permissionType
-  ])
+/** A plan compares each of thousands of ACLs many times. */
+const cachedKeys = new WeakMap<Acl, string>()
+
+export const aclKey = (acl: Acl): string => {
+  const cached = cachedKeys.get(acl)
+  if (cached !== undefined) return cached
+  const { host, operation, patternType, permissionType, principal, resourceName, resourceType } = acl
+  const key = JSON.stringify([resourceType, patternType, resourceName, principal, host, operation, permissionType])
+  cachedKeys.set(acl, key)
+  return key
+}
 
 const { Number: Int, String: Text } = Schema
 const decodeKey = Schema.decodeOption(Schema.fromJsonString(Schema.Tuple([Int, Int, Text, Text, Text, Int, Int])))

@@ -48,13 +48,6 @@ export const makeStandbyFilter = ({ defaultState, may, namedTopics }: FlowComman
   return (topic: string): boolean => may("acls", topic) && (namedTopics.has(topic) || !isTargetPrimary)
 }
 
-/** The target's ACLs without its blocks. A block that is also the copy of a DENY counts as the copy. */
-export const omitTargetBlocks = (acls: ReadonlyArray<Acl>, records: ControlRecords): ReadonlyArray<Acl> =>
-  omitAcls(
-    acls,
-    listBlocks(records, "target").filter((block) => CopiedAclRecord.get(records, [aclKey(block)]) !== true)
-  )
-
 const classifyTopics = ({ flow, records, target, topics }: AclFacts) => {
   const commands = readCommands(records)
   const isSynced = copiesAll(flow) ? makeStandbyFilter(commands) : (topic: string) => commands.may("acls", topic)
@@ -72,23 +65,25 @@ const classifyTopics = ({ flow, records, target, topics }: AclFacts) => {
   }
 }
 
-const toCopyInputs = (facts: AclFacts): CopyInputs => {
+const toCopyInputs = (facts: AclFacts, blocks: ReadonlyArray<Acl>): CopyInputs => {
   const { config, flow, naming, records, source, target } = facts
   const { ownTopics, ...topics } = classifyTopics(facts)
   const mapping = getPrincipalMapping(flow)
   const listKeys = (kind: typeof CopiedAclRecord) => new Set(kind.list(records).map(([[key]]) => key))
+  const copied = listKeys(CopiedAclRecord)
   return {
     ...topics,
     naming,
     source: mapPrincipals(mapping, source?.acls ?? []),
-    target: omitTargetBlocks(target.acls, records),
+    // A block that is also the copy of a DENY counts as the copy.
+    target: omitAcls(target.acls, blocks.filter((block) => !copied.has(aclKey(block)))),
     targetOwn: [
       ...listInternalResources(config),
       ...ownTopics.map((name) => toLiteral(TOPIC_RESOURCE, name)),
       ...target.targetNames
     ],
     mirror: listMirrorPrincipals(config, flow, "target"),
-    copied: listKeys(CopiedAclRecord),
+    copied,
     isRevoking: flow.control.aclsStrict || copiesAll(flow),
     full: !copiesAll(flow) ? null : {
       sourceNames: target.sourceNames,
@@ -106,7 +101,11 @@ export const listPlannedAcls = ({ copies, inputs }: Pick<AclPlan, "copies" | "in
   ...copies.missing
 ]
 
-const planTargetBlocks = ({ config, flow, records, target, topics }: AclFacts, acls: ReadonlyArray<Acl>) => {
+const planTargetBlocks = (
+  { config, flow, records, target, topics }: AclFacts,
+  acls: ReadonlyArray<Acl>,
+  recorded: ReadonlyArray<Acl>
+) => {
   const isStandby = makeStandbyFilter(readCommands(records))
   const standby = topics.filter((route) =>
     isStandby(route.source) && WritableTopicRecord.get(records, [route.target]) !== true
@@ -121,7 +120,6 @@ const planTargetBlocks = ({ config, flow, records, target, topics }: AclFacts, a
     topics: wanted,
     mayBeOpen: target.mayBeOpen
   })
-  const recorded = listBlocks(records, "target")
   const effective = omitAcls(recorded, omitAcls(recorded, target.acls))
   const stale = omitAcls(recorded, blocks).filter(({ resourceName }) => names.has(resourceName))
   return { blocks, unblockable, missing: omitAcls(blocks, effective), stale }
@@ -138,10 +136,11 @@ const listResolved = ({ full, source, target }: CopyInputs): ReadonlyArray<strin
 }
 
 export const planAcls = (facts: AclFacts): AclPlan => {
-  const inputs = toCopyInputs(facts)
+  const recorded = listBlocks(facts.records, "target")
+  const inputs = toCopyInputs(facts, recorded)
   const copies = facts.source !== null && facts.flow.control.syncAcls ? planCopies(inputs) : NO_COPIES
   const planned = listPlannedAcls({ copies, inputs })
-  const { blocks, missing, stale, unblockable } = planTargetBlocks(facts, planned)
+  const { blocks, missing, stale, unblockable } = planTargetBlocks(facts, planned, recorded)
   // A DENY that turns from a copy into a block, or back, only gets the other record.
   const revoked = omitAcls(copies.revoked, blocks)
   const lifted = omitAcls(stale, planned)

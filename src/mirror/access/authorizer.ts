@@ -49,6 +49,12 @@ export const coversPattern = (outer: ResourcePattern, inner: ResourcePattern): b
 export const patternsOverlap = (a: ResourcePattern, b: ResourcePattern): boolean =>
   coversPattern(a, b) || coversPattern(b, a)
 
+const toPattern = ({ patternType = LITERAL, resourceName, resourceType }: AccessRequest): ResourcePattern => ({
+  resourceType,
+  resourceName,
+  patternType
+})
+
 const append = <Key>(map: Map<Key, Array<Acl>>, key: Key, acl: Acl): void => {
   const acls = map.get(key)
   if (acls === undefined) map.set(key, [acl])
@@ -57,7 +63,9 @@ const append = <Key>(map: Map<Key, Array<Acl>>, key: Key, acl: Acl): void => {
 
 /** A cluster's ACLs by resource. A decision reads only the ACLs that match its resource. */
 export class AclIndex {
-  readonly #byType = new Map<number, Array<Acl>>()
+  /** Sorted by name on demand, so that the names with one prefix are adjacent. */
+  readonly #all: Array<Acl> = []
+  #isSorted = true
   readonly #byName = new Map<string, Array<Acl>>()
   /** `*` is stored as the empty prefix. */
   readonly #byPrefix = new Map<string, Array<Acl>>()
@@ -68,7 +76,8 @@ export class AclIndex {
   }
 
   add(acl: Acl): void {
-    append(this.#byType, acl.resourceType, acl)
+    this.#all.push(acl)
+    this.#isSorted = false
     if (isOneName(acl)) return append(this.#byName, acl.resourceName, acl)
     const prefix = isWildcard(acl) ? "" : acl.resourceName
     append(this.#byPrefix, prefix, acl)
@@ -89,12 +98,29 @@ export class AclIndex {
   /** The ACLs that match any name that the pattern matches. */
   listOverlapping(pattern: ResourcePattern): ReadonlyArray<Acl> {
     if (isOneName(pattern)) return this.listCovering(pattern)
-    return (this.#byType.get(pattern.resourceType) ?? []).filter((acl) => patternsOverlap(acl, pattern))
+    const within = this.#listStartingWith(isWildcard(pattern) ? "" : pattern.resourceName)
+    return [...new Set([...this.listCovering(pattern), ...within.filter((acl) => coversPattern(pattern, acl))])]
+  }
+
+  #listStartingWith(prefix: string): ReadonlyArray<Acl> {
+    const all = this.#all
+    if (!this.#isSorted) {
+      all.sort((a, b) => Number(a.resourceName > b.resourceName) - Number(a.resourceName < b.resourceName))
+    }
+    this.#isSorted = true
+    let [first, end] = [0, all.length]
+    while (first < end) {
+      const middle = (first + end) >>> 1
+      if ((all[middle]?.resourceName ?? prefix) < prefix) first = middle + 1
+      else end = middle
+    }
+    while (all[end]?.resourceName.startsWith(prefix) === true) end++
+    return all.slice(first, end)
   }
 
   /** The ALLOWs and DENYs that apply to the request. */
   listApplying(request: AccessRequest): ReadonlyArray<Acl> {
-    return this.listCovering({ patternType: LITERAL, ...request }).filter((acl) =>
+    return this.listCovering(toPattern(request)).filter((acl) =>
       (acl.principal === request.principal || acl.principal === ANY_PRINCIPAL) &&
       (acl.host === request.host || acl.host === WILDCARD) &&
       coversOperation(acl, request.operation)
@@ -105,6 +131,6 @@ export class AclIndex {
   allows(request: AccessRequest, isOpenByDefault = false): boolean {
     const applying = this.listApplying(request)
     if (applying.length > 0) return applying.every(isAllow)
-    return isOpenByDefault && this.listCovering({ patternType: LITERAL, ...request }).length === 0
+    return isOpenByDefault && this.listCovering(toPattern(request)).length === 0
   }
 }

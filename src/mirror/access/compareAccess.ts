@@ -12,7 +12,7 @@ import {
   TRANSACTIONAL_ID_RESOURCE
 } from "./acl.ts"
 import { AclIndex, listCoveredOperations } from "./authorizer.ts"
-import { type AclCopy, findMissingDenies } from "./denies.ts"
+import { type AclCopy, findMissingDenies, isLimitedBy } from "./denies.ts"
 import { copyUnchanged } from "./fullCopies.ts"
 import { type AclRoute, copyToTopic } from "./topicCopies.ts"
 
@@ -58,13 +58,15 @@ export class AccessComparison {
 
   findGap(copy: AclCopy): AccessGap | null {
     const { acl, origin: { resourceName } } = copy
+    const isUnlimited = !this.#targetDenies.listCovering(acl).some((deny) => isLimitedBy(acl, deny))
+    if (isUnlimited && this.#target.allows(acl)) return null
     const covered = listCoveredOperations(acl)
     const lost = covered.filter((operation) =>
       !this.#target.allows({ ...acl, operation }) && this.#source.allows({ ...acl, resourceName, operation })
     )
     if (lost.length === 0) return null
     const isWhole = lost.length === covered.length || lost.includes(acl.operation)
-    // Nobody misses DESCRIBE on a resource whose use the source denies too.
+    // An implied DESCRIBE is no loss if the source denies the operation itself.
     if (!isWhole && acl.operation !== ALL && lost[0] === DESCRIBE && !this.#target.allows(acl)) return null
     const denies = findMissingDenies(copy, this.#sourceDenies, this.#targetDenies)
       .flatMap(({ deny, parts }) => deny.principal === ANY_PRINCIPAL ? parts : [deny])

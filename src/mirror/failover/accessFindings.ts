@@ -18,12 +18,16 @@ const reportUnchecked = ({ flow }: AccessSnapshot, what: string, reason: string)
 
 /** One finding, because one missing grant usually hides all three. */
 const findUnreadable = (snapshot: AccessSnapshot): ReadonlyArray<Finding> => {
-  const { acls, flow: { control }, quotas, users } = snapshot
-  const parts = [["ACLs", acls], ["SCRAM users", users], ["quotas", quotas]] as const
-  const unknown = parts.flatMap(([name, part]) => part.isKnown ? [] : [{ name, reason: part.reason }])
+  const { acls, flow, quotas, users } = snapshot
+  const { isFailoverStrict, isStandbyReadOnly, syncAcls } = flow.control
+  // A file without these settings expects only the grants of its ACL sync, if it has one.
+  const expectsAll = isFailoverStrict || isStandbyReadOnly || copiesAll(flow)
+  const parts = [["ACLs", acls, syncAcls], ["SCRAM users", users, syncAcls], ["quotas", quotas, false]] as const
+  const unknown = parts.flatMap(([name, part, isExpected]) =>
+    part.isKnown || !(isExpected || expectsAll) ? [] : [{ name, reason: part.reason }]
+  )
   const [first] = unknown
-  // A file that turns the ACL sync off is for clusters whose access is managed elsewhere.
-  if (first === undefined || !(control.syncAcls || control.isFailoverStrict || control.isStandbyReadOnly)) return []
+  if (first === undefined) return []
   return [reportUnchecked(snapshot, `the applications' ${unknown.map(({ name }) => name).join(", ")}`, first.reason)]
 }
 
@@ -55,8 +59,7 @@ const findUnnamed = ({ flow }: AccessSnapshot, principals: ReadonlySet<string>):
   })
 }
 
-export const assessAccess = (snapshot: AccessSnapshot | null): ReadonlyArray<Finding> => {
-  if (snapshot === null) return []
+const listAccessFindings = (snapshot: AccessSnapshot): ReadonlyArray<Finding> => {
   const { config, flow, quotas, topics, users } = snapshot
   const acls = knownOr(snapshot.acls, null)
   const mirror = new Set(listMirrorPrincipals(config, flow, "source"))
@@ -82,4 +85,14 @@ export const assessAccess = (snapshot: AccessSnapshot | null): ReadonlyArray<Fin
     ...users.isKnown ? findMissingUsers(snapshot, users.value, moves) : [],
     ...quotas.isKnown ? findDifferingQuotas(snapshot, quotas.value, moves) : []
   ]
+}
+
+/** `promote` lists a snapshot's findings after every phase, while the clients are down. */
+const assessed = new WeakMap<AccessSnapshot, ReadonlyArray<Finding>>()
+
+export const assessAccess = (snapshot: AccessSnapshot | null): ReadonlyArray<Finding> => {
+  if (snapshot === null) return []
+  const findings = assessed.get(snapshot) ?? listAccessFindings(snapshot)
+  assessed.set(snapshot, findings)
+  return findings
 }

@@ -191,6 +191,9 @@ export const findMissingAcls = (context: CheckContext): MissingAcls => {
     groups(context, principals),
     transactions,
     missingOnCluster(principals.source, need(flow.control.syncAcls, acls, "DESCRIBE")),
-    missingOnCluster(principals.admin, need(flow.control.syncAcls, acls, "DESCRIBE", "ALTER"))
+    missingOnCluster(principals.admin, need(flow.control.syncAcls, acls, "DESCRIBE", "ALTER")),
+    ...[principals.source, principals.admin].map((one) =>
+      missingOnCluster(one, need(flow.control.isStandbyReadOnly, "writes to the standby are not blocked", "ALTER"))
+    )
   ])
 }

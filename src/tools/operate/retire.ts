@@ -21,6 +21,7 @@ import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { JudgedFinding } from "../../mirror/findings/verdict.ts"
 import { judgeForRetire, readRetireFindings, toUncheckedRecords } from "./retireFindings.ts"
+import { readRemainingBlocks, type RemainingBlocks } from "./remainingBlocks.ts"
 import { inFlow, refuse, selectFlows } from "./selection.ts"
 import { listDirections, oppositeOf } from "../../config/reverseFlow.ts"
 
@@ -46,6 +47,7 @@ export interface RetireReport {
   /** False without `--yes`, or if a finding stops the command: `resources` would be deleted. */
   readonly deleted: boolean
   readonly resources: ReadonlyArray<RetiredResource>
+  readonly writeBlocks: ReadonlyArray<RemainingBlocks>
   /** What was left, and why. */
   readonly problems: ReadonlyArray<string>
   /** What the flow leaves behind, in both directions. */
@@ -116,7 +118,15 @@ const planRetirement = Effect.fnUntraced(function*(config: ResolvedConfig, flow:
   const findings = source._tag === "Success"
     ? yield* readRetireFindings(config, flow)
     : [toUncheckedRecords(flow, source.failure)]
-  return { deletions, findings, problems, hasReverseFlow, fence: retireTransactionalIds(clusters.target, flow.name) }
+  const writeBlocks = yield* readRemainingBlocks(config, flow, clusters.target)
+  return {
+    deletions,
+    writeBlocks,
+    findings,
+    problems,
+    hasReverseFlow,
+    fence: retireTransactionalIds(clusters.target, flow.name)
+  }
 })
 
 const retire = Effect.fnUntraced(
@@ -138,7 +148,16 @@ const retire = Effect.fnUntraced(
     }
     const resources = plans.flatMap(({ deletions }) => deletions).map(({ run: _, ...resource }) => resource)
     const problems = plans.flatMap((plan) => plan.problems)
-    return { command: "retire", flow: flow.name, deleted, resources, problems, findingDetails } satisfies RetireReport
+    const writeBlocks = plans.flatMap((plan) => plan.writeBlocks)
+    return {
+      command: "retire",
+      flow: flow.name,
+      deleted,
+      resources,
+      writeBlocks,
+      problems,
+      findingDetails
+    } satisfies RetireReport
   }
 )
 
