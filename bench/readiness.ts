@@ -19,7 +19,7 @@ const IDLE_SECONDS = 60
 /** Returns the seconds that the command took. */
 const timeCommand = async (config: Config, ...args: ReadonlyArray<string>): Promise<number> => {
   const startedAt = performance.now()
-  const { code, output } = await runOnceover({ config, args })
+  const { code, output } = await runOnceover({ config, args, timeoutMs: 600_000 })
   if (code !== 0) throw new Error(output)
   return (performance.now() - startedAt) / 1000
 }
@@ -71,7 +71,7 @@ const measureCommands = async (config: Config): Promise<string> => {
   return `plan ${plan.toFixed(1)} s, check ${check.toFixed(1)} s`
 }
 
-const SHAPES = [[150, 3, measureCommands], [1_500, 3, measureCommands], [500, 2, measureIdle]] as const
+const SHAPES = [[500, 2, measureIdle], [150, 1, measureCommands], [1_500, 1, measureCommands]] as const
 
 for (const [topics, partitions, measure] of SHAPES) {
   const run = Effect.flatMap(prepare(topics, partitions), (config) => Effect.promise(() => measure(config)))
