@@ -11,7 +11,7 @@ import { listDifferences, UNMIRRORED } from "./comparison.ts"
 import type { LiveTopic } from "./life.ts"
 import { insist } from "./remedies.ts"
 import { listEntries, readImage } from "./topicImage.ts"
-import { writeRecord } from "./users.ts"
+import { noticeEmptyCopy, writeRecord } from "./users.ts"
 
 const POLL_MS = 2000
 /** They outlast the session and the record locks of a killed process. */
@@ -19,7 +19,9 @@ const MAX_POLLS = 45
 
 /** onceover never changes the primary: it neither undoes a config nor brings back a deleted topic. */
 const judgePrimary = Effect.fnUntraced(function*(world: World) {
-  for (const { configs, name } of world.life.topics) {
+  for (const topic of world.life.topics) {
+    yield* noticeEmptyCopy(world, topic)
+    const { configs, name } = topic
     const image = yield* readImage(world.clients[world.life.primary], name)
     if ((image === null) !== (configs === null)) {
       world.fail({ invariant: 8, rule: "created or deleted a topic on the primary", detail: name })

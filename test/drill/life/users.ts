@@ -132,10 +132,18 @@ const createTopic = Effect.fnUntraced(function*(world: World, client: Client, to
   for (const name of Object.keys(configs)) topic.changedConfigs.add(name)
 })
 
+/** A topic that a forced failover left behind is paused, and the flow creates a paused topic's target without records. */
+export const noticeEmptyCopy = Effect.fnUntraced(function*(world: World, topic: LiveTopic) {
+  if (topic.configs !== null || !topic.hazards.has("stranded")) return
+  const image = yield* readImage(world.clients[world.life.primary], topic.name)
+  if (image?.partitions.every(({ end }) => end === 0) === true) topic.startOver(image.configs)
+})
+
 /** Creates the topic first if the primary lacks it. */
 export const changeTopic = Effect.fnUntraced(function*(world: World, { choice = 0, name, what }: StepOf<"change">) {
   const { primary, topics } = world.life
   const [client, topic] = [world.clients[primary], topics[LIVE_TOPICS.indexOf(name)]!]
+  yield* noticeEmptyCopy(world, topic)
   if (topic.configs === null) yield* createTopic(world, client, topic)
   const image = yield* readImage(client, topic.name)
   if (image === null) return world.fail({ invariant: 4, rule: "deleted a topic on the primary", detail: topic.name })

@@ -17,6 +17,12 @@ const updateStates = (oracle: Oracle): void => {
   oracle.states = listOutcomes(oracle.statesBefore, [...oracle.commands.keys()].filter(changesState), oracle.route)
 }
 
+/** Groups may skip the target's own records, and no later `reverse` copies them. */
+const passOver = (oracle: Oracle, skipped: "maybe" | "yes"): void => {
+  oracle.abandon(oracle.targetOnly)
+  for (const record of oracle.targetOnly) if (record.copies === 0 && record.skipped !== "yes") record.skipped = skipped
+}
+
 export const beginCommand = (oracle: Oracle, command: Invocation): void => {
   oracle.commands.set(command, new Map(oracle.written.values().map((record) => [record, record.copies])))
   updateStates(oracle)
@@ -32,7 +38,7 @@ export const beginCommand = (oracle: Oracle, command: Invocation): void => {
   const skipped = command.name === "skip" ? findSkipped(oracle, command) : undefined
   if (skipped?.skipped === "no") skipped.skipped = "maybe"
   if (command.name === "resume" && oracle.isTargetWritten) oracle.incidents.add("both-sides-written")
-  if (command.has("--pass-over")) oracle.abandon(oracle.targetOnly)
+  if (command.has("--pass-over")) passOver(oracle, "maybe")
 }
 
 /** After two commands at once, only the report tells whether this one is a repetition. */
@@ -94,7 +100,8 @@ const AFTER_SUCCESS: Readonly<Record<string, (oracle: Oracle, command: Invocatio
   pause: (oracle, command) => {
     oracle.mayLeak ||= command.hasMissedProcess && !wasPromoted(oracle, command)
   },
-  resume: (oracle) => {
+  resume: (oracle, command) => {
+    if (command.has("--pass-over") && command.isUndisturbed) passOver(oracle, "yes")
     oracle.mayLeak = oracle.isSettled = false
   },
   skip: (oracle, command) => {

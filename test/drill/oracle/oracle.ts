@@ -22,7 +22,7 @@ export interface Written {
   owed: number
   /** The commands that may have requested another copy of it. */
   readonly replays: Set<Invocation>
-  /** `maybe`: a `skip` named it, but its outcome is unknown. */
+  /** `maybe`: a `skip` or `--pass-over` covered it, but its outcome is unknown. */
   skipped: "no" | "maybe" | "yes"
 }
 
