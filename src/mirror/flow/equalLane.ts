@@ -45,8 +45,7 @@ export const openEqualLane = Effect.fnUntraced(function*(name: string, n: number
       return rival ? describeShared(at, rival.source) : null
     },
     recreate: ({ partition, target: name, topic }) =>
-      // The topic may have been promoted while this process was frozen.
-      Effect.flatMap(follower.afterFreeze, () => {
+      Effect.suspend(() => {
         outputs.onMissing(name)
         return ensureOutput(name, topic, partition)
       }),

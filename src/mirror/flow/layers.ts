@@ -150,7 +150,8 @@ const prepareTopics = Effect.gen(function*() {
   yield* guards.start(selection)
 
   // Nothing above has changed either cluster.
-  const outputs = new OutputTopics({ flow, topics, targetAdmin: clusters.targetAdmin, log })
+  const { targetAdmin } = clusters
+  const outputs = new OutputTopics({ flow, topics, targetAdmin, beforeCreation: follower.afterFreeze, log })
   const problem = yield* outputs.ensureDeadLetterTopicAtStart
   if (problem !== null) {
     return yield* new FlowStopped({

@@ -18,6 +18,8 @@ export interface OutputTopicsOptions {
   readonly flow: ResolvedFlow
   readonly targetAdmin: Cluster
   readonly topics: Pick<FlowTopics, "ensureRouted" | "find" | "targets">
+  /** Stops a lane whose topic was promoted while the process was frozen. Fencing does not keep it from creating a topic. */
+  readonly beforeCreation: Effect.Effect<void>
   readonly log: Log
 }
 
@@ -58,7 +60,7 @@ export class OutputTopics {
 
   /** Returns why the partition cannot be created, or null. A routed topic gets its source topic's partition count. */
   ensure(topic: string, sourceTopic: string, partition: number): Effect.Effect<string | null, WireError> {
-    const { flow, topics } = this.#options
+    const { beforeCreation, flow, topics } = this.#options
     const known = topics.targets.partitionsOf(topic)
     if (known > partition) return Effect.succeed(null)
     const source = topics.find(sourceTopic)
@@ -69,7 +71,7 @@ export class OutputTopics {
     const ensured = topic === flow.deadLetter?.topic
       ? this.ensureDeadLetterTopic
       : topics.ensureRouted(topic, sourceTopic, Math.max(partition + 1, source?.partitions ?? 1))
-    return Effect.map(ensured, (problem) => {
+    return Effect.map(Effect.andThen(beforeCreation, ensured), (problem) => {
       if (problem === null) this.#lost.delete(topic)
       return problem?.message ?? null
     })
