@@ -33,13 +33,14 @@ export const drawSetup = (dice: Dice, { chances = {}, settings: fixed }: Theme):
   const isVaried = dice.chance(0.6)
   const draw = (name: string, usual: number): boolean => dice.chance(chances[name] ?? usual)
   const variations = VARIATIONS.filter(([chance, one]) => draw(Object.keys(one).join(), isVaried ? chance : 0))
-  return {
+  const setup: Setup = {
     layout: draw("two-way", 0.06) ? "two-way" : draw("two-flows", 0.2) ? "two-flows" : "one-flow",
     settings: Object.assign({}, ...variations.map(([, settings]) => settings), fixed) as Settings,
     processes: draw("processes", 0.25) ? 2 : 1,
-    partitions: dice.pick([1, 1, 2]),
-    usesInit: draw("init", 0.5)
+    partitions: dice.pick([1, 1, 2])
   }
+  // A file for recovery keeps the topic names, and its other settings rely on that.
+  return { ...setup, usesInit: draw("init", 0.5) && keepsNames(setup) }
 }
 
 const without = (settings: Settings, key: string): Settings =>

@@ -84,7 +84,7 @@ export const THEMES: Readonly<Record<string, Theme>> = {
     weight: 2,
     length: [10, 20],
     steps:
-      "moveGroup moveGroup moveGroup rehearse rehearse checkpoint reset join stop start promote promoteLive reverse",
+      "moveGroup moveGroup moveGroup rehearse rehearse plan checkpoint reset join stop start promote promoteLive reverse",
     chances: { "replication.policy": 0, "delivery.guarantee": 0, "two-way": 0 }
   },
   access: {

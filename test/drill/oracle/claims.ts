@@ -55,8 +55,8 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
 
 const hasIncident = (oracle: Oracle): boolean => oracle.incidents.size > 0 || !oracle.isStarted
 
-const isAbout = ({ kind, name }: Finding["subject"], { route }: Oracle): boolean =>
-  kind !== "topic" || name === route.topic
+const isAbout = ({ kind, name }: Finding["subject"], { readers, route }: Oracle): boolean =>
+  kind === "group" ? readers.has(name) : kind !== "topic" || name === route.topic
 
 /** Call it when a planned `promote` has ended undisturbed. */
 export const judgeClaims = (world: World, command: Invocation): void => {
