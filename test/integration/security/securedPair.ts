@@ -1,0 +1,119 @@
+/** Kafka 3.9 ("east") and the pinned Kafka ("west"), with SCRAM and an authorizer, and the clients that use them. */
+import { execFile } from "node:child_process"
+import { rmSync, writeFileSync } from "node:fs"
+import { dirname, join } from "node:path"
+import { promisify } from "node:util"
+import { Effect, type Scope } from "effect"
+import { assert } from "vitest"
+import type { Acl } from "../../../src/mirror/access/acl.ts"
+import { awaitAcls, changeAcls } from "../../../src/mirror/access/aclRequests.ts"
+import type { CommandWords } from "../../../src/mirror/commands/commandText.ts"
+import { makeCluster } from "../../../src/wire/client/clusterClient.ts"
+import type { Cluster } from "../../../src/wire/cluster.ts"
+import { authorizer } from "../../kit/acls.ts"
+import { jdkCommand } from "../../kit/broker.ts"
+import { type KafkaCluster, startCluster } from "../../kit/kafka.ts"
+import { clientsJar } from "../../kit/kafkaMessages.ts"
+import type { Bootstrap } from "../../kit/loader.ts"
+import { makeWorkFolder, projectRoot, versions } from "../../kit/paths.ts"
+import { call, connect, disconnect, KafkaConsumer, type Message, TO_THE_END } from "../../kit/rdkafka.ts"
+import { until } from "../../kit/until.ts"
+
+const SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
+
+export const login = (cluster: KafkaCluster, user: string) => ({
+  "bootstrap.servers": cluster.listeners["SASL"]!,
+  "security.protocol": "SASL_PLAINTEXT",
+  "sasl.mechanism": "SCRAM-SHA-512",
+  "sasl.username": user,
+  "sasl.password": "secret"
+})
+
+const toProperties = (user: string): string =>
+  `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=${SCRAM} required username="${user}" password="secret";\n`
+
+const startSecured = (name: string, version: string) =>
+  startCluster({
+    name: `secured-${name}`,
+    version,
+    listeners: [{ name: "SASL", protocol: "SASL_PLAINTEXT" }],
+    properties: {
+      ...authorizer,
+      "super.users": "User:ANONYMOUS;User:admin",
+      "allow.everyone.if.no.acl.found": "false",
+      "listener.name.sasl.sasl.enabled.mechanisms": "SCRAM-SHA-512",
+      "listener.name.sasl.scram-sha-512.sasl.jaas.config": `${SCRAM} required;`
+    }
+  })
+
+export const configureUser = (
+  { bootstrap }: Bootstrap,
+  user: string,
+  config = "SCRAM-SHA-512=[password=secret]"
+): CommandWords =>
+  `kafka-configs.sh --bootstrap-server ${bootstrap} --alter --user ${user} --add-config ${config}`.split(" ")
+
+export const startSecuredPair = async () => {
+  const [east, west] = await Promise.all([
+    startSecured("east", versions.kafkaOld),
+    startSecured("west", versions.kafka)
+  ])
+  const folder = makeWorkFolder("secured")
+  for (const alias of ["east", "west"]) writeFileSync(join(folder, `${alias}-admin.properties`), toProperties("admin"))
+  writeFileSync(join(folder, "mirror.properties"), toProperties("mirror"))
+  writeFileSync(join(folder, "scram.properties"), "SCRAM-SHA-512=password=secret\n")
+  /** Runs Kafka's own tools with these words. */
+  const runTools = async (commands: ReadonlyArray<CommandWords>): Promise<void> => {
+    const java = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", `${dirname(clientsJar())}/*`]
+    const args = [...java, join(projectRoot, "test/kit/java/Tools.java"), ...commands.map((words) => words.join("\t"))]
+    const { stdout } = await promisify(execFile)(jdkCommand("java"), args, { cwd: folder })
+    assert.include(stdout, "ran every command")
+  }
+  const stop = async (): Promise<void> => {
+    await Promise.all([east.stop(), west.stop()])
+    rmSync(folder, { recursive: true })
+  }
+  return { east, west, folder, runTools, stop }
+}
+
+export const asSuperUser = <A, E>(
+  { bootstrap }: Bootstrap,
+  use: (admin: Cluster) => Effect.Effect<A, E, Scope.Scope>
+): Promise<A> =>
+  Effect.runPromise(Effect.scoped(Effect.flatMap(makeCluster("kit", { "bootstrap.servers": bootstrap }), use)))
+
+export const setAcls = Effect.fnUntraced(
+  function*(admin: Cluster, api: "CreateAcls" | "DeleteAcls", acls: ReadonlyArray<Acl>) {
+    assert.isEmpty(yield* changeAcls(admin, api, acls))
+    yield* awaitAcls(admin, api === "CreateAcls" ? { created: acls, deleted: [] } : { created: [], deleted: acls })
+  }
+)
+
+/** Reads partition 0 with librdkafka, from the group's offset to the end, and commits. Rejects if the broker denies it. */
+export const consume = async (
+  cluster: KafkaCluster,
+  user: string,
+  group: string,
+  topic: string
+): Promise<ReadonlyArray<string>> => {
+  const settings: object = { ...login(cluster, user), ...TO_THE_END, "group.id": group, "enable.auto.commit": false }
+  const consumer = new KafkaConsumer(settings, { "auto.offset.reset": "earliest" })
+  await connect(consumer)
+  try {
+    const messages: Array<Message> = []
+    let end: Error | true | undefined
+    consumer.on("partition.eof", () => void (end = true))
+    consumer.assign([{ topic, partition: 0 }])
+    consumer.setDefaultConsumeTimeout(50)
+    await until(async () => {
+      await call<ReadonlyArray<Message>>("consume", (done) => consumer.consume(100, done as never))
+        .then((read) => messages.push(...read), (error: Error) => void (end = error))
+      return end
+    }, { what: `${user} to reach the end of ${topic}` })
+    if (end instanceof Error) throw end
+    for (const { offset } of messages.slice(-1)) consumer.commitSync([{ topic, partition: 0, offset: offset + 1 }])
+    return messages.map(({ value }) => String(value))
+  } finally {
+    await disconnect(consumer)
+  }
+}
