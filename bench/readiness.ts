@@ -26,7 +26,7 @@ const timeCommand = async (config: Config, ...args: ReadonlyArray<string>): Prom
 
 /** Every partition has two mirrored records, of which its group has read one. */
 const prepare = Effect.fnUntraced(function*(topics: number, partitions: number) {
-  const east = yield* makeEmbedded({ clusterId: "bench-east", seed: 1 })
+  const east = yield* makeEmbedded({ clusterId: "bench-east", seed: 1, kip848: true })
   const west = yield* makeEmbedded({ clusterId: "bench-west", seed: 2 })
   const client = yield* east.cluster("application")
   for (let n = 0; n < topics; n++) {
@@ -40,6 +40,8 @@ const prepare = Effect.fnUntraced(function*(topics: number, partitions: number) 
     yield* alterGroupOffsets(client, `team-${Math.floor(n / TOPICS_PER_GROUP)}`, "consumer", offsets)
   }
   const config = mirrorConfig(yield* serve(east), yield* serve(west), {
+    // The default, which the test kit shortens.
+    "refresh.topics.interval.seconds": 5,
     "group.protocol": "consumer",
     "replication.policy": "identity",
     "provenance.header.enabled": false,

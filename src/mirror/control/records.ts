@@ -19,6 +19,11 @@ export interface RecordKind<Key extends ReadonlyArray<string>, Value> {
   readonly list: (records: ControlRecords) => ReadonlyArray<readonly [Key, Value]>
 }
 
+interface DecodedRecord<Key, Value> {
+  readonly valueText: string
+  readonly entry: readonly [Key, Value] | null
+}
+
 const defineKind = <Key extends ReadonlyArray<string>, Value>(
   name: string,
   keySchema: Schema.Codec<Key>,
@@ -30,6 +35,13 @@ const defineKind = <Key extends ReadonlyArray<string>, Value>(
   const parseKey = Schema.decodeOption(Schema.fromJsonString(Schema.Array(Schema.String)))
   const encodeValue = Schema.encodeSync(valueSchema)
   const decodeValue = Schema.decodeUnknownOption(valueSchema)
+  const decode = (keyText: string, valueText: string): DecodedRecord<Key, Value> => {
+    const key = Option.getOrUndefined(parseKey(keyText))?.slice(1)
+    const value = decodeValue(valueText)
+    return { valueText, entry: isKey(key) && Option.isSome(value) ? [key, value.value] : null }
+  }
+  /** The last listing of each log, by key. Periodic tasks list thousands of records, of which few have changed. */
+  const listings = new WeakMap<ControlRecords, ReadonlyMap<string, DecodedRecord<Key, Value>>>()
   return {
     make: (key, value) => [encodeKey(key), encodeValue(value)],
     tombstone: (key) => [encodeKey(key), null],
@@ -40,12 +52,16 @@ const defineKind = <Key extends ReadonlyArray<string>, Value>(
     },
     list: (records) => {
       const found: Array<readonly [Key, Value]> = []
+      const previous = listings.get(records)
+      const listing = new Map<string, DecodedRecord<Key, Value>>()
       for (const [keyText, valueText] of records) {
         if (!keyText.startsWith(prefix)) continue
-        const key = Option.getOrUndefined(parseKey(keyText))?.slice(1)
-        const value = decodeValue(valueText)
-        if (isKey(key) && Option.isSome(value)) found.push([key, value.value])
+        const known = previous?.get(keyText)
+        const decoded = known?.valueText === valueText ? known : decode(keyText, valueText)
+        listing.set(keyText, decoded)
+        if (decoded.entry !== null) found.push(decoded.entry)
       }
+      listings.set(records, listing)
       return found
     }
   }

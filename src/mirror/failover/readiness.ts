@@ -49,14 +49,18 @@ export const makeReadinessCheck = (
   translator: Translator | null
 ): Effect.Effect<FlowReadiness, { readonly message: string }> => {
   const standby = new StandbyWatch(reader.target)
-  const checkStandby = Effect.fnUntraced(function*(snapshot: FailoverSnapshot) {
+  const checkStandby = Effect.fnUntraced(function*(snapshot: FailoverSnapshot, earlier: Translator["latest"]) {
     const topics = snapshot.pending.filter(isComparable)
     if (translator === null || topics.length === 0) return []
-    return findStandbyWrites(snapshot, yield* standby.read(yield* translator.read, topics))
+    // Unless there are no groups, translating their offsets has just read the map.
+    const { latest } = translator
+    const current = latest === null || latest === earlier ? yield* translator.read : latest
+    return findStandbyWrites(snapshot, yield* standby.read(current, topics))
   }, Effect.catch((error) => Effect.succeed([toUnchecked(reader.flow, "for writes to the standby", error)])))
   return Effect.gen(function*() {
+    const earlier = translator?.latest ?? null
     const snapshot = yield* readSnapshot(reader, WHOLE_FLOW)
-    const findings = [...listLastingFindings(snapshot), ...yield* checkStandby(snapshot)]
+    const findings = [...listLastingFindings(snapshot), ...yield* checkStandby(snapshot, earlier)]
     return { snapshot, findings: judgeForFlow(reader.flow, findings) }
   })
 }

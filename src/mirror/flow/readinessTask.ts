@@ -13,7 +13,7 @@ import { Clusters, Control, Flow, OffsetMap } from "./services.ts"
 /** The first check waits for the sync tasks, whose pending work would be findings. */
 const FIRST_DELAY_MS = 10_000
 /** A stray write is reported within a minute, even if one check just misses it. */
-const INTERVAL_MS = 20_000
+const INTERVAL_MS = 30_000
 const TIMEOUT_MS = 60_000
 
 const makeCheck = Effect.gen(function*() {
