@@ -24,6 +24,9 @@ interface DecodedRecord<Key, Value> {
   readonly entry: readonly [Key, Value] | null
 }
 
+/** For each kind. Deleted records stay in its cache until it has decoded this much. */
+const MAX_CACHED_CHARACTERS = 2_000_000
+
 const defineKind = <Key extends ReadonlyArray<string>, Value>(
   name: string,
   keySchema: Schema.Codec<Key>,
@@ -35,33 +38,38 @@ const defineKind = <Key extends ReadonlyArray<string>, Value>(
   const parseKey = Schema.decodeOption(Schema.fromJsonString(Schema.Array(Schema.String)))
   const encodeValue = Schema.encodeSync(valueSchema)
   const decodeValue = Schema.decodeUnknownOption(valueSchema)
-  const decode = (keyText: string, valueText: string): DecodedRecord<Key, Value> => {
+  // Periodic tasks read thousands of records, of which few have changed.
+  const cache = new Map<string, DecodedRecord<Key, Value>>()
+  let cachedCharacters = 0
+  const decode = (keyText: string, valueText: string): readonly [Key, Value] | null => {
+    const known = cache.get(keyText)
+    if (known?.valueText === valueText) return known.entry
+    if (cachedCharacters > MAX_CACHED_CHARACTERS) {
+      cache.clear()
+      cachedCharacters = 0
+    }
     const key = Option.getOrUndefined(parseKey(keyText))?.slice(1)
     const value = decodeValue(valueText)
-    return { valueText, entry: isKey(key) && Option.isSome(value) ? [key, value.value] : null }
+    const entry = isKey(key) && Option.isSome(value) ? [key, value.value] as const : null
+    cache.set(keyText, { valueText, entry })
+    cachedCharacters += keyText.length + valueText.length
+    return entry
   }
-  /** The last listing of each log, by key. Periodic tasks list thousands of records, of which few have changed. */
-  const listings = new WeakMap<ControlRecords, ReadonlyMap<string, DecodedRecord<Key, Value>>>()
   return {
     make: (key, value) => [encodeKey(key), encodeValue(value)],
     tombstone: (key) => [encodeKey(key), null],
     isKey: (key) => key.startsWith(prefix),
     get: (records, key) => {
-      const text = records.get(encodeKey(key))
-      return text === undefined ? undefined : Option.getOrUndefined(decodeValue(text))
+      const keyText = encodeKey(key)
+      const valueText = records.get(keyText)
+      return valueText === undefined ? undefined : decode(keyText, valueText)?.[1]
     },
     list: (records) => {
       const found: Array<readonly [Key, Value]> = []
-      const previous = listings.get(records)
-      const listing = new Map<string, DecodedRecord<Key, Value>>()
-      for (const [keyText, valueText] of records) {
-        if (!keyText.startsWith(prefix)) continue
-        const known = previous?.get(keyText)
-        const decoded = known?.valueText === valueText ? known : decode(keyText, valueText)
-        listing.set(keyText, decoded)
-        if (decoded.entry !== null) found.push(decoded.entry)
-      }
-      listings.set(records, listing)
+      records.forEach((valueText, keyText) => {
+        const entry = keyText.startsWith(prefix) ? decode(keyText, valueText) : null
+        if (entry !== null) found.push(entry)
+      })
       return found
     }
   }
