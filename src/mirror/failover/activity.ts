@@ -1,5 +1,5 @@
 /** Determines from two readings whether the source's clients still run. Pure. */
-import { aboutGroup, type Finding, makeFinding } from "../findings/finding.ts"
+import { aboutGroup, aboutTopic, type Finding, makeFinding } from "../findings/finding.ts"
 import { listAffectedGroups } from "./groupFindings.ts"
 import type { ListedGroup } from "./groupInventory.ts"
 import type { TopicSnapshot } from "./snapshot.ts"
@@ -47,5 +47,13 @@ export const findActiveClients = (
   ...findActiveProducers(snapshot.flow.source, before.ends, now.ends),
   ...findActiveGroups(snapshot.flow.source, before.groups, listMovingGroups(snapshot, now.groups))
 ]
+
+/** A topic that appears after the drain has no copy, even if it is still empty. */
+export const findNewTopics = (before: TopicSnapshot, now: TopicSnapshot): ReadonlyArray<Finding> =>
+  [...new Set(toNames(now.pending)).difference(new Set(toNames(before.pending)))].map((topic) =>
+    makeFinding("producers-active", aboutTopic(topic), `${topic} has just been created on "${now.flow.source}"`, {
+      remedies: [{ text: "Stop the client that creates topics" }]
+    })
+  )
 
 export const isActiveClient = ({ code }: Finding): boolean => code === "producers-active" || code === "consumers-active"

@@ -2,11 +2,12 @@
 import { Effect } from "effect"
 import { mayDescribeCluster } from "../../admin/authorizedOperations.ts"
 import { parseCommitMetadata } from "../../admin/commitMetadata.ts"
-import { fetchOffsetsOfGroups, type GroupPosition } from "../../admin/groupOffsets.ts"
+import { fetchOffsetsOfGroups, type GroupPosition, type Positions } from "../../admin/groupOffsets.ts"
 import type { Group } from "../../admin/groups.ts"
 import type { OffsetSettings } from "../../config/offsetSettings.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { isDenied } from "../../wire/denied.ts"
+import { readMovedGroups } from "../commands/movedGroups.ts"
 import type { AssessedOffset } from "../sync/groupPass.ts"
 import { ownGroups } from "../sync/internalGroups.ts"
 import { groupFilter, listSourceGroups } from "../sync/selectGroups.ts"
@@ -28,6 +29,8 @@ export interface GroupInventory {
   readonly isComplete: boolean
   /** The offsets that the failover moves. */
   readonly offsets: ReadonlyArray<AssessedOffset>
+  /** By id, for the groups that were moved earlier: their offsets on the target, if those could be read. */
+  readonly movedOffsets: ReadonlyMap<string, Positions>
 }
 
 /** Which offsets a failover moves. */
@@ -75,6 +78,15 @@ export const listApplicationGroups = Effect.fnUntraced(
 export const listTopicsOf = ({ positions }: ListedGroup): ReadonlySet<string> =>
   new Set(positions?.map(({ topic }) => topic))
 
+const readMovedOffsets = Effect.fnUntraced(
+  function*({ controlLog, target }: FlowReader, groups: ReadonlyArray<ListedGroup>) {
+    const moved = readMovedGroups(controlLog.cached())
+    const wanted = groups.filter(({ id }) => moved.has(id)).map(({ id, kind }) => ({ id, kind, broker: null }))
+    const fetched = yield* fetchOffsetsOfGroups(target, wanted, false)
+    return new Map([...fetched].flatMap(([id, found]) => "_tag" in found ? [] : [[id, found] as const]))
+  }
+)
+
 /** With `commit`, it also commits the translated offsets on the target. */
 export const readGroupInventory = Effect.fnUntraced(
   function*(reader: FlowReader, source: Cluster, { groupTopics, groups, topics }: MovingOffsets, commit: boolean) {
@@ -84,6 +96,7 @@ export const readGroupInventory = Effect.fnUntraced(
     const listed = yield* listApplicationGroups(reader, source)
     const inventory: GroupInventory = {
       groups: listed.filter(({ id }) => !passes.some(({ own }) => own.has(id))),
+      movedOffsets: yield* readMovedOffsets(reader, listed),
       isComplete: yield* mayDescribeCluster(source),
       offsets: passes.flatMap(({ offsets }) => offsets).filter(({ closed }) => closed !== true)
     }

@@ -1,7 +1,7 @@
 /** The findings about groups that move ahead of their topics (`promote --group`). Pure. */
 import type { GroupPosition } from "../../admin/groupOffsets.ts"
 import { listFirst } from "../../util/text.ts"
-import { partitionNameOf } from "../../wire/partitionName.ts"
+import { partitionName, partitionNameOf } from "../../wire/partitionName.ts"
 import { makeCommand } from "../commands/commandText.ts"
 import { type LastOffsets, readMovedGroups } from "../commands/movedGroups.ts"
 import { aboutGroup, type Finding, makeFinding } from "../findings/finding.ts"
@@ -80,6 +80,29 @@ const findLateCommits = (snapshot: TopicSnapshot, groups: ReadonlyArray<ListedGr
   })
 }
 
+/** Nothing syncs a moved group, so its offsets on the target expire if it is not started there. */
+const findLostOffsets = (
+  { file, flow, pending, records }: TopicSnapshot,
+  { movedOffsets }: GroupInventory
+): ReadonlyArray<Finding> =>
+  [...readMovedGroups(records)].flatMap(([group, atMove]) => {
+    const onTarget = movedOffsets.get(group)
+    // A transform may route the records to topics with other names.
+    if (onTarget === undefined || (flow.transforms.length > 0 && onTarget.size > 0)) return []
+    const lost = pending.filter(({ source, target }) =>
+      atMove.get(source)?.some((offset, partition) =>
+        (offset ?? -1) >= 0 && !onTarget.has(partitionName(target, partition))
+      )
+    )
+    if (lost.length === 0) return []
+    const message = `group ${group} was moved to "${flow.target}", but its offsets in ${
+      listFirst(toNames(lost))
+    } are gone there`
+    const command = makeCommand("offsets translate", file, { flow: flow.name, group, commit: true })
+    const remedies = [{ text: "To commit the offsets of its move again", command }]
+    return [makeFinding("moved-offsets-gone", aboutGroup(group), message, { remedies })]
+  })
+
 /** A group that starts on the target before the mirror has reached its offsets would read those records again. */
 const findAheadOfMirror = (snapshot: TopicSnapshot, { offsets }: GroupInventory): ReadonlyArray<Finding> => {
   const { file, flow, inventory, scope } = snapshot
@@ -100,5 +123,6 @@ const findAheadOfMirror = (snapshot: TopicSnapshot, { offsets }: GroupInventory)
 export const assessGroupMoves = (snapshot: TopicSnapshot, inventory: GroupInventory): ReadonlyArray<Finding> => [
   ...findStateLeftBehind(snapshot, inventory.groups),
   ...findLateCommits(snapshot, inventory.groups),
+  ...findLostOffsets(snapshot, inventory),
   ...findAheadOfMirror(snapshot, inventory)
 ]

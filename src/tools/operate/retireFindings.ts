@@ -15,9 +15,8 @@ import { readReadiness } from "../readiness.ts"
 const findUnpromoted = ({ file, flow, pending }: TopicSnapshot): ReadonlyArray<Finding> => {
   const topics = toNames(pending.filter(isComparable))
   if (topics.length === 0) return []
-  const message = `"${flow.target}" lacks any records that were written to ${
-    listTopics(topics)
-  } on "${flow.source}" since the flow last caught up`
+  const written = `records that were written to ${listTopics(topics)} since the flow last caught up`
+  const message = `${written} will stay on "${flow.source}" only`
   const command = makeCommand("promote", file, { flow: (flow.reverses ?? flow).name, to: flow.target })
   const remedies = [{
     text: `If the clients are to move to "${flow.target}", then before you retire the flow`,

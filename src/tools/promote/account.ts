@@ -1,5 +1,6 @@
 /** The stages that read the clusters for findings. They change nothing. */
 import { Effect } from "effect"
+import { findNewTopics } from "../../mirror/failover/activity.ts"
 import { readSnapshot, readUnequal } from "../../mirror/failover/snapshot.ts"
 import { findStrandedRecords, readStrandedTails } from "../../mirror/failover/stranded.ts"
 import { findUnequalOffsets } from "../../mirror/failover/topicFindings.ts"
@@ -19,7 +20,7 @@ export const takeSnapshot: Stage = Effect.fnUntraced(function*({ onStep, reader,
   const snapshot = yield* readSnapshot(reader, topics.scope)
   if (request.force) return { snapshot }
   yield* requireKnown(snapshot.groups)
-  return { snapshot, topics: snapshot }
+  return { snapshot, topics: snapshot, findings: findNewTopics(topics, snapshot) }
 })
 
 /** After the cut, this finds the records of a producer that wrote just after the last check. */

@@ -1,6 +1,7 @@
 /** `promote` names what it would leave behind, and each printed remedy ends its finding. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { promoteService } from "../../../src/tools/promote/promote.ts"
 import { removeTopic } from "../../mirror/removeTopic.ts"
 import { hasRead } from "../../mirror/worldGroups.ts"
 import { assertStoppedBy, runLine, runRemedy } from "./commandLine.ts"
@@ -75,6 +76,29 @@ describe.concurrent("promote", () => {
       yield* runRemedy(world, flow.findingDetails.find(({ code }) => code === "target-topic-missing"))
       assertStoppedBy(yield* world.promote())
       assert.isTrue(world.west.state.topics.has("views"))
+    }), LONG)
+
+  it.live("stops for a topic that appears after the drain", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      const request = { flow: null, topics: null, force: false, dryRun: false }
+      const report = yield* promoteService(world.loaded, request, (line) => {
+        if (line.endsWith(": accounting for topics and groups")) world.east.createTopic("views")
+      })
+      assertStoppedBy(report, "producers-active views")
+    }), LONG)
+
+  it.live("is what retire advises for a flow that was never promoted", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      world.append("orders", 0, "d")
+      const findUnpromoted = Effect.map(
+        runLine(world, "retire --flow flow"),
+        ({ findingDetails }) => findingDetails.find(({ code }) => code === "retired-unpromoted")
+      )
+      assertStoppedBy(yield* runRemedy(world, yield* findUnpromoted))
+      assert.isUndefined(yield* findUnpromoted)
+      assert.deepStrictEqual(world.unread("app"), ["d"])
     }), LONG)
 
   it.live("claims no mirrored offset of a deleted copy when it is forced", () =>

@@ -98,6 +98,19 @@ describe.concurrent("promote --group", () => {
     LONG
   )
 
+  it.live("reports a moved group whose offsets on the target have expired", () =>
+    Effect.gen(function*() {
+      const world = yield* makeLifecycleWorld(STRICT)
+      yield* hasRead(world, "app", "orders", 1)
+      yield* world.catchUp
+      yield* runLine(world, "promote --group app")
+      world.west.state.groups.delete("app")
+      const [finding] = assertStoppedBy(yield* world.promote(), "moved-offsets-gone app")
+      yield* runRemedy(world, finding)
+      assertStoppedBy(yield* world.promote())
+      assert.deepStrictEqual(world.unread("app"), ["b", "c"])
+    }), LONG)
+
   it.live("moves a Streams application only with its internal topics", () =>
     Effect.gen(function*() {
       const world = yield* makeLifecycleWorld(STRICT)

@@ -122,13 +122,13 @@ describe.concurrent("failover readiness", LONG, () => {
         yield* world.catchUp
         assert.include(
           (yield* runWords(world.toWords("retire --flow flow"))).out,
-          "lacks any records that were written to orders"
+          "records that were written to orders since the flow last caught up"
         )
         yield* succeed(world.toWords("promote"))
         world.append("orders", 0, "forgotten")
         const { code, out } = yield* runWords(world.toWords("retire --flow flow --yes"))
         assert.include(out, "orders-0")
-        assert.notInclude(out, "lacks any records")
+        assert.notInclude(out, "since the flow last caught up")
         assert.deepStrictEqual([code, hasControlTopic()], [isStrict ? 1 : 0, isStrict])
         yield* succeed(world.toWords("retire --flow flow --yes --force"))
         assert.isFalse(hasControlTopic())

@@ -94,5 +94,11 @@ export const GROUP_FINDINGS = {
     isAcceptable: false,
     about:
       "A Kafka Streams application cannot move without its changelog and repartition topics, because it writes to them. Name them with `--topic` or `--topics`."
+  },
+  "moved-offsets-gone": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "A group that `promote --group` has moved no longer has offsets on the target, because they expired or the group was deleted. It would start at its `auto.offset.reset`. Committing the offsets of its move again skips nothing, but it rereads what it has read on the target since."
   }
 } as const satisfies FindingDefinitions
