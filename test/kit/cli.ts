@@ -1,5 +1,6 @@
 /** The program as a process, for tests: what it wrote and how it ended. */
-import { spawn } from "node:child_process"
+import { execFileSync, spawn } from "node:child_process"
+import { existsSync } from "node:fs"
 import { join } from "node:path"
 import { projectRoot } from "./paths.ts"
 
@@ -14,7 +15,7 @@ export interface CliEnd {
 
 export interface CliOptions {
   readonly env?: Readonly<Record<string, string>>
-  /** Default src/cli/main.ts. */
+  /** Default: the program. */
   readonly script?: string
   /** After which it is killed, milliseconds. Default a minute. */
   readonly timeoutMs?: number
@@ -29,13 +30,18 @@ export interface CliProcess {
 
 export const CLI_FIXTURE = "test/fixtures/cliService.ts"
 
+const sources = execFileSync("sh", [join(projectRoot, "scripts/sources.sh")], { encoding: "utf8" }).trim()
+const bundle = `.tools/program/${sources}/main.js`
+/** As in bin/onceover: the bundle of the current sources starts much faster than they do. */
+const PROGRAM = existsSync(join(projectRoot, bundle)) ? bundle : "src/cli/main.ts"
+
 /** Starts `onceover ARGS`. A process that is still there after its time is killed, and its end says so. */
 export const startCli = (
   args: ReadonlyArray<string>,
-  { env = {}, script = "src/cli/main.ts", timeoutMs = 60_000 }: CliOptions = {}
+  { env = {}, script = PROGRAM, timeoutMs = 60_000 }: CliOptions = {}
 ): CliProcess => {
   const child = spawn(process.execPath, [join(projectRoot, script), ...args], {
-    env: { PATH: process.env["PATH"], ...env },
+    env: { PATH: process.env["PATH"], NODE_COMPILE_CACHE: process.env["NODE_COMPILE_CACHE"], ...env },
     stdio: ["ignore", "pipe", "pipe"],
     timeout: timeoutMs,
     killSignal: "SIGKILL"
