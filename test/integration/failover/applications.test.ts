@@ -122,7 +122,8 @@ it("moves Streams and Connect to west and back exactly, and by force without ski
   }
   const assertMoved = (report: string) => {
     assert.match(report, new RegExp(`3 groups .*: ${GROUPS.join(", ")}\n`))
-    assert.notMatch(report, /warning:|left behind/)
+    // A forced promotion always warns that it could not list the source.
+    assert.notMatch(report, /warning:(?!.*--force does not contact it)|left behind/, report)
     assert.include(report, "state.dir")
   }
 
@@ -132,7 +133,8 @@ it("moves Streams and Connect to west and back exactly, and by force without ski
   await first.createConnector("source", { "connector.class": `${file}SourceConnector`, file: input, topic: "lines" })
   await first.createConnector("sink", { "connector.class": `${file}SinkConnector`, file: output, topics: "lines" })
   await untilProcessed(east)
-  assert.include(await command(["promote", "--dry-run"], 1), `stop their consumers: ${GROUPS.join(", ")}\n`)
+  const refusal = await command(["promote", "--dry-run"], 1)
+  for (const group of GROUPS) assert.include(refusal, `group ${group} is still active on "east"`)
   await service.kill("SIGTERM")
   await service.exit()
   await service.dispose()
