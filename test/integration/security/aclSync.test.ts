@@ -187,9 +187,12 @@ describe("ACLs on topics", () => {
         >
       } | undefined)
       await waitFor(
-        "both tasks to have a problem",
+        "the four tasks to have a problem",
         mirror,
-        async () => (await tasks())?.control?.filter(({ state }) => state === "problem").length === 2
+        async () => {
+          const failing = (await tasks())?.control?.filter(({ state }) => state === "problem").map(({ task }) => task)
+          return failing?.toSorted().join() === "acls,control-topic,offset-map,settings"
+        }
       )
       const found = await tasks()
       assert.strictEqual(found?.state, "running")
