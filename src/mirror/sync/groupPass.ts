@@ -14,8 +14,6 @@ import { syncGroups } from "./groupSync.ts"
 import type { SyncedOffsets } from "./syncedOffsets.ts"
 import { groupFilter, makeGroupRefresh, type SourceGroup } from "./selectGroups.ts"
 
-export { type OffsetRow, toRow } from "./offsetRow.ts"
-
 export interface OpenFlow {
   readonly flow: ResolvedFlow
   readonly clusters: FlowClusters

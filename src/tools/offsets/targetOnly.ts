@@ -10,7 +10,8 @@ import { ANY_CLUSTER } from "../../mirror/offsets/offsetMap.ts"
 import { OpenCluster } from "../../mirror/sharedClusters.ts"
 import { namingOf } from "../../mirror/topics/naming.ts"
 import { isRetriable } from "../../wire/retry.ts"
-import { listStoredTopics, readMirroredTopics } from "../operate/mirroredTopics.ts"
+import { listStoredTopics } from "../../mirror/topics/storedTopics.ts"
+import { readMirroredTopics } from "../operate/mirroredTopics.ts"
 
 const SOURCE_TIMEOUT = "5 seconds"
 

@@ -29,8 +29,6 @@ import { findTopics } from "../../admin/findTopics.ts"
 import { openIdentityMap } from "../../mirror/equal/equalFlow.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 
-export { listStoredTopics, type StoredTopic } from "../../mirror/topics/storedTopics.ts"
-
 /** Returns a test for topics that an earlier release has paused. Its `promote` stored nothing else, so they may be promoted. */
 export const findEarlierPauses = (records: ControlRecords): (topic: string) => boolean => {
   const ordered = new Set(findVersion(records).records.map(([key]) => key))

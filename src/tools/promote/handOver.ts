@@ -19,12 +19,8 @@ import { listTopics } from "../../util/plural.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { partitionIndexes } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
-import {
-  listStoredTopics,
-  type MirroredTopics,
-  readMirroredTopics,
-  type StoredTopic
-} from "../operate/mirroredTopics.ts"
+import { listStoredTopics, type StoredTopic } from "../../mirror/topics/storedTopics.ts"
+import { type MirroredTopics, readMirroredTopics } from "../operate/mirroredTopics.ts"
 import { type CommandRun, toFailures } from "../operate/commandRun.ts"
 import { fenceProducers } from "./fence.ts"
 

@@ -9,7 +9,8 @@ import { listFirst } from "../../util/text.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionIndexes, partitionName } from "../../wire/partitionName.ts"
-import { readMirroredTopics, type StoredTopic } from "../operate/mirroredTopics.ts"
+import type { StoredTopic } from "../../mirror/topics/storedTopics.ts"
+import { readMirroredTopics } from "../operate/mirroredTopics.ts"
 import type { RecoveryPoint } from "./report.ts"
 
 const CONCURRENCY = 8
