@@ -4,6 +4,7 @@ import { CommandError, type CommandSender } from "../../mirror/commands/sender.t
 import { SourceEndRecord } from "../../mirror/control/records.ts"
 import { listApplicationGroups, listTopicsOf } from "../../mirror/failover/groupInventory.ts"
 import { listScopeTopics, readUnequal } from "../../mirror/failover/snapshot.ts"
+import { findUnequalOffsets } from "../../mirror/failover/topicFindings.ts"
 import { aboutFlow, makeFinding } from "../../mirror/findings/finding.ts"
 import { observe } from "../../mirror/findings/observed.ts"
 import { listStoredTopics } from "../../mirror/topics/storedTopics.ts"
@@ -23,10 +24,14 @@ const awaitLastKnownLag = (sender: CommandSender, topics: ReadonlyArray<string>)
     Effect.timeoutOption(LAG_TIMEOUT)
   )
 
-/** Consumers would read the padding, and no process could delete it after the promotion. */
-export const refusePadding: Stage = Effect.fnUntraced(function*({ reader }, { topics }) {
-  const { padded } = yield* readUnequal(reader, topics)
-  if (padded.length === 0) return {}
+/**
+ * Consumers would read the padding, and no process could delete it after the promotion. Unequal offsets are reported here too,
+ * because after the cut they could not be distinguished from the records of the target's clients.
+ */
+export const refusePadding: Stage = Effect.fnUntraced(function*({ flow, reader }, { topics }) {
+  const unequal = yield* readUnequal(reader, topics)
+  const { padded } = unequal
+  if (padded.length === 0) return { findings: findUnequalOffsets({ flow, unequal }) }
   return yield* new CommandError({ what: `${padded.join("\n")}\nTo promote the other topics, name them with --topic` })
 })
 
