@@ -231,7 +231,9 @@ describe("a take-over from MirrorMaker 2", () => {
           world.mirrored("trips", "abcd", "ab", 1)
           const checked = yield* world.check()
           assert.deepStrictEqual(checked?.problems, [])
-          assert.notMatch(checked?.warnings.join() ?? "", /records/)
+          // The records have old timestamps, of which check rightly warns.
+          const warnings = checked?.warnings.filter((warning) => !warning.startsWith("the backlog of trips"))
+          assert.notMatch(warnings?.join() ?? "", /records/)
           assert.include(
             checked?.changes ?? [],
             "group flow would resume where MirrorMaker 2 stopped: 1 partition from workers"
