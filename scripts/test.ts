@@ -31,7 +31,7 @@ close([
   tests({
     name: "tests",
     args: args.length > 0 ? args : suite.projects.map((project) => `--project=${project}`),
-    timeout: minutes(45),
+    timeout: minutes(60),
     chosen: args.length > 0
   })
 ])
