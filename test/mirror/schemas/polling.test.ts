@@ -4,13 +4,15 @@ import { Effect } from "effect"
 import { framed, makeWorld, schema } from "./world.ts"
 
 const LONG = 110_000
+/** The brokers share this thread, so they could not respond while one of nine librdkafka members blocks it. */
+const BROKERS = { kip848: true }
 
 describe.concurrent("three processes", () => {
   it.live.each(["preserve-ids", "translate-ids"])(
     "send at most two requests per second while idle with 100 subjects: %s",
     (mode) =>
       Effect.gen(function*() {
-        const world = yield* makeWorld({ "schemas.mode": mode, "group.protocol": "consumer" })
+        const world = yield* makeWorld({ "schemas.mode": mode, "group.protocol": "consumer" }, BROKERS)
         world.east.createTopic("a")
         for (let n = 0; n < 100; n++) world.from.add(`a-shop.Type${n}`, schema(`Type${n}`), { id: 10 + n })
         for (const _ of [1, 2, 3]) yield* world.run
@@ -34,7 +36,7 @@ describe.concurrent("three processes", () => {
           "group.protocol": "consumer",
           "schemas.sync.interval.seconds": 1
         }
-        const world = yield* makeWorld(flow)
+        const world = yield* makeWorld(flow, BROKERS)
         world.east.createTopic("a", { partitions: 3 })
         const writeAll = (id: number) => [0, 1, 2].map((n) => world.write("a", [{ value: framed(id) }], "none", n))
         writeAll(world.from.add("a-value", schema("Old"), { id: 10 }).id)

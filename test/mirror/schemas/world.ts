@@ -22,7 +22,7 @@ export const long = (value: number): Buffer => Buffer.from(value.toString(16).pa
 
 const openRegistry = Effect.acquireRelease(Effect.promise(() => startRegistry()), (one) => Effect.promise(one.stop))
 
-export const makeWorld = Effect.fnUntraced(function*(flow: Plain = {}) {
+export const makeWorld = Effect.fnUntraced(function*(flow: Plain = {}, brokers: { readonly kip848?: boolean } = {}) {
   const [from, to] = [yield* openRegistry, yield* openRegistry]
   // The target's ids run one ahead of the source's, so an id that is translated twice or never means another schema.
   to.add("local", schema("Local"))
@@ -32,7 +32,8 @@ export const makeWorld = Effect.fnUntraced(function*(flow: Plain = {}) {
   })
   const world = yield* makeFlowWorld(
     { "schemas.mode": "translate-ids", "sync.topic.configs.enabled": false, ...flow },
-    { clusterSettings: { east: settings(from), west: settings(to) } }
+    { clusterSettings: { east: settings(from), west: settings(to) } },
+    brokers
   )
   const batches = (topic: string) =>
     (world.west.state.topics.get(topic)?.partitions ?? []).flatMap(({ log }) => log.batches)
