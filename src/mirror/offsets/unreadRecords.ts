@@ -23,8 +23,14 @@ const findTargetStart = (snapshot: TranslationSnapshot, { target }: ResumeReques
   snapshot.target.starts.get(partitionNameOf(target)) ?? 0
 
 /** Counts the records that the consumer reads twice if it resumes at the target offset `offset`. */
-export const countRereads = (snapshot: TranslationSnapshot, request: ResumeRequest, offset: number): number =>
-  listRuns(snapshot, request).reduce((sum, runs) => sum + runs.countRereads(request.position, offset), 0)
+export const countRereads = (snapshot: TranslationSnapshot, request: ResumeRequest, offset: number): number => {
+  const { partition, position, topic } = request
+  const countBelow = (end: number): number =>
+    listRuns(snapshot, request).reduce((sum, runs) => sum + runs.countRereads(end, offset), 0)
+  // The map still lists the copies in a target topic that was deleted.
+  const replaced = replacedBelow(snapshot.records, topic, partition)
+  return countBelow(position) - (replaced === 0 ? 0 : countBelow(Math.min(position, replaced)))
+}
 
 /** Those of the target offsets at which the map has a record that the consumer has not read. */
 export const selectUnread = (snapshot: TranslationSnapshot, request: ResumeRequest, offsets: RangeSet): RangeSet => {

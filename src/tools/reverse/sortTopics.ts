@@ -102,10 +102,13 @@ export const sortTopics = (inventory: ReversalInventory): SortedTopics => {
   const hasFailedOver = defaultState === "paused" &&
     (promoted.length > 0 || DirectionRecord.list(records).some(([, { isOpen }]) => !isOpen))
   const isLate = (topic: string): boolean => hasFailedOver && stateOf(topic) === "paused" && !begun.has(topic)
+  // sync.topic.deletes removes a deleted topic from the stored ones, but leaves its direction open.
+  const open = DirectionRecord.list(records).flatMap(([[topic], { isOpen }]) => isOpen ? [topic] : [])
+  const known = new Set([...stored.map(({ source }) => source), ...open])
   return {
     promoted: promoted.map((topic) => ({ name: topic.source, ...assess(topic) })),
     live: others.filter((topic) => !isLate(topic)),
     late: others.filter(isLate),
-    gone: stored.map(({ source }) => source).filter((topic) => !isPromoted(stateOf(topic)) && !onSource.has(topic))
+    gone: [...known].filter((topic) => !isPromoted(stateOf(topic)) && !onSource.has(topic))
   }
 }

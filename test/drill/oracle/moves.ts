@@ -18,9 +18,12 @@ const isOperatorCommitting = ({ commands, statesBefore, strandedChoices }: Oracl
   )
 }
 
+const isRewindRequested = ({ commands }: Oracle, group: string): boolean =>
+  commands.keys().some((command) => command.has("--rewind") && command.has(group))
+
 /** A command may carry a reset over to the target. Background sync never moves a group backward. */
 const mayRewind = (oracle: Oracle, { group, log }: Move): boolean => {
-  if (oracle.commands.keys().some((command) => command.has("--rewind") && command.has(group))) return true
+  if (isRewindRequested(oracle, group)) return true
   const source = oracle.sources[log.partition]
   return source !== undefined && oracle.readers.get(group)!.resetIn.has(source) && isOperatorCommitting(oracle)
 }
@@ -28,6 +31,10 @@ const mayRewind = (oracle: Oracle, { group, log }: Move): boolean => {
 export const judgeMove = (oracle: Oracle, move: Move): void => {
   const { from = 0, group, log, to } = move
   oracle.pendingMoves = [...oracle.pendingMoves, move]
+  // The operator has asked for these records to be read again.
+  for (const { value } of isRewindRequested(oracle, group) ? log.slice(to, from) : []) {
+    oracle.readers.get(group)!.read.delete(value)
+  }
   if (to < from && from <= log.end && !mayRewind(oracle, move)) {
     oracle.fail(2, "moved a group backward", describeMove(move))
   }
