@@ -3,13 +3,18 @@ import { pluralize } from "../../util/plural.ts"
 import { listFirst } from "../../util/text.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
 import { makeCommand } from "../commands/commandText.ts"
+import { type ControlRecords, DirectionRecord } from "../control/records.ts"
 import { aboutGroup, type Finding, makeFinding } from "../findings/finding.ts"
 import type { AssessedOffset } from "../sync/groupPass.ts"
 import type { TopicSnapshot } from "./snapshot.ts"
 
 type Offsets = ReadonlyArray<AssessedOffset>
 
-type OffsetRule = (at: Pick<TopicSnapshot, "file" | "flow">, group: string, offsets: Offsets) => ReadonlyArray<Finding>
+type OffsetRule = (
+  at: Pick<TopicSnapshot, "file" | "flow" | "records">,
+  group: string,
+  offsets: Offsets
+) => ReadonlyArray<Finding>
 
 const listPartitions = (offsets: Offsets): string => listFirst([...new Set(offsets.map(partitionNameOf))])
 
@@ -63,16 +68,23 @@ const findRereads: OffsetRule = ({ flow }, group, offsets) => {
   )]
 }
 
-const findAhead: OffsetRule = ({ file, flow }, group, offsets) => {
+/** A group keeps its offsets on the old primary, and after a forced failover those are later than the last synced ones. */
+const mayPrecedeFailover = (records: ControlRecords, { partition, targetCurrent, topic }: AssessedOffset): boolean =>
+  (targetCurrent ?? Infinity) <= (DirectionRecord.get(records, [topic])?.partitions[partition]?.targetOffset ?? -1)
+
+const findAhead: OffsetRule = ({ file, flow, records: stored }, group, offsets) => {
   const skipping = offsets.filter(({ ahead }) => ahead?.writer === "unknown")
   if (skipping.length === 0) return []
   const records = sum(skipping.map(({ ahead }) => ahead?.records ?? 0))
   const skipped = `${pluralize(records, "record")} of ${listPartitions(skipping)}`
+  const doubt = skipping.every((offset) => mayPrecedeFailover(stored, offset))
+    ? `. Unless it was reset, it has probably read them on "${flow.target}" before the failover, and would repeat them after a rewind`
+    : ""
   const command = makeCommand("offsets translate", file, { flow: flow.name, group, commit: true, rewind: true })
   return [makeFinding(
     "group-ahead",
     aboutGroup(group),
-    `group ${group} has later offsets on "${flow.target}" than on "${flow.source}", and would skip ${skipped}`,
+    `group ${group} has later offsets on "${flow.target}" than on "${flow.source}", and would skip ${skipped}${doubt}`,
     { records, remedies: [{ text: `To rewind it while it has no members on "${flow.target}"`, command }] }
   )]
 }
