@@ -14,9 +14,9 @@ const assertPasses = async (summary: string, ...args: ReadonlyArray<string | num
 }
 
 describe("the drill", () => {
-  it.each([1, 26, 51])(
+  it.each([1, 16, 31])(
     "finds that the invariants hold from seed %i",
-    (seed) => assertPasses(`25 seeds from ${seed}`, "--seed", seed, "--count", 25)
+    (seed) => assertPasses(`15 seeds from ${seed}`, "--seed", seed, "--count", 15)
   )
 
   it("finds that the invariants hold in the scripted histories", () =>

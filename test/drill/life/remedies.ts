@@ -68,7 +68,9 @@ export const insist = Effect.fnUntraced(function*(world: World, args: ReadonlyAr
     obstacles = command.findings().filter(({ outcome }) => outcome === "stops")
     for (const finding of obstacles) {
       judgeObstacle(world, finding)
-      const key = `${finding.code} ${finding.subject.name}`
+      // Another obstacle may have stopped the remedy, so it gets one more try once it is the last.
+      const isLast = obstacles.every(({ code }) => code === finding.code)
+      const key = `${finding.code} ${finding.subject.name} ${isLast && finding.allow === null}`
       const tries = !tried.has(key) && !(accepts && finding.allow !== null)
       if (tries && (yield* followRemedy(world, finding))) tried.add(key)
       else if (finding.allow !== null) allowed.add(finding.allow)

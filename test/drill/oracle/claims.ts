@@ -14,6 +14,7 @@ interface Claim {
   readonly name: string
   /** Null if the finding only says what may happen. */
   readonly records: number | null
+  readonly message: string
 }
 
 const listContents = (logs: ReadonlyArray<Log>): string =>
@@ -48,7 +49,11 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   // onceover cannot determine which records went to a deleted target topic.
   "unread-records": (oracle, { name }) =>
     oracle.had("target-deleted") || predictOutlook(oracle, name).absent.length > 0,
-  "group-ahead": (oracle, { name }) => predictOutlook(oracle, name).skipped.length > 0,
+  "group-ahead": (oracle, { message, name }) =>
+    predictOutlook(oracle, name).skipped.length > 0 ||
+    // onceover cannot distinguish a reset from a last sync that lagged, and must say so.
+    (message.includes("before the failover") && oracle.targets.some((log) => log.committed.has(name))),
+  "topic-not-reversed": (oracle) => oracle.states.includes("promoted") || hasIncident(oracle),
   "group-rereads": (oracle, { name, records }) =>
     isTangled(oracle) && (records === null || predictOutlook(oracle, name).reread.length > 0)
 }
@@ -66,7 +71,9 @@ export const judgeClaims = (world: World, command: Invocation): void => {
       const topics = flow.filter((oracle) => isAbout(subject, oracle))
       const bearsOut = EVIDENCE[code] ?? hasIncident
       if (severity === "note" || topics.length === 0) continue
-      if (topics.some((oracle) => bearsOut(oracle, { world, records, name: subject.name }))) continue
+      // A repeated command quotes the first one, whose findings were about the clusters as they were then.
+      if (message.startsWith("found at the promotion: ")) continue
+      if (topics.some((oracle) => bearsOut(oracle, { world, records, message, name: subject.name }))) continue
       world.fail({
         invariant: code === "group-rereads" ? 2 : 5,
         rule: `promote reported ${code} without cause`,
