@@ -78,6 +78,17 @@ describe.concurrent("promote", () => {
       assert.isTrue(world.west.state.topics.has("views"))
     }), LONG)
 
+  it.live("calls the records of a topic that was never mirrored a backlog", () =>
+    Effect.gen(function*() {
+      const world = yield* makeLifecycleWorld()
+      yield* world.command("pause")
+      yield* world.catchUp
+      const [finding] = assertStoppedBy(yield* world.promote({ allow: ["groups-left-behind"] }), "backlog orders")
+      yield* runRemedy(world, finding)
+      assertStoppedBy(yield* world.promote())
+      assert.deepStrictEqual(world.values("orders"), ["a", "b", "c"])
+    }), LONG)
+
   it.live("stops for a topic that appears after the drain", () =>
     Effect.gen(function*() {
       const world = yield* makeWorld()
