@@ -44,7 +44,8 @@ const makeEqualMode = (maxPadding: number): OffsetMode => ({
   targetOperations: ["READ", "DELETE"],
   refusals: {
     reverse: "it keeps offsets (offsets: equal)",
-    skip: "a flow with offsets: equal cannot leave a record out. Make the target accept it, or mirror the topic in another flow"
+    skip:
+      "a flow with offsets: equal cannot leave a record out. Make the target accept it, or mirror the topic in another flow"
   }
 })
 
