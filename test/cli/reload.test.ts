@@ -11,6 +11,8 @@ import { startCli } from "../kit/cli.ts"
 import { makeFlowWorld } from "../mirror/flowWorld.ts"
 
 const HANG_UP_EARLY = {
+  // The fixture waits for a source file to load, so the bundle would not do.
+  script: "src/cli/main.ts",
   env: { NODE_OPTIONS: `--import=${new URL("../fixtures/hangUpWhileLoading.ts", import.meta.url).href}` }
 }
 
