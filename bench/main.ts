@@ -1,4 +1,4 @@
-/** `npm run bench`: onceover against MirrorMaker 2, on the same brokers and records. docs/performance.md has the method. */
+/** `npm run bench`: onceover against MirrorMaker 2, on the same brokers and records. docs/reference/performance.md has the method. */
 import { execFileSync } from "node:child_process"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
@@ -48,7 +48,7 @@ const publish = (results: Results): void => {
   const { length: failed } = results.failures
   const warning = failed === 0 ? "" : `\n\nFailed runs, which the table leaves out: ${failed}.`
   const pages = {
-    "docs/performance.md": `${formatTables(results, SHAPES)}\n\n${results.conditions}${warning}`,
+    "docs/reference/performance.md": `${formatTables(results, SHAPES)}\n\n${results.conditions}${warning}`,
     "README.md": formatTable(results, SHAPES.filter(({ isHeadline }) => isHeadline))
   }
   for (const [name, text] of Object.entries(pages)) {

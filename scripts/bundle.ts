@@ -1,6 +1,6 @@
 /**
  * The program in few files: what of src and of the packages `onceover` uses, without comments. It starts in a quarter of
- * the time and half the memory that some 2,000 modules cost (docs/decisions/packaging.md).
+ * the time and half the memory that some 2,000 modules cost (docs/design/decisions/packaging.md).
  *
  * Run by the setup, it writes .tools/program/SUM for bin/onceover, where SUM names the sources (sources.sh): a clone
  * whose sources have changed since runs the sources. `npm run build` puts one into the npm package.

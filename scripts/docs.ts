@@ -4,7 +4,7 @@ import { configurationReference } from "./docs/configReference.ts"
 import { findingsReference } from "./docs/findingsReference.ts"
 import { metricsReference } from "./docs/metricsReference.ts"
 
-const folder = new URL("../docs/", import.meta.url)
+const folder = new URL("../docs/reference/", import.meta.url)
 mkdirSync(folder, { recursive: true })
 writeFileSync(new URL("configuration.md", folder), configurationReference())
 writeFileSync(new URL("findings.md", folder), findingsReference())

@@ -21,7 +21,7 @@ RUN npm ci --omit=dev --ignore-scripts --no-audit --no-fund \
   && find node_modules \( -name '*.map' -o -name '*.d.ts' -o -name '*.d.mts' -o -name '*.d.cts' \) -type f -delete \
   && node -e 'require("@confluentinc/kafka-javascript")'
 
-# Few files that start in a quarter of the time (docs/decisions/packaging.md).
+# Few files that start in a quarter of the time (docs/design/decisions/packaging.md).
 FROM packages AS program
 # One folder up, so that npm leaves the packages of the program alone.
 RUN npm install --prefix /opt --no-save --ignore-scripts --no-audit --no-fund \

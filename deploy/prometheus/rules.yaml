@@ -111,7 +111,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Flow {{ $labels.flow }} falls further behind, now by {{ $value }} records.
-          description: More lanes (tasks.max) or more processes; docs/tuning.md says how to tell what is short.
+          description: More lanes (tasks.max) or more processes; docs/guides/tuning.md says how to tell what is short.
 
       - alert: OnceoverLatencyHigh
         expr: onceover:replication_latency_seconds:p99 > 60

@@ -1,4 +1,4 @@
-/** Generates docs/configuration.md from the settings tables that the config reader uses. scripts/docs.ts writes it. */
+/** Generates docs/reference/configuration.md from the settings tables that the config reader uses. scripts/docs.ts writes it. */
 import { controlSettings } from "../../src/config/controlSettings.ts"
 import { MAX_FLOWS } from "../../src/config/file.ts"
 import {

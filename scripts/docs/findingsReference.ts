@@ -1,4 +1,4 @@
-/** Generates docs/findings.md from the catalog of finding codes. */
+/** Generates docs/reference/findings.md from the catalog of finding codes. */
 import { CATALOG, FINDING_CODES, type FindingCode } from "../../src/mirror/findings/catalog.ts"
 
 const INTRODUCTION = `# Findings

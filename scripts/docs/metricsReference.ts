@@ -1,4 +1,4 @@
-/** Generates docs/metrics.md from the table of instruments. scripts/docs.ts writes it. */
+/** Generates docs/reference/metrics.md from the table of instruments. scripts/docs.ts writes it. */
 import { type Instrument, INSTRUMENTS } from "../../src/metrics/instruments.ts"
 
 const row = ([name, i]: readonly [string, Instrument]): string =>

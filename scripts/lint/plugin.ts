@@ -1,7 +1,7 @@
 /**
  * The project's own lint rules, loaded by .oxlintrc.json:
  *
- * - onceover/layers: imports in src go downward only, as the tables below define (docs/architecture.md).
+ * - onceover/layers: imports in src go downward only, as the tables below define (docs/design/architecture.md).
  * - onceover/edges: only edge files use the real clock, randomness, the console and the environment, so that the rest
  *   runs unchanged in the simulation's virtual time.
  */
@@ -93,7 +93,7 @@ const upwardInMirror = (from: string, to: string): string | undefined => {
   const unlisted = [here, there].find((entry) => !mirrorOrder.includes(entry))
   if (unlisted !== undefined) return `src/mirror/${unlisted} is not in mirrorOrder: add it in scripts/lint/plugin.ts.`
   if (mirrorOrder.indexOf(here) <= mirrorOrder.indexOf(there)) return undefined
-  return `src/mirror/${here} may not import src/mirror/${there}, which is above it (docs/architecture.md): ` +
+  return `src/mirror/${here} may not import src/mirror/${there}, which is above it (docs/design/architecture.md): ` +
     "move the code down, or pass it in from src/mirror/flow."
 }
 

@@ -1,5 +1,5 @@
 /**
- * The flow settings with fixed names: allowed values, defaults and the descriptions for docs/configuration.md. Settings
+ * The flow settings with fixed names: allowed values, defaults and the descriptions for docs/reference/configuration.md. Settings
  * that exist in MirrorMaker 2 or Kafka Connect keep their names.
  */
 import { controlSettings } from "./controlSettings.ts"
@@ -105,7 +105,7 @@ export const readSettings = {
     "The maximum size of fetched but unacknowledged data, summed over the flow's lanes. At the limit, fetching pauses and acquisition locks are renewed."
   ),
   "max.bytes.per.second": integer(1_024, 1_099_511_627_776, "bytes").optional("no limit").about(
-    "Limits the compressed bytes per second that one process writes to the flow's target topics. Topics with a backlog get equal shares. See [tuning](tuning.md#limiting-a-flows-rate)."
+    "Limits the compressed bytes per second that one process writes to the flow's target topics. Topics with a backlog get equal shares. See [tuning](../guides/tuning.md#limiting-a-flows-rate)."
   ),
   "offset.flush.interval.ms": integer(10, MAX_INT, "milliseconds").default(1_000).about(
     "How often the offsets of mirrored records are committed in consumer mode. After a crash, at most the records since the last commit are read again."

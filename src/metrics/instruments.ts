@@ -1,5 +1,5 @@
 /**
- * The table of metrics: name, help text, labels and mode. docs/metrics.md and the per-mode tests are generated from it.
+ * The table of metrics: name, help text, labels and mode. docs/reference/metrics.md and the per-mode tests are generated from it.
  *
  * Counter names end in _total, and other names in their unit. Times are in seconds. As in MirrorMaker 2, the `topic` label is the
  * target topic.

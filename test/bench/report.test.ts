@@ -53,7 +53,7 @@ describe("the benchmark's tables", () => {
 })
 
 describe("publishing", () => {
-  it.each(["README.md", "docs/performance.md"])("replaces only the generated part of %s", (name) => {
+  it.each(["README.md", "docs/reference/performance.md"])("replaces only the generated part of %s", (name) => {
     const page = readFileSync(join(projectRoot, name), "utf8")
     const published = replaceGenerated(replaceGenerated(page, "FIRST"), "SECOND")
     const [before = "", after = ""] = published.split("\nSECOND\n")

@@ -109,7 +109,7 @@ describe.concurrent("the commands as written", () => {
   it.live("of the guide to moving take a group and a checkpoint to west, and the group back", () =>
     Effect.gen(function*() {
       const { east, west } = yield* makeClusters
-      const { commands, next, run } = yield* startReading("docs/move.md", east, west)
+      const { commands, next, run } = yield* startReading("docs/guides/move.md", east, west)
       yield* next("verify")
       assert.include(yield* next("offsets list"), "app")
       yield* work(east, "de")
@@ -134,7 +134,11 @@ describe.concurrent("the commands as written", () => {
   it.live("of the guide to recovery skip nothing, bring stranded records home, and refill an empty cluster", () =>
     Effect.gen(function*() {
       const { east, west } = yield* makeClusters
-      const { commands, folder, next, run, service, waitFor } = yield* startReading("docs/recovery.md", east, west)
+      const { commands, folder, next, run, service, waitFor } = yield* startReading(
+        "docs/guides/recovery.md",
+        east,
+        west
+      )
       yield* waitFor(() => unread(west) === "c")
       east.stopBroker(1)
       writeFileSync(join(folder, "east.csv"), "topic,partition,offset\norders,0,3\n")
@@ -163,6 +167,6 @@ describe.concurrent("the commands as written", () => {
       // SIGKILL could abort the transaction of "f", which `valuesFrom` sees before it commits.
       service.child.kill("SIGTERM")
       assert.strictEqual(yield* Effect.promise(() => service.exited), 0)
-      yield* startReading("docs/move.md", west, yield* startCluster("new", 3))
+      yield* startReading("docs/guides/move.md", west, yield* startCluster("new", 3))
     }))
 })

@@ -24,7 +24,7 @@ const commands = () =>
 
 /** The reference is generated from the tables that the config loader uses, and another test keeps it current. */
 const configKeys = () =>
-  [...readFileSync(join(projectRoot, "docs/configuration.md"), "utf8").matchAll(/^### `([^`]+)`/gm)]
+  [...readFileSync(join(projectRoot, "docs/reference/configuration.md"), "utf8").matchAll(/^### `([^`]+)`/gm)]
     .map(([, key]) => `key ${key}`)
 
 const metrics = () =>

@@ -11,7 +11,10 @@ const pagesIn = (folder: string): ReadonlyArray<string> =>
 const pages = [
   ".",
   "docs",
-  "docs/decisions",
+  "docs/guides",
+  "docs/reference",
+  "docs/design",
+  "docs/design/decisions",
   "deploy",
   "browser",
   "testcontainers",
@@ -55,7 +58,7 @@ describe("the documentation", () => {
   })
 
   it("has a troubleshooting row for each guard", () => {
-    const page = read("docs/troubleshooting.md")
+    const page = read("docs/guides/troubleshooting.md")
     assert.deepStrictEqual(
       makeGuards().map(({ task }) => task).filter((task) => !page.includes(`\n| \`${task}\` |`)),
       []

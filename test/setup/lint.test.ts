@@ -78,8 +78,8 @@ describe("imports go downward only", () => {
   })
 })
 
-describe("docs/architecture.md draws what the linter enforces", () => {
-  const page = readFileSync(join(projectRoot, "docs/architecture.md"), "utf8")
+describe("docs/design/architecture.md draws what the linter enforces", () => {
+  const page = readFileSync(join(projectRoot, "docs/design/architecture.md"), "utf8")
   /** Each diagram's lines of the form `a-->b-->c`. */
   const [layers = [], folders = []] = [...page.matchAll(/```mermaid\n([^`]+)/g)].map(([, diagram = ""]) =>
     diagram.split("\n").filter((line) => line.includes("-->")).map((line) => line.trim().split("-->"))

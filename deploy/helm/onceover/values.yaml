@@ -12,7 +12,7 @@ imagePullSecrets: []
 workload: StatefulSet
 replicas: 2
 
-# The configuration (docs/configuration.md). instance.id, http and shutdown.timeout.ms (for all flows) are set by the chart.
+# The configuration (docs/reference/configuration.md). instance.id, http and shutdown.timeout.ms (for all flows) are set by the chart.
 config:
   clusters: {}
   flows: []

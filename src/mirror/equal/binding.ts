@@ -1,6 +1,6 @@
 /**
  * The binding of `offsets: equal`, for one lane. The end of the target's log is its only progress: offsets below it are done,
- * a write is a conditional append (append.ts), and there is nothing to commit. docs/equal-offsets.md has the guarantee.
+ * a write is a conditional append (append.ts), and there is nothing to commit. docs/reference/equal-offsets.md has the guarantee.
  */
 import { Effect, Result } from "effect"
 import type { StartAt } from "../../group/consumerState.ts"

@@ -7,6 +7,7 @@ export const findIrreversible = (flow: ResolvedFlow): ReadonlyArray<Finding> => 
   const why = whyIrreversible(flow.reverses ?? flow)
   if (why === null) return []
   const message = `flow ${flow.name} cannot be reversed after a failover, because ${why}`
-  const text = `To fail back, change that setting or plan a second flow (docs/failback.md, "Failback without reverse")`
+  const text =
+    `To fail back, change that setting or plan a second flow (docs/reference/failback.md, "Failback without reverse")`
   return [makeFinding("flow-irreversible", aboutFlow(flow.name), message, { remedies: [{ text }] })]
 }

@@ -15,7 +15,7 @@ export interface FindingDefinition {
   readonly acceptedBy?: string
   /** It is normal while clients run, and may clear once they have stopped and the flow has caught up. */
   readonly isTransient?: true
-  /** The situation, its consequence and the remedy, in whole sentences, for docs/findings.md. */
+  /** The situation, its consequence and the remedy, in whole sentences, for docs/reference/findings.md. */
   readonly about: string
 }
 

@@ -162,7 +162,7 @@ const describeMirrored = (flow: ResolvedFlow, other: OtherFlow, topics: Topics):
 const describeUnexplained = ({ groupId, source }: ResolvedFlow, topics: Topics): string =>
   `${pluralize(topics.length, "target topic holds", "target topics hold")} records of unknown origin (${
     listTopics(topics.map(({ target }) => target))
-  }), and group ${groupId} is new, so it starts at the oldest records of "${source}". If an earlier mirror wrote them, every record will be duplicated unless the flow continues from that mirror's offsets (docs/migrating-from-mirrormaker.md). If they are unrelated records, no action is needed`
+  }), and group ${groupId} is new, so it starts at the oldest records of "${source}". If an earlier mirror wrote them, every record will be duplicated unless the flow continues from that mirror's offsets (docs/guides/migrating-from-mirrormaker.md). If they are unrelated records, no action is needed`
 
 const describeCopiedEarlier = ({ groupId }: ResolvedFlow, topics: Topics): string =>
   `an earlier mirror has copied ${

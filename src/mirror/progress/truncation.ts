@@ -4,7 +4,7 @@
  *
  * The signs are a high watermark that falls, a previous leader epoch that ends below the last high watermark (KIP-320),
  * and a group offset above the end offset. A log that was truncated and grew past the group's offset while no process
- * ran goes unnoticed (docs/limits.md).
+ * ran goes unnoticed (docs/reference/limits.md).
  */
 import { Effect } from "effect"
 import type { Cluster } from "../../wire/cluster.ts"

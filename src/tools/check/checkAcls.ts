@@ -1,6 +1,6 @@
 /**
  * Lists the ACLs that a flow's configuration needs, by feature, and reports those that its principals lack. Read-only.
- * docs/security.md has the same table, and test/integration/security/minimalAcls.test.ts tests both.
+ * docs/guides/security.md has the same table, and test/integration/security/minimalAcls.test.ts tests both.
  *
  * ACLs without which a flow or topic cannot run at all (READ on the flow's group and source topics, WRITE and CREATE on target
  * topics) are reported by check.ts and checkTopics.ts.

@@ -1,6 +1,6 @@
 /**
  * Lists the ACLs that a flow needs from its first run to `retire`, in both directions. Pure: a principal without ACLs
- * cannot list anything, so only the file is used. docs/security.md has the same table.
+ * cannot list anything, so only the file is used. docs/guides/security.md has the same table.
  */
 import { adminSettings, sourceSettings, targetSettings } from "../../config/clients.ts"
 import type { OffsetStore } from "../../config/mm2/offsetStores.ts"

@@ -28,7 +28,7 @@ export interface StageResult {
 }
 
 export const SECOND_FLOW: Remedy = {
-  text: "Fail back with a second flow instead (docs/failback.md, \"Failback without reverse\")"
+  text: "Fail back with a second flow instead (docs/reference/failback.md, \"Failback without reverse\")"
 }
 
 export const connectReversal = Effect.fnUntraced(function*(run: WatchedRun, request: ReverseRequest) {

@@ -1,6 +1,6 @@
 /**
  * The state that a process builds by reading the ledger with read_uncommitted, including control records: which source
- * offsets are done, and which entries are undecided. No I/O. The rule numbers refer to docs/ledger.md.
+ * offsets are done, and which entries are undecided. No I/O. The rule numbers refer to docs/design/ledger.md.
  *
  * Invariants
  * 1. Only a marker decides an entry (R1). The marker must follow the entry and have the same producer id. Under transaction

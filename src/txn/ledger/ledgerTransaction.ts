@@ -1,5 +1,5 @@
 /**
- * One transaction under the ledger: its output batches and the entries that cover them (R4 to R8 in docs/ledger.md).
+ * One transaction under the ledger: its output batches and the entries that cover them (R4 to R8 in docs/design/ledger.md).
  *
  * Invariants
  * 1. A transaction's entries form one batch, unless they are extremely large (R4). They therefore have

@@ -1,5 +1,5 @@
 /**
- * The runbook of docs/failover.md with its commands, from one end to the other: drain, prove, promote, go on over there;
+ * The runbook of docs/reference/failover.md with its commands, from one end to the other: drain, prove, promote, go on over there;
  * reverse; home again by the same map of offsets. And the same where east is permanently lost. Judged by librdkafka: each
  * group reads what it had not consumed.
  */

@@ -1,5 +1,5 @@
 /**
- * The minimal ACLs of docs/security.md: principals that have exactly these run two flows, one with everything that is on
+ * The minimal ACLs of docs/guides/security.md: principals that have exactly these run two flows, one with everything that is on
  * by default and one with everything that can be switched on, and `check` names each of them that is missing. Source
  * and target are one cluster that checks ACLs.
  */

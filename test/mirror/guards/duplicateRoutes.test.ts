@@ -22,7 +22,7 @@ const flow = (source: string, target: string, more: Plain = {}): Plain => ({
 })
 const everyPair = (more: Plain = {}) =>
   NAMES.flatMap((source) => NAMES.filter((name) => name !== source).map((target) => flow(source, target, more)))
-/** The filter from docs/loops.md. */
+/** The filter from docs/reference/loops.md. */
 const OWN_ONLY = {
   transforms: ["own"],
   "transforms.own.type": "Filter",
