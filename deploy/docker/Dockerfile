@@ -41,6 +41,8 @@ COPY --from=packages /opt/onceover/node_modules ./node_modules
 COPY package.json ./
 COPY bin/onceover ./bin/onceover
 COPY src/metrics/page ./dist/metrics/page
+# Reports point to this page.
+COPY docs/reference/findings.md ./docs/reference/findings.md
 COPY --from=program /opt/onceover/dist/program ./dist/program
 # For --version, since the build context has no .git: --build-arg COMMIT=$(git rev-parse --short HEAD)
 ARG COMMIT=""

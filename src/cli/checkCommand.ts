@@ -4,6 +4,7 @@ import { describeMissingAcl } from "../mirror/sync/missingAcls.ts"
 import { pluralize } from "../util/plural.ts"
 import { type Detail, layOutReport, shortenLines, takeShown } from "./detail.ts"
 import { renderReadiness } from "./failoverLines.ts"
+import { pointToReference } from "./findingLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { indent, table } from "./table.ts"
 
@@ -67,5 +68,6 @@ const summarize = ({ flows, ok }: CheckReport, detail: Detail): string => {
 export const renderCheck = (report: CheckReport, detail: Detail = "full"): string => {
   const clusters = table(["cluster", "id", "brokers", "features"], report.clusters.map(clusterRow), new Set([2]))
   const flows = report.flows.map((flow) => renderFlow(flow, detail))
-  return layOutReport(summarize(report, detail), [clusters, ...flows], detail)
+  const hint = pointToReference(report.flows.flatMap(({ findingDetails = [] }) => findingDetails))
+  return layOutReport(summarize(report, detail), [clusters, ...flows, ...hint], detail)
 }

@@ -17,7 +17,7 @@ const renderCode = (code: string, findings: ReadonlyArray<ShownFinding>, detail:
   const shown = takeShown(findings, detail, SHOWN_PER_CODE)
   const hidden = findings.length - shown.length
   return [
-    ...shown.map((finding) => `${toLabel(finding)}: ${describeJudged(finding)}`),
+    ...shown.map((finding) => `${toLabel(finding)}: [${code}] ${describeJudged(finding)}`),
     ...(hidden === 0 ? [] : [`  ${describeRest(hidden, `more findings of the kind ${code}`)}`])
   ]
 }
@@ -28,3 +28,10 @@ export const renderFindings = (findings: ReadonlyArray<ShownFinding>, detail: De
     const byCode = Map.groupBy(findings.filter((finding) => toLabel(finding) === label), ({ code }) => code)
     return [...byCode].flatMap(([code, ofCode]) => renderCode(code, ofCode, detail))
   })
+
+/** The path is the same in a clone and in the installed package. The status page names it too (src/metrics/page/index.html). */
+export const REFERENCE_HINT = "Each code in brackets is explained in docs/reference/findings.md, in onceover's package."
+
+/** The line that a report prints once, however many flows have findings. There is none without findings. */
+export const pointToReference = (findings: ReadonlyArray<ShownFinding>): ReadonlyArray<string> =>
+  findings.length === 0 ? [] : [REFERENCE_HINT]

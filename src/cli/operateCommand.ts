@@ -13,7 +13,7 @@ import { pluralize } from "../util/plural.ts"
 import { listFirst } from "../util/text.ts"
 import { partitionName } from "../wire/partitionName.ts"
 import type { Detail } from "./detail.ts"
-import { renderFindings } from "./findingLines.ts"
+import { pointToReference, renderFindings } from "./findingLines.ts"
 import { indent } from "./table.ts"
 
 const MAX_TOPICS = 10
@@ -92,6 +92,7 @@ const describeRetire = (
   ...resources.map(({ cluster, kind, name }) => `  ${kind} ${name} on "${cluster}"`),
   ...problems.map((problem) => `  ${problem}`),
   ...renderFindings(findingDetails, detail).map(indent),
+  ...pointToReference(findingDetails),
   "Mirrored topics are kept. If the flow is started again, it starts as a new flow and may duplicate their records.",
   ...(deleted ? [] : [adviseOnRetire(findingDetails)])
 ]

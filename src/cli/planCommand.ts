@@ -4,7 +4,7 @@ import type { PlannedFlow, PlannedGroup, PlannedTopic, PlanReport, PlanStep } fr
 import { pluralize } from "../util/plural.ts"
 import { type Detail, listNames, renderTable, shortenLines } from "./detail.ts"
 import { describeMoved } from "./failoverLines.ts"
-import { renderFindings } from "./findingLines.ts"
+import { pointToReference, renderFindings } from "./findingLines.ts"
 import { indent } from "./table.ts"
 
 const NAMES_PER_CELL = 1
@@ -110,5 +110,7 @@ const formatFlow = (flow: PlannedFlow, now: string, detail: Detail): string => {
   }`
 }
 
-export const renderPlan = ({ at, flows }: PlanReport, detail: Detail = "full"): string =>
-  `${flows.map((flow) => formatFlow(flow, at, detail)).join("\n\n")}\n`
+export const renderPlan = ({ at, flows }: PlanReport, detail: Detail = "full"): string => {
+  const hint = pointToReference(flows.flatMap(({ findingDetails }) => findingDetails))
+  return `${[...flows.map((flow) => formatFlow(flow, at, detail)), ...hint].join("\n\n")}\n`
+}

@@ -5,7 +5,7 @@ import { pluralize } from "../util/plural.ts"
 import { listFirst } from "../util/text.ts"
 import { partitionName } from "../wire/partitionName.ts"
 import { type Detail, layOutReport, listNames, renderTable } from "./detail.ts"
-import { renderFindings } from "./findingLines.ts"
+import { pointToReference, renderFindings } from "./findingLines.ts"
 import { indent } from "./table.ts"
 import { renderVerify } from "./verifyCommand.ts"
 
@@ -140,6 +140,8 @@ const formatChecklist = ({ dryRun, flows }: PromoteReport): string => {
   return items.size === 0 ? "" : `\nBefore the clients start:\n${[...items].map((item) => `  - ${item}\n`).join("")}`
 }
 
-export const renderPromote = (report: PromoteReport, detail: Detail = "full"): string =>
-  layOutReport(formatSummary(report), report.flows.map((flow) => formatFlow(flow, report, detail)), detail) +
-  formatChecklist(report)
+export const renderPromote = (report: PromoteReport, detail: Detail = "full"): string => {
+  const flows = report.flows.map((flow) => formatFlow(flow, report, detail))
+  const hint = pointToReference(report.flows.flatMap(({ findingDetails }) => findingDetails))
+  return layOutReport(formatSummary(report), [...flows, ...hint], detail) + formatChecklist(report)
+}

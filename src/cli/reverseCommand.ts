@@ -2,7 +2,7 @@
 import type { ReversedFlow, ReverseReport } from "../tools/reverse/report.ts"
 import { partitionName } from "../wire/partitionName.ts"
 import { type Detail, layOutReport, listNames, shortenLines } from "./detail.ts"
-import { renderFindings } from "./findingLines.ts"
+import { pointToReference, renderFindings } from "./findingLines.ts"
 import { indent, table } from "./table.ts"
 
 const formatStranded = (
@@ -57,5 +57,8 @@ const formatSummary = ({ dryRun, flows, next, ok }: ReverseReport): string => {
   return `${done} The clients stay where they are. To move them back, run the following, and stop them when it waits for them: ${commands}`
 }
 
-export const renderReverse = (report: ReverseReport, detail: Detail = "full"): string =>
-  layOutReport(formatSummary(report), report.flows.map((flow) => formatFlow(flow, report, detail)), detail)
+export const renderReverse = (report: ReverseReport, detail: Detail = "full"): string => {
+  const flows = report.flows.map((flow) => formatFlow(flow, report, detail))
+  const hint = pointToReference(report.flows.flatMap(({ findingDetails }) => findingDetails))
+  return layOutReport(formatSummary(report), [...flows, ...hint], detail)
+}

@@ -7,6 +7,7 @@ import { escapeStrings } from "../util/escapeControls.ts"
 import { pluralize } from "../util/plural.ts"
 import { type Detail, listNames, renderTable, shortenLines } from "./detail.ts"
 import { countOpenFindings, describeMoved, renderReadiness } from "./failoverLines.ts"
+import { pointToReference } from "./findingLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { indent } from "./table.ts"
 import { partitionNameOf } from "../wire/partitionName.ts"
@@ -254,5 +255,6 @@ export const renderStatus = (document: StatusDocument, detail: Detail = "full"):
   const status = escapeStrings(document)
   const head = `${status.service.name} ${status.service.version}, up for ${number(status.uptimeSeconds)} s`
   const top = detail === "brief" ? `${summarize(status)}\n${head}` : head
-  return `${[top, ...status.flows.map((flow) => renderFlow(flow, detail))].join("\n\n")}\n`
+  const hint = pointToReference(status.flows.flatMap(({ failover }) => failover?.findings ?? []))
+  return `${[top, ...status.flows.map((flow) => renderFlow(flow, detail)), ...hint].join("\n\n")}\n`
 }

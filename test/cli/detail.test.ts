@@ -14,9 +14,9 @@ it("shows every kind of finding, the most severe first, and counts the rest of e
     makeFinding("step-failed", aboutFlow("f"), "west is down")
   ])
   assert.deepStrictEqual(renderFindings(findings, "brief"), [
-    "problem: west is down",
-    "warning: t0 was not read",
-    "warning: t1 was not read",
+    "problem: [step-failed] west is down",
+    "warning: [not-checked] t0 was not read",
+    "warning: [not-checked] t1 was not read",
     "  and 148 more findings of the kind not-checked (--all lists them)"
   ])
   assert.lengthOf(renderFindings(findings, "full"), 151)

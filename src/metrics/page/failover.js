@@ -27,8 +27,11 @@ const describeLoss = ({ secondsAtRisk = null, source }) => {
   return `An outage of ${source} would now lose ${loss}.`
 }
 
+/** A note has no banner that names its code. @param {Findings[number]} finding */
+const describe = ({ code, severity, text }) => severity === "note" ? `[${code}] ${text}` : text
+
 /** @param {Findings} findings */
-const makeList = (findings) => element("ul", {}, findings.map(({ text }) => element("li", {}, [text])))
+const makeList = (findings) => element("ul", {}, findings.map((finding) => element("li", {}, [describe(finding)])))
 
 /** @param {string} noun @param {Findings} findings */
 const makeCollapsed = (noun, findings) =>

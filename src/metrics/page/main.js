@@ -69,6 +69,7 @@ const show = (status) => {
     view.show(flow, nowMs)
   }
   showFlows(byId("flows"), [...views.values()])
+  byId("reference").hidden = status.flows.every(({ failover }) => (failover?.findings.length ?? 0) === 0)
   announce(status.flows.map((flow) => `${flow.name} is ${flow.state}`).join(", "))
 }
 

@@ -21,7 +21,10 @@ describe.concurrent("promote", () => {
         yield* world.catchUp
         const refused = yield* world.promote()
         assert.deepInclude(refused.flows[0], { promoted: false, findings: ["groups-left-behind"] })
-        assert.match(refused.text, /problem: the default of groups.exclude leaves group __audit behind\. /)
+        assert.match(
+          refused.text,
+          /problem: \[groups-left-behind\] the default of groups.exclude leaves group __audit behind\. /
+        )
         assert.notInclude(refused.text, "Before the clients start")
 
         const { ok, text } = yield* world.promote({ allow: ["groups-left-behind"] })
