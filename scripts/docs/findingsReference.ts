@@ -6,15 +6,21 @@ const INTRODUCTION = `# Findings
 <!-- Generated from src/mirror/findings/codes by npm run docs. -->
 
 A finding is something that a failover would leave behind, or that onceover could not check. \`check\`, \`plan\`, \`promote\`, \`reverse\`,
-\`retire\` and the status derive them from the same account of both clusters.
+\`retire\`, \`status\` and the status page all apply the same checks. They print each finding with its code, such as \`[records-on-standby]\`,
+and this page has a section for each code.
+
+The *primary* is the cluster that the applications use, and the *standby* has the copies. After a failover, the former standby is the *new primary*,
+and the other cluster is the *old primary*. A *stranded* record is one that the old primary has, but that was never mirrored.
+[Concepts](../design/concepts.md) explains the other terms.
 
 | severity | meaning | \`promote\` and \`reverse\` |
 | --- | --- | --- |
 | problem | An application will skip or lose data. | They stop. |
 | risk | An application may skip data, will read records again or will be locked out, or a check was not possible. | They stop under \`failover.strict: true\`, which \`init\` writes. Otherwise they warn. |
-| note | It is worth knowing. | They go on. |
+| note | It is information that you may want to act on. | They go on. |
 
-\`--allow CODE\` accepts all findings with that code, and the report still lists them. \`promote --force\` stops for no finding.
+To make a command go on despite a finding, pass \`--allow CODE\`. That accepts all findings with the code, and the report still lists them.
+\`promote --force\` goes on despite every finding, except \`step-failed\`.
 
 With \`--json\`, each entry of \`findingDetails\` has the \`code\`, the \`severity\`, the \`subject\` (a flow, topic, group or principal), the
 \`message\`, the number of affected \`records\` or null, and the \`remedies\`. A remedy that is a command has its arguments in \`command\`.
@@ -23,7 +29,11 @@ With \`--json\`, each entry of \`findingDetails\` has the \`code\`, the \`severi
 const describeCode = (code: FindingCode): string => {
   const { about, acceptedBy, isAcceptable, severity } = CATALOG[code]
   const flags = [code, acceptedBy ?? []].flat().map((one) => `\`--allow ${one}\``).join(" or ")
-  const override = severity === "note" ? "" : isAcceptable ? `, which ${flags} accepts` : ", and cannot be accepted"
+  const override = severity === "note"
+    ? ""
+    : isAcceptable
+    ? `. To go on despite it, pass ${flags}`
+    : ", and `--allow` cannot override it"
   return `## ${code}\n\n${about}\n\nThis is a ${severity}${override}.\n`
 }
 

@@ -17,10 +17,12 @@ export const metricsReference = (): string =>
 - Counters end in \`_total\` and start at 0 when the process starts. Times are in seconds.
 - The \`topic\` label is the target topic name, as in MirrorMaker 2.
 - A metric that is specific to share mode or consumer mode is not registered for flows in the other mode.
-- Every process reports the lag of the whole group, so aggregate it with max, never sum. A process reports no lag for a
-  flow that is not running.
-- Latency and age are sampled per batch: half of its records count at the oldest timestamp and half at the newest. Counts
-  are exact, and quantiles are accurate to within one batch. Acknowledgement times count once per record.
+- Every process reports the lag of the whole flow, not its own share. To combine the values of several processes, use max, never
+  sum. A process reports no lag for a flow that is not running.
+- The histograms of latency and age do not read each record's timestamp. They count half of a batch's records at the batch's oldest
+  timestamp, and half at its newest. Their counts are therefore exact, and their quantiles are accurate to the time span of one batch.
+- The histogram of acknowledgement times has one observation for each record.
+- [Concepts](../design/concepts.md) explains terms such as flow and leader.
 
 | metric | kind | labels | mode | meaning |
 |---|---|---|---|---|

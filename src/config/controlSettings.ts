@@ -49,7 +49,7 @@ export const controlSettings = {
     "Whether to copy topic ACLs to the target. Nothing is copied if either cluster has no authorizer.\n\n- As in MirrorMaker 2, only literal topic ACLs are copied, ALLOW WRITE is omitted, and ALLOW ALL becomes ALLOW READ.\n- An ACL on `*` is copied to each mirrored topic, never as `*`.\n- A DENY on a prefix is copied to each topic where it limits a copied ALLOW.\n- A DENY that would lock out onceover itself is narrowed or omitted, and reported."
   ),
   "sync.acls": oneOf("topics", "all").default("topics").about(
-    "Which [ACLs](acls.md) are copied.\n\n- `topics`: the literal ACLs of mirrored topics, without WRITE.\n- `all`: everything that applications need after a failover: the ACLs of mirrored topics, groups and transactional ids, including WRITE and prefixes, and IDEMPOTENT_WRITE. They follow the direction after `reverse`, and what the primary revokes is revoked on the standby. It needs the same topic names on both clusters."
+    "Which [ACLs](acls.md) are copied.\n\n- `topics`: the literal ACLs of mirrored topics, without WRITE.\n- `all`: everything that applications need after a failover: the ACLs of mirrored topics, groups and transactional ids, including WRITE and prefixes, and IDEMPOTENT_WRITE. After `reverse`, they are copied in the opposite direction. If an ACL is deleted on the primary, its copy is deleted on the standby. This value needs the same topic names on both clusters."
   ),
   "acls.principal.mapping": mapping(
     "source principals mapped to target principals, such as \"User:alice\": \"User:CN=alice\"",
@@ -71,7 +71,7 @@ export const controlSettings = {
     "Whether a risk stops `promote` and `reverse`, as a problem does. A risk is a finding that an application may skip records, will read records again or will be locked out, or that a check was not possible. If `false`, risks are printed as warnings. `--allow` accepts a risk by its code, and `--force` never stops for one."
   ),
   "provenance.header.enabled": flag.default(true).about(
-    "Whether to prevent loops with a header where topic names cannot. Each record gets an `onceover-provenance` header with the ids of the clusters it has passed through, and is never sent to one of them again. This stops records from circulating in rings and active/active pairs. It applies to:\n\n- all topics under `replication.policy: identity`;\n- topics that `topic.mapping` maps to their own name;\n- topics whose records other flows in this file would bring back under another name.\n\nBatches of these topics are decoded and re-encoded instead of passed through. Disable it only if nothing mirrors records back."
+    "Whether to prevent loops with a header where topic names cannot. Each record gets an `onceover-provenance` header with the ids of the clusters it has passed through, and is never sent to one of them again. This stops records from circulating in rings and active/active pairs. It applies to:\n\n- all topics under `replication.policy: identity`;\n- topics that `topic.mapping` maps to their own name;\n- topics whose records other flows in this file would bring back under another name.\n\nBatches of these topics are decoded and re-encoded instead of passed through. Disable the header only if no other flow mirrors the records back. `reverse` does not need it, so `init --for migration` and `init --for recovery` disable it."
   )
 }
 

@@ -84,16 +84,16 @@ export const readSettings = {
   "group.membership": oneOf("auto", "classic", "consumer").default("auto").about(
     "The rebalance protocol in consumer mode. It has no effect in share mode.\n\n- `classic`: supported by every broker.\n- `consumer`: KIP-848, which rebalances without pausing the group. It needs Kafka 4.0 or later.\n- `auto`: `consumer` if the source supports it, otherwise `classic`. Also `classic` if the flow sets `session.timeout.ms`, `heartbeat.interval.ms` or `partition.assignment.strategy`, which only that protocol uses."
   ),
-  "group.id": text("text that is not blank, 1 to 249 characters", /^(?=.*\S).{1,249}$/s).optional(
+  "group.id": text("text that is not blank, 1 to 249 characters", /^(?=[\s\S]*\S)[\s\S]{1,249}$/).optional(
     "onceover-SOURCE-to-TARGET"
   ).about(
-    "The share group or consumer group that stores the flow's progress on the source. With a new group id, the flow starts over. Flows that read the same cluster need different groups."
+    "The share group or consumer group that stores the flow's progress on the source. A new group starts at `auto.offset.reset`, but a flow with a ledger still skips the records that it has mirrored. Flows that read the same cluster need different groups."
   ),
   "auto.offset.reset": offsetReset.default("earliest").about(
     "Where a new group starts: at the `earliest` offset, at the `latest` offset, a duration before now (`by_duration:P1D`), or at the first record at or after a timestamp (`2026-01-31T12:00:00Z`; a date alone is midnight UTC). If no record is that recent, it starts at the latest offset. Earlier records are never mirrored.\n\n`consumer.override.auto.offset.reset` overrides this setting. In share mode, `consumer.override.share.auto.offset.reset` overrides both."
   ),
   "topic.start": startPositions.default({}).about(
-    "Where individual topics start, overriding `auto.offset.reset`. The first pattern that matches the whole name applies, also to a topic that appears while the flow runs. The offsets are stored when the flow first sees the topic, so a later change has no effect on it.\n\nA share group's offsets can be set only while it has no members. If it has some, it reads and discards the records before the start."
+    "Where individual topics start, overriding `auto.offset.reset`. The first pattern that matches the whole name applies, also to a topic that appears while the flow runs. The offsets are stored when the flow first sees the topic, so a later change has no effect on it.\n\nA share group's offsets can be set only while it has no members. If the flow's group has members when the topic appears, they read the records before the start and discard them."
   ),
   "share.acknowledgement.mode": oneOf("explicit", "implicit").default("explicit").about(
     "When records are acknowledged in share mode.\n\n- `explicit`: after the target has confirmed the write.\n- `implicit`: with the next fetch. It requires `delivery.guarantee: at-least-once`."
@@ -117,13 +117,13 @@ export const readSettings = {
 
 export const guaranteeSettings = {
   "delivery.guarantee": oneOf("exactly-once", "at-least-once").default("exactly-once").about(
-    "The requested guarantee. /status and the metric `onceover_guarantee` report the effective one.\n\n- `exactly-once`: `read_committed` consumers of the target see each source record once.\n- `at-least-once`: no record is lost, but a crash may duplicate records."
+    "The requested guarantee. /status and the metric `onceover_guarantee` report the effective one.\n\n- `exactly-once`: `read_committed` consumers of the target see each source record once.\n- `at-least-once`: a crash may duplicate records. Consumer mode loses none. Share mode [can lose a record](limits.md#share-mode-without-the-ledger) that crashes the process at every delivery."
   ),
   offsets: oneOf("translated", "equal").default("translated").about(
     "Whether records keep their offsets.\n\n- `translated`: the target assigns offsets, and group offsets are translated.\n- `equal`: every record gets its source offset. See [equal offsets](equal-offsets.md) for the limits and the defaults that it changes."
   ),
   "offsets.max.padding": integer(0, Number.MAX_SAFE_INTEGER).default(10_000_000_000).about(
-    "With `offsets: equal`, a partition is blocked if the source's log starts above this offset."
+    "With `offsets: equal`, the flow fills the offsets before the source's first record with [padding](equal-offsets.md#padding). If the source's log starts above this offset, the flow blocks the partition instead."
   ),
   "ordering": oneOf("partition", "none").default("partition").about(
     "Whether share mode preserves partition order. Consumer mode always does.\n\n- `partition`: the records of a source partition reach the target in offset order, however many members read it. This needs the `ledger` binding.\n- `none`: each member writes the records it acquires immediately. This is faster when members outnumber partitions, but a compacted topic can end with stale values."
@@ -135,7 +135,7 @@ export const guaranteeSettings = {
     "What to do when no exactly-once binding is available.\n\n- `at-least-once`: run with that guarantee, and report it in the log, /status and metrics.\n- `fail`: do not run the flow."
   ),
   "on.ledger.lost": oneOf("fail", "adopt").default("fail").about(
-    "What to do when the ledger topic is missing although the flow has used one. The target reveals this for a week, as long as it keeps the flow's transactional ids.\n\n- `fail`: stop the flow and report the reason.\n- `adopt`: create a new ledger, and treat the records that the group has acknowledged as mirrored. Records that were mirrored but not acknowledged are duplicated once. Set this back to `fail` once the flow is running."
+    "What to do when the ledger topic is missing although the flow has used one. onceover recognizes that case by the flow's transactional ids, which the target keeps for a week after their last use.\n\n- `fail`: stop the flow and report the reason.\n- `adopt`: create a new ledger, and treat the records that the group has acknowledged as mirrored. Records that were mirrored but not acknowledged are duplicated once. Set this back to `fail` once the flow is running."
   ),
   "on.already.mirrored": oneOf("fail", "continue").default("fail").about(
     "What to do when a flow would duplicate a whole topic: its own group and ledger have no progress for the topic, but the target topic already has copies of its records.\n\n- `fail`: do not start the flow, and say how to continue from the earlier mirror.\n- `continue`: log a warning and mirror the topic again.\n\nA flow with transforms only gets the warning, because it may select different records. The setting also applies to a new reverse flow that would copy records back to their origin because they lack the provenance header (`provenance.header.enabled`)."
@@ -147,10 +147,10 @@ export const guaranteeSettings = {
     "What to do when a target topic was deleted and recreated. It lacks its earlier records: the source still has them, but the flow reads them again only after `onceover replay`.\n\n- `fail`: `run --until-caught-up` mirrors the rest and exits with 1. A continuous run keeps going and reports a problem in /status.\n- `continue`: accept the missing records. Each start logs one line, and no problem is reported.\n\nThe setting also applies when the target has none of the records that the flow's group has consumed, because the cluster was replaced or rebuilt. With `fail`, the flow then does not start."
   ),
   "ledger.patience.ms": integer(1_000, 600_000, "milliseconds").default(10_000).about(
-    "How long a lane waits for another lane's open transaction on the same records before aborting it. The timeout doubles each time the same lane is the cause. Under `ordering: partition`, it is also how long a lane waits for missing earlier offsets before it fetches them itself.\n\nAny value is safe, because it affects only progress. With a shorter one, a slow or paused lane loses its transaction sooner. With a longer one, records wait longer after a process dies."
+    "How long a lane waits for another lane's open transaction on the same records before aborting it. The timeout doubles each time that the same other lane holds up the work. Under `ordering: partition`, it is also how long a lane waits for missing earlier offsets before it fetches them itself.\n\nAny value is safe, because it affects only progress. With a shorter one, a slow or paused lane loses its transaction sooner. With a longer one, records wait longer after a process dies."
   ),
   "transaction.max.latency.ms": integer(1, 900_000, "milliseconds").default(100).about(
-    "How long a transaction stays open to collect records when traffic is low. This bounds the delay that it adds for `read_committed` consumers. The first transaction after an idle period does not wait, and a large one (500 records or 256 KiB) adds only records that are already fetched. The value is capped at a third of the producer's `transaction.timeout.ms`."
+    "How long a transaction stays open to collect records when traffic is low. This bounds the delay that it adds for `read_committed` consumers. The first transaction after an idle period is committed without waiting. Once a transaction has 500 records or 256 KiB, it takes only the records that are already fetched, and does not wait for more. The value is capped at a third of the producer's `transaction.timeout.ms`."
   ),
   "transaction.max.bytes": integer(1_024, MAX_INT, "bytes").default(67_108_864).about(
     "A transaction is committed early when it reaches this size, or half of its lane's share of `max.in.flight.bytes` if that is smaller."

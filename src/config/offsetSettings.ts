@@ -16,7 +16,7 @@ export const offsetSettings = {
     "The groups whose offsets are synced to the target, as regular expressions that match the whole group id."
   ),
   "groups.exclude": patterns.optional(JSON.stringify(DEFAULT_GROUP_EXCLUDES)).about(
-    "Groups that are not synced even if `groups` matches them. Setting this replaces the default list, in which `onceover-.*` covers the default group ids of other mirrors.\n\nThe groups of this file's flows are always excluded. Another mirror's group with a custom `group.id` is recognized by its commit metadata (consumer mode) or by its ledger on the same target. List it here if it is a share group that writes to another target or has no ledger."
+    "Groups that are not synced even if `groups` matches them. Setting this replaces the default list, in which `onceover-.*` covers the default group ids of other mirrors.\n\nThe groups of this file's flows are always excluded. onceover also recognizes the group of another onceover mirror with a custom `group.id`, if that mirror runs in consumer mode or has a ledger on the same target. List the group of any other mirror here."
   ),
   "refresh.groups.interval.seconds": seconds.default(5).about("How often the source is checked for new groups."),
   "sync.group.offsets.enabled": flag.default(true).about(
@@ -36,7 +36,7 @@ export const offsetSettings = {
   "emit.heartbeats.interval.seconds": seconds.default(1).about("How often a heartbeat is written."),
   "heartbeats.topic.replication.factor": replicas,
   "heartbeats.topic.location": oneOf("target", "source", "both").default("target").about(
-    "The cluster that heartbeats are written to. `source` needs a WRITE ACL there, and writes the heartbeat that a reverse flow would write. Mirrored as `SOURCE.heartbeats` (see `heartbeats.replication.enabled`), it shows on the target that this flow works and how many hops away the source is."
+    "The cluster that heartbeats are written to. With `source`, the flow needs a WRITE ACL on the source, and writes the heartbeats there that a flow in the opposite direction would write. If you also set `heartbeats.replication.enabled`, they arrive on the target in `SOURCE.heartbeats`. Clients of the target can then see that this flow works, and how many hops away the source is."
   ),
   "heartbeats.replication.enabled": flag.default(false).about(
     "Whether to mirror the source's heartbeat topics (`heartbeats`, `north.heartbeats`) regardless of `topics` and `topics.exclude`. If `false`, they are mirrored only if `topics` matches them. Their target names always have the source alias as a prefix, even under `replication.policy: identity`."

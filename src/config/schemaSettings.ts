@@ -9,7 +9,9 @@ export const schemaSettings = {
   "schemas.subjects": patterns.optional("the subjects of mirrored topics").about(
     "Source subjects to copy. Setting this replaces the default. Subjects of `RecordNameStrategy` must be listed, because their names contain no topic. Referenced schemas are always copied."
   ),
-  "schemas.subjects.exclude": patterns.default([]).about("Source subjects that are not copied, unless referenced."),
+  "schemas.subjects.exclude": patterns.default([]).about(
+    "Source subjects that are not copied, unless a copied schema references them."
+  ),
   "schemas.ids.always": patterns.default([]).about(
     "Keys (`TOPIC-key`) and values (`TOPIC-value`) that carry [schema ids](schemas.md#finding-ids) although they have no subject."
   ),

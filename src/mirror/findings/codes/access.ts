@@ -12,7 +12,7 @@ export const ACCESS_FINDINGS = {
     severity: "risk",
     isAcceptable: true,
     about:
-      "An ALLOW on a prefix, or on every group or transactional id, was copied only to the names that exist, usually because it would also open something that belongs to the standby. An application that uses a new name after the failover is denied. If the wider access is acceptable, run the printed commands."
+      "The primary has an ALLOW on a prefix, or on every group or transactional id. onceover copied it only to the names that exist now, usually because the wider ACL would also grant access to the standby's own resources. An application that uses a new name after the failover is denied. If the wider access is acceptable, run the printed commands."
   },
   "access-too-wide": {
     severity: "risk",
@@ -30,7 +30,7 @@ export const ACCESS_FINDINGS = {
     severity: "risk",
     isAcceptable: true,
     about:
-      "onceover's copy of an ACL was deleted while its cluster was the primary, but the other cluster still has the original. onceover neither deletes your ACLs nor copies this one again. Remove the original, or create the copy again."
+      "After a failover, an administrator deleted an ACL that onceover had copied to the new primary. The other cluster still has the original, so a failback would bring the access back. onceover neither deletes your ACLs nor copies this one again. To revoke the access, remove the original too. To keep it, create the copy again."
   },
   "acl-sync-failed": {
     severity: "risk",

@@ -6,19 +6,19 @@ export const CONFIG_FINDINGS = {
     severity: "risk",
     isAcceptable: true,
     about:
-      "The standby rejects a topic config of the primary, onceover may not change it, or the topic is paused. After a failover, the topic may keep or accept other records than before. Fix the cause, or set the config with the printed command."
+      "A topic config could not be copied to the standby. The standby rejects the value, onceover may not change the config, or the topic is paused. After a failover, the topic could delete or reject records that it keeps or accepts today. Fix the cause, or set the config with the printed command."
   },
   "config-conflict": {
     severity: "risk",
     isAcceptable: true,
     about:
-      "A config of a reversed topic was changed on the standby, or onceover cannot determine which cluster changed it. Neither value is overwritten. Choose one with one of the two printed commands."
+      "After `reverse`, a topic config differs between the clusters. Either it was changed on the standby, or onceover cannot determine where it was changed. onceover overwrites neither value. The finding prints two commands, so run the one that sets the value that you want."
   },
   "config-deletes-records": {
     severity: "risk",
     isAcceptable: true,
     about:
-      "The primary of a reversed topic has a shorter retention or another cleanup policy, and the standby has records from before the `reverse` that the primary may lack. The change is not applied until those records have expired. If you do not need them, apply it with the printed command."
+      "After `reverse`, a topic has a shorter retention or another cleanup policy on the primary than on the standby. Copying that config could delete older records that only the standby has, so onceover waits until those records have expired. If you do not need them, apply it with the printed command."
   },
   "config-pending": {
     severity: "note",

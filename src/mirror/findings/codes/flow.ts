@@ -30,6 +30,6 @@ export const FLOW_FINDINGS = {
     severity: "note",
     isAcceptable: false,
     about:
-      "The command ran the flow to mirror its last records, and the flow reported an error. The error may concern a topic that does not move. If records of a moving topic remain, `backlog` names it."
+      "No service was running, so the command ran the flow itself to mirror the last records, and the flow reported an error. The error may concern a topic that you are not moving. If one of the topics that you are moving still has unmirrored records, the finding `backlog` names it."
   }
 } as const satisfies FindingDefinitions

@@ -13,7 +13,7 @@ export const GROUP_FINDINGS = {
     severity: "problem",
     isAcceptable: true,
     about:
-      "Only the default of `groups.exclude` leaves out an application's group. Set `groups.exclude` yourself to decide which groups stay."
+      "An application's group would not be moved, because its id matches the default of `groups.exclude`. That may not be what you intended. Set `groups.exclude` yourself to decide which groups stay."
   },
   "group-not-movable": {
     severity: "problem",
@@ -35,33 +35,33 @@ export const GROUP_FINDINGS = {
     isAcceptable: true,
     acceptedBy: "groups-left-behind",
     about:
-      "The flow has no offset map, or group sync is off and the source is down. Groups start at their `auto.offset.reset` on the target."
+      "onceover cannot give the groups their offsets on the target. Either the flow has no offset map, or group sync is off and the source is down. Each group will start where its `auto.offset.reset` says."
   },
   "group-split": {
     severity: "risk",
     isAcceptable: true,
     about:
-      "A group that moves also reads a topic in which its offsets do not move. If that topic is mirrored, move the group with `promote --group`. Otherwise add the topic to the file."
+      "The command moves a group's offsets for some topics, but the group also reads another topic, which is not part of this move. If that topic is mirrored, move the group with `promote --group`. Otherwise add the topic to the file."
   },
   "unread-records": {
     severity: "problem",
     isAcceptable: true,
     about:
-      "A group has not read records that the target lacks, because they precede the flow's start or the target has deleted them. Let the group read them on the source first."
+      "A group has not read records that the target lacks, either because they are older than the offset at which the flow started, or because the target has deleted them. Let the group read them on the source first."
   },
   "unread-before-start": {
     severity: "risk",
     isAcceptable: true,
     acceptedBy: "unread-records",
     about:
-      "A failback moves a group past records that it has never read. They precede the flow's start, so only the cluster that the group returns to has them."
+      "A failback would move a group past records that it has never read. Those records are older than the offset at which the flow started, so they were never mirrored. Only the cluster that the group returns to has them."
   },
   "group-rereads": {
     severity: "risk",
     isAcceptable: true,
     isTransient: true,
     about:
-      "A group will read records again on the target, because no single offset there separates what it has read from what it has not. If the group lags, letting it catch up on the source often avoids that."
+      "A group will read some records again on the target. The records that it has read and those that it has not are mixed there, for example because they were mirrored out of order. onceover places the group before the first unread one. If the group lags, letting it catch up on the source often avoids that."
   },
   "group-ahead": {
     severity: "risk",
@@ -99,6 +99,6 @@ export const GROUP_FINDINGS = {
     severity: "risk",
     isAcceptable: true,
     about:
-      "A group that `promote --group` has moved no longer has offsets on the target, because they expired or the group was deleted. It would start at its `auto.offset.reset`. Committing the offsets of its move again skips nothing, but it rereads what it has read on the target since."
+      "A group that `promote --group` has moved no longer has offsets on the target, because they expired or the group was deleted. It would start at its `auto.offset.reset`. You can commit the offsets that it got at its move again. The group then skips nothing, but reads again what it has processed on the target since."
   }
 } as const satisfies FindingDefinitions

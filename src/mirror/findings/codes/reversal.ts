@@ -12,13 +12,13 @@ export const REVERSAL_FINDINGS = {
     severity: "note",
     isAcceptable: false,
     about:
-      "Another flow writes this topic, so this flow does not adopt it after a `reverse`. Fail it over and back with the flow that writes it."
+      "After `reverse`, a flow also mirrors the new topics of the new primary. It leaves this topic out, because another flow writes it. Fail it over and back with the flow that writes it."
   },
   "deleted-topic-kept": {
     severity: "note",
     isAcceptable: false,
     about:
-      "A mirrored topic was deleted on one cluster. The other cluster keeps its topic, and onceover does not bring the deleted one back by itself. Delete the remaining topic too or, once it is on the primary, mirror it again with `reverse --topic`."
+      "A mirrored topic was deleted on one cluster. The other cluster keeps its topic, and onceover does not bring the deleted one back by itself. If you no longer need the topic, delete it on the other cluster too. Otherwise, once the cluster that has it is the primary, mirror it again with `reverse --topic`."
   },
   "topic-on-both-sides": {
     severity: "risk",
@@ -36,13 +36,13 @@ export const REVERSAL_FINDINGS = {
     severity: "note",
     isAcceptable: false,
     about:
-      "The old primary got this topic just before the failover, and its copy on the new primary is still empty. It is mirrored again after the failback, unless a client writes to the copy meanwhile."
+      "This topic was created on the old primary just before the failover, and its copy on the new primary is still empty. It is mirrored again after the failback, unless a client writes to the copy meanwhile."
   },
   "topic-stranded": {
     severity: "risk",
     isAcceptable: true,
     about:
-      "The old primary has a topic that the flow found only after the promotion, so the new primary has none of its records. To use it now, `resume` and `promote` it with `--topic`. With `--allow`, it stays where it is, and is mirrored after the failback."
+      "The old primary has a topic that the flow found only after the promotion, so the new primary has none of its records. To use the topic on the new primary, run `resume --topic` and then `promote --topic` for it. If you accept the finding instead, the topic stays on the old primary, and is mirrored after the failback."
   },
   "topic-recreated": {
     severity: "problem",
@@ -54,7 +54,7 @@ export const REVERSAL_FINDINGS = {
     severity: "problem",
     isAcceptable: true,
     about:
-      "The old primary has lost records that it had when they were mirrored. Delete the topic there, and run `reverse --topic`, which makes a new copy. With `--allow`, the other topics are reversed without it."
+      "The topic's log on the old primary was truncated, so it lacks records that were mirrored from it earlier. Delete the topic there, and run `reverse --topic`, which makes a new copy. With `--allow`, the other topics are reversed without it."
   },
   "topic-irreversible": {
     severity: "problem",
@@ -66,7 +66,7 @@ export const REVERSAL_FINDINGS = {
     severity: "note",
     isAcceptable: false,
     about:
-      "Only some topics are reversed, so a topic that is created on their new primary is not mirrored. Once all topics are promoted, run `reverse` without `--topic`."
+      "You have reversed only some of the flow's topics. If a topic is now created on the new primary, onceover does not mirror it. Once all topics are promoted, run `reverse` without `--topic`."
   },
   "reverse-flow-blocked": {
     severity: "problem",
@@ -102,13 +102,13 @@ export const REVERSAL_FINDINGS = {
     severity: "note",
     isAcceptable: false,
     about:
-      "The old primary has deleted offsets past the cut, usually by retention while it was down. Any records there are lost, and the count is an upper bound. The remaining stranded records can still be copied."
+      "The old primary has deleted offsets that were never mirrored, usually because its retention ran out during the outage. Any records at those offsets are lost. The count may be too high, because not every offset holds a record. The remaining stranded records can still be copied."
   },
   "stranded-reread": {
     severity: "risk",
     isAcceptable: true,
     about:
-      "Stranded records come after the new primary's records there, but before them on the old primary. A group that has not read their copies by the failback resumes at the first stranded record, and reads all later ones again. Let the group run before the failback."
+      "`--stranded mirror` has copied stranded records to the new primary, where they come after the newer records. On the old primary, they come before those records. If a group has not read the copies by the failback, it resumes at the first stranded record, and reads all the newer records again. Let the group catch up before the failback."
   },
   "target-only-records": {
     severity: "problem",

@@ -13,7 +13,7 @@ export const TOPIC_FINDINGS = {
     severity: "problem",
     isAcceptable: false,
     about:
-      "Records of the topic are not mirrored, and the command could not mirror them: the topic is paused, the flow is disabled, or a partition is blocked."
+      "The topic has records that are not mirrored yet, and the command could not mirror them. The topic is paused, the flow is disabled, or a partition is blocked. Fix that cause, and run the command again."
   },
   "backlog-to-drain": {
     severity: "note",
@@ -31,7 +31,7 @@ export const TOPIC_FINDINGS = {
     severity: "problem",
     isAcceptable: false,
     about:
-      "The old primary has records of a promoted topic that were never mirrored. They were in flight at an outage, or a producer still writes there. Stop the producer. `reverse` then copies the records or leaves them."
+      "The old primary has records of a promoted topic that were never mirrored. They were in flight at an outage, or a producer still writes there. Stop the producer. Then run `reverse` with `--stranded mirror` to copy the records, or with `--stranded leave` to go on without them."
   },
   "target-topic-missing": {
     severity: "risk",
@@ -50,7 +50,7 @@ export const TOPIC_FINDINGS = {
     isAcceptable: false,
     isTransient: true,
     about:
-      "With `offsets: equal`, a target partition still has padding, which consumers would read. Run the flow until it has deleted the padding."
+      "With `offsets: equal`, a target partition still has padding: the empty records that the flow writes to reach the source's first offset. Consumers would read those records. Run the flow until it has deleted the padding."
   },
   "offsets-unequal": {
     severity: "risk",
@@ -62,7 +62,7 @@ export const TOPIC_FINDINGS = {
     severity: "risk",
     isAcceptable: true,
     about:
-      "After `--force` on a flow that does not keep partition order, records before the last mirrored offset may be missing too."
+      "You ran `promote --force` on a flow that does not keep partition order. The target may therefore lack records before the last mirrored offset, as well as those after it."
   },
   "target-transaction-open": {
     severity: "note",

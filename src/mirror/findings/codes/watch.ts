@@ -6,7 +6,7 @@ export const WATCH_FINDINGS = {
     severity: "problem",
     isAcceptable: false,
     about:
-      "A mirrored topic has records on the standby that the flow did not write: a producer has moved too early, was left behind, or ran in a test. The primary's consumers never see them. Stop the producer, write the records that you need to the primary, and accept the rest with `resume --pass-over`. `promote` compares records, and reports the same ones as `differences`."
+      "A mirrored topic has records on the standby that the flow did not write: a producer has moved too early, was left behind, or ran in a test. The primary's consumers never see them. Stop that producer. If you need its records, produce them to the primary. Then run `resume --pass-over`, which lets groups skip those records on the standby. When `promote` compares the clusters, it reports the same records under the code `differences`."
   },
   "retired-unpromoted": {
     severity: "note",
