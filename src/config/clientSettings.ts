@@ -55,7 +55,7 @@ const inRange = (name: string, value: number): boolean => {
 }
 
 /** Describes the allowed values. */
-const allowedFor = (setting: KafkaSetting): string => {
+export const allowedFor = (setting: KafkaSetting): string => {
   const words = FIXED.get(setting.name) ?? ENUM_VALUES.get(setting.name)
   const range = RANGES.get(setting.name)
   if (words !== undefined) return words.join(", ")
@@ -134,7 +134,7 @@ const findRegistrySetting = (written: string): KafkaSetting | undefined => {
 }
 
 /** Consumer settings that belong to a flow and not to a cluster. */
-const FLOW_ONLY: ReadonlyMap<string, string> = new Map([
+export const FLOW_ONLY: ReadonlyMap<string, string> = new Map([
   ["group.protocol", "is a setting of a flow, or consumer.group.protocol at top level for all flows"],
   ["auto.offset.reset", "is a setting of a flow: write auto.offset.reset there"],
   ["isolation.level", "is a setting of a flow: write consumer.override.isolation.level there"]

@@ -39,7 +39,7 @@ export const MAX_FLOWS = 1_000
 const SECTIONS = ["clusters", "flows", "http", "log"]
 const TOP_NAMES = [...SECTIONS, ...Object.keys(topSettings)]
 /** The legal characters of a topic name, because the alias becomes a topic prefix. */
-const ALIAS = /^[a-zA-Z0-9._-]{1,100}$/
+export const ALIAS = /^[a-zA-Z0-9._-]{1,100}$/
 
 const checkUnknownTopKey = (key: string, value: Tree): Problem | null => {
   if (SECTIONS.includes(key)) return null

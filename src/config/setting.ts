@@ -1,6 +1,6 @@
 /**
- * Builders for settings. A setting is a Schema plus the description used by the reference page, the error messages and
- * the tests, so no setting can exist undocumented.
+ * Builders for settings. A setting is a Schema plus the description used by the reference page, the JSON Schema, the
+ * error messages and the tests, so no setting can exist undocumented.
  *
  * Numbers and booleans are also accepted as strings ("4", "true"), because references and Connect files supply only
  * strings. Enumerated values are case-insensitive, as in Kafka.
@@ -8,12 +8,14 @@
 import { Effect, Schema, SchemaGetter } from "effect"
 import { isStartPosition, START_ALLOWED } from "./flowStart.ts"
 import { parsePattern } from "./pattern.ts"
+import type { ValueShape } from "./valueShape.ts"
 import type { HostPort } from "../wire/settings.ts"
 
 export interface SettingInfo {
   /** For example "whole number", "boolean", "text" or "list of patterns". */
   readonly type: string
   readonly allowed: string
+  readonly shape: ValueShape
   /** The default as shown in the documentation, or null if there is none. */
   readonly fallback: string | null
   readonly required: boolean
@@ -27,7 +29,7 @@ export class Setting<S extends Schema.Top> {
   readonly schema: S
   readonly info: SettingInfo
 
-  constructor(schema: S, info: Pick<SettingInfo, "type" | "allowed"> & Partial<SettingInfo>) {
+  constructor(schema: S, info: Pick<SettingInfo, "type" | "allowed" | "shape"> & Partial<SettingInfo>) {
     this.schema = schema
     this.info = { fallback: null, required: false, text: "", words: [], ...info }
   }
@@ -80,7 +82,11 @@ export const integer = (min: number, max: number, unit = "", extra: ReadonlyArra
   const isAllowed = Schema.makeFilter((n: number) => (n >= min && n <= max) || extra.includes(n))
   const range = `a whole number from ${min} to ${max}${unit === "" ? "" : ` (${unit})`}`
   const allowed = [...extra, range].join(", or ")
-  return new Setting(coerced(Schema.Int.check(isAllowed), asNumber), { type: "whole number", allowed })
+  return new Setting(coerced(Schema.Int.check(isAllowed), asNumber), {
+    type: "whole number",
+    allowed,
+    shape: { kind: "integer", min, max, extra }
+  })
 }
 
 /** An interval of up to a day. */
@@ -90,24 +96,44 @@ export const replicationFactor = integer(1, 32_767, "", [-1])
 export const flag = new Setting(coerced(Schema.Boolean, asBoolean), {
   type: "boolean",
   allowed: "true, false",
+  shape: { kind: "boolean", values: [true, false] },
   words: ["true", "false"]
 })
 
 export const oneOf = <const W extends ReadonlyArray<string>>(...words: W) =>
-  new Setting(coerced(Schema.Literals(words), asWord), { type: "word", allowed: words.join(", "), words })
+  new Setting(coerced(Schema.Literals(words), asWord), {
+    type: "word",
+    allowed: words.join(", "),
+    shape: { kind: "word", words },
+    words
+  })
 
 export const text = (allowed: string, pattern: RegExp) =>
-  new Setting(Schema.String.check(Schema.makeFilter((s: string) => pattern.test(s))), { type: "text", allowed })
+  new Setting(Schema.String.check(Schema.makeFilter((s: string) => pattern.test(s))), {
+    type: "text",
+    allowed,
+    shape: { kind: "text", pattern }
+  })
 
 const StartPosition = coerced(
   Schema.String.check(Schema.makeFilter(isStartPosition)),
   (raw) => typeof raw === "string" ? normalizeOffsetReset(raw) : raw
 )
 
+const START_SHAPE: ValueShape = {
+  kind: "union",
+  members: [
+    { kind: "word", words: ["earliest", "latest"] },
+    { kind: "prefixed", prefix: "by_duration:P" },
+    { kind: "text", pattern: /^\s*\d{4}-\d\d-\d\d/ }
+  ]
+}
+
 /** The value of auto.offset.reset, normalized by `normalizeOffsetReset`. */
 export const offsetReset = new Setting(StartPosition, {
   type: "word",
   allowed: START_ALLOWED,
+  shape: START_SHAPE,
   words: ["earliest", "latest"]
 })
 
@@ -138,7 +164,8 @@ const Pattern = Schema.String.check(Schema.makeFilter((s: string) => {
 /** A list of regular expressions, validated but not anchored. */
 export const patterns = new Setting(coerced(Schema.Array(Pattern), asList), {
   type: "list of patterns",
-  allowed: "regular expressions, as a list or separated by commas"
+  allowed: "regular expressions, as a list or separated by commas",
+  shape: { kind: "list", item: { kind: "text" } }
 })
 
 const isSet = Schema.makeFilter((list: ReadonlyArray<string>) =>
@@ -149,6 +176,7 @@ export const words = <const W extends ReadonlyArray<string>>(...words: W) =>
   new Setting(coerced(Schema.Array(oneOf(...words).schema).check(isSet), asList), {
     type: "list of words",
     allowed: `a list of ${words.join(", ")}`,
+    shape: { kind: "list", item: { kind: "word", words } },
     words
   })
 
@@ -167,7 +195,11 @@ export const mapping = (allowed: string, name: RegExp) => {
           : `is mapped from ${JSON.stringify(from)}, which is not a valid name`
       }))
   )
-  return new Setting(Schema.Record(Schema.String, Schema.String).check(bad), { type: "map", allowed })
+  return new Setting(Schema.Record(Schema.String, Schema.String).check(bad), {
+    type: "map",
+    allowed,
+    shape: { kind: "map", key: name, value: { kind: "text", pattern: name } }
+  })
 }
 
 const hasPatternKeys = Schema.makeFilter((map: Readonly<Record<string, unknown>>) =>
@@ -179,12 +211,17 @@ const hasPatternKeys = Schema.makeFilter((map: Readonly<Record<string, unknown>>
 
 /** A map of patterns to lists of patterns. */
 export const patternLists = (allowed: string) =>
-  new Setting(Schema.Record(Schema.String, patterns.schema).check(hasPatternKeys), { type: "map of patterns", allowed })
+  new Setting(Schema.Record(Schema.String, patterns.schema).check(hasPatternKeys), {
+    type: "map of patterns",
+    allowed,
+    shape: { kind: "map", value: patterns.info.shape }
+  })
 
 /** A map of patterns to values of auto.offset.reset. */
 export const startPositions = new Setting(Schema.Record(Schema.String, StartPosition).check(hasPatternKeys), {
   type: "map of patterns",
-  allowed: `patterns mapped to ${START_ALLOWED}`
+  allowed: `patterns mapped to ${START_ALLOWED}`,
+  shape: { kind: "map", value: START_SHAPE }
 })
 
 const LISTEN = /^(?:\[([0-9a-fA-F:.%]+)\]|([^\s:[\]/]+)):(\d{1,5})$/
@@ -197,5 +234,6 @@ export const parseListen = (address: string): HostPort | null => {
 const ListenAddress = Schema.String.check(Schema.makeFilter((s: string) => parseListen(s) !== null))
 export const listen = new Setting(coerced(Schema.Union([Schema.Literal(false), ListenAddress]), asBoolean), {
   type: "address",
-  allowed: "HOST:PORT, or false for no server"
+  allowed: "HOST:PORT, or false for no server",
+  shape: { kind: "union", members: [{ kind: "boolean", values: [false] }, { kind: "text", pattern: /\S:\d{1,5}\s*$/ }] }
 })

@@ -4,11 +4,13 @@ import { Effect } from "effect"
 import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
+import { pathToFileURL } from "node:url"
 import { afterAll } from "vitest"
 import { parse, stringify } from "yaml"
 import { loadConfig } from "../../src/config/load.ts"
 import { runService } from "../../src/mirror/service.ts"
 import { checkService } from "../../src/tools/check/check.ts"
+import { referToSchema } from "../../src/tools/init/schemaLine.ts"
 import { decodeRecords } from "../../src/wire/batch/records.ts"
 import { parseSasl } from "../../src/wire/security/saslSettings.ts"
 import { loadTrustedCas } from "../../src/wire/security/tlsSettings.ts"
@@ -16,6 +18,7 @@ import { alterGroupOffsets } from "../../src/admin/groups.ts"
 import { makeCluster } from "../../src/wire/client/clusterClient.ts"
 import * as Code from "../../src/wire/protocol/errorCodes.ts"
 import { minimal } from "../kit/configFile.ts"
+import { listSchemaErrors, SCHEMA_PATH } from "../kit/configSchema.ts"
 import { installAcls } from "../kit/embedded/acls.ts"
 import { makeEmbedded } from "../kit/embedded/embedded.ts"
 import { serve } from "../kit/embedded/server.ts"
@@ -44,6 +47,7 @@ const readFlow = (path: string) => parse(readFileSync(path, "utf8")).flows[0]
 const mirror = Effect.fnUntraced(function*(path: string) {
   const config = { ...yield* loadConfig(path, {}), http: null }
   assert.deepStrictEqual(config.warnings, [])
+  assert.deepStrictEqual(listSchemaErrors(readFileSync(path, "utf8")), [])
   assert.deepStrictEqual((yield* checkService(config)).flows.flatMap(({ problems }) => problems), [])
   yield* Effect.scoped(runService(config, { untilCaughtUp: true }))
 })
@@ -68,6 +72,16 @@ describe("onceover init", () => {
         assert.strictEqual(readFlow(out)["on.source.gap"], "continue")
       }))
   }
+
+  it.live("points editors to the JSON Schema, if the installation has it", () =>
+    Effect.gen(function*() {
+      const [world, out] = [yield* makeWorld, newPath()]
+      const comment = "# yaml-language-server: $schema="
+      yield* world.init(out, "migration")
+      assert.strictEqual(readFileSync(out, "utf8").split("\n")[0], `${comment}${pathToFileURL(SCHEMA_PATH)}`)
+      assert.strictEqual(referToSchema(join(dirname(SCHEMA_PATH), "mine.yaml")), `${comment}./onceover.schema.json\n`)
+      assert.strictEqual(referToSchema(out, newPath("missing.json")), "")
+    }))
 
   it.live("excludes topics that have records on the target, except those that its own flow wrote", () =>
     Effect.gen(function*() {
@@ -292,6 +306,7 @@ describe("onceover init", () => {
       )
       assert.isNull(loadTrustedCas({ "ssl.ca.location": "probe" }))
       assert.include(readFileSync(out, "utf8"), "${file:client.properties:ssl.keystore.location}")
+      assert.deepStrictEqual(listSchemaErrors(readFileSync(out, "utf8")), [])
     }))
 
   it.live("asks for three replicas on a larger target, and for consumer mode if the source denies group configs", () =>

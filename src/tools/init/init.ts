@@ -13,6 +13,7 @@ import { chooseAccess, chooseHeader, chooseMode, chooseReplicas } from "./choice
 import { referToClientFile } from "./clientFile.ts"
 import { excludeGroups, excludeTopics, findExclusions, warnOfNamedTopics } from "./exclusions.ts"
 import { type FilePart, type FirstFile, type Line, type Purpose, renderFirstFile, toPattern } from "./firstFile.ts"
+import { referToSchema } from "./schemaLine.ts"
 
 export interface InitRequest {
   readonly purpose: Purpose
@@ -189,7 +190,8 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
   const { config, flow } = yield* loadDraft(draft(source, ...identity), request, env)
   const { mode, parts, topics } = yield* fitToClusters(config, flow, clusters, request.topics)
   return {
-    yaml: renderFirstFile(draft(source, ...identity, ...parts.flatMap(({ lines }) => lines))),
+    yaml: referToSchema(request.out) +
+      renderFirstFile(draft(source, ...identity, ...parts.flatMap(({ lines }) => lines))),
     mode,
     topics,
     warnings: [...settings, ...parts].flatMap(({ warnings }) => warnings)
