@@ -65,6 +65,15 @@ describe("the npm package", () => {
     assert.strictEqual(stdout, `${formatVersion(version, findCommit(projectRoot))}\n`)
   })
 
+  it("has its version in the changelog and in the chart", () => {
+    const { version } = JSON.parse(readFileSync(join(inside, "package.json"), "utf8")) as { version: string }
+    assert.include(readFileSync(join(inside, "CHANGELOG.md"), "utf8"), `\n## ${version}\n`)
+    assert.include(
+      readFileSync(join(projectRoot, "deploy/helm/onceover/Chart.yaml"), "utf8"),
+      `appVersion: "${version}"`
+    )
+  })
+
   it("says which Node.js it needs", () => {
     const bin = mkdtempSync(join(folder, "node-"))
     const start = (version: string) => {
@@ -127,6 +136,9 @@ describe("the npm package", () => {
         "dist/metrics/page/index.html",
         "dist/program/main.js",
         "bin/onceover",
+        "CHANGELOG.md",
+        "examples/minimal.yaml",
+        "onceover.schema.json",
         "README.md"
       ]
     ) {

@@ -15,6 +15,7 @@ import { projectRoot } from "../../kit/paths.ts"
 import { sharedClusters, unique } from "../../kit/shared.ts"
 
 const INSTALL_TIMEOUT_MS = 600_000
+const SHIPPED_FILES = ["CHANGELOG.md", "examples/minimal.yaml", "onceover.schema.json"]
 const { source, target } = sharedClusters()
 const base = mkdtempSync(join(tmpdir(), "onceover-install-"))
 afterAll(() => rmSync(base, { recursive: true, force: true }))
@@ -45,7 +46,7 @@ const packTarball = async (): Promise<string> =>
 const commitWorkingTree = async (): Promise<string> => {
   const repository = join(base, "repository")
   const paths = ["bin", "docs", "scripts", "src", ".gitignore", ".npmrc", "package.json", "package-lock.json"]
-  for (const path of [...paths, "tsconfig.json", "tsconfig.build.json"]) {
+  for (const path of [...paths, ...SHIPPED_FILES, "tsconfig.json", "tsconfig.build.json"]) {
     cpSync(join(projectRoot, path), join(repository, path), { recursive: true })
   }
   const git = (...args: ReadonlyArray<string>) =>
@@ -95,6 +96,16 @@ describe.each([["tarball", packTarball], ["git", commitWorkingTree]])(
     it("mirrors and verifies", async () => {
       const { config, topic } = await fillTopic({})
       await assertMirrors(topic, config)
+    })
+
+    it("has the changelog and the examples, and the schema that init's file refers to", async () => {
+      const installed = join(folder, "node_modules/onceover")
+      assert.deepStrictEqual(SHIPPED_FILES.filter((path) => !existsSync(join(installed, path))), [])
+      const { topic } = await fillTopic({})
+      const clusters = ["--source", source.bootstrap, "--target", target.bootstrap]
+      await exec(folder, program, "init", ...clusters, "--for", "migration", "--topic", topic, "--out", "first.yaml")
+      const [firstLine] = readFileSync(join(folder, "first.yaml"), "utf8").split("\n")
+      assert.strictEqual(firstLine, "# yaml-language-server: $schema=./node_modules/onceover/onceover.schema.json")
     })
 
     // Both installs have the same files, so one of them is enough for the rest.
