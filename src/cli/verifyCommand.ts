@@ -77,7 +77,7 @@ const EXPLAINED = {
   filtered: ["record", "dropped by transforms"],
   otherWriters: ["record", "from other writers"],
   deadLettered: ["record", "in the dead-letter topic"],
-  skipped: ["record", "skipped by an operator or after a transform failed"],
+  skipped: ["record", "skipped (by an operator, after a transform failed, or because the target has the original)"],
   beforeTargetStart: ["source offset", "before the target's first record"]
 } as const
 
