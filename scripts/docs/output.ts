@@ -1,0 +1,33 @@
+/**
+ * `npm run docs:output [-- NAME...]`: runs the runbooks' commands between embedded clusters, and writes what they print into
+ * the pages. A NAME such as `recovery` selects one page.
+ */
+import { Effect } from "effect"
+import { writeFileSync } from "node:fs"
+import { basename, join } from "node:path"
+import { projectRoot } from "../../test/kit/paths.ts"
+import { replaceOutputs } from "./runbooks/page.ts"
+import { readPage, type Walkthrough } from "./runbooks/reader.ts"
+import { WALKTHROUGHS } from "./runbooks/walkthroughs.ts"
+
+const nameOf = ({ page }: Walkthrough): string => basename(page, ".md")
+
+const refresh = async ({ page, run }: Walkthrough): Promise<void> => {
+  try {
+    const outputs = await Effect.runPromise(Effect.scoped(run))
+    writeFileSync(join(projectRoot, page), replaceOutputs(readPage(page), outputs))
+    console.log(`Refreshed ${page}.`)
+  } catch (error) {
+    console.error(`${page} was not refreshed:`, error instanceof Error ? error.message : error)
+    process.exitCode = 1
+  }
+}
+
+const names = process.argv.slice(2)
+const known = WALKTHROUGHS.map(nameOf)
+const unknown = names.filter((name) => !known.includes(name))
+if (unknown.length > 0) {
+  console.error(`There is no runbook ${unknown.join(", ")}. Choose from ${known.join(", ")}.`)
+  process.exit(2)
+}
+await Promise.all(WALKTHROUGHS.filter((one) => names.length === 0 || names.includes(nameOf(one))).map(refresh))

@@ -1,0 +1,29 @@
+/** Reads the commands of a page of the manual, and replaces its sample output. Pure. */
+
+const SHELL_BLOCK = /^```sh\n([^]*?)^```/gm
+/** A `text` block directly after the comment `<!-- output: NAME -->`. */
+const OUTPUT_BLOCK = /^<!-- output: ([\w-]+) -->\n\n```text\n[^]*?^```/gm
+const COLUMNS = 120
+
+/** Returns the page's onceover commands in their order, without comments. Kafka's own tools are left out. */
+export const listCommands = (markdown: string): ReadonlyArray<string> =>
+  [...markdown.matchAll(SHELL_BLOCK)]
+    .flatMap(([, block = ""]) => block.replaceAll(/\\\n\s*/g, "").split("\n"))
+    .filter((line) => line.startsWith("bin/onceover "))
+    .map((line) => line.replace(/\s+#.*/, ""))
+
+export const listOutputNames = (markdown: string): ReadonlyArray<string> =>
+  [...markdown.matchAll(OUTPUT_BLOCK)].map(([, name = ""]) => name)
+
+/** A terminal wraps long lines, but a code block does not. */
+const wrapLine = (line: string, indent = `${/^ */.exec(line)?.[0] ?? ""}    `): string => {
+  const end = line.lastIndexOf(" ", COLUMNS)
+  if (line.length <= COLUMNS || end <= indent.length) return line
+  return `${line.slice(0, end).trimEnd()}\n${wrapLine(indent + line.slice(end + 1), indent)}`
+}
+
+export const replaceOutputs = (markdown: string, outputs: ReadonlyMap<string, string>): string =>
+  markdown.replaceAll(OUTPUT_BLOCK, (block, name: string) => {
+    const lines = outputs.get(name)?.trimEnd().split("\n").map((line) => wrapLine(line.trimEnd()))
+    return lines === undefined ? block : [`<!-- output: ${name} -->`, "", "```text", ...lines, "```"].join("\n")
+  })

@@ -1,0 +1,170 @@
+/**
+ * Follows the recovery runbook on clusters with SCRAM users and ACLs. The embedded clusters store ACLs but do not enforce
+ * them, so the steps check what the stored ACLs allow.
+ */
+import { Effect } from "effect"
+import assert from "node:assert/strict"
+import { readFileSync, writeFileSync } from "node:fs"
+import type { FlowStatus } from "../../../src/metrics/status.ts"
+import { type EmbeddedAcls, installAcls } from "../../../test/kit/embedded/acls.ts"
+import { Consumer } from "./consumer.ts"
+import { openReader, type Reader, readPage, type Walkthrough } from "./reader.ts"
+import { installScram } from "./scram.ts"
+import { produce, readPartition, readTopic, type Site, startSite, startSites } from "./site.ts"
+
+const page = "docs/guides/recovery.md"
+
+interface SecuredSite extends Site {
+  readonly acls: EmbeddedAcls
+}
+
+interface Scene {
+  readonly east: SecuredSite
+  readonly west: SecuredSite
+  readonly reader: Reader
+  readonly billing: Consumer
+  /** The value of every record that was produced on either cluster. */
+  readonly orders: Array<string>
+}
+
+/** Uses the page's client file, without TLS. */
+const secure = (site: Site, reader: Reader): SecuredSite => {
+  const [, clientFile = ""] = /^```properties\n([^]*?)^```/m.exec(readPage(page)) ?? []
+  const [, password = ""] = /password="(.+)"/.exec(clientFile) ?? []
+  writeFileSync(reader.pathOf(`${site.name}.properties`), clientFile.replace("SASL_SSL", "SASL_PLAINTEXT"))
+  installScram(site, password)
+  const acls = installAcls(site)
+  acls.users.add("mirror")
+  return { ...site, acls }
+}
+
+/** Adds the ACLs of a script of `kafka-acls.sh` commands, as an administrator who runs it would. */
+const grant = (sites: ReadonlyArray<SecuredSite>, script: string): void => {
+  for (const line of script.split("\n").filter((one) => one.startsWith("kafka-acls.sh"))) {
+    const valuesOf = (option: RegExp) => [...line.replaceAll("'", "").matchAll(option)]
+    const suffix = line.includes("prefixed") ? "*" : ""
+    const resources = valuesOf(/--(topic|group|transactional-id) (\S+)/g)
+      .map(([, type, name]) => `${type} ${name}${suffix}`)
+      .concat(line.includes("--cluster") ? ["cluster kafka-cluster"] : [])
+    const site = sites.find(({ bootstrap }) => line.includes(bootstrap))
+    assert(site !== undefined && resources.length > 0, line)
+    for (const [, operation = ""] of valuesOf(/--operation (\w+)/g)) {
+      const name = operation.replaceAll(/(?<=[a-z])(?=[A-Z])/g, "_").toUpperCase()
+      site.acls.add(...resources.map((resource) => `ALLOW mirror ${name} ${resource}`))
+    }
+  }
+}
+
+const assertWritable = ({ east, west }: Scene, ...expected: ReadonlyArray<string>): void => {
+  const writable = [east, west].filter(({ acls }) => acls.allows("shop WRITE topic orders"))
+  assert.deepEqual(writable.map(({ name }) => name), expected)
+}
+
+const isReady = ({ failover, groups = [], partitions, source }: FlowStatus): boolean =>
+  source === "east" && failover?.ready === true && groups.length > 0 &&
+  groups.every(({ ready }) => ready) && partitions.every(({ lag }) => lag === 0)
+
+const prepare = Effect.fnUntraced(function*(scene: Scene) {
+  const { billing, east, orders, reader, west } = scene
+  east.acls.users.add("shop").add("billing")
+  east.acls.add("ALLOW shop WRITE topic orders", "ALLOW billing READ topic orders", "ALLOW billing READ group billing")
+  orders.push(...produce(east, "orders", 1200))
+  yield* billing.start(east)
+  yield* billing.poll(40)
+
+  yield* reader.init()
+  yield* reader.run("check --print-acls")
+  grant([east, west], readFileSync(reader.pathOf("grants.sh"), "utf8"))
+  yield* reader.run("check", { prints: "kafka-configs.sh", shownAs: "check" })
+  west.acls.users.add("shop").add("billing")
+  const service = yield* reader.start("run")
+  yield* reader.waitForCopies("orders", east, west)
+  yield* reader.waitForStatus("the flow to be ready", isReady)
+  yield* reader.run("status", { shownAs: "ready" })
+  assertWritable(scene, "east")
+  return service
+})
+
+const failOver = Effect.fnUntraced(function*(scene: Scene) {
+  const { billing, east, orders, reader, west } = scene
+  yield* billing.stop()
+  east.stopBroker(1)
+  // East has accepted these, but the mirror has not fetched them.
+  orders.push(...produce(east, "orders", 12))
+
+  yield* reader.run("promote --force --dry-run", { prints: "nothing was changed", shownAs: "dry-run" })
+  yield* reader.run("promote --force", { prints: "Promoted by force", shownAs: "forced" })
+  assertWritable(scene, "east", "west")
+  assert(west.acls.allows("billing READ topic orders") && west.acls.allows("billing READ group billing"))
+
+  writeFileSync(reader.pathOf("east.csv"), "topic,partition,offset\norders,0,1100\norders,1,1150\n")
+  yield* reader.run("offsets translate --from-file")
+  const [, offset] = /^orders,0,(\d+)$/m.exec(readFileSync(reader.pathOf("west.csv"), "utf8")) ?? []
+  const [next] = yield* readPartition(west, "orders", 0, Number(offset))
+  assert.equal(next?.value, "east 0 1100")
+
+  yield* billing.start(west)
+  orders.push(...produce(west, "orders", 300))
+  yield* billing.poll()
+})
+
+const failBack = Effect.fnUntraced(function*(scene: Scene) {
+  const { billing, east, orders, reader, west } = scene
+  east.startBroker(1)
+  yield* reader.run("reverse --dry-run", { exitCode: 1, prints: "--stranded mirror", shownAs: "stranded" })
+  yield* reader.run("reverse --stranded mirror", { prints: "Reversed.", shownAs: "reversed" })
+  assertWritable(scene, "west")
+  yield* reader.waitForCopies("orders", east, west)
+  yield* billing.poll()
+
+  const promote = yield* reader.startWaiting("promote --to east --wait")
+  orders.push(...produce(west, "orders", 50))
+  yield* billing.poll(10)
+  yield* billing.stop()
+  yield* reader.finish(promote, { prints: "Promoted.", shownAs: "failback" })
+  assertWritable(scene, "east")
+
+  yield* billing.start(east)
+  yield* reader.run("reverse", { prints: "Reversed." })
+  orders.push(...produce(east, "orders", 50))
+  yield* billing.poll()
+  yield* reader.waitForCopies("orders", east, west)
+  assertWritable(scene, "east")
+})
+
+/** East is replaced by an empty cluster, so west becomes the source of a move. */
+const refill = Effect.fnUntraced(function*(west: Site) {
+  const empty = yield* startSite("new", 3)
+  const reader = yield* openReader("docs/guides/move.md", { east: west, west: empty })
+  yield* reader.init()
+  yield* reader.run("check")
+  yield* reader.start("run")
+  yield* reader.waitForCopies("orders", west, empty)
+})
+
+const run = Effect.gen(function*() {
+  const sites = yield* startSites("orders")
+  const reader = yield* openReader(page, sites)
+  const east = secure(sites.east, reader)
+  const west = secure(sites.west, reader)
+  const scene: Scene = { east, west, reader, billing: new Consumer("billing", "orders"), orders: [] }
+  const service = yield* prepare(scene)
+  yield* failOver(scene)
+  yield* failBack(scene)
+
+  const orders = scene.orders.toSorted()
+  assert.deepEqual(yield* readTopic(east, "orders"), orders)
+  assert.deepEqual(yield* readTopic(west, "orders"), orders)
+  assert.deepEqual(scene.billing.processed, orders)
+
+  service.child.kill("SIGTERM")
+  yield* reader.finish(service)
+  yield* refill(west)
+  return reader.close()
+})
+
+export const recovery: Walkthrough = {
+  page,
+  claim: "fail a secured cluster over and back, lose or repeat no record, and refill an empty cluster",
+  run
+}

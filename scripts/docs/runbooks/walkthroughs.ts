@@ -1,0 +1,8 @@
+/** The runbooks whose commands `npm run docs:output` and test/cli/guides.test.ts run. */
+import { move } from "./move.ts"
+import { moveApplications } from "./moveApplications.ts"
+import type { Walkthrough } from "./reader.ts"
+import { recovery } from "./recovery.ts"
+import { rehearsals } from "./rehearsals.ts"
+
+export const WALKTHROUGHS: ReadonlyArray<Walkthrough> = [move, moveApplications, recovery, rehearsals]
