@@ -16,6 +16,8 @@ import type { Log } from "../../util/log.ts"
 import { type FlowCommands, readCommands, stopsMore } from "./flowCommands.ts"
 
 const POLL_MS = 2_000
+/** A write to the control topic brings the next poll forward, but not more often than this. */
+const MIN_POLL_MS = 200
 /** After a pause, lanes get this long to finish their transactions. Then they are interrupted, and abort. */
 const FINISH_MS = 5_000
 /** A process that has not read the control topic for this long may have been frozen, and a command may not have waited. */
@@ -42,6 +44,7 @@ export class CommandFollower {
   readonly #options: FollowerOptions
   readonly #failures: LogOnChange
   readonly #lanesEnded = new Signal()
+  readonly #written = new Signal()
   #commands = readCommands(new Map())
   /** The commands that `#commands` includes and that this process has not confirmed. */
   #unconfirmed: ReadonlyArray<string> = []
@@ -137,19 +140,25 @@ export class CommandFollower {
       if (ids.length > 0) yield* this.#changes.withPermits(CHANGE_PERMITS)(Effect.void)
       yield* controlLog.write(ids.map((id) => ConfirmationRecord.make([id, processId], true)))
       if (this.#unconfirmed === ids) this.#unconfirmed = []
-      yield* Effect.sleep(POLL_MS)
+      yield* Effect.timeoutOption(this.#written.next, POLL_MS)
     })
   }
 
   /** Runs for as long as the process is in the leader election group, because a command waits for every member. */
   get run(): Effect.Effect<never> {
+    const watchWrites = this.#options.controlLog.awaitUnread.pipe(
+      Effect.map(() => this.#written.notify()),
+      Effect.delay(MIN_POLL_MS),
+      Effect.forever
+    )
     return Effect.andThen(this.refresh, this.#confirm).pipe(
       Effect.map(() => this.#failures.clear("poll")),
       Effect.catch(({ message }) => {
         this.#failures.report("poll", "debug", `could not check for operator commands: ${message}`)
         return Effect.sleep(POLL_MS)
       }),
-      Effect.forever
+      Effect.forever,
+      Effect.raceFirst(watchWrites)
     )
   }
 

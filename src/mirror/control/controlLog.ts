@@ -46,6 +46,8 @@ export interface PolledControlLog extends ControlLog {
   readonly poll: Effect.Effect<ControlRecords, WireError>
   /** Changes whenever the cached records do. */
   readonly revision: () => number
+  /** Completes once the topic has records that are not cached. It waits on the broker, and retries after any error. */
+  readonly awaitUnread: Effect.Effect<void>
 }
 
 export interface ControlLogOptions {
@@ -74,6 +76,8 @@ const MAX_WAIT_MS = 250
  * back to `read`, which detects that.
  */
 const POLL_TIMEOUT_MS = 2_000
+/** How long the broker holds a fetch of `awaitUnread`. */
+const LONG_POLL_MS = 10_000
 const CONFIGS = [{ name: "cleanup.policy", value: "compact" }]
 
 /**
@@ -89,6 +93,8 @@ class ControlTopic {
   readonly #producer: Producer
   readonly #name: string
   readonly #log: InternalTopic
+  /** Has its own connection, because a broker responds to a connection's requests in order. */
+  readonly #longPoll: InternalTopic
   #topicId = ""
   #next = -1
   #contents = new ControlCache()
@@ -108,6 +114,14 @@ class ControlTopic {
       maxWaitMs: MAX_WAIT_MS,
       maxBytes: MAX_BYTES,
       run: (request) => options.target.retrying(request, { topic: this.#name })
+    })
+    this.#longPoll = internalTopic({
+      cluster: options.target,
+      name: this.#name,
+      purpose: `${purpose}-wait`,
+      maxWaitMs: LONG_POLL_MS,
+      maxBytes: MAX_BYTES,
+      run: (request) => request
     })
   }
 
@@ -212,6 +226,19 @@ class ControlTopic {
     })
   }
 
+  get awaitUnread(): Effect.Effect<void> {
+    return Effect.gen({ self: this }, function*() {
+      while (true) {
+        const isReadable = this.problem === null && this.#next >= 0
+        const fetched = isReadable
+          ? yield* Effect.orElseSucceed(this.#longPoll.read(this.#topicId, this.#next), () => null)
+          : null
+        if (fetched?.batches.some(({ lastOffset }) => lastOffset >= this.#next) === true) return
+        yield* Effect.sleep(fetched === null ? POLL_TIMEOUT_MS : MAX_WAIT_MS)
+      }
+    })
+  }
+
   #append(entries: ReadonlyArray<ControlRecord>): Effect.Effect<void, WireError> {
     return Effect.forEach(splitIntoChunks(entries, sizeOf, BATCH_BYTES), (chunk) => this.#appendBatch(chunk), {
       discard: true
@@ -271,6 +298,7 @@ export const makeControlLog = (options: ControlLogOptions): Effect.Effect<Polled
       // Suspended, so that each read uses the current state.
       read: Effect.suspend(() => log.read),
       poll: log.poll,
+      awaitUnread: log.awaitUnread,
       revision: () => log.revision,
       write: (entries) => log.write(entries),
       problem: () => log.problem

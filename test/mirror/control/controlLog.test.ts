@@ -1,6 +1,6 @@
 /** The control topic, on an in-memory cluster. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Fiber } from "effect"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { controlTopicName, makeControlLog } from "../../../src/mirror/control/controlLog.ts"
 import { createTopics } from "../../../src/wire/messages/createTopics.ts"
@@ -34,6 +34,20 @@ describe("a flow's control records", () => {
       yield* two.write([["a", null], ["c", "3"]])
       assert.deepStrictEqual([...yield* one.read], [["b", "2"], ["c", "3"]])
       assert.deepStrictEqual([...yield* (yield* open("three")).read], [["b", "2"], ["c", "3"]])
+    })))
+
+  it.live("wake a waiting process when another one writes, and not for what it has read", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { open } = yield* opened
+      const [one, two] = [yield* open("one"), yield* open("two")]
+      yield* one.write([["a", "1"]])
+      yield* two.read
+      const waiting = yield* Effect.forkScoped(two.awaitUnread)
+      yield* two.read
+      assert.isUndefined(waiting.pollUnsafe())
+      yield* one.write([["b", "2"]])
+      yield* Fiber.join(waiting)
+      assert.strictEqual((yield* two.poll).get("b"), "2")
     })))
 
   it.live("are stored in a compacted topic per flow", () =>
