@@ -1,5 +1,5 @@
 /** Determines from their end offsets whether the producers of source topics have stopped. */
-import { Effect } from "effect"
+import { Duration, Effect } from "effect"
 import { endOffsets, type TopicLogs } from "../../admin/listOffsets.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
@@ -7,7 +7,7 @@ import { topicIn } from "../../wire/partitionName.ts"
 import { aboutTopic, type Finding, makeFinding } from "../findings/finding.ts"
 
 /** The shortest time for which the source topics must not grow. */
-export const QUIET_PERIOD = "2 seconds"
+export const QUIET_PERIOD = Duration.seconds(2)
 
 /** By partition name. */
 export interface SourceEnds {

@@ -9,7 +9,7 @@ import { nowMs } from "../../wire/retry.ts"
 import { blockSource, copyAcls, unblockSourceAtEnd, unblockTarget } from "./access.ts"
 import { checkTarget, findStranded, takeSnapshot } from "./account.ts"
 import { drainAndVerify } from "./catchUp.ts"
-import { checkClients, recheckClients } from "./clients.ts"
+import { checkClients, confirmQuiet, recheckClients } from "./clients.ts"
 import { findDeletedKeys, syncConfigs } from "./configs.ts"
 import { listOpenTransactions, readTarget, refusePadding } from "./forced.ts"
 import { awaitMirror, moveGroups, storeMoves } from "./moveGroups.ts"
@@ -27,7 +27,7 @@ const CATCH_UP: Phase = [syncConfigs, copySchemas, copyAcls, drainAndVerify, fin
 
 const CHECKS: ReadonlyArray<Phase> = [
   [checkTarget, findStranded, checkReturning, checkClients],
-  [...CATCH_UP, awaitMirror, takeSnapshot, recheckClients]
+  [...CATCH_UP, awaitMirror, takeSnapshot, confirmQuiet]
 ]
 
 const PLANNED: ReadonlyArray<Phase> = [

@@ -35,6 +35,8 @@ export interface PromotionOutcome {
   readonly topics: TopicSnapshot
   /** The first reading of the source's clients. Any later change means that one still runs. */
   readonly baseline?: ClientActivity
+  /** When the quiet period after `baseline` ends. */
+  readonly quietAtMs?: number
   /** The latest account of both clusters. Its findings add to those of the stages. */
   readonly snapshot?: FailoverSnapshot
   readonly findings: ReadonlyArray<Finding>
