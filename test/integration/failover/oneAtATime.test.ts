@@ -3,18 +3,28 @@ import { execFile } from "node:child_process"
 import { appendFileSync, rmSync } from "node:fs"
 import { delimiter, join } from "node:path"
 import { promisify } from "node:util"
-import { assert, it, onTestFinished } from "vitest"
+import { assert, beforeAll, it, onTestFinished } from "vitest"
 import { createTopics } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
 import { startCli } from "../../kit/cli.ts"
+import { type KafkaCluster, startClusters } from "../../kit/kafka.ts"
+import { unique } from "../../kit/names.ts"
 import { makeWorkFolder, projectRoot } from "../../kit/paths.ts"
-import { sharedClusters, unique } from "../../kit/shared.ts"
 import { type ApplicationSpec, SteadyApplication } from "../../kit/steadyApplication.ts"
 import { until } from "../../kit/until.ts"
 
-const { source: east, target: west } = sharedClusters()
 const PARTITIONS = 2
 const TIMEOUT_MS = 300_000
+/** A last resort for about twenty commands in a row. Each has its own timeout, which reports what it waited for. */
+const TEST_TIMEOUT_MS = 4 * TIMEOUT_MS
+
+// Every `plan` and `promote` reads all groups of a cluster, so on the shared clusters their cost would depend on other tests.
+let east: KafkaCluster
+let west: KafkaCluster
+beforeAll(async () => {
+  ;[east, west] = await startClusters([{ name: "east" }, { name: "west" }]) as [KafkaCluster, KafkaCluster]
+  return () => Promise.all([east.stop(), west.stop()])
+})
 
 /** Runs a line as an operator would paste it. It must succeed. */
 const paste = (line: string): Promise<string> => {
@@ -34,7 +44,7 @@ const startMirror = async (topics: ReadonlyArray<string>): Promise<string> => {
     `onceover init --source ${east.bootstrap} --target ${west.bootstrap} --for migration ${selection} --out ${file}`
   )
   appendFileSync(file, "http: { listen: false }\n")
-  const service = startCli(["run", file], { timeoutMs: 2 * TIMEOUT_MS })
+  const service = startCli(["run", file], { timeoutMs: TEST_TIMEOUT_MS })
   onTestFinished(async () => {
     service.signal("SIGTERM")
     await service.end
@@ -110,4 +120,4 @@ it("moves a chain of three applications and two more groups, and each processes 
   for (const topic of [orders, invoices]) {
     assert.deepStrictEqual((await readTopics(west, [topic])).map(({ value }) => String(value)).toSorted(), expected)
   }
-}, 2 * TIMEOUT_MS)
+}, TEST_TIMEOUT_MS)

@@ -109,6 +109,7 @@ it("loads no schema code for a flow without schemas.mode", async () => {
   writeFileSync(join(folder, "flows.json"), JSON.stringify({ ...config, http: { listen: false } }))
   // From the sources, because a bundle has other file names.
   const { code, err } = await runCli(["run", join(folder, "flows.json"), "--until-caught-up"], {
+    script: "src/cli/main.ts",
     env,
     timeoutMs: 240_000
   })
