@@ -47,7 +47,7 @@ const bullets = (items: ReadonlyArray<string>): string => wrap(items.map((item) 
 
 const renderDefault = ({ fallback, required }: SettingInfo): string => {
   if (required) return "Required"
-  if (fallback === null) return "Default: none"
+  if (fallback === null || fallback === "[]") return "Default: none"
   return `Default: ${code(fallback.startsWith("[") ? JSON.parse(fallback) as Array<string> : [fallback])}`
 }
 
@@ -71,9 +71,10 @@ const INTRO = `# Configuration
 
 <!-- Generated from src/config by npm run docs. Do not edit. -->
 
-The configuration is one YAML or JSON file. onceover validates it before it connects to anything, prints each problem
-with its line number, and exits with code 2 if there are any. \`onceover check FILE\` also connects to the clusters and
-reports what would run.
+The configuration is one YAML or JSON file. onceover validates the file before it connects to any cluster. If the file has
+problems, onceover prints each one with its line number and exits with code 2. \`onceover check FILE\` validates the file
+too, and then connects to the clusters and reports what \`run\` would do. [Concepts](../design/concepts.md) explains terms
+such as flow, lane and ledger.
 
 \`\`\`yaml
 clusters:
@@ -92,53 +93,66 @@ flows:
 ## File format
 
 - Settings are flat, dotted keys: \`bootstrap.servers: ...\`, not \`bootstrap: { servers: ... }\`.
-- An unknown key is an error that suggests the nearest valid one.
+- An unknown key is an error, and the error message suggests the most similar valid key.
 - Numbers and booleans may be quoted (\`"4"\`, \`"true"\`). Enumerated values are case-insensitive.
-- Anchors, aliases and merge keys work. Top-level keys that start with \`x-\` are ignored, so they can hold anchors.
-- The file may be UTF-8 or UTF-16, with or without a byte order mark. Non-breaking spaces, invisible characters,
-  typographic quotes and invalid UTF-8 are reported with their line and column.
-- A file may have up to ${MAX_FLOWS.toLocaleString("en-US")} flows and 10 MB.
+- YAML's anchors, aliases and merge keys work. onceover ignores top-level keys that start with \`x-\`, so you can define
+  anchors under such keys.
+- The file may be UTF-8 or UTF-16, with or without a byte order mark. onceover reports non-breaking spaces, invisible
+  characters, typographic quotes and invalid UTF-8 with their line and column.
+- A file may have up to ${MAX_FLOWS.toLocaleString("en-US")} flows, and may be up to 10 MB in size.
 
 ## References
 
+A reference is a placeholder in a value. onceover replaces it when it reads the file, so that you can keep secrets
+outside the file.
+
 | reference | replaced by |
 |---|---|
-| \`\${env:NAME}\` | an environment variable |
-| \`\${file:PATH:KEY}\` | a value from a Java properties file; a relative path starts from the configuration file's directory |
-| \`\${java:PATH:KEY}\` | the same, as a Java client uses it: without surrounding spaces, and with the references in it replaced |
-| \`\${librdkafka:PATH:KEY}\` | a value from a librdkafka or kcat file, in which a backslash is an ordinary character |
+| \`\${env:NAME}\` | the value of the environment variable \`NAME\` |
+| \`\${file:PATH:KEY}\` | the value of \`KEY\` in the Java properties file \`PATH\`; a relative path starts from the configuration file's directory |
+| \`\${java:PATH:KEY}\` | the value of \`KEY\` in a Java client's properties file, read as that client would read it: surrounding spaces are removed, and references inside the value are replaced too |
+| \`\${librdkafka:PATH:KEY}\` | the value of \`KEY\` in a librdkafka or kcat configuration file, in which a backslash is an ordinary character and not an escape |
 | \`$\${\` | a literal \`\${\` |
 
-A reference may appear anywhere in a value. An unresolved reference is an error, and substituted text is not scanned
-again. Secrets (passwords, keys, JAAS configs, tokens) never appear in logs, errors or /status.
+A reference may appear anywhere in a value. A reference that onceover cannot resolve is an error. Except with \`java\`,
+onceover does not look for further references in the text that it has substituted.
+
+Secrets (passwords, keys, JAAS configs, tokens) never appear in logs, errors or /status.
 
 ## Patterns
 
 Patterns for topics, groups, topic configs and transforms are regular expressions that must match the whole name, as in
-MirrorMaker 2. In a comma-separated list, a comma inside brackets does not split.
+MirrorMaker 2. If you give several patterns as one comma-separated string, a comma inside brackets, as in \`a{1,3}\`, is
+part of the pattern and does not separate two patterns.
 
-The syntax is JavaScript's, plus a leading \`(?i)\`. Java-only syntax (\`\\p{...}\`, \`\\Q...\\E\`, \`\\z\`, \`&&\` in a class) is
-rejected.
+Patterns use JavaScript's syntax. In addition, a leading \`(?i)\` makes a pattern case-insensitive, as in Java. onceover
+rejects syntax that only Java has (\`\\p{...}\`, \`\\Q...\\E\`, \`\\z\`, \`&&\` in a character class).
 
-Matching takes bounded time. A pattern that could backtrack heavily runs on RE2, in linear time. If RE2 cannot run it
-(lookarounds, backreferences, names that are not ASCII), each match is limited to ${MATCH_LIMIT_MS} ms. A match that exceeds the limit
-fails with an error that names the pattern; it is never treated as a non-match.
+No pattern can make onceover hang. If a pattern could backtrack heavily, onceover runs it on the regular expression
+engine RE2, which needs only linear time. RE2 cannot run lookarounds or backreferences, and onceover does not use it for
+names that are not ASCII. In those cases, each match has a time limit of ${MATCH_LIMIT_MS} ms. A match that exceeds the limit fails
+with an error that names the pattern. onceover never takes such a timeout to mean that the name does not match.
 
 ## Clusters
 
-\`clusters\` maps aliases to Kafka [client settings](#client-settings); \`bootstrap.servers\` is required. An alias consists
-of letters, digits, dots, underscores and hyphens, because it becomes a topic prefix.
+Under the top-level key \`clusters\`, give each cluster an alias, and under the alias its Kafka
+[client settings](#client-settings). Only \`bootstrap.servers\` is required. An alias may contain only letters, digits, dots,
+underscores and hyphens, because it becomes the prefix of topic names.
 
 ## Share group or consumer group
 
-Three keys select the group type. Each accepts \`share\` or \`consumer\`, and a later one overrides an earlier one:
+Three settings decide whether a flow reads the source through a share group or a consumer group. Each accepts \`share\`
+or \`consumer\`. A setting that is later in this list overrides the earlier ones:
 
 1. \`consumer.group.protocol\` at the top level
 2. the flow's \`group.protocol\`
 3. the flow's \`consumer.override.group.protocol\`
 
-An invalid value is an error even if it is overridden. Metrics and /status report the effective type. Kafka's own
-\`group.protocol\` (classic or KIP-848) is called \`group.membership\` here.
+An invalid value is an error even if a later setting overrides it. The metrics and /status report the type of group that
+the flow uses.
+
+Kafka's consumers also have a setting named \`group.protocol\`, which chooses between the classic rebalance protocol and
+that of KIP-848. In onceover, you make that choice with [\`group.membership\`](#groupmembership).
 `
 
 /** One list item for each first segment of the names. */
@@ -157,16 +171,17 @@ const clientSection = (): string => {
   const ignored = Map.groupBy(all.filter((s) => s.ignored !== null), (s) => s.ignored as string)
   return `## Client settings
 
-Client settings use Kafka's names and values. Set them under a cluster, or override them for one flow:
+Client settings use Kafka's names and values. Set them under a cluster. To override a client setting for one flow, put
+it in the flow with one of these prefixes:
 
 | prefix | applies to |
 |---|---|
 | \`consumer.override.\` | reading the source |
 | \`producer.override.\` | writing to the target |
-| \`admin.override.\` | creating and describing topics |
+| \`admin.override.\` | admin requests to either cluster, such as creating and describing topics |
 
 Share group configs also go under \`consumer.override.\`, for example \`consumer.override.share.record.lock.duration.ms\`.
-The flow applies them on the source when it starts.
+When the flow starts, it sets these configs on its share group on the source.
 
 ### All clients
 
@@ -182,21 +197,26 @@ ${used((scopes) => scopes.length < 3 && scopes.includes("producer"))}
 
 ### Schema registry
 
-These can be set only under a cluster. [Schemas](schemas.md#connecting) explains them.
+These settings can be set only under a cluster, not in a flow. [Schemas](schemas.md#connecting) explains them.
 
 ${listByPrefix(REGISTRY_SETTINGS)}
 
 ### Enumerated values
 
+These settings accept only the listed values.
+
 ${bullets([...ENUM_VALUES, ...FIXED].map(([name, words]) => `\`${name}\`: ${words.join(", ")}`))}
 
 ### Ignored with a warning
+
+onceover accepts these settings, but warns that they have no effect. Each entry ends with the reason.
 
 ${bullets([...ignored].map(([why, list]) => `${code(list.map((s) => s.name))}: ${why}`))}
 
 ### Java classes
 
-No Java class is loaded. The behavior of these classes is built in, and any other class is rejected.
+onceover loads no Java classes. It accepts the following class names, because it has the behavior of those classes built
+in. It rejects any other class in these settings.
 
 ${
     [...BUILT_IN_CLASSES].map(([name, classes]) => `\`${name}\`:\n\n${bullets(classes.map((one) => code([one])))}`)
@@ -205,9 +225,14 @@ ${
 
 ### Rejected because onceover sets them
 
+onceover rejects these as client settings, both under a cluster and with an override prefix. \`group.id\` and
+\`share.acknowledgement.mode\` are flow settings instead: write them directly in the flow, without a prefix.
+
 ${bullets([...RESERVED].map(([name, why]) => `\`${name}\` ${why}`))}
 
 ### Accepted librdkafka names
+
+onceover accepts each of these librdkafka names in place of the Kafka name beside it.
 
 | librdkafka | Kafka |
 |---|---|
@@ -217,8 +242,8 @@ ${[...LIBRDKAFKA].map(([from, to]) => `| \`${from}\` | \`${to}\` |`).join("\n")}
 
 const TRANSFORMS = `## Transforms
 
-A flow's transforms use Kafka Connect's syntax. A flow with transforms decodes every batch; a flow without them passes
-batches through as bytes.
+You configure a flow's [transforms](transforms.md) with Kafka Connect's syntax. A flow with transforms has to decode every
+batch, whereas a flow without transforms can pass batches through as bytes.
 
 \`\`\`yaml
     transforms: [origin, cut]
@@ -231,8 +256,9 @@ batches through as bytes.
     predicates.tombstones.type: RecordIsTombstone
 \`\`\`
 
-\`transforms.NAME.predicate\` applies a transform only to records that match the predicate; \`transforms.NAME.negate: true\`
-inverts that. Connect's class names (\`org.apache.kafka.connect.transforms.InsertHeader\`) are also accepted.
+\`transforms.NAME.predicate\` applies a transform only to the records that match the predicate. With
+\`transforms.NAME.negate: true\`, the transform applies only to the records that do not match. As a \`type\`, you can also
+give Connect's full class name, such as \`org.apache.kafka.connect.transforms.InsertHeader\`.
 
 | type | parameters |
 |---|---|

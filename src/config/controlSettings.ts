@@ -24,54 +24,56 @@ const DEFAULT_SETTINGS_EXCLUDE = [
 
 export const controlSettings = {
   "on.topic.recreated": oneOf("restart", "pause", "new-topic").default("restart").about(
-    "What to do when a source topic was deleted and recreated, even while onceover was stopped. This is detected by topic id (Kafka 2.8 or later) and always reported. The old topic's offsets are never applied to the new one.\n\n- `restart`: mirror the new topic from its first offset, appending to the same target topic.\n- `pause`: do not mirror it until this setting is changed or the target topic is deleted.\n- `new-topic`: mirror it into a separate target topic (`east.orders.2`)."
+    "What the flow does when a source topic was deleted and recreated, even if that happened while onceover was stopped. onceover recognizes a recreated topic by its new topic id (Kafka 2.8 or later), and reports it with every value of this setting. It never applies the old topic's offsets to the new topic.\n\n- `restart`: mirror the new topic from its first offset, and append its records to the same target topic.\n- `pause`: do not mirror the new topic until you change this setting or delete the target topic.\n- `new-topic`: mirror the new topic into a separate target topic, such as `east.orders.2`."
   ),
   "sync.topic.deletes": flag.default(false).about(
-    "Whether to delete a target topic when its source topic is deleted. Only topics that this flow created are deleted. If `false`, nothing is ever deleted on the target."
+    "Whether to delete a target topic when its source topic is deleted. The flow deletes only target topics that it has created itself. If `false`, the flow deletes no target topic."
   ),
   "sync.topic.configs.enabled": flag.default(true).about(
-    "Whether to keep the configs of target topics in sync with the source. For topics mirrored in both directions, only target topics that this flow created are synced. A topic that the flow creates always starts with the source's configs."
+    "Whether to keep the configs of target topics in sync with the source. If a topic is mirrored in both directions, the flow syncs its configs only if this flow created the target topic. Even with `false`, a topic that the flow creates starts with the source topic's configs."
   ),
   "sync.topic.configs.interval.seconds": seconds.default(60).about(
-    "How often topic configs are compared. Only configs that differ are altered."
+    "How often the flow compares the configs of each source topic and its target topic. It alters only the configs that differ."
   ),
   "config.properties.exclude": patterns.default(DEFAULT_SETTINGS_EXCLUDE).about(
-    "Topic configs that are not copied, as regular expressions that match the whole name. Setting this replaces the default list, which is MirrorMaker 2's plus the two timestamp limits that it misses."
+    "Topic configs that are not copied, as regular expressions that match the whole name. Your list replaces the default list. The default list is MirrorMaker 2's, plus `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms`."
   ),
   "use.defaults.from": oneOf("target", "source").default("target").about(
-    "Which default applies to a config that the source topic does not override.\n\n- `target`: the target cluster's default. An override on the target topic is removed. Retention and `max.message.bytes` are never left below the source's effective values.\n- `source`: the value that is effective on the source."
+    "Which value a target topic gets for a config that its source topic does not override.\n\n- `target`: the target cluster's default. If the target topic overrides the config, the flow removes that override. The flow makes an exception for retention and `max.message.bytes`, which it never leaves below the source's effective values.\n- `source`: the value that is effective on the source topic, which is the source cluster's default."
   ),
   "topic.settings.pinned": patternLists("target topic patterns mapped to lists of config names or patterns").default({})
     .about(
-      "Configs of target topics that the sync never changes, for example `\"east\\\\.orders\": [\"retention\\\\.ms\"]`. Keys and values are regular expressions that match the whole name."
+      "Configs of target topics that the flow never changes when it syncs topic configs, for example `\"east\\\\.orders\": [\"retention\\\\.ms\"]`. Each key is a regular expression for whole target topic names, and each value lists regular expressions for whole config names."
     ),
   "sync.topic.acls.enabled": flag.default(true).about(
-    "Whether to copy topic ACLs to the target. Nothing is copied if either cluster has no authorizer.\n\n- As in MirrorMaker 2, only literal topic ACLs are copied, ALLOW WRITE is omitted, and ALLOW ALL becomes ALLOW READ.\n- An ACL on `*` is copied to each mirrored topic, never as `*`.\n- A DENY on a prefix is copied to each topic where it limits a copied ALLOW.\n- A DENY that would lock out onceover itself is narrowed or omitted, and reported."
+    "Whether to copy ACLs to the target. Nothing is copied if either cluster has no authorizer. With the default `sync.acls: topics`, these rules apply:\n\n- As in MirrorMaker 2, the flow copies the ACLs on a mirrored topic's literal name, but omits ALLOW WRITE, and turns ALLOW ALL into ALLOW READ.\n- An ACL on the topic `*` is copied to each mirrored topic by name, never as `*`.\n- A DENY on a topic prefix is copied to each matching topic on which a copied ALLOW would otherwise grant the denied access.\n- If a copied DENY would lock onceover itself out of the target, the flow narrows or omits that DENY, and reports it."
   ),
   "sync.acls": oneOf("topics", "all").default("topics").about(
-    "Which [ACLs](acls.md) are copied.\n\n- `topics`: the literal ACLs of mirrored topics, without WRITE.\n- `all`: everything that applications need after a failover: the ACLs of mirrored topics, groups and transactional ids, including WRITE and prefixes, and IDEMPOTENT_WRITE. After `reverse`, they are copied in the opposite direction. If an ACL is deleted on the primary, its copy is deleted on the standby. This value needs the same topic names on both clusters."
+    "Which [ACLs](acls.md) are copied.\n\n- `topics`: the literal ACLs of mirrored topics, without WRITE.\n- `all`: everything that applications need after a failover: the ACLs of mirrored topics, groups and transactional ids, including WRITE and prefixes, and IDEMPOTENT_WRITE. After `reverse`, these ACLs are copied in the opposite direction. If an ACL is deleted on the primary, its copy is deleted on the standby. `all` needs the same topic names on both clusters."
   ),
   "acls.principal.mapping": mapping(
     "source principals mapped to target principals, such as \"User:alice\": \"User:CN=alice\"",
     /^[^\s:]+:(?!\*$).+$/
   ).default({}).about(
-    "Renames principals in the copied ACLs, for a target with another kind of login. No two principals may get the same name."
+    "Renames principals in the copied ACLs. Use it if applications log in to the target under other principals than to the source. No two source principals may be mapped to the same target principal."
   ),
   "standby.read.only": flag.default(false).about(
-    "Whether to keep applications from writing to the standby's mirrored topics, with a [DENY WRITE](acls.md#a-read-only-standby) for each principal that could. A planned `promote` moves these write blocks to the old primary. A blocked producer gets TOPIC_AUTHORIZATION_FAILED, which is not retried, so a producer that ignores errors drops its records."
+    "Whether to keep applications from writing to the standby's mirrored topics. onceover creates a [write block](acls.md#a-read-only-standby), which is a DENY WRITE ACL, for each principal that could otherwise write to such a topic. A planned `promote` moves the write blocks to the old primary. A blocked producer gets the error TOPIC_AUTHORIZATION_FAILED, which Kafka's clients do not retry, so a producer that ignores errors loses its records."
   ),
-  "sync.topic.acls.interval.seconds": seconds.default(60).about("How often ACLs are compared."),
+  "sync.topic.acls.interval.seconds": seconds.default(60).about(
+    "How often the flow compares the ACLs of both clusters and copies the changes to the target."
+  ),
   "sync.topic.acls.strict": flag.default(false).about(
-    "Whether to delete ACLs that this flow copied and that have since been removed on the source. Other ACLs on the target are kept. `sync.acls: all` always does this."
+    "Whether to delete the copy of an ACL on the target once its original has been deleted on the source. The flow deletes only ACLs that it has copied itself. With `sync.acls: all`, it deletes such copies whatever this setting says."
   ),
   "sync.topic.acls.dry.run": flag.default(false).about(
-    "If `true`, ACL changes, including write blocks, are reported in the log and /status but not applied."
+    "If `true`, the flow changes no ACL and creates no write block. It only reports those changes in the log and in /status."
   ),
   "failover.strict": flag.default(false).about(
-    "Whether a risk stops `promote` and `reverse`, as a problem does. A risk is a finding that an application may skip records, will read records again or will be locked out, or that a check was not possible. If `false`, risks are printed as warnings. `--allow` accepts a risk by its code, and `--force` never stops for one."
+    "Whether a [finding](findings.md) of the severity risk stops `promote` and `reverse`. A finding of the severity problem always stops them. A risk means that an application may skip records, will read records again or will be locked out, or that onceover could not perform a check. If `false`, the commands print risks as warnings and go on. If `true`, you can still override a risk with `--allow CODE`. `promote --force` never stops for a risk."
   ),
   "provenance.header.enabled": flag.default(true).about(
-    "Whether to prevent loops with a header where topic names cannot. Each record gets an `onceover-provenance` header with the ids of the clusters it has passed through, and is never sent to one of them again. This stops records from circulating in rings and active/active pairs. It applies to:\n\n- all topics under `replication.policy: identity`;\n- topics that `topic.mapping` maps to their own name;\n- topics whose records other flows in this file would bring back under another name.\n\nBatches of these topics are decoded and re-encoded instead of passed through. Disable the header only if no other flow mirrors the records back. `reverse` does not need it, so `init --for migration` and `init --for recovery` disable it."
+    "Whether to add a header that prevents loops, for topics whose names do not show where their records came from. Each record gets the header `onceover-provenance` with the ids of the clusters that it has passed through, and no flow sends the record to one of those clusters again. The header keeps records from circulating in rings and active/active pairs. The flow adds it to the records of these topics:\n\n- all topics under `replication.policy: identity`;\n- topics that `topic.mapping` maps to their own name;\n- topics whose records other flows in this file would bring back under another name.\n\nTo add the header, the flow has to decode and re-encode each batch of these topics, which takes more CPU time than passing batches through. Disable the header only if no other flow mirrors the records back. `reverse` does not need the header, so `init --for migration` and `init --for recovery` disable it."
   )
 }
 

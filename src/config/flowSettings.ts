@@ -35,7 +35,7 @@ const clusterAlias = (end: "source" | "target", about: string) =>
 
 export const naming = {
   name: text("text that is not blank", NAME).optional("SOURCE->TARGET").about(
-    "The flow's name in logs, metrics and /status. It must be unique in the file."
+    "The flow's name in logs, metrics and /status. It must be unique in the file. The flow's stored state belongs to its name, so a renamed flow does not know what it has mirrored."
   ),
   enabled: flag.default(true).about("Whether the flow runs. The settings of a disabled flow are still validated."),
   source: text("an alias defined under clusters", NAME).required().about("The alias of the cluster to read from."),
@@ -49,138 +49,140 @@ export const topicSettings = {
     "The topics to mirror, as regular expressions that match the whole name. Give a list or a comma-separated string."
   ),
   "topics.exclude": patterns.default(DEFAULT_EXCLUDES).about(
-    "Topics that are not mirrored even if `topics` matches them. Setting this replaces the default list."
+    "Topics that are not mirrored even if `topics` matches them. Your list replaces the default list."
   ),
   "topic.mapping": mapping("source topic names mapped to distinct target topic names", TOPIC_NAME).default({}).about(
-    "Explicit target names for individual source topics. The replication policy does not apply to these topics."
+    "Explicit target names for individual source topics. `replication.policy` does not apply to these topics."
   ),
   "refresh.topics.interval.seconds": seconds.default(5).about(
-    "How often the source is checked for new topics and partitions. They are mirrored from their first offset, unless `topic.start` matches a new topic."
+    "How often the flow checks the source for new topics and partitions. It mirrors a new topic or partition from its first offset, unless `topic.start` gives a new topic another start position."
   ),
   "replication.policy": oneOf("default", "identity").default("default").about(
-    "How target topics are named. `default` prefixes the source alias (`east.orders`); `identity` keeps the name."
+    "How target topics are named. `default` puts the source's alias before the topic's name, so `orders` becomes `east.orders`. `identity` keeps the topic's name."
   ),
   "replication.policy.separator": text(
     "letters, digits, dots, underscores or hyphens; may be empty",
     /^[a-zA-Z0-9._-]{0,50}$/
-  ).default(".").about("The text between alias and topic name under the default policy."),
+  ).default(".").about(
+    "The text between the source's alias and the topic's name under `replication.policy: default`, such as the dot in `east.orders`."
+  ),
   "source.cluster.alias": clusterAlias(
     "source",
-    "The source's alias in the names of target topics and in MirrorMaker 2's checkpoints, heartbeats and stored offsets. If it and `replication.policy.separator` are both empty, topics keep their names, as under `identity`."
+    "The name of the source that the flow uses as the prefix of target topics, and in MirrorMaker 2's checkpoints, heartbeats and stored offsets. If this setting and `replication.policy.separator` are both empty, topics keep their names, as under `replication.policy: identity`."
   ),
   "target.cluster.alias": clusterAlias(
     "target",
-    "The target's alias in MirrorMaker 2's heartbeats and offset-syncs topic. Source topics with this prefix came from the target and are not mirrored back."
+    "The name of the target that the flow uses in MirrorMaker 2's heartbeats and offset-syncs topic. If a source topic has this name as its prefix and the target has the original topic, the flow treats the source topic as a [copy](loops.md#prefixed-topic-names), and does not mirror it back."
   ),
   "replication.factor": replicationFactor.default(-1).about(
-    "The replication factor of topics created on the target. -1 uses the target's `default.replication.factor`. MirrorMaker 2 defaults to 2, which fails on one broker and is low for three."
+    "The replication factor of topics created on the target. -1 uses the target's `default.replication.factor`. The default differs from MirrorMaker 2's default of 2, which fails on a cluster with one broker and is too low for a cluster with three."
   )
 }
 
 export const readSettings = {
   "group.protocol": oneOf("share", "consumer").optional("consumer.group.protocol, or else share").about(
-    "How the flow reads the source.\n\n- `share`: through a share group (KIP-932). Any number of members can read a partition; see `ordering`.\n- `consumer`: through a consumer group. One member reads each partition, in order."
+    "How the flow reads the source.\n\n- `share`: through a share group (KIP-932). Any number of the group's members can read one partition. The setting `ordering` decides whether the partition's order is kept.\n- `consumer`: through a consumer group. One member reads each partition, in order."
   ),
   "group.membership": oneOf("auto", "classic", "consumer").default("auto").about(
-    "The rebalance protocol in consumer mode. It has no effect in share mode.\n\n- `classic`: supported by every broker.\n- `consumer`: KIP-848, which rebalances without pausing the group. It needs Kafka 4.0 or later.\n- `auto`: `consumer` if the source supports it, otherwise `classic`. Also `classic` if the flow sets `session.timeout.ms`, `heartbeat.interval.ms` or `partition.assignment.strategy`, which only that protocol uses."
+    "The rebalance protocol of the flow's consumer group. This setting has no effect in share mode.\n\n- `classic`: Kafka's original protocol, which every broker supports.\n- `consumer`: the protocol of KIP-848, which rebalances without pausing the whole group. It needs Kafka 4.0 or later.\n- `auto`: `consumer` if the source supports it, and otherwise `classic`. `auto` also chooses `classic` if the flow sets `session.timeout.ms`, `heartbeat.interval.ms` or `partition.assignment.strategy`, because only the classic protocol uses those settings."
   ),
   "group.id": text("text that is not blank, 1 to 249 characters", /^(?=[\s\S]*\S)[\s\S]{1,249}$/).optional(
     "onceover-SOURCE-to-TARGET"
   ).about(
-    "The share group or consumer group that stores the flow's progress on the source. A new group starts at `auto.offset.reset`, but a flow with a ledger still skips the records that it has mirrored. Flows that read the same cluster need different groups."
+    "The share group or consumer group that stores the flow's progress on the source. If you change the id, the new group starts at `auto.offset.reset`, but a flow with a ledger still skips the records that it has already mirrored. Flows that read the same cluster need different groups."
   ),
   "auto.offset.reset": offsetReset.default("earliest").about(
-    "Where a new group starts: at the `earliest` offset, at the `latest` offset, a duration before now (`by_duration:P1D`), or at the first record at or after a timestamp (`2026-01-31T12:00:00Z`; a date alone is midnight UTC). If no record is that recent, it starts at the latest offset. Earlier records are never mirrored.\n\n`consumer.override.auto.offset.reset` overrides this setting. In share mode, `consumer.override.share.auto.offset.reset` overrides both."
+    "Where the flow starts to read if its group is new. The flow does not mirror the records before that position.\n\n- `earliest`: at each partition's first record.\n- `latest`: at each partition's end.\n- `by_duration:P1D`: at the first record that is no older than the given ISO 8601 duration, here one day.\n- `2026-01-31T12:00:00Z`: at the first record at or after the given time. A date without a time means midnight UTC.\n\nIf a partition has no record that is recent enough for the duration or the time, the flow starts at the partition's end.\n\n`consumer.override.auto.offset.reset` overrides this setting. In share mode, `consumer.override.share.auto.offset.reset` overrides both."
   ),
   "topic.start": startPositions.default({}).about(
-    "Where individual topics start, overriding `auto.offset.reset`. The first pattern that matches the whole name applies, also to a topic that appears while the flow runs. The offsets are stored when the flow first sees the topic, so a later change has no effect on it.\n\nA share group's offsets can be set only while it has no members. If the flow's group has members when the topic appears, they read the records before the start and discard them."
+    "Where the flow starts to read individual topics, overriding `auto.offset.reset`. Each key is a regular expression, and a topic gets the position of the first key that matches its whole name. The setting also applies to a topic that is created while the flow runs. The flow stores a topic's start offsets when it first sees the topic, so changing this setting later has no effect on that topic.\n\nKafka lets onceover set a share group's offsets only while the group has no members. If the flow's share group has members when the topic appears, the flow reads the records before the start position and discards them."
   ),
   "share.acknowledgement.mode": oneOf("explicit", "implicit").default("explicit").about(
-    "When records are acknowledged in share mode.\n\n- `explicit`: after the target has confirmed the write.\n- `implicit`: with the next fetch. It requires `delivery.guarantee: at-least-once`."
+    "When a flow in share mode acknowledges records on the source.\n\n- `explicit`: after the target has confirmed that it has written them.\n- `implicit`: with the flow's next fetch from the source. This value needs `delivery.guarantee: at-least-once`."
   ),
   "tasks.max": integer(1, 1_000).default(1).about(
-    "The number of lanes that this process runs for the flow. Each lane is a group member with its own producers. A lane keeps fetching and producing while it commits, and all lanes of a process share one CPU core, so more lanes help when network latency is high."
+    "The number of lanes that this process runs for the flow. Each lane is one member of the flow's group, with its own producers. One lane is often enough, because a lane keeps fetching and producing while it commits, and because all lanes of a process share one CPU core. More lanes help when the network latency to a cluster is high."
   ),
   "max.in.flight.bytes": integer(1_048_576, 1_099_511_627_776, "bytes").default(33_554_432).about(
-    "The maximum size of fetched but unacknowledged data, summed over the flow's lanes. At the limit, fetching pauses and acquisition locks are renewed."
+    "The maximum size of the records that one process has fetched for the flow but not yet acknowledged on the source, summed over the process's lanes. At this limit, the lanes stop fetching until they have acknowledged some records. In share mode, they keep renewing the locks on the records that they hold."
   ),
   "max.bytes.per.second": integer(1_024, 1_099_511_627_776, "bytes").optional("no limit").about(
-    "Limits the compressed bytes per second that one process writes to the flow's target topics. Topics with a backlog get equal shares. See [tuning](../guides/tuning.md#limiting-a-flows-rate)."
+    "Limits the compressed bytes per second that one process writes to the flow's target topics. If several topics have a backlog, each of them gets an equal share of this rate. See [tuning](../guides/tuning.md#limiting-a-flows-rate)."
   ),
   "offset.flush.interval.ms": integer(10, MAX_INT, "milliseconds").default(1_000).about(
-    "How often the offsets of mirrored records are committed in consumer mode. After a crash, at most the records since the last commit are read again."
+    "How often a flow in consumer mode commits its group's offsets on the source. After a crash, the flow reads again at most the records that it has mirrored since the last commit."
   ),
   "on.source.gap": oneOf("fail", "continue").default("fail").about(
-    "What to do when the source has deleted records (by retention or DeleteRecords) before they were mirrored. The gap is always reported.\n\n- `fail`: stop the flow.\n- `continue`: count and log the gap, then continue after it.\n\nWith `fail` in consumer mode, the committed offset stays before the gap until the operator acts. A share group skips a gap with its next fetch, so in share mode:\n\n- A gap that exists at startup stops the flow before it fetches.\n- A gap that opens while the flow runs stops it after in-flight records are finished. The group is then past the gap, so a restart continues."
+    "What the flow does at a source gap: records that the source has deleted, by retention or DeleteRecords, before they were mirrored. The flow reports the gap with either value.\n\n- `fail`: stop the flow.\n- `continue`: log the gap, count its records in `onceover_source_gap_records_total`, and continue with the first record after the gap.\n\nWith `fail`, what happens at a restart depends on the mode:\n\n- In consumer mode, the group's committed offset stays before the gap, so the flow stops again at each start. To accept the loss and mirror the records after the gap, set `on.source.gap: continue` and restart the flow.\n- In share mode, a gap that already exists when the flow starts stops the flow before it fetches anything. To get past that gap, set `on.source.gap: continue` too.\n- In share mode, a gap that opens while the flow runs stops the flow once it has written the records that it has already fetched. A share group skips a gap with its next fetch, so the group is past the gap by then, and a restart continues even with `fail`."
   )
 }
 
 export const guaranteeSettings = {
   "delivery.guarantee": oneOf("exactly-once", "at-least-once").default("exactly-once").about(
-    "The requested guarantee. /status and the metric `onceover_guarantee` report the effective one.\n\n- `exactly-once`: `read_committed` consumers of the target see each source record once.\n- `at-least-once`: a crash may duplicate records. Consumer mode loses none. Share mode [can lose a record](limits.md#share-mode-without-the-ledger) that crashes the process at every delivery."
+    "The delivery guarantee that you request. The flow may fall back to a weaker one (see `exactly.once.fallback`), so /status and the metric `onceover_guarantee` report the guarantee that is in effect.\n\n- `exactly-once`: `read_committed` consumers of the target see each source record once.\n- `at-least-once`: a crash may duplicate records. Consumer mode loses no record. Share mode [can lose a record](limits.md#share-mode-without-the-ledger) that crashes the process at every delivery."
   ),
   offsets: oneOf("translated", "equal").default("translated").about(
-    "Whether records keep their offsets.\n\n- `translated`: the target assigns offsets, and group offsets are translated.\n- `equal`: every record gets its source offset. See [equal offsets](equal-offsets.md) for the limits and the defaults that it changes."
+    "Whether records keep their offsets.\n\n- `translated`: the target assigns new offsets to the records, and onceover translates the groups' committed offsets to match.\n- `equal`: every record gets its source offset. See [equal offsets](equal-offsets.md) for the limits of this mode, and for the other settings whose defaults it changes."
   ),
   "offsets.max.padding": integer(0, Number.MAX_SAFE_INTEGER).default(10_000_000_000).about(
-    "With `offsets: equal`, the flow fills the offsets before the source's first record with [padding](equal-offsets.md#padding). If the source's log starts above this offset, the flow blocks the partition instead."
+    "With `offsets: equal`, the flow fills the offsets before the source's first record with [padding](equal-offsets.md#padding). If a source partition's log start offset is higher than this number, the flow blocks the partition instead of padding it."
   ),
   "ordering": oneOf("partition", "none").default("partition").about(
-    "Whether share mode preserves partition order. Consumer mode always does.\n\n- `partition`: the records of a source partition reach the target in offset order, however many members read it. This needs the `ledger` binding.\n- `none`: each member writes the records it acquires immediately. This is faster when members outnumber partitions, but a compacted topic can end with stale values."
+    "Whether a flow in share mode keeps the order of each partition's records. A flow in consumer mode always keeps it.\n\n- `partition`: the records of a source partition reach the target in offset order, however many lanes read the partition. The flow can keep the order only if it runs exactly-once with the ledger.\n- `none`: each lane writes its records as soon as it has fetched them. That is faster when there are more lanes than partitions, but in a compacted topic, an older value of a key can then replace a newer one."
   ),
   "exactly.once.bindings": words("kip-1289", "ledger").default(["kip-1289", "ledger"]).about(
-    "The mechanisms that tie source acknowledgements to target writes, tried in this order.\n\n- `kip-1289`: needs source and target in one cluster whose brokers confirm support in a probe. Under `ordering: partition`, `ledger` is preferred.\n- `ledger`: records progress in a topic on the target."
+    "The bindings that the flow may use for exactly-once. A binding is the mechanism that ties a write on the target to its acknowledgement on the source. The flow uses the first binding in this list that is available.\n\n- `kip-1289`: the acknowledgement is part of the transaction. This binding is available only if the source and the target are the same cluster, and a test request shows that its brokers support KIP-1289. With `ordering: partition`, the flow uses `ledger` instead if `ledger` is listed and available, because only the ledger keeps partition order.\n- `ledger`: each transaction also writes the source offsets of its records to the ledger, a topic on the target."
   ),
   "exactly.once.fallback": oneOf("at-least-once", "fail").default("at-least-once").about(
-    "What to do when no exactly-once binding is available.\n\n- `at-least-once`: run with that guarantee, and report it in the log, /status and metrics.\n- `fail`: do not run the flow."
+    "What the flow does when none of the bindings in `exactly.once.bindings` is available.\n\n- `at-least-once`: run at-least-once, and report the weaker guarantee in the log, /status and the metrics.\n- `fail`: do not run the flow."
   ),
   "on.ledger.lost": oneOf("fail", "adopt").default("fail").about(
-    "What to do when the ledger topic is missing although the flow has used one. onceover recognizes that case by the flow's transactional ids, which the target keeps for a week after their last use.\n\n- `fail`: stop the flow and report the reason.\n- `adopt`: create a new ledger, and treat the records that the group has acknowledged as mirrored. Records that were mirrored but not acknowledged are duplicated once. Set this back to `fail` once the flow is running."
+    "What the flow does when its ledger topic is missing although the flow has had one before. onceover knows that the flow has had a ledger if the target still lists the flow's transactional ids. By default, brokers keep those ids for a week after their last use.\n\n- `fail`: stop the flow and report the reason.\n- `adopt`: create a new ledger, and treat the records that the flow's group has acknowledged as mirrored. Records that were mirrored but not acknowledged are duplicated once. Change the setting back to `fail` once the flow is running."
   ),
   "on.already.mirrored": oneOf("fail", "continue").default("fail").about(
-    "What to do when a flow would duplicate a whole topic: its own group and ledger have no progress for the topic, but the target topic already has copies of its records.\n\n- `fail`: do not start the flow, and say how to continue from the earlier mirror.\n- `continue`: log a warning and mirror the topic again.\n\nA flow with transforms only gets the warning, because it may select different records. The setting also applies to a new reverse flow that would copy records back to their origin because they lack the provenance header (`provenance.header.enabled`)."
+    "What the flow does when it would duplicate a whole topic. That is the case if neither the flow's group nor its ledger has any progress for the topic, but the target topic already has copies of the source's records.\n\n- `fail`: do not start the flow, and report how to continue where the earlier mirror stopped.\n- `continue`: log a warning and mirror the topic again.\n\nA flow with transforms logs the warning and starts even with `fail`, because its transforms may select other records than the earlier mirror did.\n\nThe setting also applies when you add a flow in the opposite direction, and that flow would copy mirrored records back to their origin because they lack the provenance header (`provenance.header.enabled`)."
   ),
   "on.target.renamed": oneOf("fail", "continue").default("fail").about(
-    "What to do when target topic names have changed since the flow last ran. The new topics lack the records that went to the old ones: the source still has them, but the flow does not read them again.\n\n- `fail`: `run --until-caught-up` mirrors the rest and exits with 1. A continuous run keeps going and reports a problem in /status.\n- `continue`: accept the missing records. Each start logs one line, and no problem is reported."
+    "What the flow does when the names of its target topics have changed since it last ran. The new target topics lack the records that went to the old ones. The source still has those records, but the flow reads them again only after `onceover replay`.\n\n- `fail`: keep mirroring new records, but report the missing records as a problem in /status. `run --until-caught-up` mirrors the new records and then exits with 1.\n- `continue`: accept that the records are missing. The flow logs one line about them at each start, and reports no problem."
   ),
   "on.target.recreated": oneOf("fail", "continue").default("fail").about(
-    "What to do when a target topic was deleted and recreated. It lacks its earlier records: the source still has them, but the flow reads them again only after `onceover replay`.\n\n- `fail`: `run --until-caught-up` mirrors the rest and exits with 1. A continuous run keeps going and reports a problem in /status.\n- `continue`: accept the missing records. Each start logs one line, and no problem is reported.\n\nThe setting also applies when the target has none of the records that the flow's group has consumed, because the cluster was replaced or rebuilt. With `fail`, the flow then does not start."
+    "What the flow does when a target topic was deleted and recreated. The new topic lacks the records that were mirrored earlier. The source still has those records, but the flow reads them again only after `onceover replay`.\n\n- `fail`: keep mirroring new records, but report the missing records as a problem in /status. `run --until-caught-up` mirrors the new records and then exits with 1.\n- `continue`: accept that the records are missing. The flow logs one line about them at each start, and reports no problem.\n\nThe setting also applies when the target cluster was replaced or rebuilt, so that it has none of the records that the flow's group has consumed. With `fail`, the flow does not start in that case."
   ),
   "ledger.patience.ms": integer(1_000, 600_000, "milliseconds").default(10_000).about(
-    "How long a lane waits for another lane's open transaction on the same records before aborting it. The timeout doubles each time that the same other lane holds up the work. Under `ordering: partition`, it is also how long a lane waits for missing earlier offsets before it fetches them itself.\n\nAny value is safe, because it affects only progress. With a shorter one, a slow or paused lane loses its transaction sooner. With a longer one, records wait longer after a process dies."
+    "How long a lane waits when another lane has the same source records in an open transaction. After this time, the waiting lane aborts the other lane's transaction. The timeout doubles each time that the same other lane causes such a wait. Under `ordering: partition`, this is also how long a lane waits for another lane to write a partition's earlier records, before it fetches those records itself.\n\nNo value can lose or duplicate records. With a shorter timeout, the transaction of a slow or frozen lane is aborted sooner. With a longer timeout, records wait longer after a process dies."
   ),
   "transaction.max.latency.ms": integer(1, 900_000, "milliseconds").default(100).about(
-    "How long a transaction stays open to collect records when traffic is low. This bounds the delay that it adds for `read_committed` consumers. The first transaction after an idle period is committed without waiting. Once a transaction has 500 records or 256 KiB, it takes only the records that are already fetched, and does not wait for more. The value is capped at a third of the producer's `transaction.timeout.ms`."
+    "How long a lane keeps a transaction open to collect more records when traffic is low. This is the longest delay that collecting adds for `read_committed` consumers. The lane commits the first transaction after an idle period without waiting. Once a transaction has 500 records or 256 KiB of records, the lane adds only the records that it has already fetched, and does not wait for more. If this setting exceeds a third of the producer's `transaction.timeout.ms`, the lane uses that third instead."
   ),
   "transaction.max.bytes": integer(1_024, MAX_INT, "bytes").default(67_108_864).about(
-    "A transaction is committed early when it reaches this size, or half of its lane's share of `max.in.flight.bytes` if that is smaller."
+    "A lane commits a transaction as soon as its records reach this size. If `max.in.flight.bytes` divided by twice `tasks.max` is smaller than this size, the lane commits at that smaller size."
   ),
   "transaction.max.records": integer(1, 100_000_000).default(1_000_000).about(
-    "A transaction is committed early when it reaches this many records."
+    "A lane commits a transaction as soon as the transaction has this many records."
   )
 }
 
 export const errorSettings = {
   "on.record.refused": oneOf("block", "deadletter").default("block").about(
-    "What to do with a record that the target rejects, for example for its size or timestamp.\n\n- `block`: pause its partition until the target accepts the record. /status shows the reason.\n- `deadletter`: send it to the dead-letter topic."
+    "What the flow does with a record that the target rejects, for example because of its size or timestamp.\n\n- `block`: stop mirroring the record's partition, and keep retrying until the target accepts the record or you leave it out with `onceover skip`. /status shows why the target rejects it.\n- `deadletter`: write the record to the dead-letter topic (`errors.deadletterqueue.topic.name`), and continue."
   ),
   "errors.tolerance": oneOf("none", "all").default("none").about(
-    "What to do when a transform fails permanently on a record and the flow has no dead-letter topic. If it has one, the record goes there.\n\n- `none`: stop the flow and report the reason.\n- `all`: skip the record and count it."
+    "What the flow does when a transform fails permanently on a record and the flow has no dead-letter topic. A flow that has a dead-letter topic writes the record to that topic with either value.\n\n- `none`: stop the flow and report the reason.\n- `all`: skip the record, and count it in `onceover_records_skipped_total`."
   ),
   "errors.deadletterqueue.topic.name": text(TOPIC_ALLOWED, TOPIC_NAME).optional().about(
-    "The dead-letter topic on the target. Records written to it are acknowledged on the source."
+    "The name of the dead-letter topic on the target. It gets the records on which a transform fails and, with `on.record.refused: deadletter`, the records that the target rejects. Once a record is in the dead-letter topic, the flow acknowledges it on the source and does not try it again."
   ),
   "errors.deadletterqueue.topic.replication.factor": replicationFactor.default(-1).about(
-    "The replication factor of the dead-letter topic, if it has to be created. -1 uses the target's default."
+    "The replication factor of the dead-letter topic, if the flow has to create it. -1 uses the target's `default.replication.factor`."
   ),
   "errors.deadletterqueue.context.headers.enable": flag.default(false).about(
-    "Adds Connect's `__connect.errors.*` headers (topic, partition, offset, transform, exception) to dead-letter records."
+    "Whether to add Kafka Connect's `__connect.errors.*` headers to each dead-letter record. The headers give the record's source topic, partition and offset, the transform that failed, and the exception."
   )
 }
 
 export const SHUTDOWN_TIMEOUT_MS = 30_000
 export const shutdownSetting = integer(0, 3_600_000, "milliseconds").about(
-  "How long to wait after SIGINT or SIGTERM for in-flight records to be written and acknowledged. Remaining records are released and delivered again, so none is lost."
+  "How long a flow may take after SIGINT or SIGTERM to write and acknowledge the records that it has already fetched. After this time, the flow releases the remaining records, and the source delivers them again later, so no record is lost."
 )
 
 export const flowSettings = {

@@ -121,18 +121,21 @@ const BY_TYPE: ReadonlyArray<readonly [ReadonlyArray<Scope>, ValueType, Readonly
 ]
 
 const IGNORED: ReadonlyArray<readonly [string, ReadonlyArray<string>]> = [
-  ["records pass as bytes", names("key.deserializer value.deserializer key.serializer value.serializer")],
+  [
+    "onceover copies keys and values as bytes",
+    names("key.deserializer value.deserializer key.serializer value.serializer")
+  ],
   [
     "no Java class is loaded",
     names(`
     interceptor.classes metric.reporters partitioner.class security.providers ssl.provider config.providers`)
   ],
   [
-    "metrics are at /metrics",
+    "onceover serves its own metrics at /metrics",
     names("enable.metrics.push metrics.num.samples metrics.recording.level metrics.sample.window.ms")
   ],
   [
-    "partition numbers are kept",
+    "each record keeps its source partition number",
     names(`
     partitioner.adaptive.partitioning.enable partitioner.availability.timeout.ms partitioner.ignore.keys
     partitioner.rack.aware`)
@@ -150,12 +153,12 @@ const IGNORED: ReadonlyArray<readonly [string, ReadonlyArray<string>]> = [
     "offsets are committed only after the target confirms the write; see offset.flush.interval.ms",
     names("enable.auto.commit auto.commit.interval.ms")
   ],
-  ["topics are created by the flow", names("allow.auto.create.topics exclude.internal.topics")],
+  ["the flow selects and creates its topics itself", names("allow.auto.create.topics exclude.internal.topics")],
   ["checksums are always verified", names("check.crcs")],
   ["requests are retried until the target is available", names("retries")],
   ["reads are limited by transaction size, max.in.flight.bytes and tasks.max", names("max.poll.records")],
   [
-    "onceover's network client does not use it",
+    "onceover's network client has no such option",
     names(`
     bootstrap.resolve.timeout.ms client.dns.lookup metadata.cluster.check.enable metadata.max.idle.ms
     metadata.recovery.rebootstrap.trigger.ms receive.buffer.bytes send.buffer.bytes bootstrap.controllers`)

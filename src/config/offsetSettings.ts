@@ -3,53 +3,55 @@ import type { Decoded } from "./decode.ts"
 import { flag, patterns, oneOf, seconds, replicationFactor } from "./setting.ts"
 
 const REPLICAS =
-  "The replication factor of this topic, if it has to be created. It is capped at the number of brokers. -1 uses the cluster's default."
+  "The replication factor of the topic that this setting is named after, if the flow has to create that topic. If the cluster has fewer brokers, the flow uses the number of brokers. -1 uses the cluster's `default.replication.factor`."
 const replicas = replicationFactor.default(3).about(REPLICAS)
 
 const DEFAULT_GROUP_EXCLUDES = ["console-consumer-.*", "__.*", "onceover-.*"]
 
 export const offsetSettings = {
   "offset.map.enabled": flag.default(true).about(
-    "Whether to record the target offset of every source record in the target topic `__onceover_offsets_FLOW`, at a few bytes per transaction. Offset translation, group offset sync, checkpoints and offset syncs depend on it."
+    "Whether to keep the offset map, which records the target offset of every source record. The map is the topic `__onceover_offsets_FLOW` on the target, and grows by a few bytes per transaction. Without the map, onceover cannot translate offsets, sync group offsets, or write checkpoints and offset syncs."
   ),
   groups: patterns.default([".*"]).about(
     "The groups whose offsets are synced to the target, as regular expressions that match the whole group id."
   ),
   "groups.exclude": patterns.optional(JSON.stringify(DEFAULT_GROUP_EXCLUDES)).about(
-    "Groups that are not synced even if `groups` matches them. Setting this replaces the default list, in which `onceover-.*` covers the default group ids of other mirrors.\n\nThe groups of this file's flows are always excluded. onceover also recognizes the group of another onceover mirror with a custom `group.id`, if that mirror runs in consumer mode or has a ledger on the same target. List the group of any other mirror here."
+    "Groups that are not synced even if `groups` matches them. Your list replaces the default list. In the default list, `onceover-.*` matches the default group ids of other onceover flows.\n\nThe groups through which this file's flows read the source are always excluded. So is the group of a flow in another file, even with a custom `group.id`, if that flow runs in consumer mode or has a ledger on the same target. If any other mirror reads the source, list its group in this setting."
   ),
-  "refresh.groups.interval.seconds": seconds.default(5).about("How often the source is checked for new groups."),
+  "refresh.groups.interval.seconds": seconds.default(5).about("How often the flow checks the source for new groups."),
   "sync.group.offsets.enabled": flag.default(true).about(
-    "Whether to commit translated offsets on the target for the source's consumer groups and share groups. Offsets are translated record by record. A group with members on the target is never changed, and this sync never moves an offset backward."
+    "Whether to commit translated offsets on the target for the source's consumer groups and share groups. A translated offset points to the copy of the record that the group would read next. The sync does not change a group that has members on the target, and never moves an offset backward."
   ),
   "sync.group.offsets.interval.seconds": seconds.default(5).about(
-    "How often group offsets are compared. Only offsets that differ are committed."
+    "How often the flow compares each group's translated offsets with the group's offsets on the target. It commits only the offsets that differ."
   ),
   "emit.checkpoints.enabled": flag.default(false).about(
-    "Whether to write translated offsets to `SOURCE.checkpoints.internal` on the target, in MirrorMaker 2's format. RemoteClusterUtils reads this topic."
+    "Whether to write translated offsets to `SOURCE.checkpoints.internal` on the target, in MirrorMaker 2's format. Applications that use MirrorMaker's `RemoteClusterUtils` read this topic."
   ),
-  "emit.checkpoints.interval.seconds": seconds.default(60).about("How often changed checkpoints are written."),
+  "emit.checkpoints.interval.seconds": seconds.default(60).about(
+    "How often the flow writes a checkpoint for each group offset that has changed."
+  ),
   "checkpoints.topic.replication.factor": replicas,
   "emit.heartbeats.enabled": flag.default(false).about(
-    "Whether to write heartbeats to the topic `heartbeats` on the target, in MirrorMaker 2's format. If another flow mirrors that topic onward, MirrorClient can count the hops between clusters."
+    "Whether to write heartbeats to the topic `heartbeats` on the target, in MirrorMaker 2's format. If another flow mirrors that topic on to a further cluster, MirrorMaker's `MirrorClient` can use the heartbeats to count the hops between the clusters."
   ),
-  "emit.heartbeats.interval.seconds": seconds.default(1).about("How often a heartbeat is written."),
+  "emit.heartbeats.interval.seconds": seconds.default(1).about("How often the flow writes a heartbeat."),
   "heartbeats.topic.replication.factor": replicas,
   "heartbeats.topic.location": oneOf("target", "source", "both").default("target").about(
-    "The cluster that heartbeats are written to. With `source`, the flow needs a WRITE ACL on the source, and writes the heartbeats there that a flow in the opposite direction would write. If you also set `heartbeats.replication.enabled`, they arrive on the target in `SOURCE.heartbeats`. Clients of the target can then see that this flow works, and how many hops away the source is."
+    "The cluster to which the flow writes its heartbeats. With `source` or `both`, the flow needs WRITE on the source's topic `heartbeats`. It writes the same heartbeats there that a flow in the opposite direction would write. If you also set `heartbeats.replication.enabled`, the flow mirrors those heartbeats to the topic `SOURCE.heartbeats` on the target. Clients of the target can then see that this flow works, and how many hops away the source is."
   ),
   "heartbeats.replication.enabled": flag.default(false).about(
-    "Whether to mirror the source's heartbeat topics (`heartbeats`, `north.heartbeats`) regardless of `topics` and `topics.exclude`. If `false`, they are mirrored only if `topics` matches them. Their target names always have the source alias as a prefix, even under `replication.policy: identity`."
+    "Whether to mirror the source's heartbeat topics (`heartbeats`, `north.heartbeats`) regardless of `topics` and `topics.exclude`. If `false`, the flow mirrors a heartbeat topic only if `topics` matches it. On the target, a mirrored heartbeat topic always has the source alias as a prefix, even under `replication.policy: identity`."
   ),
   "emit.offset-syncs.enabled": flag.default(false).about(
-    "Whether to write pairs of source and target offsets to `mm2-offset-syncs.CLUSTER.internal`, in MirrorMaker 2's format. They are for external tools; onceover does not read them."
+    "Whether to write pairs of source and target offsets to `mm2-offset-syncs.CLUSTER.internal`, in MirrorMaker 2's format. `CLUSTER` is the alias of the flow's other cluster, the one that does not hold this topic. The offset syncs are for external tools, and onceover does not read them."
   ),
   "offset-syncs.topic.location": oneOf("source", "target").default("source").about(
-    "The cluster that holds the offset-syncs topic. `source` needs a WRITE ACL there."
+    "The cluster that holds the offset-syncs topic. With `source`, the flow needs WRITE on that topic on the source."
   ),
   "offset-syncs.topic.replication.factor": replicas,
   "replication.policy.internal.topic.separator.enabled": flag.default(true).about(
-    "Whether the names of the checkpoints and offset-syncs topics use `replication.policy.separator`. If `false`, they use a dot."
+    "Whether the names of the checkpoints and offset-syncs topics use `replication.policy.separator`. If `false`, the parts of those names are separated by dots."
   )
 }
 

@@ -4,21 +4,23 @@ import { oneOf, patterns, seconds } from "./setting.ts"
 
 export const schemaSettings = {
   "schemas.mode": oneOf("off", "preserve-ids", "translate-ids").default("off").about(
-    "Whether and how to [mirror schemas](schemas.md). Both clusters need `schema.registry.url`.\n\n- `preserve-ids`: copy schemas with their ids and versions. Records are not changed.\n- `translate-ids`: let the target registry assign ids, and rewrite the ids in records."
+    "Whether and how to [mirror schemas](schemas.md). With any value but `off`, both clusters need the setting `schema.registry.url`.\n\n- `preserve-ids`: copy schemas with their ids and versions. Records are not changed.\n- `translate-ids`: let the target registry assign ids, and rewrite the ids in records."
   ),
   "schemas.subjects": patterns.optional("the subjects of mirrored topics").about(
-    "Source subjects to copy. Setting this replaces the default. Subjects of `RecordNameStrategy` must be listed, because their names contain no topic. Referenced schemas are always copied."
+    "The source's subjects that the flow copies. Your list replaces the default, so to keep the mirrored topics' own subjects, include `.*-key` and `.*-value`. You must list the subjects of `RecordNameStrategy` here, because their names contain no topic name. If a copied schema references another schema, the flow always copies that one too."
   ),
   "schemas.subjects.exclude": patterns.default([]).about(
     "Source subjects that are not copied, unless a copied schema references them."
   ),
   "schemas.ids.always": patterns.default([]).about(
-    "Keys (`TOPIC-key`) and values (`TOPIC-value`) that carry [schema ids](schemas.md#finding-ids) although they have no subject."
+    "The topics whose keys or values carry [schema ids](schemas.md#finding-ids) although the topic has no subject for them. Write `TOPIC-key` for a topic's keys, and `TOPIC-value` for its values."
   ),
   "schemas.ids.never": patterns.default([]).about(
-    "Keys (`TOPIC-key`) and values (`TOPIC-value`) in which ids are neither translated nor verified. It overrides `schemas.ids.always`."
+    "The topics in whose keys or values onceover neither translates nor verifies schema ids. Write `TOPIC-key` for a topic's keys, and `TOPIC-value` for its values. If `schemas.ids.always` matches the same name, this setting wins."
   ),
-  "schemas.sync.interval.seconds": seconds.default(5).about("How often the source registry is checked for new schemas.")
+  "schemas.sync.interval.seconds": seconds.default(5).about(
+    "How often the flow checks the source's registry for new schemas."
+  )
 }
 
 export interface SchemaSettings {

@@ -7,19 +7,19 @@ export const DEFAULT_LISTEN = "127.0.0.1:8080"
 
 export const topSettings = {
   "consumer.group.protocol": oneOf("share", "consumer").optional("share").about(
-    "The default `group.protocol` of all flows. A flow's `group.protocol` overrides it, and its `consumer.override.group.protocol` overrides both."
+    "The default `group.protocol` of all flows. A flow's own `group.protocol` overrides this setting, and the flow's `consumer.override.group.protocol` overrides both."
   ),
   "instance.id": text("letters, digits, dots, dashes and underscores, up to 100", /^[A-Za-z0-9._-]{1,100}$/).optional(
     "the host name and a free number"
   ).about(
-    "Identifies this process among those that run the same flows. It is part of the transactional ids, so it must be unique and stable across restarts, like a pod name in a StatefulSet. The default is the host name plus a number that no other process on the host is using."
+    "Identifies this process among those that run the same flows. The id is part of the process's transactional ids, so each process needs its own id, and should keep it across restarts. The pod name in a StatefulSet is such an id. The default is the host name plus a number that no other process on the host is using."
   ),
   "shutdown.timeout.ms": shutdownSetting.default(SHUTDOWN_TIMEOUT_MS)
 }
 
 export const httpSettings = {
   listen: listen.default(DEFAULT_LISTEN).about(
-    "The address that serves /health/live, /health/ready, /metrics, /status and the status page. The default is loopback, because there is no authentication. Port 0 picks a free port and logs it."
+    "The address on which `run` serves /health/live, /health/ready, /metrics, /status and the status page. The default is a loopback address, because these routes have no authentication. With port 0, onceover picks a free port and logs its number."
   )
 }
 

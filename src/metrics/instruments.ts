@@ -28,107 +28,150 @@ const [counter, gauge, histogram] = [instrument("counter"), instrument("gauge"),
 const PARTITION = ["topic", "partition"]
 
 export const INSTRUMENTS = {
-  onceover_records_acquired_total: counter("Records acquired from the share group.", [], "share"),
-  onceover_records_acknowledged_total: counter("Records whose ACCEPT the source has confirmed.", [], "share"),
+  onceover_records_acquired_total: counter(
+    "Records that this process has fetched from the source through the flow's share group.",
+    [],
+    "share"
+  ),
+  onceover_records_acknowledged_total: counter(
+    "Records that the flow has acknowledged as processed (ACCEPT), counted when the source confirms the acknowledgement.",
+    [],
+    "share"
+  ),
   onceover_records_released_total: counter(
-    "Records whose RELEASE the source has confirmed. They will be redelivered.",
+    "Records that the flow has returned to the share group unprocessed (RELEASE). The source will deliver them again.",
     [],
     "share"
   ),
   onceover_records_rejected_total: counter(
-    "Records whose REJECT the source has confirmed. They will not be redelivered.",
+    "Records that the flow has acknowledged as failed (REJECT), because it dead-lettered or skipped them. The source will not deliver them again.",
     [],
     "share"
   ),
-  onceover_records_redelivered_total: counter("Records acquired with a delivery count above one.", [], "share"),
+  onceover_records_redelivered_total: counter(
+    "Fetched records that the share group had already delivered at least once before.",
+    [],
+    "share"
+  ),
   onceover_records_repaired_total: counter(
-    "Records fetched by offset and mirrored, because the share group had archived them or later records had waited too long for them.",
+    "Records that the flow fetched by offset, outside the share group, and mirrored. The flow does that if the share group has archived a record, or if later records of the partition have waited too long for it.",
     [],
     "share"
   ),
   onceover_acknowledgements_refused_total: counter(
-    "Records whose acknowledgement the source rejected. They will be redelivered.",
+    "Records whose acknowledgement the source rejected. The source will deliver them again.",
     [],
     "share"
   ),
   onceover_acknowledge_seconds: histogram(
-    "Time from acquiring a record until the source confirms its acknowledgement.",
+    "Time from when the flow fetches a record until the source confirms the flow's acknowledgement of that record.",
     [],
     "share"
   ),
-  onceover_records_mirrored_total: counter("Records acknowledged by the target.", PARTITION),
-  onceover_bytes_mirrored_total: counter(
-    "Compressed bytes of the batches acknowledged by the target.",
+  onceover_records_mirrored_total: counter(
+    "Records that this process has written to the target, counted when the target confirms the write.",
     PARTITION
   ),
-  onceover_replication_latency_seconds: histogram("Time from a record's timestamp until the target acknowledges it.", [
-    "topic"
-  ]),
-  onceover_record_age_seconds: histogram("Time from a record's timestamp until it is fetched.", ["topic"]),
-  onceover_lag_records: gauge("Source end offset minus the offset mirrored and acknowledged so far.", PARTITION),
-  onceover_lag_seconds: gauge(
-    "Age of the oldest record that is not mirrored yet, by its batch's first timestamp; 0 when caught up. Updated every 5 seconds, and an estimate while it is below that.",
+  onceover_bytes_mirrored_total: counter(
+    "Compressed bytes of the record batches that this process has written to the target, counted when the target confirms the write.",
+    PARTITION
+  ),
+  onceover_replication_latency_seconds: histogram(
+    "Time from a record's timestamp until the target confirms that it has written the record's copy.",
+    [
+      "topic"
+    ]
+  ),
+  onceover_record_age_seconds: histogram(
+    "Time from a record's timestamp until the flow fetches the record from the source.",
     ["topic"]
   ),
-  onceover_paused_topics: gauge("Topics that an operator has paused or promoted. /status lists them."),
-  onceover_topic_state: gauge("Always 1. The label gives the topic's state: mirroring, paused or promoted.", [
+  onceover_lag_records: gauge(
+    "The source partition's end offset minus the offset up to which the flow has mirrored and acknowledged its records.",
+    PARTITION
+  ),
+  onceover_lag_seconds: gauge(
+    "Age of the topic's oldest record that is not mirrored yet, or 0 if the flow has caught up. The age is taken from the first timestamp of the record's batch, and updated every 5 seconds. Values below 5 seconds are estimates.",
+    ["topic"]
+  ),
+  onceover_paused_topics: gauge("Number of topics that an operator has paused or promoted. /status lists them."),
+  onceover_topic_state: gauge("Always 1. The state label gives the topic's state: mirroring, paused or promoted.", [
     "topic",
     "state"
   ]),
-  onceover_transactions_total: counter("Transactions on the target by outcome.", ["outcome"]),
-  onceover_duplicates_prevented_total: counter("Redelivered records skipped because they were already committed."),
+  onceover_transactions_total: counter(
+    "Transactions that this process has ended on the target. The outcome label is committed, aborted or fenced.",
+    ["outcome"]
+  ),
+  onceover_duplicates_prevented_total: counter(
+    "Records that the source delivered again, and that the flow did not write because the target already had their copies."
+  ),
   onceover_records_skipped_total: counter(
-    "Records skipped on purpose, by reason: dropped by a transform, or failed and skipped under errors.tolerance. filtered includes prevented loops.",
+    "Records that the flow left out on purpose. The reason label is filtered for a record that a transform dropped, that onceover skip named, or that would have looped. It is error for a failed record that errors.tolerance let the flow skip.",
     ["reason"]
   ),
   onceover_dead_letters_total: counter("Records sent to the dead-letter topic."),
   onceover_source_gap_records_total: counter(
-    "Records deleted from the source before they could be mirrored. An upper bound if the exact number is unknown."
+    "Records deleted from the source before they could be mirrored. If onceover cannot determine the exact number, it counts the highest possible number."
   ),
   onceover_loops_prevented_total: counter(
-    "Records not mirrored to a cluster that they had already passed through (provenance.header.enabled)."
+    "Records that the flow did not mirror, because their provenance header shows that they have already been on the target cluster."
   ),
   onceover_schemas_copied_total: counter("Schema versions that this process has written to the target's registry."),
   onceover_control_changes_total: counter(
-    "Changes made on the target, by control task: settings, acls, deletes, schemas.",
+    "Changes that the flow's background tasks have made on the target. The task label names the task, such as settings (topic configs), acls, deletes (topic deletions) or schemas.",
     [
       "task"
     ]
   ),
-  onceover_control_problems: gauge("Problems in a control task's last pass. /status lists them.", ["task"]),
+  onceover_control_problems: gauge(
+    "Number of problems that the background task in the task label found when it last ran. /status lists the problems.",
+    ["task"]
+  ),
   onceover_group_partitions: gauge(
-    "Partitions of a source group, by the state of their offsets on the target: synced, behind (not committed because sync is disabled), ahead (the offset on the target would skip records), active (the group has members on the target), unbegun (a share group with no progress there yet), unmapped, failed. Reported by the leader process only.",
+    "Number of partitions in which a synced group's offset on the target is in the given state: synced, behind (translated but not committed, because group sync is off), ahead (the group would skip records), active (the group has members on the target), unbegun (a share group has not consumed the partition yet), unmapped (the offset cannot be translated) or failed (it cannot be read or committed). Only the flow's leader reports this metric.",
     ["group", "state"]
   ),
   onceover_group_behind_records: gauge(
-    "Records that a group would consume again if it started on the target now: its translated source offsets minus its committed target offsets. Partitions without a committed target offset are not counted.",
+    "Records that a group would consume again if it started on the target now. The value is the group's translated source offset minus its committed offset on the target, summed over the partitions in which it has a committed offset on the target.",
     ["group"]
   ),
   onceover_failover_ready: gauge(
-    "1 if no finding would stop promote, 0 otherwise. Records are not compared. Reported by the leader process only."
+    "1 if the last failover check had no finding that would stop promote, 0 otherwise. That check does not compare the clusters' records. Only the flow's leader reports this metric."
   ),
   onceover_failover_findings: gauge(
-    "Findings of the last failover check. /status gives their messages and remedies. Reported by the leader process only.",
+    "Number of findings in the last failover check, by code and severity. /status gives their messages and remedies. Only the flow's leader reports this metric.",
     ["code", "severity"]
   ),
   onceover_failover_at_risk_seconds: gauge(
-    "Seconds of records that an outage of the source would lose now: the highest lag of the topics that are not promoted. Absent while it is unknown."
+    "How many seconds of records would be lost if the source failed now. The value is the highest onceover_lag_seconds of the topics that are not promoted. The metric is absent while that lag is unknown."
   ),
   onceover_blocked_partitions: gauge(
-    "Partitions stalled because the target rejects a record, a transform fails on one, or fetching from the source fails. /status gives the reason."
+    "Number of partitions that the flow cannot mirror at the moment, for example because the target rejects a record, a transform fails on a record, or fetching from the source fails. /status gives the reason."
   ),
   onceover_throttle_seconds_total: counter(
-    "Time during which a quota of the cluster throttled at least one of the flow's connections, or the flow paused its fetches to stay below the quota. For the target it includes waits for max.bytes.per.second. /status names the limit.",
+    "Time during which a quota of the cluster throttled at least one of the flow's connections, or during which the flow paused its fetches to stay below a quota. For the target cluster, the time also includes waits for max.bytes.per.second. /status names the quota or limit.",
     ["cluster"]
   ),
-  onceover_flow_running: gauge("1 while the flow is running, 0 otherwise. /status gives the reason."),
-  onceover_guarantee: gauge("Always 1. The labels give the configured and the effective guarantee.", [
-    "wanted",
-    "effective",
-    "binding"
-  ]),
-  onceover_partition_count: gauge("Partitions assigned to this process.", [], "consumer"),
-  onceover_offset_commit_seconds: histogram("Duration of an offset commit on the source.", [], "consumer")
+  onceover_flow_running: gauge("1 while the flow is running, 0 otherwise. /status reports why a flow is not running."),
+  onceover_guarantee: gauge(
+    "Always 1. The wanted label is the configured delivery guarantee, and the effective label is the guarantee that the flow provides. The binding label names the exactly-once mechanism, or is none for at-least-once.",
+    [
+      "wanted",
+      "effective",
+      "binding"
+    ]
+  ),
+  onceover_partition_count: gauge(
+    "Number of source partitions that the flow's consumer group has assigned to this process.",
+    [],
+    "consumer"
+  ),
+  onceover_offset_commit_seconds: histogram(
+    "Time that it takes to commit the offsets of the flow's consumer group on the source.",
+    [],
+    "consumer"
+  )
 } as const satisfies Readonly<Record<string, Instrument>>
 
 export type InstrumentName = keyof typeof INSTRUMENTS
