@@ -47,6 +47,13 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     replace: "[]",
     script: "guarantee-switch-with-archived-records"
   },
+  "mirrors-on-after-a-freeze": {
+    invariant: 6,
+    file: "mirror/commands/follower.ts",
+    find: /endMs - this.#readAtMs >= STALE_MS/,
+    replace: "false",
+    script: "frozen-during-replay"
+  },
   "promotes-despite-a-refusal": {
     invariant: 5,
     file: "tools/promote/phases.ts",

@@ -9,6 +9,7 @@ import {
   PromotedRecord,
   DirectionRecord,
   type RecordKind,
+  ReplayRecord,
   SelectionRecord,
   SkipRecord,
   StrandedRecord
@@ -26,6 +27,8 @@ export interface FlowCommands {
   readonly may: (action: TopicAction, topic: string) => boolean
   /** Changes whenever `reverse` opens or closes a topic or the selection. Empty if it never has. */
   readonly turns: string
+  /** Changes whenever a replay is requested or cancelled. */
+  readonly replays: string
   /** Whether the group consumes the topic on the target, so that group sync leaves those offsets alone. */
   readonly hasMoved: (group: string, topic: string) => boolean
   /** The number of skipped records in all partitions. */
@@ -62,6 +65,7 @@ export const readCommands = (records: ControlRecords): FlowCommands => {
     defaultState,
     turns: [...DirectionRecord.list(records), ...SelectionRecord.list(records)]
       .map(([, { isOpen, turn }]) => `${turn} ${isOpen}`).join(),
+    replays: ReplayRecord.list(records).map(([key, { generation }]) => `${key} ${generation}`).join(),
     namedTopics: new Set(states.keys()),
     stateOf,
     may: (action, topic) => permits(stateOf(topic), action)

@@ -3,7 +3,8 @@
  * sender.ts is the other side.
  *
  * A pause restarts the lanes without the paused topics. That ends their transactions and releases their records in the
- * same way as a shutdown. Other commands reach the running lanes.
+ * same way as a shutdown. Other commands reach the running lanes. A command does not wait for a frozen process, so lanes that
+ * have missed a pause or a replay abort at once.
  */
 import { Deferred, Effect, Schedule, Semaphore } from "effect"
 import { LogOnChange } from "../../util/logOnChange.ts"
@@ -68,13 +69,16 @@ export class CommandFollower {
     return this.#commands
   }
 
-  #apply(records: ControlRecords): void {
+  /** `isLate`: a command in `records` may have returned already. */
+  #apply(records: ControlRecords, isLate: boolean): void {
     const { controlLog, processId } = this.#options
     if (controlLog.revision() === this.#revision) return
     this.#revision = controlLog.revision()
     const commands = readCommands(records)
-    if (this.#outdated !== null && stopsMore(this.#commands, commands)) {
+    const hasMissedReplay = isLate && commands.replays !== this.#commands.replays
+    if (this.#outdated !== null && (hasMissedReplay || stopsMore(this.#commands, commands))) {
       Deferred.doneUnsafe(this.#outdated, Effect.void)
+      if (isLate) Deferred.doneUnsafe(this.#abandoned, Effect.void)
     }
     this.#commands = commands
     this.#unconfirmed = PendingCommandRecord.list(records).map(([[id]]) => id)
@@ -85,9 +89,10 @@ export class CommandFollower {
   /** Applies every command that was written before this call. */
   get refresh(): Effect.Effect<void, WireError> {
     return Effect.flatMap(nowMs, (atMs) =>
-      Effect.map(this.#options.controlLog.poll, (records) => {
+      Effect.zipWith(this.#options.controlLog.poll, nowMs, (records, endMs) => {
+        const isLate = endMs - this.#readAtMs >= STALE_MS
         this.#readAtMs = atMs
-        this.#apply(records)
+        this.#apply(records, isLate)
       }))
   }
 
@@ -120,15 +125,26 @@ export class CommandFollower {
     return Effect.andThen(read, this.#abandonIfOutdated)
   }
 
-  /** Instead of fencing, for lanes without transactions. It cannot stop a batch that a frozen lane was about to send. */
-  get afterFreeze(): Effect.Effect<void> {
+  get #refreshIfStale(): Effect.Effect<void> {
     return Effect.flatMap(nowMs, (atMs) => {
-      if (atMs - this.#readAtMs < STALE_MS) return this.#abandonIfOutdated
+      if (atMs - this.#readAtMs < STALE_MS) return Effect.void
       const read = Effect.ignore(Effect.timeout(this.refresh, STALE_MS))
       // An unreadable control topic delays a write only now and then.
-      const done = Effect.map(nowMs, (now) => void (this.#readAtMs = now))
-      return Effect.andThen(Effect.andThen(read, done), this.#abandonIfOutdated)
+      return Effect.andThen(read, Effect.map(nowMs, (now) => void (this.#readAtMs = now)))
     })
+  }
+
+  /** A lane calls this before it mirrors fetched records. Never returns to a lane that has missed a pause or a replay. */
+  get afterFetch(): Effect.Effect<void> {
+    return Effect.flatMap(
+      this.#refreshIfStale,
+      () => Deferred.isDoneUnsafe(this.#abandoned) ? Effect.never : Effect.void
+    )
+  }
+
+  /** Instead of fencing, for lanes without transactions. It cannot stop a batch that a frozen lane was about to send. */
+  get afterFreeze(): Effect.Effect<void> {
+    return Effect.andThen(this.#refreshIfStale, this.#abandonIfOutdated)
   }
 
   get #confirm(): Effect.Effect<void, WireError> {
@@ -162,7 +178,7 @@ export class CommandFollower {
     )
   }
 
-  /** Runs the lanes until they end. They should end soon after `isOutdated`. Returns whether a pause has ended them. */
+  /** Runs the lanes until they end. They should end soon after `isOutdated`. Returns whether a command has ended them. */
   untilPause<E, R>(lanes: (isOutdated: () => boolean) => Effect.Effect<void, E, R>): Effect.Effect<boolean, E, R> {
     return Effect.suspend(() => {
       const outdated = this.#outdated = Deferred.makeUnsafe<void>()

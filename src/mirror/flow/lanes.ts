@@ -1,6 +1,7 @@
 /** Gives each of a flow's lanes its group member, its binding and its reporting, and runs them. */
 import { Deferred, Effect } from "effect"
 import { sourceSettings, targetSettings } from "../../config/clients.ts"
+import type { Binding } from "../../txn/binding.ts"
 import { withGenerationCheck } from "../../txn/ledger/generations.ts"
 import { sameList } from "../../util/sameList.ts"
 import type { WireError } from "../../wire/errors.ts"
@@ -25,6 +26,12 @@ import type { Header } from "../transforms/transform.ts"
 import { Clusters, Control, Flow, Guarantee, Ledger, OffsetMap, Routing, Schemas, Topics } from "./services.ts"
 import { openEqualLane } from "./equalLane.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
+
+/** A lane triages its records after it has fetched them, and before it writes them. */
+const beforeTriage = (binding: Binding, check: Effect.Effect<void>): Binding => ({
+  ...binding,
+  triage: (ranges) => Effect.flatMap(check, () => binding.triage(ranges))
+})
 
 /** Ends once `stopping` is true and every lane has finished its transactions. */
 export const runLanes = Effect.fnUntraced(
@@ -121,7 +128,7 @@ export const runLanes = Effect.fnUntraced(
         source: repairs !== null && ledger === null
           ? yield* trackRedeliveries(repaired, controlLog, deliveryLimit)
           : repaired,
-        binding: ledger === null ? binding : withGenerationCheck(binding, ledger),
+        binding: beforeTriage(ledger === null ? binding : withGenerationCheck(binding, ledger), follower.afterFetch),
         limits,
         resolveTarget,
         ensureOutput,

@@ -80,8 +80,8 @@ const restartOnPause = Effect.gen(function*() {
   const currentTopics = yield* unpausedTopics
   const isEnding = (): boolean => stopping() || Deferred.isDoneUnsafe(gap) || Deferred.isDoneUnsafe(rebind)
   yield* follower.refresh
-  yield* assertNoNewReplay
   while (true) {
+    yield* assertNoNewReplay
     yield* repairs?.reset((topic) => !follower.commands.may("records", topic)) ?? Effect.void
     while (currentTopics().length === 0) {
       if (isEnding()) return
