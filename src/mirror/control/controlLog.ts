@@ -78,6 +78,9 @@ const MAX_WAIT_MS = 250
 const POLL_TIMEOUT_MS = 2_000
 /** How long the broker holds a fetch of `awaitUnread`. */
 const LONG_POLL_MS = 10_000
+/** How long `awaitUnread` waits before its next fetch, if the topic could not be read or had nothing new. */
+const UNREADABLE_RETRY_MS = 2_000
+const EMPTY_RETRY_MS = 250
 const CONFIGS = [{ name: "cleanup.policy", value: "compact" }]
 
 /**
@@ -234,7 +237,7 @@ class ControlTopic {
           ? yield* Effect.orElseSucceed(this.#longPoll.read(this.#topicId, this.#next), () => null)
           : null
         if (fetched?.batches.some(({ lastOffset }) => lastOffset >= this.#next) === true) return
-        yield* Effect.sleep(fetched === null ? POLL_TIMEOUT_MS : MAX_WAIT_MS)
+        yield* Effect.sleep(fetched === null ? UNREADABLE_RETRY_MS : EMPTY_RETRY_MS)
       }
     })
   }
