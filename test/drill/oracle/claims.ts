@@ -30,6 +30,10 @@ const isStopped = (oracle: Oracle, { world }: Claim): boolean =>
 const isTangled = (oracle: Oracle): boolean =>
   !oracle.isExactlyOnce || oracle.had("replay", "both-sides-written", "source-deleted", "target-deleted")
 
+/** The group has an offset on the old primary that was within its log at the last `reverse`. */
+const mayPrecedeFailover = ({ endsAtReversal, targets }: Oracle, group: string): boolean =>
+  targets.some((log) => (log.committed.get(group) ?? Infinity) <= (endsAtReversal.get(log) ?? -1))
+
 /** Whether a topic bears a finding out. For a finding about a group or flow, one of its topics must. */
 const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => boolean>> = {
   "producers-active": ({ sources }) => sources.some(({ end, next }) => next < end),
@@ -52,7 +56,7 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "group-ahead": (oracle, { message, name }) =>
     predictOutlook(oracle, name).skipped.length > 0 ||
     // onceover cannot distinguish a reset from a last sync that lagged, and must say so.
-    (message.includes("before the failover") && oracle.targets.some((log) => log.committed.has(name))),
+    (message.includes("before the failover") && mayPrecedeFailover(oracle, name)),
   "topic-not-reversed": (oracle) => oracle.states.includes("promoted") || hasIncident(oracle),
   "group-rereads": (oracle, { name, records }) =>
     isTangled(oracle) && (records === null || predictOutlook(oracle, name).reread.length > 0)

@@ -54,6 +54,8 @@ export class Oracle {
   isReversing = false
   /** The values of `--stranded` in the present reversal. */
   readonly strandedChoices = new Set<string | undefined>()
+  /** The end offset of each target log when `reverse` made it one. */
+  endsAtReversal: ReadonlyMap<Log, number> = new Map()
   /** The ids of target topics that existed at a promotion. */
   readonly promotedIds = new Set<string>()
   /** The partition count to which the operator has grown the target topic. */

@@ -50,6 +50,7 @@ export const endReverse = (oracle: Oracle, command: Invocation): void => {
   oracle.states = overlapping.some(({ name }) => name === "pause") ? ["mirroring", "paused"] : ["mirroring"]
   oracle.statesBefore = oracle.states
   oracle.route = opposite
+  oracle.endsAtReversal = new Map(oracle.targets.map((log) => [log, log.end]))
   oracle.isSettled = oracle.mayLeak = false
   oracle.unreportedLosses.clear()
   for (const reader of oracle.readers.values()) reader.hasMoved = false
