@@ -5,6 +5,7 @@ import { runCommand } from "./operator.ts"
 import { judgeUnreportedLosses, mayStopFlow } from "./oracle/losses.ts"
 import type { Oracle } from "./oracle/oracle.ts"
 import { closeReversal } from "./oracle/reversal.ts"
+import { isReportedOnStandby } from "./oracle/standbyTopics.ts"
 import { FILE } from "./setup.ts"
 import type { World } from "./world.ts"
 
@@ -104,10 +105,14 @@ const follow = Effect.fnUntraced(function*(world: World, message: string) {
   return true
 })
 
+/** The topics that must catch up. */
+const listMirrored = (world: World): ReadonlyArray<Oracle> =>
+  world.oracles.filter((oracle) => oracle.is("mirroring") && !isReportedOnStandby(world, oracle))
+
 /** Topics that lack records, although nothing is wrong with them and their flow has no reason to stop. */
 const listSoundLaggards = (world: World): ReadonlyArray<Oracle> =>
-  world.oracles.filter((oracle) =>
-    !oracle.hasTrouble && oracle.is("mirroring") && oracle.missing.length > 0 && !mayStopFlow(world, oracle.route.flow)
+  listMirrored(world).filter((oracle) =>
+    !oracle.hasTrouble && oracle.missing.length > 0 && !mayStopFlow(world, oracle.route.flow)
   )
 
 export const recover = Effect.fnUntraced(function*(world: World) {
@@ -127,7 +132,7 @@ export const recover = Effect.fnUntraced(function*(world: World) {
     for (const log of oracle.sources.slice(0, 1)) yield* produce(world, oracle, log, { count: 1 })
   }
   const countMissing = () =>
-    world.oracles.reduce((sum, oracle) => sum + (oracle.is("mirroring") ? oracle.missing.length : 0), 0)
+    listMirrored(world).reduce((sum, oracle) => sum + oracle.missing.length, 0)
   const followed = new Set<string>()
   for (let round = 0, idle = 0; round < MAX_ROUNDS && idle < IDLE_ROUNDS; round++) {
     const before = countMissing()
@@ -150,7 +155,7 @@ export const recover = Effect.fnUntraced(function*(world: World) {
   }
   yield* Effect.sleep(QUIET_MS)
   yield* world.observe
-  for (const oracle of world.oracles.filter((one) => one.is("mirroring"))) {
+  for (const oracle of listMirrored(world)) {
     if (oracle.missing.length > 0) {
       const rule = oracle.missing.some(({ copies }) => copies === 0)
         ? "records never arrive"

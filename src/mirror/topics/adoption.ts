@@ -147,6 +147,22 @@ const readAdoptionRule = Effect.fnUntraced(function*(
 const isInUse = (flow: ResolvedFlow, records: ControlRecords): boolean =>
   hasSelection(flow, records) || DirectionRecord.list(records).some(([, { isOpen }]) => isOpen)
 
+/**
+ * For the file's flow while it is reversed: the topics that only its source has. The reverse flow lists the other cluster, and so
+ * never sees them. A topic that only the file's target has is that cluster's own, as before the first failover.
+ */
+const readStandbyTopics = Effect.fnUntraced(function*(
+  { target }: BothClusters,
+  records: ControlRecords,
+  candidates: ReadonlyArray<MirroredTopic>
+): Effect.fn.Return<Adoption, WireError> {
+  const unreversed = candidates.filter(({ source }) => DirectionRecord.get(records, [source]) === undefined)
+  if (unreversed.length === 0) return NO_ADOPTION
+  const onPrimary = yield* findTopics(target, unreversed.map((topic) => topic.target))
+  const absent = unreversed.filter((topic) => !onPrimary.has(topic.target))
+  return { adopted: [], withheld: absent.map(({ source }) => ({ topic: source, reason: { kind: "flow reversed" } })) }
+})
+
 /** `outside`: the source's topics that the file selects, and that are not in this direction. Changes nothing. */
 export const readAdoption = Effect.fnUntraced(function*(
   flow: ResolvedFlow,
@@ -155,7 +171,10 @@ export const readAdoption = Effect.fnUntraced(function*(
   outside: ReadonlyArray<MirroredTopic>
 ): Effect.fn.Return<Adoption, WireError> {
   const candidates = outside.filter(({ source }) => isApplicationTopic(flow, source))
-  if (candidates.length === 0 || flow.opensTopics !== undefined || !isInUse(flow, records)) return NO_ADOPTION
+  if (candidates.length === 0 || flow.opensTopics !== undefined) return NO_ADOPTION
+  if (!isInUse(flow, records)) {
+    return flow.reverses === undefined ? yield* readStandbyTopics(clusters, records, candidates) : NO_ADOPTION
+  }
   const { oppositeRecords, problem } = yield* readOppositeRecords(flow, clusters)
   const isOpposite = makeOppositeFilter(flow, records, oppositeRecords)
   const free = candidates.filter(({ source }) => !isOpposite(source))

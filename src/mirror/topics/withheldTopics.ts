@@ -7,7 +7,7 @@ export type WithheldReason =
   /** `isCertain` is false if an earlier release promoted the flow, and did not store the target's topics. */
   | { readonly kind: "own"; readonly isCertain: boolean }
   | { readonly kind: "other flow"; readonly flow: string }
-  | { readonly kind: "partner deleted" | "both sides" | "standby only" | "not reversed" }
+  | { readonly kind: "partner deleted" | "both sides" | "standby only" | "not reversed" | "flow reversed" }
   | { readonly kind: "unknown"; readonly why: string }
 
 export interface WithheldTopic {
@@ -55,6 +55,12 @@ export const describeWithheld = (file: string, flow: NamedDirection, { reason, t
       )
     case "standby only":
       return report("standby-only-topic", `only "${target}" has records of it, which are mirrored after a failback`)
+    case "flow reversed":
+      return report(
+        "standby-only-topic",
+        `the flow is reversed, so only "${source}" has it until a failback`,
+        { text: `If its clients need it before then, move them to "${target}", and delete it on "${source}"` }
+      )
     case "not reversed":
       return report("topic-not-reversed", "it has not been reversed", mirror)
     case "unknown":

@@ -116,6 +116,17 @@ describe("a round trip", () => {
       }))
   )
 
+  it("mirrors a topic that was created on the standby after the failback", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, run, start, until, west } = yield* makeRecoveryWorld()
+      yield* catchUp
+      for (const line of ["promote", "reverse"]) yield* run(line)
+      east.write("refunds", "r")
+      yield* start
+      for (const line of ["promote --to east", "reverse"]) yield* run(line)
+      yield* until(() => west.has("refunds") && west.read("refunds") === "r")
+    })))
+
   it("names a new topic of the primary while only some topics have come back", () =>
     inVirtualTime(Effect.gen(function*() {
       const { catchUp, east, follow, run, west } = yield* makeRecoveryWorld(["carts"])

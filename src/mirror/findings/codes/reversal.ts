@@ -36,7 +36,7 @@ export const REVERSAL_FINDINGS = {
     severity: "note",
     isAcceptable: false,
     about:
-      "This topic was created on the old primary just before the failover, and its copy on the new primary is still empty. It is mirrored again after the failback, unless a client writes to the copy meanwhile."
+      "Only the old primary has records of this topic. It was created there just before the failover, or after it. It is mirrored after the failback, unless a client writes to a topic of that name on the new primary meanwhile."
   },
   "topic-stranded": {
     severity: "risk",
