@@ -31,5 +31,5 @@ export const renderReadiness = (
   isDone = false
 ): ReadonlyArray<string> => [
   `failover   ${describeReadiness(findings, isDone)}`,
-  ...renderFindings(findings, detail).map(indent)
+  ...renderFindings(findings, detail, "forecast").map(indent)
 ]

@@ -1,5 +1,5 @@
 /** Renders findings for a terminal, the same way in every command. */
-import { describeJudged, type JudgedFinding } from "../mirror/findings/verdict.ts"
+import { describeJudged, type FindingUse, type JudgedFinding } from "../mirror/findings/verdict.ts"
 import { describeRest, type Detail, takeShown } from "./detail.ts"
 
 /** The code is any string, because `status` may read a newer service's findings. */
@@ -13,20 +13,29 @@ const SHOWN_PER_CODE = 2
 const toLabel = ({ outcome, severity }: ShownFinding): (typeof LABELS)[number] =>
   outcome === "stops" ? "problem" : severity === "note" ? "note" : "warning"
 
-const renderCode = (code: string, findings: ReadonlyArray<ShownFinding>, detail: Detail): ReadonlyArray<string> => {
+const renderCode = (
+  code: string,
+  findings: ReadonlyArray<ShownFinding>,
+  detail: Detail,
+  use: FindingUse
+): ReadonlyArray<string> => {
   const shown = takeShown(findings, detail, SHOWN_PER_CODE)
   const hidden = findings.length - shown.length
   return [
-    ...shown.map((finding) => `${toLabel(finding)}: [${code}] ${describeJudged(finding)}`),
+    ...shown.map((finding) => `${toLabel(finding)}: [${code}] ${describeJudged(finding, use)}`),
     ...(hidden === 0 ? [] : [`  ${describeRest(hidden, `more findings of the kind ${code}`)}`])
   ]
 }
 
 /** One line for each finding, the most severe first. A brief report shows every code, but only a few findings of each. */
-export const renderFindings = (findings: ReadonlyArray<ShownFinding>, detail: Detail): ReadonlyArray<string> =>
+export const renderFindings = (
+  findings: ReadonlyArray<ShownFinding>,
+  detail: Detail,
+  use: FindingUse
+): ReadonlyArray<string> =>
   LABELS.flatMap((label) => {
     const byCode = Map.groupBy(findings.filter((finding) => toLabel(finding) === label), ({ code }) => code)
-    return [...byCode].flatMap(([code, ofCode]) => renderCode(code, ofCode, detail))
+    return [...byCode].flatMap(([code, ofCode]) => renderCode(code, ofCode, detail, use))
   })
 
 /** The path is the same in a clone and in the installed package. The status page names it too (src/metrics/page/index.html). */

@@ -43,7 +43,7 @@ const formatFlow = (flow: ReversedFlow, report: ReverseReport, detail: Detail): 
     ...reversed && !repeated && processes.length === 0
       ? ["no process is running; mirroring begins when one starts"]
       : [],
-    ...renderFindings(findingDetails, detail)
+    ...renderFindings(findingDetails, detail, "own")
   ]
   return `${name}  ${source} -> ${target}  ${verdict}\n${indent(lines.join("\n"))}`
 }

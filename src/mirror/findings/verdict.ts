@@ -46,11 +46,19 @@ export const judgeFindings = (
 export const mustStop = (policy: FindingPolicy, findings: ReadonlyArray<Finding>): boolean =>
   findings.some((finding) => judge(policy, finding).outcome === "stops")
 
-export const describeJudged = (finding: Omit<JudgedFinding, "code">): string => {
+/** "own": the findings stop the command that prints them. "forecast": they would stop `promote`, and only that takes `--allow`. */
+export type FindingUse = "own" | "forecast"
+
+const TO_ACCEPT: Readonly<Record<FindingUse, string>> = {
+  own: "To go on all the same, add",
+  forecast: "To fail over all the same, run promote with"
+}
+
+export const describeJudged = (finding: Omit<JudgedFinding, "code">, use: FindingUse): string => {
   const { allow, message, outcome } = finding
   if (outcome === "allowed") return `${message} (--allow ${allow})`
   const text = describeFinding(finding)
-  return outcome === "stops" && allow !== null ? `${text}. To go on all the same, add --allow ${allow}` : text
+  return outcome === "stops" && allow !== null ? `${text}. ${TO_ACCEPT[use]} --allow ${allow}` : text
 }
 
 /** The fields of a `--json` report that hold its findings. */
@@ -66,8 +74,8 @@ export interface ReportedFindings {
 export const reportFindings = (policy: FindingPolicy, findings: ReadonlyArray<Finding>): ReportedFindings => {
   const judged = judgeFindings(policy, findings)
   return {
-    problems: judged.filter(({ outcome }) => outcome === "stops").map(describeJudged),
-    warnings: judged.filter(({ outcome }) => outcome !== "stops").map(describeJudged),
+    problems: judged.filter(({ outcome }) => outcome === "stops").map((one) => describeJudged(one, "own")),
+    warnings: judged.filter(({ outcome }) => outcome !== "stops").map((one) => describeJudged(one, "own")),
     findingDetails: judged
   }
 }

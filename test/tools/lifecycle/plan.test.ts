@@ -31,6 +31,18 @@ describe.concurrent("plan", LONG, () => {
       assert.include(yield* succeed(world.toWords("plan")), "needed only to return to \"east\"")
     }))
 
+  it.live("advises --allow for promote, as check does, because neither takes it", () =>
+    Effect.gen(function*() {
+      const world = yield* makeOperatedWorld({ "failover.strict": true, "topics.exclude": ["clicks"] })
+      world.east.createTopic("clicks")
+      yield* hasRead(world, "app", "clicks", 0)
+      yield* world.catchUp
+      const print = (line: string) => Effect.map(runWords(world.toWords(line)), ({ out }) => out.replace(/\s+/g, " "))
+      for (const line of ["plan", "check"]) assert.include(yield* print(line), "run promote with --allow group-split")
+      assert.include(yield* print("promote"), "add --allow group-split")
+      yield* succeed(world.toWords("promote --allow group-split"))
+    }))
+
   it.live("fits 150 topics and 30 groups on a terminal, and names what holds up a command", () =>
     Effect.gen(function*() {
       const world = yield* makeOperatedWorld()
