@@ -29,6 +29,6 @@ export const translateGroups = Effect.fnUntraced(
     if (only !== null && groups.length === 0) {
       return yield* new FlowStopped({ what: `"${flow.source}" has no group ${only} that consumes topics` })
     }
-    return offsets.map((offset) => toRow(flow.name, offset))
+    return offsets.map((offset) => toRow(flow.name, { ...offset, group: as ?? offset.group }))
   }
 )

@@ -133,7 +133,7 @@ describe.concurrent("a group at a failover", () => {
       yield* hasRead(world, "slow", "orders", 1)
       yield* world.catchUp
       const rehearse = (options: string) => run(world.loaded, `offsets translate file --group slow --commit ${options}`)
-      yield* rehearse("--as test")
+      assert.strictEqual((yield* rehearse("--as test"))[0]!.group, "test")
       assert.deepStrictEqual(world.unread("test"), ["b", "c"])
       yield* world.commitOnTarget("test", 3)
       assert.strictEqual((yield* rehearse("--as test"))[0]!.state, "ahead")
