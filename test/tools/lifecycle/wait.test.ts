@@ -38,6 +38,25 @@ describe.concurrent("promote --wait", () => {
       assert.lengthOf(world.unread("app"), world.countProduced() - 3)
     }), LONG)
 
+  it.live(
+    "moves no group if a producer writes in the quiet period, after the comparison",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld
+        yield* world.stopProducer
+        const steps: Array<string> = []
+        const request = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }
+        const { ok } = yield* promoteService(world.loaded, request, (line) => {
+          const [step] = /accounting|moving the groups/.exec(line) ?? []
+          if (step !== undefined && steps.push(step) === 1) world.append("orders", 0, "late")
+        })
+        assert.isTrue(ok)
+        assert.deepStrictEqual(steps, ["accounting", "accounting", "moving the groups"])
+        assert.strictEqual(world.unread("app").at(-1), "late")
+      }),
+    LONG
+  )
+
   it.live("names the running clients at its deadline, and a difference at once", () =>
     Effect.gen(function*() {
       const world = yield* makeWorld
