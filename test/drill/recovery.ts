@@ -131,8 +131,7 @@ export const recover = Effect.fnUntraced(function*(world: World) {
   for (const oracle of world.oracles) {
     for (const log of oracle.sources.slice(0, 1)) yield* produce(world, oracle, log, { count: 1 })
   }
-  const countMissing = () =>
-    listMirrored(world).reduce((sum, oracle) => sum + oracle.missing.length, 0)
+  const countMissing = () => listMirrored(world).reduce((sum, oracle) => sum + oracle.missing.length, 0)
   const followed = new Set<string>()
   for (let round = 0, idle = 0; round < MAX_ROUNDS && idle < IDLE_ROUNDS; round++) {
     const before = countMissing()
