@@ -54,6 +54,13 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     replace: "false",
     script: "frozen-during-replay"
   },
+  "drains-silently": {
+    invariant: 5,
+    file: "tools/promote/drain.ts",
+    find: /logLevel === "Warn"/,
+    replace: "false",
+    script: "loss-during-drain"
+  },
   "promotes-despite-a-refusal": {
     invariant: 5,
     file: "tools/promote/phases.ts",

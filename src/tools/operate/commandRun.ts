@@ -10,6 +10,8 @@ export interface CommandRun {
   readonly onStep: (step: string) => void
   /** Describes how far the step is. Shown if the step takes long. */
   readonly onWait: (what: string) => void
+  /** Prints a warning at once, unless the run has printed it before. */
+  readonly onWarning: (message: string) => void
 }
 
 export interface WatchedRun extends CommandRun {
@@ -26,6 +28,7 @@ export const beginRun = (
   onProgress: (line: string) => void
 ): WatchedRun => {
   let current = { step: "connecting", seconds: 0, detail: "" }
+  const warned = new Set<string>()
   const tick = Effect.sync(() => {
     if (!isProgressDue(++current.seconds)) return
     onProgress(`flow ${flow.name}: still ${current.step} after ${current.seconds} s${current.detail}`)
@@ -39,6 +42,10 @@ export const beginRun = (
     },
     onWait: (what) => {
       current.detail = `: ${what}`
+    },
+    onWarning: (message) => {
+      if (!warned.has(message)) onProgress(`flow ${flow.name}: warning: ${message}`)
+      warned.add(message)
     },
     watch: (work) => Effect.raceFirst(work, Effect.forever(Effect.delay(tick, 1_000)))
   }

@@ -42,7 +42,11 @@ const watchProgress = Effect.fnUntraced(function*({ onWait }: CommandRun, servic
 /** Runs the flow in this process until it has caught up. Its errors are notes, since they may concern other topics. */
 export const drain = (run: CommandRun, deadlineMs = Infinity): Effect.Effect<ReadonlyArray<Finding>> =>
   Effect.suspend(() => {
-    const { config, flow, onStep } = run
+    const { config, flow, onStep, onWarning } = run
+    // The flow reports some events only once, such as a source gap that it passes, so no service would log them later.
+    const logger = Logger.make(({ logLevel, message }) => {
+      if (logLevel === "Warn") onWarning([message].flat().join(" "))
+    })
     onStep("mirroring the remaining records")
     // The flow still sees the file's other flows, to detect loops. A service may be using the port and the instance id.
     const whole = { ...config, instanceId: null }
@@ -54,7 +58,7 @@ export const drain = (run: CommandRun, deadlineMs = Infinity): Effect.Effect<Rea
       .pipe(
         Effect.flatMap((service) => Effect.raceFirst(service.ended, watchProgress(run, service, deadlineMs))),
         Effect.scoped,
-        Effect.provide(Logger.layer([])),
+        Effect.provide(Logger.layer([logger])),
         Effect.match({
           onSuccess: () => [],
           onFailure: ({ message }) =>
