@@ -124,7 +124,7 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   groups: Schema.optionalKey(Schema.Array(GroupStatus)),
   /** The seconds of records that an outage of the source would lose now. Null if unknown, or if every topic is promoted. */
   secondsAtRisk: Schema.optionalKey(Schema.NullOr(Schema.Number)),
-  /** Null before the first check, and unless this process is the flow's leader. Absent for a flow without topics. */
+  /** Null before the first check, from a command until the next check, and unless this process is the flow's leader. Absent for a flow without topics. */
   failover: Schema.optionalKey(Schema.NullOr(FailoverStatus)),
   partitions: Schema.Array(PartitionStatus)
 }) {}

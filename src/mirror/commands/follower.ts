@@ -59,6 +59,8 @@ export class CommandFollower {
   readonly #changes = Semaphore.makeUnsafe(CHANGE_PERMITS)
   /** Notified after `commands` may have changed. */
   readonly changed = new Signal()
+  /** Notified when an operator's command arrives, before this process confirms it. */
+  readonly commanded = new Signal()
 
   constructor(options: FollowerOptions) {
     this.#options = options
@@ -81,9 +83,11 @@ export class CommandFollower {
       if (isLate) Deferred.doneUnsafe(this.#abandoned, Effect.void)
     }
     this.#commands = commands
+    const known = this.#unconfirmed
     this.#unconfirmed = PendingCommandRecord.list(records).map(([[id]]) => id)
       .filter((id) => ConfirmationRecord.get(records, [id, processId]) === undefined)
     this.changed.notify()
+    if (this.#unconfirmed.some((id) => !known.includes(id))) this.commanded.notify()
   }
 
   /** Applies every command that was written before this call. */

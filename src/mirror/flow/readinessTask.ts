@@ -10,7 +10,7 @@ import { toKnown } from "../findings/observed.ts"
 import type { JudgedFinding } from "../findings/verdict.ts"
 import { Clusters, Control, Flow, OffsetMap } from "./services.ts"
 
-/** The first check waits for the sync tasks, whose pending work would be findings. */
+/** The first check, also after a command, waits for the sync tasks, whose pending work would be findings. */
 const FIRST_DELAY_MS = 10_000
 /** A stray write is reported within a minute, even if one check just misses it. */
 const INTERVAL_MS = 30_000
@@ -65,7 +65,7 @@ const listWarnings = ({ findings }: FailoverStatus) =>
 export const watchReadiness = Effect.gen(function*() {
   const { checksFailover, log, metrics, state } = yield* Flow
   if (!checksFailover) return
-  const { leadership } = yield* Control
+  const { follower, leadership } = yield* Control
   const check = yield* makeCheck
   const warnings = new LogOnChange(log)
   const publish = (status: FailoverStatus | null): void => {
@@ -80,7 +80,11 @@ export const watchReadiness = Effect.gen(function*() {
     warnings.replaceAll(listWarnings(status))
     yield* Effect.sleep(INTERVAL_MS)
   })
-  yield* leadership.whileLeading(
-    Effect.forever(pass).pipe(Effect.delay(FIRST_DELAY_MS), Effect.ensuring(Effect.sync(() => publish(null))))
+  // A command outdates both the last result and a check that is still running.
+  const checkUntilCommand = Effect.forever(pass).pipe(
+    Effect.delay(FIRST_DELAY_MS),
+    Effect.raceFirst(Effect.suspend(() => follower.commanded.next)),
+    Effect.ensuring(Effect.sync(() => publish(null)))
   )
+  yield* leadership.whileLeading(Effect.forever(checkUntilCommand))
 })

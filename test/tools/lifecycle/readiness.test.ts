@@ -74,6 +74,19 @@ describe.concurrent("failover readiness", LONG, () => {
       assert.notInclude(yield* succeed(world.toWords("check")), "did not write")
     }))
 
+  it.live("discards the result of a check when a command changes the flow, and checks again", () =>
+    Effect.gen(function*() {
+      const world = yield* makeOperatedWorld()
+      yield* world.catchUp
+      const { awaitVerdict, flow } = yield* startWatching(world)
+      const listStates = () => flow("flow")?.failover?.topics.map(({ state }) => state) ?? []
+      yield* awaitVerdict("flow", true)
+      assert.deepStrictEqual(listStates(), ["mirroring"])
+      yield* succeed(world.toWords("promote --force"))
+      assert.notInclude(listStates(), "mirroring")
+      yield* world.until("the next check", () => listStates().includes("promoted"))
+    }))
+
   it.live("counts the waiting records of a paused topic as data at risk", () =>
     Effect.gen(function*() {
       const world = yield* makeOperatedWorld()
