@@ -82,8 +82,12 @@ export class History {
 }
 
 /** Takes a sample every 5 seconds until interrupted. `read` must not block. */
-export const recordHistory = (history: History, read: () => ReadonlyArray<FlowSample>): Effect.Effect<never> =>
+export const recordHistory = (
+  history: History,
+  read: (nowMs: number) => ReadonlyArray<FlowSample>
+): Effect.Effect<never> =>
   Effect.gen(function*() {
-    history.add(yield* Clock.currentTimeMillis, read())
+    const nowMs = yield* Clock.currentTimeMillis
+    history.add(nowMs, read(nowMs))
     yield* Effect.sleep(STEP_SECONDS * MILLIS)
   }).pipe(Effect.forever)

@@ -364,7 +364,7 @@ export const startService = Effect.fnUntraced(function*(
   )
   if (config.http !== null) {
     const history = new History()
-    yield* Effect.forkScoped(recordHistory(history, () => sampleFlows(handles())))
+    yield* Effect.forkScoped(recordHistory(history, (nowMs) => sampleFlows(handles(), nowMs)))
     const served = yield* toServiceError(serveHttp({ ...config.http, status, history: () => history.document() }))
     yield* Effect.logInfo(`status at ${served.url}/`)
   }

@@ -161,9 +161,14 @@ export class FlowState {
     return Math.max(sinceMs, this.#lastMirroredMs)
   }
 
+  /** Whether the last poll of positions and lag is too old to describe the present. */
+  isLagStale(nowMs: number): boolean {
+    return nowMs - this.lagPolledAtMs > STALE_LAG_MS
+  }
+
   /** The seconds of records that an outage of the source would lose. Null if unknown, or if every topic is promoted. */
   secondsAtRisk(nowMs: number): number | null {
-    if (nowMs - this.lagPolledAtMs > STALE_LAG_MS) return null
+    if (this.isLagStale(nowMs)) return null
     let most: number | null = null
     for (const { lagSeconds, topic } of this.partitions.values()) {
       if (this.topicStates.get(topic) === "promoted") continue

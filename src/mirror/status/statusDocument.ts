@@ -4,7 +4,7 @@ import type { FlowMetrics, GroupSyncState } from "../../metrics/flowMetrics.ts"
 import type { FlowSample } from "../../metrics/history.ts"
 import type { StatusInput } from "../../metrics/status.ts"
 import { PAUSE_MS, type ThrottlePeriod } from "../../wire/client/throttle.ts"
-import type { FlowState } from "./flowState.ts"
+import type { FlowState, PartitionState } from "./flowState.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
 
 interface ReportedFlow {
@@ -15,9 +15,15 @@ interface ReportedFlow {
 const iso = (ms: number): string => new Date(ms).toISOString()
 const MILLIS = 1000
 
+/** Positions and lag come from polls of the source. Lanes may have mirrored more since the last one that it responded to. */
+const listPartitions = (state: FlowState, nowMs: number): ReadonlyArray<PartitionState> => {
+  const all = [...state.partitions.values()]
+  return state.isLagStale(nowMs) ? all.map((at) => ({ ...at, position: null, lag: null, lagSeconds: null })) : all
+}
+
 /** Null if no partition's is known. */
-const maxLagSeconds = ({ partitions }: FlowState): number | null =>
-  partitions.values().reduce<number | null>(
+const maxLagSeconds = (partitions: ReadonlyArray<PartitionState>): number | null =>
+  partitions.reduce<number | null>(
     (most, { lagSeconds }) => lagSeconds === null ? most : Math.max(most ?? 0, lagSeconds),
     null
   )
@@ -83,9 +89,9 @@ export const visibleState = (
 }
 
 /** Samples the values that the web page plots. */
-export const sampleFlows = (handles: ReadonlyArray<ReportedFlow>): ReadonlyArray<FlowSample> =>
+export const sampleFlows = (handles: ReadonlyArray<ReportedFlow>, nowMs: number): ReadonlyArray<FlowSample> =>
   handles.map(({ metrics, state }) => {
-    const lags = [...state.partitions.values()].flatMap((p) => p.lag === null ? [] : [p.lag])
+    const lags = listPartitions(state, nowMs).flatMap((p) => p.lag === null ? [] : [p.lag])
     const { bytesMirrored, recordsMirrored } = metrics.totals()
     const lag = lags.length === 0 ? null : lags.reduce((sum, one) => sum + one, 0)
     return { flow: state.name, records: recordsMirrored, bytes: bytesMirrored, lag }
@@ -100,6 +106,7 @@ export const buildStatusDocument = (
   uptimeSeconds: (service.nowMs - service.startedAtMs) / MILLIS,
   flows: handles.map(({ metrics, state }) => {
     const known = state.guarantee.effective !== "unknown"
+    const partitions = listPartitions(state, service.nowMs)
     return {
       name: state.name,
       source: state.source,
@@ -110,7 +117,7 @@ export const buildStatusDocument = (
       since: iso(state.sinceMs),
       lanes: state.lanes,
       totals: metrics.totals(),
-      lagSeconds: maxLagSeconds(state),
+      lagSeconds: maxLagSeconds(partitions),
       secondsAtRisk: state.secondsAtRisk(service.nowMs),
       ...(state.failover === null && state.topicStates.size === 0 ? {} : { failover: state.failover }),
       pausedTopics: state.pausedTopics,
@@ -123,7 +130,7 @@ export const buildStatusDocument = (
         at: atMs === null ? null : iso(atMs)
       })),
       ...(state.throttling.size === 0 ? {} : { throttling: listThrottling(state, service.nowMs) }),
-      partitions: [...state.partitions.values()].map((p) => ({
+      partitions: partitions.map((p) => ({
         topic: p.topic,
         partition: p.partition,
         targetTopic: p.targetTopic,

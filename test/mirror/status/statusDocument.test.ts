@@ -1,0 +1,38 @@
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { makeFlowMetrics } from "../../../src/metrics/flowMetrics.ts"
+import { FlowState } from "../../../src/mirror/status/flowState.ts"
+import { buildStatusDocument } from "../../../src/mirror/status/statusDocument.ts"
+
+const makeFlow = Effect.gen(function*() {
+  const state = new FlowState({
+    name: "flow",
+    source: "east",
+    target: "west",
+    mode: "consumer",
+    lanes: 1,
+    wanted: "exactly-once",
+    nowMs: 0
+  })
+  const metrics = yield* makeFlowMetrics("flow", "consumer")
+  const statusAt = (nowMs: number) =>
+    buildStatusDocument([{ metrics, state }], { version: "0", startedAtMs: 0, nowMs }).flows[0]!
+  return { metrics, state, statusAt }
+})
+
+describe("/status", () => {
+  it.effect("reports position and lag as unknown while the source does not respond", () =>
+    Effect.gen(function*() {
+      const { state, statusAt } = yield* makeFlow
+      const progressAt = (nowMs: number) => {
+        const { lagSeconds, partitions: [at] } = statusAt(nowMs)
+        return [at?.position, at?.lag, at?.lagSeconds, lagSeconds]
+      }
+      Object.assign(state.partition("orders", 0, "orders"), { position: 202, lag: 30, lagSeconds: 0.117 })
+      state.lagPolledAtMs = 0
+      assert.deepStrictEqual(progressAt(5_000), [202, 30, 0.117, 0.117])
+      assert.deepStrictEqual(progressAt(25_000), [null, null, null, null])
+      state.lagPolledAtMs = 30_000
+      assert.deepStrictEqual(progressAt(30_000), [202, 30, 0.117, 0.117])
+    }))
+})
