@@ -158,8 +158,18 @@ const formatThrottling = ({ throttling = [] }: FlowStatus): ReadonlyArray<string
     `throttled  ${cluster}: ${quota === null ? "not now" : `by ${quota}`}, ${seconds(total)} in total`
   )
 
+/** In /status, a group's `ready` covers only its offsets. The failover check may know of another obstacle. */
+const judgeGroups = ({ failover, groups = [] }: FlowStatus): NonNullable<FlowStatus["groups"]> => {
+  const stopped = new Set(
+    failover?.findings.flatMap(({ outcome, subject }) =>
+      outcome === "stops" && subject.kind === "group" ? [subject.name] : []
+    )
+  )
+  return groups.map((one) => ({ ...one, ready: one.ready && !stopped.has(one.group) }))
+}
+
 /** Groups that are not ready come first. */
-const formatGroups = ({ groups = [] }: FlowStatus, detail: Detail): ReadonlyArray<string> =>
+const formatGroups = (groups: NonNullable<FlowStatus["groups"]>, detail: Detail): ReadonlyArray<string> =>
   groups.length === 0 ? [] : [
     "",
     renderTable(groups.toSorted((a, b) => Number(a.ready) - Number(b.ready)), detail, {
@@ -224,7 +234,7 @@ const renderFlow = (flow: FlowStatus, detail: Detail): string => {
     } committed, ${number(flow.totals.transactionsAborted)} aborted, ${number(flow.totals.transactionsFenced)} fenced`,
     ...formatExceptions(flow),
     ...formatControl(flow, detail),
-    ...formatGroups(flow, detail),
+    ...formatGroups(judgeGroups(flow), detail),
     "",
     formatPartitions(flow, detail)
   ]

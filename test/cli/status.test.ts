@@ -263,6 +263,16 @@ it("shows lag in seconds, paused topics, throttling and which groups are ready t
   assert.match(text, /search +no +40 +1 synced, 1 behind\n +billing +yes +0 +2 synced/)
 })
 
+it("does not show a synced group as ready to fail over while a finding about it would stop promote", () => {
+  const findings =
+    ([["group", "billing", "stops"], ["group", "audit", "reported"], ["topic", "search", "stops"]] as const)
+      .map(([kind, name, outcome]) => ({ ...MIGRATING.failover!.findings[0]!, subject: { kind, name }, outcome }))
+  const groups = ["audit", "billing", "search"]
+    .map((group) => ({ group, ready: true, behindRecords: 0, partitions: { synced: 2 } }))
+  const flows = [{ ...MIGRATING, groups, failover: { ...MIGRATING.failover!, findings } }]
+  assert.match(renderStatus({ ...document, flows }), /billing +no .*\n +audit +yes .*\n +search +yes /)
+})
+
 it("shows a paused topic's partitions as paused, unless they are blocked", () => {
   const render = (pausedTopics: ReadonlyArray<string>) =>
     renderStatus({ ...document, flows: document.flows.map((flow) => ({ ...flow, pausedTopics })) })
