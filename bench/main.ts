@@ -6,7 +6,7 @@ import { projectRoot } from "../test/kit/paths.ts"
 import { measureShapes } from "./measure.ts"
 import { HELP, type Options, parseOptions } from "./options.ts"
 import { formatFigures, formatTable, formatTables, replaceGenerated } from "./report.ts"
-import { describeConditions, readResults, type Results } from "./results.ts"
+import { type Column, describeConditions, readResults, type Results } from "./results.ts"
 import { openSession } from "./session.ts"
 import { SHAPES } from "./shapes.ts"
 
@@ -44,12 +44,18 @@ const measure = async (options: Options, args: ReadonlyArray<string>): Promise<R
   return results
 }
 
+/** The README compares the mode that `onceover init` chooses with both kinds of MirrorMaker 2. */
+const HEADLINE_COLUMNS: ReadonlyArray<Column> = ["share", "mm2", "mm2-eos"]
+
 const publish = (results: Results): void => {
   const { length: failed } = results.failures
   const warning = failed === 0 ? "" : `\n\nFailed runs, which the table leaves out: ${failed}.`
   const pages = {
     "docs/reference/performance.md": `${formatTables(results, SHAPES)}\n\n${results.conditions}${warning}`,
-    "README.md": formatTable(results, SHAPES.filter(({ isHeadline }) => isHeadline))
+    "README.md": formatTable(
+      { measurements: results.measurements.filter(({ column }) => HEADLINE_COLUMNS.includes(column)) },
+      SHAPES.filter(({ isHeadline }) => isHeadline)
+    )
   }
   for (const [name, text] of Object.entries(pages)) {
     const file = join(projectRoot, name)

@@ -5,11 +5,11 @@ import { makeFill } from "./fill.ts"
 import type { Options } from "./options.ts"
 import { mirrorMaker } from "./peers/mirrorMaker.ts"
 import { onceover } from "./peers/onceover.ts"
-import type { StartMirror } from "./peers/peer.ts"
+import type { Program } from "./peers/peer.ts"
 import type { Column, Measurement } from "./results.ts"
 import { measureBacklog, measureSteady, type Run, warmUp } from "./run.ts"
 import type { Session } from "./session.ts"
-import type { Backlog, Shape, Workload } from "./shapes.ts"
+import { type Backlog, type Peer, PEERS, type Shape, type Workload } from "./shapes.ts"
 import { createTopics, deleteNamed } from "./topics.ts"
 
 export interface Reporter {
@@ -20,7 +20,7 @@ export interface Reporter {
 
 interface Contender {
   readonly column: Column
-  readonly start: StartMirror
+  readonly program: Program
 }
 
 interface WrittenBacklog {
@@ -29,27 +29,37 @@ interface WrittenBacklog {
 }
 
 /**
- * Unmeasured mirroring, so that the JVMs have compiled their hot code. onceover's warms only the brokers, because each of
- * its runs is a new process. A Connect worker warms up again for each backlog, because the codec may be new to it.
+ * Unmeasured mirroring, so that the brokers and every mirror have compiled their hot code. A mirror warms up again for each
+ * shape, because the codec or the path may be new to it.
  */
-const WARM_UP_MS = { onceover: { first: 4_000, later: 0 }, mm2: { first: 20_000, later: 2_000 } }
+const WARM_UP_MS = { first: 10_000, later: 2_000 }
+
+const makeContenders = (session: Session, { baseline, flow, profileFolder }: Options, peer: Peer): Array<Contender> => {
+  if (peer === "mm2" || peer === "mm2-eos") return [{ column: peer, program: mirrorMaker(session, peer === "mm2-eos") }]
+  const own = { column: peer, program: onceover(session, { checkout: projectRoot, peer, flow, profileFolder }) }
+  if (baseline === undefined) return [own]
+  const program = onceover(session, { checkout: baseline, peer, flow, profileFolder: undefined })
+  return [own, { column: `baseline ${peer}`, program }]
+}
+
+const makeRun = (session: Session, shape: Shape, { program }: Contender, sourcePrefix: string): Run => {
+  const clusters = shape.far === undefined ? session : session.withFar(shape.far)
+  const [source, target] = [clusters.source.bootstrap, clusters.target.bootstrap]
+  return { session, program, job: { ...shape, name: session.uniqueName(), source, target, sourcePrefix } }
+}
+
+const withTarget = async (session: Session, shape: Shape, use: (session: Session) => Promise<void>): Promise<void> => {
+  if (shape.isReplicated !== true) return await use(session)
+  const target = await session.startReplicatedTarget()
+  await use({ ...session, target }).finally(() => target.stop())
+}
 
 export const measureShapes = async (session: Session, options: Options, reporter: Reporter): Promise<void> => {
-  const { baseline, flow, profileFolder, shapes } = options
+  const { shapes } = options
   const fill = makeFill(session)
-  const [atLeastOnce, exactlyOnce] = [mirrorMaker(session, false), mirrorMaker(session, true)]
+  const contendersByPeer = new Map(PEERS.map((peer) => [peer, makeContenders(session, options, peer)]))
+  const contendersOf = (peer: Peer) => contendersByPeer.get(peer) ?? []
   const isOverdue = () => process.uptime() > 60 * options.minutes
-
-  const contendersOf = ({ peers, variant }: Shape): ReadonlyArray<Contender> =>
-    peers.flatMap((peer): ReadonlyArray<Contender> => {
-      if (peer === "mm2") {
-        return [{ column: peer, start: (variant === "exactly-once" ? exactlyOnce : atLeastOnce).start }]
-      }
-      const own = { column: peer, start: onceover(session, { checkout: projectRoot, peer, flow, profileFolder }) }
-      if (baseline === undefined) return [own]
-      const start = onceover(session, { checkout: baseline, peer, flow, profileFolder: undefined })
-      return [own, { column: `baseline ${peer}`, start }]
-    })
 
   /** Reports a failure instead of ending the benchmark. Returns whether the action succeeded. */
   const attempt = (what: string, action: () => Promise<void>): Promise<boolean> =>
@@ -57,12 +67,6 @@ export const measureShapes = async (session: Session, options: Options, reporter
       reporter.failed(`${what}: ${(error as Error).message}`)
       return false
     })
-
-  const makeRun = (shape: Shape, { start }: Contender, sourcePrefix: string, isWarmUp = false): Run => {
-    const clusters = shape.far === undefined ? session : session.withFar(shape.far)
-    const [source, target] = [clusters.source.bootstrap, clusters.target.bootstrap]
-    return { session, start, job: { ...shape, name: session.uniqueName(), source, target, sourcePrefix, isWarmUp } }
-  }
 
   const backlogs = new Map<string, WrittenBacklog>()
   const writeBacklog = async (workload: Workload, load: Backlog): Promise<WrittenBacklog> => {
@@ -74,34 +78,32 @@ export const measureShapes = async (session: Session, options: Options, reporter
     return written
   }
 
-  /** The backlog on which each mirror last warmed up. */
-  const warmedOn = new Map<string, string>()
-  const warmUpOnce = async ({ column }: Contender, run: () => Run, { variant, workload }: Shape, load: Backlog) => {
-    const name = variant === "exactly-once" ? `${variant} ${column}` : column
-    if (name.startsWith("baseline") || warmedOn.get(name) === workload.name) return
-    const { first, later } = WARM_UP_MS[column === "mm2" ? "mm2" : "onceover"]
-    let remainingMs = (warmedOn.has(name) ? later : first) * options.warmUpFactor
-    warmedOn.set(name, workload.name)
-    if (remainingMs > 0) reporter.progress(`warming up with ${name}`)
-    await attempt(`warm-up with ${name}`, async () => {
+  const warmed = new Set<Column>()
+  const warmUpFor = async ({ column }: Contender, run: () => Run, shape: Shape, load: Backlog) => {
+    // A replicated target has new brokers.
+    const isFirst = !warmed.has(column) || shape.isReplicated === true
+    let remainingMs = (isFirst ? WARM_UP_MS.first : WARM_UP_MS.later) * options.warmUpFactor
+    warmed.add(column)
+    if (remainingMs > 0) reporter.progress(`warming up with ${column}`)
+    await attempt(`warm-up with ${column}`, async () => {
       while (remainingMs > 0) remainingMs -= Math.max(2_000, await warmUp(run(), load, remainingMs))
     })
   }
 
-  const measureShape = async (shape: Shape): Promise<void> => {
+  const measureShape = async (shape: Shape, clusters: Session): Promise<void> => {
     const { name, workload, workload: { load } } = shape
-    const contenders = new Set(contendersOf(shape))
+    const contenders = new Set(shape.peers.flatMap(contendersOf))
     const { sent, sourcePrefix } = load.kind === "steady"
       ? { sent: [], sourcePrefix: "" }
       : backlogs.get(workload.name) ?? await writeBacklog(workload, load)
     if (load.kind === "backlog") {
-      for (const one of contenders) await warmUpOnce(one, () => makeRun(shape, one, sourcePrefix, true), shape, load)
+      for (const one of contenders) await warmUpFor(one, () => makeRun(clusters, shape, one, sourcePrefix), shape, load)
     }
     for (let round = 0; round < shape.rounds; round++) {
       for (const one of contenders) {
         if (isOverdue()) return
         const isMeasured = await attempt(`${name} ${one.column}`, async () => {
-          const run = makeRun(shape, one, sourcePrefix)
+          const run = makeRun(clusters, shape, one, sourcePrefix)
           const figures = await (load.kind === "steady" ? measureSteady(run, load) : measureBacklog(run, load, sent))
           reporter.measured({ shape: name, column: one.column, figures })
         })
@@ -111,14 +113,18 @@ export const measureShapes = async (session: Session, options: Options, reporter
     }
   }
 
+  /** Frees what a shape used, unless one of the `later` shapes needs it. */
+  const cleanUpAfter = async ({ peers, workload }: Shape, later: ReadonlyArray<Shape>): Promise<void> => {
+    const finished = peers.filter((peer) => !later.some((shape) => shape.peers.includes(peer)))
+    await Promise.all(finished.flatMap(contendersOf).map(({ program }) => program.exit()))
+    const written = backlogs.get(workload.name)
+    if (written === undefined || later.some((shape) => shape.workload.name === workload.name)) return
+    await attempt(`deleting ${workload.name}`, () => deleteNamed(session.source, [written.sourcePrefix]))
+  }
+
   for (const [n, shape] of shapes.entries()) {
     if (isOverdue()) return reporter.progress(`out of time before ${shape.name}`)
-    await attempt(shape.name, () => measureShape(shape))
-    await exactlyOnce.stopWorker()
-    const written = backlogs.get(shape.workload.name)
-    if (written === undefined || shapes.slice(n + 1).some(({ workload }) => workload.name === shape.workload.name)) {
-      continue
-    }
-    await attempt(`deleting ${shape.workload.name}`, () => deleteNamed(session.source, [written.sourcePrefix]))
+    await attempt(shape.name, () => withTarget(session, shape, (clusters) => measureShape(shape, clusters)))
+    await cleanUpAfter(shape, shapes.slice(n + 1))
   }
 }

@@ -16,19 +16,20 @@ export const HELP = `npm run bench -- [OPTIONS]
   --rounds N          runs per mirror and shape; the table has their median (default: 1 or 3, by shape)
   --minutes N         starts no further run after this time (default: no limit)
   --size FACTOR       scales the backlogs, the duration of steady load and the warm-up (default: 1)
-  --no-warm-up        skips the runs that warm up the brokers and MirrorMaker 2
+  --no-warm-up        skips the runs that warm up the brokers and the mirrors
   --baseline FOLDER   also runs the onceover of another checkout, which must be set up
   --set KEY=VALUE     sets a flow key for onceover; may be repeated
-  --profile FOLDER    writes a V8 CPU profile of each onceover run
+  --profile FOLDER    writes a V8 CPU profile of each onceover process; select one shape with it
   --source HOST:PORT --target HOST:PORT
-                      uses running brokers instead of starting two, which rules out the far shapes
+                      uses running brokers instead of starting two, which rules out the far shapes and replicas
   --from FILE         reads the results of an earlier run instead of measuring
   --publish           writes the results into docs/reference/performance.md and README.md
 `
 
 const selectNames = <A extends string>(option: string, text: string, all: ReadonlyArray<A>) => {
   const selected = text.split(",").flatMap((name) => {
-    const matches = all.filter((one) => name === "all" || one === name || one.startsWith(`${name}-`))
+    const exact = all.filter((one) => one === name)
+    const matches = exact.length > 0 ? exact : all.filter((one) => name === "all" || one.startsWith(`${name}-`))
     if (matches.length === 0) {
       throw new Error(`--${option} has no ${JSON.stringify(name)}; choose from ${all.join(", ")}`)
     }

@@ -1,5 +1,5 @@
 /** The CPU time and memory of a process, from Linux's /proc. */
-import { readFileSync } from "node:fs"
+import { readFileSync, writeFileSync } from "node:fs"
 
 const TICKS_PER_SECOND = 100
 
@@ -15,3 +15,6 @@ export const parsePeakMb = (status: string): number => Number(/^VmHWM:\s+(\d+) k
 export const cpuSeconds = (pid: number): number => parseCpuSeconds(readFileSync(`/proc/${pid}/stat`, "utf8"))
 
 export const peakMb = (pid: number): number => parsePeakMb(readFileSync(`/proc/${pid}/status`, "utf8"))
+
+/** Lowers the peak to the memory that the process has now. See clear_refs in proc(5). */
+export const resetPeak = (pid: number): void => writeFileSync(`/proc/${pid}/clear_refs`, "5")

@@ -29,10 +29,11 @@ export const formatFigures = (rounds: ReadonlyArray<Figures>): string => {
 }
 
 const TITLES: Readonly<Record<Peer, string>> = {
-  consumer: "consumer mode",
   share: "share mode",
+  consumer: "consumer mode",
   equal: "`offsets: equal`",
-  mm2: "MirrorMaker 2"
+  mm2: "MirrorMaker 2, at-least-once",
+  "mm2-eos": "MirrorMaker 2, exactly-once"
 }
 
 const COLUMNS = PEERS.flatMap((peer): ReadonlyArray<{ readonly column: Column; readonly title: string }> => [
@@ -41,7 +42,7 @@ const COLUMNS = PEERS.flatMap((peer): ReadonlyArray<{ readonly column: Column; r
 ])
 
 /** A table of these shapes, without the rows and columns that have no measurement. */
-export const formatTable = ({ measurements }: Results, shapes: ReadonlyArray<Shape>): string => {
+export const formatTable = ({ measurements }: Pick<Results, "measurements">, shapes: ReadonlyArray<Shape>): string => {
   const rows = shapes.map(({ name, title }) => ({ title, runs: measurements.filter(({ shape }) => shape === name) }))
     .filter(({ runs }) => runs.length > 0)
   const columns = COLUMNS.filter(({ column }) => rows.some(({ runs }) => runs.some((run) => run.column === column)))

@@ -4,8 +4,8 @@ import { setTimeout as delay } from "node:timers/promises"
 import { assertSameRecords, type Digest } from "./digest.ts"
 import { computeThroughput, type Latency, type Sample, type Throughput } from "./figures.ts"
 import type { ProbeRequest } from "./latencyProbe.ts"
-import { type Job, type Mirror, type StartMirror, targetPrefix } from "./peers/peer.ts"
-import { cpuSeconds, peakMb } from "./proc.ts"
+import type { Job, Mirror, Program } from "./peers/peer.ts"
+import { cpuSeconds, peakMb, resetPeak } from "./proc.ts"
 import type { ReadRequest } from "./readTarget.ts"
 import { VALUE_BYTES } from "./records.ts"
 import type { Session } from "./session.ts"
@@ -14,7 +14,7 @@ import { createTopics, deleteNamed, sumEndOffsets, withAdmin } from "./topics.ts
 
 export interface Run {
   readonly session: Session
-  readonly start: StartMirror
+  readonly program: Program
   readonly job: Job
 }
 
@@ -23,10 +23,11 @@ const QUIET_MS = 700
 const STALL_MS = 60_000
 const STEADY_WARM_UP_SECONDS = 8
 
-const withMirror = async <A>({ job, session, start }: Run, use: (mirror: Mirror) => Promise<A>): Promise<A> => {
+const withMirror = async <A>({ job, program, session }: Run, use: (mirror: Mirror) => Promise<A>): Promise<A> => {
   try {
-    await createTopics(session.target, targetPrefix(job), job.workload)
-    const mirror = await start(job)
+    await createTopics(session.target, program.targetPrefix(job), job.workload)
+    const mirror = await program.start(job)
+    resetPeak(mirror.pid)
     return await use(mirror).finally(mirror.stop)
   } finally {
     await deleteNamed(session.source, [job.name])
@@ -41,9 +42,9 @@ const runScript = async <A>(session: Session, script: string, request: object, l
 }
 
 /** Samples until the backlog is committed on the target, or until the mirror has been writing for `limitMs`. */
-const sampleBacklog = ({ job, session }: Run, mirror: Mirror, records: number, limitMs = Infinity) =>
+const sampleBacklog = ({ job, program, session }: Run, mirror: Mirror, records: number, limitMs = Infinity) =>
   withAdmin(session.target, async (admin): Promise<ReadonlyArray<Sample>> => {
-    const sumOffsets = (committed: boolean) => sumEndOffsets(admin, targetPrefix(job), job.workload, committed)
+    const sumOffsets = (committed: boolean) => sumEndOffsets(admin, program.targetPrefix(job), job.workload, committed)
     // Sampling many partitions would take CPU time from the mirror.
     const intervalMs = job.workload.topics > 100 ? 250 : 50
     const samples: Array<Sample> = []
@@ -68,10 +69,14 @@ const sampleBacklog = ({ job, session }: Run, mirror: Mirror, records: number, l
   })
 
 /** Two processes read half of the partitions each, because reading takes about as long as mirroring. */
-const readTarget = async ({ job, session }: Run, mirror: Mirror): Promise<ReadonlyArray<Digest>> => {
+const readTarget = async ({ job, program, session }: Run, mirror: Mirror): Promise<ReadonlyArray<Digest>> => {
   const { partitions, topics } = job.workload
   const read = (from: number, to: number) => {
-    const topic = { bootstrap: session.target.bootstrap, prefix: targetPrefix(job), partitionsPerTopic: partitions }
+    const topic = {
+      bootstrap: session.target.bootstrap,
+      prefix: program.targetPrefix(job),
+      partitionsPerTopic: partitions
+    }
     const request: ReadRequest = { ...topic, from, to, ...mirror.expected }
     return runScript<Array<Digest>>(session, "readTarget.ts", request, "digests ")
   }
@@ -98,7 +103,7 @@ export const measureBacklog = (run: Run, { records }: Backlog, sent: ReadonlyArr
 
 /** Each run has a new source topic, so that it starts without a backlog. */
 export const measureSteady = async (run: Run, { recordsPerSecond, seconds }: Steady): Promise<Latency> => {
-  const { session } = run
+  const { program, session } = run
   const job = { ...run.job, sourcePrefix: `${run.job.name}-steady-` }
   await createTopics(session.source, job.sourcePrefix, job.workload)
   return withMirror({ ...run, job }, (mirror) => {
@@ -106,7 +111,7 @@ export const measureSteady = async (run: Run, { recordsPerSecond, seconds }: Ste
       source: session.source.bootstrap,
       sourceTopic: `${job.sourcePrefix}0`,
       target: session.target.bootstrap,
-      targetTopic: `${targetPrefix(job)}0`,
+      targetTopic: `${program.targetPrefix(job)}0`,
       partitions: job.workload.partitions,
       codec: job.workload.codec,
       recordsPerSecond,

@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto"
 import { rmSync } from "node:fs"
 import { join } from "node:path"
 import { jdkCommand } from "../test/kit/broker.ts"
-import { type ClusterOptions, startClusters } from "../test/kit/kafka.ts"
+import { type ClusterOptions, startCluster, startClusters } from "../test/kit/kafka.ts"
 import type { Bootstrap } from "../test/kit/loader.ts"
 import { makeWorkFolder } from "../test/kit/paths.ts"
 import { portLock, releasePorts, takePorts } from "../test/kit/ports.ts"
@@ -30,6 +30,8 @@ export interface Session {
   readonly target: Bootstrap
   /** The addresses for a mirror that reaches one of the clusters over a long link. */
   readonly withFar: (far: "source" | "target") => Pick<Session, "source" | "target">
+  /** Starts a target of three brokers, whose topics have three replicas and `min.insync.replicas=2`. */
+  readonly startReplicatedTarget: () => Promise<Bootstrap & { readonly stop: () => Promise<void> }>
   readonly folder: string
   /** A name for topics and groups that no other session uses. */
   readonly uniqueName: () => string
@@ -43,9 +45,8 @@ const FAR_LISTENER = "FAR"
 const SIDES = ["source", "target"] as const
 
 /** The test kit's brokers are set up to start quickly. This restores the JVM's and Kafka's defaults that matter under load. */
-const brokerOptions = (name: string, linkPort: number, properties: ClusterOptions["properties"]): ClusterOptions => ({
-  name,
-  listeners: [{ name: FAR_LISTENER, protocol: "PLAINTEXT", advertised: linkPort }],
+const brokerOptions = (name: string, properties: ClusterOptions["properties"]): ClusterOptions => ({
+  name: `bench-${name}`,
   jvm: ["-Xmx1g", "-XX:TieredStopAtLevel=4", "-XX:-UseSerialGC", "-XX:+UseG1GC"],
   properties: {
     "num.network.threads": "3",
@@ -98,7 +99,10 @@ export const openSession = async (
   properties: ClusterOptions["properties"] = {}
 ): Promise<Session> => {
   const linkPorts = await takePorts(existing === undefined ? 2 : 0)
-  const started = await startClusters(linkPorts.map((port, n) => brokerOptions(`bench-${SIDES[n]}`, port, properties)))
+  const started = await startClusters(linkPorts.map((port, n) => ({
+    ...brokerOptions(SIDES[n] ?? "", properties),
+    listeners: [{ name: FAR_LISTENER, protocol: "PLAINTEXT", advertised: port }]
+  })))
   const [source, target] = existing ?? started
   if (source === undefined || target === undefined) throw new Error("the benchmark needs a source and a target")
   const folder = makeWorkFolder("bench")
@@ -128,6 +132,7 @@ export const openSession = async (
       if (port === undefined) throw new Error(`a far ${far} needs the benchmark's own brokers`)
       return { source, target, [far]: { bootstrap: `127.0.0.1:${port}` } }
     },
+    startReplicatedTarget: () => startCluster({ ...brokerOptions("replicas", properties), brokers: 3 }),
     folder,
     uniqueName: () => `${sessionName}${randomBytes(3).toString("hex")}`,
     spawn: spawnChild,

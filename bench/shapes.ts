@@ -1,6 +1,6 @@
 /** The rows of the benchmark: which records are mirrored, over what distance, and by which mirrors. */
 
-export type Codec = "none" | "lz4" | "snappy" | "zstd"
+export type Codec = "none" | "lz4" | "snappy" | "zstd" | "gzip"
 
 /** The source topics. Shapes that have the same workload share one copy of it. */
 export interface Workload {
@@ -29,15 +29,14 @@ export interface Steady {
   readonly seconds: number
 }
 
-/** onceover with the ledger in either group mode, onceover with `offsets: equal`, and MirrorMaker 2. */
-export const PEERS = ["consumer", "share", "equal", "mm2"] as const
+/** onceover with the ledger in either group mode or with `offsets: equal`, and MirrorMaker 2 with either guarantee. */
+export const PEERS = ["share", "consumer", "equal", "mm2", "mm2-eos"] as const
 export type Peer = typeof PEERS[number]
 
-/** How a mirror's settings differ from its defaults. */
+/** How onceover's settings differ from those that `onceover init` writes. */
 export type Variant =
   | "plain"
-  | "identity"
-  | "exactly-once"
+  | "provenance"
   | "at-least-once"
   | "10-ms"
   | "25-ms"
@@ -55,6 +54,8 @@ export interface Shape {
   readonly variant: Variant
   /** The cluster that the mirror reaches over a link with `ROUND_TRIP_MS`. */
   readonly far?: "source" | "target"
+  /** The target has three brokers, three replicas and `min.insync.replicas=2`. */
+  readonly isReplicated?: boolean
   readonly peers: ReadonlyArray<Peer>
   readonly rounds: number
   /** Published in the README. */
@@ -63,10 +64,11 @@ export interface Shape {
   readonly optional?: boolean
 }
 
-const OTHER_CODECS: ReadonlyArray<Codec> = ["none", "snappy", "zstd"]
+const OTHER_CODECS: ReadonlyArray<Codec> = ["none", "snappy", "zstd", "gzip"]
 const DEFAULT_BATCH_SIZE = 16_384
 const THREE_RECORDS = 1_720
-const LEDGER_PEERS: ReadonlyArray<Peer> = ["consumer", "share"]
+const LEDGER_PEERS: ReadonlyArray<Peer> = ["share", "consumer"]
+const BOTH_GUARANTEES: ReadonlyArray<Peer> = [...LEDGER_PEERS, "mm2", "mm2-eos"]
 const HEADLINE = { rounds: 3, isHeadline: true }
 
 const backlog = (name: string, codec: Codec, partitions: number, load: Partial<Backlog> = {}): Workload => ({
@@ -106,30 +108,29 @@ const away = (cluster: string): string => `${cluster} ${ROUND_TRIP_MS} ms away`
 /** In the order in which they run, most important first. */
 export const SHAPES: ReadonlyArray<Shape> = [
   shape("16k-lz4", "backlog", usual, { ...HEADLINE, peers: PEERS }),
-  shape("far-source", `backlog, ${away("source")}`, usual, { ...HEADLINE, far: "source" }),
+  shape("replicas", "backlog, three replicas", usual, { ...HEADLINE, peers: ["share", "mm2"], isReplicated: true }),
+  shape("3rec-lz4", "backlog, 3 records per batch", tinyBatches("lz4"), { ...HEADLINE, peers: BOTH_GUARANTEES }),
   shape("steady", "steady load", steady, { ...HEADLINE, peers: PEERS }),
-  shape("far-target", `backlog, ${away("target")}`, usual, { rounds: 3, far: "target" }),
-  ...([10, 25] as const).map((ms) =>
-    shape(`steady-${ms}-ms`, `steady load, \`transaction.max.latency.ms: ${ms}\``, steady, {
-      variant: `${ms}-ms`,
-      peers: LEDGER_PEERS
-    })
-  ),
-  shape("steady-at-least-once", "steady load, at-least-once", steady, {
-    variant: "at-least-once",
-    peers: LEDGER_PEERS
-  }),
-  ...(["source", "target"] as const).map((far) =>
-    shape(`steady-far-${far}`, `steady load, ${away(far)}`, steady, { far })
-  ),
-  shape("identity", "backlog, identity policy", usual, { variant: "identity" }),
-  shape("3rec-lz4", "backlog, 3 records per batch, 24 partitions", tinyBatches("lz4")),
+  ...(["source", "target"] as const).map((far) => shape(`far-${far}`, `backlog, ${away(far)}`, usual, { far })),
+  shape("provenance", "backlog, provenance header", usual, { variant: "provenance", peers: LEDGER_PEERS }),
   shape("topics", "backlog, 1,000 topics", { ...backlog("topics", "lz4", 1), topics: 1_000 }),
+  shape("steady-25-ms", "steady load, `transaction.max.latency.ms: 25`", steady, {
+    variant: "25-ms",
+    peers: ["share"]
+  }),
+  shape("steady-at-least-once", "steady load, at-least-once", steady, { variant: "at-least-once", peers: ["share"] }),
   ...[
-    shape("exactly-once", "backlog, exactly-once MirrorMaker 2", usual, { variant: "exactly-once", peers: ["mm2"] }),
+    shape("steady-10-ms", "steady load, `transaction.max.latency.ms: 10`", steady, {
+      variant: "10-ms",
+      peers: LEDGER_PEERS
+    }),
+    ...(["source", "target"] as const).map((far) =>
+      shape(`steady-far-${far}`, `steady load, ${away(far)}`, steady, { far })
+    ),
+    shape("one-partition", "backlog, one partition", backlog("one-partition", "lz4", 1, { records: 600_000 })),
     ...OTHER_CODECS.flatMap((codec) => [
       shape(`16k-${codec}`, `backlog, ${codec}`, fullBatches(codec)),
-      shape(`3rec-${codec}`, `backlog, 3 records per batch, 24 partitions, ${codec}`, tinyBatches(codec))
+      shape(`3rec-${codec}`, `backlog, 3 records per batch, ${codec}`, tinyBatches(codec))
     ]),
     shape(
       "large",

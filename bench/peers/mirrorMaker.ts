@@ -7,7 +7,7 @@ import { releasePorts, takePorts } from "../../test/kit/ports.ts"
 import { until } from "../../test/kit/until.ts"
 import type { Child, Session } from "../session.ts"
 import type { Workload } from "../shapes.ts"
-import type { Job, StartMirror } from "./peer.ts"
+import type { Job, Program } from "./peer.ts"
 
 type Settings = Readonly<Record<string, string | number | boolean>>
 
@@ -37,7 +37,10 @@ const LONG_LINK_TUNING: Settings = {
   "producer.override.max.request.size": 16_777_216
 }
 
-const connectorConfig = ({ far, name, source, sourcePrefix, target, variant, workload }: Job): Settings => ({
+const connectorConfig = (
+  { far, name, source, sourcePrefix, target, workload }: Job,
+  exactlyOnce: boolean
+): Settings => ({
   "connector.class": "org.apache.kafka.connect.mirror.MirrorSourceConnector",
   "source.cluster.alias": name,
   "target.cluster.alias": "target",
@@ -55,9 +58,7 @@ const connectorConfig = ({ far, name, source, sourcePrefix, target, variant, wor
   // Under steady load the defaults are better: the tuning would add its linger to the latency.
   ...workload.load.kind === "backlog" && throughputTuning(workload),
   ...far !== undefined && LONG_LINK_TUNING,
-  ...variant === "identity" &&
-    { "replication.policy.class": "org.apache.kafka.connect.mirror.IdentityReplicationPolicy" },
-  ...variant === "exactly-once" &&
+  ...exactlyOnce &&
     { "exactly.once.support": "required", "source.consumer.isolation.level": "read_committed" }
 })
 
@@ -124,14 +125,17 @@ const callConnect = async (url: string, method: string, config?: Settings): Prom
   if (!response.ok) throw new Error(`Connect responded to ${method} with ${response.status}: ${await response.text()}`)
 }
 
-/** The worker starts with the first run, and stays up until `stopWorker` or the end of the session. */
-export const mirrorMaker = (session: Session, exactlyOnce: boolean) => {
+export const mirrorMaker = (session: Session, exactlyOnce: boolean): Program => {
   let worker: Worker | undefined
-  const start: StartMirror = async (job) => {
-    if (worker?.running() !== true) worker = await startWorker(session, exactlyOnce)
-    const url = `${worker.url}/connectors/${job.name}`
-    await callConnect(`${url}/config`, "PUT", connectorConfig(job))
-    return { ...worker, expected: {}, stop: () => callConnect(url, "DELETE") }
+  return {
+    // A deleted connector may write for a moment longer, so no two runs share a topic. The prefix adds no work.
+    targetPrefix: ({ name, sourcePrefix }) => `${name}.${sourcePrefix}`,
+    start: async (job) => {
+      if (worker?.running() !== true) worker = await startWorker(session, exactlyOnce)
+      const url = `${worker.url}/connectors/${job.name}`
+      await callConnect(`${url}/config`, "PUT", connectorConfig(job, exactlyOnce))
+      return { ...worker, expected: {}, stop: () => callConnect(url, "DELETE") }
+    },
+    exit: async () => await worker?.stop("SIGKILL")
   }
-  return { start, stopWorker: async () => await worker?.stop("SIGKILL") }
 }

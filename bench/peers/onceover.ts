@@ -1,15 +1,18 @@
-/** onceover as its users start it: `bin/onceover run FILE`, with default settings, as a new process for each run. */
-import { writeFileSync } from "node:fs"
+/** onceover as its users start it: `bin/onceover run FILE`, with the file that `onceover init` writes. Each run is a reload. */
+import { execFile } from "node:child_process"
+import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { promisify } from "node:util"
+import { parse } from "yaml"
 import { PROVENANCE_HEADER } from "../../src/mirror/topics/provenance.ts"
 import { startRegistry } from "../../test/kit/registry.ts"
-import type { Session } from "../session.ts"
+import type { Child, Session } from "../session.ts"
 import type { Peer, Variant } from "../shapes.ts"
-import type { Job, StartMirror } from "./peer.ts"
+import type { Job, Mirror, Program } from "./peer.ts"
 
 export interface OnceoverOptions {
   readonly checkout: string
-  readonly peer: Exclude<Peer, "mm2">
+  readonly peer: Exclude<Peer, "mm2" | "mm2-eos">
   /** Extra flow settings. */
   readonly flow: Readonly<Record<string, string>>
   /** The folder for V8 CPU profiles, if they are wanted. */
@@ -17,7 +20,7 @@ export interface OnceoverOptions {
 }
 
 const VARIANTS: Partial<Record<Variant, { readonly flow: object; readonly header?: string }>> = {
-  identity: { flow: { "replication.policy": "identity" }, header: PROVENANCE_HEADER },
+  provenance: { flow: { "provenance.header.enabled": true }, header: PROVENANCE_HEADER },
   "at-least-once": { flow: { "delivery.guarantee": "at-least-once" } },
   "10-ms": { flow: { "transaction.max.latency.ms": 10 } },
   "25-ms": { flow: { "transaction.max.latency.ms": 25 } },
@@ -46,40 +49,87 @@ const startRegistries = async ({ sourcePrefix, variant, workload: { load } }: Jo
   return { source, target, schemaId }
 }
 
-export const onceover = (session: Session, options: OnceoverOptions): StartMirror => async (job) => {
-  const { checkout, peer, profileFolder } = options
-  const variant = VARIANTS[job.variant]
-  const registries = await startRegistries(job)
-  const config = {
-    clusters: {
-      [job.name]: { "bootstrap.servers": job.source, "schema.registry.url": registries?.source.url },
-      target: { "bootstrap.servers": job.target, "schema.registry.url": registries?.target.url }
-    },
-    flows: [{
-      source: job.name,
-      target: "target",
-      topics: [`${job.sourcePrefix}[0-9]+`],
-      // A run must not pass as exactly-once after a fallback.
-      ...peer === "equal" ? { offsets: "equal" } : { "group.protocol": peer, "exactly.once.fallback": "fail" },
-      ...variant?.flow,
-      ...options.flow
-    }],
-    http: { listen: false },
-    log: { level: "warn" }
-  }
-  const file = join(session.folder, `${job.name}.json`)
-  writeFileSync(file, JSON.stringify(config))
-  const profile = `${job.workload.name}-${job.variant}-${job.far ?? "near"}-${peer}.cpuprofile`
-  const env = profileFolder === undefined || job.isWarmUp
-    ? {}
-    : { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir=${JSON.stringify(profileFolder)} --cpu-prof-name=${profile}` }
-  const child = session.spawn(join(checkout, "bin/onceover"), ["run", file], env)
+interface ConfigFile {
+  readonly clusters: Readonly<Record<string, object>>
+  readonly flows: readonly [object]
+}
+
+const runInit = async (session: Session, { checkout, peer }: OnceoverOptions, job: Job): Promise<ConfigFile> => {
+  const file = join(session.folder, `${job.name}.yaml`)
+  await promisify(execFile)(join(checkout, "bin/onceover"), [
+    "init",
+    "--for=migration",
+    `--source=${job.source}`,
+    `--target=${job.target}`,
+    `--source-alias=${job.name}`,
+    "--target-alias=target",
+    `--topic=${job.sourcePrefix}0`,
+    `--offsets=${peer === "equal" ? "equal" : "translated"}`,
+    `--out=${file}`
+  ], { timeout: 60_000 })
+  return parse(readFileSync(file, "utf8")) as ConfigFile
+}
+
+/** A process needs a flow. Between runs it has this one, which selects nothing. */
+const makeIdleFile = (session: Session): ConfigFile => {
+  const name = session.uniqueName()
   return {
-    ...child,
-    expected: { header: variant?.header, schemaId: registries?.schemaId },
-    stop: async () => {
-      await child.stop("SIGTERM")
-      await Promise.all([registries?.source.stop(), registries?.target.stop()])
+    clusters: {
+      [name]: { "bootstrap.servers": session.source.bootstrap },
+      target: { "bootstrap.servers": session.target.bootstrap }
+    },
+    flows: [{ source: name, target: "target", topics: [name], "sync.group.offsets.enabled": false }]
+  }
+}
+
+export const onceover = (session: Session, options: OnceoverOptions): Program => {
+  const { checkout, peer, profileFolder } = options
+  const file = join(session.folder, `${session.uniqueName()}.json`)
+  const idleFile = makeIdleFile(session)
+  let child: Child | undefined
+
+  /** Returns once the flow of the previous file has stopped. */
+  const run = async (config: ConfigFile): Promise<Child> => {
+    writeFileSync(file, JSON.stringify({ ...config, http: { listen: false } }))
+    if (child?.running() === true) {
+      process.kill(child.pid, "SIGHUP")
+      await child.nextLine(".*reloaded ")
+      return child
+    }
+    const env = profileFolder === undefined
+      ? {}
+      : {
+        NODE_OPTIONS: `--cpu-prof --cpu-prof-dir=${JSON.stringify(profileFolder)} --cpu-prof-name=${peer}.cpuprofile`
+      }
+    return child = session.spawn(join(checkout, "bin/onceover"), ["run", file], env)
+  }
+
+  const start = async (job: Job): Promise<Mirror> => {
+    const variant = VARIANTS[job.variant]
+    const registries = await startRegistries(job)
+    const { clusters, flows: [flow] } = await runInit(session, options, job)
+    const service = await run({
+      clusters: {
+        [job.name]: { ...clusters[job.name], "schema.registry.url": registries?.source.url },
+        target: { ...clusters["target"], "schema.registry.url": registries?.target.url }
+      },
+      flows: [{
+        ...flow,
+        topics: [`${job.sourcePrefix}[0-9]+`],
+        ...peer !== "equal" && { "group.protocol": peer },
+        ...variant?.flow,
+        ...options.flow
+      }]
+    })
+    return {
+      ...service,
+      expected: { header: variant?.header, schemaId: registries?.schemaId },
+      stop: async () => {
+        if (service.running()) await run(idleFile)
+        await Promise.all([registries?.source.stop(), registries?.target.stop()])
+      }
     }
   }
+
+  return { targetPrefix: ({ sourcePrefix }) => sourcePrefix, start, exit: async () => await child?.stop("SIGTERM") }
 }

@@ -11,7 +11,6 @@ export interface Job extends Pick<Shape, "far" | "variant" | "workload"> {
   readonly target: string
   /** The source topics are this prefix followed by a number. */
   readonly sourcePrefix: string
-  readonly isWarmUp: boolean
 }
 
 export interface Mirror extends Pick<Child, "pid" | "running" | "output"> {
@@ -20,7 +19,10 @@ export interface Mirror extends Pick<Child, "pid" | "running" | "output"> {
   readonly stop: () => Promise<void>
 }
 
-export type StartMirror = (job: Job) => Promise<Mirror>
-
-export const targetPrefix = ({ name, sourcePrefix, variant }: Job): string =>
-  variant === "identity" ? sourcePrefix : `${name}.${sourcePrefix}`
+/** A mirror's process stays up between runs, so that its code is compiled before it is measured. */
+export interface Program {
+  /** The target's topics are this prefix followed by a number. */
+  readonly targetPrefix: (job: Job) => string
+  readonly start: (job: Job) => Promise<Mirror>
+  readonly exit: () => Promise<void>
+}
