@@ -44,6 +44,8 @@ export const finishReversal = Effect.fnUntraced(function*(world: World, stranded
     const { flow, topic } = oracle.route
     const isPromoted = oracle.is("promoted")
     const args = ["reverse", "--flow", flow, "--topic", topic, "--stranded", stranded]
+    // Kafka cannot remove partitions, so the operator accepts the difference, as `reverse` advises.
+    if (oracle.sources.length !== oracle.targets.length) args.push("--allow", "partitions-differ")
     const { command } = yield* runCommand(world, args)
     if (!oracle.isReversing) continue
     closeReversal(oracle)
