@@ -23,8 +23,16 @@ describe("benchmark options", () => {
       "3rec-none",
       "3rec-snappy",
       "3rec-zstd",
+      "3rec-gzip",
       "large"
     ])
+  })
+
+  it("prefer a whole name to a prefix", () => {
+    assert.deepStrictEqual(
+      parseOptions(["--shapes", "steady", "--peers", "mm2"]).shapes.map(({ name, peers }) => [name, peers]),
+      [["steady", ["mm2"]]]
+    )
   })
 
   it("scale backlogs and steady load", () => {

@@ -25,7 +25,7 @@ describe("the benchmark's tables", () => {
   it("have the median of the rounds, their range and the highest memory", () => {
     const rounds = [backlog("consumer", 150, 1), backlog("consumer", 900, 2, 120), backlog("consumer", 200, 9)]
     assert.deepStrictEqual(linesOf(...rounds, backlog("mm2", 100, 8, 900)), [
-      "|  | consumer mode | MirrorMaker 2 |",
+      "|  | consumer mode | MirrorMaker 2, at-least-once |",
       "| backlog | 200 MB/s (150–900), 2.0 s/GB, 120 MB | 100 MB/s, 8.0 s/GB, 900 MB |"
     ])
   })
