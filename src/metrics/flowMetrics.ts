@@ -87,6 +87,7 @@ const build = (
   const refused = keep(counter("onceover_acknowledgements_refused_total"))
   const acknowledge = keep(histogram("onceover_acknowledge_seconds"))
   const prevented = keep(counter("onceover_duplicates_prevented_total"))
+  const passedThrough = keep(counter("onceover_bytes_passed_through_total"))
   const deadLetters = keep(counter("onceover_dead_letters_total"))
   const gap = keep(counter("onceover_source_gap_records_total"))
   observe("onceover_blocked_partitions", () => live.blockedCount)
@@ -153,6 +154,7 @@ const build = (
       sums.recordsMirrored += records
       sums.bytesMirrored += bytes
     },
+    bytesPassedThrough: (bytes: number) => passedThrough.add(bytes),
     /** Takes the ages, in seconds, of a batch's oldest and newest record when the target acknowledged it. Negative ages (clock skew) count as 0. */
     replicationLatency: (topic: string, oldest: number, newest: number, records: number) =>
       observeBatch(times.get(topic).latency, oldest, newest, records),

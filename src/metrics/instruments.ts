@@ -76,6 +76,9 @@ export const INSTRUMENTS = {
     "Compressed bytes of the record batches that this process has written to the target, counted when the target confirms the write.",
     PARTITION
   ),
+  onceover_bytes_passed_through_total: counter(
+    "The part of onceover_bytes_mirrored_total that the flow sent as the source stored it. The flow decoded and compressed the rest again, which takes more CPU time."
+  ),
   onceover_replication_latency_seconds: histogram(
     "Time from a record's timestamp until the target confirms that it has written the record's copy.",
     [

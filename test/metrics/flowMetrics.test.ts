@@ -19,6 +19,7 @@ const tellAll = (m: FlowMetrics): void => {
   m.recordsRepaired(1)
   m.acknowledgementsFailed(1)
   m.recordsMirrored("east.orders", 3, 10, 1000)
+  m.bytesPassedThrough(600)
   m.replicationLatency("east.orders", 2, 1, 10)
   m.recordAge("east.orders", 0.2, 0.1, 10)
   m.lag("east.orders", 3, 42)

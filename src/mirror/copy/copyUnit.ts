@@ -46,6 +46,8 @@ export interface CopyUnit {
   /** The total records and compressed bytes of all outputs. */
   readonly records: number
   readonly bytes: number
+  /** The only output is a source batch that was not decoded. */
+  readonly passesThrough?: true
   /** The oldest and newest record timestamps, in milliseconds since the epoch; 0 without outputs. */
   readonly oldestTimestamp: bigint
   readonly newestTimestamp: bigint

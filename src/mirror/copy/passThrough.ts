@@ -13,6 +13,7 @@ const buildUnit = (batch: DeliveredBatch, topic: string, source: SourcePartition
     filtered: 0,
     records: recordCount,
     bytes: bytes.length,
+    passesThrough: true,
     oldestTimestamp: baseTimestamp,
     newestTimestamp: maxTimestamp
   }

@@ -59,6 +59,7 @@ export const makeLaneReporter = (
       if (unit.looping) metrics.loopsPrevented(unit.looping)
       if (unit.records === 0) return
       metrics.recordsMirrored(at.targetTopic, delivery.partition, unit.records, unit.bytes)
+      if (unit.passesThrough === true) metrics.bytesPassedThrough(unit.bytes)
       const oldest = (nowMs - Number(unit.oldestTimestamp)) / MILLIS
       at.mirroredTimestampMs = Number(unit.newestTimestamp)
       at.latencySeconds = Math.max(0, oldest)
