@@ -5,6 +5,10 @@ import { listValues } from "./violation.ts"
 
 const LOSS_CLAIM = /on\.source\.gap|before (?:they were|it was) mirrored|before the flow had read them/
 
+/** The only copies of the offsets up to `last` were in a target topic that the operator has deleted. */
+const isGoneFromBoth = (oracle: Oracle, partition: number, last: number): boolean =>
+  oracle.had("target-deleted") && oracle.sources.some((log) => log.partition === partition && log.start > last)
+
 /** Judges a line of a log or a report. */
 export const judgeLossClaim = (world: World, line: string): void => {
   if (!LOSS_CLAIM.test(line)) return
@@ -15,7 +19,7 @@ export const judgeLossClaim = (world: World, line: string): void => {
       partition: Number(index)
     }))
   )
-  if (named.length > 0 && !named.some(({ oracle, partition }) => oracle.gaps.has(partition))) {
+  if (named.length > 0 && !named.some(({ oracle, partition }) => oracle.gaps.has(partition) || isGoneFromBoth(oracle, partition, Number(to)))) {
     world.fail({ invariant: 5, rule: "claimed a loss that did not happen", detail: line })
   }
   for (const { oracle: { unreportedLosses }, partition } of named) {
