@@ -68,7 +68,6 @@ const OTHER_CODECS: ReadonlyArray<Codec> = ["none", "snappy", "zstd", "gzip"]
 const DEFAULT_BATCH_SIZE = 16_384
 const THREE_RECORDS = 1_720
 const LEDGER_PEERS: ReadonlyArray<Peer> = ["share", "consumer"]
-const BOTH_GUARANTEES: ReadonlyArray<Peer> = [...LEDGER_PEERS, "mm2", "mm2-eos"]
 const HEADLINE = { rounds: 3, isHeadline: true }
 
 const backlog = (name: string, codec: Codec, partitions: number, load: Partial<Backlog> = {}): Workload => ({
@@ -109,7 +108,10 @@ const away = (cluster: string): string => `${cluster} ${ROUND_TRIP_MS} ms away`
 export const SHAPES: ReadonlyArray<Shape> = [
   shape("16k-lz4", "backlog", usual, { ...HEADLINE, peers: PEERS }),
   shape("replicas", "backlog, three replicas", usual, { ...HEADLINE, peers: ["share", "mm2"], isReplicated: true }),
-  shape("3rec-lz4", "backlog, 3 records per batch", tinyBatches("lz4"), { ...HEADLINE, peers: BOTH_GUARANTEES }),
+  shape("3rec-lz4", "backlog, 3 records per batch", tinyBatches("lz4"), {
+    ...HEADLINE,
+    peers: ["share", "mm2", "mm2-eos"]
+  }),
   shape("steady", "steady load", steady, { ...HEADLINE, peers: PEERS }),
   ...(["source", "target"] as const).map((far) => shape(`far-${far}`, `backlog, ${away(far)}`, usual, { far })),
   shape("provenance", "backlog, provenance header", usual, { variant: "provenance", peers: LEDGER_PEERS }),

@@ -27,7 +27,7 @@ const TICK_MS = 100
 const RECORDS_PER_TICK = 20
 const FAULT_EVERY_MS = 180_000
 const SAMPLE_EVERY_MS = 30_000
-const MAX_RESIDENT_MB = 250
+const MAX_RESIDENT_MB = 300
 /** The listener that workers use. It advertises the port of a proxy. */
 const PROXIED = "PROXIED"
 

@@ -5,10 +5,12 @@ import { makeFlowWorld } from "./flowWorld.ts"
 
 const WITH_HEADER = { "replication.policy": "identity", "provenance.header.enabled": true }
 
-it.live.each([
-  ["all bytes of a flow that changes no record", {}, 1],
-  ["no bytes of a flow that adds a header", WITH_HEADER, 0]
-] as const)("the metric of bytes that pass through counts %s", ([_name, settings, fraction]) =>
+it.live.each(
+  [
+    ["all bytes of a flow that changes no record", {}, 1],
+    ["no bytes of a flow that adds a header", WITH_HEADER, 0]
+  ] as const
+)("the metric of bytes that pass through counts %s", ([_name, settings, fraction]) =>
   Effect.gen(function*() {
     const context = yield* Effect.context<never>()
     const read = (name: string): number =>

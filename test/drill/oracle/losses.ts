@@ -19,7 +19,10 @@ export const judgeLossClaim = (world: World, line: string): void => {
       partition: Number(index)
     }))
   )
-  if (named.length > 0 && !named.some(({ oracle, partition }) => oracle.gaps.has(partition) || isGoneFromBoth(oracle, partition, Number(to)))) {
+  if (
+    named.length > 0 &&
+    !named.some(({ oracle, partition }) => oracle.gaps.has(partition) || isGoneFromBoth(oracle, partition, Number(to)))
+  ) {
     world.fail({ invariant: 5, rule: "claimed a loss that did not happen", detail: line })
   }
   for (const { oracle: { unreportedLosses }, partition } of named) {
