@@ -9,11 +9,7 @@ import type { BoundTransaction } from "../../../src/txn/binding.ts"
 import { nowMs } from "../../../src/wire/retry.ts"
 import { delivery, rec, storedBatch } from "../batches.ts"
 
-const passed = (count: number) =>
-  Array(count).fill({ topic: "orders", partition: 0, bytes: Buffer.alloc(0), recordCount: 30 })
-
-/** The records of `passed(100)` in one batch. */
-const MERGED = [{ ...passed(1)[0], recordCount: 3_000, ownsBuffer: true }]
+const passed = (count: number) => Array(count).fill({ topic: "orders", partition: 0, bytes: Buffer.alloc(0) })
 
 /** Runs writes of the given durations, and returns the cost afterwards. */
 const after = Effect.fnUntraced(function*(cost: SendCost, batches: ReturnType<typeof passed>, ...durations: number[]) {
@@ -30,44 +26,12 @@ const after = Effect.fnUntraced(function*(cost: SendCost, batches: ReturnType<ty
 })
 
 describe("the cost of sending a batch", () => {
-  const startTrial = Effect.gen(function*() {
-    const cost = new SendCost()
-    assert.strictEqual(yield* after(cost, passed(100), ...Array(6).fill(500)), 5)
-    return cost
-  })
-
-  it.effect("stays high if merging is faster, and is measured again after a minute", () =>
-    Effect.gen(function*() {
-      const cost = yield* startTrial
-      assert.strictEqual(yield* after(cost, MERGED, ...Array(20).fill(250)), 5)
-      yield* TestClock.adjust("1 minute")
-      assert.strictEqual(yield* after(cost, []), MIN_BATCH_MS)
-    }))
-
-  it.effect("falls if merging is hardly faster, and stays low for a minute although the target is slow", () =>
-    Effect.gen(function*() {
-      const cost = yield* startTrial
-      assert.strictEqual(yield* after(cost, MERGED, ...Array(4).fill(450)), MIN_BATCH_MS)
-      for (let write = 0; write < 100; write++) assert.strictEqual(yield* after(cost, passed(100), 500), MIN_BATCH_MS)
-    }))
-
-  it.effect("falls if the time that merging takes cancels its faster writes", () =>
-    Effect.gen(function*() {
-      const cost = yield* startTrial
-      for (let write = 0; write < 3; write++) {
-        yield* TestClock.adjust(450)
-        yield* after(cost, MERGED, 50)
-      }
-      assert.strictEqual(yield* after(cost, []), MIN_BATCH_MS)
-    }))
-
-  it.effect("stays low while the lane keeps up with the source", () =>
+  it.effect("rises while the target is slow, and is measured again after a minute", () =>
     Effect.gen(function*() {
       const cost = new SendCost()
-      for (let write = 0; write < 100; write++) {
-        yield* TestClock.adjust(900)
-        assert.strictEqual(yield* after(cost, passed(100), 100), MIN_BATCH_MS)
-      }
+      assert.strictEqual(yield* after(cost, passed(100), 2_600, 500), 5)
+      yield* TestClock.adjust("1 minute")
+      assert.strictEqual(yield* after(cost, []), MIN_BATCH_MS)
     }))
 
   it.effect("leaves out the time that a small write takes too", () =>
