@@ -21,7 +21,7 @@ export const GROUP_FINDINGS = {
     acceptedBy: "groups-left-behind",
     isTransient: true,
     about:
-      "A group's offset cannot be translated or committed, or the group has members on the target. It would start at an older offset there, or at its `auto.offset.reset`."
+      "A group's offset cannot be translated or committed, or the group has members on the target. After a failover, the group would start at the last offset that was synced to the target, or at its `auto.offset.reset` if none was. The message gives the cause. If the group has members on the target, stop them."
   },
   "group-hidden": {
     severity: "risk",
