@@ -5,9 +5,13 @@ import { listValues } from "./violation.ts"
 
 const LOSS_CLAIM = /on\.source\.gap|before (?:they were|it was) mirrored|before the flow had read them/
 
-/** The only copies of the offsets up to `last` were in a target topic that the operator has deleted. */
-const isGoneFromBoth = (oracle: Oracle, partition: number, last: number): boolean =>
-  oracle.had("target-deleted") && oracle.sources.some((log) => log.partition === partition && log.start > last)
+/** The operator has deleted a target topic, and now neither cluster has any record of these source offsets. */
+const isGoneFromBoth = (oracle: Oracle, partition: number, first: number, last: number): boolean => {
+  const source = oracle.sources.find((log) => log.partition === partition)
+  if (!oracle.had("target-deleted") || source === undefined || source.start <= last) return false
+  const copied = new Set(oracle.targets.flatMap((target) => target.slice()).map(({ value }) => value))
+  return !source.entries.some(({ offset, value }) => offset >= first && offset <= last && copied.has(value))
+}
 
 /** Judges a line of a log or a report. */
 export const judgeLossClaim = (world: World, line: string): void => {
@@ -21,7 +25,9 @@ export const judgeLossClaim = (world: World, line: string): void => {
   )
   if (
     named.length > 0 &&
-    !named.some(({ oracle, partition }) => oracle.gaps.has(partition) || isGoneFromBoth(oracle, partition, Number(to)))
+    !named.some(({ oracle, partition }) =>
+      oracle.gaps.has(partition) || isGoneFromBoth(oracle, partition, Number(from), Number(to))
+    )
   ) {
     world.fail({ invariant: 5, rule: "claimed a loss that did not happen", detail: line })
   }
