@@ -8,6 +8,7 @@ import { GapWatch } from "../../../src/mirror/progress/sourceGaps.ts"
 import { awaitGoal, type GoalOptions, STALL_MS } from "../../../src/mirror/catchUp/goal.ts"
 import { observeLag, type ProgressTracker } from "../../../src/mirror/progress/lag.ts"
 import { FlowState } from "../../../src/mirror/status/flowState.ts"
+import { makeFlowState } from "../status/flowStates.ts"
 
 /** Two partitions with a record each, and a group that has read none. */
 const makeWorld = Effect.gen(function*() {
@@ -20,15 +21,7 @@ const makeWorld = Effect.gen(function*() {
     groupId: "group",
     mode: "consumer",
     committed: true,
-    state: new FlowState({
-      name: "flow",
-      source: "east",
-      target: "west",
-      mode: "consumer",
-      lanes: 1,
-      wanted: "exactly-once",
-      nowMs: 0
-    }),
+    state: makeFlowState(),
     topics: () => [{ source: "orders", sourceId: id, target: "orders", partitions: 2 }],
     onLag: () => undefined,
     gaps: new GapWatch(),

@@ -1,19 +1,11 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { makeFlowMetrics } from "../../../src/metrics/flowMetrics.ts"
-import { FlowState } from "../../../src/mirror/status/flowState.ts"
+import { makeFlowState } from "./flowStates.ts"
 import { buildStatusDocument } from "../../../src/mirror/status/statusDocument.ts"
 
 const makeFlow = Effect.gen(function*() {
-  const state = new FlowState({
-    name: "flow",
-    source: "east",
-    target: "west",
-    mode: "consumer",
-    lanes: 1,
-    wanted: "exactly-once",
-    nowMs: 0
-  })
+  const state = makeFlowState()
   const metrics = yield* makeFlowMetrics("flow", "consumer")
   const statusAt = (nowMs: number) =>
     buildStatusDocument([{ metrics, state }], { version: "0", startedAtMs: 0, nowMs }).flows[0]!
