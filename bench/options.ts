@@ -21,7 +21,7 @@ export const HELP = `npm run bench -- [OPTIONS]
   --set KEY=VALUE     sets a flow key for onceover; may be repeated
   --profile FOLDER    writes a V8 CPU profile of each onceover process; select one shape with it
   --source HOST:PORT --target HOST:PORT
-                      uses running brokers instead of starting two, which rules out the far shapes and replicas
+                      uses running brokers instead of starting two, which rules out the far shapes
   --from FILE         reads the results of an earlier run instead of measuring
   --publish           writes the results into docs/reference/performance.md and README.md
 `
