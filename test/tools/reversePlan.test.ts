@@ -70,6 +70,14 @@ describe("the plan of a reversal", () => {
     assert.deepStrictEqual(plan({ records }, ["refunds"]).fresh, ["refunds"])
   })
 
+  it("takes the target's own topic for a risk if the clients would find its name on the other cluster", () => {
+    const records = new Map([PROMOTED, Kinds.OwnTopicsRecord.make([], ["refunds"])])
+    const empty = { id: "east-refunds", partitions: 1, hasHadRecords: "never" as const }
+    const onSource = new Map([...listOn("east", "orders"), ["refunds", empty]])
+    assert.deepStrictEqual(summarize(plan({ records, onSource }).findings), ["topic-not-reversed refunds"])
+    assert.deepStrictEqual(plan({ records, onSource }, ["refunds"]).fresh, ["refunds"])
+  })
+
   it("never takes a topic that another flow writes, or may write", () => {
     assert.deepStrictEqual(summarize(plan(writing("refunds")).findings), ["other-flow-topic refunds"])
     assert.isEmpty(plan(writing("refunds"), ["refunds"]).fresh)

@@ -78,7 +78,9 @@ export const makeAdoptionRule = (
     if (hasHadRecords === "maybe") return { kind: isUnusedCopy ? "standby only" : "both sides" }
     if (hasHadRecords !== "never") return { kind: "unknown", why: hasHadRecords.unknown }
     if (partner !== undefined && partner !== standbyId) return { kind: "partner deleted" }
-    if (partner === undefined && own?.has(source) !== false) return { kind: "own", isCertain: own !== null }
+    if (partner === undefined && own?.has(source) !== false) {
+      return { kind: "own", isCertain: own !== null, isOnStandby: onStandby.has(target) }
+    }
     if (!isTopicId(sourceId)) return { kind: "unknown", why: "its topic id is unknown" }
     if (unread === undefined) return null
     return {

@@ -5,7 +5,7 @@ import { aboutTopic, type Finding, makeFinding, type Remedy } from "../findings/
 
 export type WithheldReason =
   /** `isCertain` is false if an earlier release promoted the flow, and did not store the target's topics. */
-  | { readonly kind: "own"; readonly isCertain: boolean }
+  | { readonly kind: "own"; readonly isCertain: boolean; readonly isOnStandby: boolean }
   | { readonly kind: "other flow"; readonly flow: string }
   | { readonly kind: "partner deleted" | "both sides" | "standby only" | "not reversed" | "flow reversed" }
   | { readonly kind: "unknown"; readonly why: string }
@@ -37,12 +37,15 @@ export const describeWithheld = (file: string, flow: NamedDirection, { reason, t
     })
   const mirror = { text: "To mirror it", command: makeReverseCommand(file, flow, { topic }) }
   switch (reason.kind) {
-    case "own":
+    case "own": {
+      const why = `"${source}" ${reason.isCertain ? "had" : "may have had"} it before the failover`
+      if (!reason.isOnStandby) return report("own-topic", why, mirror)
       return report(
-        "own-topic",
-        `"${source}" ${reason.isCertain ? "had" : "may have had"} it before the failover`,
+        "topic-not-reversed",
+        `${why}. Clients that move to "${target}" would find an empty topic of that name`,
         mirror
       )
+    }
     case "other flow":
       return report("other-flow-topic", `flow ${reason.flow} writes it`)
     case "partner deleted":

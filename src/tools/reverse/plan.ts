@@ -118,12 +118,15 @@ const planSelection = (situation: Situation): TopicChanges => {
   }
 }
 
+const isUnusedOnSource = ({ onSource }: ReversalInventory, topic: string): boolean =>
+  (onSource.get(topic)?.hasHadRecords ?? "never") === "never"
+
 const findFreshCopyObstacle = (inventory: ReversalInventory, topic: string): ReadonlyArray<Finding> => {
   const { file, flow, onSource, onTarget, otherFlows } = inventory
   const writers = indexWriters(otherFlows)
   const writer = writers.get(onTarget.get(topic)?.id ?? "") ?? writers.get(onSource.get(topic)?.id ?? "")
   if (writer !== undefined) return [reportIrreversible(topic, `flow ${writer} also writes to it`)]
-  if ((onSource.get(topic)?.hasHadRecords ?? "never") === "never") return []
+  if (isUnusedOnSource(inventory, topic)) return []
   const why = `"${flow.source}" has other records under that name`
   return [reportIrreversible(topic, why, adviseFreshCopy(file, oppositeOf(flow), topic))]
 }
@@ -133,7 +136,7 @@ const planNamedTopics = ({ inventory, own, unpaired }: Situation, named: Readonl
   const deleted = listDeleted(own).filter((topic) => named.includes(topic))
   const isInUseOnTarget = (topic: string): boolean =>
     deleted.includes(topic) || hasOppositeSelection(inventory) ||
-    (PromotedRecord.list(inventory.records).length > 0 && !inventory.onSource.has(topic))
+    (PromotedRecord.list(inventory.records).length > 0 && isUnusedOnSource(inventory, topic))
   const asked = unpaired.filter((topic) => named.includes(topic) && isInUseOnTarget(topic))
   return {
     ...NO_CHANGES,
