@@ -132,10 +132,13 @@ const findFreshCopyObstacle = (inventory: ReversalInventory, topic: string): Rea
 }
 
 /** With `--topic`. */
-const planNamedTopics = ({ inventory, own, unpaired }: Situation, named: ReadonlyArray<string>): TopicChanges => {
+const planNamedTopics = (situation: Situation, named: ReadonlyArray<string>): TopicChanges => {
+  const { inventory, opposite, own, unpaired } = situation
+  // A promotion moves the clients, but the selection stays until the next reversal.
+  const hasLeftTarget = opposite.live.length === 0 && opposite.promoted.length > 0
   const deleted = listDeleted(own).filter((topic) => named.includes(topic))
   const isInUseOnTarget = (topic: string): boolean =>
-    deleted.includes(topic) || hasOppositeSelection(inventory) ||
+    deleted.includes(topic) || (hasOppositeSelection(inventory) && !hasLeftTarget) ||
     (PromotedRecord.list(inventory.records).length > 0 && isUnusedOnSource(inventory, topic))
   const asked = unpaired.filter((topic) => named.includes(topic) && isInUseOnTarget(topic))
   return {

@@ -18,6 +18,13 @@ const judgeSideEffects = (world: World, { subject }: JudgedFinding, remedy: Invo
   world.fail({ invariant: 10, rule: "advice for one topic costs another its records", detail })
 }
 
+const judgeReplacement = (world: World, command: Invocation): void => {
+  const advice = `To replace the topic on "${world.life.primary}"`
+  const finding = command.findings().find(({ remedies }) => remedies.some(({ text }) => text.startsWith(advice)))
+  if (finding === undefined) return
+  world.fail({ invariant: 8, rule: "advised deleting a topic on the primary", detail: finding.message })
+}
+
 /** The operator has saved the records that only the standby has. */
 const deleteOnStandby = Effect.fnUntraced(function*(world: World, topic: string) {
   const client = world.clients[world.life.standby]
@@ -42,6 +49,7 @@ const followRemedy = Effect.fnUntraced(function*(world: World, finding: JudgedFi
   if (text.includes(`delete ${name}`) && text.includes(`"${world.life.standby}"`)) yield* deleteOnStandby(world, name)
   const { command } = yield* runCommand(world, words.slice(1).filter((word) => word !== FILE))
   judgeSideEffects(world, finding, command)
+  judgeReplacement(world, command)
   if (text.includes("promote the topic")) yield* promoteLate(world, name)
   return true
 })
@@ -64,6 +72,7 @@ export const insist = Effect.fnUntraced(function*(world: World, args: ReadonlyAr
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     const { command } = yield* runCommand(world, [...args, ...[...allowed].flatMap((code) => ["--allow", code])])
     if (command.code === 0) return command
+    judgeReplacement(world, command)
     const progress = allowed.size + tried.size
     obstacles = command.findings().filter(({ outcome }) => outcome === "stops")
     for (const finding of obstacles) {

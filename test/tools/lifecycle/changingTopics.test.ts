@@ -40,6 +40,20 @@ describe("a round trip", () => {
       }))
   )
 
+  it("is stopped by the target's own topic if the old primary has its name, until that is reversed", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, follow, run, start, until, west } = yield* makeRecoveryWorld()
+      west.write("local", "l")
+      yield* catchUp
+      yield* run("promote --force")
+      east.write("local", "")
+      yield* run("reverse")
+      yield* start
+      yield* follow((yield* run("promote --to east", 1)).find("topic-not-reversed", "local"))
+      yield* until(() => east.read("local") === "l")
+      yield* run("promote --to east")
+    })))
+
   it("is not held up by deleted topics, and brings none back unasked", () =>
     inVirtualTime(Effect.gen(function*() {
       const { east, follow, run, start, until, west } = yield* makeRecoveryWorld(["off-east", "off-west", "off-both"])
