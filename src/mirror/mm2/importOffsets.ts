@@ -97,7 +97,10 @@ const readOwnProgress = Effect.fnUntraced(
 )
 type OwnProgress = Effect.Success<ReturnType<typeof readOwnProgress>>
 
-/** `unsent`: the start offsets of partitions of which MirrorMaker has mirrored nothing. */
+/**
+ * `unsent`: the start offsets of partitions of which MirrorMaker has mirrored nothing. `uncompared`: the resumed partitions whose
+ * records were not compared with the target's.
+ */
 const planOffsets = Effect.fnUntraced(
   function*(flow: ResolvedFlow, clusters: FlowClusters, own: OwnProgress, { flushedAtMs, offsets }: StoredOffsets) {
     const isLatest = ({ source }: MirroredTopic): boolean =>
@@ -116,7 +119,8 @@ const planOffsets = Effect.fnUntraced(
       resumed: new Array<ResumedPartition>(),
       unsent: new Array<GroupPosition>(),
       stale: new Array<string>(),
-      unclear: new Array<string>()
+      unclear: new Array<string>(),
+      uncompared: new Array<string>()
     }
     if (open.length === 0) return plan
     const sources = yield* openLogs(clusters.source, open.map(({ topic }) => topic.source))
@@ -141,6 +145,8 @@ const planOffsets = Effect.fnUntraced(
           if (found.offset <= (position ?? 0)) return
           const copies = { target: topic.target, targetEnd: target?.end ?? 0 }
           plan.resumed.push({ ...at, offset: found.offset, topicId: topic.sourceId, ...copies })
+          const mayDuplicate = found.kind === "trusted" && found.offset < source.end
+          if (mayDuplicate) plan.uncompared.push(partitionName(topic.source, partition))
         } else if (own.isNew(topic) && position === null) {
           if (found.kind === "unclear") plan.unclear.push(partitionName(topic.source, partition))
           if (stored !== undefined) {
@@ -158,6 +164,22 @@ const planOffsets = Effect.fnUntraced(
     return plan
   }
 )
+
+const listWarnings = (
+  { target }: ResolvedFlow,
+  { stale, uncompared }: Effect.Success<ReturnType<typeof planOffsets>>
+): ReadonlyArray<string> => [
+  ...stale.length === 0 ? [] : [
+    `MirrorMaker 2 has offsets for ${
+      listFirst(stale)
+    }, but "${target}" lacks the records: the source or target topic was recreated. The flow starts at the first record there`
+  ],
+  ...uncompared.length === 0 ? [] : [
+    `the flow continues at MirrorMaker 2's stored offsets in ${
+      listFirst(uncompared)
+    }, because it could not compare the records with those on "${target}". If MirrorMaker was killed, the records that it wrote after it last stored its offsets are duplicated. The comparison needs READ on the target topics, and a flow without transforms`
+  ]
+]
 
 /** Enters the partitions in an offset map and a ledger that exist already. New ones take the group's offsets by themselves. */
 const recordAsMirrored = Effect.fnUntraced(function*(
@@ -196,7 +218,8 @@ export const planImport = Effect.fnUntraced(function*(config: ResolvedConfig, fl
   const read = readStoredOffsets(clusters, store, flow.sourceAlias)
   // The ACLs for MirrorMaker's topics may be revoked after the take-over.
   const stored = yield* own.isFirstStart && !own.hasOffsets ? read : orIfDenied(read, NO_OFFSETS)
-  const { resumed, stale, unclear, unsent } = yield* planOffsets(flow, clusters, own, stored)
+  const plan = yield* planOffsets(flow, clusters, own, stored)
+  const { resumed, unclear, unsent } = plan
   const offsets = [...resumed, ...unsent]
   // In its first minute MirrorMaker has mirrored records but flushed no offsets.
   if (stored.running !== null && (offsets.length > 0 || (own.isFirstStart && !own.hasOffsets))) {
@@ -229,11 +252,7 @@ export const planImport = Effect.fnUntraced(function*(config: ResolvedConfig, fl
       )
     }
   }
-  const warnings = stale.length === 0 ? [] : [
-    `MirrorMaker 2 has offsets for ${
-      listFirst(stale)
-    }, but "${flow.target}" lacks the records: the source or target topic was recreated. The flow starts at the first record there`
-  ]
+  const warnings = listWarnings(flow, plan)
   const reason = own.hasOffsets
     ? `group ${flow.groupId} already has committed offsets`
     : stored.offsets.size === 0

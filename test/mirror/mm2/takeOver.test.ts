@@ -200,6 +200,22 @@ describe("a take-over from MirrorMaker 2", () => {
     LONG
   )
 
+  it.live("warns of duplicates where it cannot compare the records", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      world.mirrored("trips", "abcd", "abc", 1)
+      world.mirrored("fares", "ab", "ab", 1)
+      const listWarnings = (more: Plain) =>
+        Effect.map(world.check(more), (flow) => flow!.warnings.filter((text) => text.includes("stored offsets")))
+      assert.isEmpty(yield* listWarnings({}))
+      const [warning] = yield* listWarnings({
+        transforms: "bare",
+        "transforms.bare.type": "DropHeaders",
+        "transforms.bare.headers": "trace"
+      })
+      assert.match(warning!, /stored offsets in trips-0, because .* are duplicated/)
+    }), LONG)
+
   it.live("keeps a connector's offset when another connector's is reset", () =>
     Effect.gen(function*() {
       const world = yield* makeWorld()
