@@ -26,7 +26,9 @@ const passOver = (oracle: Oracle, skipped: "maybe" | "yes"): void => {
 export const beginCommand = (oracle: Oracle, command: Invocation): void => {
   oracle.commands.set(command, new Map(oracle.written.values().map((record) => [record, record.copies])))
   updateStates(oracle)
-  if (command.name === "reverse") beginReverse(oracle, command)
+  // A running `reverse` may read the state after this command has changed it.
+  const affected = changesState(command) ? [...oracle.commands.keys()].filter(({ code }) => code === null) : [command]
+  for (const one of affected) if (one.name === "reverse") beginReverse(oracle, one)
   if (command.name === "replay" || command.name === "skip") {
     oracle.incidents.add(command.name)
     oracle.isSettled = false

@@ -29,7 +29,10 @@ export const judgeExit = (
   if (duty === null || command.code === 0 || command.code === KILLED || command.code === EXIT_USAGE) return
   if (duty === NO_FINDING && command.findings().some(({ outcome }) => outcome === "stops")) return
   const name = `${command.name}${command.has("--force") ? " --force" : ""}`
-  if (command.isPlannedPromotion ? command.isUndisturbed : command.hasReachedTarget) {
+  // To give the applications their write access back, `resume` needs the source.
+  const needsSource = command.isPlannedPromotion ||
+    (command.name === "resume" && world.settings["standby.read.only"] === true)
+  if (needsSource ? command.isUndisturbed : command.hasReachedTarget) {
     return world.fail({ invariant: 5, rule: `${name} failed ${duty}`, detail: `${command}` })
   }
   const left = command.routes.find((route) => !wasDown.has(route.target) && !hasSucceeded(command, route))
