@@ -64,7 +64,7 @@ const findRereads: OffsetRule = ({ flow }, group, offsets) => {
     "group-rereads",
     aboutGroup(group),
     `group ${group} ${what} of ${listPartitions(early)} again on "${flow.target}": ${why}`,
-    { records }
+    { records, remedies: [{ text: `If the group lags, let it catch up on "${flow.source}" first` }] }
   )]
 }
 

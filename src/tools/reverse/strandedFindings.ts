@@ -22,7 +22,7 @@ const repeatWith = ({ file, request }: StrandedFacts, topic: ReverseRequest["top
   makeCommand("reverse", file, { flow: request.flow, topic, stranded, allow: request.allow ?? null })
 
 const adviseLeaving = (facts: StrandedFacts, topic: string): Remedy => ({
-  text: `To keep the stranded records on "${facts.flow.source}" only, where no group reads them`,
+  text: `To keep the stranded records on "${facts.flow.source}" only, where no group reads them after a failback`,
   command: repeatWith(facts, [topic], "leave")
 })
 
