@@ -94,6 +94,17 @@ layer(Chromium.layer)("the page", (it) => {
       assert.strictEqual(yield* promised(() => page.locator("img").count()), 0)
     })))
 
+  it.effect("does not show a synced group as ready while a finding about it would stop promote", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const findings = [{ ...strayWrite("events-1"), subject: { kind: "group", name: "team-29" } as const }]
+      const flow = { ...MIGRATING, failover: { ...HALF_MOVED, findings } }
+      const { page } = yield* opened({ scheme: "light", size: DESKTOP }, status(flow))
+      const rows = page.getByRole("region", { name: "Synced groups of migration" }).locator("tbody tr")
+      const [first, second] = yield* promised(() => rows.allInnerTexts())
+      assert.match(first!, /team-29\s+no/)
+      assert.match(second!, /\syes\s/)
+    })))
+
   it.effect("shows blocked partitions, the effective guarantee and start failures, with their reasons", () =>
     Effect.scoped(Effect.gen(function*() {
       const { page } = yield* opened({ scheme: "light", size: DESKTOP })

@@ -66,7 +66,9 @@ export const fetchStatus = Effect.fnUntraced(function*(
     },
     catch: (error) =>
       new StatusError({
-        what: `cannot read ${url.href}: ${describeError(error)}; pass the service's address with --url`
+        what: `cannot read ${url.href}: ${
+          describeError(error)
+        }. Start the service with onceover run, or pass its address with --url`
       })
   })
   const status = yield* decode(text).pipe(

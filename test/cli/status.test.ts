@@ -128,7 +128,7 @@ describe("onceover status", () => {
       const end = yield* Effect.promise(() => runCli(["status", "--url", free]))
       assert.deepStrictEqual([end.code, end.out], [1, ""])
       assert.deepStrictEqual(end.errLines, [
-        `onceover: cannot read ${free}/status: connection refused; pass the service's address with --url`
+        `onceover: cannot read ${free}/status: connection refused. Start the service with onceover run, or pass its address with --url`
       ])
     }))
 

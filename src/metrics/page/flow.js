@@ -243,7 +243,7 @@ export const makeFlow = ({ mode, name }) => {
       setAttribute(state, "class", `pill ${toneOf(flow.state)}`)
       showBanner(flow, banner)
       showLimits(flow, limits)
-      groups.show(flow.groups ?? [])
+      groups.show(flow)
       guarantee.show(flow.guarantee)
       failover.show(flow, nowMs)
       migration.show(flow)

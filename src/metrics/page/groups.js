@@ -3,7 +3,8 @@ import { count } from "./format.js"
 import { makeSearchTable } from "./searchTable.js"
 
 /** @import { StatusInput } from "../status.ts" */
-/** @typedef {NonNullable<StatusInput["flows"][number]["groups"]>} Groups */
+/** @typedef {StatusInput["flows"][number]} Flow */
+/** @typedef {NonNullable<Flow["groups"]>} Groups */
 
 const COLUMNS = ["Group", "Ready to fail over", "Records read again", "Partitions"]
 
@@ -15,12 +16,24 @@ const toRow = ({ behindRecords, group, partitions, ready }) => [
   [Object.entries(partitions).map(([state, n]) => `${count(n)} ${state}`).join(", ")]
 ]
 
+/**
+ * A group's `ready` covers only its offsets, and a finding about the group can still stop `promote`.
+ * @param {Flow} flow
+ * @returns {Groups}
+ */
+const judgeGroups = ({ failover, groups = [] }) => {
+  const stopping = (failover?.findings ?? []).filter(({ outcome }) => outcome === "stops")
+  const held = new Set(stopping.flatMap(({ subject }) => subject.kind === "group" ? [subject.name] : []))
+  return groups.map((one) => ({ ...one, ready: one.ready && !held.has(one.group) }))
+}
+
 /** @param {string} flow */
 export const makeGroups = (flow) => {
   const { node, show } = makeSearchTable("Synced groups", flow, COLUMNS)
   return {
     node,
-    show: (/** @type {Groups} */ groups) => {
+    show: (/** @type {Flow} */ status) => {
+      const groups = judgeGroups(status)
       const rows = groups.toSorted((a, b) => Number(a.ready) - Number(b.ready)).map(toRow)
       show(rows, `Synced groups: ${count(groups.filter(({ ready }) => ready).length)} of ${groups.length} ready`)
     }
