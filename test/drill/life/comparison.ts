@@ -5,12 +5,13 @@ import { toValues } from "../view.ts"
 import type { LiveTopic } from "./life.ts"
 import { listEntries, toGroup, type TopicImage } from "./topicImage.ts"
 
-/** These findings say that the topic is not mirrored at all. */
-export const UNMIRRORED: ReadonlyArray<FindingCode> = [
+/** The findings that may say of the topic that it is not mirrored at all. */
+export const listUnmirroredCodes = ({ wasOwnTopic }: LiveTopic): ReadonlyArray<FindingCode> => [
   "target-topic-missing",
   "topic-not-reversed",
   "topic-on-both-sides",
-  "deleted-topic-kept"
+  "deleted-topic-kept",
+  ...wasOwnTopic ? ["own-topic" as const] : []
 ]
 
 export interface Difference {

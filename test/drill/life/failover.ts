@@ -7,7 +7,7 @@ import { stopFaults } from "../recovery.ts"
 import type { StepOf } from "../steps.ts"
 import { toValues } from "../view.ts"
 import type { World } from "../world.ts"
-import { listDifferences, UNMIRRORED } from "./comparison.ts"
+import { listDifferences, listUnmirroredCodes } from "./comparison.ts"
 import type { LiveTopic } from "./life.ts"
 import { insist } from "./remedies.ts"
 import { listEntries, readImage } from "./topicImage.ts"
@@ -41,13 +41,14 @@ const judgeHandOver = Effect.fnUntraced(function*(world: World, command: Invocat
   const now = yield* readImage(world.clients[standby], topic.name)
   for (const { codes, items, subject, what } of old === null ? [] : listDifferences(topic, old, now)) {
     topic.hazards.add("stranded")
-    if (command.has("--force") || command.names(route, topic.name, ...UNMIRRORED)) continue
+    if (command.has("--force") || command.names(route, topic.name, ...listUnmirroredCodes(topic))) continue
     if (command.names(route, subject, ...codes)) continue
     const detail = `${subject}: ${items.join(", ")}`
     if (failovers === 0) world.fail({ invariant: 7, rule: `promote left ${what} behind, unnamed`, detail })
     else world.fail({ invariant: 8, rule: `a round trip lost ${what}`, detail })
   }
   topic.startOver(now?.configs)
+  topic.wasOwnTopic = old === null && now !== null
 })
 
 export const failOver = Effect.fnUntraced(function*(world: World, { accepts = false, isForced }: StepOf<"failOver">) {
@@ -86,7 +87,8 @@ export const judgeProtection = Effect.fnUntraced(function*(world: World) {
     const report = poll % 15 === 5 ? yield* runCommand(world, ["promote", "--to", standby, "--dry-run"]) : null
     for (const [topic, value] of probes) {
       const hasCause = (["deleted", "stranded", "stray-write"] as const).some((hazard) => topic.hazards.has(hazard))
-      const isNamed = hasCause && report?.command.names(world.oracles[0]!.route, topic.name, ...UNMIRRORED)
+      const isNamed = hasCause &&
+        report?.command.names(world.oracles[0]!.route, topic.name, ...listUnmirroredCodes(topic))
       const copies = toValues(listEntries(yield* readImage(world.clients[standby], topic.name)))
       if (isNamed || copies.has(value)) probes.delete(topic)
     }

@@ -17,6 +17,8 @@ export class LiveTopic {
   readonly hazards = new Set<Hazard>()
   /** The configs that the primary must have, or null if it must not have the topic. */
   configs: Map<string, string | null> | null = null
+  /** Only the standby had the topic at a failover. */
+  wasOwnTopic = false
 
   // What users have done since the last failover. Anything older was judged then.
   readonly values = new Set<string>()

@@ -58,6 +58,9 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
     // onceover cannot distinguish a reset from a last sync that lagged, and must say so.
     (message.includes("before the failover") && mayPrecedeFailover(oracle, name)),
   "topic-not-reversed": (oracle) => oracle.states.includes("promoted") || hasIncident(oracle),
+  "step-failed": (oracle, { message }) =>
+    hasIncident(oracle) ||
+    (message.includes(`${oracle.route.topic}, whose producers have moved`) && oracle.states.includes("promoted")),
   "group-rereads": (oracle, { name, records }) =>
     isTangled(oracle) && (records === null || predictOutlook(oracle, name).reread.length > 0)
 }
