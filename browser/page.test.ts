@@ -101,8 +101,8 @@ layer(Chromium.layer)("the page", (it) => {
       const { page } = yield* opened({ scheme: "light", size: DESKTOP }, status(flow))
       const rows = page.getByRole("region", { name: "Synced groups of migration" }).locator("tbody tr")
       const [first, second] = yield* promised(() => rows.allInnerTexts())
-      assert.match(first!, /team-29\s+no/)
-      assert.match(second!, /\syes\s/)
+      assert.match(String(first), /team-29\s+no/)
+      assert.match(String(second), /\syes\s/)
     })))
 
   it.effect("shows blocked partitions, the effective guarantee and start failures, with their reasons", () =>

@@ -201,8 +201,13 @@ const formatControl = ({ control = [] }: FlowStatus, detail: Detail): ReadonlyAr
   ].map((text) => `control    ${text}`)
 }
 
-const formatLoss = ({ secondsAtRisk = null, source }: FlowStatus): ReadonlyArray<string> => {
-  if (secondsAtRisk === null) return []
+const formatLoss = ({ partitions, secondsAtRisk = null, source, state }: FlowStatus): ReadonlyArray<string> => {
+  if (secondsAtRisk === null) {
+    const isUnread = state === "blocked" && partitions.length > 0 && partitions.every(({ lag }) => lag === null)
+    return isUnread
+      ? [`at risk    unknown, because the flow cannot read "${source}". The readiness and the groups are as last read`]
+      : []
+  }
   const loss = secondsAtRisk === 0 ? "no records" : `the records of the last ${seconds(secondsAtRisk)}`
   return [`at risk    an outage of "${source}" would now lose ${loss}`]
 }
@@ -219,8 +224,10 @@ const formatFailover = ({ failover }: FlowStatus, detail: Detail): ReadonlyArray
 }
 
 const renderFlow = (flow: FlowStatus, detail: Detail): string => {
+  // A flow is blocked while it runs, so `since` is the time at which it began to run.
+  const since = `(${flow.state === "blocked" ? "running since" : "since"} ${flow.since})`
   const lines = [
-    `state      ${flow.state}${flow.reason === null ? "" : `: ${flow.reason}`} (since ${flow.since})`,
+    `state      ${flow.state}${flow.reason === null ? "" : `: ${flow.reason}`} ${since}`,
     ...formatFailover(flow, detail),
     ...formatLoss(flow),
     ...guaranteeLines(flow.guarantee, "not known yet"),

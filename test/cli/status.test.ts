@@ -273,6 +273,13 @@ it("does not show a synced group as ready to fail over while a finding about it 
   assert.match(renderStatus({ ...document, flows }), /billing +no .*\n +audit +yes .*\n +search +yes /)
 })
 
+it("says that the data at risk is unknown while a blocked flow cannot read its source", () => {
+  const partitions = MIGRATING.partitions.map((one) => ({ ...one, lag: null }))
+  const blocked = { ...MIGRATING, state: "blocked" as const, secondsAtRisk: null }
+  assert.match(renderStatus({ ...document, flows: [{ ...blocked, partitions }] }), /at risk +unknown, because/)
+  assert.notInclude(renderStatus({ ...document, flows: [blocked] }), "at risk")
+})
+
 it("shows a paused topic's partitions as paused, unless they are blocked", () => {
   const render = (pausedTopics: ReadonlyArray<string>) =>
     renderStatus({ ...document, flows: document.flows.map((flow) => ({ ...flow, pausedTopics })) })

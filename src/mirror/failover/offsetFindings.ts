@@ -59,7 +59,9 @@ const findRereads: OffsetRule = ({ flow }, group, offsets) => {
   if (early.length === 0) return []
   const records = early.every(({ readAgain }) => readAgain > 0) ? sum(early.map(({ readAgain }) => readAgain)) : null
   const what = records === null ? "may read some records" : `will read ${pluralize(records, "record")}`
-  const why = early.find(({ reason }) => reason !== null)?.reason ?? "the records have another order there"
+  // The reason of a group that is ahead explains `group-ahead`.
+  const explained = early.find(({ ahead, reason }) => ahead === null && reason !== null)
+  const why = explained?.reason ?? "the records have another order there"
   return [makeFinding(
     "group-rereads",
     aboutGroup(group),

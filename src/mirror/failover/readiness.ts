@@ -32,7 +32,7 @@ export const toUnchecked = ({ name }: ResolvedFlow, what: string, { message }: {
   makeFinding("not-checked", aboutFlow(name), `could not check ${what}: ${message}`)
 
 /** Leaves out what may pass when the clients stop and the flow drains. A stopped group that the mirror has passed stays as it is. */
-const listLastingFindings = (snapshot: FailoverSnapshot): ReadonlyArray<Finding> => {
+export const listLastingFindings = (snapshot: FailoverSnapshot): ReadonlyArray<Finding> => {
   const { groups, offsets } = knownOr(snapshot.groups, { groups: [], offsets: [] })
   const changing = new Set([
     ...groups.filter(({ empty }) => empty !== true).map(({ id }) => id),

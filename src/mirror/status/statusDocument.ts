@@ -37,10 +37,14 @@ const listThrottling = ({ rateLimitedUntilMs, target, throttling }: FlowState, n
 /** A partition that a share group has not begun has no offset to sync. */
 const READY_STATES: ReadonlySet<string> = new Set(["synced", "unbegun"])
 
-const toGroupStatus = ({ behind, group, partitions }: GroupSyncState) => ({
+/** Group sync knows how far its commit lags. The failover check also counts the records that have another order on the target. */
+const countRereads = ({ failover }: FlowState, group: string): number =>
+  failover?.findings.find(({ code, subject }) => code === "group-rereads" && subject.name === group)?.records ?? 0
+
+const toGroupStatus = (state: FlowState, { behind, group, partitions }: GroupSyncState) => ({
   group,
-  ready: partitions.has("synced") && partitions.keys().every((state) => READY_STATES.has(state)),
-  behindRecords: behind,
+  ready: partitions.has("synced") && partitions.keys().every((one) => READY_STATES.has(one)),
+  behindRecords: behind + countRereads(state, group),
   partitions: Object.fromEntries(partitions)
 })
 
@@ -122,7 +126,7 @@ export const buildStatusDocument = (
       ...(state.failover === null && state.topicStates.size === 0 ? {} : { failover: state.failover }),
       pausedTopics: state.pausedTopics,
       topics: [...state.topicStates].map(([topic, topicState]) => ({ topic, state: topicState })),
-      groups: metrics.groupStates().map(toGroupStatus),
+      groups: metrics.groupStates().map((group) => toGroupStatus(state, group)),
       control: [...state.tasks].map(([task, { atMs, reasons, state: taskState }]) => ({
         task,
         state: taskState,

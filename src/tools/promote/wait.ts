@@ -4,7 +4,7 @@
  */
 import { Effect, FiberSet } from "effect"
 import { findActiveClients } from "../../mirror/failover/activity.ts"
-import { listFindings } from "../../mirror/failover/assess.ts"
+import { listLastingFindings } from "../../mirror/failover/readiness.ts"
 import { movesAnything, readSnapshot } from "../../mirror/failover/snapshot.ts"
 import { CATALOG } from "../../mirror/findings/catalog.ts"
 import { listFirst } from "../../util/text.ts"
@@ -18,11 +18,14 @@ const POLL_MS = 500
 const QUIET_MS = 3_000
 const COMPARE_EVERY_MS = 10_000
 
-/** The findings that will remain once the clients have stopped. A running consumer may yet read its unread records. */
+/**
+ * The findings that will remain once the clients have stopped. A running consumer may yet read its unread records, but a stopped
+ * one does not catch up.
+ */
 export const findLasting: Stage = ({ reader }, { topics }) =>
   Effect.map(readSnapshot(reader, topics.scope), (snapshot) => ({
-    findings: listFindings(snapshot).filter(({ code }) =>
-      CATALOG[code].isTransient !== true && code !== "unread-records"
+    findings: listLastingFindings(snapshot).filter(({ code }) =>
+      CATALOG[code].isTransient === true ? code === "group-rereads" : code !== "unread-records"
     )
   }))
 
