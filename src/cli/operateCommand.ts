@@ -24,7 +24,7 @@ const describeProcesses = ({ processes, warnings }: SendResult): ReadonlyArray<s
     ? warnings.map((warning) => `  warning: ${warning}`)
     : processes.length === 0
     ? ["  no process is running; this applies when one starts"]
-    : processes.map((who) => `  confirmed by ${who}`)
+    : processes.map((who) => `  confirmed by the process on ${who}`)
 
 const describePause = (command: PauseReport["command"], result: PauseResult): ReadonlyArray<string> => {
   const { flow, notes, promotedTopics, topics } = result

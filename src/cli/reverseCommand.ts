@@ -1,4 +1,5 @@
 /** Formats the report of `onceover reverse` for a terminal. */
+import { describeFinding } from "../mirror/findings/finding.ts"
 import type { ReversedFlow, ReverseReport } from "../tools/reverse/report.ts"
 import { partitionName } from "../wire/partitionName.ts"
 import { type Detail, layOutReport, listNames, shortenLines } from "./detail.ts"
@@ -39,7 +40,7 @@ const formatFlow = (flow: ReversedFlow, report: ReverseReport, detail: Detail): 
     `topics: ${listNames(topics, detail) || "none"}`,
     ...adoptedTopics.length === 0 ? [] : [`new topics on "${source}": ${listNames(adoptedTopics, detail)}`],
     ...formatStranded(flow, report, detail),
-    ...processes.map((who) => `confirmed by ${who}`),
+    ...processes.map((who) => `confirmed by the process on ${who}`),
     ...reversed && !repeated && processes.length === 0
       ? ["no process is running; mirroring begins when one starts"]
       : [],
@@ -52,6 +53,12 @@ const formatSummary = ({ dryRun, flows, next, ok }: ReverseReport): string => {
   if (dryRun) return `Dry run: nothing was changed. ${ok ? "No" : "A"} problem was found.`
   if (!ok) return "NOT reversed. The clients stay where they are. Fix the problems, and run reverse again."
   const done = flows.every(({ repeated, reversed }) => repeated || !reversed) ? "Nothing was changed." : "Reversed."
+  const rest = flows.flatMap(({ findingDetails }) => findingDetails).filter(({ code }) =>
+    code === "flow-partly-reversed"
+  )
+  if (rest.length > 0) {
+    return `${done} The clients stay where they are. However, ${rest.map(describeFinding).join(". ")}`
+  }
   if (next.length === 0) return done
   const commands = next.map((command) => `${command} --wait`).join(" and ")
   return `${done} The clients stay where they are. To move them back, run the following, and stop them when it waits for them: ${commands}`

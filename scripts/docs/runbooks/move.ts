@@ -19,7 +19,9 @@ const run = Effect.gen(function*() {
   yield* reader.run("check", { shownAs: "check" })
   yield* reader.start("run")
   yield* reader.waitForCopies("orders", east, west)
-  yield* reader.waitForStatus("the group to be synced", ({ groups = [] }) => groups.some(({ ready }) => ready))
+  // The first sync may precede the copies, and then commits the start of each partition.
+  const listSynced = () => [...west.state.groups.get("billing")?.offsets.values() ?? []].map(({ offset }) => offset)
+  yield* reader.waitFor("the group to be synced", Effect.sync(() => listSynced().join() === "1160,1160"))
   yield* reader.run("verify", { shownAs: "verify" })
   yield* reader.run("offsets list", { prints: "billing", shownAs: "offsets" })
 

@@ -102,7 +102,7 @@ export class Reader {
     const shown = text.replaceAll(`${this.shell.folder}/`, "")
       .replaceAll(east.bootstrap, "east-1:9092")
       .replaceAll(west.bootstrap, "west-1:9092")
-      .replaceAll(`by ${hostname()},`, "by mirror-1,")
+      .replaceAll(`on ${hostname()},`, "on mirror-1,")
     this.#outputs.set(name, shown)
   }
 

@@ -15,8 +15,8 @@ import { checkOppositeFlow } from "./oppositeFlow.ts"
 import { listOpening, type ReversalPlan } from "./plan.ts"
 import type { StrandedPartition } from "./report.ts"
 import { type Reversal, SECOND_FLOW } from "./reversal.ts"
-import { listStoppedReaders } from "./stoppedReaders.ts"
 import { judgeStranded } from "./strandedFindings.ts"
+import { listStoppedReaders, listStrandedReaders } from "./strandedReaders.ts"
 import { checkTopicChanges } from "./topicChanges.ts"
 
 export interface ReversalChecks {
@@ -65,7 +65,9 @@ const checkStranded = Effect.fnUntraced(function*(reversal: Reversal, { continue
   const compacted = names.length === 0 ? [] : yield* findCompacted([source, target], names)
   const directions = yield* readDirections(reversal, inventory, continued)
   const readers = request.stranded === "leave" ? [] : yield* listStoppedReaders(reversal, stranded, directions)
-  return { stranded, findings: judgeStranded({ file: inventory.file, flow, request, counts, compacted, readers }) }
+  const oldReaders = yield* listStrandedReaders(reversal, stranded)
+  const facts = { file: inventory.file, flow, request, counts, compacted, readers, oldReaders }
+  return { stranded, findings: judgeStranded(facts) }
 })
 
 /** Records of another producer before the cut are not mirrored back, and a failback moves groups past them. */

@@ -140,6 +140,7 @@ const planNamedTopics = (situation: Situation, named: ReadonlyArray<string>): To
   const isInUseOnTarget = (topic: string): boolean =>
     deleted.includes(topic) || (hasOppositeSelection(inventory) && !hasLeftTarget) ||
     (PromotedRecord.list(inventory.records).length > 0 && isUnusedOnSource(inventory, topic))
+  const unreversed = toNames(own.promoted.filter(({ kind, name }) => kind === "reversible" && !named.includes(name)))
   const asked = unpaired.filter((topic) => named.includes(topic) && isInUseOnTarget(topic))
   return {
     ...NO_CHANGES,
@@ -147,7 +148,7 @@ const planNamedTopics = (situation: Situation, named: ReadonlyArray<string>): To
     findings: [
       ...asked.flatMap((topic) => findFreshCopyObstacle(inventory, topic)),
       ...deleted.filter((topic) => !asked.includes(topic)).flatMap((topic) => reportKeptTopic(inventory, topic)),
-      ...reportSelectionStays(inventory, own.live)
+      ...reportSelectionStays(inventory, own.live, unreversed)
     ]
   }
 }

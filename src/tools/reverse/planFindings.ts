@@ -38,18 +38,20 @@ export const reportLateTopic = (
   return [makeFinding("topic-stranded", aboutTopic(topic), message, { remedies })]
 }
 
-/** `live`: the topics whose clients still use the source. */
+/** `live`: the topics whose clients still use the source. `unreversed`: the promoted topics that the command leaves out. */
 export const reportSelectionStays = (
   { file, flow, records }: ReversalInventory,
-  live: ReadonlyArray<string>
+  live: ReadonlyArray<string>,
+  unreversed: ReadonlyArray<string> = []
 ): ReadonlyArray<Finding> => {
   if (!hasSelection(flow, records)) return []
   const text = live.length === 0 ? "To reverse the whole flow" : `Once you have promoted ${listTopics(live)} too`
+  const others = unreversed.length === 0 ? "" : `${listTopics(unreversed)} and `
   return [
     makeFinding(
       "flow-partly-reversed",
       aboutFlow(flow.name),
-      `new topics on "${flow.target}" are not mirrored to "${flow.source}" yet`,
+      `${others}new topics on "${flow.target}" are not mirrored to "${flow.source}" yet`,
       {
         remedies: [{ text, command: makeReverseCommand(file, flow) }]
       }

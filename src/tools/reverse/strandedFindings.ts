@@ -3,9 +3,9 @@ import type { ResolvedFlow } from "../../config/types.ts"
 import { makeCommand } from "../../mirror/commands/commandText.ts"
 import type { StrandedCount } from "../../mirror/failover/stranded.ts"
 import { aboutGroup, aboutTopic, type Finding, makeFinding, type Remedy } from "../../mirror/findings/finding.ts"
-import { pluralize } from "../../util/plural.ts"
+import { listTopics, pluralize } from "../../util/plural.ts"
 import type { ReverseRequest } from "./report.ts"
-import type { StoppedReader } from "./stoppedReaders.ts"
+import type { StoppedReader, StrandedReader } from "./strandedReaders.ts"
 
 export interface StrandedFacts {
   readonly file: string
@@ -15,7 +15,10 @@ export interface StrandedFacts {
   readonly counts: ReadonlyArray<StrandedCount>
   /** The topics with stranded records that either cluster may compact. */
   readonly compacted: ReadonlyArray<string>
+  /** On the new primary. */
   readonly readers: ReadonlyArray<StoppedReader>
+  /** On the old primary. */
+  readonly oldReaders: ReadonlyArray<StrandedReader>
 }
 
 const repeatWith = ({ file, request }: StrandedFacts, topic: ReverseRequest["topics"], stranded: string) =>
@@ -57,12 +60,45 @@ const reportReader = (facts: StrandedFacts, { group, records, topic }: StoppedRe
   const count = pluralize(records, "record")
   const message =
     `group ${group} is stopped, and would read up to ${count} of ${topic} again after a failback, because "${source}" has the stranded records before them`
-  const text = `To avoid that, start the group on "${target}", and let it read the copied records before the failback`
+  const text = `To avoid that, start the group on "${target}", and run reverse again`
   return makeFinding("stranded-reread", aboutGroup(group), message, {
     records,
     remedies: [{ text }, adviseLeaving(facts, topic)]
   })
 }
+
+/** Tells each group's owner what the choice of `--stranded` costs. Without a choice, it reports both. */
+const reportCosts = (
+  { compacted, flow: { source, target }, oldReaders, request }: StrandedFacts
+): ReadonlyArray<Finding> =>
+  [...Map.groupBy(oldReaders, ({ group }) => group)].flatMap(([group, topics]) => {
+    const report = (
+      code: Finding["code"],
+      count: (one: StrandedReader) => number,
+      describe: (what: string) => string
+    ) => {
+      const affected = topics.filter((one) => count(one) > 0)
+      const records = affected.reduce((sum, one) => sum + count(one), 0)
+      const what = `${pluralize(records, "stranded record")} of ${listTopics(affected.map(({ topic }) => topic))}`
+      return records === 0
+        ? []
+        : [makeFinding(code, aboutGroup(group), `group ${group} ${describe(what)}`, { records })]
+    }
+    const mayCopy = (topic: string): boolean => request.stranded !== "leave" && !compacted.includes(topic)
+    const mayLeave = (topic: string): boolean => request.stranded !== "mirror" || compacted.includes(topic)
+    return [
+      ...report(
+        "stranded-read",
+        ({ read, topic }) => mayCopy(topic) ? read : 0,
+        (what) => `has read up to ${what} on "${source}". With --stranded mirror, it reads them again on "${target}"`
+      ),
+      ...report(
+        "stranded-unread",
+        ({ topic, unread }) => mayLeave(topic) ? unread : 0,
+        (what) => `has not read ${what}. With --stranded leave, it never does`
+      )
+    ]
+  })
 
 export const judgeStranded = (facts: StrandedFacts): ReadonlyArray<Finding> => [
   ...[...Map.groupBy(facts.counts, ({ topic }) => topic)].flatMap(([topic, partitions]) => {
@@ -73,5 +109,6 @@ export const judgeStranded = (facts: StrandedFacts): ReadonlyArray<Finding> => [
       ...expired > 0 ? [reportExpired(facts, topic, expired)] : []
     ]
   }),
-  ...facts.readers.filter(({ topic }) => !facts.compacted.includes(topic)).map((reader) => reportReader(facts, reader))
+  ...facts.readers.filter(({ topic }) => !facts.compacted.includes(topic)).map((reader) => reportReader(facts, reader)),
+  ...reportCosts(facts)
 ]

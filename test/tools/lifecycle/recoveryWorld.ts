@@ -76,7 +76,7 @@ const runProgram = Effect.fnUntraced(function*(words: ReadonlyArray<string>, exp
   const find = (wanted: string, name: string): JudgedFinding =>
     findings.find((one) => one.code === wanted && one.subject.name === name) ??
       assert.fail(`no ${wanted} of ${name}: ${summary}`)
-  return { flows, findings, find }
+  return { flows, findings, find, progress: printed.err }
 })
 
 /** East has these topics, each with a, b and c. Group "app" has read all of "orders". Nothing runs yet. */
@@ -107,6 +107,11 @@ export const makeRecoveryWorld = Effect.fnUntraced(function*(topics: ReadonlyArr
     west,
     log,
     start: start(false),
+    /** Only a service that has an HTTP server runs the failover check. */
+    startWithChecks: Effect.provide(
+      startService({ ...config, http: { host: "127.0.0.1", port: 0 } }, { untilCaughtUp: false }),
+      logger
+    ),
     catchUp: Effect.scoped(Effect.flatMap(start(true), ({ ended }) => Effect.provide(ended, logger))),
     /** Runs a command on the file, and asserts its exit code. */
     run: (line: string, expected = 0) => runProgram([...line.split(" "), file], expected),

@@ -39,7 +39,8 @@ describe("reverse", () => {
         yield* west.consumeThrough("app", "orders", "z")
         const refused = yield* run("reverse --stranded mirror", 1)
         assert.strictEqual(refused.find("stranded-reread", "app").records, 4)
-        yield* follow(refused.find("stranded-in-compacted", "prices"))
+        const partial = yield* follow(refused.find("stranded-in-compacted", "prices"))
+        assert.match(partial.findings.find(({ code }) => code === "flow-partly-reversed")!.message, /^orders and new/)
         yield* run("reverse --stranded mirror --allow stranded-reread")
         assert.deepStrictEqual([west.read("orders"), west.read("prices")], ["abcwxyzs", "abc"])
         yield* west.consumeThrough("app", "orders", "s")
@@ -47,6 +48,42 @@ describe("reverse", () => {
         assert.deepStrictEqual([east.read("orders"), east.unread("app", "orders")], ["abcswxyz", ""])
       }))
   )
+
+  it("reports a stopped group's rereads in the status, and before promote waits for the clients", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, run, startWithChecks, west } = yield* makeRecoveryWorld()
+      yield* catchUp
+      yield* run("promote --force")
+      east.write("orders", "s")
+      west.write("orders", "wxyz")
+      yield* west.consumeThrough("app", "orders", "z")
+      yield* run("reverse --stranded mirror --allow stranded-reread")
+      const service = yield* startWithChecks
+      const readBack = Effect.delay(Effect.map(service.status, ({ flows }) => flows[1]), "5 seconds")
+      const back = yield* Effect.repeat(readBack, { until: (flow) => flow?.failover?.ready === false, times: 20 })
+      assert.strictEqual(back?.groups?.find(({ group }) => group === "app")?.behindRecords, 4)
+      const refused = yield* run("promote --to east --wait", 1)
+      assert.strictEqual(refused.find("group-rereads", "app").records, 4)
+      assert.notInclude(refused.progress, "waiting for the clients")
+    })))
+
+  it("tells what each choice costs a group that has read some stranded records", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, run } = yield* makeRecoveryWorld()
+      yield* catchUp
+      east.write("orders", "stu")
+      yield* east.consumeThrough("app", "orders", "t")
+      yield* run("promote --force")
+      const listCosts = (choice: string, code: number) =>
+        Effect.map(
+          run(`reverse --dry-run${choice}`, code),
+          ({ findings }) =>
+            findings.filter(({ subject }) => subject.name === "app").map((one) => `${one.code} ${one.records}`)
+        )
+      assert.deepStrictEqual(yield* listCosts("", 1), ["stranded-read 2", "stranded-unread 1"])
+      assert.deepStrictEqual(yield* listCosts(" --stranded mirror", 0), ["stranded-read 2"])
+      assert.deepStrictEqual(yield* listCosts(" --stranded leave", 0), ["stranded-unread 1"])
+    })))
 
   it(
     "goes on if the new primary's oldest offsets expire, and reports only lost records",

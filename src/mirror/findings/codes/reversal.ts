@@ -104,6 +104,18 @@ export const REVERSAL_FINDINGS = {
     about:
       "The old primary has deleted offsets that were never mirrored, usually because its retention ran out during the outage. Any records at those offsets are lost. The count may be too high, because not every offset holds a record. The remaining stranded records can still be copied."
   },
+  "stranded-read": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "A group read stranded records on the old primary before the failover. `--stranded mirror` copies them to the new primary, where the group processes them a second time. The count comes from the group's committed offsets."
+  },
+  "stranded-unread": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "A group has not read some stranded records. With `--stranded leave` they stay on the old primary, and a failback moves the group past them. The count comes from the group's committed offsets."
+  },
   "stranded-reread": {
     severity: "risk",
     isAcceptable: true,
