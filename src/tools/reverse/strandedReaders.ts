@@ -54,25 +54,25 @@ export const listStoppedReaders = Effect.fnUntraced(function*(
       const { backlog, done = [] } = directions.get(at.topic)?.partitions[at.partition] ?? {}
       return size(subtract(between(backlog?.from ?? 0, positions.get(partitionNameOf(at))?.offset ?? 0), done))
     }
-    return byTopic.map(([topic, partitions]): StoppedReader => ({
-      group,
-      topic,
-      records: sumOver(partitions, countRead)
-    }))
+    return byTopic
+      .map(([topic, partitions]): StoppedReader => ({ group, topic, records: sumOver(partitions, countRead) }))
       .filter(({ records }) => records > 0)
   })
 })
 
+/** The result only adds notes, so a cluster that cannot list its groups does not stop the command. */
 export const listStrandedReaders = Effect.fnUntraced(function*(
   reversal: Reversal,
   stranded: ReadonlyArray<StrandedPartition>
 ) {
   if (stranded.length === 0) return []
-  return (yield* readPositions(reversal.config, reversal, false)).flatMap(({ group, positions }) => {
+  const byTopic = [...Map.groupBy(stranded, ({ topic }) => topic)]
+  const groups = yield* Effect.orElseSucceed(readPositions(reversal.config, reversal, false), () => [])
+  return groups.flatMap(({ group, positions }) => {
     const countRead = (at: StrandedPartition): number =>
       Math.min(at.records, size(between(at.offset, positions.get(partitionNameOf(at))?.offset ?? 0)))
-    const consumed = stranded.filter((at) => positions.has(partitionNameOf(at)))
-    return [...Map.groupBy(consumed, ({ topic }) => topic)].map(([topic, partitions]): StrandedReader => {
+    const consumed = new Set(positions.values().map(({ topic }) => topic))
+    return byTopic.filter(([topic]) => consumed.has(topic)).map(([topic, partitions]): StrandedReader => {
       const read = sumOver(partitions, countRead)
       return { group, topic, read, unread: sumOver(partitions, ({ records }) => records) - read }
     })
