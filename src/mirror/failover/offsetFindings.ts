@@ -5,6 +5,7 @@ import { partitionNameOf } from "../../wire/partitionName.ts"
 import { makeCommand } from "../commands/commandText.ts"
 import { type ControlRecords, DirectionRecord } from "../control/records.ts"
 import { aboutGroup, type Finding, makeFinding } from "../findings/finding.ts"
+import { IN_FLIGHT } from "../offsets/bounds.ts"
 import type { AssessedOffset } from "../sync/groupPass.ts"
 import type { TopicSnapshot } from "./snapshot.ts"
 
@@ -25,15 +26,20 @@ const STUCK_STATES: ReadonlySet<string> = new Set(["active", "unmapped", "unbegu
 /** Whether the offset cannot be committed on the target. */
 export const isStuck = ({ state }: AssessedOffset): boolean => STUCK_STATES.has(state)
 
+const adviseOnStuck = (stuck: Offsets): string => {
+  if (stuck.some(({ state }) => state === "active")) return "Stop its consumers there"
+  if (stuck.some(({ reason }) => reason === IN_FLIGHT)) return "Let the flow run until it has mirrored them"
+  return "Fix that, or set its offsets yourself"
+}
+
 const findStuck: OffsetRule = ({ flow }, group, offsets) =>
   [...Map.groupBy(offsets.filter(isStuck), ({ reason, state }) => reason ?? state)].map(([reason, stuck]) => {
     const where = stuck.some(({ topic }) => topic === "") ? "" : ` in ${listPartitions(stuck)}`
-    const isActive = stuck.some(({ state }) => state === "active")
     return makeFinding(
       "group-not-movable",
       aboutGroup(group),
       `group ${group} cannot be moved to "${flow.target}"${where}: ${reason}`,
-      { remedies: [{ text: isActive ? "Stop its consumers there" : "Fix that, or set its offsets yourself" }] }
+      { remedies: [{ text: adviseOnStuck(stuck) }] }
     )
   })
 

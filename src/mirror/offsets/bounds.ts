@@ -59,7 +59,9 @@ const UNMAPPED =
   "records were mirrored without the offset map, so their target offsets are unknown. Group sync resumes once every process of the flow has started with the map (offset.map.enabled, and WRITE on its topic)"
 const OTHER_MAP_UNREAD =
   "the records were mirrored in the other direction, whose offset map on the source cannot be read"
-const IN_FLIGHT = "records after this offset are still being mirrored, and their target offsets are not known yet"
+/** This passes once the open transactions of the flow have ended. */
+export const IN_FLIGHT =
+  "records after this offset are still being mirrored, and their target offsets are not known yet"
 
 /** The bound of records that may be anywhere in the target partition. */
 const anywhere = (name: BoundName): ReadonlyArray<ResumeBound> => [{ name, offset: 0, exact: false }]

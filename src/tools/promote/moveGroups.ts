@@ -8,6 +8,7 @@ import { listMovingOffsets, movesAnything, type TopicSnapshot } from "../../mirr
 import { toNames } from "../../mirror/failover/topicInventory.ts"
 import { aboutFlow, makeFinding } from "../../mirror/findings/finding.ts"
 import { requireKnown, toKnown } from "../../mirror/findings/observed.ts"
+import { IN_FLIGHT } from "../../mirror/offsets/bounds.ts"
 import { listFirst } from "../../util/text.ts"
 import { partitionIndexes, partitionNameOf } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
@@ -16,7 +17,10 @@ import type { Stage } from "./promotion.ts"
 
 const POLL_MS = 250
 
-/** Waits until the mirror has passed the offsets of the groups that `--group` names. The snapshot reports it if not. */
+/**
+ * Waits until the mirror has passed the offsets of the groups that `--group` names, and can translate them. The snapshot reports
+ * it if not.
+ */
 export const awaitMirror: Stage = Effect.fnUntraced(function*(promotion, { topics: { inventory, scope } }) {
   const { deadlineMs, flow, onStep, onWait, reader, request } = promotion
   if (scope.groups.size === 0 || !flow.enabled) return {}
@@ -26,7 +30,7 @@ export const awaitMirror: Stage = Effect.fnUntraced(function*(promotion, { topic
   let progress = { positions: "", sinceMs: yield* nowMs }
   while (true) {
     const { offsets } = yield* reader.passGroups({ topics, groups: scope.groups, commit: false })
-    const waiting = offsets.filter(({ isMirrored }) => !isMirrored)
+    const waiting = offsets.filter(({ isMirrored, reason }) => !isMirrored || (reason === IN_FLIGHT && !request.dryRun))
     if (waiting.length === 0) return {}
     if (request.dryRun) {
       const message = "the groups have read records that are not mirrored yet; promote waits for those first"
