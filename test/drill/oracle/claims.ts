@@ -34,6 +34,21 @@ const isTangled = (oracle: Oracle): boolean =>
 const mayPrecedeFailover = ({ endsAtReversal, targets }: Oracle, group: string): boolean =>
   targets.some((log) => (log.committed.get(group) ?? Infinity) <= (endsAtReversal.get(log) ?? -1))
 
+/** The group is past a copy on the target whose original it has not read on the source, and the source has deleted. */
+const isAheadOfExpired = (oracle: Oracle, group: string): boolean =>
+  oracle.targets.some((target) =>
+    oracle.toRecords(target.slice(0, target.committed.get(group) ?? 0)).some(({ log, offset }) =>
+      log !== target && offset >= (log.committed.get(group) ?? Infinity) && offset < log.start
+    )
+  )
+
+/** A reset has moved the group past records on the source, whose copies are after its offset on the target. */
+const returnsToPassed = (oracle: Oracle, group: string): boolean => {
+  const { passed, resetIn } = oracle.readers.get(group)!
+  const ahead = oracle.targets.flatMap((log) => log.slice(log.committed.get(group)))
+  return oracle.sources.some((log) => resetIn.has(log)) && ahead.some(({ value }) => passed.has(value))
+}
+
 /** Whether a topic bears a finding out. For a finding about a group or flow, one of its topics must. */
 const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => boolean>> = {
   "producers-active": ({ sources }) => sources.some(({ end, next }) => next < end),
@@ -46,6 +61,9 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "target-topic-missing": ({ targets }) => targets.length === 0,
   "partitions-differ": ({ sources, targets }) => sources.length !== targets.length,
   "group-not-movable": (oracle, claim) => hasMember(claim, oracle.route.target) || isStopped(oracle, claim),
+  "group-on-both-sides": ({ sources }, { name, world }) =>
+    world.oracles.some(({ readers }) => readers.get(name)!.hasMoved) &&
+    sources.some(({ committed }) => committed.has(name)),
   "group-split": (oracle, { name, world }) =>
     world.oracles.some((other) =>
       other !== oracle && [...other.sources, ...other.targets].some((log) => log.committed.has(name))
@@ -55,6 +73,7 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
     oracle.had("target-deleted") || predictOutlook(oracle, name).absent.length > 0,
   "group-ahead": (oracle, { message, name }) =>
     predictOutlook(oracle, name).skipped.length > 0 ||
+    isAheadOfExpired(oracle, name) ||
     // onceover cannot distinguish a reset from a last sync that lagged, and must say so.
     (message.includes("before the failover") && mayPrecedeFailover(oracle, name)),
   "topic-not-reversed": (oracle) => oracle.states.includes("promoted") || hasIncident(oracle),
@@ -62,7 +81,8 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
     hasIncident(oracle) ||
     (message.includes(`${oracle.route.topic}, whose producers have moved`) && oracle.states.includes("promoted")),
   "group-rereads": (oracle, { name, records }) =>
-    isTangled(oracle) && (records === null || predictOutlook(oracle, name).reread.length > 0)
+    isTangled(oracle) &&
+    (records === null || predictOutlook(oracle, name).reread.length > 0 || returnsToPassed(oracle, name))
 }
 
 const hasIncident = (oracle: Oracle): boolean => oracle.incidents.size > 0 || !oracle.isStarted
