@@ -24,11 +24,10 @@ const judgeCopy = (oracle: Oracle, log: Log, { offset, value }: Entry): void => 
   if (wasRead && !record.log.entries.some((entry) => entry.value === value)) fail(6, "wrote an aborted record", where)
   if (!oracle.isExactlyOnce) return
   const earlier = oracle.toRecords(log.entries.filter((entry) => entry.offset < offset))
-  const isLate = earlier.some((other) => other.log === record.log && other.offset > record.offset)
-  // No process can wait for a record that the source has deleted, but one that had fetched it still writes it.
-  const isExpired = record.offset < record.log.start
   if (earlier.filter((other) => other === record).length > replays) fail(6, "duplicated a record", where)
-  else if (replays === 0 && isLate && !isExpired) fail(6, "reordered records", where)
+  else if (replays === 0 && earlier.some((other) => other.log === record.log && other.offset > record.offset)) {
+    fail(6, "reordered records", where)
+  }
 }
 
 const judgeDeletion = (oracle: Oracle, log: Log): void => {
