@@ -205,7 +205,7 @@ const formatLoss = ({ partitions, secondsAtRisk = null, source, state }: FlowSta
   if (secondsAtRisk === null) {
     const isUnread = state === "blocked" && partitions.length > 0 && partitions.every(({ lag }) => lag === null)
     return isUnread
-      ? [`at risk    unknown, because the flow cannot read "${source}". The readiness and the groups are as last read`]
+      ? [`at risk    unknown, because the flow cannot read "${source}". The rest of this status may be out of date`]
       : []
   }
   const loss = secondsAtRisk === 0 ? "no records" : `the records of the last ${seconds(secondsAtRisk)}`

@@ -59,7 +59,7 @@ const UNMAPPED =
   "records were mirrored without the offset map, so their target offsets are unknown. Group sync resumes once every process of the flow has started with the map (offset.map.enabled, and WRITE on its topic)"
 const OTHER_MAP_UNREAD =
   "the records were mirrored in the other direction, whose offset map on the source cannot be read"
-/** This passes once the open transactions of the flow have ended. */
+/** A temporary reason: the target offsets become known when the flow's open transactions end. */
 export const IN_FLIGHT =
   "records after this offset are still being mirrored, and their target offsets are not known yet"
 

@@ -134,7 +134,7 @@ const findFreshCopyObstacle = (inventory: ReversalInventory, topic: string): Rea
 /** With `--topic`. */
 const planNamedTopics = (situation: Situation, named: ReadonlyArray<string>): TopicChanges => {
   const { inventory, opposite, own, unpaired } = situation
-  // A promotion moves the clients, but the selection stays until the next reversal.
+  // Between `promote` and `reverse`, the opposite direction still has the selection, although its clients have moved.
   const hasLeftTarget = opposite.live.length === 0 && opposite.promoted.length > 0
   const deleted = listDeleted(own).filter((topic) => named.includes(topic))
   const isInUseOnTarget = (topic: string): boolean =>

@@ -95,7 +95,7 @@ const reportCosts = (
       ...report(
         "stranded-unread",
         ({ topic, unread }) => mayLeave(topic) ? unread : 0,
-        (what) => `has not read ${what}. With --stranded leave, it never does`
+        (what) => `has not read ${what}. With --stranded leave, it skips them`
       )
     ]
   })

@@ -34,7 +34,7 @@ const isTangled = (oracle: Oracle): boolean =>
 const mayPrecedeFailover = ({ endsAtReversal, targets }: Oracle, group: string): boolean =>
   targets.some((log) => (log.committed.get(group) ?? Infinity) <= (endsAtReversal.get(log) ?? -1))
 
-/** The group is past a copy on the target whose original it has not read on the source, and the source has deleted. */
+/** On the target, the group is past the copy of a record that the source deleted before the group read it there. */
 const isAheadOfExpired = (oracle: Oracle, group: string): boolean =>
   oracle.targets.some((target) =>
     oracle.toRecords(target.slice(0, target.committed.get(group) ?? 0)).some(({ log, offset }) =>
