@@ -32,8 +32,10 @@ export interface PassContext {
   readonly findStartOffset: (group: SourceGroup, name: string) => number | string
   /** Whether the flow has mirrored everything before the position. */
   readonly hasMirrored: (request: ResumeRequest) => Effect.Effect<boolean, WireError>
-  /** The source's high watermarks, fetched after the groups' offsets. */
-  readonly sourceEnds: Effect.Effect<LogEndOffsets, WireError>
+  /** An upper bound of the group's position on the source, fetched after its offsets on the target. */
+  readonly findLatestPosition: (group: string, source: GroupPosition) => Effect.Effect<number, WireError>
+  /** Like `snapshot`, but read after the groups' offsets on the target. */
+  readonly latestSnapshot: Effect.Effect<TranslationSnapshot, WireError>
 }
 
 /** The group that receives the offsets. */
@@ -89,22 +91,24 @@ export const translateGroup = (
   })
 
 const findAhead = Effect.fnUntraced(function*(
-  { commands, policy, snapshot, sourceEnds, synced, translator }: PassContext,
+  { commands, findLatestPosition, latestSnapshot, policy, snapshot, synced, translator }: PassContext,
   { request, row, source }: PlannedOffset,
   there: TargetGroup,
   stored: GroupPosition
 ): Effect.fn.Return<GroupAhead | null, WireError> {
-  // A share group's positions are estimates. These end offsets make the target's too low and the source's too high, if anything.
+  // A share group's positions are estimates. The target's is too low and the source's too high, if anything.
   const current = maxPosition(stored, snapshot.target.ends.get(partitionNameOf(stored)))
   if (row.firstOffset || current <= (row.targetPosition ?? Infinity)) return null
-  const position = maxPosition(source, source.share && (yield* sourceEnds).get(partitionNameOf(source)))
   const syncedFrom = synced.findSource(there.id, stored, current)
-  // The offset was right for this position before the translation became approximate.
-  if (syncedFrom !== null && syncedFrom <= position && !row.exact) return null
   const consumesThere = there.id === row.group &&
     (commands.hasMoved(row.group, row.topic) || !commands.may("groups", row.topic))
   if (syncedFrom === null && consumesThere && policy !== "rewind") return null
-  const records = yield* translator.countSkipped(snapshot, { ...request, position }, current)
+  // The group may have read on since this pass began, and another process may have synced that.
+  const position = yield* findLatestPosition(row.group, source)
+  // The offset was right for this position before the translation became approximate.
+  if (syncedFrom !== null && syncedFrom <= position && !row.exact) return null
+  const covering = position > source.offset ? yield* latestSnapshot : snapshot
+  const records = yield* translator.countSkipped(covering, { ...request, position }, current)
   return records === 0 ? null : { records, writer: syncedFrom === null || there.hasMembers ? "unknown" : "onceover" }
 })
 

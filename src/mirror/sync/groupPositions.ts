@@ -8,10 +8,11 @@ import type { Cluster } from "../../wire/cluster.ts"
 import { isDenied } from "../../wire/denied.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
-import type { PlannedOffset } from "./compareOffsets.ts"
+import type { MirroredTopic } from "../topics/selectTopics.ts"
+import type { PassContext, PlannedOffset } from "./compareOffsets.ts"
 import { type GroupOffset, toBlankOffset } from "./groupOffset.ts"
 import type { GroupSnapshot, LogEndOffsets, SourceGroup } from "./selectGroups.ts"
-import { confirmPositions, minPosition } from "./sharePositions.ts"
+import { confirmPositions, maxPosition, minPosition } from "./sharePositions.ts"
 
 /** A group with translated offsets that may need a commit. */
 export interface PendingGroup {
@@ -60,6 +61,23 @@ export const readSourceOffsets = (source: Cluster, { ends, groups }: GroupSnapsh
     }
     return { sourceOffsets, failed }
   })
+
+/** Returns a function that reads all groups' offsets again at its first call. It gives an upper bound of a group's position. */
+export const makeLatestPositions = Effect.fnUntraced(function*(
+  source: Cluster,
+  groups: ReadonlyArray<SourceGroup>,
+  topics: ReadonlyArray<MirroredTopic>
+): Effect.fn.Return<PassContext["findLatestPosition"]> {
+  const readOffsets = yield* Effect.cached(fetchOffsetsOfGroups(source, groups, false))
+  const readEnds = yield* Effect.cached(reachableEnds(source, topics, false))
+  return Effect.fnUntraced(function*(group, earlier) {
+    const name = partitionNameOf(earlier)
+    const positions = (yield* readOffsets).get(group)
+    const later = positions === undefined || "_tag" in positions ? undefined : positions.get(name)
+    const end = earlier.share && (yield* readEnds).found.get(name)
+    return Math.max(earlier.offset, maxPosition(later ?? earlier, end))
+  })
+})
 
 /**
  * Also fetches groups that ListGroups omitted: one that the principal may not describe may exist, and must not be rewound.

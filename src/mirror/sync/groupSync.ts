@@ -17,7 +17,6 @@
 import { Effect } from "effect"
 import { NOT_STARTED, type Positions } from "../../admin/groupOffsets.ts"
 import { listAllGroups } from "../../admin/groups.ts"
-import { reachableEnds } from "../../admin/listOffsets.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
@@ -45,6 +44,7 @@ import { type CommitFailure, commitGroup, type CommitPolicy, toActiveFailure } f
 import type { GroupOffset } from "./groupOffset.ts"
 import {
   GROUP_CONCURRENCY,
+  makeLatestPositions,
   type PendingGroup,
   readSourceOffsets,
   readTargetEnds,
@@ -98,7 +98,7 @@ const hasMirrored = (source: Cluster, snapshot: ProgressSnapshot, request: Resum
 
 const readContext = Effect.fnUntraced(function*(
   options: GroupSyncOptions,
-  { since }: GroupSnapshot,
+  { groups, since }: GroupSnapshot,
   sourceOffsets: ReadonlyMap<string, Positions>
 ): Effect.fn.Return<PassContext, WireError> {
   const { source, translator } = options
@@ -118,7 +118,8 @@ const readContext = Effect.fnUntraced(function*(
     findStartOffset: ({ id }, name) =>
       resolveStartOffset(resets.get(id), snapshot.sourceStarts?.get(name), since.get(id)?.get(name)),
     hasMirrored: (request) => hasMirrored(source, snapshot, request),
-    sourceEnds: yield* Effect.cached(Effect.map(reachableEnds(source, topics, false), ({ found }) => found))
+    findLatestPosition: yield* makeLatestPositions(source, groups, topics),
+    latestSnapshot: yield* Effect.cached(translator.read)
   }
 })
 
