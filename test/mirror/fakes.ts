@@ -163,6 +163,7 @@ export const makeWorld = (options: WorldOptions): World => {
   const events: LaneEvents = {
     acquired: nothing,
     alreadyDone: nothing,
+    overtaken: nothing,
     mirrored: nothing,
     acknowledged: nothing,
     writeStarted: () => nothing,

@@ -72,6 +72,8 @@ export const MUTATIONS: Readonly<Record<string, Mutations>> = {
   W17: patch("reader.ts", /if \(generationSum > /, "if (false && generationSum > "),
   // Merges a new generation into the previous one. The replayed records count as done, and are lost.
   W18: patch("ledgerState.ts", /known === undefined \|\| rise > 0/, "known === undefined"),
+  // Writes records that other lanes have passed because the source deleted them. Out of order.
+  W19: patch("../../mirror/lane/sequencer.ts", /if \(late\.length === 0\)/, "if (true)"),
   // Takes any last batch of the target for its own, and so continues after a foreign record. Loss.
   E1: patch("../../mirror/equal/targetLogs.ts", /last === null \|\| isEqual\(last\)/, "true"),
   // Writes after an idle period without reading the target's end. Shifted.

@@ -183,6 +183,28 @@ export const slowReader = (world: World): void => {
   })
 }
 
+const STALL_MS = 12_000
+
+/**
+ * A worker's outputs stay on their way for longer than the others wait, and the source deletes those records meanwhile. The
+ * others continue after them. If the worker still commits (W19), its records follow newer ones.
+ */
+export const expiredWhileStalled = (world: World): void => {
+  const { checker, loop, plan, source } = world
+  let stalled: string | null = null
+  onTarget(world, (passing) => {
+    if (stalled !== null || checker.committed === 0 || !isOutput(world, passing)) return null
+    stalled = passing.client
+    const end = source.log(TOPIC, 0).endOffset
+    loop.after(plan.requests.latencyMs, () => {
+      for (let offset = checker.firstUnmirrored(0); offset < end; offset++) checker.forgive(0, offset)
+      source.deleteRecords(TOPIC, 0, end)
+      source.disconnect(passing.client)
+    })
+    return { kind: "delay", requestMs: STALL_MS, responseMs: 1 }
+  })
+}
+
 /**
  * KIP-1289 under transaction version 1: each worker's first acknowledgements get no response, and arrive while its next
  * transaction is open with the same epoch. Unless the worker has fenced them, they are committed with unrelated outputs.

@@ -404,6 +404,7 @@ export class Worker {
     return {
       acquired: (delivery) => history.add(name, `has ${delivery.partition}: ${ranges(delivery.ranges)}`),
       alreadyDone: (delivery, done) => history.add(name, `finds ${delivery.partition}: ${format(done)} done`),
+      overtaken: (delivery, late) => history.add(name, `drops ${delivery.partition}: ${format(late)}`),
       mirrored: (delivery, unit) => history.add(name, `mirrored ${delivery.partition}: ${ranges(unit.accept)}`),
       acknowledged: (delivery, acks, settled) => {
         const what = settled.refused === 0 ? "settled" : `not settled (${settled.reason})`

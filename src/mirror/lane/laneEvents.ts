@@ -10,6 +10,8 @@ export interface LaneEvents {
   readonly acquired: (delivery: Delivery) => void
   /** These offsets were mirrored by an earlier transaction, and are accepted without being written again. */
   readonly alreadyDone: (delivery: Delivery, ranges: RangeSet) => void
+  /** The source has deleted these offsets, and another lane has mirrored later ones. They are not written. */
+  readonly overtaken: (delivery: Delivery, ranges: RangeSet) => void
   /** All records of a `CopyUnit` (source offsets that are acknowledged together) are committed on the target. */
   readonly mirrored: (delivery: Delivery, unit: CopyUnit, nowMs: number) => void
   readonly acknowledged: (

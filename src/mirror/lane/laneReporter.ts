@@ -51,6 +51,16 @@ export const makeLaneReporter = (
       )
     },
     alreadyDone: (_delivery, ranges) => metrics.duplicatesPrevented(size(ranges)),
+    overtaken: (delivery, ranges) => {
+      for (const { first, last } of ranges) {
+        log(
+          "warn",
+          `${
+            partitionNameOf(delivery)
+          }: the source deleted offsets ${first} to ${last} before they were mirrored, and the flow has continued after them. This process had fetched them, but does not write them, because they would follow newer records`
+        )
+      }
+    },
     mirrored: (delivery, unit, nowMs) => {
       const at = partitionOf(delivery)
       state.recordMirrored(at, unit.records, nowMs)

@@ -70,6 +70,12 @@ export class PartitionQueue {
     this.#empty = union(this.#empty, ranges)
   }
 
+  /** Stops waiting for admitted offsets that the lane will never write. */
+  drop(ranges: RangeSet): void {
+    this.#admitted = subtract(this.#admitted, ranges)
+    this.markEmpty(ranges)
+  }
+
   /** Removes and returns what the lane may process now, in order. Deliveries whose locks are lost are dropped. */
   admit(owns: (delivery: Delivery) => boolean): ReadonlyArray<Delivery> {
     this.#waiting = this.#waiting.filter(owns)

@@ -7,7 +7,7 @@
  * do hold records, another member probably has them, and this lane takes them over only after `Ordering.takeoverMs`.
  */
 import { Effect, type Scope, Semaphore } from "effect"
-import { type RangeSet, intersect, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
+import { EMPTY, type RangeSet, intersect, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { compactedOffsets } from "../sources/fetchHole.ts"
@@ -28,6 +28,7 @@ const FETCH_BYTES = 4 * 1024 * 1024
 /** Fetches by offset that one lane has in flight. */
 const MAX_FETCHES = 8
 const RETRY_MS = 1_000
+const LOG_START_TIMEOUT_MS = 5_000
 /** Bounds of the poll timeout while deliveries wait. It grows with the wait, since most waits last one commit. */
 const MIN_POLL_MS = 2
 const MAX_POLL_MS = 100
@@ -119,6 +120,25 @@ export class Sequencer {
    */
   lostRace(delivery: Delivery, now: number): void {
     this.#activate(delivery).slowUntilMs = now + SLOW_MS
+  }
+
+  /**
+   * The offsets that this lane can no longer write in order: the source has deleted them, and the ledger has later ones. Other
+   * lanes pass such offsets, because they cannot fetch them.
+   */
+  findOvertaken(at: Partition["at"], ranges: RangeSet): Effect.Effect<RangeSet> {
+    const { ordering } = this.#options
+    const progress = ordering.progressOf(at)
+    const earlier = intersect(ranges, below(progress.doneEnd()))
+    const late = earlier.length === 0 || progress.isBypassed() ? EMPTY : subtract(earlier, progress.doneWithin(earlier))
+    if (late.length === 0) return Effect.succeed(EMPTY)
+    // A partition without a leader must not stall the lane, and nothing is dropped on a guess.
+    const logStart = Effect.orElseSucceed(Effect.timeout(ordering.logStart(at), LOG_START_TIMEOUT_MS), () => 0)
+    return Effect.map(logStart, (offset) => intersect(late, below(offset)))
+  }
+
+  drop(delivery: Delivery, ranges: RangeSet): void {
+    this.#activate(delivery).queue.drop(ranges)
   }
 
   /** Queues what was polled, and returns all that the lane may process now: each partition in offset order. */

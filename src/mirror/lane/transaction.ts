@@ -40,6 +40,7 @@ import {
   type MapRecordBuilder
 } from "./laneContext.ts"
 import { deliveryWithin } from "./retryQueue.ts"
+import type { Sequencer } from "./sequencer.ts"
 import { bufferPool } from "../../util/bufferPool.ts"
 import { nowMs } from "../../wire/retry.ts"
 
@@ -340,11 +341,23 @@ const begin = Effect.fnUntraced(function*<E, T extends BoundTransaction, A, E3>(
   return { txn, result }
 })
 
-const commit = <E>(lane: LaneContext<E>, txn: LaneTransaction): Effect.Effect<Outcome, BindingStopped> =>
-  Effect.tap(
+/** A lane that was frozen after its deduplication learns only at the commit that others have passed its records (R15). */
+const checkNotOvertaken = Effect.fnUntraced(function*(sequencer: Sequencer, { completed }: LaneTransaction) {
+  for (const [delivery, acks] of groupByDelivery(completed)) {
+    if (delivery.batches.length === 0) continue
+    const overtaken = yield* sequencer.findOvertaken(delivery, rangeSet(acks))
+    if (overtaken.length > 0) return "the source has deleted some of its records, and later ones are mirrored"
+  }
+  return null
+})
+
+const commit = <E>(lane: LaneContext<E>, txn: LaneTransaction): Effect.Effect<Outcome, BindingStopped> => {
+  if (lane.sequencer !== null) txn.transaction.addCheck?.(checkNotOvertaken(lane.sequencer, txn))
+  return Effect.tap(
     txn.transaction.commit,
     ({ kind }) => kind === "committed" ? acknowledgeCommitted(lane, txn.completed) : Effect.void
   )
+}
 
 /**
  * Queues a transaction's records for a retry unless it was committed. No other transaction of the lane may be open,

@@ -1,7 +1,7 @@
 /** Deduplication: asks the binding which part of a delivery still has to be mirrored. */
 import { Effect } from "effect"
 import type { BindingStopped, SourceRange, Triage } from "../../txn/binding.ts"
-import { type RangeSet, rangeSet, subtract } from "../../util/offsetRanges.ts"
+import { type RangeSet, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { isOverdue } from "../sources/fetchHole.ts"
 import type { Delivery } from "../sources/delivery.ts"
@@ -10,6 +10,7 @@ import { deliveryWithin } from "./retryQueue.ts"
 import { acknowledge, sourceRanges } from "./transaction.ts"
 
 export interface TriagedDelivery {
+  /** The offsets that the lane has finished with. */
   readonly done: RangeSet
   /** The part that is in another open transaction and must be checked again soon, if any. */
   readonly wait: Delivery | null
@@ -41,7 +42,20 @@ export const splitByTriage = (delivery: Delivery, triage: Triage, ordered: boole
   return { done, wait: part(delivery, wait), ours: all ? delivery : part(delivery, subtract(of(triage.ours), wait)) }
 }
 
-/** Splits a delivery, and acknowledges the part that is already on the target. */
+/** Gives up the part that would be written after later records (R15). It is released, so it still counts as a source gap. */
+const dropOvertaken = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, parts: TriagedDelivery) {
+  const { ours } = parts
+  if (ours === null || ours.batches.length === 0 || lane.sequencer === null) return parts
+  const ranges = rangeSet(ours.ranges)
+  const overtaken = yield* lane.sequencer.findOvertaken(ours, ranges)
+  if (overtaken.length === 0) return parts
+  lane.sequencer.drop(ours, overtaken)
+  lane.options.events.overtaken(ours, overtaken)
+  yield* acknowledge(lane, ours, overtaken.map((range) => ({ ...range, type: "release" })))
+  return { ...parts, done: union(parts.done, overtaken), ours: part(ours, subtract(ranges, overtaken)) }
+})
+
+/** Splits a delivery, and acknowledges the part that is not to be written. */
 export const triageDelivery = Effect.fnUntraced(
   function*<E>(lane: LaneContext<E>, delivery: Delivery): Effect.fn.Return<TriagedDelivery, BindingStopped> {
     const { binding, source } = lane.options
@@ -57,6 +71,6 @@ export const triageDelivery = Effect.fnUntraced(
       lane.options.events.alreadyDone(delivery, parts.done)
       yield* acknowledge(lane, delivery, parts.done.map((range) => ({ ...range, type: "accept" })))
     }
-    return parts
+    return yield* dropOvertaken(lane, parts)
   }
 )

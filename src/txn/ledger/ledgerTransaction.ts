@@ -100,6 +100,7 @@ export class LedgerTransaction {
   /** Offset-map batches, which are sent with the first entry. */
   #offsetMapBatches: ReadonlyArray<Outgoing> = []
   readonly #tracked: TrackedTransaction
+  readonly #addedChecks: Array<Effect.Effect<string | null>> = []
   #produced = false
   /** Set if the entries were sent with the last outputs. */
   #early: EarlyEntries | null = null
@@ -124,6 +125,7 @@ export class LedgerTransaction {
           this.#outputs.push(...outputs)
         }),
       finish: (batches, ranges) => Effect.suspend(() => this.#finish(batches, ranges)),
+      addCheck: (check) => void this.#addedChecks.push(check),
       commit: Effect.gen(() => this.#commit()),
       abort: Effect.suspend(() => this.#abort("abort requested"))
     }
@@ -205,6 +207,10 @@ export class LedgerTransaction {
     }
     const problem = this.#early === null ? yield* this.#writeAndCheck() : yield* this.#checkEarly(this.#early)
     if (problem !== null) return yield* this.#abort(problem)
+    for (const check of this.#addedChecks) {
+      const objection = yield* check
+      if (objection !== null) return yield* this.#abort(objection)
+    }
     this.#tracked.outcome = null
     // The lane acknowledges only a confirmed commit (R6). Without a response, it recovers first (R8).
     const outcome = yield* producer.commit
