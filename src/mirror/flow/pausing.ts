@@ -15,11 +15,14 @@ const IDLE_POLL_MS = 200
 const MAX_LOGGED_TOPICS = 5
 
 const unpausedTopics = Effect.gen(function*() {
-  const { follower } = yield* Control
+  const { controlLog, follower } = yield* Control
   const { recordsAtStart, topics } = yield* Topics
   const deferred = listPausedReplays(recordsAtStart, topics.list)
-  return (): ReadonlyArray<string> =>
-    topics.names.filter((topic) => follower.commands.may("records", topic) && !deferred.has(topic))
+  return (): ReadonlyArray<string> => {
+    // The flow is about to restart for these, and the replay would duplicate what a lane wrote until then.
+    const withheld = deferred.union(new Set(findNewReplays(recordsAtStart, controlLog.cached(), topics.list)))
+    return topics.names.filter((topic) => follower.commands.may("records", topic) && !withheld.has(topic))
+  }
 })
 
 export const updateSubscriptions = Effect.gen(function*() {
