@@ -1,23 +1,31 @@
 /** `replay` with `offsets: equal`. A record has only one offset, and the flow refills a deleted target topic by itself. */
 import { Effect } from "effect"
-import { endOffsets, startOffsets } from "../../admin/listOffsets.ts"
+import { findTopics } from "../../admin/findTopics.ts"
+import { endOffsets, startOffsets, toPartitionCounts, toTopicLogs } from "../../admin/listOffsets.ts"
 import { EqualStartRecord } from "../../mirror/control/records.ts"
-import { partitionNames } from "../../wire/partitionName.ts"
+import { partitionIndexes, partitionName, partitionNames } from "../../wire/partitionName.ts"
 import { refuse, type TopicInFlow } from "./selection.ts"
 
 export const planEqualReplay = Effect.fnUntraced(
   function*({ clusters: { source, target }, flow, mirrored, sender }: TopicInFlow, isWhole: boolean) {
-    const id = (yield* target.retrying(target.topics([mirrored.target]))).get(mirrored.target)?.id
+    const found = yield* findTopics(target, [mirrored.target])
+    const id = found.get(mirrored.target)?.id
     const wasDeleted = id === undefined ||
       EqualStartRecord.list(sender.records).some(([[earlierId], at]) =>
         at.target === mirrored.target && earlierId !== id
       )
-    if (!isWhole || !wasDeleted) {
+    const [starts, ends] = [yield* startOffsets(source, [mirrored]), yield* endOffsets(source, [mirrored], false)]
+    const targetStarts = yield* startOffsets(target, toTopicLogs(toPartitionCounts(found)))
+    // The flow cannot restore records that the target has deleted since it was refilled.
+    const hasDeletedAgain = partitionIndexes(mirrored.partitions).some((partition) =>
+      (targetStarts.get(partitionName(mirrored.target, partition)) ?? 0) >
+        (starts.get(partitionName(mirrored.source, partition)) ?? 0)
+    )
+    if (!isWhole || !wasDeleted || hasDeletedAgain) {
       return yield* refuse(
         `with offsets: equal, a topic can be replayed only as a whole, into a deleted target topic. Save any records that only ${mirrored.target} has, and delete it on "${flow.target}": the flow then mirrors it again`
       )
     }
-    const [starts, ends] = [yield* startOffsets(source, [mirrored]), yield* endOffsets(source, [mirrored], false)]
     return {
       flow: flow.name,
       targetTopic: mirrored.target,
