@@ -7,6 +7,7 @@ import { hasSelection, listClosedTopics, makeDirectionFilter } from "../../mirro
 import { connectTarget, type FlowClusters, connectFlow } from "../../mirror/connect.ts"
 import { openReadOnlyControlLog } from "../../mirror/control/controlLog.ts"
 import { SourceTopicRecord } from "../../mirror/control/records.ts"
+import { makeFileFilter } from "../../mirror/topics/naming.ts"
 import { readTopicMapping } from "../../mirror/topics/readMapping.ts"
 import type { MirroredTopic } from "../../mirror/topics/selectTopics.ts"
 import { pluralize } from "../../util/plural.ts"
@@ -57,12 +58,26 @@ export const findDirections = (
   )
 }
 
+/** Omits the flows that select none of the topics, because their clusters may be down. If no flow is left, keeps all for the error. */
+const narrowToTopics = (
+  config: ResolvedConfig,
+  flows: ReadonlyArray<ResolvedFlow>,
+  topics: ReadonlyArray<string> = []
+): ReadonlyArray<ResolvedFlow> => {
+  const selecting = flows.filter((flow) => topics.some(makeFileFilter(config, flow)))
+  return selecting.length === 0 ? flows : selecting
+}
+
 /** Like `selectFlows`, in the direction that the topics have now. */
 export const selectDirections = (config: ResolvedConfig, name: string | null, topics?: ReadonlyArray<string>) =>
   Effect.map(
-    Effect.forEach(selectFlows(config, name), (flow) => inFlow(flow, findDirections(config, flow, topics)), {
-      concurrency: "unbounded"
-    }),
+    Effect.forEach(
+      narrowToTopics(config, selectFlows(config, name), topics),
+      (flow) => inFlow(flow, findDirections(config, flow, topics)),
+      {
+        concurrency: "unbounded"
+      }
+    ),
     (found) => found.flat()
   )
 
