@@ -36,6 +36,8 @@ export class World implements Machine {
   readonly services = new Map<string, Process>()
   /** Services and commands, including those that have exited. */
   readonly processes: Array<Process> = []
+  /** The commands that run a flow themselves, and whose requests the network holds. They are cut off like a frozen process. */
+  readonly heldDrains = new Set<Process>()
   readonly running = new Set<Invocation>()
   /** The cluster that each topic's applications use. */
   readonly sides = new Map<Oracle, Side>()
@@ -144,7 +146,7 @@ export class World implements Machine {
       )
       if (isFrozen || this.down.size > 0) command.isUndisturbed = false
       const isCutOff = command.routes.some(({ target }) => this.#elapsedMs() < this.#cutOffUntilMs[target])
-      if (isFrozen || isTargetDown || isCutOff) command.hasMissedProcess = true
+      if (isFrozen || isTargetDown || isCutOff || this.heldDrains.size > 0) command.hasMissedProcess = true
       if (isTargetDown) command.hasReachedTarget = false
     }
   }

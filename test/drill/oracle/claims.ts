@@ -42,11 +42,11 @@ const isAheadOfExpired = (oracle: Oracle, group: string): boolean =>
     )
   )
 
-/** A reset has moved the group past records on the source, whose copies are after its offset on the target. */
+/** A reset or retention has moved the group past records on the source, whose copies are after its offset on the target. */
 const returnsToPassed = (oracle: Oracle, group: string): boolean => {
-  const { passed, resetIn } = oracle.readers.get(group)!
+  const { passed } = oracle.readers.get(group)!
   const ahead = oracle.targets.flatMap((log) => log.slice(log.committed.get(group)))
-  return oracle.sources.some((log) => resetIn.has(log)) && ahead.some(({ value }) => passed.has(value))
+  return ahead.some(({ value }) => passed.has(value))
 }
 
 /** Whether a topic bears a finding out. For a finding about a group or flow, one of its topics must. */
@@ -58,7 +58,8 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "differences": (oracle) =>
     (oracle.incidents.size > 0 || !oracle.isExactlyOnce) &&
     listContents(oracle.sources) !== listContents(oracle.targets),
-  "target-topic-missing": ({ targets }) => targets.length === 0,
+  // The flow may have created the topic again while the command ran.
+  "target-topic-missing": ({ lackedTarget, targets }) => lackedTarget || targets.length === 0,
   "partitions-differ": ({ sources, targets }) => sources.length !== targets.length,
   "group-not-movable": (oracle, claim) => hasMember(claim, oracle.route.target) || isStopped(oracle, claim),
   "group-on-both-sides": ({ sources }, { name, world }) =>

@@ -25,6 +25,7 @@ const passOver = (oracle: Oracle, skipped: "maybe" | "yes"): void => {
 
 export const beginCommand = (oracle: Oracle, command: Invocation): void => {
   oracle.commands.set(command, new Map(oracle.written.values().map((record) => [record, record.copies])))
+  oracle.lackedTarget = oracle.targets.length === 0
   updateStates(oracle)
   // A running `reverse` may read the state after this command has changed it.
   const affected = changesState(command) ? [...oracle.commands.keys()].filter(({ code }) => code === null) : [command]

@@ -5,10 +5,10 @@ import { listValues } from "./violation.ts"
 
 const LOSS_CLAIM = /on\.source\.gap|before (?:they were|it was) mirrored|before the flow had read them/
 
-/** The operator has deleted a target topic, and now neither cluster has any record of these source offsets. */
+/** The operator has deleted a target topic or asked for a replay, and neither cluster has any record of these source offsets. */
 const isGoneFromBoth = (oracle: Oracle, partition: number, first: number, last: number): boolean => {
   const source = oracle.sources.find((log) => log.partition === partition)
-  if (!oracle.had("target-deleted") || source === undefined || source.start <= last) return false
+  if (!oracle.had("target-deleted", "replay") || source === undefined || source.start <= last) return false
   const copied = new Set(oracle.targets.flatMap((target) => target.slice()).map(({ value }) => value))
   return !source.entries.some(({ offset, value }) => offset >= first && offset <= last && copied.has(value))
 }

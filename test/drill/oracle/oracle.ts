@@ -48,6 +48,8 @@ export class Oracle {
   statesBefore: ReadonlyArray<TopicState> = this.states
   /** The commands that overlap now, with each record's copies at their start. */
   readonly commands = new Map<Invocation, ReadonlyMap<Written, number>>()
+  /** The target had no such topic when the latest command began. */
+  lackedTarget = false
   /** Nothing has happened on the source, or to a topic, since a planned promotion. */
   isSettled = false
   /** A `reverse` is running, or has ended without a known outcome. */
