@@ -104,8 +104,8 @@ const findUnknown = (
   promotions: ReadonlyArray<Promotion>
 ): CommandError | null => {
   const { groupPattern, to, topicPattern } = request
-  const refuseDirection = (what: string) =>
-    refuse(`${what} mirrored to "${to ?? flows[0]?.target}" now. To mirror promoted topics back, run reverse`)
+  const describeDirection = (what: string): string =>
+    `${what} mirrored to "${to ?? flows[0]?.target}" now. To mirror promoted topics back, run reverse`
   const topics = promotions.flatMap(({ atStart }) => listScopeTopics(atStart))
   const groups = promotions.flatMap(({ groupMove }) =>
     groupMove === null ? [] : [...groupMove.groups, ...groupMove.earlier]
@@ -114,7 +114,7 @@ const findUnknown = (
   if (topic !== undefined) {
     return to === undefined
       ? unknownTopicError(flows, topic)
-      : refuseDirection(`${topic} is not`)
+      : refuse(describeDirection(`${topic} is not`))
   }
   const [group] = new Set(request.groups).difference(new Set(groups))
   if (group !== undefined) {
@@ -128,7 +128,11 @@ const findUnknown = (
   if (groupPattern !== undefined && filterByPattern(groupPattern, groups).length === 0) {
     return refuse("--groups matches the whole id of no group that reads a mirrored topic")
   }
-  return promotions.length === 0 ? refuseDirection("no topic is") : null
+  if (promotions.length > 0) return null
+  const ifEmpty = `If you have done so and "${
+    flows[0]?.source
+  }" has no selected topic left, create one there, and let the flow mirror it first`
+  return refuse(`${describeDirection("no topic is")}. ${ifEmpty}`)
 }
 
 const CONCURRENCY = 4

@@ -1,5 +1,6 @@
 /** Sorts a direction's topics by what `reverse` can do with them. Pure. */
 import { oppositeOf } from "../../config/reverseFlow.ts"
+import { makeCommand } from "../../mirror/commands/commandText.ts"
 import type { Cut } from "../../mirror/commands/cuts.ts"
 import { readCommands } from "../../mirror/commands/flowCommands.ts"
 import { isPromoted } from "../../mirror/commands/topicStates.ts"
@@ -68,14 +69,25 @@ const makeAssessor = (inventory: ReversalInventory) => {
     [...identities.get(topic)?.keys() ?? []]
       .every((id) => id === topicId || TargetIdRecord.get(records, [topic, id]) !== targetId)
 
-  return ({ source: name, target }: StoredTopic): Prospect => {
+  return ({ source: name, sourceId, target }: StoredTopic): Prospect => {
     const [cut, here, there] = [cuts.get(name), onSource.get(name), onTarget.get(target ?? name)]
-    const refuse = (why: string): Prospect => ({ kind: "irreversible", finding: reportIrreversible(name, why) })
+    const refuse = (why: string, remedy?: Remedy): Prospect => ({
+      kind: "irreversible",
+      finding: reportIrreversible(name, why, remedy)
+    })
     const diverge = (code: Finding["code"], why: string): Prospect => ({
       kind: "diverged",
       finding: reportIrreversible(name, why, adviseFreshCopy(file, oppositeOf(flow), name), code)
     })
-    if (here === undefined || there === undefined) return { kind: "deleted" }
+    if (here === undefined) return { kind: "deleted" }
+    if (there === undefined) {
+      const wasCreated = (cut ?? TargetIdRecord.get(records, [name, sourceId])) !== undefined
+      if (wasCreated || here.hasHadRecords === "never") return { kind: "deleted" }
+      return refuse(`it was promoted before the flow had created it on "${flow.target}"`, {
+        text: "To mirror it now, so that you can promote it again",
+        command: makeCommand("resume", file, { flow: flow.name, topic: name })
+      })
+    }
     if ((target ?? name) !== name) return refuse("it has another name on the target")
     if (!isTopicId(here.id) || !isTopicId(there.id)) return refuse("a cluster has no topic ids")
     const writer = writers.get(here.id) ?? writers.get(there.id)

@@ -54,6 +54,39 @@ describe("a round trip", () => {
       yield* run("promote --to east")
     })))
 
+  it("is refused for a topic that was promoted before the target had it, until that is mirrored", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, follow, run, start, until, west } = yield* makeRecoveryWorld()
+      yield* catchUp
+      east.write("new", "de")
+      west.faults(({ apiName }) => apiName === "CreateTopics" ? { kind: "loseRequest", then: "silence" } : null)
+      yield* Effect.scoped(Effect.andThen(start, Effect.sleep("5 seconds")))
+      west.faults(() => null)
+      ;(yield* run("promote --force")).find("target-topic-missing", "new")
+      yield* follow((yield* run("reverse", 1)).find("topic-irreversible", "new"))
+      yield* start
+      yield* until(() => west.read("new") === "de")
+      yield* run("promote")
+      yield* run("reverse")
+    })))
+
+  it("ends although the new primary has deleted every topic", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, run, start, until, west } = yield* makeRecoveryWorld()
+      yield* catchUp
+      yield* run("promote")
+      west.remove("orders")
+      yield* run("reverse")
+      yield* start
+      assert.include((yield* run("promote --to east", 1)).progress, `"west" has no selected topic left, create one`)
+      west.write("any", "")
+      yield* until(() => east.has("any"))
+      yield* run("promote --to east")
+      yield* run("reverse")
+      east.write("newest", "i")
+      yield* until(() => west.read("newest") === "i")
+    })))
+
   it("is not held up by deleted topics, and brings none back unasked", () =>
     inVirtualTime(Effect.gen(function*() {
       const { east, follow, run, start, until, west } = yield* makeRecoveryWorld(["off-east", "off-west", "off-both"])

@@ -63,22 +63,26 @@ describe.concurrent("a group at a failover", () => {
     LONG
   )
 
-  it.live("is not ahead because it read on, and was synced, while the command read both clusters", () =>
-    Effect.gen(function*() {
-      const world = yield* makeLifecycleWorld(STRICT)
-      yield* world.catchUp
-      const [onEast, onWest] = [world.east, world.west].map(({ state }) => state.groups.get("app")!.offsets)
-      const [laterOnEast, laterOnWest] = [new Map(onEast), new Map(onWest)]
-      yield* hasRead(world, "app", "orders", 1)
-      yield* world.commitOnTarget("app", 1)
-      world.west.faults(({ apiName }) => {
-        if (apiName !== "OffsetFetch") return null
-        for (const [key, offset] of laterOnEast) onEast.set(key, offset)
-        for (const [key, offset] of laterOnWest) onWest.set(key, offset)
-        return null
-      })
-      assert.strictEqual((yield* world.translate("app"))[0]!.state, "synced")
-    }), LONG)
+  it.live(
+    "is not ahead because it read on, and was synced, while the command read both clusters",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeLifecycleWorld(STRICT)
+        yield* world.catchUp
+        const [onEast, onWest] = [world.east, world.west].map(({ state }) => state.groups.get("app")!.offsets)
+        const [laterOnEast, laterOnWest] = [new Map(onEast), new Map(onWest)]
+        yield* hasRead(world, "app", "orders", 1)
+        yield* world.commitOnTarget("app", 1)
+        world.west.faults(({ apiName }) => {
+          if (apiName !== "OffsetFetch") return null
+          for (const [key, offset] of laterOnEast) onEast.set(key, offset)
+          for (const [key, offset] of laterOnWest) onWest.set(key, offset)
+          return null
+        })
+        assert.strictEqual((yield* world.translate("app"))[0]!.state, "synced")
+      }),
+    LONG
+  )
 
   it.live(
     "gets its metadata unless that lists offsets, and has a synced offset committed again",
