@@ -233,6 +233,7 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
     (request.generation === null
       ? writesTo(replay, target.id) && (target.hasRecords(replay.partition) || !target.hasDeleted(replay))
       : replay.generation === request.generation)
+  const { may, stateOf } = readCommands(records)
   const changes: Array<ControlRecord> = []
   const notes = new Set<string>()
   const partitions = selected.map((at): ReplayedPartition => {
@@ -264,7 +265,12 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
     if (supersedes && previous.replaced) {
       changes.push(ReplayStartRecord.tombstone([...replayKey(at), String(previous.replaced.generation)]))
     }
-    if (wanted > unmirrored) notes.add("a partition that is not mirrored up to --from continues at its position")
+    if (wanted > unmirrored) {
+      const unlessPaused = may("records", topic)
+        ? ". Unless you pause the topic first, the records that the flow mirrors there until the replay starts get a second copy"
+        : ""
+      notes.add(`a partition that is not mirrored up to --from continues at its position${unlessPaused}`)
+    }
     if (wanted > 0 && wanted < logStart) notes.add("the source has deleted the first records from --from on")
     if (target.hasRecords(partition) && from < to) {
       notes.add(`${target.name} keeps its records, so its consumers get the replayed ones a second time`)
@@ -282,7 +288,6 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
     return yield* refuse(`--generation is ${request.generation}, but the next replay of ${topic} is ${generation}`)
   }
   if (changes.length > 0) yield* assertGroupUnshared(config, found)
-  const { may, stateOf } = readCommands(records)
   if (!may("records", topic)) notes.add(`${topic} is ${stateOf(topic)}: nothing is written until resume`)
   const result: ReplayResult = {
     flow: flow.name,

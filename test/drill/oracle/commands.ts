@@ -36,7 +36,10 @@ export const beginCommand = (oracle: Oracle, command: Invocation): void => {
   }
   if (command.name === "replay") {
     const from = Number(command.option("--from")) || 0
-    for (const record of oracle.written.values()) if (record.offset >= from) record.replays.add(command)
+    // A partition that is not mirrored up to --from is replayed from its position, which a running flow may then pass.
+    const isCovered = (record: Written) =>
+      record.offset >= from || (oracle.states.includes("mirroring") && oracle.isOwed(record))
+    for (const record of oracle.written.values()) if (isCovered(record)) record.replays.add(command)
   }
   const skipped = command.name === "skip" ? findSkipped(oracle, command) : undefined
   if (skipped?.skipped === "no") skipped.skipped = "maybe"
