@@ -156,7 +156,8 @@ const boundFutureCopies: FindBounds = (snapshot, request) => {
   const back = snapshot.copiedBack(topic.source, partition)
   const tail = snapshot.tails.get(partitionNameOf(target)) ?? 0
   // In consumer mode, the records in a gap of the map were mirrored without it, and the floor precedes them all.
-  const isInGap = snapshot.rule === "order" && back === null && position > 0 &&
+  const hasRecordsAfterFloor = floor < (snapshot.target.ends.get(partitionNameOf(target)) ?? Infinity)
+  const isInGap = snapshot.rule === "order" && back === null && position > 0 && hasRecordsAfterFloor &&
     position < (covered.at(-1)?.first ?? 0) && firstUncovered(covered, position - 1) === position - 1
   // The records after the tail may be copies that were written without the map.
   const endsUnmapped = findUnmappedEnd(snapshot, request) > endOf(covered)
