@@ -4,7 +4,7 @@ import { endTransactions, followReports } from "./applications.ts"
 import { Invocation } from "./invocation.ts"
 import { judgeWriteAccess } from "./oracle/access.ts"
 import { judgeClaims } from "./oracle/claims.ts"
-import { beginCommand, endCommand } from "./oracle/commands.ts"
+import { beginCommand, beginGroupMove, endCommand } from "./oracle/commands.ts"
 import { findDuty, judgeExit, judgeReadOnly } from "./oracle/exitCodes.ts"
 import { judgeLossClaim } from "./oracle/losses.ts"
 import type { Oracle } from "./oracle/oracle.ts"
@@ -62,6 +62,7 @@ export const runCommand = Effect.fnUntraced(function*(
   world.running.add(command)
   if (command.name === "reverse") world.view.watch(world.groups)
   world.noteFaults()
+  beginGroupMove(world.oracles, command)
   for (const oracle of oracles) beginCommand(oracle, command)
   const process = new Process(world, `c${world.next()}`, [...args, FILE, ...command.name === "run" ? [] : ["--json"]])
   world.note(`${process.name}: onceover ${command}`)

@@ -62,9 +62,8 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "target-topic-missing": ({ lackedTarget, targets }) => lackedTarget || targets.length === 0,
   "partitions-differ": ({ sources, targets }) => sources.length !== targets.length,
   "group-not-movable": (oracle, claim) => hasMember(claim, oracle.route.target) || isStopped(oracle, claim),
-  "group-on-both-sides": ({ sources }, { name, world }) =>
-    world.oracles.some(({ readers }) => readers.get(name)!.hasMoved) &&
-    sources.some(({ committed }) => committed.has(name)),
+  "group-on-both-sides": ({ readers }, { name, world }) =>
+    world.oracles.some((other) => other.readers.get(name)!.hasMoved) && readers.get(name)!.hasCommittedSinceMove,
   "group-split": (oracle, { name, world }) =>
     world.oracles.some((other) =>
       other !== oracle && [...other.sources, ...other.targets].some((log) => log.committed.has(name))

@@ -23,6 +23,13 @@ const passOver = (oracle: Oracle, skipped: "maybe" | "yes"): void => {
   for (const record of oracle.targetOnly) if (record.copies === 0 && record.skipped !== "yes") record.skipped = skipped
 }
 
+/** `oracles`: those of all topics, because a group moves in all of them at once. */
+export const beginGroupMove = (oracles: ReadonlyArray<Oracle>, command: Invocation): void => {
+  const readers = oracles.flatMap(({ readers }) => readers.get(command.option("--group") ?? "") ?? [])
+  if (command.name !== "promote" || readers.some(({ hasMoved }) => hasMoved)) return
+  for (const reader of readers) reader.hasCommittedSinceMove = false
+}
+
 export const beginCommand = (oracle: Oracle, command: Invocation): void => {
   oracle.commands.set(command, new Map(oracle.written.values().map((record) => [record, record.copies])))
   oracle.lackedTarget = oracle.targets.length === 0

@@ -188,6 +188,7 @@ export class Oracle {
     else reader.consume(read)
     log.committed.set(group, offset)
     if (log.side !== this.route.source) return
+    reader.hasCommittedSinceMove = true
     reader.pass(log.entries.filter((entry) => entry.offset < offset))
     this.isSettled = false
   }
