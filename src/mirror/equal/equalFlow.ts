@@ -112,16 +112,25 @@ export const openIdentityMap = (target: Cluster, sourceId: string, read: ReadRec
 
 /**
  * The target partitions that still have padding, and those whose offsets differ before any cut. `problems` has remedies, and
- * `warnings` is for a failover, in which the target must not be deleted.
+ * `warnings` is for a failover, in which the target must not be deleted. Without the source, the flow cannot finish its padding,
+ * so an empty partition only gets a warning.
  */
 export const findUnequal = Effect.fnUntraced(
-  function*(flow: ResolvedFlow, target: Cluster, read: ReadRecords, partitions: ReadonlyArray<EqualPartition>) {
+  function*(
+    flow: ResolvedFlow,
+    target: Cluster,
+    read: ReadRecords,
+    partitions: ReadonlyArray<EqualPartition>,
+    hasSource = true
+  ) {
     const [padded, problems, warnings]: [Array<string>, Array<string>, Array<string>] = [[], [], []]
     if (!offsetModeOf(flow).keepsOffsets) return { padded, problems, warnings }
     const cutOf = indexCuts(yield* read)
     for (const [at, log] of yield* readTargetLogs(target, read, partitions)) {
       if (typeof log === "string") {
         if (log !== MISSING) warnings.push(`could not read ${nameTarget(at)}, so its offsets are unknown: ${log}`)
+      } else if (hasPadding(log) && !hasSource && log.start === log.end) {
+        warnings.push(`${nameTarget(at)} is empty, and starts at offset ${log.start} instead of ${log.firstOffset}`)
       } else if (hasPadding(log)) padded.push(log.problem ?? describePadding(at, log))
       else if (log.problem !== null && log.equalEnd < cutOf(at, log.targetId)) {
         problems.push(log.problem)

@@ -86,8 +86,8 @@ export const listUsedTopics = (
   return [...new Set([...pending, ...inventory.topics.filter((topic) => read.has(topic.source) && !isPromoted(topic))])]
 }
 
-export const readUnequal = ({ flow, target }: FlowReader, { pending, records }: TopicSnapshot) =>
-  findUnequal(flow, target, Effect.succeed(records), listBegun(records, pending))
+export const readUnequal = ({ clusters, flow, target }: FlowReader, { pending, records }: TopicSnapshot) =>
+  findUnequal(flow, target, Effect.succeed(records), listBegun(records, pending), clusters.isKnown)
 
 /** Changes nothing. Fails only if the topics or the control records cannot be listed. */
 export const readSnapshot = Effect.fnUntraced(function*(reader: FlowReader, scope: FailoverScope) {

@@ -32,7 +32,9 @@ export const refusePadding: Stage = Effect.fnUntraced(function*({ flow, reader }
   const unequal = yield* readUnequal(reader, topics)
   const { padded } = unequal
   if (padded.length === 0) return { findings: findUnequalOffsets({ flow, unequal }) }
-  return yield* new CommandError({ what: `${padded.join("\n")}\nTo promote the other topics, name them with --topic` })
+  const advice =
+    "If the flow cannot finish, stop its processes, delete the padding with kafka-delete-records.sh, and run this command again. To promote only the other topics, name them with --topic"
+  return yield* new CommandError({ what: [...padded, advice].join("\n") })
 })
 
 export const listOpenTransactions: Stage = Effect.fnUntraced(function*({ flow, reader, sender }) {

@@ -55,9 +55,11 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "consumers-active": ({ route }, claim) => hasMember(claim, route.source),
   "backlog": isStopped,
   "records-past-cut": ({ isSettled, states }) => states.includes("promoted") && !isSettled,
-  "differences": (oracle) =>
-    (oracle.incidents.size > 0 || !oracle.isExactlyOnce) &&
-    listContents(oracle.sources) !== listContents(oracle.targets),
+  "differences": (oracle, { message }) =>
+    message.includes("a replay of the partition has not started")
+      ? oracle.had("replay")
+      : (oracle.incidents.size > 0 || !oracle.isExactlyOnce) &&
+        listContents(oracle.sources) !== listContents(oracle.targets),
   // The flow may have created the topic again while the command ran.
   "target-topic-missing": ({ lackedTarget, targets }) => lackedTarget || targets.length === 0,
   "partitions-differ": ({ sources, targets }) => sources.length !== targets.length,

@@ -86,6 +86,24 @@ describe.concurrent("with offsets: equal", () => {
       }
     }), LONG)
 
+  it.live("promote --force works once the operator has deleted unfinished padding", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      world.east.deleteRecords("orders", 0, 3)
+      world.west.faults(({ apiKey }) => apiKey === deleteRecords.key ? { kind: "loseRequest", then: "close" } : null)
+      yield* Effect.scoped(Effect.andThen(
+        world.run,
+        world.until("the padding", () => readLog(world.west, "orders").length > 0)
+      ))
+      assert.include((yield* world.promote({ force: true })).text, "delete the padding with kafka-delete-records.sh")
+      world.west.deleteRecords("orders", 0, 1)
+      assert.isFalse((yield* world.promote({ force: true })).ok, "some padding is left")
+      world.west.deleteRecords("orders", 0, world.west.log("orders", 0).endOffset)
+      const { ok, text } = yield* world.promote({ force: true })
+      assert.isTrue(ok, text)
+      assert.notInclude(text, "Keep consumers away")
+    }), LONG)
+
   it.live("a flow cannot leave the setting while padding is not deleted", () =>
     Effect.gen(function*() {
       const world = yield* makeWorld()
