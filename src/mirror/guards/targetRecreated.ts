@@ -10,7 +10,7 @@
 import { Effect } from "effect"
 import { reachableEnds, reachableStarts } from "../../admin/listOffsets.ts"
 import type { WireError } from "../../wire/errors.ts"
-import { partitionNames } from "../../wire/partitionName.ts"
+import { partitionName, partitionNames } from "../../wire/partitionName.ts"
 import { formatFullReplay } from "../commands/commandText.ts"
 import { findReplay, listPausedReplays, replayStartKey, writesTo } from "../commands/replays.ts"
 import {
@@ -100,6 +100,25 @@ const moveUnwrittenReplays = (
     return [ReplayStartRecord.make(replayStartKey(replay), { targetId, targetOffset: 0 })]
   })
 
+/**
+ * In consumer mode, a group's translated offset follows the last copy in the offset map. Until the new topic has a copy, that is
+ * one in the deleted topic, and only the control record shows so (offsets/bounds.ts).
+ */
+const awaitsFirstCopy = Effect.fnUntraced(function*(
+  { clusters, controlLog, flow }: Facts,
+  topic: MirroredTopic & { readonly offsets: ReadonlyArray<number> },
+  targetId: string | undefined
+) {
+  if (flow.groupProtocol.value !== "consumer") return false
+  const { offsets, partitions, source, sourceId, target } = topic
+  const { found: ends } = yield* reachableEnds(clusters.target, [{ source: target, partitions }], true)
+  return offsets.some((offset, partition) => {
+    const replay = findReplay(controlLog.cached(), { topic: source, topicId: sourceId, partition })
+    const isReplayed = replay !== null && writesTo(replay, targetId)
+    return offset > 0 && !isReplayed && (ends.get(partitionName(target, partition)) ?? 0) === 0
+  })
+})
+
 const describeRecreated = (
   { config, flow }: Facts,
   { source, target }: MirroredTopic,
@@ -164,8 +183,9 @@ export const makeTargetRecreated = (): Guard => {
         ...entries
       ]
       for (const topic of affected) {
-        if (isRetained(topic, topic.offsets, logStarts)) {
-          findings.push(describeRecreated(facts, topic, topic.offsets))
+        const isIncomplete = isRetained(topic, topic.offsets, logStarts)
+        if (isIncomplete) findings.push(describeRecreated(facts, topic, topic.offsets))
+        if (isIncomplete || (yield* awaitsFirstCopy(facts, topic, existing.get(topic.target)?.id))) {
           const [key, value] = TargetRecreatedRecord.make(keyOf(topic), topic.offsets)
           if (known.get(key) !== value) records.push([key, value])
         } else records.push(TargetRecreatedRecord.tombstone(keyOf(topic)))
