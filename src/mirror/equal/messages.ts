@@ -74,4 +74,4 @@ export const describeOldRecords = (at: Names, ageMs: number, expirationMs: numbe
 export const describeLateStart = (at: Names, unread: number, start: number): string =>
   `${partitionNameOf(at)}: the source no longer has offsets ${unread} to ${
     start - 1
-  }. They were deleted before they were mirrored, so the target starts at offset ${start}`
+  }. They were deleted before they were mirrored to the present target topic, which therefore starts at offset ${start}`

@@ -9,7 +9,7 @@ import type { WireError } from "../../wire/errors.ts"
 import { partitionName, partitionNameOf } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
 import type { ControlLog } from "../control/controlLog.ts"
-import { DivergedRecord, EqualStartRecord } from "../control/records.ts"
+import { type ControlRecords, DivergedRecord, EqualStartRecord } from "../control/records.ts"
 import {
   describeLateStart,
   describeOvertaken,
@@ -77,6 +77,14 @@ export const listCompacted = (cluster: Cluster, topics: ReadonlyArray<string>) =
 /** The first source offset that the target still needs. */
 export const nextOffsetOf = ({ end, firstOffset }: TargetLog): number => Math.max(end, firstOffset ?? 0)
 
+/** Where a deleted predecessor of the target partition began. The consumer's position may be lost along with it. */
+const findEarlierStart = (records: ControlRecords, at: EqualPartition, { targetId }: TargetLog): number | null => {
+  const starts = EqualStartRecord.list(records).flatMap(([[id, partition, start], { topicId }]) =>
+    id !== targetId && topicId === at.topicId && Number(partition) === at.partition ? [Number(start)] : []
+  )
+  return starts.length === 0 ? null : Math.max(...starts)
+}
+
 export class OwnedPartitions {
   readonly #options: OwnedPartitionsOptions
   readonly #onChange: (at: OwnedPartition) => Effect.Effect<void>
@@ -143,6 +151,7 @@ export class OwnedPartitions {
       if (empty.length === 0) return logs
       const starts = (yield* reachableStarts(source, toLogs(empty, "topic"))).found
       const compacted = yield* listCompacted(source, empty.map(({ topic }) => topic))
+      const stored = yield* controlLog.read
       const records: Array<readonly [string, string]> = []
       // Again, or a process that was frozen would declare another's records to be padding.
       for (const [at, log] of yield* readTargetLogs(target, controlLog.read, empty)) {
@@ -162,7 +171,7 @@ export class OwnedPartitions {
           const key = [log.targetId, String(partition), String(start)] as const
           if (problem !== null) continue
           records.push(EqualStartRecord.make(key, { topic, topicId, target: name }))
-          const unread = Math.max(at.position, log.firstOffset ?? 0)
+          const unread = Math.max(findEarlierStart(stored, at, log) ?? at.position, log.firstOffset ?? 0)
           if (start > unread) this.#options.log("warn", describeLateStart(at, unread, start))
         }
       }
