@@ -64,7 +64,11 @@ const endRefused = (oracle: Oracle, command: Invocation): void => {
   for (const { replays } of oracle.written.values()) replays.delete(command)
   const isReportedPaused = command.report(oracle.route)?.paused === true && command.lists(oracle.route)
   if (changesState(command) && oracle.statesBefore.join() === "mirroring" && isReportedPaused) {
-    oracle.fail(5, "a refused command changed a flow", `${command}: ${oracle.route.flow}`)
+    // Only a cut shows stranded records, so a command that stores the cut of an interrupted one finds them at its end.
+    const stopping = command.findings().filter(({ outcome }) => outcome === "stops")
+    const isFinishing = stopping.length > 0 &&
+      stopping.every(({ code, subject }) => code === "records-past-cut" && subject.name !== oracle.route.topic)
+    if (!isFinishing) oracle.fail(5, "a refused command changed a flow", `${command}: ${oracle.route.flow}`)
     oracle.states = ["paused", "promoted"]
   }
 }
