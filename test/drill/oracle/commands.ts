@@ -103,6 +103,8 @@ const endReplay = (oracle: Oracle, command: Invocation): void => {
   // A repetition replays only an emptied partition. Otherwise the report says what the target has deleted.
   const isReported = command.messages(oracle.route).some((message) => message.includes("has since deleted"))
   for (const { from, partition, repeated, to } of command.report(oracle.route)?.partitions ?? []) {
+    // The target may have deleted records after the command had looked.
+    if (repeated && !command.isUndisturbed) continue
     const present = toValues(oracle.targets[partition]?.slice() ?? [])
     for (const record of oracle.toRecords(oracle.sources[partition]?.slice(from, to) ?? [])) {
       if (repeated && (present.has(record.value) || (isReported && present.size > 0))) continue
