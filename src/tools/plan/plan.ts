@@ -1,13 +1,18 @@
 /** `onceover plan`: where each group and topic is, what holds it up, and the next commands. Changes nothing. */
 import { Clock, Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { readGroupInventory } from "../../mirror/failover/groupInventory.ts"
 import { type ClientLocations, locateClients } from "../../mirror/failover/locations.ts"
+import type { FlowReader } from "../../mirror/failover/reader.ts"
+import { passNoGroups } from "../../mirror/failover/readiness.ts"
+import { type FailoverSnapshot, listMovingOffsets } from "../../mirror/failover/snapshot.ts"
 import { isComparable } from "../../mirror/failover/topicInventory.ts"
 import { aboutFlow, aboutGroup, aboutTopic, type FindingSubject } from "../../mirror/findings/finding.ts"
-import { requireKnown } from "../../mirror/findings/observed.ts"
+import { requireKnown, toKnown } from "../../mirror/findings/observed.ts"
 import type { JudgedFinding } from "../../mirror/findings/verdict.ts"
 import { openReader } from "../../mirror/flow/openReader.ts"
 import { shareClusters } from "../../mirror/sharedClusters.ts"
+import type { Cluster } from "../../wire/cluster.ts"
 import { inFlow, selectDirections, type Selection, unknownTopicError } from "../operate/selection.ts"
 import { readReadiness } from "../readiness.ts"
 import { readMembers, readProducers } from "./clients.ts"
@@ -43,11 +48,19 @@ const toSteps = (
     .sort((a, b) => a.heldBy.length - b.heldBy.length)
 }
 
+/** Without the groups, every topic would seem to have no readers. They can be listed even if their offsets cannot be translated. */
+const withGroups = Effect.fnUntraced(function*(reader: FlowReader, source: Cluster, snapshot: FailoverSnapshot) {
+  if (snapshot.groups.isKnown) return snapshot
+  const untranslated = { ...reader, passGroups: passNoGroups }
+  const groups = yield* readGroupInventory(untranslated, source, listMovingOffsets(snapshot), false)
+  return { ...snapshot, groups: toKnown(groups) }
+})
+
 const planFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
   const reader = yield* openReader(config, flow)
-  const { findings, snapshot } = yield* readReadiness(reader)
-  // Without the groups, every topic would seem to have no readers.
-  const { source, target } = yield* Effect.andThen(requireKnown(snapshot.groups), requireKnown(reader.clusters))
+  const { findings, snapshot: assessed } = yield* readReadiness(reader)
+  const { source, target } = yield* requireKnown(reader.clusters)
+  const snapshot = yield* withGroups(reader, source, assessed)
   const locations = locateClients(snapshot)
   const listGroups = (moved: boolean) => locations.groups.filter((one) => one.moved === moved).map(({ group }) => group)
   const [producersOf, membersOnSource, membersOnTarget] = yield* Effect.all([
