@@ -84,7 +84,7 @@ const makeAssessor = (inventory: ReversalInventory) => {
       const wasCreated = (cut ?? TargetIdRecord.get(records, [name, sourceId])) !== undefined
       if (wasCreated || here.hasHadRecords === "never") return { kind: "deleted" }
       return refuse(`it was promoted before the flow had created it on "${flow.target}"`, {
-        text: "To mirror it now, so that you can promote it again",
+        text: "To mirror it now, so that you can promote the topic again",
         command: makeCommand("resume", file, { flow: flow.name, topic: name })
       })
     }
