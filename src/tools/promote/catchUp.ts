@@ -68,24 +68,12 @@ export const findBacklog = (
   })
 }
 
-/** If a flow has made no progress, a target partition that never had a record has lost nothing: it has a backlog. */
-const countUnstartedAsBacklog = (verified: VerifiedFlow | null): VerifiedFlow | null => {
-  if (verified?.isProgressUnknown !== true) return verified
-  const partitions = verified.partitions.map((one) =>
-    one.target.to === 0 && one.lost > 0
-      ? { ...one, equal: true, backlog: one.lost, lost: 0, stale: 0, differences: [], staleKeys: [] }
-      : one
-  )
-  return { ...verified, partitions, equal: verified.problem === null && partitions.every(({ equal }) => equal) }
-}
-
 const compare = Effect.fnUntraced(function*(promotion: Promotion, topics: ReadonlyArray<FlowTopic>, isFinal: boolean) {
   const { comparisons, request } = promotion
   const now = yield* nowMs
   const stores = !request.dryRun && (isFinal || now - comparisons.storedAtMs > STORE_EVERY_MS)
   if (stores) comparisons.storedAtMs = now
-  const verified = yield* verifyTopics(promotion, new Set(toNames(topics)), { stores, unsaved: comparisons.unsaved })
-  return countUnstartedAsBacklog(verified)
+  return yield* verifyTopics(promotion, new Set(toNames(topics)), { stores, unsaved: comparisons.unsaved })
 })
 
 /** A running flow creates the topic only at its next refresh, and an empty one has no backlog to show that. */

@@ -79,6 +79,7 @@ export const verifyTopics = (
     const options = {
       flow: flow.name,
       isDirectionFixed: true,
+      hasFlowRun: true,
       topics: { test: (topic: string) => topics.has(topic) },
       from: null,
       to: null,

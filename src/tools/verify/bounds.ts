@@ -26,6 +26,7 @@ import { endOffsets, startOffsets, toPartitionCounts, toTopicLogs } from "../../
 import { readGroupProgress } from "../../admin/groupProgress.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../mirror/topics/selectTopics.ts"
 import { readFlowLedger } from "../../mirror/ledger/otherFlows.ts"
+import type { VerifyOptions } from "./options.ts"
 import { findRequiredOffsets, type RequiredOffsets } from "./requiredOffsets.ts"
 import { readCommands, selectPermitted } from "../../mirror/commands/flowCommands.ts"
 import { findReplay } from "../../mirror/commands/replays.ts"
@@ -44,6 +45,7 @@ export interface SourceBounds {
 export interface BoundsRequest extends Pick<ConnectedFlow, "flow" | "clusters"> {
   readonly controlRecords: ControlRecords
   readonly committed: boolean
+  readonly options: Pick<VerifyOptions, "hasFlowRun">
   readonly topics: ReadonlyArray<MirroredTopic>
   readonly onWait: (what: string | null) => void
 }
@@ -124,7 +126,8 @@ const readRequiredOffsets = (request: BoundsRequest, at: Offsets | null, ends: O
       }))
     )
     // Without group offsets or ledger entries, another mirror may have written the target, so every offset is required.
-    const isProgressUnknown = at === null && !(isLedgerComplete && all.some(({ done }) => done.length > 0))
+    const showsProgress = at !== null || (isLedgerComplete && all.some(({ done }) => done.length > 0))
+    const isProgressUnknown = !showsProgress && request.options.hasFlowRun !== true
     const required = all.map(({ done, earliest, name, storedStart }) => {
       const end = ends.get(name) ?? 0
       const position = isProgressUnknown ? end : at?.get(name) ?? 0

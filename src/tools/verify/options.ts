@@ -8,6 +8,8 @@ export interface VerifyOptions {
   readonly flow: string | null
   /** Compares only `flow` itself, also if topics were reversed. */
   readonly isDirectionFixed?: boolean
+  /** The flow has run, so if it shows no progress, what the target lacks is its backlog and not the loss of another mirror. */
+  readonly hasFlowRun?: boolean
   /** Matches whole source topic names. */
   readonly topics: Pick<RegExp, "test"> | null
   readonly from: Bound | null

@@ -98,8 +98,6 @@ export interface VerifiedFlow {
   readonly partitions: ReadonlyArray<VerifiedPartition>
   /** Offsets at the end of the source that were not compared because the flow is stalled before them. */
   readonly leftOut: number
-  /** Neither the group nor a ledger shows progress, so what is not mirrored yet is counted as lost. */
-  readonly isProgressUnknown?: true
   /** Topic patterns that match nothing. */
   readonly warnings: ReadonlyArray<string>
   readonly notes: ReadonlyArray<string>

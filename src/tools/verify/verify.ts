@@ -226,7 +226,6 @@ const verifyFlow = Effect.fnUntraced(function*(
     equal: missing.length === 0 && partitions.every(({ equal }) => equal),
     partitions,
     leftOut: plan.leftOut,
-    ...plan.isProgressUnknown ? { isProgressUnknown: true as const } : {},
     warnings: [...warnings, ...ids?.warnings ?? []],
     notes: [...describeLimits(flow, options, plan), ...ids?.notes ?? []],
     problem: missing.length > 0 ? missing.join("; ") : null
