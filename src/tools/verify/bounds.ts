@@ -19,10 +19,10 @@ import { nowMs } from "../../wire/retry.ts"
 import type { ControlRecords } from "../../mirror/control/records.ts"
 import { readEndOffsets, hasReachedLso } from "../../admin/endOffsets.ts"
 import { firstOffsetToMirror } from "../../mirror/topics/topicIds.ts"
-import { findTopics } from "../../admin/findTopics.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { listBegun } from "../../mirror/equal/equalFlow.ts"
-import { endOffsets, startOffsets, toPartitionCounts, toTopicLogs } from "../../admin/listOffsets.ts"
+import { readTargetLogs } from "../../mirror/equal/targetLogs.ts"
+import { endOffsets, startOffsets } from "../../admin/listOffsets.ts"
 import { readGroupProgress } from "../../admin/groupProgress.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../mirror/topics/selectTopics.ts"
 import { readFlowLedger } from "../../mirror/ledger/otherFlows.ts"
@@ -54,18 +54,14 @@ const POLL_MS = 500
 /** A flow that makes no progress for this long is stopped or blocked, so `verify` stops waiting. */
 const STALL_MS = 10_000
 
-/** With equal offsets, the target's end offsets show the flow's progress before its group does. By source partition name. */
-const fetchEqualPositions = Effect.fnUntraced(
-  function*({ clusters: { target }, controlRecords, flow, topics }: BoundsRequest) {
-    const positions = new Map<string, number>()
-    if (!offsetModeOf(flow).resumesFromTarget) return positions
-    const begun = listBegun(controlRecords, topics)
-    const found = yield* findTopics(target, [...new Set(begun.map((at) => at.target))])
-    const ends = yield* endOffsets(target, toTopicLogs(toPartitionCounts(found)), false)
-    for (const at of begun) positions.set(partitionNameOf(at), ends.get(partitionName(at.target, at.partition)) ?? 0)
-    return positions
-  }
-)
+/** With equal offsets, the target's logs show the flow's progress before its group does. By source partition name. */
+const fetchEqualPositions = Effect.fnUntraced(function*(request: BoundsRequest, isBehind: (name: string) => boolean) {
+  const { clusters: { target }, controlRecords, flow, topics } = request
+  if (!offsetModeOf(flow).resumesFromTarget) return new Map<string, number>()
+  const behind = listBegun(controlRecords, topics).filter((at) => isBehind(partitionNameOf(at)))
+  const logs = yield* readTargetLogs(target, Effect.succeed(controlRecords), behind)
+  return new Map(logs.map(([at, log]) => [partitionNameOf(at), typeof log === "string" ? 0 : log.equalEnd]))
+})
 
 /** The flow's position in each partition, capped at `ends`. Null if it shows no progress, and its group has no members. */
 const fetchPositions = (request: BoundsRequest, ends: Offsets): Effect.Effect<Offsets | null, WireError> =>
@@ -74,7 +70,10 @@ const fetchPositions = (request: BoundsRequest, ends: Offsets): Effect.Effect<Of
     const before = mode === "share" ? yield* readEndOffsets(source, topics, committed) : null
     const found = yield* readGroupProgress(mode, source, groupId, topics)
     const after = mode === "share" ? yield* readEndOffsets(source, topics, committed) : null
-    const written = yield* fetchEqualPositions(request)
+    const written = yield* fetchEqualPositions(
+      request,
+      (name) => (found.get(name)?.position ?? 0) < (ends.get(name) ?? 0)
+    )
     // A group that has members but no offsets yet has just started, and is waited for.
     if (found.size + written.size === 0 && !(yield* hasActiveMembers(source, groupId))) return null
     const at = new Map<string, number>()
