@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import { describeTopicConfigs } from "../../admin/describeConfigs.ts"
 import { endOffsets, startOffsets } from "../../admin/listOffsets.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 import { whyIrreversible } from "../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { readRange } from "../../group/fetch/rangeReader.ts"
@@ -96,19 +97,31 @@ export const readStrandedTails = Effect.fnUntraced(
   }
 )
 
-const adviseOnStranded = (file: string, flow: ResolvedFlow, topic: string, isCompacted: boolean): Remedy => {
-  const options = { flow: flow.name, topic }
+const adviseOnStranded = (
+  file: string,
+  flow: ResolvedFlow,
+  topic: string,
+  isCompacted: boolean
+): ReadonlyArray<Remedy> => {
+  const { name, target } = flow
+  const options = { flow: name, topic }
   if (whyIrreversible(flow.reverses ?? flow) === null) {
-    const text = `To copy or leave them, and mirror "${flow.target}" back`
-    return { text, command: makeCommand("reverse", file, options) }
+    const text = `To copy or leave them, and mirror "${target}" back`
+    return [{ text, command: makeCommand("reverse", file, options) }]
   }
   if (isCompacted) {
-    return {
-      text: `They stay there: after the newer records on "${flow.target}", compaction could keep their older values`
-    }
+    return [{
+      text: `They stay there: after the newer records on "${target}", compaction could keep their older values`
+    }]
   }
-  const text = `To copy them to "${flow.target}", after its newer records`
-  return { text, command: makeCommand("resume", file, options) }
+  const command = makeCommand("resume", file, options)
+  if (!offsetModeOf(flow).keepsOffsets) {
+    return [{ text: `To copy them to "${target}", after its newer records`, command }]
+  }
+  return [
+    { text: `If no client has written to the topic on "${target}" yet, and you want to copy them`, command },
+    { text: `Otherwise other records have their offsets, so produce them again on "${target}"` }
+  ]
 }
 
 export const findStrandedRecords = (
@@ -128,7 +141,7 @@ export const findStrandedRecords = (
       }${count} in all). Stop its producers`,
       {
         records: isExact ? count : null,
-        remedies: [adviseOnStranded(file, flow, topic, ofTopic.some(({ isCompacted }) => isCompacted))]
+        remedies: adviseOnStranded(file, flow, topic, ofTopic.some(({ isCompacted }) => isCompacted))
       }
     )
   })
