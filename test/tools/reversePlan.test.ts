@@ -34,6 +34,7 @@ const plan = (changes: Partial<ReversalInventory> = {}, named: ReadonlyArray<str
     begun: new Set(),
     cuts: new Map([["orders", { ...CUT, sourceOffsets: [5], targetOffsets: [6] }]]),
     ends: { high: new Map([["orders-0", 5]]), stable: new Map() },
+    incomplete: new Set(),
     ...changes
   }
   const swapped = {

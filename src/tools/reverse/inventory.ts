@@ -2,16 +2,19 @@
 import { Effect } from "effect"
 import { findTopics } from "../../admin/findTopics.ts"
 import { checkHasHadRecords } from "../../admin/hasHadRecords.ts"
+import { startOffsets } from "../../admin/listOffsets.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { type Cut, listCurrentCuts } from "../../mirror/commands/cuts.ts"
 import { readCommands } from "../../mirror/commands/flowCommands.ts"
 import { isPromoted } from "../../mirror/commands/topicStates.ts"
 import type { FlowRecords } from "../../mirror/control/allControlLogs.ts"
-import type { ControlRecords } from "../../mirror/control/records.ts"
+import { type ControlRecords, TargetRecreatedRecord } from "../../mirror/control/records.ts"
 import { readSourceEnds, type SourceEnds } from "../../mirror/failover/sourceEnds.ts"
+import { isRetained } from "../../mirror/guards/mirroredOffsets.ts"
 import { isApplicationTopic, type ListedTopic, readOtherFlows } from "../../mirror/topics/adoption.ts"
 import { makeFileFilter } from "../../mirror/topics/naming.ts"
 import { readTopicMapping } from "../../mirror/topics/readMapping.ts"
+import type { MirroredTopic } from "../../mirror/topics/selectTopics.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { partitionIndexes } from "../../wire/partitionName.ts"
 import { listStoredTopics, type StoredTopic } from "../../mirror/topics/storedTopics.ts"
@@ -38,6 +41,8 @@ export interface ReversalInventory {
   readonly cuts: ReadonlyMap<string, Cut>
   /** Of the promoted topics that the command names. */
   readonly ends: SourceEnds
+  /** The topics of which the source retains records that went to a deleted target topic. */
+  readonly incomplete: ReadonlySet<string>
 }
 
 /** `known` topics are requested by name, so that a missing ACL is an error, and is not taken for a deletion. */
@@ -51,6 +56,17 @@ const listSelected = Effect.fnUntraced(
         { id, name, partitions }
       ) => [name, { id, partitions: partitions.length, hasHadRecords: check(name) }])
     )
+  }
+)
+
+const findIncomplete = Effect.fnUntraced(
+  function*(source: Cluster, topics: ReadonlyArray<MirroredTopic>, records: ControlRecords) {
+    const recreated = topics.flatMap((topic) => {
+      const offsets = TargetRecreatedRecord.get(records, [topic.target, topic.sourceId])
+      return offsets === undefined ? [] : [{ ...topic, offsets }]
+    })
+    const starts = yield* startOffsets(source, recreated)
+    return new Set(recreated.filter((topic) => isRetained(topic, topic.offsets, starts)).map((topic) => topic.source))
   }
 )
 
@@ -87,7 +103,8 @@ export const readInventory = Effect.fnUntraced(
       current: current.map(({ source }) => source),
       begun: new Set(paused.filter(hasBegun).map(({ source }) => source)),
       cuts: new Map(cuts.map((cut) => [cut.topic, cut])),
-      ends: yield* readSourceEnds(clusters.source, named)
+      ends: yield* readSourceEnds(clusters.source, named),
+      incomplete: yield* findIncomplete(clusters.source, current, records)
     }
     return inventory
   }

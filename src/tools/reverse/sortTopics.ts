@@ -4,7 +4,7 @@ import { makeCommand } from "../../mirror/commands/commandText.ts"
 import type { Cut } from "../../mirror/commands/cuts.ts"
 import { readCommands } from "../../mirror/commands/flowCommands.ts"
 import { isPromoted } from "../../mirror/commands/topicStates.ts"
-import { DirectionRecord, TargetIdRecord, TargetRecreatedRecord } from "../../mirror/control/records.ts"
+import { DirectionRecord, TargetIdRecord } from "../../mirror/control/records.ts"
 import { aboutTopic, type Finding, makeFinding, type Remedy } from "../../mirror/findings/finding.ts"
 import { indexWriters } from "../../mirror/topics/adoption.ts"
 import type { MirroredTopic } from "../../mirror/topics/selectTopics.ts"
@@ -59,13 +59,13 @@ const describeTruncation = ({ ends, flow }: ReversalInventory, { sourceOffsets, 
   })[0]
 
 const makeAssessor = (inventory: ReversalInventory) => {
-  const { cuts, file, flow, onSource, onTarget, otherFlows, records } = inventory
+  const { cuts, file, flow, incomplete, onSource, onTarget, otherFlows, records } = inventory
   const writers = indexWriters(otherFlows)
   const identities = readIdentities(records)
-  /** Whether the target topic has all that was mirrored from this source topic, and nothing of a deleted one. */
+  /** Whether the target topic has all that this source topic retains of what was mirrored, and nothing of a deleted one. */
   const isPair = ({ targetId, topic, topicId }: Cut): boolean =>
     (TargetIdRecord.get(records, [topic, topicId]) ?? targetId) === targetId &&
-    TargetRecreatedRecord.get(records, [topic, topicId])?.some((offset) => offset > 0) !== true &&
+    !incomplete.has(topic) &&
     [...identities.get(topic)?.keys() ?? []]
       .every((id) => id === topicId || TargetIdRecord.get(records, [topic, id]) !== targetId)
 
