@@ -7,6 +7,7 @@ import type { ControlRecord } from "../../mirror/control/records.ts"
 import { findActiveProducers, QUIET_PERIOD, readSourceEnds } from "../../mirror/failover/sourceEnds.ts"
 import { countStranded, findCompacted } from "../../mirror/failover/stranded.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../mirror/findings/finding.ts"
+import { observe } from "../../mirror/findings/observed.ts"
 import { listTopicReplays } from "../../mirror/flow/startReplays.ts"
 import { pluralize } from "../../util/plural.ts"
 import { verifyTopics } from "../promote/drain.ts"
@@ -65,7 +66,8 @@ const checkStranded = Effect.fnUntraced(function*(reversal: Reversal, { continue
   const compacted = names.length === 0 ? [] : yield* findCompacted([source, target], names)
   const directions = yield* readDirections(reversal, inventory, continued)
   const readers = request.stranded === "leave" ? [] : yield* listStoppedReaders(reversal, stranded, directions)
-  const oldReaders = yield* listStrandedReaders(reversal, stranded)
+  // These only add notes, so a cluster that cannot list its groups does not stop the command.
+  const oldReaders = yield* observe(listStrandedReaders(reversal, stranded))
   const facts = { file: inventory.file, flow, request, counts, compacted, readers, oldReaders }
   return { stranded, findings: judgeStranded(facts) }
 })

@@ -2,7 +2,15 @@
 import type { ResolvedFlow } from "../../config/types.ts"
 import { makeCommand } from "../../mirror/commands/commandText.ts"
 import type { StrandedCount } from "../../mirror/failover/stranded.ts"
-import { aboutGroup, aboutTopic, type Finding, makeFinding, type Remedy } from "../../mirror/findings/finding.ts"
+import {
+  aboutFlow,
+  aboutGroup,
+  aboutTopic,
+  type Finding,
+  makeFinding,
+  type Remedy
+} from "../../mirror/findings/finding.ts"
+import type { Observed } from "../../mirror/findings/observed.ts"
 import { listTopics, pluralize } from "../../util/plural.ts"
 import type { ReverseRequest } from "./report.ts"
 import type { StoppedReader, StrandedReader } from "./strandedReaders.ts"
@@ -10,7 +18,7 @@ import type { StoppedReader, StrandedReader } from "./strandedReaders.ts"
 export interface StrandedFacts {
   readonly file: string
   /** The direction that closes. */
-  readonly flow: Pick<ResolvedFlow, "source" | "target">
+  readonly flow: Pick<ResolvedFlow, "name" | "source" | "target">
   readonly request: ReverseRequest
   readonly counts: ReadonlyArray<StrandedCount>
   /** The topics with stranded records that either cluster may compact. */
@@ -18,7 +26,7 @@ export interface StrandedFacts {
   /** On the new primary. */
   readonly readers: ReadonlyArray<StoppedReader>
   /** On the old primary. */
-  readonly oldReaders: ReadonlyArray<StrandedReader>
+  readonly oldReaders: Observed<ReadonlyArray<StrandedReader>>
 }
 
 const repeatWith = ({ file, request }: StrandedFacts, topic: ReverseRequest["topics"], stranded: string) =>
@@ -69,7 +77,8 @@ const reportReader = (facts: StrandedFacts, { group, records, topic }: StoppedRe
 
 /** Tells each group's owner what the choice of `--stranded` costs. Without a choice, it reports both. */
 const reportCosts = (
-  { compacted, flow: { source, target }, oldReaders, request }: StrandedFacts
+  { compacted, flow: { source, target }, request }: StrandedFacts,
+  oldReaders: ReadonlyArray<StrandedReader>
 ): ReadonlyArray<Finding> =>
   [...Map.groupBy(oldReaders, ({ group }) => group)].flatMap(([group, topics]) => {
     const report = (
@@ -100,6 +109,13 @@ const reportCosts = (
     ]
   })
 
+const reportUnknownCosts = ({ flow: { name, source } }: StrandedFacts, reason: string): Finding =>
+  makeFinding(
+    "stranded-unread",
+    aboutFlow(name),
+    `could not check which groups have read the stranded records on "${source}": ${reason}. With --stranded leave, the other groups skip them`
+  )
+
 export const judgeStranded = (facts: StrandedFacts): ReadonlyArray<Finding> => [
   ...[...Map.groupBy(facts.counts, ({ topic }) => topic)].flatMap(([topic, partitions]) => {
     const records = partitions.reduce((sum, one) => sum + one.records, 0)
@@ -110,5 +126,7 @@ export const judgeStranded = (facts: StrandedFacts): ReadonlyArray<Finding> => [
     ]
   }),
   ...facts.readers.filter(({ topic }) => !facts.compacted.includes(topic)).map((reader) => reportReader(facts, reader)),
-  ...reportCosts(facts)
+  ...facts.oldReaders.isKnown
+    ? reportCosts(facts, facts.oldReaders.value)
+    : [reportUnknownCosts(facts, facts.oldReaders.reason)]
 ]

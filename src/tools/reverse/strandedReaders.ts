@@ -60,14 +60,13 @@ export const listStoppedReaders = Effect.fnUntraced(function*(
   })
 })
 
-/** The result only adds notes, so a cluster that cannot list its groups does not stop the command. */
 export const listStrandedReaders = Effect.fnUntraced(function*(
   reversal: Reversal,
   stranded: ReadonlyArray<StrandedPartition>
 ) {
   if (stranded.length === 0) return []
   const byTopic = [...Map.groupBy(stranded, ({ topic }) => topic)]
-  const groups = yield* Effect.orElseSucceed(readPositions(reversal.config, reversal, false), () => [])
+  const groups = yield* readPositions(reversal.config, reversal, false)
   return groups.flatMap(({ group, positions }) => {
     const countRead = (at: StrandedPartition): number =>
       Math.min(at.records, size(between(at.offset, positions.get(partitionNameOf(at))?.offset ?? 0)))
