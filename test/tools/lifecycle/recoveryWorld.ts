@@ -17,7 +17,7 @@ import { decodeRecords } from "../../../src/wire/batch/records.ts"
 import type { Plain } from "../../kit/configFile.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { offsetKey } from "../../kit/embedded/model/groupOffsets.ts"
-import { deleteTopic } from "../../kit/embedded/model/topics.ts"
+import { deleteTopic, growTopic } from "../../kit/embedded/model/topics.ts"
 import { makeWorkFolder } from "../../kit/paths.ts"
 
 const pipeline = await Effect.runPromise(loadPipeline)
@@ -44,6 +44,7 @@ const startCluster = Effect.fnUntraced(function*(name: string, seed: number) {
       if (!topics.has(topic)) cluster.createTopic(topic)
       for (const value of letters) cluster.append(topic, 0, [{ key: value, value }])
     },
+    grow: (topic: string, partitions: number) => growTopic(cluster.state, topics.get(topic)!, partitions),
     remove: (topic: string) => deleteTopic(cluster.state, topics.get(topic)!),
     expireBefore: (topic: string, letter: string) => cluster.deleteRecords(topic, 0, offsetOf(topic, letter)),
     consumeThrough: (group: string, topic: string, letter: string) =>
