@@ -12,12 +12,14 @@ import {
   describeAcl,
   GROUP_RESOURCE,
   listOperations,
-  TOPIC_RESOURCE
+  TOPIC_RESOURCE,
+  TRANSACTIONAL_ID_RESOURCE
 } from "../../../src/mirror/access/acl.ts"
 import { fetchAcls } from "../../../src/mirror/access/aclRequests.ts"
 import { AclIndex } from "../../../src/mirror/access/authorizer.ts"
 import type { GrantsReport } from "../../../src/tools/check/printAcls.ts"
 import type { PromoteReport } from "../../../src/tools/promote/report.ts"
+import type { ReverseReport } from "../../../src/tools/reverse/report.ts"
 import { makeCluster } from "../../../src/wire/client/clusterClient.ts"
 import type { Cluster } from "../../../src/wire/cluster.ts"
 import { createTopics, deleteTopics, untilSettled } from "../../kit/admin.ts"
@@ -200,6 +202,19 @@ const writeFirstFile = async (): Promise<string> => {
 
 const listAcls = async (cluster: KafkaCluster) => (await asSuperUser(cluster, fetchAcls))!.map(aclKey).toSorted()
 
+/** The reverse flow cannot run on east without its transactional ids, and cannot sync configs without ALTER_CONFIGS. */
+const revokeGrantsForReversal = () =>
+  asSuperUser(
+    pair.east,
+    Effect.fnUntraced(function*(admin) {
+      const revoked = (yield* fetchAcls(admin))!.filter((acl) =>
+        acl.principal === "User:mirror" &&
+        (acl.resourceType === TRANSACTIONAL_ID_RESOURCE || describeAcl(acl).includes("ALTER_CONFIGS"))
+      )
+      yield* setAcls(admin, "DeleteAcls", revoked)
+    })
+  )
+
 it("five applications move, fail back and keep working, and only the primary accepts their writes", async () => {
   const { east, runTools, west } = pair
   await createTopics(east, ["orders", "pii.people", "pay.cards", "counts-changelog"].map((topic) => ({ topic })))
@@ -233,7 +248,14 @@ it("five applications move, fail back and keep working, and only the primary acc
   assert.notInclude(await onceover(0, "promote", file), "quota")
   await Promise.all([runApplications(west, "moved"), assertStandby(east)])
 
-  await onceover(0, "reverse", file)
+  await revokeGrantsForReversal()
+  const [blocked] = (JSON.parse(await onceover(1, "reverse", file, "--json")) as ReverseReport).flows
+  const lacking = blocked!.findingDetails.filter(({ code }) => code.startsWith("reverse-flow-"))
+  assert.sameMembers([...new Set(lacking.map(({ code }) => code))], ["reverse-flow-blocked", "reverse-flow-limited"])
+  const [, ...advised] = lacking.flatMap(({ remedies }) => remedies)[0]!.command!
+  const needed = JSON.parse(await onceover(0, ...advised, "--json")) as GrantsReport
+  await runTools(needed.grants.filter(({ cluster }) => cluster === "east").map(({ command }) => command))
+  assert.notInclude(await onceover(0, "reverse", file), "reverse-flow-")
   await onceover(0, "promote", file, "--to", "east")
   await Promise.all([runApplications(east, "returned"), assertStandby(west)])
   assert.deepStrictEqual(await listAcls(east), original)

@@ -5,6 +5,7 @@ import { dirname, join } from "node:path"
 import { promisify } from "node:util"
 import { Effect, type Scope } from "effect"
 import { assert } from "vitest"
+import { readGroupOperations } from "../../../src/admin/authorizedOperations.ts"
 import type { Acl } from "../../../src/mirror/access/acl.ts"
 import { awaitAcls, changeAcls } from "../../../src/mirror/access/aclRequests.ts"
 import type { CommandWords } from "../../../src/mirror/commands/commandText.ts"
@@ -58,6 +59,8 @@ export const startSecuredPair = async () => {
     startSecured("east", versions.kafkaOld),
     startSecured("west", versions.kafka)
   ])
+  // A broker loads its group coordinator at the first request, and a consumer reports the errors of that time.
+  for (const cluster of [east, west]) await asSuperUser(cluster, (admin) => readGroupOperations(admin, "first"))
   const folder = makeWorkFolder("secured")
   for (const alias of ["east", "west"]) writeFileSync(join(folder, `${alias}-admin.properties`), toProperties("admin"))
   writeFileSync(join(folder, "mirror.properties"), toProperties("mirror"))

@@ -8,6 +8,7 @@ import { reverseService } from "../../../src/tools/reverse/reverse.ts"
 import { createTopics } from "../../../src/wire/messages/createTopics.ts"
 import { parseAcl } from "../../kit/embedded/acls.ts"
 import { makeAccessWorld, runAclCommand } from "../../mirror/access/accessWorld.ts"
+import { runRemedy } from "./commandLine.ts"
 
 const POLICY_VIOLATION = 44
 const READS = "ALLOW billing READ topic orders"
@@ -44,6 +45,7 @@ const makeWorld = Effect.gen(function*() {
       quietly(promoteService(config, { ...all, force: false, dryRun: false, ...request }, onProgress)),
     reverse: quietly(reverseService(config, { ...all, stranded: null, dryRun: false })),
     resume: (request = {}) => setPaused(config, "resume", { ...all, ...request }),
+    follow: (finding) => runRemedy({ loaded: config }, finding),
     /** The clusters on which the application may write. */
     writable: (topic = "orders") =>
       Object.entries({ east, west }).flatMap(([name, acls]) => acls.allows(`shop WRITE topic ${topic}`) ? [name] : [])
@@ -126,7 +128,7 @@ describe.concurrent("access during a failover", () => {
 
   it.live("is taken back by resume, except from an application that still writes", () =>
     Effect.gen(function*() {
-      const { assess, clusters, promote, resume, sync, writable } = yield* makeWorld
+      const { assess, clusters, follow, promote, resume, sync, writable } = yield* makeWorld
       assertOk(yield* promote())
       const write = Effect.sync(() => clusters.west.append("orders", 0, [{ value: "test" }]))
       const writer = yield* Effect.forkChild(Effect.forever(Effect.delay(write, 200)))
@@ -136,7 +138,7 @@ describe.concurrent("access during a failover", () => {
       assert.deepStrictEqual([writable(), (yield* assess()).map(({ code }) => code)], ["east,west", [
         "standby-written"
       ]])
-      yield* resume({ flow: "flow", topics: ["orders"] })
+      yield* follow((yield* assess())[0])
       assert.deepStrictEqual([writable(), yield* assess()], ["east", []])
     }))
 
@@ -151,7 +153,7 @@ describe.concurrent("access during a failover", () => {
       yield* Effect.forEach(
         steps,
         Effect.fnUntraced(function*(step) {
-          const { assertOwnAclsKept, assess, east, promote, resume, sync, writable } = yield* makeWorld
+          const { assertOwnAclsKept, assess, east, follow, promote, sync, writable } = yield* makeWorld
           const reached = yield* Deferred.make<void>()
           const onProgress = (line: string) => {
             if (line !== step) return
@@ -165,7 +167,7 @@ describe.concurrent("access during a failover", () => {
           assert.notStrictEqual(writable(), "east,west", step)
           if (step.endsWith("storing the state")) {
             assert.deepStrictEqual((yield* assess()).map(({ code }) => code), ["primary-blocked"])
-            yield* resume({ flow: "flow", topics: ["orders"] })
+            yield* follow((yield* assess())[0])
             assert.deepStrictEqual([writable(), yield* assess()], ["east", []])
           }
           assertOk(yield* promote())
