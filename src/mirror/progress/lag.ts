@@ -130,6 +130,15 @@ const reportTruncations = Effect.fnUntraced(function*(
   }
 })
 
+/**
+ * A topic may have been recreated with fewer partitions since the last topic refresh. A broker takes almost half a minute to
+ * describe a share group's offsets if the request names a partition that does not exist.
+ */
+const dropMissingPartitions = (topic: MirroredTopic, ends: Offsets): MirroredTopic => ({
+  ...topic,
+  partitions: partitionNames(topic.source, topic.partitions).findLastIndex((name) => ends.has(name)) + 1
+})
+
 /** Updates position and lag in the flow's state and metrics, for every partition that has a leader. */
 export const observeLag = Effect.fnUntraced(function*(parts: ProgressTracker): Effect.fn.Return<void, WireError> {
   const topics = parts.topics()
@@ -138,7 +147,7 @@ export const observeLag = Effect.fnUntraced(function*(parts: ProgressTracker): E
   const { high, stable: ends } = both
   if (parts.onEnds !== undefined) yield* parts.onEnds(both)
   const starts = (yield* reachableStarts(parts.cluster, topics)).found
-  const found = yield* progressOf(parts, topics)
+  const found = yield* progressOf(parts, topics.map((topic) => dropMissingPartitions(topic, high)))
   const share = parts.mode === "share"
   const watched = new Set(topics.filter(({ source }) => parts.gapRules?.isWatched(source) ?? true))
   yield* reportTruncations(parts, [...watched], both, found)

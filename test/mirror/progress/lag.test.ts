@@ -8,6 +8,7 @@ import { GapWatch } from "../../../src/mirror/progress/sourceGaps.ts"
 import { awaitGoal, type GoalOptions, STALL_MS } from "../../../src/mirror/catchUp/goal.ts"
 import { observeLag, type ProgressTracker } from "../../../src/mirror/progress/lag.ts"
 import { FlowState } from "../../../src/mirror/status/flowState.ts"
+import { describeShareGroupOffsets } from "../../../src/wire/messages/describeShareGroupOffsets.ts"
 import { makeFlowState } from "../status/flowStates.ts"
 
 /** Two partitions with a record each, and a group that has read none. */
@@ -111,6 +112,22 @@ it.live("the lag of a topic that is deleted while it is asked for is not told an
     })
     assert.isTrue(isGone)
     assert.deepStrictEqual([told, [...parts.state.partitions.keys()]], [[], []])
+  }))
+
+it.effect("asks for no offsets in a partition that the source no longer has", () =>
+  Effect.gen(function*() {
+    const { parts } = yield* makeWorld
+    const asked: Array<number> = []
+    const request = (to, api, body, options) => {
+      if (api === describeShareGroupOffsets) asked.push(...body.groups[0].topics[0].partitions)
+      return parts.cluster.request(to, api, body, options)
+    }
+    const cluster = Object.assign(Object.create(parts.cluster), { request })
+    const topics = () => parts.topics().map((topic) => ({ ...topic, partitions: 3 }))
+    const observing = yield* Effect.forkChild(observeLag({ ...parts, cluster, topics, mode: "share" }))
+    yield* TestClock.adjust("1 minute")
+    yield* Fiber.join(observing)
+    assert.deepStrictEqual([...new Set(asked)], [0, 1])
   }))
 
 describe("a run until caught up", () => {
