@@ -16,6 +16,7 @@ import { findReplay, listPausedReplays, replayStartKey, writesTo } from "../comm
 import {
   type ControlRecord,
   type ControlRecords,
+  DirectionRecord,
   ReplayStartRecord,
   TargetRecreatedRecord
 } from "../control/records.ts"
@@ -184,7 +185,9 @@ export const makeTargetRecreated = (): Guard => {
       ]
       for (const topic of affected) {
         const isIncomplete = isRetained(topic, topic.offsets, logStarts)
-        if (isIncomplete) findings.push(describeRecreated(facts, topic, topic.offsets))
+        // `reverse` is making a new copy, and orders the replay itself.
+        const awaitsReplay = DirectionRecord.get(known, [topic.source])?.awaitsReplay === true
+        if (isIncomplete && !awaitsReplay) findings.push(describeRecreated(facts, topic, topic.offsets))
         if (isIncomplete || (yield* awaitsFirstCopy(facts, topic, existing.get(topic.target)?.id))) {
           const [key, value] = TargetRecreatedRecord.make(keyOf(topic), topic.offsets)
           if (known.get(key) !== value) records.push([key, value])
