@@ -72,7 +72,10 @@ layer(Chromium.layer)("the page", (it) => {
         yield* promised(() => page.screenshot({ path: join(pictures, `migration-${name}.png`), fullPage: true }))
         const text = yield* promised(() => page.locator("section.flow").innerText())
         assert.include(text, "Moved to west: 16 of 150 topics, 9 of 30 groups")
-        assert.include(text, "not ready, 4 findings. An outage of east would now lose the records of the last 2.5 s.")
+        assert.include(
+          text,
+          "not ready, 4 findings. An outage of east would now lose the records of the last 2.5 s in the mirrored topics."
+        )
         assert.strictEqual(yield* promised(() => page.title()), "4 failover findings · onceover")
         assert.strictEqual(yield* promised(() => page.evaluate("document.documentElement.scrollWidth")), size.width)
         assert.deepStrictEqual([...yield* violations(page), ...complaints], [])

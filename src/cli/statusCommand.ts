@@ -209,7 +209,7 @@ const formatLoss = ({ partitions, secondsAtRisk = null, source, state }: FlowSta
       : []
   }
   const loss = secondsAtRisk === 0 ? "no records" : `the records of the last ${seconds(secondsAtRisk)}`
-  return [`at risk    an outage of "${source}" would now lose ${loss}`]
+  return [`at risk    an outage of "${source}" would now lose ${loss} in the mirrored topics`]
 }
 
 const formatFailover = ({ failover }: FlowStatus, detail: Detail): ReadonlyArray<string> => {

@@ -24,7 +24,7 @@ const judge = (failover) => {
 const describeLoss = ({ secondsAtRisk = null, source }) => {
   if (secondsAtRisk === null) return ""
   const loss = secondsAtRisk === 0 ? "no records" : `the records of the last ${latency(secondsAtRisk)}`
-  return `An outage of ${source} would now lose ${loss}.`
+  return `An outage of ${source} would now lose ${loss} in the mirrored topics.`
 }
 
 /** A note has no banner that names its code. @param {Findings[number]} finding */
