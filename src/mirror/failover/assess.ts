@@ -2,6 +2,7 @@
 import { aboutFlow, type Finding, makeFinding } from "../findings/finding.ts"
 import type { Observed } from "../findings/observed.ts"
 import { findConfigDifferences } from "./configFindings.ts"
+import { assessDeletions } from "./deletionFindings.ts"
 import { assessGroups, findUnsyncedGroups } from "./groupFindings.ts"
 import { findMissedTombstones } from "./keyFindings.ts"
 import type { FailoverSnapshot } from "./snapshot.ts"
@@ -32,6 +33,10 @@ export const listFindings = (snapshot: FailoverSnapshot): ReadonlyArray<Finding>
     ...assess("the topic configs", snapshot.configs, (configs) => findConfigDifferences(flow, configs)),
     ...assess("the compacted topics", snapshot.compacted, (topics) => findMissedTombstones(file, flow, topics)),
     ...findUnsyncedGroups(snapshot),
-    ...assess("the groups", snapshot.groups, (groups) => assessGroups(snapshot, groups))
+    ...assess(
+      "the groups",
+      snapshot.groups,
+      (groups) => [...assessGroups(snapshot, groups), ...assessDeletions(snapshot, groups)]
+    )
   ]
 }

@@ -7,7 +7,9 @@ import type { Group } from "../../admin/groups.ts"
 import type { OffsetSettings } from "../../config/offsetSettings.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { isDenied } from "../../wire/denied.ts"
+import { type ClusterAddress, toClusterAddress } from "../access/aclCommands.ts"
 import { readMovedGroups } from "../commands/movedGroups.ts"
+import type { DeletedTopicCopy } from "../offsets/deletedTopics.ts"
 import type { AssessedOffset } from "../sync/groupPass.ts"
 import { ownGroups } from "../sync/internalGroups.ts"
 import { groupFilter, listSourceGroups } from "../sync/selectGroups.ts"
@@ -31,6 +33,10 @@ export interface GroupInventory {
   readonly offsets: ReadonlyArray<AssessedOffset>
   /** By id, for the groups that were moved earlier: their offsets on the target, if those could be read. */
   readonly movedOffsets: ReadonlyMap<string, Positions>
+  /** The applications' groups on the target. Empty if no offsets move. */
+  readonly targetGroups: ReadonlyArray<ListedGroup>
+  readonly targetAddress: ClusterAddress
+  readonly deletedTopicCopies: ReadonlyArray<DeletedTopicCopy>
 }
 
 /** Which offsets a failover moves. */
@@ -93,10 +99,15 @@ export const readGroupInventory = Effect.fnUntraced(
     const requests = [{ topics, groups: null }, { topics: groupTopics.difference(topics), groups }]
       .filter((request) => reader.flow.offsets.map && request.topics.size > 0 && request.groups?.size !== 0)
     const passes = yield* Effect.forEach(requests, (request) => reader.passGroups({ ...request, commit }))
+    // The target comes first, so that the source has every offset that was synced from it and not deleted since.
+    const targetGroups = passes.length === 0 ? [] : yield* listApplicationGroups(reader, reader.target)
     const listed = yield* listApplicationGroups(reader, source)
     const inventory: GroupInventory = {
       groups: listed.filter(({ id }) => !passes.some(({ own }) => own.has(id))),
       movedOffsets: yield* readMovedOffsets(reader, listed),
+      targetGroups,
+      targetAddress: toClusterAddress(reader.config, reader.flow.target),
+      deletedTopicCopies: passes.flatMap(({ deletedTopicCopies }) => deletedTopicCopies),
       isComplete: yield* mayDescribeCluster(source),
       offsets: passes.flatMap(({ offsets }) => offsets).filter(({ closed }) => closed !== true)
     }

@@ -20,7 +20,8 @@ export interface FlowReadiness {
 }
 
 /** For a flow that has not run yet: it has no offsets to translate. */
-export const passNoGroups: RunGroupPass = () => Effect.succeed({ groups: [], offsets: [], own: new Set() })
+export const passNoGroups: RunGroupPass = () =>
+  Effect.succeed({ groups: [], offsets: [], own: new Set(), deletedTopicCopies: [] })
 
 /** Judges as `promote` would without `--allow`. */
 export const judgeForFlow = (

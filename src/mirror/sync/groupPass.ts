@@ -4,6 +4,7 @@ import { offsetModeOf } from "../../config/offsetMode.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { WireError } from "../../wire/errors.ts"
 import type { FlowClusters } from "../connect.ts"
+import { type DeletedTopicCopy, listDeletedTopicCopies } from "../offsets/deletedTopics.ts"
 import type { Translator } from "../offsets/translator.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { TranslationSnapshot } from "../offsets/snapshot.ts"
@@ -54,6 +55,8 @@ export interface GroupPassResult {
   readonly offsets: ReadonlyArray<AssessedOffset>
   /** The source groups that belong to onceover itself. */
   readonly own: ReadonlySet<string>
+  /** The topics in which a group may read the records of a deleted predecessor. */
+  readonly deletedTopicCopies: ReadonlyArray<DeletedTopicCopy>
 }
 
 export type RunGroupPass = (request: GroupPassRequest) => Effect.Effect<GroupPassResult, WireError>
@@ -104,5 +107,6 @@ export const makeGroupPass = (opened: OpenFlow): RunGroupPass =>
     }, listing)
     const byName = new Map(selected.map((topic) => [topic.source, topic]))
     const assess = (row: GroupOffset) => assessOffset(translator, snapshot, byName.get(row.topic), row)
-    return { groups: listing.groups, offsets: yield* Effect.forEach(rows, assess, { concurrency: CONCURRENCY }), own }
+    const offsets = yield* Effect.forEach(rows, assess, { concurrency: CONCURRENCY })
+    return { groups: listing.groups, offsets, own, deletedTopicCopies: listDeletedTopicCopies(snapshot, selected) }
   })

@@ -25,6 +25,7 @@ import { isHeartbeats } from "./naming.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { listStoredRoutes } from "./targetIds.ts"
 import type { WithheldReason, WithheldTopic } from "./withheldTopics.ts"
+import { findWrittenTopics } from "./writtenTopics.ts"
 
 /** A flow stores a target topic's id just after it has created the topic. */
 const OTHER_FLOW_DELAY = "3 seconds"
@@ -181,9 +182,12 @@ export const readAdoption = Effect.fnUntraced(function*(
   const isOpposite = makeOppositeFilter(flow, records, oppositeRecords)
   const free = candidates.filter(({ source }) => !isOpposite(source))
   const rule = yield* readAdoptionRule(flow, clusters, { records, oppositeRecords }, free)
+  const orphans = free.filter((topic) => rule(topic)?.kind === "partner deleted")
+  const written = yield* findWrittenTopics(clusters.source, oppositeRecords, orphans)
   const explain = (topic: MirroredTopic): WithheldReason | null => {
     if (problem !== null) return { kind: "unknown", why: problem }
     if (isOpposite(topic.source)) return { kind: "not reversed" }
+    if (written.has(topic.source)) return { kind: "partner deleted", isWritten: true }
     // `records` may be a live cache, in which `reverse` has closed the selection during the reads above.
     if (hasSelection(flow, records)) return rule(topic)
     // While both clusters have clients, either topic of a name may be the one in use, so none is advised to be deleted.

@@ -7,7 +7,9 @@ export type WithheldReason =
   /** `isCertain` is false if an earlier release promoted the flow, and did not store the target's topics. */
   | { readonly kind: "own"; readonly isCertain: boolean; readonly isOnStandby: boolean }
   | { readonly kind: "other flow"; readonly flow: string }
-  | { readonly kind: "partner deleted" | "both sides" | "standby only" | "not reversed" | "flow reversed" }
+  /** `isWritten`: clients have written to it since it was promoted. */
+  | { readonly kind: "partner deleted"; readonly isWritten?: boolean }
+  | { readonly kind: "both sides" | "standby only" | "not reversed" | "flow reversed" }
   | { readonly kind: "unknown"; readonly why: string }
 
 export interface WithheldTopic {
@@ -49,7 +51,13 @@ export const describeWithheld = (file: string, flow: NamedDirection, { reason, t
     case "other flow":
       return report("other-flow-topic", `flow ${reason.flow} writes it`)
     case "partner deleted":
-      return report("deleted-topic-kept", `it was deleted on "${target}", and stays on "${source}"`, mirror)
+      return reason.isWritten === true
+        ? report(
+          "topic-not-reversed",
+          `it was deleted on "${target}", but clients have written to it on "${source}"`,
+          mirror
+        )
+        : report("deleted-topic-kept", `it was deleted on "${target}", and stays on "${source}"`, mirror)
     case "both sides":
       return report(
         "topic-on-both-sides",

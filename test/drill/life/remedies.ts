@@ -41,13 +41,18 @@ const promoteLate = Effect.fnUntraced(function*(world: World, name: string): Eff
   if (topic?.configs === null) topic.startOver((yield* readImage(world.clients[primary], name))?.configs)
 })
 
-/** Runs the finding's first onceover command, after the deletion that its text asks for. Returns false if it has none. */
+/** Runs the finding's first onceover command, after the steps that its text asks for. Returns false if it has none. */
 const followRemedy = Effect.fnUntraced(function*(world: World, finding: JudgedFinding) {
   const { command: words, text = "" } = finding.remedies.find(({ command }) => command?.[0] === "onceover") ?? {}
   if (words === undefined) return false
   const { name } = finding.subject
-  if (text.includes(`delete ${name}`) && text.includes(`"${world.life.standby}"`)) yield* deleteOnStandby(world, name)
-  const { command } = yield* runCommand(world, words.slice(1).filter((word) => word !== FILE))
+  const run = (printed: ReadonlyArray<string>) => runCommand(world, printed.slice(1).filter((word) => word !== FILE))
+  for (const step of text.split(". ")) {
+    if (step.includes(`delete ${name}`) && step.includes(`"${world.life.standby}"`)) yield* deleteOnStandby(world, name)
+    const [, printed] = / run (onceover .*)/.exec(step) ?? []
+    if (printed !== undefined) yield* run(printed.split(" "))
+  }
+  const { command } = yield* run(words)
   judgeSideEffects(world, finding, command)
   judgeReplacement(world, command)
   if (text.includes("promote the topic")) yield* promoteLate(world, name)

@@ -37,6 +37,18 @@ export const GROUP_FINDINGS = {
     about:
       "onceover cannot give the groups their offsets on the target. Either the flow has no offset map, or group sync is off and the source is down. Each group will start where its `auto.offset.reset` says."
   },
+  "offsets-only-on-target": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "A group has offsets in a topic on the target, but none on the source, usually because they or the topic were deleted there. On the source, the group would start at its `auto.offset.reset`. On the target, it would resume at the old offsets, and may skip records. Delete the offsets on the target too."
+  },
+  "group-only-on-target": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "A group without members has offsets in a mirrored topic on the target, but does not exist on the source. It was deleted there, or it has only ever read the target. If you deleted it so that its application starts over, delete it on the target too."
+  },
   "group-split": {
     severity: "risk",
     isAcceptable: true,

@@ -30,7 +30,7 @@ export const REVERSAL_FINDINGS = {
     severity: "risk",
     isAcceptable: true,
     about:
-      "The primary has a topic that the file selects, but no direction mirrors it, for example because `reverse --topic` named only other topics. A failback would leave its records behind. Run `reverse --topic` for it."
+      "The primary has a topic that the file selects, but no direction mirrors it, for example because `reverse --topic` named only other topics, or because the standby's topic was deleted while clients still write to the primary's. A failback would leave its records behind. Run `reverse --topic` for it."
   },
   "standby-only-topic": {
     severity: "note",

@@ -45,6 +45,12 @@ export const TOPIC_FINDINGS = {
     about:
       "The source no longer lists a topic that the flow has mirrored. Its copy stays on the target, and is promoted with the others."
   },
+  "deleted-records-kept": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "A source topic was deleted and recreated, and the flow has appended the new records to the same target topic. That topic still has records of the deleted one, so a group that starts at the beginning reads them. Wait until they expire, or replace the copy: `pause` the topic, delete it on the target, `replay` it from the earliest offset, and `resume` it."
+  },
   "padding-left": {
     severity: "problem",
     isAcceptable: false,

@@ -1,0 +1,60 @@
+/** What users have deleted on the source, and applications would still find on the target. Pure. */
+import { listTopics } from "../../util/plural.ts"
+import { makeAdminCommand } from "../access/aclCommands.ts"
+import { formatCommand, formatFullReplay, makeCommand } from "../commands/commandText.ts"
+import { readMovedGroups } from "../commands/movedGroups.ts"
+import { aboutGroup, aboutTopic, type Finding, makeFinding } from "../findings/finding.ts"
+import type { DeletedTopicCopy } from "../offsets/deletedTopics.ts"
+import { type GroupInventory, type ListedGroup, listTopicsOf } from "./groupInventory.ts"
+import { listMovingOffsets, type TopicSnapshot } from "./snapshot.ts"
+
+const reportDeletedRecords = ({ file, flow }: TopicSnapshot, copy: DeletedTopicCopy): Finding => {
+  const { isShared, source: topic, target } = copy
+  const message =
+    `${topic} was deleted and recreated on "${flow.source}", but ${target} on "${flow.target}" still has records of the deleted topic, which groups may read there`
+  const options = { flow: flow.name, topic }
+  const steps = [
+    `To replace the copy, run ${formatCommand("pause", file, options)}`,
+    `Save any records that you need, and delete ${target} on "${flow.target}"`,
+    `Then run ${formatFullReplay(file, flow.name, topic)}`,
+    "After that"
+  ]
+  const remedies = isShared ? [] : [{ text: steps.join(". "), command: makeCommand("resume", file, options) }]
+  return makeFinding("deleted-records-kept", aboutTopic(topic), message, { remedies })
+}
+
+/** A group that has members on the target, or was moved there, has offsets of its own. */
+const findOffsetsOnTarget = (snapshot: TopicSnapshot, inventory: GroupInventory): ReadonlyArray<Finding> => {
+  const { flow, inventory: { topics }, records } = snapshot
+  const moving = listMovingOffsets(snapshot)
+  const moved = readMovedGroups(records)
+  const onSource = new Map(inventory.groups.map((group) => [group.id, group]))
+  const sources = Map.groupBy(topics, ({ target }) => target)
+  const report = (group: ListedGroup): ReadonlyArray<Finding> => {
+    const { id, kind } = group
+    const there = onSource.get(id)
+    if (group.exclusion !== null || group.empty === false || moved.has(id) || there?.positions === null) return []
+    const read = there === undefined ? new Set<string>() : listTopicsOf(there)
+    const covered = moving.groups.has(id) ? moving.groupTopics : moving.topics
+    const extra = [...listTopicsOf(group)].sort()
+      .filter((topic) => sources.get(topic)?.every(({ source }) => covered.has(source) && !read.has(source)))
+    if (extra.length === 0) return []
+    const what = `group ${id} has offsets in ${listTopics(extra)} on "${flow.target}"`
+    const effect = "It would resume at them, and not at its auto.offset.reset"
+    if (there === undefined) {
+      const message = `${what}, but "${flow.source}" has no such group. ${effect}`
+      return [makeFinding("group-only-on-target", aboutGroup(id), message)]
+    }
+    const tool = kind === "share" ? "kafka-share-groups.sh" : "kafka-consumer-groups.sh"
+    const command = makeAdminCommand(tool, inventory.targetAddress, { "delete-offsets": true, group: id, topic: extra })
+    return [makeFinding("offsets-only-on-target", aboutGroup(id), `${what}, but none on "${flow.source}". ${effect}`, {
+      remedies: [{ text: `To delete them on "${flow.target}"`, command }]
+    })]
+  }
+  return inventory.targetGroups.flatMap(report)
+}
+
+export const assessDeletions = (snapshot: TopicSnapshot, inventory: GroupInventory): ReadonlyArray<Finding> => [
+  ...inventory.deletedTopicCopies.map((copy) => reportDeletedRecords(snapshot, copy)),
+  ...findOffsetsOnTarget(snapshot, inventory)
+]

@@ -1,0 +1,34 @@
+/** Finds the topics of a primary that clients have written to since they were promoted. */
+import { Effect } from "effect"
+import { reachableEnds, reachableStarts } from "../../admin/listOffsets.ts"
+import { readRange } from "../../group/fetch/rangeReader.ts"
+import type { Cluster } from "../../wire/cluster.ts"
+import { partitionNameOf } from "../../wire/partitionName.ts"
+import { listCuts } from "../commands/cuts.ts"
+import type { ControlRecords } from "../control/records.ts"
+import { listSourcePartitions, type MirroredTopic } from "./selectTopics.ts"
+
+const FETCH_BYTES = 64 * 1024
+
+/** `oppositeRecords` has the cuts. The end offsets alone are not enough, because markers follow a cut. */
+export const findWrittenTopics = Effect.fnUntraced(
+  function*(primary: Cluster, oppositeRecords: ControlRecords, topics: ReadonlyArray<MirroredTopic>) {
+    const written = new Set<string>()
+    if (topics.length === 0) return written
+    const cuts = new Map(listCuts(oppositeRecords).map(({ targetId, targetOffsets }) => [targetId, targetOffsets]))
+    const [starts, ends] = [yield* reachableStarts(primary, topics), yield* reachableEnds(primary, topics, true)]
+    const reading = { cluster: primary, committed: true, purpose: "tail", maxBytes: FETCH_BYTES, onProgress: () => {} }
+    for (const at of topics.flatMap(listSourcePartitions)) {
+      const name = partitionNameOf(at)
+      const from = Math.max(cuts.get(at.topicId)?.[at.partition] ?? 0, starts.found.get(name) ?? Infinity)
+      const to = ends.found.get(name) ?? 0
+      if (from >= to || written.has(at.topic)) continue
+      // A failure must not stop the topic refresh, and the topic is named in any case.
+      yield* Effect.ignore(readRange(reading, { ...at, from, to }, (records) => {
+        if (records.length > 0) written.add(at.topic)
+        return records.length === 0
+      }))
+    }
+    return written
+  }
+)

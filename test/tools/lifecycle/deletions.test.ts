@@ -1,0 +1,116 @@
+/** What users delete on the primary stays on the standby. A failover names it before an application reads it. */
+import { assert, describe, it } from "vitest"
+import { Effect } from "effect"
+import { offsetKey } from "../../kit/embedded/model/groupOffsets.ts"
+import { makeRecoveryWorld } from "./recoveryWorld.ts"
+import { inVirtualTime } from "./virtualTime.ts"
+
+const listCodes = ({ findings }) => findings.map(({ code }) => code)
+
+describe("a topic that was recreated on the primary", () => {
+  const recreate = Effect.fnUntraced(function*(protocol = "share") {
+    const world = yield* makeRecoveryWorld(["logs"], { "group.protocol": protocol })
+    yield* world.catchUp
+    world.east.remove("logs")
+    world.east.write("logs", "de")
+    yield* world.catchUp
+    return world
+  })
+
+  it.each(["share", "consumer"])(
+    "stops promote until its copy is replaced, and can then be reversed (%s)",
+    (protocol) =>
+      inVirtualTime(Effect.gen(function*() {
+        const { catchUp, east, follow, run, west } = yield* recreate(protocol)
+        const finding = (yield* run("promote", 1)).find("deleted-records-kept", "logs")
+        const [pause, deletion, replay] = finding.remedies[0].text.split(". ")
+        const runPrinted = (sentence: string) =>
+          follow({ remedies: [{ text: "", command: sentence.split(" run ")[1].split(" ") }] })
+        yield* runPrinted(pause)
+        assert.include(deletion, `delete logs on "west"`)
+        west.remove("logs")
+        yield* runPrinted(replay)
+        yield* follow(finding)
+        assert.notInclude(listCodes(yield* run("promote")), "deleted-records-kept")
+        west.write("logs", "x")
+        yield* run("reverse")
+        yield* catchUp
+        assert.deepStrictEqual([east.read("logs"), west.read("logs")], ["dex", "dex"])
+      }))
+  )
+
+  it("is no finding once the deleted topic's records have expired on the standby", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { run, west } = yield* recreate()
+      west.expireBefore("logs", "c")
+      yield* run("promote --dry-run", 1)
+      west.expireBefore("logs", "d")
+      assert.notInclude(listCodes(yield* run("promote")), "deleted-records-kept")
+    })))
+})
+
+describe("offsets that were deleted on the primary", () => {
+  const sync = Effect.fnUntraced(function*() {
+    const world = yield* makeRecoveryWorld(["logs"])
+    yield* world.east.consumeThrough("app", "logs", "b")
+    yield* world.catchUp
+    assert.strictEqual(world.west.unread("app", "logs"), "c")
+    return world
+  })
+
+  it("stop promote until they are deleted on the standby too", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { east, run, west } = yield* sync()
+      east.state.groups.get("app")!.offsets.delete(offsetKey("logs", 0))
+      const [{ command }] = (yield* run("promote", 1)).find("offsets-only-on-target", "app").remedies
+      const option = (name: string) => command[command.indexOf(name) + 1]
+      assert.includeMembers(command, ["kafka-consumer-groups.sh", "--delete-offsets"])
+      assert.strictEqual(option("--bootstrap-server"), west.bootstrap)
+      west.state.groups.get(option("--group"))!.offsets.delete(offsetKey(option("--topic"), 0))
+      assert.notInclude(listCodes(yield* run("promote")), "offsets-only-on-target")
+      assert.deepStrictEqual([west.unread("app", "logs"), west.unread("app", "orders")], ["abc", ""])
+    })))
+
+  it("are named, but stop nothing, if the whole group is gone", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { east, run } = yield* sync()
+      east.state.groups.delete("app")
+      assert.include((yield* run("promote")).find("group-only-on-target", "app").message, "logs, orders")
+    })))
+})
+
+describe("a topic that was deleted on the old primary", () => {
+  it("stops a failback once clients have written to it on the new one", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, follow, run, west } = yield* makeRecoveryWorld(["logs"])
+      yield* catchUp
+      yield* run("promote")
+      east.remove("logs")
+      yield* run("reverse")
+      const unused = yield* run("promote --to east --dry-run")
+      assert.isDefined(unused.find("deleted-topic-kept", "logs"))
+      west.write("logs", "x")
+      yield* follow((yield* run("promote --to east", 1)).find("topic-not-reversed", "logs"))
+      yield* run("promote --to east")
+      assert.strictEqual(east.read("logs"), "abcx")
+      yield* run("reverse")
+      yield* catchUp
+      assert.notInclude(listCodes(yield* run("promote --to west --dry-run")), "deleted-records-kept")
+    })))
+})
+
+describe("a new copy of a topic that the flow has mirrored before", () => {
+  it("is not reported as a loss, whose replay would duplicate it", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { east, log, run, start, until, west } = yield* makeRecoveryWorld(["logs"])
+      yield* (yield* start).started
+      yield* until(() => west.read("logs") === "abc")
+      for (const line of ["promote", "reverse", "promote --to east"]) yield* run(line)
+      west.remove("logs")
+      yield* run("reverse")
+      yield* run("reverse --topic logs")
+      east.write("logs", "d")
+      yield* until(() => west.read("logs") === "abcd")
+      assert.deepStrictEqual(log.filter((line) => line.includes("lacks the records")), [])
+    })))
+})
