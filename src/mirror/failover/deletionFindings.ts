@@ -48,7 +48,7 @@ const findOffsetsOnTarget = (snapshot: TopicSnapshot, inventory: GroupInventory)
     const tool = kind === "share" ? "kafka-share-groups.sh" : "kafka-consumer-groups.sh"
     const command = makeAdminCommand(tool, inventory.targetAddress, { "delete-offsets": true, group: id, topic: extra })
     return [makeFinding("offsets-only-on-target", aboutGroup(id), `${what}, but none on "${flow.source}". ${effect}`, {
-      remedies: [{ text: `To delete them on "${flow.target}"`, command }]
+      remedies: [{ text: `If you deleted them on "${flow.source}", and want the same on "${flow.target}"`, command }]
     })]
   }
   return inventory.targetGroups.flatMap(report)

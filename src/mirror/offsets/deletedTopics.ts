@@ -1,6 +1,6 @@
-/** Finds the copies that a target topic retains of a deleted source topic, whose successor is appended to it. Pure. */
-import { partitionNameOf } from "../../wire/partitionName.ts"
-import { TargetIdRecord } from "../control/records.ts"
+/** Finds the records that a target topic retains of a deleted source topic, whose successor is appended to it. Pure. */
+import { partitionNameOf, type TopicPartition } from "../../wire/partitionName.ts"
+import { DirectionRecord, TargetIdRecord } from "../control/records.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { readIdentities } from "../topics/topicIds.ts"
 import type { TranslationSnapshot } from "./snapshot.ts"
@@ -16,14 +16,26 @@ export const listDeletedTopicCopies = (
 ): ReadonlyArray<DeletedTopicCopy> => {
   const identities = readIdentities(records)
   const mapped = Map.groupBy(map.sources, ({ topicId }) => topicId)
-  const retainsCopies = (target: string, topicId: string): boolean =>
-    TargetIdRecord.get(records, [target, topicId]) === bounds.topics.get(target)?.id &&
-    (mapped.get(topicId) ?? []).flatMap(({ targets }) => [...targets.values()]).some((at) =>
-      at.topic === target && at.runs.targetEnd > (bounds.starts.get(partitionNameOf(at)) ?? Infinity)
-    )
-  return topics
-    .filter(({ source, sourceId, target }) =>
-      identities.get(source)?.keys().some((id) => id !== sourceId && retainsCopies(target, id))
-    )
+  const retainsBelow = (at: TopicPartition, end: number): boolean =>
+    end > (bounds.starts.get(partitionNameOf(at)) ?? Infinity)
+
+  const retainsCopies = ({ source, sourceId, target }: MirroredTopic): boolean =>
+    [...identities.get(source)?.keys() ?? []]
+      .filter((id) => id !== sourceId && TargetIdRecord.get(records, [target, id]) === bounds.topics.get(target)?.id)
+      .flatMap((id) => mapped.get(id) ?? [])
+      .flatMap(({ targets }) => [...targets.values()])
+      .some((at) => at.topic === target && retainsBelow(at, at.runs.targetEnd))
+
+  /** The map lacks the records that the target had when `reverse` opened the direction. */
+  const retainsOriginals = ({ source, sourceId, target }: MirroredTopic): boolean => {
+    const direction = DirectionRecord.get(records, [source])
+    if (direction?.isOpen !== true || direction.topicId === sourceId) return false
+    return direction.targetId === bounds.topics.get(target)?.id &&
+      direction.partitions.some(({ targetOffset }, partition) =>
+        retainsBelow({ topic: target, partition }, targetOffset)
+      )
+  }
+
+  return topics.filter((topic) => retainsCopies(topic) || retainsOriginals(topic))
     .map(({ source, sourceId, target }) => ({ source, target, isShared: isShared(target, sourceId) }))
 }

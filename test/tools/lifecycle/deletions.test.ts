@@ -39,6 +39,16 @@ describe("a topic that was recreated on the primary", () => {
       }))
   )
 
+  it("stops a failback to the cluster that has the deleted topic's original records", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, run, west } = yield* makeRecoveryWorld(["logs"])
+      yield* catchUp
+      for (const line of ["promote", "reverse"]) yield* run(line)
+      west.remove("logs")
+      west.write("logs", "x")
+      assert.isDefined((yield* run("promote --to east", 1)).find("deleted-records-kept", "logs"))
+    })))
+
   it("is no finding once the deleted topic's records have expired on the standby", () =>
     inVirtualTime(Effect.gen(function*() {
       const { run, west } = yield* recreate()
