@@ -59,6 +59,18 @@ export const listDifferences = (
     },
     { what: "the deletion of a key", items: [...topic.deletedKeys].filter(isAlive), subject, codes: ["deleted-keys"] },
     {
+      what: "the deletion of a topic's records",
+      items: [...topic.deletedValues.intersection(toValues(entries)).difference(toValues(listEntries(old)))],
+      subject,
+      codes: ["deleted-records-kept"]
+    },
+    {
+      what: "the deletion of a group's offset",
+      items: old.partitions[0]!.committed === undefined ? [now.partitions[0]!.committed ?? []].flat().map(String) : [],
+      subject: toGroup(subject).name,
+      codes: ["offsets-only-on-target", "group-only-on-target"]
+    },
+    {
       what: "a group's offset",
       items: !topic.hasCommitted
         ? []

@@ -48,6 +48,7 @@ const judgeHandOver = Effect.fnUntraced(function*(world: World, command: Invocat
     else world.fail({ invariant: 8, rule: `a round trip lost ${what}`, detail })
   }
   topic.startOver(now?.configs)
+  topic.deletedValues.clear()
   topic.wasOwnTopic = old === null && now !== null
 })
 

@@ -20,6 +20,9 @@ export class LiveTopic {
   /** Only the standby had the topic at a failover. */
   wasOwnTopic = false
 
+  /** The records that were deleted with an earlier topic of this name, since the last failover. */
+  readonly deletedValues = new Set<string>()
+
   // What users have done since the last failover. Anything older was judged then.
   readonly values = new Set<string>()
   readonly changedConfigs = new Set<string>()

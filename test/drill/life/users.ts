@@ -4,7 +4,7 @@ import { type Client, NO_VALUE } from "../client.ts"
 import type { StepOf } from "../steps.ts"
 import type { World } from "../world.ts"
 import { LIVE_TOPICS, type LiveTopic } from "./life.ts"
-import { readImage, toGroup, type TopicImage } from "./topicImage.ts"
+import { listEntries, readImage, toGroup, type TopicImage } from "./topicImage.ts"
 
 const DAY_MS = 86_400_000
 const DELETE_RETENTION_MS = 20_000
@@ -118,6 +118,7 @@ const CHANGES: Readonly<Record<ChangeName, (subject: Subject) => Effect.Effect<s
   }),
   delete: ({ client, image, topic }) => {
     topic.hazards.add("deleted")
+    for (const { value } of listEntries(image)) if (value !== NO_VALUE) topic.deletedValues.add(value)
     topic.startOver(undefined)
     return Effect.as(client.deleteTopic(topic.name, image.topicId), "delete the topic")
   }

@@ -70,6 +70,10 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
     world.oracles.some((other) =>
       other !== oracle && [...other.sources, ...other.targets].some((log) => log.committed.has(name))
     ),
+  "offsets-only-on-target": ({ sources, targets }, { name }) =>
+    targets.some(({ committed }) => committed.has(name)) && !sources.some(({ committed }) => committed.has(name)),
+  "deleted-records-kept": (oracle) =>
+    oracle.targets.some((target) => oracle.toRecords(target.slice()).some(({ log }) => !oracle.sources.includes(log))),
   // onceover cannot determine which records went to a deleted target topic.
   "unread-records": (oracle, { name }) =>
     oracle.had("target-deleted") || predictOutlook(oracle, name).absent.length > 0,

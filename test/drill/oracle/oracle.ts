@@ -72,6 +72,8 @@ export class Oracle {
   readonly gaps = new Set<number>()
   /** The records that were deleted before they were mirrored, until a message reports that. */
   readonly unreportedLosses = new Set<Written>()
+  /** No reader sees a copy whose transaction commits after the operator has deleted the target topic. */
+  readonly #mayHaveDeletedCopy = new Set<Written>()
   /** The operator has allowed dead-letter records. */
   mayDeadLetter = false
   /** The manual or the report says that a frozen process may still write. */
@@ -210,7 +212,10 @@ export class Oracle {
       this.gaps.add(log.partition)
     }
     if (!this.isStarted) return
-    for (const record of deleted) if (record.copies === 0 && this.isOwed(record)) this.unreportedLosses.add(record)
+    for (const record of deleted) {
+      const isUnmirrored = record.copies === 0 && !this.#mayHaveDeletedCopy.has(record)
+      if (isUnmirrored && this.isOwed(record)) this.unreportedLosses.add(record)
+    }
   }
 
   /** The operator is about to delete the source topic or the target topic. */
@@ -220,6 +225,9 @@ export class Oracle {
     if (side === this.route.target) {
       this.incidents.add("target-deleted")
       for (const record of records) if (record.copies > 0) record.owed = record.copies + 1
+      const isOpen = ({ log }: Written): boolean =>
+        this.targets.some(({ end, next, partition }) => partition === log.partition && next < end)
+      for (const record of records.filter(isOpen)) this.#mayHaveDeletedCopy.add(record)
       return
     }
     this.incidents.add("source-deleted")
