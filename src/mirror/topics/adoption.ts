@@ -183,7 +183,7 @@ export const readAdoption = Effect.fnUntraced(function*(
   const free = candidates.filter(({ source }) => !isOpposite(source))
   const rule = yield* readAdoptionRule(flow, clusters, { records, oppositeRecords }, free)
   const orphans = free.filter((topic) => rule(topic)?.kind === "partner deleted")
-  const written = yield* findWrittenTopics(clusters.source, oppositeRecords, orphans)
+  const written = yield* findWrittenTopics(clusters.source, { records, oppositeRecords }, orphans)
   const explain = (topic: MirroredTopic): WithheldReason | null => {
     if (problem !== null) return { kind: "unknown", why: problem }
     if (isOpposite(topic.source)) return { kind: "not reversed" }

@@ -8,14 +8,25 @@ import { listCuts } from "../commands/cuts.ts"
 import type { ControlRecords } from "../control/records.ts"
 import { listSourcePartitions, type MirroredTopic } from "./selectTopics.ts"
 
+type BothRecords = Readonly<Record<"oppositeRecords" | "records", ControlRecords>>
+
 const FETCH_BYTES = 64 * 1024
 
-/** `oppositeRecords` has the cuts. The end offsets alone are not enough, because markers follow a cut. */
+const sum = (offsets: ReadonlyArray<number>): number => offsets.reduce((total, offset) => total + offset, 0)
+
+/** By topic id: where mirroring last stopped in each topic of the primary, in either direction. */
+const indexCuts = ({ oppositeRecords, records }: BothRecords): ReadonlyMap<string, ReadonlyArray<number>> =>
+  new Map([
+    ...listCuts(records).map(({ sourceOffsets, topicId }) => [topicId, sourceOffsets] as const),
+    ...listCuts(oppositeRecords).map(({ targetId, targetOffsets }) => [targetId, targetOffsets] as const)
+  ].sort(([, a], [, b]) => sum(a) - sum(b)))
+
+/** The end offsets alone are not enough, because markers follow a cut. */
 export const findWrittenTopics = Effect.fnUntraced(
-  function*(primary: Cluster, oppositeRecords: ControlRecords, topics: ReadonlyArray<MirroredTopic>) {
+  function*(primary: Cluster, both: BothRecords, topics: ReadonlyArray<MirroredTopic>) {
     const written = new Set<string>()
     if (topics.length === 0) return written
-    const cuts = new Map(listCuts(oppositeRecords).map(({ targetId, targetOffsets }) => [targetId, targetOffsets]))
+    const cuts = indexCuts(both)
     const [starts, ends] = [yield* reachableStarts(primary, topics), yield* reachableEnds(primary, topics, true)]
     const reading = { cluster: primary, committed: true, purpose: "tail", maxBytes: FETCH_BYTES, onProgress: () => {} }
     for (const at of topics.flatMap(listSourcePartitions)) {

@@ -106,8 +106,9 @@ describe.concurrent("a running process", () => {
     const lagOf = async ({ name }: { readonly name: string }) =>
       (await mirror.metrics()).get("onceover_lag_seconds")?.find(({ labels }) => labels["flow"] === name)?.value
     await until(async () => await countOffsets(consumed) > 0 && await lagOf(fast) === 0, { what: "the first records" })
-    const lag = await until(() => lagOf(unlimited), { what: "the limited flow's lag" })
-    assert.closeTo(lag, 3_600, 600)
+    // The first poll only estimates the age of a backlog.
+    await until(async () => (await lagOf(unlimited) ?? 0) > 3_000, { what: "the limited flow's lag" })
+    assert.closeTo((await lagOf(unlimited))!, 3_600, 600)
 
     await reload(
       mirror,

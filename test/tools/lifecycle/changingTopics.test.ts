@@ -123,7 +123,7 @@ describe("a round trip", () => {
       west.remove("carts")
       west.write("carts", "xy")
       yield* until(() => east.read("carts") === "abcxy")
-      yield* run("promote --to east")
+      yield* run("promote --to east --allow deleted-records-kept")
       const recreated = (yield* run("reverse", 1)).find("topic-recreated", "carts")
       west.remove("carts")
       const copied = yield* follow(recreated)

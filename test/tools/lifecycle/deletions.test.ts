@@ -109,6 +109,18 @@ describe("a topic that was deleted on the old primary", () => {
     })))
 })
 
+describe("a topic that was deleted on the new primary", () => {
+  it("stops no later failover, although the old primary still has its records", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, run, west } = yield* makeRecoveryWorld(["logs"])
+      yield* catchUp
+      yield* run("promote")
+      west.remove("logs")
+      for (const line of ["reverse", "promote --to east", "reverse"]) yield* run(line)
+      assert.isDefined((yield* run("promote --to west")).find("deleted-topic-kept", "logs"))
+    })))
+})
+
 describe("a new copy of a topic that the flow has mirrored before", () => {
   it("is not reported as a loss, whose replay would duplicate it", () =>
     inVirtualTime(Effect.gen(function*() {
