@@ -72,16 +72,24 @@ const makeMoveRecords = (
   })
 }
 
-/**
- * Makes group sync leave the named groups alone. Until the processes confirm that, one of them may still commit an offset that
- * it read before the group stopped, so the offsets are then committed once more.
- */
-export const storeMoves: Stage = Effect.fnUntraced(function*({ onStep, reader, sender }, { snapshot }) {
+/** Makes group sync leave the named groups alone. */
+export const storeMoves: Stage = Effect.fnUntraced(function*({ onStep, sender }, { snapshot }) {
   if (snapshot === undefined || snapshot.scope.groups.size === 0) return {}
   onStep("storing the move")
-  const { groups, groupTopics } = listMovingOffsets(snapshot)
-  const named = (yield* requireKnown(snapshot.groups)).groups.filter(({ id }) => groups.has(id))
+  const named = (yield* requireKnown(snapshot.groups)).groups.filter(({ id }) => snapshot.scope.groups.has(id))
   const { warnings } = yield* sender.send(named.flatMap((group) => makeMoveRecords(snapshot, group)))
-  yield* reader.passGroups({ topics: groupTopics, groups, commit: true })
   return { findings: warnings.map((message) => makeFinding("not-fenced", aboutFlow(snapshot.flow.name), message)) }
+})
+
+/**
+ * Until the processes have confirmed a move or a promotion, one of them may still commit an offset that it read before the group
+ * stopped. It may also write records that the group has read and the source has since deleted, which no comparison waits for.
+ * Either would make the group read records again, so its offsets are translated once more.
+ */
+export const advanceGroups: Stage = Effect.fnUntraced(function*({ flow, reader }, { snapshot }) {
+  if (snapshot === undefined || !flow.offsets.map) return {}
+  const { groups, groupTopics, topics } = listMovingOffsets(snapshot)
+  if (topics.size > 0) yield* reader.passGroups({ topics, groups: null, commit: true, policy: "forward" })
+  if (groups.size > 0) yield* reader.passGroups({ topics: groupTopics, groups, commit: true, policy: "forward" })
+  return {}
 })

@@ -12,7 +12,7 @@ import { drainAndVerify } from "./catchUp.ts"
 import { checkClients, confirmQuiet, recheckClients } from "./clients.ts"
 import { findDeletedKeys, syncConfigs } from "./configs.ts"
 import { listOpenTransactions, readTarget, refusePadding } from "./forced.ts"
-import { awaitMirror, moveGroups, storeMoves } from "./moveGroups.ts"
+import { advanceGroups, awaitMirror, moveGroups, storeMoves } from "./moveGroups.ts"
 import type { PromoteCommand } from "./open.ts"
 import { runPhases } from "./phases.ts"
 import { promoteTopics } from "./promoteTopics.ts"
@@ -35,7 +35,7 @@ const PLANNED: ReadonlyArray<Phase> = [
   ...CHECKS,
   [blockSource],
   [moveGroups, returnGroups, recheckClients],
-  [storeMoves, forgetMoves, promoteTopics, unblockTarget, releaseSubjects, findStranded]
+  [storeMoves, forgetMoves, promoteTopics, unblockTarget, releaseSubjects, advanceGroups, findStranded]
 ]
 
 /** No operator is asked to stop the clients while a flow has a finding that this would not clear. */

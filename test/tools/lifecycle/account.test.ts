@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { promoteService } from "../../../src/tools/promote/promote.ts"
+import { offsetKey } from "../../kit/embedded/model/groupOffsets.ts"
 import { removeTopic } from "../../mirror/removeTopic.ts"
 import { hasRead } from "../../mirror/worldGroups.ts"
 import { assertStoppedBy, runLine, runRemedy } from "./commandLine.ts"
@@ -98,6 +99,23 @@ describe.concurrent("promote", () => {
       })
       assertStoppedBy(report, "producers-active views")
     }), LONG)
+
+  it.live(
+    "restores an offset that a running group sync has overwritten before it saw the promotion",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld()
+        const request = { flow: null, topics: null, force: false, dryRun: false }
+        const report = yield* promoteService(world.loaded, request, (line) => {
+          if (!line.endsWith(": storing the state")) return
+          const { offsets } = world.west.state.groups.get("app")!
+          offsets.set(offsetKey("orders", 0), { ...offsets.get(offsetKey("orders", 0))!, offset: 1 })
+        })
+        assertStoppedBy(report)
+        assert.deepStrictEqual([world.unread("app"), world.unread("app", "clicks")], [[], ["y"]])
+      }),
+    LONG
+  )
 
   it.live("is what retire advises for a flow that was never promoted", () =>
     Effect.gen(function*() {
