@@ -2,11 +2,14 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { promoteService } from "../../../src/tools/promote/promote.ts"
+import { produce } from "../../../src/wire/messages/produce.ts"
 import { offsetKey } from "../../kit/embedded/model/groupOffsets.ts"
 import { removeTopic } from "../../mirror/removeTopic.ts"
-import { hasRead } from "../../mirror/worldGroups.ts"
+import { hasRead, onTarget } from "../../mirror/worldGroups.ts"
 import { assertStoppedBy, runLine, runRemedy } from "./commandLine.ts"
 import { LONG, makeLifecycleWorld } from "./world.ts"
+
+const RESET = { kind: "loseRequest", then: "close" } as const
 
 /** Group "app" has also read x of "clicks", but not y. */
 const makeWorld = Effect.fnUntraced(function*(flow = {}) {
@@ -113,6 +116,39 @@ describe.concurrent("promote", () => {
         })
         assertStoppedBy(report)
         assert.deepStrictEqual([world.unread("app"), world.unread("app", "clicks")], [[], ["y"]])
+      }),
+    LONG
+  )
+
+  it.live(
+    "moves a group past the late copy of a record that it has read and the source has deleted",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeLifecycleWorld({ "group.protocol": "consumer", "on.source.gap": "continue" })
+        yield* world.run
+        yield* world.until("the first records", () => onTarget(world, "app", "orders") !== undefined)
+        let [isHeld, hasTried] = [true, false]
+        world.west.faults(({ apiKey, request }) => {
+          if (apiKey !== produce.key) return null
+          const names = request.topicData.map(({ name, topicId }) =>
+            world.west.state.topicsById.get(topicId)?.name ?? name
+          )
+          // The state is stored only once the flow has written the record.
+          if (names.join().includes("control") && !isHeld && !world.values("orders").includes("d")) return RESET
+          if (!names.includes("orders")) return null
+          hasTried = true
+          return isHeld ? RESET : null
+        })
+        world.append("orders", 0, "d")
+        yield* world.until("the flow has read d", () => hasTried)
+        yield* hasRead(world, "app", "orders", 4)
+        world.east.deleteRecords("orders", 0, 4)
+        const request = { flow: null, topics: null, force: false, dryRun: false }
+        const report = yield* promoteService(world.loaded, request, (line) => {
+          isHeld &&= !line.endsWith(": storing the state")
+        })
+        assertStoppedBy(report)
+        assert.deepStrictEqual([world.values("orders"), world.unread("app")], [["a", "b", "c", "d"], []])
       }),
     LONG
   )
