@@ -30,6 +30,7 @@ import { mergeConfigs, type ConfigRules, configsAtCreation } from "./configs.ts"
 import { type CreationHooks, ensureTopics } from "../../admin/createTopics.ts"
 import { type MirroredTopic, selectTopics, type TopicProblem } from "./selectTopics.ts"
 import { hasSelectionMoved, makeDirectionFilter } from "../commands/directions.ts"
+import { findLossesInAddedPartitions } from "./addedPartitions.ts"
 import { readAdoption } from "./adoption.ts"
 import type { WithheldTopic } from "./withheldTopics.ts"
 
@@ -43,6 +44,8 @@ export interface RefreshTopicsOptions extends Omit<ConnectedFlow, "config"> {
   readonly creation: CreationHooks
   /** Called with the topic mapping before any topic is created. */
   readonly onMapping: (topics: ReadonlyArray<MirroredTopic>) => void
+  /** Called before the target gets new partitions, because no later process could find the loss. */
+  readonly onLoss: (message: string) => void
 }
 
 export interface RefreshResult {
@@ -197,6 +200,9 @@ export const refreshTopics = Effect.fn("topicPass")(function*(
       }))
     )
   )
+  const known = ready.filter(({ resolution }) => options.isFirst && resolution.kind === "known").flatMap(withTarget)
+  const growing = selectPermitted(readCommands(options.controlLog.cached()), "partitions", known)
+  for (const message of yield* findLossesInAddedPartitions(options, growing)) options.onLoss(message)
   const { clusters: { targetAdmin }, creation, flow: { replicationFactor } } = options
   const errors = yield* ensureTopics(targetAdmin, yield* readWanted, replicationFactor, creation, readWanted)
   // A retriable CreatePartitions error does not stop a topic. Its partitions are added on demand (outputTopics.ts).

@@ -3,6 +3,8 @@ import { Effect } from "effect"
 import { applyPendingConfigs } from "../../mirror/failover/configs.ts"
 import { isComparable } from "../../mirror/failover/topicInventory.ts"
 import { requireKnown } from "../../mirror/findings/observed.ts"
+import { findLossesInAddedPartitions } from "../../mirror/topics/addedPartitions.ts"
+import { buildChain } from "../../mirror/transforms/build.ts"
 import { compareDoubtfulKeys } from "../keys/compareKeys.ts"
 import type { Stage } from "./promotion.ts"
 
@@ -11,7 +13,11 @@ export const syncConfigs: Stage = Effect.fnUntraced(function*(promotion, { topic
   const { config, flow, onStep, reader, request, sender } = promotion
   if (request.dryRun || !flow.enabled || pending.length === 0) return {}
   const context = { config, flow, records: yield* sender.read, topics: pending.filter(isComparable) }
-  yield* applyPendingConfigs(context, yield* requireKnown(reader.clusters), { store: sender.write, onChange: onStep })
+  const clusters = yield* requireKnown(reader.clusters)
+  const known = context.topics.filter(({ isStored }) => isStored)
+  const losses = yield* findLossesInAddedPartitions({ clusters, chain: yield* buildChain(flow.transforms) }, known)
+  for (const message of losses) promotion.onWarning(message)
+  yield* applyPendingConfigs(context, clusters, { store: sender.write, onChange: onStep })
   return {}
 })
 
