@@ -77,12 +77,15 @@ export class CommandFollower {
     if (controlLog.revision() === this.#revision) return
     this.#revision = controlLog.revision()
     const commands = readCommands(records)
-    const hasMissedReplay = isLate && commands.replays !== this.#commands.replays
-    if (this.#outdated !== null && (hasMissedReplay || stopsMore(this.#commands, commands))) {
-      Deferred.doneUnsafe(this.#outdated, Effect.void)
-      if (isLate) Deferred.doneUnsafe(this.#abandoned, Effect.void)
-    }
+    const before = this.#commands
+    // First, because the lanes may end and restart while the calls below are still running.
     this.#commands = commands
+    const hasMissedReplay = isLate && commands.replays !== before.replays
+    if (this.#outdated !== null && (hasMissedReplay || stopsMore(before, commands))) {
+      const abandoned = this.#abandoned
+      Deferred.doneUnsafe(this.#outdated, Effect.void)
+      if (isLate) Deferred.doneUnsafe(abandoned, Effect.void)
+    }
     const known = this.#unconfirmed
     this.#unconfirmed = PendingCommandRecord.list(records).map(([[id]]) => id)
       .filter((id) => ConfirmationRecord.get(records, [id, processId]) === undefined)
