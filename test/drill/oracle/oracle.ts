@@ -225,9 +225,11 @@ export class Oracle {
     if (side === this.route.target) {
       this.incidents.add("target-deleted")
       for (const record of records) if (record.copies > 0) record.owed = record.copies + 1
-      const isOpen = ({ log }: Written): boolean =>
-        this.targets.some(({ end, next, partition }) => partition === log.partition && next < end)
-      for (const record of records.filter(isOpen)) this.#mayHaveDeletedCopy.add(record)
+      for (const { end, next, partition } of this.targets) {
+        const waiting = records.filter((record) => record.log.partition === partition && record.copies === 0)
+        // An open transaction has at most one record for each offset past the last stable one.
+        for (const record of waiting.slice(0, Math.max(0, end - next))) this.#mayHaveDeletedCopy.add(record)
+      }
       return
     }
     this.incidents.add("source-deleted")
