@@ -1,5 +1,6 @@
 /** What one group would skip or read again if it resumed at its translated offsets. Pure. */
 import { pluralize } from "../../util/plural.ts"
+import { sum } from "../../util/sum.ts"
 import { listFirst } from "../../util/text.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
 import { makeCommand } from "../commands/commandText.ts"
@@ -18,8 +19,6 @@ type OffsetRule = (
 ) => ReadonlyArray<Finding>
 
 const listPartitions = (offsets: Offsets): string => listFirst([...new Set(offsets.map(partitionNameOf))])
-
-const sum = (counts: ReadonlyArray<number>): number => counts.reduce((total, count) => total + count, 0)
 
 const STUCK_STATES: ReadonlySet<string> = new Set(["active", "unmapped", "unbegun", "failed"])
 

@@ -44,7 +44,7 @@ export interface RefreshTopicsOptions extends Omit<ConnectedFlow, "config"> {
   readonly creation: CreationHooks
   /** Called with the topic mapping before any topic is created. */
   readonly onMapping: (topics: ReadonlyArray<MirroredTopic>) => void
-  /** Called before the target gets new partitions, because no later process could find the loss. */
+  /** Called for records that expired in a new partition, before the target gets it. No process could find them afterwards. */
   readonly onLoss: (message: string) => void
 }
 
@@ -200,9 +200,11 @@ export const refreshTopics = Effect.fn("topicPass")(function*(
       }))
     )
   )
-  const known = ready.filter(({ resolution }) => options.isFirst && resolution.kind === "known").flatMap(withTarget)
-  const growing = selectPermitted(readCommands(options.controlLog.cached()), "partitions", known)
-  for (const message of yield* findLossesInAddedPartitions(options, growing)) options.onLoss(message)
+  if (options.isFirst) {
+    const known = ready.filter(({ resolution }) => resolution.kind === "known").flatMap(withTarget)
+    const growing = selectPermitted(readCommands(options.controlLog.cached()), "partitions", known)
+    for (const message of yield* findLossesInAddedPartitions(options, growing)) options.onLoss(message)
+  }
   const { clusters: { targetAdmin }, creation, flow: { replicationFactor } } = options
   const errors = yield* ensureTopics(targetAdmin, yield* readWanted, replicationFactor, creation, readWanted)
   // A retriable CreatePartitions error does not stop a topic. Its partitions are added on demand (outputTopics.ts).

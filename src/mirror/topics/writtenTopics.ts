@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import { reachableEnds, reachableStarts } from "../../admin/listOffsets.ts"
 import { readRange } from "../../group/fetch/rangeReader.ts"
+import { sum } from "../../util/sum.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
 import { listCuts } from "../commands/cuts.ts"
@@ -12,8 +13,6 @@ type BothRecords = Readonly<Record<"oppositeRecords" | "records", ControlRecords
 
 const FETCH_BYTES = 64 * 1024
 
-const sum = (offsets: ReadonlyArray<number>): number => offsets.reduce((total, offset) => total + offset, 0)
-
 /** By topic id: where mirroring last stopped in each topic of the primary, in either direction. */
 const indexCuts = ({ oppositeRecords, records }: BothRecords): ReadonlyMap<string, ReadonlyArray<number>> =>
   new Map([
@@ -21,7 +20,7 @@ const indexCuts = ({ oppositeRecords, records }: BothRecords): ReadonlyMap<strin
     ...listCuts(oppositeRecords).map(({ targetId, targetOffsets }) => [targetId, targetOffsets] as const)
   ].sort(([, a], [, b]) => sum(a) - sum(b)))
 
-/** The end offsets alone are not enough, because markers follow a cut. */
+/** The end offsets alone are not enough, because transaction markers follow a cut. */
 export const findWrittenTopics = Effect.fnUntraced(
   function*(primary: Cluster, both: BothRecords, topics: ReadonlyArray<MirroredTopic>) {
     const written = new Set<string>()

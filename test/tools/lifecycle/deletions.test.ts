@@ -2,10 +2,8 @@
 import { assert, describe, it } from "vitest"
 import { Effect } from "effect"
 import { offsetKey } from "../../kit/embedded/model/groupOffsets.ts"
-import { makeRecoveryWorld } from "./recoveryWorld.ts"
+import { listCodes, makeRecoveryWorld } from "./recoveryWorld.ts"
 import { inVirtualTime } from "./virtualTime.ts"
-
-const listCodes = ({ findings }) => findings.map(({ code }) => code)
 
 describe("a topic that was recreated on the primary", () => {
   const recreate = Effect.fnUntraced(function*(protocol = "share") {

@@ -80,6 +80,8 @@ const runProgram = Effect.fnUntraced(function*(words: ReadonlyArray<string>, exp
   return { flows, findings, find, progress: printed.err }
 })
 
+export const listCodes = ({ findings }) => findings.map(({ code }) => code)
+
 /** East has these topics, each with a, b and c. Group "app" has read all of "orders". Nothing runs yet. */
 export const makeRecoveryWorld = Effect.fnUntraced(function*(topics: ReadonlyArray<string> = [], settings: Plain = {}) {
   const [east, west] = [yield* startCluster("east", 1), yield* startCluster("west", 2)]

@@ -5,13 +5,11 @@ import { createPartitions } from "../../../src/wire/messages/createPartitions.ts
 import { listGroups } from "../../../src/wire/messages/listGroups.ts"
 import { POLICY_VIOLATION, UNKNOWN_SERVER_ERROR } from "../../../src/wire/protocol/errorCodes.ts"
 import { truncate } from "../../kit/embedded/model/partitionLog.ts"
-import { makeRecoveryWorld } from "./recoveryWorld.ts"
+import { listCodes, makeRecoveryWorld } from "./recoveryWorld.ts"
 import { inVirtualTime } from "./virtualTime.ts"
 
 const EQUAL = { offsets: "equal", "group.protocol": "consumer", "on.source.gap": "fail" }
 const IRREVERSIBLE = { transforms: ["a"], "transforms.a.type": "DropHeaders", "transforms.a.headers": ["trace"] }
-
-const listCodes = ({ findings }) => findings.map(({ code }) => code)
 
 describe("promote", () => {
   it("announces the backlog in a dry run, and then mirrors it", () =>
