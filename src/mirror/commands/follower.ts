@@ -78,7 +78,7 @@ export class CommandFollower {
     this.#revision = controlLog.revision()
     const commands = readCommands(records)
     const before = this.#commands
-    // First, because the lanes may end and restart while the calls below are still running.
+    // Completing `#outdated` may restart the lanes at once, and they must then see the new commands.
     this.#commands = commands
     const hasMissedReplay = isLate && commands.replays !== before.replays
     if (this.#outdated !== null && (hasMissedReplay || stopsMore(before, commands))) {

@@ -99,7 +99,7 @@ export const readGroupInventory = Effect.fnUntraced(
     const requests = [{ topics, groups: null }, { topics: groupTopics.difference(topics), groups }]
       .filter((request) => reader.flow.offsets.map && request.topics.size > 0 && request.groups?.size !== 0)
     const passes = yield* Effect.forEach(requests, (request) => reader.passGroups({ ...request, commit }))
-    // The target comes first, so that the source has every offset that was synced from it and not deleted since.
+    // The target is read first. Otherwise a first commit that is synced between the reads would seem to be only on the target.
     const targetGroups = passes.length === 0 ? [] : yield* listApplicationGroups(reader, reader.target)
     const listed = yield* listApplicationGroups(reader, source)
     const inventory: GroupInventory = {

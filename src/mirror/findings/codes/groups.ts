@@ -47,7 +47,7 @@ export const GROUP_FINDINGS = {
     severity: "note",
     isAcceptable: false,
     about:
-      "A group without members has offsets in a mirrored topic on the target, but does not exist on the source. It was deleted there, or it has only ever read the target. If you deleted it so that its application starts over, delete it on the target too."
+      "A group without members has offsets in a mirrored topic on the target, but does not exist on the source. It was deleted there, or its application consumes only on the target. If you deleted it so that its application starts over, delete it on the target too."
   },
   "group-split": {
     severity: "risk",
