@@ -296,6 +296,7 @@ export class Worker {
         expirationMs: yield* readExpirationMs(target),
         beforeWrite: Effect.void,
         targetOf: () => TARGET_TOPIC,
+        topicIdOf: () => undefined,
         findConflict: () => null,
         recreate: () => Effect.void,
         restart: (reason) => Deferred.doneUnsafe(restart, Effect.fail(new Error(reason)))

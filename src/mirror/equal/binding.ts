@@ -10,7 +10,7 @@ import { HeldBack } from "../../txn/producer/produceErrors.ts"
 import type { Outgoing, ProduceOutcome } from "../../txn/producer/produceState.ts"
 import { Signal } from "../../util/signal.ts"
 import { BatchView } from "../../wire/batch/recordBatch.ts"
-import { partitionNameOf, type TopicPartition } from "../../wire/partitionName.ts"
+import { partitionName, partitionNameOf, type TopicPartition } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { type Output, sourceOffset } from "../copy/copyUnit.ts"
 import { runLane } from "../lane/lane.ts"
@@ -27,6 +27,8 @@ import type { EqualPartition } from "./targetLogs.ts"
 export interface EqualLaneOptions extends OwnedPartitionsOptions, AppendOptions {
   /** Null if the topic with this id is not mirrored. */
   readonly targetOf: (topic: string, topicId: string) => string | null
+  /** The id that the last topic refresh found. Undefined if the topic is not mirrored. */
+  readonly topicIdOf: (topic: string) => string | undefined
   readonly state: FlowState
   /** The name of the lane's padding task in /status. */
   readonly task: string
@@ -36,13 +38,15 @@ export interface EqualLaneOptions extends OwnedPartitionsOptions, AppendOptions 
 const WATCH_MS = 5_000
 const LOG_PADDING_MS = 10_000
 const PARTITIONS_PER_STEP = 8
-const NOT_MIRRORED = "the topic is not mirrored any more"
+const NOT_MIRRORED = "the source topic was deleted or recreated"
 
 const isOutput = (batch: Outgoing): batch is Output & Required<Pick<Output, "source">> => "source" in batch
 
 export class EqualLane {
   readonly #options: EqualLaneOptions
   readonly #owned: OwnedPartitions
+  /** By partition name: the topic. Includes partitions that are not owned, because no topic refresh had seen their topic id. */
+  readonly #assigned = new Map<string, string>()
   readonly #append: Append
   readonly #needsPadding = new Signal()
   /** The partitions that this lane has reported as blocked, and those that it has paused for padding. */
@@ -93,14 +97,24 @@ export class EqualLane {
   }
 
   #add({ partition, topic, topicId }: Omit<EqualPartition, "target">, position: number): OwnedPartition | null {
+    this.#assigned.set(partitionName(topic, partition), topic)
     const target = this.#options.targetOf(topic, topicId)
     return target === null ? null : this.#owned.add({ topic, topicId, partition, target }, position)
   }
 
-  /** A consumer reads a recreated topic without a new assignment. */
-  #find(at: Omit<EqualPartition, "target">, position: number): OwnedPartition | null {
+  #find(at: Omit<EqualPartition, "target">): OwnedPartition | null {
     const known = this.#owned.byName.get(partitionNameOf(at))
-    return known?.topicId === at.topicId ? known : this.#add(at, position)
+    return known?.topicId === at.topicId ? known : null
+  }
+
+  /** A consumer reads a recreated topic without a new assignment, but only `startAt` can position it by the target. */
+  #restartIfRecreated(): void {
+    const { restart, topicIdOf } = this.#options
+    for (const [name, topic] of this.#assigned) {
+      const topicId = topicIdOf(topic)
+      if (topicId === undefined || topicId === this.#owned.byName.get(name)?.topicId) continue
+      return restart(`restarting the flow, because ${topic} was recreated on the source`)
+    }
   }
 
   /**
@@ -121,6 +135,7 @@ export class EqualLane {
     for (const name of partitions.map(partitionNameOf)) {
       const at = this.#owned.byName.get(name)
       this.#owned.byName.delete(name)
+      this.#assigned.delete(name)
       this.#paused.delete(name)
       if (at !== undefined) this.#report(at, null)
     }
@@ -144,7 +159,7 @@ export class EqualLane {
   }
 
   readonly #interceptCopy: InterceptCopy = ({ chain, copy, delivery }) => {
-    const at = this.#find(delivery, delivery.ranges[0]?.first ?? 0)
+    const at = this.#find(delivery)
     const problem = at?.log?.problem ?? findObstacle(delivery)?.reason ?? null
     if (at !== null && at.log !== null && problem === null && !needsPadding(at)) return copy(chain)
     const waiting = at === null ? NOT_MIRRORED : at.error ?? "the target partition is not ready yet"
@@ -155,7 +170,7 @@ export class EqualLane {
     Effect.gen({ self: this }, function*() {
       const [done, ours]: [Array<SourceRange>, Array<SourceRange>] = [[], []]
       for (const range of ranges) {
-        const at = this.#find(range, range.first)
+        const at = this.#find(range)
         if (at?.log === null && (at.error === null || (yield* nowMs) - at.checkedAtMs > FRESH_MS)) {
           yield* this.#owned.refresh(this.#owned.filter(({ log }) => log === null))
         }
@@ -206,9 +221,11 @@ export class EqualLane {
   }
 
   get #watch(): Effect.Effect<never> {
-    const refreshIdle = (now: number) =>
-      this.#owned.refresh(this.#owned.filter(({ checkedAtMs }) => now - checkedAtMs >= WATCH_MS))
-    return Effect.forever(Effect.delay(Effect.flatMap(nowMs, refreshIdle), WATCH_MS / 2))
+    const check = (now: number) => {
+      this.#restartIfRecreated()
+      return this.#owned.refresh(this.#owned.filter(({ checkedAtMs }) => now - checkedAtMs >= WATCH_MS))
+    }
+    return Effect.forever(Effect.delay(Effect.flatMap(nowMs, check), WATCH_MS / 2))
   }
 
   get #pad(): Effect.Effect<never> {

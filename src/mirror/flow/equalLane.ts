@@ -38,6 +38,7 @@ export const openEqualLane = Effect.fnUntraced(function*(name: string, n: number
       const resolved = topics.resolveTarget(topic, topicId)
       return resolved.ok ? resolved.target : null
     },
+    topicIdOf: (topic) => topics.find(topic)?.sourceId,
     findConflict: (at, isNew) => {
       if (loopsBack(config, flow, at.topic, "enabled flows")) return describeLoop(at)
       // The broker would take the batches of one source topic for repeats of the other's.

@@ -207,6 +207,25 @@ describe.concurrent("offsets: equal", () => {
   )
 
   it.live(
+    "blocks a source topic that is recreated while the flow runs, also before it has a record",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeEqualWorld()
+        world.createTopic("again", 0)
+        world.append("again", 0, "a")
+        yield* world.run
+        yield* world.untilEqual("again")
+        yield* removeTopic(world.east, "again")
+        world.createTopic("again", 4)
+        yield* world.untilLogged("again-0 is blocked: again was recreated on the source")
+        yield* removeTopic(world.west, "again")
+        yield* world.untilEqual("again")
+        assert.strictEqual(world.west.log("again", 0).startOffset, 4)
+      }),
+    LONG
+  )
+
+  it.live(
     "writes again what the target has lost, and blocks if the source has lost records",
     () =>
       Effect.gen(function*() {
