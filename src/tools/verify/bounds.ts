@@ -21,9 +21,10 @@ import { readEndOffsets, hasReachedLso } from "../../admin/endOffsets.ts"
 import { firstOffsetToMirror } from "../../mirror/topics/topicIds.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { listBegun } from "../../mirror/equal/equalFlow.ts"
-import { readTargetLogs } from "../../mirror/equal/targetLogs.ts"
-import { endOffsets, startOffsets } from "../../admin/listOffsets.ts"
-import { readGroupProgress } from "../../admin/groupProgress.ts"
+import { type EqualPartition, readTargetLogs } from "../../mirror/equal/targetLogs.ts"
+import { findTopics } from "../../admin/findTopics.ts"
+import { endOffsets, startOffsets, toPartitionCounts, toTopicLogs } from "../../admin/listOffsets.ts"
+import { type ProgressMap, readGroupProgress } from "../../admin/groupProgress.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../mirror/topics/selectTopics.ts"
 import { readFlowLedger } from "../../mirror/ledger/otherFlows.ts"
 import type { VerifyOptions } from "./options.ts"
@@ -54,13 +55,26 @@ const POLL_MS = 500
 /** A flow that makes no progress for this long is stopped or blocked, so `verify` stops waiting. */
 const STALL_MS = 10_000
 
-/** With equal offsets, the target's logs show the flow's progress before its group does. By source partition name. */
-const fetchEqualPositions = Effect.fnUntraced(function*(request: BoundsRequest, isBehind: (name: string) => boolean) {
-  const { clusters: { target }, controlRecords, flow, topics } = request
-  if (!offsetModeOf(flow).resumesFromTarget) return new Map<string, number>()
-  const behind = listBegun(controlRecords, topics).filter((at) => isBehind(partitionNameOf(at)))
-  const logs = yield* readTargetLogs(target, Effect.succeed(controlRecords), behind)
-  return new Map(logs.map(([at, log]) => [partitionNameOf(at), typeof log === "string" ? 0 : log.equalEnd]))
+/**
+ * With equal offsets, the target's logs are the flow's progress. The group is behind them until its next commit, and past them
+ * after the target topic was deleted.
+ */
+const correctByTarget = Effect.fnUntraced(function*(request: BoundsRequest, group: ProgressMap, ends: Offsets) {
+  const { clusters: { target }, controlRecords, topics } = request
+  const targetOf = new Map(topics.map((topic) => [topic.sourceId, topic.target]))
+  const begun = listBegun(controlRecords, topics).filter((at) => at.target === targetOf.get(at.topicId))
+  const onTarget = yield* findTopics(target, [...new Set(begun.map((at) => at.target))])
+  const targetEnds = yield* endOffsets(target, toTopicLogs(toPartitionCounts(onTarget)), false)
+  const committedOf = (at: EqualPartition): number =>
+    Math.min(group.get(partitionNameOf(at))?.position ?? 0, targetEnds.get(partitionName(at.target, at.partition)) ?? 0)
+  // Reading a log takes a Fetch request for each partition.
+  const behind = begun.filter((at) => committedOf(at) < (ends.get(partitionNameOf(at)) ?? 0))
+  const corrected = new Map(group)
+  for (const [at, log] of yield* readTargetLogs(target, Effect.succeed(controlRecords), behind)) {
+    const position = Math.max(committedOf(at), typeof log === "string" ? 0 : log.equalEnd)
+    corrected.set(partitionNameOf(at), { position, lag: null })
+  }
+  return corrected
 })
 
 /** The flow's position in each partition, capped at `ends`. Null if it shows no progress, and its group has no members. */
@@ -68,21 +82,17 @@ const fetchPositions = (request: BoundsRequest, ends: Offsets): Effect.Effect<Of
   Effect.gen(function*() {
     const { clusters: { source }, committed, flow: { groupId, groupProtocol: { value: mode } }, topics } = request
     const before = mode === "share" ? yield* readEndOffsets(source, topics, committed) : null
-    const found = yield* readGroupProgress(mode, source, groupId, topics)
+    const group = yield* readGroupProgress(mode, source, groupId, topics)
     const after = mode === "share" ? yield* readEndOffsets(source, topics, committed) : null
-    const written = yield* fetchEqualPositions(
-      request,
-      (name) => (found.get(name)?.position ?? 0) < (ends.get(name) ?? 0)
-    )
+    const found = offsetModeOf(request.flow).resumesFromTarget ? yield* correctByTarget(request, group, ends) : group
     // A group that has members but no offsets yet has just started, and is waited for.
-    if (found.size + written.size === 0 && !(yield* hasActiveMembers(source, groupId))) return null
+    if (found.size === 0 && !(yield* hasActiveMembers(source, groupId))) return null
     const at = new Map<string, number>()
     for (const [name, end] of ends) {
       const known = found.get(name)
       const hasLag = known === undefined || before === null || after === null ||
         !hasReachedLso(name, known.lag, before, after)
-      const position = Math.max(known?.position ?? 0, written.get(name) ?? 0)
-      at.set(name, known !== undefined && !hasLag ? end : Math.min(end, position))
+      at.set(name, known !== undefined && !hasLag ? end : Math.min(end, known?.position ?? 0))
     }
     return at
   })

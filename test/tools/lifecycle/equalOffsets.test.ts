@@ -195,4 +195,22 @@ describe.concurrent("with offsets: equal", () => {
       }),
     LONG
   )
+
+  it.live(
+    "what a recreated target topic lacks is a backlog, which no allowed difference leaves behind",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld()
+        yield* world.catchUp
+        yield* removeTopic(world.west, "orders")
+        world.west.createTopic("orders")
+        const codes = (yield* world.promote({ dryRun: true })).flows[0]!.findingDetails.map(({ code }) => code)
+        assert.include(codes, "backlog-to-drain")
+        assert.notInclude(codes, "differences")
+        const { ok, text } = yield* world.promote({ allow: ["differences"] })
+        assert.isTrue(ok, text)
+        assert.deepStrictEqual(readLog(world.west, "orders"), ["1=b", "2=c"])
+      }),
+    LONG
+  )
 })
