@@ -225,6 +225,10 @@ export class Oracle {
     if (side === this.route.target) {
       this.incidents.add("target-deleted")
       for (const record of records) if (record.copies > 0) record.owed = record.copies + 1
+      for (const [group, reader] of this.readers) {
+        // The deletion takes the offsets along, so the group is back at those that it has on the source.
+        for (const log of this.sources) reader.forget(log.slice(log.committed.get(group)))
+      }
       for (const { end, next, partition } of this.targets) {
         const waiting = records.filter((record) => record.log.partition === partition && record.copies === 0)
         // An open transaction has at most one record for each offset past the last stable one.

@@ -31,6 +31,10 @@ export class Reader {
     for (const { value } of entries) this.read.add(value)
   }
 
+  forget(entries: ReadonlyArray<Entry>): void {
+    for (const { value } of entries) this.read.delete(value)
+  }
+
   reset(log: Log, offset: number): void {
     this.resetIn.add(log)
     this.pass(log.entries.filter((entry) => entry.offset < offset))
