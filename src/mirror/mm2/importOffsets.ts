@@ -35,7 +35,7 @@ import { confirmPositions } from "../sync/sharePositions.ts"
 import { readTopicMapping } from "../topics/readMapping.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { readIdentities } from "../topics/topicIds.ts"
-import { findResumption, refuteByTime, trustOffset } from "./resumeOffset.ts"
+import { assumeResumption, findResumption, hasRecords, refuteByTime } from "./resumeOffset.ts"
 import { NO_OFFSETS, readStoredOffsets, type StoredOffsets } from "./storedOffsets.ts"
 
 export interface ImportedFlow {
@@ -64,6 +64,16 @@ interface ResumedPartition extends GroupPosition {
   readonly target: string
   readonly targetEnd: number
 }
+
+interface UnclearPartition {
+  readonly name: string
+  readonly topic: MirroredTopic
+  readonly isCompared: boolean
+  /** The flow has started the topic. It is not refused then, because an offset of a deleted topic must not stop a restart. */
+  readonly isStarted: boolean
+}
+
+const listNames = (partitions: ReadonlyArray<UnclearPartition>): string => listFirst(partitions.map(({ name }) => name))
 
 const refuse = ({ name }: ResolvedFlow, why: string) => new FlowStopped({ what: `flow ${name}: ${why}` })
 
@@ -99,7 +109,7 @@ type OwnProgress = Effect.Success<ReturnType<typeof readOwnProgress>>
 
 /**
  * `unsent`: the start offsets of partitions of which MirrorMaker has mirrored nothing. `uncompared`: the resumed partitions whose
- * records were not compared with the target's.
+ * records were not compared with the target's. `unclear`: the partitions in which the target may have copies past the flow's start.
  */
 const planOffsets = Effect.fnUntraced(
   function*(flow: ResolvedFlow, clusters: FlowClusters, own: OwnProgress, { flushedAtMs, offsets }: StoredOffsets) {
@@ -119,7 +129,7 @@ const planOffsets = Effect.fnUntraced(
       resumed: new Array<ResumedPartition>(),
       unsent: new Array<GroupPosition>(),
       stale: new Array<string>(),
-      unclear: new Array<string>(),
+      unclear: new Array<UnclearPartition>(),
       uncompared: new Array<string>()
     }
     if (open.length === 0) return plan
@@ -127,16 +137,28 @@ const planOffsets = Effect.fnUntraced(
     // Without READ on the target topics, or with transforms, the stored offsets cannot be checked.
     const names = open.map(({ topic }) => topic.target)
     const targets = yield* orIfDenied(openLogs(clusters.target, names), null)
+    const hasTransforms = flow.transforms.length > 0
     yield* Effect.forEach(
       open,
       Effect.fnUntraced(function*({ partition, position, stored, topic }) {
         const [source, target] = [sources.get(topic.source)?.[partition], targets?.get(topic.target)?.[partition]]
         if (source === undefined) return
-        const unchecked = trustOffset(source, stored)
-        const compared = targets === null || flow.transforms.length > 0 || !hasOffsets(topic)
-          ? unchecked
-          : yield* orIfDenied(findResumption(source, target, stored), unchecked)
-        const found = yield* refuteByTime(source, target, compared, flushedAtMs)
+        const name = partitionName(topic.source, partition)
+        // To MirrorMaker, `latest` meant its own start. The records that arrived after it stopped are still to be mirrored.
+        const sinceFlush = stored === undefined && isLatest(topic) && flushedAtMs !== undefined
+          ? { ...source, start: yield* findOffsetSince(source, flushedAtMs) }
+          : null
+        const compare = Effect.gen(function*() {
+          const whole = hasOffsets(topic) ? yield* findResumption(source, target, stored) : null
+          if (whole !== null && (whole.kind !== "absent" || sinceFlush === null)) return whole
+          return yield* findResumption(sinceFlush ?? source, target, stored)
+        })
+        const compared = targets === null || hasTransforms ? null : yield* orIfDenied(compare, null)
+        // A transform may have routed the copies to another topic.
+        const mayHaveCopies = target === undefined ? targets === null || hasTransforms : hasRecords(target)
+        const likely = compared ?? assumeResumption(sinceFlush ?? source, stored, mayHaveCopies)
+        const found = yield* refuteByTime(source, target, likely, flushedAtMs)
+        const unclear = { name, topic, isCompared: compared !== null }
         // The librdkafka add-on drops the last byte when it reads the metadata.
         const metadata = `${writeCommitMetadata({ topicId: topic.sourceId, partitions: null, withoutLedger: false })}\0`
         const at = { topic: topic.source, partition, metadata }
@@ -146,17 +168,16 @@ const planOffsets = Effect.fnUntraced(
           const copies = { target: topic.target, targetEnd: target?.end ?? 0 }
           plan.resumed.push({ ...at, offset: found.offset, topicId: topic.sourceId, ...copies })
           const mayDuplicate = found.kind === "trusted" && found.offset < source.end
-          if (mayDuplicate) plan.uncompared.push(partitionName(topic.source, partition))
+          if (mayDuplicate) plan.uncompared.push(name)
         } else if (own.isNew(topic) && position === null) {
-          if (found.kind === "unclear") plan.unclear.push(partitionName(topic.source, partition))
-          if (stored !== undefined) {
-            plan.stale.push(partitionName(topic.source, partition))
-            plan.unsent.push({ ...at, offset: source.start })
-          } else if (isLatest(topic) && flushedAtMs !== undefined) {
-            // To MirrorMaker, `latest` meant its own start. The records that arrived after it stopped are still to be mirrored.
-            const offset = yield* findOffsetSince(source, flushedAtMs)
-            if (offset < source.end || offset === source.start) plan.unsent.push({ ...at, offset })
+          if (found.kind === "unclear") plan.unclear.push({ ...unclear, isStarted: false })
+          else if (stored !== undefined) plan.stale.push(name)
+          if (stored !== undefined) plan.unsent.push({ ...at, offset: source.start })
+          else if (sinceFlush !== null && (hasRecords(sinceFlush) || !hasRecords(source))) {
+            plan.unsent.push({ ...at, offset: sinceFlush.start })
           }
+        } else if (found.kind === "trusted" && found.offset > source.start && mayHaveCopies) {
+          plan.unclear.push({ ...unclear, isStarted: true })
         }
       }),
       { concurrency: SEARCH_CONCURRENCY, discard: true }
@@ -165,9 +186,23 @@ const planOffsets = Effect.fnUntraced(
   }
 )
 
+const COMPARISON_NEEDS = "The comparison needs READ on the target topics, and a flow without transforms"
+
+const describeUnclear = ({ target }: ResolvedFlow, unclear: ReadonlyArray<UnclearPartition>): string => {
+  const denied = unclear.filter(({ isCompared }) => !isCompared)
+  const topics = listTopics([...new Set(denied.map(({ topic }) => topic.target))])
+  return denied.length === 0
+    ? `MirrorMaker 2's offsets do not match the records on "${target}" for ${
+      listNames(unclear)
+    }, so it is unknown where it stopped`
+    : `MirrorMaker 2 has no usable offsets for ${
+      listNames(unclear)
+    }, but "${target}" may have copies of their records. To let the flow find where it stopped, grant READ on ${topics} on "${target}"`
+}
+
 const listWarnings = (
   { target }: ResolvedFlow,
-  { stale, uncompared }: Effect.Success<ReturnType<typeof planOffsets>>
+  { stale, unclear, uncompared }: Effect.Success<ReturnType<typeof planOffsets>>
 ): ReadonlyArray<string> => [
   ...stale.length === 0 ? [] : [
     `MirrorMaker 2 has offsets for ${
@@ -177,7 +212,14 @@ const listWarnings = (
   ...uncompared.length === 0 ? [] : [
     `the flow continues at MirrorMaker 2's stored offsets in ${
       listFirst(uncompared)
-    }, because it could not compare the records with those on "${target}". If MirrorMaker was killed, the records that it wrote after it last stored its offsets are duplicated. The comparison needs READ on the target topics, and a flow without transforms`
+    }, because it could not compare the records with those on "${target}". If MirrorMaker was killed, the records that it wrote after it last stored its offsets are duplicated. ${COMPARISON_NEEDS}`
+  ],
+  ...unclear.length === 0 ? [] : [
+    `it is unknown where MirrorMaker 2 stopped in ${
+      listNames(unclear)
+    }. The flow may duplicate records that MirrorMaker wrote to "${target}"${
+      unclear.every(({ isCompared }) => isCompared) ? "" : `, because it could not compare them. ${COMPARISON_NEEDS}`
+    }`
   ]
 ]
 
@@ -219,7 +261,7 @@ export const planImport = Effect.fnUntraced(function*(config: ResolvedConfig, fl
   // The ACLs for MirrorMaker's topics may be revoked after the take-over.
   const stored = yield* own.isFirstStart && !own.hasOffsets ? read : orIfDenied(read, NO_OFFSETS)
   const plan = yield* planOffsets(flow, clusters, own, stored)
-  const { resumed, unclear, unsent } = plan
+  const { resumed, unsent } = plan
   const offsets = [...resumed, ...unsent]
   // In its first minute MirrorMaker has mirrored records but flushed no offsets.
   if (stored.running !== null && (offsets.length > 0 || (own.isFirstStart && !own.hasOffsets))) {
@@ -227,15 +269,9 @@ export const planImport = Effect.fnUntraced(function*(config: ResolvedConfig, fl
   }
   const topics = new Set(offsets.map(({ topic }) => topic))
   const refuses = flow.onAlreadyMirrored === "fail" && flow.transforms.length === 0
-  const AGAIN = "To mirror them from their first record, with possible duplicates, set on.already.mirrored: continue"
-  if (refuses && unclear.length > 0) {
-    return yield* refuse(
-      flow,
-      `MirrorMaker 2's offsets do not match the records on "${flow.target}" for ${
-        listFirst(unclear)
-      }, so it is unknown where it stopped. ${AGAIN}`
-    )
-  }
+  const AGAIN = "To start anyway, with possible duplicates, set on.already.mirrored: continue"
+  const unclear = plan.unclear.filter(({ isStarted }) => !isStarted)
+  if (refuses && unclear.length > 0) return yield* refuse(flow, `${describeUnclear(flow, unclear)}. ${AGAIN}`)
   if (refuses && own.isFirstStart) {
     const rest = own.topics.filter(({ source }) => !topics.has(source))
     // An error is ignored here, because the same check runs as a guard when the flow starts, and reports it then.

@@ -33,9 +33,21 @@ const passCopies = Effect.fnUntraced(
 const ABSENT: Resumption = { kind: "absent" }
 const UNCLEAR: Resumption = { kind: "unclear" }
 
-/** Decides without reading the target. `stored`: the next offset that MirrorMaker would read. */
-export const trustOffset = (source: PartitionLog, stored: number | undefined): Resumption =>
+/** `stored`: the next offset that MirrorMaker would read. */
+const trustOffset = (source: PartitionLog, stored: number | undefined): Resumption =>
   stored !== undefined && stored <= source.end ? { kind: "trusted", offset: stored } : ABSENT
+
+export const hasRecords = (log: PartitionLog | undefined): boolean => log !== undefined && log.start < log.end
+
+/** Decides without reading the target. A killed MirrorMaker may have written copies before it stored any offset for them. */
+export const assumeResumption = (
+  source: PartitionLog,
+  stored: number | undefined,
+  mayHaveCopies: boolean
+): Resumption => {
+  const found = trustOffset(source, stored)
+  return found.kind === "absent" && mayHaveCopies && hasRecords(source) ? UNCLEAR : found
+}
 
 export const findResumption = Effect.fnUntraced(
   function*(source: PartitionLog, target: PartitionLog | undefined, stored: number | undefined) {

@@ -13,6 +13,9 @@ const LONG = { timeout: 60_000 }
 const ONCE = { untilCaughtUp: true }
 const STORE = { source: "east", target: "west", offsetsTopic: "workers", workerGroup: "mm2", mayBeOnSource: true }
 const IDENTITY = { "replication.policy": "identity", "group.protocol": "consumer" }
+const LATEST = { "consumer.override.auto.offset.reset": "latest" }
+const TRANSFORMS = { transforms: "bare", "transforms.bare.type": "DropHeaders", "transforms.bare.headers": "trace" }
+const TOPIC_AUTHORIZATION_FAILED = 29
 
 /** One record per letter. Later letters are newer. */
 const records = (letters: string) => letters.split("").map((value) => ({ value, timestampMs: value.charCodeAt(0) }))
@@ -55,6 +58,16 @@ const makeWorld = Effect.fnUntraced(function*(flow: Plain = {}, workers: "east" 
         world.config(more),
         (config) => Effect.map(checkService(config, { offsetStores: [STORE] }), ({ flows }) => flows[0])
       ),
+    /** Denies READ on a target topic, and returns a function that grants it. */
+    denyRead: (name: string) => {
+      const { id } = world.west.state.topics.get(name)!
+      world.west.faults(({ apiName, request }) =>
+        apiName === "Fetch" && request.topics.some(({ topic, topicId }) => topicId === id || topic === name)
+          ? { kind: "answer", response: { errorCode: TOPIC_AUTHORIZATION_FAILED, responses: [] } }
+          : null
+      )
+      return () => world.west.faults(() => null)
+    },
     letters: (topic: string) => world.values(topic).join("")
   }
 })
@@ -208,11 +221,7 @@ describe("a take-over from MirrorMaker 2", () => {
       const listWarnings = (more: Plain) =>
         Effect.map(world.check(more), (flow) => flow!.warnings.filter((text) => text.includes("stored offsets")))
       assert.isEmpty(yield* listWarnings({}))
-      const [warning] = yield* listWarnings({
-        transforms: "bare",
-        "transforms.bare.type": "DropHeaders",
-        "transforms.bare.headers": "trace"
-      })
+      const [warning] = yield* listWarnings(TRANSFORMS)
       assert.match(warning!, /stored offsets in trips-0, because .* are duplicated/)
     }), LONG)
 
@@ -229,7 +238,7 @@ describe("a take-over from MirrorMaker 2", () => {
     "under latest, mirrors a topic's first records if they arrived after MirrorMaker stopped",
     () =>
       Effect.gen(function*() {
-        const world = yield* makeWorld({ "consumer.override.auto.offset.reset": "latest" })
+        const world = yield* makeWorld(LATEST)
         world.mirrored("fares", "ab", "ab", 1)
         world.write("east", "trips", "axy")
         yield* world.run()
@@ -284,4 +293,84 @@ describe("a take-over from MirrorMaker 2", () => {
       }),
     LONG
   )
+})
+
+describe.concurrent("a take-over of copies that no stored offset covers", () => {
+  const DUPLICATES = /unknown where MirrorMaker 2 stopped in trips-\d\. .* duplicate/
+
+  /** In each case MirrorMaker has copied x and y, but not z. `before`: the target's older records. */
+  const CASES = [
+    { name: "only another partition has an offset", flow: {}, flushed: "trips", before: "ab" },
+    { name: "only another partition has an offset, under latest", flow: LATEST, flushed: "trips", before: "ab" },
+    { name: "only another topic has an offset, under latest", flow: LATEST, flushed: "fares", before: "" },
+    { name: "the offset is from a deleted topic", flow: {}, flushed: null, before: "abcde" }
+  ]
+
+  describe.each(CASES)("if $name", ({ before, flow, flushed }) => {
+    const makeKilledWorld = Effect.gen(function*() {
+      const world = yield* makeWorld(flow)
+      if (flushed === null) world.mirrored("trips", "xyz", "abcdexy", 4)
+      else {
+        world.mirrored(flushed, "ab", "ab", 1)
+        world.write("east", "trips", flow === LATEST ? "cxyz" : "xyz", 1)
+        world.write("west", "trips", "xy", 1)
+      }
+      return world
+    })
+
+    it.live("is refused without READ, and duplicates nothing once that is granted", () =>
+      Effect.gen(function*() {
+        const world = yield* makeKilledWorld
+        const grantRead = world.denyRead("trips")
+        const { message } = yield* Effect.flip(world.takeOver())
+        assert.match(message, /for trips-\d, .* grant READ on trips on "west".* set on.already.mirrored: continue$/)
+        assert.include((yield* world.check())!.problems, message)
+        grantRead()
+        yield* world.run()
+        assert.strictEqual(world.letters("trips"), `${before}xyz`)
+      }), LONG)
+
+    it.live.each([["on.already.mirrored", { "on.already.mirrored": "continue" }], ["transforms", TRANSFORMS]] as const)(
+      "warns of duplicates, and loses nothing, with %s",
+      ([, settings]) =>
+        Effect.gen(function*() {
+          const world = yield* makeKilledWorld
+          if (settings !== TRANSFORMS) world.denyRead("trips")
+          const warnings = (yield* world.check(settings))!.warnings.join("\n")
+          assert.match(warnings, DUPLICATES)
+          assert.notInclude(warnings, "lacks the records")
+          yield* world.run(settings)
+          assert.strictEqual(world.letters("trips"), `${before}xxyyz`)
+          assert.notMatch((yield* world.check(settings))!.warnings.join("\n"), DUPLICATES)
+        }),
+      LONG
+    )
+  })
+
+  it.live.each(["east", "west"] as const)(
+    "needs no READ if only %s has records in the partition",
+    (side) =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld()
+        world.mirrored("trips", "ab", "ab", 1)
+        world.write(side, "trips", "xy", 1)
+        world.denyRead("trips")
+        yield* world.run()
+        assert.strictEqual(world.letters("trips"), "abxy")
+      }),
+    LONG
+  )
+
+  it.live("warns without READ if MirrorMaker was restarted in between", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      world.mirrored("trips", "abc", "ab", 1)
+      yield* world.run()
+      world.mirrored("trips", "def", "de", 4)
+      const grantRead = world.denyRead("trips")
+      assert.match((yield* world.check())!.warnings.join("\n"), DUPLICATES)
+      grantRead()
+      yield* world.run()
+      assert.strictEqual(world.letters("trips"), "abcdef")
+    }), LONG)
 })
