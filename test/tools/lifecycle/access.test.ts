@@ -8,7 +8,7 @@ import { reverseService } from "../../../src/tools/reverse/reverse.ts"
 import { createTopics } from "../../../src/wire/messages/createTopics.ts"
 import { parseAcl } from "../../kit/embedded/acls.ts"
 import { makeAccessWorld, runAclCommand } from "../../mirror/access/accessWorld.ts"
-import { runRemedy } from "./commandLine.ts"
+import { assertStoppedBy, runRemedy } from "./commandLine.ts"
 
 const POLICY_VIOLATION = 44
 const READS = "ALLOW billing READ topic orders"
@@ -90,6 +90,36 @@ describe.concurrent("access during a failover", () => {
       assert.deepStrictEqual([yield* assess(), east.has(READS)], [[], false])
     }))
 
+  it.live("is kept on both clusters if the operator restores a deleted copy", () =>
+    Effect.gen(function*() {
+      const { assertOwnAclsKept, assess, east, promote, reverse, sync, west } = yield* makeWorld
+      assertOk(yield* promote())
+      west.remove(READS)
+      assertOk(yield* reverse)
+      const [{ remedies }] = assertStoppedBy(yield* promote({ to: "east" }), "acl-revoked User:billing")
+      runAclCommand({ east, west }, remedies.find(({ text }) => text === "To restore it instead").command)
+      assertOk(yield* promote({ to: "east" }))
+      assertOk(yield* reverse)
+      yield* sync()
+      assert.deepStrictEqual([yield* assess(), west.has(READS)], [[], true])
+      assertOwnAclsKept()
+    }))
+
+  it.live("stops promote while the target rejects an ACL, and is complete once it accepts it", () =>
+    Effect.gen(function*() {
+      const { east, promote, west, writable } = yield* makeWorld
+      east.add("ALLOW late READ topic orders")
+      west.reject = () => POLICY_VIOLATION
+      const refused = yield* promote()
+      const [{ message }] = assertStoppedBy(refused, "acl-sync-failed flow")
+      assert.match(message, /"west" are not up to date: .*POLICY_VIOLATION/)
+      assert.include(refused.flows[0]!.problems.join(), "--allow acl-sync-failed")
+      assert.strictEqual(writable(), "east")
+      west.reject = () => 0
+      assertOk(yield* promote())
+      assert.deepStrictEqual([writable(), west.allows("late READ topic orders")], ["west", true])
+    }))
+
   it.live("blocks a new topic before it exists, and keeps a moved application's ACLs when the source drops them", () =>
     Effect.gen(function*() {
       const { clusters, east, promote, sync, west, writable } = yield* makeWorld
@@ -110,20 +140,15 @@ describe.concurrent("access during a failover", () => {
       assert.deepStrictEqual(ACLS.filter((acl) => !west.has(acl)), [])
     }))
 
-  it.live("is unchanged by a promote that refuses after it has blocked the source, or whose last sync fails", () =>
+  it.live("is unchanged by a promote that refuses after it has blocked the source", () =>
     Effect.gen(function*() {
-      const { clusters, east, promote, west, writable } = yield* makeWorld
+      const { clusters, east, promote, writable } = yield* makeWorld
       const { ok } = yield* promote(
         {},
         (line) => line.includes("blocking writes") && clusters.append("orders", 0, "late")
       )
       assert.deepStrictEqual([ok, writable(), east.list().length], [false, "east", ACLS.length])
-      east.add("ALLOW late READ topic orders")
-      west.reject = () => POLICY_VIOLATION
-      assert.include((yield* promote()).flows[0]!.problems.join(), "--allow acl-sync-failed")
-      west.reject = () => 0
       assertOk(yield* promote())
-      assert.isTrue(west.allows("late READ topic orders"))
     }))
 
   it.live("is taken back by resume, except from an application that still writes", () =>

@@ -19,6 +19,8 @@ import { LONG, makeLifecycleWorld } from "./world.ts"
 
 const [HOUR, WEEK, YEAR] = ["3600000", "604800000", "31536000000"]
 const POLICY_VIOLATION = 44
+/** The order of a config finding's remedies. */
+const [APPLY, REVERT] = [0, 1]
 
 type Report = { readonly flows: ReadonlyArray<ReportedFindings> }
 
@@ -28,13 +30,15 @@ const findingsOf = ({ flows }: Report) => flows.flatMap(({ findingDetails }) => 
 const makeWorld = Effect.fnUntraced(function*(flow: Plain = {}) {
   const world = yield* makeLifecycleWorld({ "failover.strict": true, ...flow })
   /** Does what a remedy's kafka-configs.sh does. */
-  const alterAsPrinted = ({ remedies }: Finding, choice = 0): void => {
+  const alterAsPrinted = ({ remedies }: Finding, choice: number): void => {
     const words = remedies[choice]!.command!
     const option = (name: string) => words[words.indexOf(`--${name}`) + 1]!
     const cluster = [world.east, world.west].find((one) =>
       brokersOf(one).some(({ host, port }) => `${host}:${port}` === option("bootstrap-server"))
     )!
-    cluster.configure("topic", option("entity-name"), Object.fromEntries([option("add-config").split("=")]))
+    const topic = option("entity-name")
+    if (words.includes("--delete-config")) cluster.state.settings.get(`topic:${topic}`)!.delete(option("delete-config"))
+    else cluster.configure("topic", topic, Object.fromEntries([option("add-config").split("=")]))
   }
   const readStanding = openReader(world.loaded, world.loaded.flows[0]!).pipe(
     Effect.flatMap((reader) => readSnapshot(reader, WHOLE_FLOW)),
@@ -65,25 +69,37 @@ describe.concurrent("topic configs", () => {
       )
     }), LONG)
 
-  it.live("stop promote if the target rejects one, or has more partitions", () =>
-    Effect.gen(function*() {
-      const world = yield* makeWorld()
-      world.west.createTopic("orders", { partitions: 2 })
-      yield* world.catchUp
-      world.east.configure("topic", "orders", { "retention.ms": YEAR })
-      const responses = [{
-        resourceType: 2,
-        resourceName: "orders",
-        errorCode: POLICY_VIOLATION,
-        errorMessage: "too long"
-      }]
-      world.west.faults(({ apiKey }) =>
-        apiKey === incrementalAlterConfigs.key ? { kind: "answer", response: { throttleTimeMs: 0, responses } } : null
-      )
-      const [rejected] = assertStoppedBy(yield* world.promote(), "config-not-synced orders", "partitions-differ orders")
-      world.alterAsPrinted(rejected!)
-      assertStoppedBy(yield* world.promote({ allow: ["partitions-differ"] }))
-    }), LONG)
+  it.live.each([APPLY, REVERT])(
+    "stop promote if the target rejects one, or has more partitions (remedy %i)",
+    (choice) =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld()
+        world.west.createTopic("orders", { partitions: 2 })
+        yield* world.catchUp
+        world.east.configure("topic", "orders", { "retention.ms": YEAR })
+        const responses = [{
+          resourceType: 2,
+          resourceName: "orders",
+          errorCode: POLICY_VIOLATION,
+          errorMessage: "too long"
+        }]
+        world.west.faults(({ apiKey }) =>
+          apiKey === incrementalAlterConfigs.key ? { kind: "answer", response: { throttleTimeMs: 0, responses } } : null
+        )
+        const [rejected] = assertStoppedBy(
+          yield* world.promote(),
+          "config-not-synced orders",
+          "partitions-differ orders"
+        )
+        world.alterAsPrinted(rejected!, choice)
+        assertStoppedBy(yield* world.promote({ allow: ["partitions-differ"] }))
+        for (const cluster of [world.east, world.west]) {
+          assert.strictEqual(configsOf(cluster)["retention.ms"] ?? WEEK, choice === APPLY ? YEAR : WEEK)
+          assert.deepStrictEqual(valuesOf(cluster, "orders"), ["a", "b", "c"])
+        }
+      }),
+    LONG
+  )
 
   it.live.each(["this release", "an earlier release"])(
     "survive a round trip that %s began",
@@ -123,13 +139,38 @@ describe.concurrent("topic configs", () => {
           "config-deletes-records orders"
         )
         assert.deepStrictEqual(configsOf(world.east), { "segment.ms": YEAR })
-        world.alterAsPrinted(conflict!, 1)
-        world.alterAsPrinted(shorter!)
+        world.alterAsPrinted(conflict!, REVERT)
+        world.alterAsPrinted(shorter!, APPLY)
         assertStoppedBy(yield* world.reverse)
         world.west.configure("topic", "orders", { "cleanup.policy": "compact", "flush.ms": HOUR })
         yield* world.run
         yield* world.until("the sync", () => world.lines.some((line) => line.includes("cleanup.policy is not changed")))
         assert.deepStrictEqual(configsOf(world.east), { "segment.ms": YEAR, "retention.ms": HOUR, "flush.ms": HOUR })
+      }),
+    LONG
+  )
+
+  it.live(
+    "keep the operator's choices through a failback: the new primary's value, and the longer retention",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld()
+        world.east.configure("topic", "orders", { "retention.ms": YEAR })
+        yield* world.catchUp
+        assertStoppedBy(yield* world.promote())
+        world.produceOnTarget("d")
+        world.east.configure("topic", "orders", { "segment.ms": YEAR })
+        world.west.configure("topic", "orders", { "segment.ms": HOUR, "retention.ms": HOUR })
+        const findings = findingsOf(yield* world.reverse)
+        world.alterAsPrinted(findings.find(({ code }) => code === "config-conflict")!, APPLY)
+        const [shorter] = assertStoppedBy(yield* world.reverse, "config-deletes-records orders")
+        world.alterAsPrinted(shorter!, REVERT)
+        assertStoppedBy(yield* world.reverse)
+        assertStoppedBy(yield* world.promote({ to: "east" }))
+        for (const cluster of [world.east, world.west]) {
+          assert.include(configsOf(cluster), { "segment.ms": HOUR, "retention.ms": YEAR })
+          assert.deepStrictEqual(valuesOf(cluster, "orders"), ["a", "b", "c", "d"])
+        }
       }),
     LONG
   )

@@ -1,7 +1,7 @@
 /** Stranded and expired records at a reversal: the trouble of one topic costs the others nothing. */
 import { assert, describe, it } from "vitest"
 import { Effect } from "effect"
-import { makeRecoveryWorld } from "./recoveryWorld.ts"
+import { listCodes, makeRecoveryWorld } from "./recoveryWorld.ts"
 import { inVirtualTime } from "./virtualTime.ts"
 
 const FAILS_ON_GAPS = { "on.source.gap": "fail" }
@@ -48,6 +48,23 @@ describe("reverse", () => {
         assert.deepStrictEqual([east.read("orders"), east.unread("app", "orders")], ["abcswxyz", ""])
       }))
   )
+
+  it("leaves one topic's stranded records on the old primary as advised, and still offers to copy the other's", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, follow, run, west } = yield* makeRecoveryWorld(["logs"])
+      yield* catchUp
+      yield* run("promote --force")
+      for (const topic of ["orders", "logs"]) east.write(topic, "st")
+      west.write("orders", "xy")
+      yield* west.consumeThrough("app", "orders", "x")
+      const { remedies } = (yield* run("reverse", 1)).find("stranded-records", "orders")
+      const left = yield* follow({ remedies: remedies.filter(({ command }) => command?.includes("leave")) })
+      assert.notInclude(listCodes(left), "stranded-records")
+      yield* follow((yield* run("reverse", 1)).find("stranded-records", "logs"))
+      yield* run("promote --to east")
+      assert.deepStrictEqual([west.read("orders"), west.read("logs")], ["abcxy", "abcst"])
+      assert.deepStrictEqual([east.read("orders"), east.unread("app", "orders")], ["abcstxy", "y"])
+    })))
 
   it("reports a stopped group's rereads in the status, and before promote waits for the clients", () =>
     inVirtualTime(Effect.gen(function*() {
