@@ -55,10 +55,21 @@ const operate = Effect.fnUntraced(function*(world: OperatorWorld) {
   yield* onceover("init --source EAST --target WEST --for migration --topic clicks --out NEW --json")
 })
 
+/** The reports of a flow with equal offsets. It is a history of its own, because "equal" must end before the promotion. */
+const promoteEqual = Effect.fnUntraced(function*(world: OperatorWorld) {
+  yield* mirror(world, 100)
+  yield* world.onceover("check FILE --json")
+  yield* world.onceover("offsets list FILE --json")
+  yield* world.onceover("offsets translate FILE --group slow --json")
+  yield* world.onceover("verify FILE --json")
+  yield* world.onceover("promote FILE --json")
+})
+
 export const HISTORIES = {
   promoted: { flow: { "group.protocol": "consumer" }, play: promote },
   reversed: { flow: { "group.protocol": "share" }, play: reverse },
   forced: { flow: { "group.protocol": "share" }, play: force },
   equal: { flow: { offsets: "equal" }, play: (world: OperatorWorld) => mirror(world, 100) },
+  equalPromoted: { flow: { offsets: "equal" }, play: promoteEqual },
   operated: { flow: { "group.protocol": "consumer" }, play: operate }
 }

@@ -60,7 +60,7 @@ describe("8c9d472c's bytes are read and written unchanged", () => {
 })
 
 describe.concurrent("after an upgrade from 8c9d472c,", () => {
-  it.live.each(["reversed", "forced", "operated"] as const)(
+  it.live.each(["reversed", "forced", "equalPromoted", "operated"] as const)(
     "commands keep their exit codes and --json fields (%s)",
     (name) =>
       Effect.gen(function*() {
