@@ -13,6 +13,7 @@ import type { TopicMetadata } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import type { FlowClusters } from "../connect.ts"
 import type { ProgressTracker } from "../progress/lag.ts"
+import type { UnseenGap } from "../progress/unseenGaps.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import type { MirroredTopic, TopicSelection } from "../topics/selectTopics.ts"
 
@@ -31,7 +32,8 @@ export interface GuardContext extends Omit<ConnectedFlow, "naming"> {
   /** Compares the group's offsets with the source's logs. Returns the gap that stops the flow, if there is one. */
   readonly findSourceGap: (
     topics: ReadonlyArray<MirroredTopic>,
-    mirrored: Required<Pick<ProgressTracker, "doneIn" | "gapRules" | "mirroredBefore">>
+    mirrored: Required<Pick<ProgressTracker, "doneIn" | "gapRules" | "mirroredBefore">>,
+    unseen: ReadonlyArray<UnseenGap>
   ) => Effect.Effect<string | null, WireError>
 }
 

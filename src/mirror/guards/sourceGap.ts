@@ -12,6 +12,7 @@ import { findReplay, mirroredBefore } from "../commands/replays.ts"
 import { readFlowLedger } from "../ledger/otherFlows.ts"
 import { makeGapRules } from "../progress/gapRules.ts"
 import { observeLag, type SourceMonitor } from "../progress/lag.ts"
+import { findUnseenGaps } from "../progress/unseenGaps.ts"
 import type { GuardContext } from "./facts.ts"
 import type { Guard } from "./guard.ts"
 
@@ -20,9 +21,13 @@ import type { Guard } from "./guard.ts"
  * stops the flow.
  */
 export const watchSourceGaps =
-  (monitor: SourceMonitor, stop: Deferred.Deferred<string>): GuardContext["findSourceGap"] => (topics, mirrored) =>
+  (monitor: SourceMonitor, stop: Deferred.Deferred<string>): GuardContext["findSourceGap"] =>
+  (topics, mirrored, unseen) =>
     Effect.matchEffect(
-      observeLag({ ...monitor, ...mirrored, doneEnd: () => 0, topics: () => topics, onLag: () => undefined }),
+      Effect.suspend(() => {
+        for (const gap of unseen) monitor.onGap(gap, gap.isAccepted)
+        return observeLag({ ...monitor, ...mirrored, doneEnd: () => 0, topics: () => topics, onLag: () => undefined })
+      }),
       {
         onSuccess: () => Deferred.isDoneUnsafe(stop) ? Deferred.await(stop) : Effect.succeed(null),
         // A gap in one partition counts even if a later request fails.
@@ -35,7 +40,8 @@ export const sourceGap: Guard = {
   subject: "the source for deleted records",
   when: "start",
   run: Effect.fnUntraced(
-    function*({ binding, clusters: { sourceId, target }, controlLog, findSourceGap, flow, topics }) {
+    function*(facts) {
+      const { binding, clusters: { sourceId, target }, controlLog, findSourceGap, flow, topics } = facts
       // The ledger may show that an earlier group of this flow mirrored the deleted records. It is read only if there is a gap.
       const ledger = yield* Effect.cached(readFlowLedger(target, flow.name))
       const doneIn = (partition: SourcePartition) =>
@@ -45,11 +51,12 @@ export const sourceGap: Guard = {
             ? Effect.fail(new ProtocolError({ what: `${ledgerTopicName(flow.name)} cannot be read now` }))
             : Effect.succeed([])
         })
+      const unseen = yield* findUnseenGaps(facts, controlLog.cached(), topics)
       const gap = yield* findSourceGap(topics, {
         doneIn,
         gapRules: makeGapRules(controlLog.cached),
         mirroredBefore: (at) => mirroredBefore(findReplay(controlLog.cached(), at))
-      })
+      }, unseen)
       return { findings: gap === null ? [] : [{ severity: "refuse", message: gap }] }
     }
   )

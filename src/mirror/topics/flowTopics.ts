@@ -199,7 +199,6 @@ export class FlowTopics {
         ...this.#options,
         isFirst: this.#found === null,
         creation: this.#creation,
-        onLoss: (message) => this.#options.log("warn", message),
         onMapping: (all) => {
           this.#all = new TopicIndex(all)
           this.#sources = null

@@ -30,7 +30,6 @@ import { mergeConfigs, type ConfigRules, configsAtCreation } from "./configs.ts"
 import { type CreationHooks, ensureTopics } from "../../admin/createTopics.ts"
 import { type MirroredTopic, selectTopics, type TopicProblem } from "./selectTopics.ts"
 import { hasSelectionMoved, makeDirectionFilter } from "../commands/directions.ts"
-import { findLossesInAddedPartitions } from "./addedPartitions.ts"
 import { readAdoption } from "./adoption.ts"
 import type { WithheldTopic } from "./withheldTopics.ts"
 
@@ -44,8 +43,6 @@ export interface RefreshTopicsOptions extends Omit<ConnectedFlow, "config"> {
   readonly creation: CreationHooks
   /** Called with the topic mapping before any topic is created. */
   readonly onMapping: (topics: ReadonlyArray<MirroredTopic>) => void
-  /** Called for records that expired in a new partition, before the target gets it. No process could find them afterwards. */
-  readonly onLoss: (message: string) => void
 }
 
 export interface RefreshResult {
@@ -200,11 +197,6 @@ export const refreshTopics = Effect.fn("topicPass")(function*(
       }))
     )
   )
-  if (options.isFirst) {
-    const known = ready.filter(({ resolution }) => resolution.kind === "known").flatMap(withTarget)
-    const growing = selectPermitted(readCommands(options.controlLog.cached()), "partitions", known)
-    for (const message of yield* findLossesInAddedPartitions(options, growing)) options.onLoss(message)
-  }
   const { clusters: { targetAdmin }, creation, flow: { replicationFactor } } = options
   const errors = yield* ensureTopics(targetAdmin, yield* readWanted, replicationFactor, creation, readWanted)
   // A retriable CreatePartitions error does not stop a topic. Its partitions are added on demand (outputTopics.ts).

@@ -30,7 +30,7 @@ export const previewSourceGaps = (
     const monitor = makeSourceMonitor({ flow, state, metrics, log, gap }, source, binding)
     const findGap = watchSourceGaps({ ...monitor, truncations: new TruncationWatch(source) }, gap)
     // A running consumer gets OFFSET_OUT_OF_RANGE at its first fetch. `check` does not fetch, so it compares offsets.
-    const findConsumerGap: GuardContext["findSourceGap"] = Effect.fnUntraced(function*(topics, mirrored) {
+    const findConsumerGap: GuardContext["findSourceGap"] = Effect.fnUntraced(function*(topics, mirrored, unseen) {
       if (topics.length === 0) return null
       const logStarts = (yield* reachableStarts(source, topics)).found
       const committed = yield* readGroupProgress("consumer", source, flow.groupId, topics)
@@ -47,7 +47,7 @@ export const previewSourceGaps = (
           }
         }
       }
-      return yield* findGap(topics, mirrored)
+      return yield* findGap(topics, mirrored, unseen)
     })
     return mode === "share" ? findGap : findConsumerGap
   })

@@ -3,7 +3,8 @@ import { Effect } from "effect"
 import { applyPendingConfigs } from "../../mirror/failover/configs.ts"
 import { isComparable } from "../../mirror/failover/topicInventory.ts"
 import { requireKnown } from "../../mirror/findings/observed.ts"
-import { findLossesInAddedPartitions } from "../../mirror/topics/addedPartitions.ts"
+import { describeGap } from "../../mirror/progress/sourceGaps.ts"
+import { findUnseenGaps } from "../../mirror/progress/unseenGaps.ts"
 import { buildChain } from "../../mirror/transforms/build.ts"
 import { compareDoubtfulKeys } from "../keys/compareKeys.ts"
 import type { Stage } from "./promotion.ts"
@@ -14,9 +15,10 @@ export const syncConfigs: Stage = Effect.fnUntraced(function*(promotion, { topic
   if (request.dryRun || !flow.enabled || pending.length === 0) return {}
   const context = { config, flow, records: yield* sender.read, topics: pending.filter(isComparable) }
   const clusters = yield* requireKnown(reader.clusters)
-  const known = context.topics.filter(({ isStored }) => isStored)
-  const losses = yield* findLossesInAddedPartitions({ clusters, chain: yield* buildChain(flow.transforms) }, known)
-  for (const message of losses) promotion.onWarning(message)
+  // Once the target has the new partitions, the flow can no longer find their gaps.
+  const chain = yield* buildChain(flow.transforms)
+  const gaps = yield* findUnseenGaps({ chain, clusters, flow }, context.records, context.topics)
+  for (const gap of gaps) promotion.onWarning(describeGap(gap))
   yield* applyPendingConfigs(context, clusters, { store: sender.write, onChange: onStep })
   return {}
 })

@@ -81,7 +81,6 @@ const bench = Effect.gen(function*() {
           (name) => places.filter((topic) => topic.target === name).map((topic) => topic.source),
           (topic, setting) => void refusals.push(`${topic} ${setting}`)
         ),
-        onLoss: () => {},
         onMapping: (topics) => {
           places = topics
         }

@@ -99,20 +99,26 @@ export const makeRecoveryWorld = Effect.fnUntraced(function*(topics: ReadonlyArr
   const intervals = ["refresh.topics", "refresh.groups", "sync.group.offsets"].map((
     task
   ) => [`${task}.interval.seconds`, 2])
-  Object.assign(written.flows[0], Object.fromEntries(intervals), { "tasks.max": 1 }, settings)
-  writeFileSync(file, stringify({ ...written, http: { listen: false } }))
-  const config = yield* loadConfig(file, {})
+  const editFile = (changes: Plain) => {
+    Object.assign(written.flows[0], changes)
+    writeFileSync(file, stringify({ ...written, http: { listen: false } }))
+    return loadConfig(file, {})
+  }
+  let config = yield* editFile({ ...Object.fromEntries(intervals), "tasks.max": 1, ...settings })
   const log: Array<string> = []
   const logger = Logger.layer([Logger.make(({ message }) => void log.push([message].flat().join(" ")))])
-  const start = (untilCaughtUp: boolean) => Effect.provide(startService(config, { untilCaughtUp }), logger)
+  const start = (untilCaughtUp: boolean) =>
+    Effect.provide(Effect.suspend(() => startService(config, { untilCaughtUp })), logger)
   return {
     east,
     west,
     log,
+    /** Changes the flow's settings for the next command or service. */
+    configure: (changes: Plain) => Effect.map(editFile(changes), (edited) => void (config = edited)),
     start: start(false),
     /** Only a service that has an HTTP server runs the failover check. */
     startWithChecks: Effect.provide(
-      startService({ ...config, http: { host: "127.0.0.1", port: 0 } }, { untilCaughtUp: false }),
+      Effect.suspend(() => startService({ ...config, http: { host: "127.0.0.1", port: 0 } }, { untilCaughtUp: false })),
       logger
     ),
     catchUp: Effect.scoped(Effect.flatMap(start(true), ({ ended }) => Effect.provide(ended, logger))),
