@@ -1,12 +1,14 @@
 /** What users have deleted on the source, and applications would still find on the target. Pure. */
-import { listTopics } from "../../util/plural.ts"
+import { listFirst } from "../../util/text.ts"
+import { partitionName } from "../../wire/partitionName.ts"
 import { makeAdminCommand } from "../access/aclCommands.ts"
 import { formatCommand, formatFullReplay, makeCommand } from "../commands/commandText.ts"
 import { readMovedGroups } from "../commands/movedGroups.ts"
 import { aboutGroup, aboutTopic, type Finding, makeFinding } from "../findings/finding.ts"
 import type { DeletedTopicCopy } from "../offsets/deletedTopics.ts"
-import { type GroupInventory, type ListedGroup, listTopicsOf } from "./groupInventory.ts"
+import type { GroupInventory, ListedGroup } from "./groupInventory.ts"
 import { listMovingOffsets, type TopicSnapshot } from "./snapshot.ts"
+import type { FlowTopic } from "./topicInventory.ts"
 
 const reportDeletedRecords = ({ file, flow }: TopicSnapshot, copy: DeletedTopicCopy): Finding => {
   const { isShared, source: topic, target } = copy
@@ -23,6 +25,33 @@ const reportDeletedRecords = ({ file, flow }: TopicSnapshot, copy: DeletedTopicC
   return makeFinding("deleted-records-kept", aboutTopic(topic), message, { remedies })
 }
 
+interface ExtraOffsets {
+  /** On the target. */
+  readonly topic: string
+  /** Null if the group has no offset in the topic on the source. */
+  readonly partitions: ReadonlyArray<number> | null
+}
+
+/** Where a group has offsets on the target, and none on the source. `sources` is by target topic. */
+const listExtraOffsets = (
+  sources: ReadonlyMap<string, ReadonlyArray<FlowTopic>>,
+  onTarget: ListedGroup,
+  onSource: ListedGroup | undefined
+): ReadonlyArray<ExtraOffsets> => {
+  const sourceOffsets = Map.groupBy(onSource?.positions ?? [], ({ topic }) => topic)
+  const targetOffsets = Map.groupBy(onTarget.positions ?? [], ({ topic }) => topic)
+  return [...targetOffsets.keys()].sort().flatMap((topic): ReadonlyArray<ExtraOffsets> => {
+    const origins = sources.get(topic) ?? []
+    const read = new Set(origins.flatMap(({ source }) => sourceOffsets.get(source) ?? []).map((at) => at.partition))
+    if (read.size === 0) return [{ topic, partitions: null }]
+    const partitions = (targetOffsets.get(topic) ?? [])
+      .filter(({ offset, partition }) => offset > 0 && !read.has(partition))
+      .map(({ partition }) => partition)
+      .filter((partition) => origins.some((origin) => partition < origin.partitions))
+    return partitions.length === 0 ? [] : [{ topic, partitions: partitions.sort((a, b) => a - b) }]
+  })
+}
+
 /** A group that has members on the target, or was moved there, has offsets of its own. */
 const findOffsetsOnTarget = (snapshot: TopicSnapshot, inventory: GroupInventory): ReadonlyArray<Finding> => {
   const { flow, inventory: { topics }, records } = snapshot
@@ -34,19 +63,23 @@ const findOffsetsOnTarget = (snapshot: TopicSnapshot, inventory: GroupInventory)
     const { id, kind } = group
     const there = onSource.get(id)
     if (group.exclusion !== null || group.empty === false || moved.has(id) || there?.positions === null) return []
-    const read = there === undefined ? new Set<string>() : listTopicsOf(there)
     const covered = moving.groups.has(id) ? moving.groupTopics : moving.topics
-    const extra = [...listTopicsOf(group)].sort()
-      .filter((topic) => sources.get(topic)?.every(({ source }) => covered.has(source) && !read.has(source)))
+    const extra = listExtraOffsets(sources, group, there)
+      .filter(({ topic }) => sources.get(topic)?.every(({ source }) => covered.has(source)))
     if (extra.length === 0) return []
-    const what = `group ${id} has offsets in ${listTopics(extra)} on "${flow.target}"`
+    const names = extra.flatMap(({ partitions, topic }) => partitions?.map((n) => partitionName(topic, n)) ?? [topic])
+    const what = `group ${id} has offsets in ${listFirst(names)} on "${flow.target}"`
     const effect = "It would resume at them, and not at its auto.offset.reset"
     if (there === undefined) {
       const message = `${what}, but "${flow.source}" has no such group. ${effect}`
       return [makeFinding("group-only-on-target", aboutGroup(id), message)]
     }
     const tool = kind === "share" ? "kafka-share-groups.sh" : "kafka-consumer-groups.sh"
-    const command = makeAdminCommand(tool, inventory.targetAddress, { "delete-offsets": true, group: id, topic: extra })
+    // A share group's offsets can be deleted only for a whole topic. The promotion commits the others again.
+    const topic = extra.map((one) =>
+      kind === "share" || one.partitions === null ? one.topic : `${one.topic}:${one.partitions.join()}`
+    )
+    const command = makeAdminCommand(tool, inventory.targetAddress, { "delete-offsets": true, group: id, topic })
     return [makeFinding("offsets-only-on-target", aboutGroup(id), `${what}, but none on "${flow.source}". ${effect}`, {
       remedies: [{ text: `If you deleted them on "${flow.source}", and want the same on "${flow.target}"`, command }]
     })]

@@ -33,6 +33,8 @@ export interface GroupInventory {
   readonly offsets: ReadonlyArray<AssessedOffset>
   /** By id, for the groups that were moved earlier: their offsets on the target, if those could be read. */
   readonly movedOffsets: ReadonlyMap<string, Positions>
+  /** Those groups' offsets in the topics that move now, where the target has deleted unread records. */
+  readonly overtakenOffsets: ReadonlyArray<AssessedOffset>
   /** The applications' groups on the target. Empty if no offsets move. */
   readonly targetGroups: ReadonlyArray<ListedGroup>
   readonly targetAddress: ClusterAddress
@@ -93,6 +95,16 @@ const readMovedOffsets = Effect.fnUntraced(
   }
 )
 
+const readOvertakenOffsets = Effect.fnUntraced(function*(reader: FlowReader, topics: ReadonlySet<string>) {
+  const moved = readMovedGroups(reader.controlLog.cached())
+  const groups = new Set([...moved].filter(([, read]) => !topics.isDisjointFrom(read)).map(([id]) => id))
+  if (groups.size === 0 || !reader.flow.offsets.map) return []
+  const { offsets } = yield* reader.passGroups({ topics, groups, commit: false })
+  return offsets.filter(({ group, missesRecords, targetCommitted, topic }) =>
+    missesRecords && targetCommitted !== null && moved.get(group)?.has(topic)
+  )
+})
+
 /** With `commit`, it also commits the translated offsets on the target. */
 export const readGroupInventory = Effect.fnUntraced(
   function*(reader: FlowReader, source: Cluster, { groupTopics, groups, topics }: MovingOffsets, commit: boolean) {
@@ -105,6 +117,7 @@ export const readGroupInventory = Effect.fnUntraced(
     const inventory: GroupInventory = {
       groups: listed.filter(({ id }) => !passes.some(({ own }) => own.has(id))),
       movedOffsets: yield* readMovedOffsets(reader, listed),
+      overtakenOffsets: yield* readOvertakenOffsets(reader, topics),
       targetGroups,
       targetAddress: toClusterAddress(reader.config, reader.flow.target),
       deletedTopicCopies: passes.flatMap(({ deletedTopicCopies }) => deletedTopicCopies),

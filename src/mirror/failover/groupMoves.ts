@@ -6,6 +6,7 @@ import { makeCommand } from "../commands/commandText.ts"
 import { type LastOffsets, readMovedGroups } from "../commands/movedGroups.ts"
 import { aboutGroup, type Finding, makeFinding } from "../findings/finding.ts"
 import type { GroupInventory, ListedGroup } from "./groupInventory.ts"
+import { reportOvertaken } from "./offsetFindings.ts"
 import { listMovingOffsets, type TopicSnapshot } from "./snapshot.ts"
 import { isPromoted, toNames } from "./topicInventory.ts"
 
@@ -103,6 +104,11 @@ const findLostOffsets = (
     return [makeFinding("moved-offsets-gone", aboutGroup(group), message, { remedies })]
   })
 
+const findOvertaken = (snapshot: TopicSnapshot, { overtakenOffsets }: GroupInventory): ReadonlyArray<Finding> =>
+  [...Map.groupBy(overtakenOffsets, ({ group }) => group)].map(([group, offsets]) =>
+    reportOvertaken(snapshot, group, offsets)
+  )
+
 /** A group that starts on the target before the mirror has reached its offsets would read those records again. */
 const findAheadOfMirror = (snapshot: TopicSnapshot, { offsets }: GroupInventory): ReadonlyArray<Finding> => {
   const { file, flow, inventory, scope } = snapshot
@@ -124,5 +130,6 @@ export const assessGroupMoves = (snapshot: TopicSnapshot, inventory: GroupInvent
   ...findStateLeftBehind(snapshot, inventory.groups),
   ...findLateCommits(snapshot, inventory.groups),
   ...findLostOffsets(snapshot, inventory),
+  ...findOvertaken(snapshot, inventory),
   ...findAheadOfMirror(snapshot, inventory)
 ]

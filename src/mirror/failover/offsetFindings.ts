@@ -42,12 +42,25 @@ const findStuck: OffsetRule = ({ flow }, group, offsets) =>
     )
   })
 
+const countMissed = (offsets: Offsets): number | null => {
+  const counts = offsets.map(({ missedRecords }) => missedRecords)
+  return counts.every((count) => count !== null) ? sum(counts) : null
+}
+
+/** For a group that was moved earlier, whose offsets on the source no longer show what it has read. */
+export const reportOvertaken = ({ flow }: TopicSnapshot, group: string, offsets: Offsets): Finding => {
+  const records = countMissed(offsets)
+  const what = `${records === null ? "records" : pluralize(records, "record")} of ${listPartitions(offsets)}`
+  const message = `group ${group} was moved to "${flow.target}", which has deleted ${what} that the group has not read`
+  const text = `If the application needs them, read them on "${flow.source}" with another group id`
+  return makeFinding("unread-records", aboutGroup(group), message, { records, remedies: [{ text }] })
+}
+
 const findUnread: OffsetRule = ({ flow }, group, offsets) => {
   const missing = offsets.filter(({ missesRecords }) => missesRecords)
   if (missing.length === 0) return []
   const where = listFirst(missing.map((at) => `${partitionNameOf(at)} from offset ${at.position}`))
-  const counts = missing.map(({ missedRecords }) => missedRecords)
-  const records = counts.every((count) => count !== null) ? sum(counts) : null
+  const records = countMissed(missing)
   const count = records === null ? "" : `${records} in `
   return [makeFinding(
     "unread-records",

@@ -17,6 +17,7 @@ import { listSearches } from "./searches.ts"
 import { type ProgressSnapshot, toSourcePartition, toTargetPartition, type TranslationSnapshot } from "./snapshot.ts"
 import { TranslationReader, type TranslatorOptions } from "./snapshotReader.ts"
 import {
+  listExpiredOffsets,
   listMissedOffsets,
   listPendingOffsets,
   listUnmirroredOffsets,
@@ -107,6 +108,11 @@ export class Translator {
   /** Counts the unread records that only the source has. Null if there are too many, or the source is down. */
   countMissed(snapshot: TranslationSnapshot, request: ResumeRequest): Effect.Effect<number | null> {
     return countRecords(this.#sourceRecords, toSourcePartition(request), listMissedOffsets(snapshot, request))
+  }
+
+  /** As `countMissed`, for a group that has read the target up to the offset `current`. */
+  countExpired(snapshot: TranslationSnapshot, request: ResumeRequest, current: number): Effect.Effect<number | null> {
+    return countRecords(this.#sourceRecords, toSourcePartition(request), listExpiredOffsets(snapshot, request, current))
   }
 
   /** Counts the unread records before the target offset `current`. Where the map is approximate, that is an upper bound. */

@@ -81,6 +81,19 @@ export const listMissedOffsets = (snapshot: TranslationSnapshot, request: Resume
     .reduce(union, between(from, began))
 }
 
+/** For a group that consumes on the target: the source offsets whose copies the target has deleted from `current` on. */
+export const listExpiredOffsets = (
+  snapshot: TranslationSnapshot,
+  request: ResumeRequest,
+  current: number
+): RangeSet => {
+  const from = Math.max(request.position, findSourceStart(snapshot, request) ?? 0)
+  const targetStart = findTargetStart(snapshot, request)
+  return listRuns(snapshot, request)
+    .map((runs) => subtract(listDeleted(runs, from, targetStart), listDeleted(runs, from, current)))
+    .reduce(union, EMPTY)
+}
+
 /** The source offsets before the consumer's position that the flow has yet to process. */
 export const listPendingOffsets = (snapshot: TranslationSnapshot, request: ResumeRequest): RangeSet => {
   const covered = findSourceMap(snapshot.map, request)?.covered ?? EMPTY

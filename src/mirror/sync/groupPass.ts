@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { WireError } from "../../wire/errors.ts"
+import { readCommands } from "../commands/flowCommands.ts"
 import type { FlowClusters } from "../connect.ts"
 import { type DeletedTopicCopy, listDeletedTopicCopies } from "../offsets/deletedTopics.ts"
 import type { Translator } from "../offsets/translator.ts"
@@ -67,14 +68,17 @@ const assessOffset = Effect.fnUntraced(function*(
   translator: Translator,
   snapshot: TranslationSnapshot,
   topic: MirroredTopic | undefined,
-  row: GroupOffset
+  row: GroupOffset,
+  hasMoved: boolean
 ): Effect.fn.Return<AssessedOffset> {
   const { ahead, partition, position, targetCommitted, targetPosition } = row
   if (topic === undefined || position === null) {
     return { ...row, readAgain: 0, missesRecords: false, missedRecords: 0, isMirrored: true }
   }
   const request = { topic, partition, position, target: { topic: row.targetTopic, partition: row.targetPartition } }
-  const missedRecords = yield* translator.countMissed(snapshot, request)
+  const missedRecords = yield* hasMoved && targetCommitted !== null
+    ? translator.countExpired(snapshot, request, targetCommitted)
+    : translator.countMissed(snapshot, request)
   // A group with members on the target keeps its offsets. Records before a group's first offset were never consumed.
   const moves = row.state !== "active" && !row.firstOffset && targetPosition !== null
   const kept = ahead?.writer === "onceover" ? 0 : targetCommitted ?? 0
@@ -106,7 +110,9 @@ export const makeGroupPass = (opened: OpenFlow): RunGroupPass =>
       as
     }, listing)
     const byName = new Map(selected.map((topic) => [topic.source, topic]))
-    const assess = (row: GroupOffset) => assessOffset(translator, snapshot, byName.get(row.topic), row)
+    const { hasMoved } = readCommands(snapshot.records)
+    const assess = (row: GroupOffset) =>
+      assessOffset(translator, snapshot, byName.get(row.topic), row, hasMoved(as ?? row.group, row.topic))
     const offsets = yield* Effect.forEach(rows, assess, { concurrency: CONCURRENCY })
     return { groups: listing.groups, offsets, own, deletedTopicCopies: listDeletedTopicCopies(snapshot, selected) }
   })

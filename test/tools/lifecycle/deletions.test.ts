@@ -1,6 +1,7 @@
 /** What users delete on the primary stays on the standby. A failover names it before an application reads it. */
 import { assert, describe, it } from "vitest"
 import { Effect } from "effect"
+import { alterGroupOffsets } from "../../../src/admin/groups.ts"
 import { offsetKey } from "../../kit/embedded/model/groupOffsets.ts"
 import { listCodes, makeRecoveryWorld } from "./recoveryWorld.ts"
 import { inVirtualTime } from "./virtualTime.ts"
@@ -79,6 +80,21 @@ describe("offsets that were deleted on the primary", () => {
       assert.deepStrictEqual([west.unread("app", "logs"), west.unread("app", "orders")], ["abc", ""])
     })))
 
+  it("stop promote also if the group has an offset in another partition of the topic", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, run, west } = yield* sync()
+      east.grow("logs", 2)
+      east.append("logs", 1, [{ value: "x" }])
+      yield* catchUp
+      const position = { topic: "logs", partition: 1, offset: 1, metadata: "" }
+      yield* alterGroupOffsets(yield* west.cluster("test"), "app", "consumer", [position])
+      const { message, remedies } = (yield* run("promote", 1)).find("offsets-only-on-target", "app")
+      assert.include(message, "logs-1")
+      assert.include(remedies[0].command.join(" "), "--topic logs:1")
+      west.state.groups.get("app")!.offsets.delete(offsetKey("logs", 1))
+      assert.notInclude(listCodes(yield* run("promote")), "offsets-only-on-target")
+    })))
+
   it("are named, but stop nothing, if the whole group is gone", () =>
     inVirtualTime(Effect.gen(function*() {
       const { east, run } = yield* sync()
@@ -132,5 +148,21 @@ describe("a new copy of a topic that the flow has mirrored before", () => {
       east.write("logs", "d")
       yield* until(() => west.read("logs") === "abcd")
       assert.deepStrictEqual(log.filter((line) => line.includes("lacks the records")), [])
+    })))
+})
+
+describe("records that the standby has deleted after a group was moved there", () => {
+  it("stop promote only if the group has not read them, and the primary still has them", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, run, west } = yield* makeRecoveryWorld()
+      for (const group of ["stopped", "started"]) yield* east.consumeThrough(group, "orders", "a")
+      yield* catchUp
+      yield* run("promote --group stopped --group started")
+      yield* west.consumeThrough("started", "orders", "b")
+      west.expireBefore("orders", "c")
+      const unread = (yield* run("promote", 1)).findings.filter(({ code }) => code === "unread-records")
+      assert.deepStrictEqual(unread.map(({ records, subject }) => [subject.name, records]), [["stopped", 1]])
+      east.expireBefore("orders", "c")
+      yield* run("promote")
     })))
 })

@@ -41,7 +41,7 @@ export const GROUP_FINDINGS = {
     severity: "risk",
     isAcceptable: true,
     about:
-      "A group has offsets in a topic on the target, but none on the source, usually because they or the topic were deleted there. On the source, the group would start at its `auto.offset.reset`. On the target, it would resume at the old offsets, and may skip records. Delete the offsets on the target too. After `promote --force`, the old primary may instead have offsets that were never synced. Keep those, and allow this finding."
+      "A group has offsets in a topic or partition on the target, but none on the source. Usually they or the topic were deleted on the source, or a test on the target used the group's id. On the source, the group would start at its `auto.offset.reset`. On the target, it would resume at the old offsets, and may skip records. Delete the offsets on the target too. After `promote --force`, the old primary may instead have offsets that were never synced. Keep those, and allow this finding."
   },
   "group-only-on-target": {
     severity: "note",
