@@ -52,7 +52,7 @@ export const topicSettings = {
     "Topics that are not mirrored even if `topics` matches them. Your list replaces the default list."
   ),
   "topic.mapping": mapping("source topic names mapped to distinct target topic names", TOPIC_NAME).default({}).about(
-    "Explicit target names for individual source topics. `replication.policy` does not apply to these topics."
+    "Explicit target names for individual source topics. `replication.policy` does not apply to these topics. If an application's topic is named like an internal topic (`__jobs`) or a heartbeat topic (`devices.heartbeats`), map it to itself. onceover then treats it like any other topic that `topics` and `topics.exclude` select."
   ),
   "refresh.topics.interval.seconds": seconds.default(5).about(
     "How often the flow checks the source for new topics and partitions. It mirrors a new topic or partition from its first offset, unless `topic.start` gives a new topic another start position."

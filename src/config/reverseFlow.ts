@@ -33,7 +33,8 @@ const makeReverseFlow = (flow: ResolvedFlow): ResolvedFlow => ({
   target: flow.source,
   sourceAlias: flow.targetAlias,
   targetAlias: flow.sourceAlias,
-  topicMapping: new Map(),
+  // These select an application's topics that are named like internal ones.
+  topicMapping: new Map([...flow.topicMapping].filter(([source, target]) => source === target)),
   // Every broker has consumer groups, and a consumer does not fetch the copies that the ledger lists as done.
   groupProtocol: { value: "consumer", origin: "the reverse flow" },
   groupId: flow.groupId + SUFFIX,

@@ -11,7 +11,9 @@ import { assessTopics } from "./topicFindings.ts"
 import { assessAccess } from "./accessFindings.ts"
 
 /** One finding stands for all parts that are unknown because the source was not read. */
-const findOutage = ({ flow, sourceOutage }: FailoverSnapshot): ReadonlyArray<Finding> => {
+export const findOutage = (
+  { flow, sourceOutage }: Pick<FailoverSnapshot, "flow" | "sourceOutage">
+): ReadonlyArray<Finding> => {
   if (sourceOutage === null) return []
   const message =
     `the topics, configs, groups and ACLs of "${flow.source}" could not be listed: ${sourceOutage}. What the flow had not synced yet is missing on "${flow.target}"`

@@ -1,6 +1,6 @@
 /** What a failover covers. Pure. */
 import type { ResolvedFlow } from "../../config/types.ts"
-import { isHeartbeats } from "../topics/naming.ts"
+import { isHeartbeatTopic } from "../topics/naming.ts"
 
 export interface FailoverScope {
   /** The source topics that move. Null: all of the flow. */
@@ -21,4 +21,4 @@ export const WHOLE_FLOW: FailoverScope = { topics: null, groups: new Set(), hasO
 
 /** MirrorMaker 2's heartbeat topics never stop growing, and no application depends on them. */
 export const isInScope = (flow: ResolvedFlow, { topics }: FailoverScope, topic: string): boolean =>
-  topics?.has(topic) ?? !isHeartbeats(topic, flow.replicationPolicySeparator)
+  topics?.has(topic) ?? !isHeartbeatTopic(flow, topic)

@@ -106,8 +106,12 @@ const adviseOnStranded = (
   const { name, target } = flow
   const options = { flow: name, topic }
   if (whyIrreversible(flow.reverses ?? flow) === null) {
-    const text = `To copy or leave them, and mirror "${target}" back`
-    return [{ text, command: makeCommand("reverse", file, options) }]
+    const advise = (stranded: string, what: string): Remedy => ({
+      text: `To ${what}, and mirror "${target}" back`,
+      command: makeCommand("reverse", file, { ...options, stranded })
+    })
+    const leave = advise("leave", "go on without those records")
+    return isCompacted ? [leave] : [advise("mirror", "copy those records"), leave]
   }
   if (isCompacted) {
     return [{

@@ -1,7 +1,9 @@
 /** The findings about topics that the target lacks, or has otherwise than the source. Pure. */
-import { makeCommand } from "../commands/commandText.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
+import { formatFullReplay, makeCommand } from "../commands/commandText.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../findings/finding.ts"
 import { describeWithheld } from "../topics/withheldTopics.ts"
+import { findApplicationHeartbeats } from "./heartbeatTopics.ts"
 import { isInScope } from "./scope.ts"
 import { type FailoverSnapshot, listUsedTopics, type TopicSnapshot } from "./snapshot.ts"
 import type { FlowTopic } from "./topicInventory.ts"
@@ -10,7 +12,12 @@ const adviseOnMissing = ({ file, flow }: TopicSnapshot, { isStored, onSource, so
   const options = { flow: flow.name, topic: source }
   if (onSource === "unknown") return { text: `Create it on "${flow.target}" before its clients start` }
   if (!flow.enabled) return { text: "Enable the flow" }
-  if (state === "paused") return { text: "To mirror it", command: makeCommand("resume", file, options) }
+  if (state === "paused") {
+    const text = isStored && !offsetModeOf(flow).resumesFromTarget
+      ? `To mirror it again, run ${formatFullReplay(file, flow.name, source)}. After that`
+      : "To mirror it"
+    return { text, command: makeCommand("resume", file, options) }
+  }
   return { text: `Run the flow, which creates it${isStored ? " again" : ""}, and fix what its status reports` }
 }
 
@@ -46,5 +53,6 @@ export const findUnequalOffsets = (
 export const assessTopics = (snapshot: FailoverSnapshot): ReadonlyArray<Finding> => [
   ...listUsedTopics(snapshot).flatMap((topic) => assessTopic(snapshot, topic)),
   ...findUnmirrored(snapshot),
+  ...findApplicationHeartbeats(snapshot),
   ...findUnequalOffsets(snapshot)
 ]

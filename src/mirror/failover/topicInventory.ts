@@ -6,7 +6,7 @@ import { readCommands } from "../commands/flowCommands.ts"
 import type { LifecycleState } from "../commands/topicStates.ts"
 import type { FlowClusters } from "../connect.ts"
 import type { ControlRecords } from "../control/records.ts"
-import { isInternal, makeFileFilter, namingOf } from "../topics/naming.ts"
+import { isMirrorState, makeFileFilter, namingOf } from "../topics/naming.ts"
 import { resolveTopics } from "../topics/refreshTopics.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listStoredTopics } from "../topics/storedTopics.ts"
@@ -74,7 +74,7 @@ const readSourceTopics = Effect.fnUntraced(function*(reader: FlowReader, cluster
 
   const mirrored = new Set(found.map(({ topic }) => topic.source))
   const others = all.filter(({ internal, name }) =>
-    !internal && !mirrored.has(name) && !isInternal(name, flow.replicationPolicySeparator)
+    !internal && !mirrored.has(name) && !isMirrorState(name, flow.replicationPolicySeparator)
   )
   return {
     topics: found.map(({ resolution, topic }) =>

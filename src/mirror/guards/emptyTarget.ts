@@ -11,7 +11,7 @@ import { Effect } from "effect"
 import { findTopics } from "../../admin/findTopics.ts"
 import { reachableStarts } from "../../admin/listOffsets.ts"
 import { listTopics } from "../../util/plural.ts"
-import { isHeartbeats } from "../topics/naming.ts"
+import { isHeartbeatTopic } from "../topics/naming.ts"
 import { dropsAll, predictTargetTopic } from "../transforms/routed.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
 import { checkHasHadRecords } from "../../admin/hasHadRecords.ts"
@@ -27,7 +27,7 @@ export const emptyTarget: Guard = {
     const topics = facts.topics.flatMap((topic) => {
       const name = predictTargetTopic(chain, topic.target)
       const isIgnored = name === null || dropsAll(chain, topic.target) ||
-        isHeartbeats(topic.source, flow.replicationPolicySeparator)
+        isHeartbeatTopic(flow, topic.source)
       return isIgnored ? [] : [{ ...topic, target: name }]
     })
     if (topics.length === 0) return NO_FINDINGS

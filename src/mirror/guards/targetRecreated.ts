@@ -20,7 +20,7 @@ import {
   ReplayStartRecord,
   TargetRecreatedRecord
 } from "../control/records.ts"
-import { isHeartbeats } from "../topics/naming.ts"
+import { isHeartbeatTopic } from "../topics/naming.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { hasStoredId, compareTargetIds, type TopicRoute } from "../topics/targetIds.ts"
 import { dropsAll, isRerouted, predictTargetTopic, listReroutedTopics } from "../transforms/routed.ts"
@@ -161,7 +161,7 @@ export const makeTargetRecreated = (): Guard => {
       const written = [
         ...tracked.filter((topic) => !isRerouted(chain, topic) && !dropsAll(chain, topic.target)),
         ...rerouted
-      ].filter((topic) => !isHeartbeats(topic.source, flow.replicationPolicySeparator))
+      ].filter((topic) => !isHeartbeatTopic(flow, topic.source))
       // With equal offsets, a new target topic gets all records again.
       const recreated = offsetModeOf(flow).resumesFromTarget ? [] : written.filter((topic) => replaced.includes(topic))
       const isIdle = (topic: MirroredTopic): boolean => idle?.has(topic.source) ?? true

@@ -19,7 +19,7 @@ import { ZERO_UUID } from "../../wire/protocol/schema.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { findReplay } from "../commands/replays.ts"
 import { type ControlRecords, TargetNamesRecord } from "../control/records.ts"
-import { isHeartbeats } from "../topics/naming.ts"
+import { isHeartbeatTopic } from "../topics/naming.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
 import { predictTargetTopic } from "../transforms/routed.ts"
@@ -220,7 +220,7 @@ export class RenameDetector {
       const toStore = new Map<MirroredTopic, NameHistory>()
       const pending: Array<TopicHistory> = []
       for (const topic of unresolved) {
-        const target = isHeartbeats(topic.source, flow.replicationPolicySeparator)
+        const target = isHeartbeatTopic(flow, topic.source)
           ? null
           : predictTargetTopic(chain, topic.target)
         const history = target === null ? null : historyOf(topic)

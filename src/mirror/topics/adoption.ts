@@ -21,7 +21,7 @@ import {
 } from "../control/records.ts"
 import { checkHasHadRecords, type HasHadRecords } from "../../admin/hasHadRecords.ts"
 import { type FlowRecords, readAllControlLogs } from "../control/allControlLogs.ts"
-import { isHeartbeats } from "./naming.ts"
+import { isHeartbeatTopic } from "./naming.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { listStoredRoutes } from "./targetIds.ts"
 import type { WithheldReason, WithheldTopic } from "./withheldTopics.ts"
@@ -104,7 +104,7 @@ const readListedTopics = Effect.fnUntraced(function*(cluster: Cluster, names: Re
 
 /** Each direction has its own heartbeats and dead letters, which no application needs on the other cluster. */
 export const isApplicationTopic = (flow: ResolvedFlow, topic: string): boolean =>
-  !isHeartbeats(topic, flow.replicationPolicySeparator) && topic !== flow.deadLetter?.topic
+  !isHeartbeatTopic(flow, topic) && topic !== flow.deadLetter?.topic
 
 const readOppositeRecords = Effect.fnUntraced(function*(flow: ResolvedFlow, { source }: BothClusters) {
   const log = yield* openReadOnlyControlLog(source, oppositeOf(flow).name)

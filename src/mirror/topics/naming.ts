@@ -66,15 +66,23 @@ export const HEARTBEATS = "heartbeats"
  * True for "heartbeats" with any prefixes. As in MirrorMaker 2 they need not be known aliases, because clients count hops
  * through clusters that the file does not name.
  */
-export const isHeartbeats = (topic: string, separator: string): boolean =>
+const isHeartbeats = (topic: string, separator: string): boolean =>
   topic === HEARTBEATS || topic.endsWith(`${separator}${HEARTBEATS}`)
 
-/** Internal topics of Kafka and MirrorMaker 2. MirrorMaker names its own with a dot or with the policy's separator. */
-export const isInternal = (topic: string, separator: string): boolean =>
-  topic.startsWith("__") || topic.startsWith(".") ||
+/** An operator marks an application's topic of such a name by mapping it to itself. */
+export const isHeartbeatTopic = (flow: ResolvedFlow, topic: string): boolean =>
+  isHeartbeats(topic, flow.replicationPolicySeparator) && flow.topicMapping.get(topic) !== topic
+
+/** Internal topics of onceover and MirrorMaker 2. MirrorMaker names its own with a dot or with the policy's separator. */
+export const isMirrorState = (topic: string, separator: string): boolean =>
+  topic.startsWith("__onceover_") ||
   [".", separator].some((between) =>
     topic.endsWith(topic.startsWith("mm2") ? `${between}internal` : `${between}checkpoints${between}internal`)
   )
+
+/** The topics that are mirrored only if `topic.mapping` names them. */
+export const isInternal = (topic: string, separator: string): boolean =>
+  topic.startsWith("__") || topic.startsWith(".") || isMirrorState(topic, separator)
 
 export interface Naming {
   readonly verdict: (topic: string) => TopicVerdict

@@ -1,5 +1,5 @@
 /**
- * Keeps the findings of a planned promotion, so that a repeated command prints them again. They cannot be derived later,
+ * Keeps the findings of a promotion, so that a repeated command prints them again. They cannot be derived later,
  * because the clients have then changed the target. Pure.
  */
 import {

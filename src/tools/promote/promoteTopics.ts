@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { readCommands } from "../../mirror/commands/flowCommands.ts"
 import { CommandError } from "../../mirror/commands/sender.ts"
 import { type ControlRecords, ReplayRecord } from "../../mirror/control/records.ts"
+import { findOutage } from "../../mirror/failover/assess.ts"
 import { listScopeTopics, type TopicSnapshot } from "../../mirror/failover/snapshot.ts"
 import { toNames } from "../../mirror/failover/topicInventory.ts"
 import { topicIdOf } from "../../mirror/offsets/laneRecords.ts"
@@ -27,20 +28,22 @@ const findInterference = ({ pending, promoted, records }: TopicSnapshot, now: Co
 }
 
 export const promoteTopics: Stage = (promotion, before) => {
-  const { atStart, reader: { target }, request, sender } = promotion
+  const { atStart, flow, reader: { clusters, target }, request, sender } = promotion
   const { baseline, topics, verified } = before
   const selection = { target, sender, topics: listScopeTopics(topics), isWholeFlow: topics.scope.topics === null }
   if (selection.topics.length === 0 && !selection.isWholeFlow) return Effect.succeed({})
-  if (request.force) return handOver(promotion, selection)
-  const findings = topics.pending.length === 0 ? [] : collectFindings(promotion, before)
+  // A forced promotion has no snapshot yet.
+  const findings = request.force
+    ? findOutage({ flow, sourceOutage: clusters.isKnown ? null : clusters.reason })
+    : collectFindings(promotion, before)
   return handOver(promotion, {
     ...selection,
     // A comparison that failed may hide a backlog.
     sourceEnds: verified?.equal === true && baseline !== undefined ? baseline.ends.high : new Map(),
     beforeStoring: (records, version) => {
-      const what = findInterference(atStart, records)
+      const what = request.force ? null : findInterference(atStart, records)
       return what === null
-        ? sender.write(makeFindingsRecords(records, version, findings))
+        ? sender.write(makeFindingsRecords(records, version, topics.pending.length === 0 ? [] : findings))
         : Effect.fail(new CommandError({ what: `another command has ${what} meanwhile` }))
     }
   })

@@ -4,7 +4,7 @@ import { readCommands } from "../../mirror/commands/flowCommands.ts"
 import { readMovedGroups } from "../../mirror/commands/movedGroups.ts"
 import { listFindings } from "../../mirror/failover/assess.ts"
 import { listLeftBehind } from "../../mirror/failover/groupFindings.ts"
-import { isInScope } from "../../mirror/failover/scope.ts"
+import { listHeartbeatTopics } from "../../mirror/failover/heartbeatTopics.ts"
 import { type FailoverSnapshot, listScopeTopics, type TopicSnapshot } from "../../mirror/failover/snapshot.ts"
 import { isPromoted, toNames } from "../../mirror/failover/topicInventory.ts"
 import { CATALOG } from "../../mirror/findings/catalog.ts"
@@ -72,7 +72,8 @@ const summarizeFindings = (promotion: Promotion, outcome: PromotionOutcome) => {
   )
   const earlier = reportFindings(
     { isStrict: false, allowed: [], isForced: true },
-    listEarlierFindings(promotion.atStart)
+    // A forced command reports that itself.
+    listEarlierFindings(promotion.atStart).filter(({ code }) => !promotion.request.force || code !== "source-not-read")
   )
   const accepting = findingDetails.filter(({ allow, outcome: result }) => allow !== null && result !== "reported")
   return {
@@ -84,14 +85,18 @@ const summarizeFindings = (promotion: Promotion, outcome: PromotionOutcome) => {
 }
 
 /** The states are those that the control topic has now, so they are true even if a stage has failed halfway. */
-const summarizeTopics = ({ atStart, flow, sender }: Promotion, snapshot: TopicSnapshot) => {
+const summarizeTopics = ({ atStart, sender }: Promotion, snapshot: TopicSnapshot) => {
   const { may, stateOf } = readCommands(sender.records)
   const topics = listScopeTopics(snapshot)
   const leftOut = snapshot.inventory.others
-    .filter(({ kind, name }) => kind === "left-out" && isInScope(flow, snapshot.scope, name))
+    .filter(({ kind, name }) => kind === "left-out" && snapshot.scope.topics?.has(name) !== false)
+  const heartbeats = listHeartbeatTopics(snapshot).map((topic) => ({
+    topic,
+    reason: "it is named like a heartbeat topic"
+  }))
   return {
     topics,
-    leftOut: leftOut.map(({ name, reason }) => ({ topic: name, reason })),
+    leftOut: [...leftOut.map(({ name, reason }) => ({ topic: name, reason })), ...heartbeats],
     alreadyPromoted: toNames([...atStart.promoted, ...atStart.pending.filter(isPromoted)]),
     paused: topics.length > 0 && topics.every((topic) => !may("records", topic)),
     promoted: topics.length > 0 && topics.every((topic) => stateOf(topic) === "promoted")

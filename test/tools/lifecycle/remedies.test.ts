@@ -12,6 +12,38 @@ const EQUAL = { offsets: "equal", "group.protocol": "consumer", "on.source.gap":
 const IRREVERSIBLE = { transforms: ["a"], "transforms.a.type": "DropHeaders", "transforms.a.headers": ["trace"] }
 
 describe("promote", () => {
+  it.each([["mirror", "abcs"], ["leave", "abc"]])(
+    "records-past-cut: reverse with --stranded %s",
+    (choice, expected) =>
+      inVirtualTime(Effect.gen(function*() {
+        const { catchUp, east, follow, run, west } = yield* makeRecoveryWorld()
+        yield* catchUp
+        yield* run("promote")
+        east.write("orders", "s")
+        const { remedies } = (yield* run("promote", 1)).find("records-past-cut", "orders")
+        yield* follow({ remedies: remedies.filter(({ command }) => command?.includes(choice)) })
+        assert.deepStrictEqual([east.read("orders"), west.read("orders")], ["abcs", expected])
+        assert.notInclude(listCodes(yield* run("promote --to east")), "records-past-cut")
+      }))
+  )
+
+  it.each([{ "group.protocol": "share" }, { "group.protocol": "consumer" }, EQUAL])(
+    "target-topic-missing: restores the deleted copy of a paused topic (%o)",
+    (settings) =>
+      inVirtualTime(Effect.gen(function*() {
+        const { catchUp, follow, run, west } = yield* makeRecoveryWorld(["logs"], settings)
+        yield* catchUp
+        yield* run("pause")
+        west.remove("logs")
+        const finding = (yield* run("promote", 1)).find("target-topic-missing", "logs")
+        const [, first] = / run (onceover .*?)\. /.exec(finding.remedies[0].text) ?? []
+        if (first !== undefined) yield* follow({ remedies: [{ text: "", command: first.split(" ") }] })
+        yield* follow(finding)
+        yield* run("promote")
+        assert.strictEqual(west.read("logs"), "abc")
+      }))
+  )
+
   it("announces the backlog in a dry run, and then mirrors it", () =>
     inVirtualTime(Effect.gen(function*() {
       const { catchUp, east, run, west } = yield* makeRecoveryWorld()
@@ -174,4 +206,17 @@ describe("reverse", () => {
       yield* catchUp
       assert.deepStrictEqual([east.read("orders"), west.read("orders")], ["dx", "dx"])
     })))
+})
+
+describe("a command that repeats promote --force", () => {
+  it.each(["promote", "promote --force"])(
+    "says once that the source was not checked: %s",
+    (line) =>
+      inVirtualTime(Effect.gen(function*() {
+        const { catchUp, run } = yield* makeRecoveryWorld()
+        yield* catchUp
+        yield* run("promote --force")
+        assert.lengthOf(listCodes(yield* run(line)).filter((code) => code === "source-not-read"), 1)
+      }))
+  )
 })

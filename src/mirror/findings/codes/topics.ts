@@ -39,6 +39,12 @@ export const TOPIC_FINDINGS = {
     about:
       "The target has no copy of a topic that the file selects. The copy was deleted, or the flow could not create it."
   },
+  "taken-for-heartbeats": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "A selected topic has a name like `devices.heartbeats`, or is called `heartbeats` and has a group. onceover treats it as a heartbeat topic of MirrorMaker 2: its copy gets a prefix under every replication policy, and a failover leaves it out. If it is an application's topic and the flow keeps names, map the topic to itself in `topic.mapping`, delete the prefixed copy, and `replay` the topic. If the flow adds prefixes, promote the topic with `--topic`. If it does hold a mirror's heartbeats, allow this finding."
+  },
   "source-topic-gone": {
     severity: "note",
     isAcceptable: false,
