@@ -20,6 +20,8 @@ export interface Difference {
   /** A finding about this topic or group, with one of the codes, accounts for the difference. */
   readonly subject: string
   readonly codes: ReadonlyArray<FindingCode>
+  /** The new primary has more than the old one, so nothing is stranded. */
+  readonly isLeftover?: true
 }
 
 const listSkipped = (old: TopicImage, now: TopicImage): ReadonlyArray<string> => {
@@ -62,13 +64,15 @@ export const listDifferences = (
       what: "the deletion of a topic's records",
       items: [...topic.deletedValues.intersection(toValues(entries)).difference(toValues(listEntries(old)))],
       subject,
-      codes: ["deleted-records-kept"]
+      codes: ["deleted-records-kept"],
+      isLeftover: true
     },
     {
       what: "the deletion of a group's offset",
       items: old.partitions[0]!.committed === undefined ? [now.partitions[0]!.committed ?? []].flat().map(String) : [],
       subject: toGroup(subject).name,
-      codes: ["offsets-only-on-target", "group-only-on-target"]
+      codes: ["offsets-only-on-target", "group-only-on-target"],
+      isLeftover: true
     },
     {
       what: "a group's offset",

@@ -39,8 +39,8 @@ const judgeHandOver = Effect.fnUntraced(function*(world: World, command: Invocat
   const { route } = world.oracles[0]!
   const old = yield* readImage(world.clients[primary], topic.name)
   const now = yield* readImage(world.clients[standby], topic.name)
-  for (const { codes, items, subject, what } of old === null ? [] : listDifferences(topic, old, now)) {
-    topic.hazards.add("stranded")
+  for (const { codes, isLeftover, items, subject, what } of old === null ? [] : listDifferences(topic, old, now)) {
+    if (isLeftover !== true) topic.hazards.add("stranded")
     if (command.has("--force") || command.names(route, topic.name, ...listUnmirroredCodes(topic))) continue
     if (command.names(route, subject, ...codes)) continue
     const detail = `${subject}: ${items.join(", ")}`
