@@ -32,8 +32,9 @@ export const closeReversal = (oracle: Oracle): void => {
 
 export const endReverse = (oracle: Oracle, command: Invocation): void => {
   const opposite = reverseRoute(oracle.route)
-  // A flow that gets its direction back mirrors the topics that appear from then on.
-  const isReopened = command.report(oracle.route)?.reversed === true && !command.has("--topic")
+  // A flow that gets its direction back mirrors the topics that appear from then on, or those that the operator names.
+  const isCovered = !command.has("--topic") || command.lists(oracle.route)
+  const isReopened = command.report(oracle.route)?.reversed === true && isCovered
   if (isReopened && !oracle.isStarted) oracle.states = oracle.statesBefore = ["mirroring", "paused"]
   if (command.report(opposite)?.reversed !== true || !command.lists(opposite)) return
   if (!oracle.isReversing) oracle.fail(5, "reversed a topic that was not promoted", `${command}`)
