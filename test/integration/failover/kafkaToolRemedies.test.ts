@@ -1,0 +1,221 @@
+/** Every shape of remedy that is one of Kafka's own tools, run with that tool. */
+import { execFile } from "node:child_process"
+import { rmSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { promisify } from "node:util"
+import { Effect } from "effect"
+import { afterAll, assert, beforeAll, describe, it } from "vitest"
+import { fetchStartedOffsets } from "../../../src/admin/groupOffsets.ts"
+import { alterGroupOffsets } from "../../../src/admin/groups.ts"
+import { aclKey } from "../../../src/mirror/access/acl.ts"
+import { fetchAcls } from "../../../src/mirror/access/aclRequests.ts"
+import type { CommandWords } from "../../../src/mirror/commands/commandText.ts"
+import type { Finding } from "../../../src/mirror/findings/finding.ts"
+import type { PromoteReport } from "../../../src/tools/promote/report.ts"
+import { alterTopic, createTopic, createTopics, growTopic, listTopics, topicConfigs } from "../../kit/admin.ts"
+import type { Plain } from "../../kit/configFile.ts"
+import { parseAcl } from "../../kit/embedded/acls.ts"
+import { type Bootstrap, load, makeRecords } from "../../kit/loader.ts"
+import { makeWorkFolder, projectRoot } from "../../kit/paths.ts"
+import { sharedClusters, unique } from "../../kit/shared.ts"
+import { until } from "../../kit/until.ts"
+import { runWords, succeed } from "../../tools/lifecycle/operator.ts"
+import { asSuperUser, configureUser, login, setAcls, startSecuredPair } from "../security/securedPair.ts"
+
+const [HOUR, YEAR] = ["3600000", "31536000000"]
+
+/** `folder` has the files that the command names. */
+const runTool = (folder: string, [tool, ...args]: CommandWords) =>
+  promisify(execFile)(join(projectRoot, "scripts/kafka.sh"), [tool!.replace(/^kafka-|\.sh$/g, ""), ...args], {
+    cwd: folder
+  })
+
+const listCommands = (findings: ReadonlyArray<Finding>) =>
+  findings.flatMap(({ remedies }) => remedies.map(({ command }) => command!))
+
+const writeFlow = (folder: string, clusters: Plain, settings: Plain) => {
+  const name = unique("remedies")
+  const file = join(folder, `${name}.yaml`)
+  const flow = {
+    name,
+    source: "east",
+    target: "west",
+    "group.id": name,
+    "group.protocol": "consumer",
+    "replication.policy": "identity",
+    "tasks.max": 1,
+    ...settings
+  }
+  writeFileSync(file, JSON.stringify({ clusters, flows: [flow], http: { listen: false }, log: { level: "error" } }))
+  const toWords = (line: string) => ["onceover", ...line.split(" "), file]
+  /**
+   * Waits until a dry run reports exactly these findings, each as "code subject", among those with these codes. Brokers learn of
+   * a change a moment after the tool has ended.
+   */
+  const awaitFindings = async (line: string, codes: RegExp, ...expected: ReadonlyArray<string>) => {
+    const nameOf = ({ code, subject }: Finding) => `${code} ${subject.name}`
+    let all: ReadonlyArray<Finding> = []
+    const select = () =>
+      all.filter(({ code }) => codes.test(code)).toSorted((a, b) => nameOf(a).localeCompare(nameOf(b)))
+    await until(async () => {
+      const { out } = await Effect.runPromise(runWords(toWords(`${line} --dry-run --json`)))
+      all = (JSON.parse(out) as PromoteReport).flows.flatMap(({ findingDetails }) => findingDetails)
+      return select().map(nameOf).join() === expected.join()
+    }, { what: () => `[${expected}] in\n${all.map((one) => `${nameOf(one)}: ${one.message}`).join("\n")}` })
+    return select()
+  }
+  return { awaitFindings, run: (line: string) => Effect.runPromise(succeed(toWords(line))) }
+}
+
+it.concurrent("the group tools delete the offsets that only the target has, and keep the others", async ({ onTestFinished }) => {
+  const { source, target } = sharedClusters()
+  const folder = makeWorkFolder("remedies")
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, "west-admin.properties"), "")
+  const topics = ["kept", "dropped", "dropped-too"].map((name) => unique(name))
+  const groups = [["consumer", unique("consumer")], ["share", unique("share")]] as const
+  const commit = async (cluster: Bootstrap, names: ReadonlyArray<string>) => {
+    const offsets = names.flatMap((topic) => [0, 1].map((partition) => ({ topic, partition, offset: 1, metadata: "" })))
+    for (const [kind, id] of groups) await asSuperUser(cluster, (admin) => alterGroupOffsets(admin, id, kind, offsets))
+  }
+  await createTopics(source, topics.map((topic) => ({ topic, partitions: 2 })))
+  await load(source, topics.flatMap((topic) => [...makeRecords({ topic, count: 4, partitions: 2 })]))
+  const clusters = { east: { "bootstrap.servers": source.bootstrap }, west: { "bootstrap.servers": target.bootstrap } }
+  const { awaitFindings, run } = writeFlow(folder, clusters, { topics, groups: groups.map(([, id]) => id) })
+  await run("run --until-caught-up")
+  await Promise.all([commit(source, topics.slice(0, 1)), commit(target, topics)])
+
+  const findings = await awaitFindings(
+    "promote",
+    /only-on-target/,
+    ...groups.map(([, id]) => `offsets-only-on-target ${id}`)
+  )
+  await Promise.all(listCommands(findings).map((command) => runTool(folder, command)))
+  await awaitFindings("promote", /only-on-target/)
+  for (const [kind, id] of groups) {
+    const left = await asSuperUser(target, (admin) => fetchStartedOffsets(admin, id, kind))
+    assert.deepStrictEqual([...left.values()].map(({ offset, topic }) => [topic, offset]), [[topics[0], 1], [
+      topics[0],
+      1
+    ]])
+  }
+})
+
+describe.concurrent("on secured clusters,", () => {
+  let pair: Awaited<ReturnType<typeof startSecuredPair>>
+
+  beforeAll(async () => {
+    pair = await startSecuredPair()
+    const { east, runTools, west } = pair
+    await runTools([configureUser(east, "admin"), configureUser(west, "admin"), configureUser(west, "mirror")])
+  })
+  afterAll(() => pair?.stop())
+
+  const changeAcls = (cluster: Bootstrap, api: "CreateAcls" | "DeleteAcls", acls: ReadonlyArray<string>) =>
+    asSuperUser(cluster, (admin) => setAcls(admin, api, acls.map(parseAcl)))
+  const addAcls = (cluster: Bootstrap, ...acls: ReadonlyArray<string>) => changeAcls(cluster, "CreateAcls", acls)
+
+  const filterExisting = async (cluster: Bootstrap, acls: ReadonlyArray<string>) => {
+    const keys = new Set((await asSuperUser(cluster, fetchAcls))!.map(aclKey))
+    return acls.filter((acl) => keys.has(aclKey(parseAcl(acl))))
+  }
+
+  /** Creates a topic, and mirrors it with a flow of its own. */
+  const mirror = async (topic: string, settings: Plain = {}, targetUser = "admin") => {
+    const { east, folder, west } = pair
+    await createTopic(east, topic, { configs: { "flush.ms": HOUR } })
+    await load(east, makeRecords({ topic, count: 3 }))
+    const clusters = { east: login(east, "admin"), west: login(west, targetUser) }
+    const flow = writeFlow(folder, clusters, { topics: [topic], ...settings })
+    await flow.run("run --until-caught-up")
+    return flow
+  }
+
+  /** The remedies for configs and partitions name no credentials, so the operator has to add them. */
+  const addCredentials = (command: CommandWords): CommandWords =>
+    command.includes("--command-config") ? command : [...command, "--command-config", "west-admin.properties"]
+
+  it("kafka-topics.sh and kafka-configs.sh make the changes that the flow is denied", async () => {
+    const { east, folder, runTools, west } = pair
+    const resources = ["topic clicks", "topic __onceover*", "group *", "transactional-id *", "cluster kafka-cluster"]
+    await addAcls(west, ...resources.map((resource) => `ALLOW mirror ALL ${resource}`))
+    const { awaitFindings } = await mirror("clicks", { "sync.topic.acls.enabled": false }, "mirror")
+    await addAcls(west, "DENY mirror ALTER topic clicks", "DENY mirror ALTER_CONFIGS topic clicks")
+    await growTopic(east, "clicks", 3)
+    await alterTopic(east, "clicks", { "cleanup.policy": "compact,delete", "flush.ms": null, "segment.ms": HOUR })
+
+    const codes = /^config-(not-synced|pending)|^partitions-/
+    const findings = await awaitFindings(
+      "promote",
+      codes,
+      ...Array(3).fill("config-not-synced clicks"),
+      "partitions-differ clicks"
+    )
+    const choose = (text: string, choice: number) =>
+      addCredentials(findings.find(({ message }) => message.includes(text))!.remedies[choice]!.command!)
+    await runTools([choose("cleanup.policy", 0), choose("flush.ms", 0), choose("segment.ms", 1)])
+    await runTool(folder, choose("3 partitions", 0))
+    await awaitFindings("promote", codes)
+    for (const cluster of [east, west]) {
+      const configs = await topicConfigs(cluster, "clicks")
+      assert.strictEqual(configs.get("cleanup.policy"), "compact,delete")
+      assert.notInclude([configs.get("flush.ms"), configs.get("segment.ms")], HOUR)
+      assert.strictEqual((await listTopics(cluster)).get("clicks"), 3)
+    }
+  })
+
+  it("kafka-acls.sh grants the access that is lost, and removes the access that is too wide", async () => {
+    const { east, runTools, west } = pair
+    const wanted = [
+      "ALLOW shop WRITE topic orders",
+      "ALLOW shop WRITE transactional-id shop-* 127.0.0.1",
+      "ALLOW shop READ group *",
+      "DENY shop READ group audit"
+    ]
+    const unwanted = ["ALLOW * DESCRIBE_CONFIGS topic orders", "DENY shop WRITE topic ord*"] as const
+    await addAcls(east, ...wanted, unwanted[0])
+    const { awaitFindings } = await mirror("orders")
+    await addAcls(east, "DENY * DESCRIBE_CONFIGS topic ord*")
+    await addAcls(west, unwanted[1])
+
+    const findings = await awaitFindings("promote", /^access-/, "access-lost User:shop", "access-too-wide User:*")
+    await runTools(listCommands(findings))
+    await awaitFindings("promote", /^access-/)
+    assert.deepStrictEqual(await filterExisting(west, [...wanted, ...unwanted]), wanted)
+  })
+
+  // It runs alone, because `sync.acls: all` would copy the ACLs of the other tests.
+  it("the tools grant cluster-wide access, and resolve conflicts and revocations", { concurrent: false }, async () => {
+    const { east, runTools, west } = pair
+    const reads = ["gone", "ops"].map((user) => `ALLOW ${user} READ topic fares`)
+    const onCluster = "ALLOW ops DESCRIBE_CONFIGS cluster kafka-cluster"
+    await addAcls(east, ...reads, onCluster)
+    // These brokers set allow.everyone.if.no.acl.found, so the flow would not create the first ACL of a topic.
+    await addAcls(west, "ALLOW admin ALL topic fares")
+    const { awaitFindings, run } = await mirror("fares", { "sync.acls": "all" })
+    await runTools(listCommands(await awaitFindings("promote", /^acl-/, "acl-not-copied User:ops")))
+    await awaitFindings("promote", /^acl-/)
+    await run("promote")
+
+    await changeAcls(west, "DeleteAcls", reads)
+    await alterTopic(east, "fares", { "segment.ms": YEAR })
+    await alterTopic(west, "fares", { "segment.ms": HOUR })
+    const [apply] = listCommands(await awaitFindings("reverse", /^config-conflict/, "config-conflict fares"))
+    await runTools([addCredentials(apply!)])
+    await awaitFindings("reverse", /^config-conflict/)
+    await run("reverse")
+
+    const [gone, kept] = await awaitFindings(
+      "promote --to east",
+      /^acl-revoked/,
+      "acl-revoked User:gone",
+      "acl-revoked User:ops"
+    )
+    await runTools([gone!.remedies[0]!.command!, kept!.remedies[1]!.command!])
+    await awaitFindings("promote --to east", /^acl-revoked/)
+    for (const cluster of [east, west]) {
+      assert.deepStrictEqual(await filterExisting(cluster, [...reads, onCluster]), [reads[1], onCluster])
+      assert.strictEqual((await topicConfigs(cluster, "fares")).get("segment.ms"), HOUR)
+    }
+  })
+})
