@@ -78,18 +78,22 @@ it.concurrent("the group tools delete the offsets that only the target has, and 
     const offsets = names.flatMap((topic) => [0, 1].map((partition) => ({ topic, partition, offset: 1, metadata: "" })))
     for (const [kind, id] of groups) await asSuperUser(cluster, (admin) => alterGroupOffsets(admin, id, kind, offsets))
   }
-  await createTopics(source, topics.map((topic) => ({ topic, partitions: 2 })))
-  await load(source, topics.flatMap((topic) => [...makeRecords({ topic, count: 4, partitions: 2 })]))
+  await createTopics(source, topics.map((topic) => ({ topic, partitions: 4 })))
+  await load(source, topics.flatMap((topic) => [...makeRecords({ topic, count: 8, partitions: 4 })]))
   const clusters = { east: { "bootstrap.servers": source.bootstrap }, west: { "bootstrap.servers": target.bootstrap } }
   const { awaitFindings, run } = writeFlow(folder, clusters, { topics, groups: groups.map(([, id]) => id) })
   await run("run --until-caught-up")
   await Promise.all([commit(source, topics.slice(0, 1)), commit(target, topics)])
+  // Only a consumer group can delete the offsets of single partitions.
+  const surplus = [2, 3].map((partition) => ({ topic: topics[0]!, partition, offset: 1, metadata: "" }))
+  await asSuperUser(target, (admin) => alterGroupOffsets(admin, groups[0][1], "consumer", surplus))
 
   const findings = await awaitFindings(
     "promote",
     /only-on-target/,
     ...groups.map(([, id]) => `offsets-only-on-target ${id}`)
   )
+  assert.include(listCommands(findings)[0]!, `${topics[0]}:2,3`)
   await Promise.all(listCommands(findings).map((command) => runTool(folder, command)))
   await awaitFindings("promote", /only-on-target/)
   for (const [kind, id] of groups) {
