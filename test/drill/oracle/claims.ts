@@ -64,8 +64,9 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "target-topic-missing": ({ lackedTarget, targets }) => lackedTarget || targets.length === 0,
   "partitions-differ": ({ sources, targets }) => sources.length !== targets.length,
   "group-not-movable": (oracle, claim) => hasMember(claim, oracle.route.target) || isStopped(oracle, claim),
-  "group-on-both-sides": ({ readers }, { name, world }) =>
-    world.oracles.some((other) => other.readers.get(name)!.hasMoved) && readers.get(name)!.hasCommittedSinceMove,
+  "group-on-both-sides": ({ readers, route }, { name, world }) =>
+    world.oracles.some((other) => other.readers.get(name)!.hasMoved) &&
+    readers.get(name)!.committedSinceMove.has(route.source),
   "group-split": (oracle, { name, world }) =>
     world.oracles.some((other) =>
       other !== oracle && [...other.sources, ...other.targets].some((log) => log.committed.has(name))

@@ -27,7 +27,7 @@ const passOver = (oracle: Oracle, skipped: "maybe" | "yes"): void => {
 export const beginGroupMove = (oracles: ReadonlyArray<Oracle>, command: Invocation): void => {
   const readers = oracles.flatMap(({ readers }) => readers.get(command.option("--group") ?? "") ?? [])
   if (command.name !== "promote" || readers.some(({ hasMoved }) => hasMoved)) return
-  for (const reader of readers) reader.hasCommittedSinceMove = false
+  for (const reader of readers) reader.committedSinceMove.clear()
 }
 
 export const beginCommand = (oracle: Oracle, command: Invocation): void => {
@@ -75,6 +75,8 @@ const endRefused = (oracle: Oracle, command: Invocation): void => {
 
 const endGroupMove = (oracle: Oracle, command: Invocation, group: string): void => {
   if (oracle.is("promoted") || !oracle.sources.some(({ committed }) => committed.has(group))) return
+  // A repeated command moves nothing, and says that the group may process these records twice.
+  if (command.names(oracle.route, group, "group-on-both-sides")) return
   if (command.isUndisturbed) judgeGroup(oracle, command, group)
   oracle.readers.get(group)!.hasMoved = true
 }

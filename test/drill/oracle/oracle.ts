@@ -189,8 +189,8 @@ export class Oracle {
     if (read === null) reader.reset(log, offset)
     else reader.consume(read)
     log.committed.set(group, offset)
+    reader.committedSinceMove.add(log.side)
     if (log.side !== this.route.source) return
-    reader.hasCommittedSinceMove = true
     reader.pass(log.entries.filter((entry) => entry.offset < offset))
     this.isSettled = false
   }

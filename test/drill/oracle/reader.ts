@@ -12,8 +12,8 @@ export class Reader {
   readonly resetIn = new Set<Log>()
   /** `promote --group` has moved it to the target, ahead of the topic. */
   hasMoved = false
-  /** It has committed on the source since the `promote --group` that moved it began. */
-  hasCommittedSinceMove = false
+  /** The clusters on which it has committed since the `promote --group` that moved it began. */
+  readonly committedSinceMove = new Set<Log["side"]>()
 
   needs(value: string): boolean {
     return !this.passed.has(value) || this.rewound.has(value)
