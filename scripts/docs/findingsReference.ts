@@ -24,6 +24,7 @@ To make a command go on despite a finding, pass \`--allow CODE\`. That accepts a
 
 With \`--json\`, each entry of \`findingDetails\` has the \`code\`, the \`severity\`, the \`subject\` (a flow, topic, group or principal), the
 \`message\`, the number of affected \`records\` or null, and the \`remedies\`. A remedy that is a command has its arguments in \`command\`.
+On a cluster with TLS or SASL, a remedy that runs one of Kafka's tools expects an administrator's client settings in \`ALIAS-admin.properties\`.
 `
 
 const describeCode = (code: FindingCode): string => {

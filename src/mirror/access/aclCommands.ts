@@ -18,19 +18,27 @@ import {
 export interface ClusterAddress {
   readonly alias: string
   readonly bootstrap: string
+  /** Kafka's tools need no client settings for this listener. */
+  readonly isPlaintext: boolean
 }
 
-export const toClusterAddress = ({ clusters }: ResolvedConfig, alias: string): ClusterAddress => (
-  { alias, bootstrap: clusters.get(alias)?.settings["bootstrap.servers"] ?? "" }
-)
+export const toClusterAddress = ({ clusters }: ResolvedConfig, alias: string): ClusterAddress => {
+  const settings = clusters.get(alias)?.settings ?? {}
+  const protocol = settings["security.protocol"] ?? "PLAINTEXT"
+  return { alias, bootstrap: settings["bootstrap.servers"] ?? "", isPlaintext: protocol.toUpperCase() === "PLAINTEXT" }
+}
 
 export const makeAdminCommand = (
   tool: string,
-  { alias, bootstrap }: ClusterAddress,
+  { alias, bootstrap, isPlaintext }: ClusterAddress,
   options: CommandOptions
 ): CommandWords => [
   tool,
-  ...toOptionWords({ "bootstrap-server": bootstrap, "command-config": `${alias}-admin.properties`, ...options })
+  ...toOptionWords({
+    "bootstrap-server": bootstrap,
+    "command-config": isPlaintext ? null : `${alias}-admin.properties`,
+    ...options
+  })
 ]
 
 const RESOURCE_OPTIONS: ReadonlyMap<number, string> = new Map([

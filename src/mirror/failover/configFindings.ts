@@ -1,7 +1,8 @@
 /** Names each topic config and partition count that is not the same on both clusters. Pure. */
 import type { ResolvedFlow } from "../../config/types.ts"
 import { listTopics, pluralize } from "../../util/plural.ts"
-import { type CommandWords, toOptionWords } from "../commands/commandText.ts"
+import { type ClusterAddress, makeAdminCommand } from "../access/aclCommands.ts"
+import type { CommandWords } from "../commands/commandText.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../findings/finding.ts"
 import { type ConfigPlan, HOLD_REASONS } from "../sync/configPlan.ts"
 import { type ConfigPair, type HeldChange, isDurability } from "../topics/configBaseline.ts"
@@ -10,10 +11,8 @@ import type { ComparedTopic, ConfigComparison } from "./configs.ts"
 
 type Sides = ConfigComparison & { readonly flow: Pick<ResolvedFlow, "name" | "source" | "target"> }
 
-const makeAlterCommand = (address: string, topic: string, name: string, value: string | null): CommandWords => [
-  "kafka-configs.sh",
-  ...toOptionWords({
-    "bootstrap-server": address,
+const makeAlterCommand = (address: ClusterAddress, topic: string, name: string, value: string | null): CommandWords =>
+  makeAdminCommand("kafka-configs.sh", address, {
     alter: true,
     "entity-type": "topics",
     "entity-name": topic,
@@ -21,7 +20,6 @@ const makeAlterCommand = (address: string, topic: string, name: string, value: s
       ? { "delete-config": name }
       : { "add-config": `${name}=${value.includes(",") ? `[${value}]` : value}` }
   })
-]
 
 /** Either remedy gives both clusters the same value. */
 const listRemedies = ({ addresses, flow }: Sides, topic: ComparedTopic, { from, name, to }: ConfigChange) => ({
@@ -111,8 +109,8 @@ const findInPartitions = ({ addresses, flow }: Sides, topic: ComparedTopic): Rea
   if (growthError === null) {
     return [makeFinding("config-pending", subject, `${counts}. The next sync or a planned promote adds them`)]
   }
-  const options = { "bootstrap-server": addresses.target, alter: true, topic: target, partitions }
-  const remedies = [{ text: "To add the partitions", command: ["kafka-topics.sh", ...toOptionWords(options)] }]
+  const command = makeAdminCommand("kafka-topics.sh", addresses.target, { alter: true, topic: target, partitions })
+  const remedies = [{ text: "To add the partitions", command }]
   return [makeFinding("partitions-differ", subject, `${message} (${growthError})`, { remedies })]
 }
 

@@ -2,7 +2,7 @@
 import { Effect, Schedule } from "effect"
 import { ensureTopics, validatePartitions } from "../../admin/createTopics.ts"
 import { findTopics } from "../../admin/findTopics.ts"
-import type { Cluster } from "../../wire/cluster.ts"
+import { type ClusterAddress, toClusterAddress } from "../access/aclCommands.ts"
 import { readCommands } from "../commands/flowCommands.ts"
 import { type LifecycleState, permits } from "../commands/topicStates.ts"
 import type { FlowClusters } from "../connect.ts"
@@ -40,15 +40,12 @@ export interface ConfigComparison {
   readonly topics: ReadonlyArray<ComparedTopic>
   /** The planned changes that the target would not accept. */
   readonly rejections: ConfigRejections
-  /** A broker of each cluster, for Kafka's own tools. */
-  readonly addresses: Readonly<Record<"source" | "target", string>>
+  /** For Kafka's own tools. */
+  readonly addresses: Readonly<Record<"source" | "target", ClusterAddress>>
 }
 
 /** Brokers learn of a config change a moment after the controller has accepted it. */
 const PROPAGATION = Schedule.spaced("100 millis").pipe(Schedule.upTo({ duration: 5_000 }))
-
-const readAddress = (cluster: Cluster) =>
-  Effect.map(cluster.retrying(cluster.brokers), ([first]) => first ? `${first.host}:${first.port}` : "ADDRESS")
 
 const listTooSmall = (topics: ReadonlyArray<Pick<ComparedTopic, "partitions" | "target" | "targetPartitions">>) =>
   topics.flatMap(({ partitions, target, targetPartitions }) =>
@@ -97,7 +94,10 @@ export const readConfigs = Effect.fnUntraced(function*(context: ConfigContext, c
         : [{ ...topic, plan, growthError: growthErrors.get(topic.target)?.message ?? null }]
     }),
     rejections,
-    addresses: { source: yield* readAddress(clusters.source), target: yield* readAddress(clusters.target) }
+    addresses: {
+      source: toClusterAddress(context.config, context.flow.source),
+      target: toClusterAddress(context.config, context.flow.target)
+    }
   } satisfies ConfigComparison
 })
 

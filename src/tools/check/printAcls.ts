@@ -95,7 +95,9 @@ export const renderGrants = ({ grants, warnings }: GrantsReport): string =>
     ...warnings.map((warning) => `# Warning: ${warning}.`),
     ...Map.groupBy(grants, ({ cluster }) => cluster).entries().flatMap(([cluster, own]) => [
       "",
-      `# Cluster "${cluster}". Put an administrator's client settings in ${cluster}-admin.properties.`,
+      own.some(({ command }) => command.includes("--command-config"))
+        ? `# Cluster "${cluster}". Put an administrator's client settings in ${cluster}-admin.properties.`
+        : `# Cluster "${cluster}".`,
       ...own.map(({ command }) => formatWords(command))
     ]),
     ""

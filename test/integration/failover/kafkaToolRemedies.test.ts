@@ -71,7 +71,6 @@ it.concurrent("the group tools delete the offsets that only the target has, and 
   const { source, target } = sharedClusters()
   const folder = makeWorkFolder("remedies")
   onTestFinished(() => rmSync(folder, { recursive: true }))
-  writeFileSync(join(folder, "west-admin.properties"), "")
   const topics = ["kept", "dropped", "dropped-too"].map((name) => unique(name))
   const groups = [["consumer", unique("consumer")], ["share", unique("share")]] as const
   const commit = async (cluster: Bootstrap, names: ReadonlyArray<string>) => {
@@ -135,10 +134,6 @@ describe.concurrent("on secured clusters,", () => {
     return flow
   }
 
-  /** The remedies for configs and partitions name no credentials, so the operator has to add them. */
-  const addCredentials = (command: CommandWords): CommandWords =>
-    command.includes("--command-config") ? command : [...command, "--command-config", "west-admin.properties"]
-
   it("kafka-topics.sh and kafka-configs.sh make the changes that the flow is denied", async () => {
     const { east, folder, runTools, west } = pair
     const resources = ["topic clicks", "topic __onceover*", "group *", "transactional-id *", "cluster kafka-cluster"]
@@ -156,7 +151,7 @@ describe.concurrent("on secured clusters,", () => {
       "partitions-differ clicks"
     )
     const choose = (text: string, choice: number) =>
-      addCredentials(findings.find(({ message }) => message.includes(text))!.remedies[choice]!.command!)
+      findings.find(({ message }) => message.includes(text))!.remedies[choice]!.command!
     await runTools([choose("cleanup.policy", 0), choose("flush.ms", 0), choose("segment.ms", 1)])
     await runTool(folder, choose("3 partitions", 0))
     await awaitFindings("promote", codes)
@@ -205,7 +200,7 @@ describe.concurrent("on secured clusters,", () => {
     await alterTopic(east, "fares", { "segment.ms": YEAR })
     await alterTopic(west, "fares", { "segment.ms": HOUR })
     const [apply] = listCommands(await awaitFindings("reverse", /^config-conflict/, "config-conflict fares"))
-    await runTools([addCredentials(apply!)])
+    await runTools([apply!])
     await awaitFindings("reverse", /^config-conflict/)
     await run("reverse")
 

@@ -49,6 +49,16 @@ const OK = { errorCode: 0, errorMessage: null }
 const SCRAM_SHA_512 = { mechanism: 2, iterations: 4096 }
 
 export class EmbeddedAcls {
+  readonly #brokers: Embedded["state"]["brokers"]
+
+  constructor(brokers: Embedded["state"]["brokers"]) {
+    this.#brokers = brokers
+  }
+
+  hasBroker(address: string): boolean {
+    return this.#brokers.values().some(({ host, port }) => `${host}:${port}` === address)
+  }
+
   readonly stored = new Map<string, Acl>()
   readonly users = new Set<string>()
   readonly quotas: Array<ClientQuota> = []
@@ -85,8 +95,8 @@ export class EmbeddedAcls {
 }
 
 /** Call it before a client connects. Listings ignore their filters, and deletions must name an ACL exactly. */
-export const installAcls = ({ driver: { engine } }: Embedded): EmbeddedAcls => {
-  const acls = new EmbeddedAcls()
+export const installAcls = ({ driver: { engine }, state }: Embedded): EmbeddedAcls => {
+  const acls = new EmbeddedAcls(state.brokers)
   const handlers = [
     makeApiVersionsHandler(() => [...engine.handlers]),
     handler(describeAcls, () => ({ ...OK, resources: acls.list().map((acl) => ({ ...acl, acls: [acl] })) })),

@@ -17,7 +17,6 @@ import { makeFlowWorld } from "../flowWorld.ts"
 export const runAclCommand = (clusters: Readonly<Record<string, EmbeddedAcls>>, [, ...args]: CommandWords): void => {
   const texts = [
     "bootstrap-server",
-    "command-config",
     "operation",
     "resource-pattern-type",
     "topic",
@@ -33,7 +32,7 @@ export const runAclCommand = (clusters: Readonly<Record<string, EmbeddedAcls>>, 
     ...["add", "remove", "force", "cluster"].map((name) => [name, { type: "boolean" }])
   ])
   const values = parseArgs({ args, options }).values as Record<string, ReadonlyArray<string> | undefined>
-  const acls = clusters[values["command-config"]![0]!.replace("-admin.properties", "")]!
+  const acls = Object.values(clusters).find((one) => one.hasBroker(values["bootstrap-server"]![0]!))!
   const permission = "allow-principal" in values ? "allow" : "deny"
   const who = `${permission.toUpperCase()} ${values[`${permission}-principal`]![0]!.replace("User:", "")}`
   const type = Object.keys(RESOURCE_TYPES).find((name) => name in values)!

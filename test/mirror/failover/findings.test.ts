@@ -61,7 +61,12 @@ describe("a group's findings", () => {
       ["group-split app"]
     ]
   ])("if %s", (_, { group, isComplete = true, offset, scope }, expected) => {
-    const groups = { groups: [{ ...GROUP, ...group }], offsets: [{ ...OFFSET, ...offset }], isComplete }
+    const groups = {
+      groups: [{ ...GROUP, ...group }],
+      offsets: [{ ...OFFSET, ...offset }],
+      isComplete,
+      overtakenOffsets: []
+    }
     assert.deepStrictEqual(summarize(assessGroups(snapshotOf(scope), groups)), expected)
   })
 })
