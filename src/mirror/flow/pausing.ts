@@ -1,12 +1,13 @@
-/** Keeps a flow's lanes subscribed to exactly the topics in the state "mirroring", and ends them for a replay. */
+/** Keeps a flow's lanes subscribed to exactly the topics in the state "mirroring", and ends them when the group must be moved. */
 import { Deferred, Effect } from "effect"
 import { listFirst } from "../../util/text.ts"
 import { readCommands, selectPermitted } from "../commands/flowCommands.ts"
 import { TOPIC_STATES, type TopicState } from "../../metrics/status.ts"
 import { findNewReplays } from "./startReplays.ts"
 import { ReplayRequested } from "../errors.ts"
+import { StuckPartitions } from "../progress/stuckPartitions.ts"
 import { runLanes } from "./lanes.ts"
-import { Control, Flow, Ledger, Topics } from "./services.ts"
+import { Control, Flow, Guarantee, Ledger, Monitor, Topics } from "./services.ts"
 import { toTopicState } from "../commands/topicStates.ts"
 import { listPausedReplays } from "../commands/replays.ts"
 
@@ -76,12 +77,29 @@ const watchStates = Effect.gen(function*() {
   }
 })
 
+/** Null in consumer mode. */
+const watchStuckPartitions = Effect.gen(function*() {
+  const monitor = yield* Monitor
+  if (monitor.mode !== "share") return null
+  const { follower } = yield* Control
+  const { topics } = yield* Topics
+  const stuck = new StuckPartitions({
+    ...monitor,
+    topics: () => selectPermitted(follower.commands, "records", topics.list),
+    mayRedeliver: (yield* Guarantee).candidate.name !== "kip-1289"
+  })
+  yield* Effect.forkChild(stuck.watch)
+  return stuck
+})
+
 const restartOnPause = Effect.gen(function*() {
   const { gap, metrics, rebind, state, stopping } = yield* Flow
   const { follower } = yield* Control
   const { repairs } = yield* Ledger
   const currentTopics = yield* unpausedTopics
   const isEnding = (): boolean => stopping() || Deferred.isDoneUnsafe(gap) || Deferred.isDoneUnsafe(rebind)
+  const stuck = yield* watchStuckPartitions
+  const isResetDue = (): boolean => stuck?.isDue === true
   yield* follower.refresh
   while (true) {
     yield* assertNoNewReplay
@@ -91,12 +109,13 @@ const restartOnPause = Effect.gen(function*() {
       yield* Effect.sleep(IDLE_POLL_MS)
     }
     const isPaused = yield* follower.untilPause((isOutdated) =>
-      runLanes(currentTopics, () => isEnding() || isOutdated())
+      runLanes(currentTopics, () => isEnding() || isOutdated() || isResetDue())
     )
-    if (!isPaused || isEnding()) return
+    if (!(isPaused || isResetDue()) || isEnding()) return
     // The next lanes report these again if they persist.
     state.beginRun()
     metrics.partitionCount(0)
+    if (stuck?.isDue === true) yield* stuck.reset(isEnding)
   }
 })
 

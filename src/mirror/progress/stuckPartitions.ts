@@ -1,0 +1,176 @@
+/**
+ * Frees share partitions whose start offset the broker cannot move. Kafka 4.4.0 does not store that it has skipped aborted
+ * records. If compaction removes those and the leader then reloads the share partition, it waits forever to deliver their offsets,
+ * and delivers nothing once the later records have used up the partition's record locks.
+ *
+ * Only resetting the group helps, and Kafka resets only an empty group. Every process finds the same partitions and stops its
+ * lanes, so they need no coordination. The reset passes no record, but the broker redelivers the acknowledged ones after it.
+ */
+import { Clock, Effect } from "effect"
+import type { GroupPosition } from "../../admin/groupOffsets.ts"
+import { readGroupProgress } from "../../admin/groupProgress.ts"
+import { alterGroupOffsets, isGroupActiveError } from "../../admin/groups.ts"
+import { reachableEnds } from "../../admin/listOffsets.ts"
+import { fetchAt } from "../../group/fetch/fetchPartition.ts"
+import { hasActiveMembers } from "../../group/groupType.ts"
+import { listFirst } from "../../util/text.ts"
+import type { WireError } from "../../wire/errors.ts"
+import { partitionNameOf, type SourcePartition } from "../../wire/partitionName.ts"
+import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
+import type { SourceMonitor } from "./lag.ts"
+
+export interface StuckPartitionsOptions extends Pick<SourceMonitor, "cluster" | "groupId" | "log" | "state"> {
+  /** The topics that lanes read. */
+  readonly topics: () => ReadonlyArray<MirroredTopic>
+  /** False if redelivered records would break the flow's guarantee. */
+  readonly mayRedeliver: boolean
+}
+
+interface StuckPartition extends GroupPosition {
+  /** The group's start offset. The log has no record from there up to `offset`. */
+  readonly from: number
+}
+
+/** Longer than the interval at which the lag is updated. */
+const CHECK_MS = 6_000
+const POLL_MS = 500
+/** Longer than a killed member's session. */
+const LEAVE_TIMEOUT_MS = 60_000
+/** A failed reset is retried at the next multiple of this time, so that all processes retry together. */
+const RETRY_MS = 600_000
+const STALL = "share group"
+
+export class StuckPartitions {
+  readonly #options: StuckPartitionsOptions
+  /** By the name of a lagging partition: its position at the last check, and the end offset for which it was found sound. */
+  #lagging = new Map<string, { readonly position: number | null; readonly soundAt?: number | null }>()
+  #stuck: ReadonlyArray<string> = []
+  #retryAtMs = 0
+  #isDue = false
+
+  constructor(options: StuckPartitionsOptions) {
+    this.#options = options
+  }
+
+  /** The lanes must stop, so that `reset` can run. */
+  get isDue(): boolean {
+    return this.#isDue
+  }
+
+  /** The first offset from `from` on that may have a record. */
+  #findStoredOffset(at: SourcePartition, from: number): Effect.Effect<number, WireError> {
+    const { cluster } = this.#options
+    const reading = { cluster, purpose: "tail", readCommitted: false, maxBytes: 1, maxWaitMs: 0 }
+    return cluster.leaders([at.topic]).pipe(
+      Effect.flatMap((topics) =>
+        fetchAt(reading, topics.get(at.topic)?.partitions[at.partition]?.leader ?? -1, at, from)
+      ),
+      Effect.map(({ next, stored }) => stored[0]?.first ?? next)
+    )
+  }
+
+  /** `sound` omits the partitions that could not be read. */
+  readonly #inspect = Effect.fnUntraced({ self: this }, function*(this: StuckPartitions, names: ReadonlySet<string>) {
+    const { cluster, groupId } = this.#options
+    const listNamed = (topic: MirroredTopic) =>
+      listSourcePartitions(topic).filter((at) => names.has(partitionNameOf(at)))
+    const topics = this.#options.topics().filter((topic) => listNamed(topic).length > 0)
+    const [stuck, sound]: [Array<StuckPartition>, Array<string>] = [[], []]
+    if (topics.length === 0) return { stuck, sound }
+    const progress = yield* readGroupProgress("share", cluster, groupId, topics)
+    // After the lag, or new records would hide the acknowledged ones.
+    const { found: ends } = yield* reachableEnds(cluster, topics, false)
+    for (const at of topics.flatMap(listNamed)) {
+      const name = partitionNameOf(at)
+      const [known, end] = [progress.get(name), ends.get(name)]
+      if (known === undefined || end === undefined) continue
+      const from = known.position
+      // Until later offsets are acknowledged, the broker passes a hole by itself.
+      const offset = (known.lag ?? 0) >= end - from
+        ? from
+        : yield* Effect.orElseSucceed(this.#findStoredOffset(at, from), () => null)
+      if (offset === null) continue
+      if (offset > from) stuck.push({ topic: at.topic, partition: at.partition, from, offset, metadata: "" })
+      else sound.push(name)
+    }
+    return { stuck, sound }
+  })
+
+  /** Sends requests only for partitions that lag, have not moved since the last check, and have grown since they were found sound. */
+  get #check(): Effect.Effect<void, WireError> {
+    return Effect.gen({ self: this }, function*() {
+      const { state } = this.#options
+      const before = this.#lagging
+      this.#lagging = new Map()
+      const stalled = new Map<string, { readonly position: number | null; readonly soundAt: number | null }>()
+      for (const [name, { end, lag, position }] of state.partitions) {
+        if ((lag ?? 0) === 0) continue
+        const last = before.get(name)
+        this.#lagging.set(name, last?.position === position ? last : { position })
+        if (last?.position === position && last.soundAt !== end) stalled.set(name, { position, soundAt: end })
+      }
+      const { sound, stuck } = stalled.size === 0
+        ? { sound: [], stuck: [] }
+        : yield* this.#inspect(new Set(stalled.keys()))
+      for (const name of sound) this.#lagging.set(name, stalled.get(name) ?? { position: null })
+      if (this.#isDue) return
+      this.#stuck = stuck.map(partitionNameOf)
+      if (stuck.length === 0) state.stall(STALL, null)
+      else if (!this.#options.mayRedeliver) {
+        this.#report("a reset would duplicate records. Set exactly.once.bindings to ledger")
+      } else this.#isDue = (yield* Clock.currentTimeMillis) >= this.#retryAtMs
+    })
+  }
+
+  #report(obstacle: string): void {
+    const { groupId, log, state } = this.#options
+    const where = listFirst(this.#stuck)
+    const reason =
+      `share group ${groupId} is stalled in ${where} at offsets that compaction has removed, and ${obstacle}`
+    if (state.stall(STALL, reason)) log("warn", reason)
+  }
+
+  get watch(): Effect.Effect<never> {
+    return Effect.forever(Effect.delay(Effect.ignore(this.#check), CHECK_MS))
+  }
+
+  /** Returns false while the group has members. */
+  get #tryReset(): Effect.Effect<boolean, WireError> {
+    return Effect.gen({ self: this }, function*() {
+      const { cluster, groupId, log } = this.#options
+      const isActive = yield* hasActiveMembers(cluster, groupId)
+      const { stuck } = yield* this.#inspect(new Set(this.#stuck))
+      // Another process has reset the group.
+      if (stuck.length === 0) return true
+      if (isActive) return false
+      const error = (yield* alterGroupOffsets(cluster, groupId, "share", stuck)).values().find((one) => one !== null)
+      if (error !== undefined) return isGroupActiveError(error) ? false : yield* Effect.fail(error)
+      for (const at of stuck) {
+        const moved = `moved share group ${groupId} from offset ${at.from} to ${at.offset}`
+        log(
+          "info",
+          `${partitionNameOf(at)}: ${moved}, because the broker was waiting for offsets that compaction has removed`
+        )
+      }
+      return true
+    })
+  }
+
+  /** Call while this process runs no lane. */
+  reset(isEnding: () => boolean): Effect.Effect<void> {
+    const resetOnceEmpty = Effect.gen({ self: this }, function*() {
+      while (!isEnding() && !(yield* this.#tryReset)) yield* Effect.sleep(POLL_MS)
+    })
+    const message = "the group still has members. Stop every process that uses it, and start this flow first"
+    return resetOnceEmpty.pipe(
+      Effect.timeoutOrElse({ duration: LEAVE_TIMEOUT_MS, orElse: () => Effect.fail({ message }) }),
+      Effect.catch((error) =>
+        Effect.map(Clock.currentTimeMillis, (atMs) => {
+          this.#retryAtMs = (Math.floor(atMs / RETRY_MS) + 1) * RETRY_MS
+          this.#report(`the flow could not reset it: ${error.message}`)
+        })
+      ),
+      Effect.map(() => void (this.#isDue = false))
+    )
+  }
+}
