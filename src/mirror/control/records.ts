@@ -153,6 +153,13 @@ export const SyncedOffsetsRecord = defineKind(
   json(Schema.Array(Schema.Tuple([Schema.Number, Schema.Number, Schema.Number])))
 )
 
+/** [group id, source topic]: the target partitions in which the group would skip records, each with an offset that skips none. */
+export const AheadGroupRecord = defineKind(
+  "ahead",
+  TwoParts,
+  json(Schema.Array(Schema.Tuple([Schema.String, Schema.Number])))
+)
+
 /** []: the flow is running without its offset map, in this mode. */
 export const UnmappedModeRecord = defineKind("unnoted", Schema.Tuple([]), Text)
 

@@ -77,7 +77,7 @@ const whyUnmoved = (
 const findSplitGroups = (snapshot: TopicSnapshot, moving: ReadonlyArray<ListedGroup>): ReadonlyArray<Finding> => {
   const { file, flow, inventory, scope } = snapshot
   const staying = new Set(
-    toNames(inventory.topics.filter((topic) => !isPromoted(topic) && !isInScope(flow, scope, topic.source)))
+    toNames(inventory.topics.filter((topic) => !isPromoted(topic) && scope.topics?.has(topic.source) === false))
   )
   const others = new Map(inventory.others.map((other) => [other.name, other]))
   return moving.flatMap((group) => {

@@ -4,11 +4,12 @@ import { sum } from "../../util/sum.ts"
 import { listFirst } from "../../util/text.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
 import { makeCommand } from "../commands/commandText.ts"
-import { type ControlRecords, DirectionRecord } from "../control/records.ts"
+import { AheadGroupRecord, type ControlRecords, DirectionRecord } from "../control/records.ts"
 import { aboutGroup, type Finding, makeFinding } from "../findings/finding.ts"
 import { IN_FLIGHT } from "../offsets/bounds.ts"
 import type { AssessedOffset } from "../sync/groupPass.ts"
 import type { TopicSnapshot } from "./snapshot.ts"
+import { toNames } from "./topicInventory.ts"
 
 type Offsets = ReadonlyArray<AssessedOffset>
 
@@ -107,6 +108,21 @@ const findAhead: OffsetRule = ({ file, flow, records: stored }, group, offsets) 
     `group ${group} has later offsets on "${flow.target}" than on "${flow.source}", and would skip ${skipped}${doubt}`,
     { records, remedies: [{ text: `To rewind it while it has no members on "${flow.target}"`, command }] }
   )]
+}
+
+/** Without the source: the groups that were ahead when group sync last compared them. */
+export const findLastKnownAhead = ({ flow, pending, records }: TopicSnapshot): ReadonlyArray<Finding> => {
+  const topics = new Set(toNames(pending))
+  const stored = AheadGroupRecord.list(records).filter(([[, topic]]) => topics.has(topic))
+  return [...Map.groupBy(stored, ([[group]]) => group)].map(([group, ofGroup]) => {
+    const where = ofGroup.flatMap(([, offsets]) => offsets).map(([name, offset]) => `${name} from offset ${offset}`)
+    const message =
+      `at the last sync, group ${group} had later offsets on "${flow.target}" than on "${flow.source}", so it may skip records of ${
+        where.join(", ")
+      }`
+    const text = `Unless it has processed them, reset it to those offsets on "${flow.target}" before it starts`
+    return makeFinding("group-ahead", aboutGroup(group), message, { remedies: [{ text }] })
+  })
 }
 
 const findUnmirrored: OffsetRule = ({ flow }, group, offsets) => {

@@ -8,7 +8,8 @@ import { judgeForFlow, makeReadinessCheck } from "../failover/readiness.ts"
 import { aboutFlow, describeFinding, makeFinding } from "../findings/finding.ts"
 import { toKnown } from "../findings/observed.ts"
 import type { JudgedFinding } from "../findings/verdict.ts"
-import { Clusters, Control, Flow, OffsetMap } from "./services.ts"
+import { unknownTopics } from "../guards/unknownTopics.ts"
+import { Clusters, Control, Flow, OffsetMap, Topics } from "./services.ts"
 
 /** The first check, also after a command, waits for the sync tasks, whose pending work would be findings. */
 const FIRST_DELAY_MS = 10_000
@@ -29,8 +30,17 @@ const makeCheck = Effect.gen(function*() {
     controlLog: (yield* Control).controlLog,
     passGroups: passGroups ?? (() => Effect.fail({ message: "the flow runs without an offset map" }))
   }
+  const { guards } = yield* Topics
+  // The check compares no records, but the guards know of target topics that lack some.
+  const findIncomplete = (): ReadonlyArray<JudgedFinding> => {
+    const messages = guards.incomplete((guard) => guard !== unknownTopics)
+    return judgeForFlow(flow, messages.map((message) => makeFinding("differences", aboutFlow(flow.name), message)))
+  }
   return makeReadinessCheck(reader, translator).pipe(
-    Effect.map(({ findings, snapshot }) => ({ findings, locations: locateClients(snapshot) })),
+    Effect.map(({ findings, snapshot }) => ({
+      findings: [...snapshot.pending.length === 0 ? [] : findIncomplete(), ...findings],
+      locations: locateClients(snapshot)
+    })),
     Effect.timeoutOrElse({
       duration: TIMEOUT_MS,
       orElse: () => Effect.fail({ message: `the clusters did not respond within ${TIMEOUT_MS / 1000} s` })

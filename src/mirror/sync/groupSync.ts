@@ -265,6 +265,9 @@ export const syncGroups = Effect.fnUntraced(function*(
   if (options.commit) {
     const reset = new Set(rows.flatMap(({ ahead, group }) => ahead?.writer === "onceover" ? [group] : []))
     yield* options.synced.store((group) => options.policy !== "background" || reset.has(group))
+    // A group that runs on both clusters could change sides at every pass.
+    const stopped = rows.filter(({ group }) => onTarget.get(group)?.empty !== false)
+    if (options.as === undefined) yield* options.synced.storeAhead(stopped)
   }
   return { rows, snapshot }
 })

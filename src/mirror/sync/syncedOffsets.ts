@@ -10,7 +10,9 @@ import { Effect } from "effect"
 import type { TopicPartition } from "../../wire/partitionName.ts"
 import { nowMs } from "../../wire/retry.ts"
 import type { ControlLog } from "../control/controlLog.ts"
-import { type ControlRecord, SyncedOffsetsRecord } from "../control/records.ts"
+import { AheadGroupRecord, type ControlRecord, SyncedOffsetsRecord } from "../control/records.ts"
+import { planAheadRecords } from "./aheadGroups.ts"
+import type { GroupOffset } from "./groupOffset.ts"
 
 const BURST_BYTES = 256 * 1024
 /** About 3 MB a week, which is how long a broker by default leaves a segment uncompacted. */
@@ -85,6 +87,11 @@ export class SyncedOffsets {
     })
   }
 
+  /** Stores which of these offsets would skip records. */
+  storeAhead(rows: ReadonlyArray<GroupOffset>): Effect.Effect<void> {
+    return Effect.suspend(() => Effect.asVoid(this.#write(planAheadRecords(this.#controlLog.cached(), rows))))
+  }
+
   /** Forgets all other groups. */
   retain(groups: ReadonlySet<string>): Effect.Effect<void> {
     return Effect.suspend(() => {
@@ -93,8 +100,10 @@ export class SyncedOffsets {
         this.#topics.delete(name)
         this.#unstored.delete(synced)
       }
-      const gone = SyncedOffsetsRecord.list(this.#controlLog.cached()).filter(([[group]]) => !groups.has(group))
-      return Effect.asVoid(this.#write(gone.map(([key]) => SyncedOffsetsRecord.tombstone(key))))
+      const gone = [SyncedOffsetsRecord, AheadGroupRecord].flatMap((kind) =>
+        kind.list(this.#controlLog.cached()).flatMap(([key]) => groups.has(key[0]) ? [] : [kind.tombstone(key)])
+      )
+      return Effect.asVoid(this.#write(gone))
     })
   }
 }

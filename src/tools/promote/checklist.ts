@@ -28,7 +28,8 @@ export const listChecklist = (
       `share groups need the group config share.isolation.level=read_committed on "${target}"`
     ],
     [
-      flow.replicationPolicy !== "identity" || topics.some((topic) => flow.topicMapping.has(topic)),
+      flow.replicationPolicy !== "identity" ||
+      topics.some((topic) => (flow.topicMapping.get(topic) ?? topic) !== topic),
       `topics have other names on "${target}": subscribe to the names that onceover check lists`
     ],
     [hasStreams, CLEAR_STREAMS_STATE],

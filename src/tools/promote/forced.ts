@@ -3,6 +3,7 @@ import { Effect, Schedule } from "effect"
 import { CommandError, type CommandSender } from "../../mirror/commands/sender.ts"
 import { SourceEndRecord } from "../../mirror/control/records.ts"
 import { listApplicationGroups, listTopicsOf } from "../../mirror/failover/groupInventory.ts"
+import { findLastKnownAhead } from "../../mirror/failover/offsetFindings.ts"
 import { listScopeTopics, readUnequal } from "../../mirror/failover/snapshot.ts"
 import { findUnequalOffsets } from "../../mirror/failover/topicFindings.ts"
 import { aboutFlow, makeFinding } from "../../mirror/findings/finding.ts"
@@ -36,6 +37,8 @@ export const refusePadding: Stage = Effect.fnUntraced(function*({ flow, reader }
     "If the flow cannot finish, stop its processes, delete the padding with kafka-delete-records.sh, and run this command again. To promote only the other topics, name them with --topic"
   return yield* new CommandError({ what: [...padded, advice].join("\n") })
 })
+
+export const recallGroupsAhead: Stage = (_, { topics }) => Effect.succeed({ findings: findLastKnownAhead(topics) })
 
 export const listOpenTransactions: Stage = Effect.fnUntraced(function*({ flow, reader, sender }) {
   yield* sender.assertSupported

@@ -11,7 +11,7 @@ import { checkTarget, findStranded, takeSnapshot } from "./account.ts"
 import { drainAndVerify } from "./catchUp.ts"
 import { checkClients, confirmQuiet, recheckClients } from "./clients.ts"
 import { findDeletedKeys, syncConfigs } from "./configs.ts"
-import { listOpenTransactions, readTarget, refusePadding } from "./forced.ts"
+import { listOpenTransactions, readTarget, recallGroupsAhead, refusePadding } from "./forced.ts"
 import { advanceGroups, awaitMirror, moveGroups, storeMoves } from "./moveGroups.ts"
 import type { PromoteCommand } from "./open.ts"
 import { runPhases } from "./phases.ts"
@@ -42,9 +42,17 @@ const PLANNED: ReadonlyArray<Phase> = [
 const BEFORE_WAITING: Phase = [checkTarget, ...CATCH_UP, findLasting]
 
 /** No finding stops a forced promotion, so it acts first, and then reads what there is to report. */
-const FORCED: Phase = [refusePadding, promoteTopics, unblockTarget, releaseSubjects, takeSnapshot, readTarget]
+const FORCED: Phase = [
+  refusePadding,
+  recallGroupsAhead,
+  promoteTopics,
+  unblockTarget,
+  releaseSubjects,
+  takeSnapshot,
+  readTarget
+]
 
-const FORCED_DRY_RUN: Phase = [refusePadding, listOpenTransactions, takeSnapshot, readTarget]
+const FORCED_DRY_RUN: Phase = [refusePadding, recallGroupsAhead, listOpenTransactions, takeSnapshot, readTarget]
 
 /** Each attempt connects again, because topics and commands may have changed during the wait. */
 const promoteOnceStopped = Effect.fnUntraced(function*(command: PromoteCommand, phases: ReadonlyArray<Phase>) {

@@ -33,9 +33,8 @@ export const promoteTopics: Stage = (promotion, before) => {
   const selection = { target, sender, topics: listScopeTopics(topics), isWholeFlow: topics.scope.topics === null }
   if (selection.topics.length === 0 && !selection.isWholeFlow) return Effect.succeed({})
   // A forced promotion has no snapshot yet.
-  const findings = request.force
-    ? findOutage({ flow, sourceOutage: clusters.isKnown ? null : clusters.reason })
-    : collectFindings(promotion, before)
+  const outage = findOutage({ flow, sourceOutage: clusters.isKnown ? null : clusters.reason })
+  const findings = [...outage, ...collectFindings(promotion, before)]
   return handOver(promotion, {
     ...selection,
     // A comparison that failed may hide a backlog.

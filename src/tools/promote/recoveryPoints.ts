@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { type PartitionRange, readRange } from "../../group/fetch/rangeReader.ts"
+import { findOpenings } from "../../mirror/commands/directions.ts"
 import { type ControlRecords, SourceEndRecord } from "../../mirror/control/records.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../mirror/findings/finding.ts"
 import { topicIdOf } from "../../mirror/offsets/laneRecords.ts"
@@ -76,9 +77,11 @@ export const readRecoveryPoints = (
       const entry = map.sourcePartition(topicIdOf(source, sourceId), partition)
       const end = retainedEndOf(topic, partition)
       const written = flow.offsets.map ? [...entry?.targets.values() ?? []] : []
+      // After a failback, both clusters also have the records that the target's clients wrote.
+      const opened = findOpenings(records, topic)?.[partition]?.targetOffset ?? 0
       const timestamps = written.length > 0 || topic.target === null
         ? yield* Effect.forEach(written, ({ runs: { lastExact }, ...at }) =>
-          timestampIn(at.topic, at.partition, lastExact < 0 ? Infinity : lastExact + 1))
+          timestampIn(at.topic, at.partition, lastExact < 0 ? Infinity : Math.max(lastExact + 1, opened)))
         : [yield* timestampIn(topic.target, partition, Infinity)]
       const known = timestamps.filter((timestamp) =>
         timestamp !== null

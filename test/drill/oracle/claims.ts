@@ -72,7 +72,7 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
       other !== oracle && [...other.sources, ...other.targets].some((log) => log.committed.has(name))
     ),
   "offsets-only-on-target": ({ sources, targets }, { name }) =>
-    targets.some(({ committed }) => committed.has(name)) && !sources.some(({ committed }) => committed.has(name)),
+    targets.some(({ committed, partition }) => committed.has(name) && !sources[partition]?.committed.has(name)),
   "deleted-records-kept": (oracle) =>
     oracle.targets.some((target) => oracle.toRecords(target.slice()).some(({ log }) => !oracle.sources.includes(log))),
   // onceover cannot determine which records went to a deleted target topic.

@@ -147,4 +147,16 @@ describe.concurrent("failover readiness", LONG, () => {
         assert.isFalse(hasControlTopic())
       }))
   }
+
+  it.live("is lost while a renamed target topic lacks earlier records", () =>
+    Effect.gen(function*() {
+      const world = yield* makeOperatedWorld()
+      yield* world.runAs({ "topic.mapping": { orders: "old-orders" } }, { untilCaughtUp: true })
+      world.east.state.groups.delete("app")
+      const { awaitVerdict } = yield* startWatching(world)
+      assert.deepStrictEqual(listOpen((yield* awaitVerdict("flow", false)).findings), ["differences flow"])
+      yield* succeed(world.toWords("replay --topic orders --from earliest --yes"))
+      yield* awaitVerdict("flow", true)
+      assert.deepStrictEqual(world.values("orders"), ["a", "b", "c"])
+    }))
 })

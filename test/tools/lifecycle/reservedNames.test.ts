@@ -16,13 +16,15 @@ describe("a topic that is named like a heartbeat topic", () => {
         const { catchUp, configure, east, follow, run, west } = yield* makeRecoveryWorld([DEVICES], {
           "group.protocol": protocol
         })
-        yield* east.consumeThrough("monitor", DEVICES, "a")
+        for (const topic of [DEVICES, "orders"]) yield* east.consumeThrough("monitor", topic, "a")
         yield* catchUp
-        const finding = (yield* run("promote", 1)).find("taken-for-heartbeats", DEVICES)
+        const refused = yield* run("promote", 1)
+        assert.notInclude(listCodes(refused), "group-split")
+        const finding = refused.find("taken-for-heartbeats", DEVICES)
         yield* configure({ "topic.mapping": { [DEVICES]: DEVICES } })
         west.remove(/delete its copy (\S+) on "west"/.exec(finding.remedies[0].text)[1])
         yield* follow(finding)
-        assert.notInclude(listCodes(yield* run("promote")), "taken-for-heartbeats")
+        assert.notInclude((yield* run("promote")).flows[0].checklist.join(), "other names")
         assert.strictEqual(west.unread("monitor", DEVICES), "bc")
         west.write(DEVICES, "x")
         for (const line of ["reverse", "promote --to east"]) yield* run(line)
