@@ -33,6 +33,7 @@ import {
   TargetNamesRecord
 } from "../../mirror/control/records.ts"
 import { readFlowLedger } from "../../mirror/ledger/otherFlows.ts"
+import { hasNoRecords } from "../../mirror/progress/emptyTail.ts"
 import { makeFileFilter } from "../../mirror/topics/naming.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../mirror/topics/selectTopics.ts"
 import { listStoredRoutes, replacedBelow } from "../../mirror/topics/targetIds.ts"
@@ -95,6 +96,7 @@ export interface ReplayReport {
   readonly flows: ReadonlyArray<ReplayResult>
 }
 
+const CONCURRENCY = 8
 const POLL_MS = 250
 /** A share group expires a frozen member after 45 seconds by default. */
 const START_TIMEOUT_MS = 120_000
@@ -164,14 +166,21 @@ const readTarget = Effect.fnUntraced(function*(
   const logs = toTopicLogs(toPartitionCounts(found))
   const [starts, ends] = [yield* startOffsets(target, logs), yield* endOffsets(target, logs, false)]
   const id = found.get(name)?.id
+  const isEmpty = ({ partition }: { readonly partition: number }) => {
+    const [start = 0, end = 0] = [starts, ends].map((offsets) => offsets.get(partitionName(name, partition)))
+    if (start === 0 || start >= end) return Effect.succeed(start >= end)
+    // A deletion may leave only the marker of the last transaction.
+    const check = hasNoRecords(target, { topic: name, topicId: id ?? "", partition }, start, end, true)
+    return Effect.orElseSucceed(check, () => false)
+  }
+  const empty = yield* Effect.forEach(found.get(name)?.partitions ?? [], isEmpty, { concurrency: CONCURRENCY })
   const stored = listStoredRoutes(records, ["target", "routed"]).find((route) =>
     route.target === name && route.sourceId === sourceId
   )
   return {
     name,
     id,
-    hasRecords: (partition: number): boolean =>
-      (ends.get(partitionName(name, partition)) ?? 0) > (starts.get(partitionName(name, partition)) ?? 0),
+    hasRecords: (partition: number): boolean => empty[partition] === false,
     /** Whether the target has deleted the replay's first copies. */
     hasDeleted: ({ from, partition, start, to }: Replay): boolean =>
       start !== null && from < to && (starts.get(partitionName(name, partition)) ?? 0) > start.targetOffset,
