@@ -7,16 +7,18 @@
  * lanes, so they need no coordination. The reset passes no record, but the broker redelivers the acknowledged ones after it.
  */
 import { Clock, Effect } from "effect"
-import type { GroupPosition } from "../../admin/groupOffsets.ts"
-import { readGroupProgress } from "../../admin/groupProgress.ts"
+import { type GroupPosition, readGroupOffsets, type ShareStartOffset } from "../../admin/groupOffsets.ts"
 import { alterGroupOffsets, isGroupActiveError } from "../../admin/groups.ts"
 import { reachableEnds } from "../../admin/listOffsets.ts"
 import { fetchAt } from "../../group/fetch/fetchPartition.ts"
 import { hasActiveMembers } from "../../group/groupType.ts"
+import { readPartitionProgress } from "../../share/shareGroupState.ts"
+import { endOf, firstUncovered } from "../../util/offsetRanges.ts"
 import { listFirst } from "../../util/text.ts"
 import type { WireError } from "../../wire/errors.ts"
-import { partitionNameOf, type SourcePartition } from "../../wire/partitionName.ts"
-import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
+import { partitionNameOf, type SourcePartition, topicIn } from "../../wire/partitionName.ts"
+import type { PartitionState } from "../status/flowState.ts"
+import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { SourceMonitor } from "./lag.ts"
 
 export interface StuckPartitionsOptions extends Pick<SourceMonitor, "cluster" | "groupId" | "log" | "state"> {
@@ -27,8 +29,12 @@ export interface StuckPartitionsOptions extends Pick<SourceMonitor, "cluster" | 
 }
 
 interface StuckPartition extends GroupPosition {
-  /** The group's start offset. The log has no record from there up to `offset`. */
+  /** The group's first unprocessed offset. The log has no record from there up to `offset`. */
   readonly from: number
+}
+
+interface LagSample extends Pick<PartitionState, "end" | "lag" | "position"> {
+  isSound: boolean
 }
 
 /** Longer than the interval at which the lag is updated. */
@@ -42,8 +48,8 @@ const STALL = "share group"
 
 export class StuckPartitions {
   readonly #options: StuckPartitionsOptions
-  /** By the name of a lagging partition: its position at the last check, and the end offset for which it was found sound. */
-  #lagging = new Map<string, { readonly position: number | null; readonly soundAt?: number | null }>()
+  /** The lagging partitions at the last check, by name. */
+  #samples = new Map<string, LagSample>()
   #stuck: ReadonlyArray<string> = []
   #retryAtMs = 0
   #isDue = false
@@ -69,50 +75,62 @@ export class StuckPartitions {
     )
   }
 
+  /** Null if the partition is sound. `end` is its high watermark. */
+  #inspectPartition(at: ShareStartOffset, end: number): Effect.Effect<StuckPartition | null, WireError> {
+    return Effect.gen({ self: this }, function*() {
+      // Until later offsets are acknowledged, the broker passes a hole by itself.
+      if (at.startOffset < 0 || at.lag === 0 || at.lag >= end - at.startOffset) return null
+      // The stored start offset trails the acknowledgements.
+      const { beyond, ranges } = yield* readPartitionProgress(this.#options.cluster, this.#options.groupId, at, end)
+      const from = firstUncovered(ranges, at.startOffset)
+      if (beyond === 0 && endOf(ranges) <= from) return null
+      const offset = yield* this.#findStoredOffset(at, from)
+      return offset > from ? { topic: at.topic, partition: at.partition, from, offset, metadata: "" } : null
+    })
+  }
+
   /** `sound` omits the partitions that could not be read. */
   readonly #inspect = Effect.fnUntraced({ self: this }, function*(this: StuckPartitions, names: ReadonlySet<string>) {
     const { cluster, groupId } = this.#options
-    const listNamed = (topic: MirroredTopic) =>
-      listSourcePartitions(topic).filter((at) => names.has(partitionNameOf(at)))
-    const topics = this.#options.topics().filter((topic) => listNamed(topic).length > 0)
+    const named = new Set([...names].map(topicIn))
+    const topics = this.#options.topics().filter(({ source }) => named.has(source))
     const [stuck, sound]: [Array<StuckPartition>, Array<string>] = [[], []]
     if (topics.length === 0) return { stuck, sound }
-    const progress = yield* readGroupProgress("share", cluster, groupId, topics)
+    const starts = yield* readGroupOffsets(cluster, groupId, "share", { topics, isRequired: () => false })
     // After the lag, or new records would hide the acknowledged ones.
     const { found: ends } = yield* reachableEnds(cluster, topics, false)
-    for (const at of topics.flatMap(listNamed)) {
-      const name = partitionNameOf(at)
-      const [known, end] = [progress.get(name), ends.get(name)]
-      if (known === undefined || end === undefined) continue
-      const from = known.position
-      // Until later offsets are acknowledged, the broker passes a hole by itself.
-      const offset = (known.lag ?? 0) >= end - from
-        ? from
-        : yield* Effect.orElseSucceed(this.#findStoredOffset(at, from), () => null)
-      if (offset === null) continue
-      if (offset > from) stuck.push({ topic: at.topic, partition: at.partition, from, offset, metadata: "" })
-      else sound.push(name)
+    for (const name of names) {
+      const [at, end] = [starts.get(name)?.share, ends.get(name)]
+      if (at === undefined || end === undefined) continue
+      const result = yield* Effect.result(this.#inspectPartition(at, end))
+      if (result._tag === "Failure") continue
+      if (result.success === null) sound.push(name)
+      else stuck.push(result.success)
     }
     return { stuck, sound }
   })
 
-  /** Sends requests only for partitions that lag, have not moved since the last check, and have grown since they were found sound. */
+  /** Returns the partitions that lag and have not moved since the last check, unless they were found sound as they are now. */
+  #sampleStalled(): ReadonlySet<string> {
+    const before = this.#samples
+    this.#samples = new Map()
+    const stalled = new Set<string>()
+    for (const [name, { end, lag, position }] of this.#options.state.partitions) {
+      if ((lag ?? 0) === 0) continue
+      const last = before.get(name)
+      const isStalled = last !== undefined && last.position === position
+      const isSound = isStalled && last.isSound && last.end === end && last.lag === lag
+      this.#samples.set(name, { end, isSound, lag, position })
+      if (isStalled && !isSound) stalled.add(name)
+    }
+    return stalled
+  }
+
   get #check(): Effect.Effect<void, WireError> {
     return Effect.gen({ self: this }, function*() {
       const { state } = this.#options
-      const before = this.#lagging
-      this.#lagging = new Map()
-      const stalled = new Map<string, { readonly position: number | null; readonly soundAt: number | null }>()
-      for (const [name, { end, lag, position }] of state.partitions) {
-        if ((lag ?? 0) === 0) continue
-        const last = before.get(name)
-        this.#lagging.set(name, last?.position === position ? last : { position })
-        if (last?.position === position && last.soundAt !== end) stalled.set(name, { position, soundAt: end })
-      }
-      const { sound, stuck } = stalled.size === 0
-        ? { sound: [], stuck: [] }
-        : yield* this.#inspect(new Set(stalled.keys()))
-      for (const name of sound) this.#lagging.set(name, stalled.get(name) ?? { position: null })
+      const { sound, stuck } = yield* this.#inspect(this.#sampleStalled())
+      for (const sample of sound.flatMap((name) => this.#samples.get(name) ?? [])) sample.isSound = true
       if (this.#isDue) return
       this.#stuck = stuck.map(partitionNameOf)
       if (stuck.length === 0) state.stall(STALL, null)
