@@ -20,6 +20,7 @@ import {
   PassedOverRecord,
   PromotedRecord
 } from "../../mirror/control/records.ts"
+import { listPartitions, readTargetLogs } from "../../mirror/equal/targetLogs.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { partitionName, partitionNames } from "../../wire/partitionName.ts"
 import { listStoredTopics } from "../../mirror/topics/storedTopics.ts"
@@ -30,9 +31,24 @@ import { offsetModeOf } from "../../config/offsetMode.ts"
 
 const CONCURRENCY = 8
 
+const findCutEnd = ({ sourceOffsets, targetOffsets }: Cut, partition: number): number =>
+  Math.max(targetOffsets[partition] ?? 0, sourceOffsets[partition] ?? 0)
+
 /** Whether the target ends past the cut. Even aborted or deleted records use up offsets that `offsets: equal` needs. */
-const hasGrown = ({ sourceOffsets, target, targetOffsets }: Cut, ends: ReadonlyMap<string, number>): boolean =>
-  targetOffsets.some((offset, n) => (ends.get(partitionName(target, n)) ?? 0) > Math.max(offset, sourceOffsets[n] ?? 0))
+const hasGrown = (cut: Cut, ends: ReadonlyMap<string, number>): boolean =>
+  cut.targetOffsets.some((_, n) => (ends.get(partitionName(cut.target, n)) ?? 0) > findCutEnd(cut, n))
+
+/** `promote` cannot fence a lane with equal offsets. The copies that it writes late still have their source offsets. */
+const hasOnlyLateCopies = Effect.fnUntraced(
+  function*(target: Cluster, records: ControlRecords, cut: Cut, partitions: number) {
+    const topic = { source: cut.topic, sourceId: cut.topicId, target: cut.target, partitions }
+    const logs = yield* readTargetLogs(target, Effect.succeed(records), listPartitions([topic]))
+    // An empty log does not show who wrote it.
+    return logs.every(([{ partition }, log]) =>
+      typeof log !== "string" && log.problem === null && (log.start < log.end || log.end <= findCutEnd(cut, partition))
+    )
+  }
+)
 
 export interface ResumeCuts {
   /** Written before the topics resume. */
@@ -79,8 +95,9 @@ export const planResumeCuts = Effect.fnUntraced(function*(
         const promotedAt = PromotedRecord.get(records, [topic.source])
         const known = stored.get(topic.source)?.filter(({ version }) => version === promotedAt) ?? []
         for (const cut of known.length > 0 ? known : mirrored.cutsOf(topic, promotedAt ?? nextVersion)) {
-          const hasOwnRecords = (offsetModeOf(flow).keepsOffsets && hasGrown(cut, mirrored.high)) ||
-            (yield* mirrored.hasOwnRecords(cut))
+          const hasOwnRecords = offsetModeOf(flow).keepsOffsets && hasGrown(cut, mirrored.high)
+            ? !(yield* hasOnlyLateCopies(target, records, cut, mirrored.countPartitions(topic)))
+            : yield* mirrored.hasOwnRecords(cut)
           if (hasOwnRecords) withOwnRecords.add(topic.source)
           else if (promotedAt === undefined && !mayBePromoted(topic.source)) continue
           if (known.length === 0) before.push(makeCutRecord(cut))
