@@ -33,6 +33,8 @@ const advise = ({ file, flow, inventory }: TopicSnapshot, topic: string): Remedy
 }
 
 export const findApplicationHeartbeats = (snapshot: FailoverSnapshot): ReadonlyArray<Finding> => {
+  // A repeated command prints the findings of the first.
+  if (snapshot.pending.length === 0 && snapshot.promoted.length > 0) return []
   const groups = knownOr(snapshot.groups, null)?.groups.filter(({ exclusion }) => exclusion === null) ?? []
   // A prefix may be a third cluster's alias, but onceover cannot determine that.
   const mayHaveApplication = (topic: string): boolean =>

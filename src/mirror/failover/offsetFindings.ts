@@ -120,7 +120,8 @@ export const findLastKnownAhead = ({ flow, pending, records }: TopicSnapshot): R
       `at the last sync, group ${group} had later offsets on "${flow.target}" than on "${flow.source}", so it may skip records of ${
         where.join(", ")
       }`
-    const text = `Unless it has processed them, reset it to those offsets on "${flow.target}" before it starts`
+    const text =
+      `To skip none, reset it to those offsets on "${flow.target}" before it starts. It then repeats what it has read since it was first found ahead`
     return makeFinding("group-ahead", aboutGroup(group), message, { remedies: [{ text }] })
   })
 }

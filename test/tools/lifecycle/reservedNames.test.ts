@@ -45,6 +45,14 @@ describe("a topic that is named like a heartbeat topic", () => {
       assert.strictEqual(west.unread("monitor", `east.${DEVICES}`), "bc")
     })))
 
+  it("does not stop a repeated promote", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, run } = yield* makeRecoveryWorld([DEVICES])
+      yield* catchUp
+      yield* run("promote --allow taken-for-heartbeats")
+      assert.isEmpty((yield* run("promote")).find("taken-for-heartbeats", DEVICES).remedies)
+    })))
+
   it("stops a failback if it was created on the new primary", () =>
     inVirtualTime(Effect.gen(function*() {
       const { catchUp, configure, east, run, west } = yield* makeRecoveryWorld()

@@ -30,6 +30,7 @@ describe.each(["share", "consumer"])("on.source.gap: fail (%s)", (protocol) => {
         east.deleteRecords("orders", partition, 2)
         const gap = `orders-${partition}: the source no longer has offsets 0 to 1`
         assert.include((yield* run("check", 1)).flows[0].problems.join(), gap)
+        assert.include((yield* run("promote", 1)).flows[0].problems.join(), gap)
         for (let start = 0; start < 2; start++) assert.include((yield* Effect.flip(catchUp)).message, gap)
         log.length = 0
         yield* configure({ "on.source.gap": "continue" })
