@@ -191,8 +191,17 @@ export class Oracle {
     log.committed.set(group, offset)
     reader.committedSinceMove.add(log.side)
     if (log.side !== this.route.source) return
+    if (read === null) reader.forget(this.#listRewoundOnTarget(log, offset))
     reader.pass(log.entries.filter((entry) => entry.offset < offset))
     this.isSettled = false
+  }
+
+  /** A reset also rewinds the group over the stranded records that follow its new position on the old primary. */
+  #listRewoundOnTarget(log: Log, offset: number): ReadonlyArray<Entry> {
+    const entries = this.targets[log.partition]?.slice() ?? []
+    const next = log.slice(offset)[0]?.value
+    const index = entries.findLastIndex(({ value }) => value === next)
+    return index < 0 ? [] : entries.slice(index).filter(({ value }) => this.written.get(value)!.skipped === "yes")
   }
 
   /** The operator has decided that no group needs these records. */
