@@ -17,6 +17,12 @@ export const readMovedGroups = (records: ControlRecords): MovedGroups => {
   return moved
 }
 
+/** Whether the group was moved in this topic, which has been reversed since. Group sync then writes its offsets again. */
+export const hasMoveEnded = (records: ControlRecords, group: string, topic: string): boolean => {
+  const move = MovedGroupRecord.get(records, [group, topic])
+  return move !== undefined && move.turn !== turnOf(records, topic)
+}
+
 export const makeMovedRecord = (
   records: ControlRecords,
   group: string,

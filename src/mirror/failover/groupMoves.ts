@@ -3,7 +3,7 @@ import type { GroupPosition } from "../../admin/groupOffsets.ts"
 import { listFirst } from "../../util/text.ts"
 import { partitionName, partitionNameOf } from "../../wire/partitionName.ts"
 import { makeCommand } from "../commands/commandText.ts"
-import { type LastOffsets, readMovedGroups } from "../commands/movedGroups.ts"
+import { hasMoveEnded, type LastOffsets, readMovedGroups } from "../commands/movedGroups.ts"
 import { aboutGroup, type Finding, makeFinding } from "../findings/finding.ts"
 import type { GroupInventory, ListedGroup } from "./groupInventory.ts"
 import { reportOvertaken } from "./offsetFindings.ts"
@@ -69,6 +69,7 @@ const findLateCommits = (snapshot: TopicSnapshot, groups: ReadonlyArray<ListedGr
     const late = atMove === undefined
       ? []
       : listLateCommits(group, atMove, scope.movedGroups?.has(id) ? groupTopics : topics)
+        .filter(({ topic }) => !hasMoveEnded(records, id, topic))
     if (late.length === 0) return []
     const where = listFirst(late.map(partitionNameOf))
     const command = makeCommand("promote", file, { flow: flow.name, group: id, to: flow.source })

@@ -1,7 +1,7 @@
 /** Determines what a `promote` command covers in one flow. */
 import { Effect } from "effect"
 import { compilePatterns } from "../../config/pattern.ts"
-import { readMovedGroups } from "../../mirror/commands/movedGroups.ts"
+import { hasMoveEnded, readMovedGroups } from "../../mirror/commands/movedGroups.ts"
 import { listApplicationGroups, listTopicsOf } from "../../mirror/failover/groupInventory.ts"
 import type { FlowReader } from "../../mirror/failover/reader.ts"
 import { type FailoverScope, WHOLE_FLOW } from "../../mirror/failover/scope.ts"
@@ -55,10 +55,16 @@ const resolveGroups = Effect.fnUntraced(
       .sort()
     if (named.length === 0) return null
     const isBack = to !== reader.flow.target
+    const needsAnotherMove = (id: string): boolean =>
+      reading.some((group) =>
+        group.id === id &&
+        [...listTopicsOf(group).intersection(groupTopics)].some((topic) => hasMoveEnded(snapshot.records, id, topic))
+      )
+    const isThere = (id: string): boolean => isBack ? !moved.has(id) : moved.has(id) && !needsAnotherMove(id)
     const move: GroupMove = {
       isBack,
-      groups: named.filter((id) => moved.has(id) === isBack),
-      earlier: named.filter((id) => moved.has(id) !== isBack)
+      groups: named.filter((id) => !isThere(id)),
+      earlier: named.filter(isThere)
     }
     return move
   }

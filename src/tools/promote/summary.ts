@@ -72,8 +72,7 @@ const summarizeFindings = (promotion: Promotion, outcome: PromotionOutcome) => {
   )
   const earlier = reportFindings(
     { isStrict: false, allowed: [], isForced: true },
-    // A forced command reports that itself.
-    listEarlierFindings(promotion.atStart).filter(({ code }) => !promotion.request.force || code !== "source-not-read")
+    listEarlierFindings(promotion.atStart)
   )
   const accepting = findingDetails.filter(({ allow, outcome: result }) => allow !== null && result !== "reported")
   return {
@@ -117,11 +116,14 @@ const summarizeGroups = (snapshot: FailoverSnapshot | undefined): Partial<Promot
 const summarizeMoves = ({ atStart, groupMove, sender }: Promotion) => {
   const movedNow = readMovedGroups(sender.records)
   const pending = new Set(toNames(atStart.pending))
-  const earlier = [...readMovedGroups(atStart.records)].filter(([, topics]) => !pending.isDisjointFrom(topics))
+  const movedBefore = readMovedGroups(atStart.records)
+  // A group whose move has ended in one topic is still moved in the others.
+  const isMovedNow = (id: string): boolean => (movedNow.get(id)?.size ?? 0) > (movedBefore.get(id)?.size ?? 0)
+  const earlier = [...movedBefore].filter(([, topics]) => !pending.isDisjointFrom(topics))
   return {
     alreadyMoved: earlier.map(([id]) => id).sort(),
     groupMove: groupMove &&
-      { ...groupMove, isDone: groupMove.groups.every((id) => movedNow.has(id) !== groupMove.isBack) }
+      { ...groupMove, isDone: groupMove.groups.every((id) => groupMove.isBack ? !movedNow.has(id) : isMovedNow(id)) }
   }
 }
 
