@@ -101,6 +101,11 @@ export const selectChanges = (
   return { changes, held }
 }
 
+/** The sync never lowers such a limit, so it plans no change. The increase is due on the other cluster after the next `reverse`. */
+const wasRaisedOnTarget = (history: ConfigHistory, name: string, pair: ConfigPair): boolean =>
+  TOPIC_LIMITS.get(name)?.kind === "acceptance" && isStricter(name, pair.source.value, pair.target.value) &&
+  findOrigin(history, name, pair) === "target changed"
+
 /** The baseline after a sync. A change that is still `open` keeps its earlier values, so that the next sync finds it again. */
 export const advanceBaseline = (
   history: ConfigHistory,
@@ -108,8 +113,10 @@ export const advanceBaseline = (
   applied: ReadonlyArray<ConfigChange>,
   open: ReadonlyArray<ConfigChange>
 ): ConfigBaseline => {
-  const advance = (name: string, { source, target: before }: ConfigPair): ConfigPair | null | undefined => {
-    if (history.turn > 0 && open.some((change) => change.name === name)) return findEarlier(history, name)
+  const advance = (name: string, pair: ConfigPair): ConfigPair | null | undefined => {
+    const { source, target: before } = pair
+    const isOpen = open.some((change) => change.name === name) || wasRaisedOnTarget(history, name, pair)
+    if (history.turn > 0 && isOpen) return findEarlier(history, name)
     const to = applied.find((change) => change.name === name)?.to
     const target = to === undefined ? before : { value: to ?? source.value, isOverride: to !== null }
     return source.isOverride || target.isOverride || source.value !== target.value ? { source, target } : undefined

@@ -76,8 +76,8 @@ const CHANGES: Readonly<Record<ChangeName, (subject: Subject) => Effect.Effect<s
   },
   configure: ({ choice, client, topic }) => {
     const [name, value] = CONFIGS[choice]!
-    if (topic.configs?.get(name) !== value) topic.changedConfigs.add(name)
     topic.configs?.set(name, value)
+    topic.changedConfigs.add(name)
     topic.hazards.add("config")
     return Effect.as(client.setConfig(topic.name, name, value), `set ${name} to ${value}`)
   },
