@@ -152,7 +152,7 @@ export const setPaused = Effect.fnUntraced(function*(
   command: PauseReport["command"],
   { flow: name, passOver = false, topics }: PauseRequest
 ) {
-  const flows = yield* selectDirections(config, name, topics ?? undefined)
+  const flows = yield* selectDirections(config, name, topics ?? undefined, { coversNewTopics: true })
   const opened = yield* Effect.forEach(flows, (flow) => inFlow(flow, openFlow(config, flow)), {
     concurrency: "unbounded"
   })
