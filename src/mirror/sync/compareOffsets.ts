@@ -105,11 +105,12 @@ const findAhead = Effect.fnUntraced(function*(
   if (syncedFrom === null && consumesThere && policy !== "rewind") return null
   // The group may have read on since this pass began, and another process may have synced that.
   const position = yield* findLatestPosition(row.group, source)
+  const wasReset = syncedFrom !== null && position < syncedFrom
   // The offset was right for this position before the translation became approximate.
-  if (syncedFrom !== null && syncedFrom <= position && !row.exact) return null
+  if (syncedFrom !== null && !wasReset && !row.exact) return null
   const covering = position > source.offset ? yield* latestSnapshot : snapshot
   const records = yield* translator.countSkipped(covering, { ...request, position }, current)
-  return records === 0 ? null : { records, writer: syncedFrom === null || there.hasMembers ? "unknown" : "onceover" }
+  return records === 0 ? null : { records, writer: wasReset && !there.hasMembers ? "onceover" : "unknown" }
 })
 
 const describeAhead = ({ records, writer }: GroupAhead): string => {
