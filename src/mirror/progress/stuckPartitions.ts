@@ -8,8 +8,8 @@
  */
 import { Clock, Effect } from "effect"
 import { type GroupPosition, readGroupOffsets, type ShareStartOffset } from "../../admin/groupOffsets.ts"
-import { alterGroupOffsets, isGroupActiveError } from "../../admin/groups.ts"
 import { reachableEnds } from "../../admin/listOffsets.ts"
+import { writeStartOffsets } from "../../admin/startOffsets.ts"
 import { fetchAt } from "../../group/fetch/fetchPartition.ts"
 import { hasActiveMembers } from "../../group/groupType.ts"
 import { readPartitionProgress } from "../../share/shareGroupState.ts"
@@ -153,7 +153,7 @@ export class StuckPartitions {
   }
 
   /** Returns false while the group has members. */
-  get #tryReset(): Effect.Effect<boolean, WireError> {
+  get #tryReset(): Effect.Effect<boolean, { readonly message: string }> {
     return Effect.gen({ self: this }, function*() {
       const { cluster, groupId, log } = this.#options
       const isActive = yield* hasActiveMembers(cluster, groupId)
@@ -161,8 +161,9 @@ export class StuckPartitions {
       // Another process has reset the group.
       if (stuck.length === 0) return true
       if (isActive) return false
-      const error = (yield* alterGroupOffsets(cluster, groupId, "share", stuck)).values().find((one) => one !== null)
-      if (error !== undefined) return isGroupActiveError(error) ? false : yield* Effect.fail(error)
+      const result = yield* writeStartOffsets({ source: cluster, groupId, mode: "share" }, stuck)
+      if (result.kind === "active") return false
+      if (result.kind === "failed") return yield* Effect.fail(result)
       for (const at of stuck) {
         const moved = `moved share group ${groupId} from offset ${at.from} to ${at.offset}`
         log(

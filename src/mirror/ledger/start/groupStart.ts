@@ -1,11 +1,7 @@
-/** Builds and writes a group's start offsets. The other files of this folder decide what they are. */
-import { Effect } from "effect"
+/** Builds a group's start offsets. The other files of this folder decide what they are. */
 import type { GroupPosition } from "../../../admin/groupOffsets.ts"
-import { alterGroupOffsets, isGroupActiveError } from "../../../admin/groups.ts"
 import type { TopicLogs } from "../../../admin/listOffsets.ts"
-import type { WireError } from "../../../wire/errors.ts"
 import { partitionNames } from "../../../wire/partitionName.ts"
-import type { GroupOptions } from "../groupState.ts"
 
 /**
  * Leaves a topic out if the offset of any partition is unknown (null or undefined): a group that knows some partitions starts
@@ -23,20 +19,3 @@ export const planPositions = <Topic extends TopicLogs>(
         typeof offset === "number" ? [{ topic: topic.source, partition, offset, metadata: "" }] : []
       )
   })
-
-/** "active": the group has members, so another process has started it. */
-type StartResult = { readonly kind: "set" } | { readonly kind: "active" | "failed"; readonly message: string }
-
-export const writeStartOffsets = (
-  { groupId, mode, source }: Pick<GroupOptions, "groupId" | "mode" | "source">,
-  positions: ReadonlyArray<GroupPosition>
-): Effect.Effect<StartResult, WireError> =>
-  alterGroupOffsets(source, groupId, mode, positions).pipe(
-    Effect.map((results): StartResult => {
-      const errors = [...results.values()].filter((error) => error !== null)
-      const error = errors.find((one) => !isGroupActiveError(one)) ?? errors[0]
-      if (error === undefined) return { kind: "set" }
-      return { kind: isGroupActiveError(error) ? "active" : "failed", message: error.message }
-    }),
-    Effect.catchTag("UnsupportedError", ({ message }) => Effect.succeed<StartResult>({ kind: "failed", message }))
-  )

@@ -5,6 +5,7 @@
  * member ever joins.
  */
 import { Effect } from "effect"
+import { writeStartOffsets } from "../../../admin/startOffsets.ts"
 import { retryUntilConfirmed } from "../../../share/shareGroupState.ts"
 import { type GroupPosition, type ShareStartOffset, shareStartOffsets } from "../../../admin/groupOffsets.ts"
 import { ledgerTopicName } from "../../../txn/ledger/ledgerTopic.ts"
@@ -15,7 +16,7 @@ import { reachableEnds, reachableStarts } from "../../../admin/listOffsets.ts"
 import { readGroupProgress } from "../../../admin/groupProgress.ts"
 import type { FlowGroup, LedgerGroup } from "../groupState.ts"
 import { findLedger } from "../bypass.ts"
-import { planPositions, writeStartOffsets } from "./groupStart.ts"
+import { planPositions } from "./groupStart.ts"
 
 const setStartOffsets = Effect.fnUntraced(function*(options: FlowGroup, positions: ReadonlyArray<GroupPosition>) {
   if (positions.length === 0) return

@@ -1,5 +1,6 @@
 /** Brings a flow's share group to the configs and the start offsets that a mirror needs, before it has members. */
 import { Effect } from "effect"
+import { writeStartOffsets } from "../../../admin/startOffsets.ts"
 import { endOffsets, startOffsets } from "../../../admin/listOffsets.ts"
 import { shareStartOffsets } from "../../../admin/groupOffsets.ts"
 import { groupOffsetReset, startOf } from "../../../config/flowStart.ts"
@@ -10,7 +11,7 @@ import type { WireError } from "../../../wire/errors.ts"
 import { FlowStopped } from "../../errors.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { resolveStartOffsets } from "../../topics/startOffsets.ts"
-import { planPositions, writeStartOffsets } from "./groupStart.ts"
+import { planPositions } from "./groupStart.ts"
 
 const DELIVERY_LIMIT_KEY = "share.delivery.count.limit"
 /** The lowest possible share.delivery.count.limit. It is assumed if the brokers do not report the limit. */

@@ -6,6 +6,7 @@
  * A group that already has offsets for a topic is never moved.
  */
 import { Effect, type Scope } from "effect"
+import { writeStartOffsets } from "../../../admin/startOffsets.ts"
 import { reachableStarts } from "../../../admin/listOffsets.ts"
 import { shareStartOffsets } from "../../../admin/groupOffsets.ts"
 import { startOf } from "../../../config/flowStart.ts"
@@ -24,7 +25,7 @@ import type { Log } from "../../../util/log.ts"
 import { type MirroredTopic, listSourcePartitions } from "../../topics/selectTopics.ts"
 import { resolveStartOffsets } from "../../topics/startOffsets.ts"
 import { firstOffsetToMirror } from "../../topics/topicIds.ts"
-import { planPositions, writeStartOffsets } from "./groupStart.ts"
+import { planPositions } from "./groupStart.ts"
 
 export interface TopicStartOptions {
   readonly flow: ResolvedFlow
