@@ -11,6 +11,7 @@ export interface FlowReport {
   readonly problems?: ReadonlyArray<string>
   readonly findingDetails?: ReadonlyArray<JudgedFinding>
   readonly alreadyPromoted?: ReadonlyArray<string>
+  readonly groupMove?: { readonly earlier: ReadonlyArray<string> } | null
   readonly paused?: boolean
   readonly stranded?: ReadonlyArray<{ readonly topic: string }>
   readonly reversed?: boolean

@@ -35,6 +35,8 @@ export interface GroupInventory {
   readonly movedOffsets: ReadonlyMap<string, Positions>
   /** Those groups' offsets in the topics that move now, where the target has deleted unread records. */
   readonly overtakenOffsets: ReadonlyArray<AssessedOffset>
+  /** The named groups' offsets in the topics that were promoted earlier, where the target's offset is earlier. */
+  readonly staleOffsets: ReadonlyArray<AssessedOffset>
   /** The applications' groups on the target. Empty if no offsets move. */
   readonly targetGroups: ReadonlyArray<ListedGroup>
   readonly targetAddress: ClusterAddress
@@ -48,6 +50,8 @@ export interface MovingOffsets {
   /** And those of these groups in `groupTopics`. */
   readonly groups: ReadonlySet<string>
   readonly groupTopics: ReadonlySet<string>
+  /** The named groups and the promoted topics. Those offsets are only compared. */
+  readonly compared: { readonly groups: ReadonlySet<string>; readonly topics: ReadonlySet<string> }
 }
 
 const NO_GROUPS: ReadonlySet<string> = new Set()
@@ -105,9 +109,18 @@ const readOvertakenOffsets = Effect.fnUntraced(function*(reader: FlowReader, top
   )
 })
 
+const readStaleOffsets = Effect.fnUntraced(
+  function*(reader: FlowReader, { groups, topics }: MovingOffsets["compared"]) {
+    if (groups.size === 0 || topics.size === 0 || !reader.flow.offsets.map) return []
+    const { offsets } = yield* reader.passGroups({ topics, groups, commit: false, policy: "forward" })
+    return offsets.filter(({ state }) => state === "behind")
+  }
+)
+
 /** With `commit`, it also commits the translated offsets on the target. */
 export const readGroupInventory = Effect.fnUntraced(
-  function*(reader: FlowReader, source: Cluster, { groupTopics, groups, topics }: MovingOffsets, commit: boolean) {
+  function*(reader: FlowReader, source: Cluster, moving: MovingOffsets, commit: boolean) {
+    const { compared, groupTopics, groups, topics } = moving
     const requests = [{ topics, groups: null }, { topics: groupTopics.difference(topics), groups }]
       .filter((request) => reader.flow.offsets.map && request.topics.size > 0 && request.groups?.size !== 0)
     const passes = yield* Effect.forEach(requests, (request) => reader.passGroups({ ...request, commit }))
@@ -118,6 +131,7 @@ export const readGroupInventory = Effect.fnUntraced(
       groups: listed.filter(({ id }) => !passes.some(({ own }) => own.has(id))),
       movedOffsets: yield* readMovedOffsets(reader, listed),
       overtakenOffsets: yield* readOvertakenOffsets(reader, topics),
+      staleOffsets: yield* readStaleOffsets(reader, compared),
       targetGroups,
       targetAddress: toClusterAddress(reader.config, reader.flow.target),
       deletedTopicCopies: passes.flatMap(({ deletedTopicCopies }) => deletedTopicCopies),

@@ -5,7 +5,7 @@ import { partitionName, partitionNameOf } from "../../wire/partitionName.ts"
 import { makeCommand } from "../commands/commandText.ts"
 import { hasMoveEnded, type LastOffsets, readMovedGroups } from "../commands/movedGroups.ts"
 import { aboutGroup, type Finding, makeFinding } from "../findings/finding.ts"
-import type { GroupInventory, ListedGroup } from "./groupInventory.ts"
+import { type GroupInventory, type ListedGroup, listTopicsOf } from "./groupInventory.ts"
 import { reportOvertaken } from "./offsetFindings.ts"
 import { listMovingOffsets, type TopicSnapshot } from "./snapshot.ts"
 import { isPromoted, toNames } from "./topicInventory.ts"
@@ -110,6 +110,28 @@ const findOvertaken = (snapshot: TopicSnapshot, { overtakenOffsets }: GroupInven
     reportOvertaken(snapshot, group, offsets)
   )
 
+/** No command moves a group in a promoted topic unasked, because it may have been reset on the target since. */
+const findStaleOffsets = (
+  { file, flow, records }: TopicSnapshot,
+  { groups, staleOffsets }: GroupInventory
+): ReadonlyArray<Finding> => {
+  const moved = readMovedGroups(records)
+  const byGroup = Map.groupBy(staleOffsets, ({ group }) => group)
+  return groups.flatMap((group) => {
+    const { id } = group
+    const behind = new Set(byGroup.get(id)?.map(partitionNameOf))
+    const stale = listLateCommits(group, moved.get(id) ?? new Map(), listTopicsOf(group))
+      .filter((at) => behind.has(partitionNameOf(at)))
+    if (stale.length === 0) return []
+    const where = listFirst(stale.map(partitionNameOf))
+    const message =
+      `group ${id} may read some records of ${where} again on "${flow.target}": it has later offsets on "${flow.source}", and this command does not change a promoted topic`
+    const command = makeCommand("offsets translate", file, { flow: flow.name, group: id, commit: true })
+    const text = `To move it forward, unless you have reset it on "${flow.target}"`
+    return [makeFinding("group-rereads", aboutGroup(id), message, { remedies: [{ text, command }] })]
+  })
+}
+
 /** A group that starts on the target before the mirror has reached its offsets would read those records again. */
 const findAheadOfMirror = (snapshot: TopicSnapshot, { offsets }: GroupInventory): ReadonlyArray<Finding> => {
   const { file, flow, inventory, scope } = snapshot
@@ -132,5 +154,6 @@ export const assessGroupMoves = (snapshot: TopicSnapshot, inventory: GroupInvent
   ...findLateCommits(snapshot, inventory.groups),
   ...findLostOffsets(snapshot, inventory),
   ...findOvertaken(snapshot, inventory),
+  ...findStaleOffsets(snapshot, inventory),
   ...findAheadOfMirror(snapshot, inventory)
 ]

@@ -74,7 +74,11 @@ export const movesAnything = ({ pending, scope }: TopicSnapshot): boolean => pen
 export const listMovingOffsets = ({ inventory, pending, scope }: TopicSnapshot): MovingOffsets => ({
   topics: new Set(toNames(pending.filter(isComparable))),
   groups: scope.groups,
-  groupTopics: new Set(toNames(inventory.topics.filter((topic) => isComparable(topic) && !isPromoted(topic))))
+  groupTopics: new Set(toNames(inventory.topics.filter((topic) => isComparable(topic) && !isPromoted(topic)))),
+  compared: {
+    groups: scope.groups.union(scope.movedGroups ?? new Set()),
+    topics: new Set(toNames(inventory.topics.filter((topic) => isComparable(topic) && isPromoted(topic))))
+  }
 })
 
 /** The topics that clients will use on the target: those that move, and those that the moving groups read. */

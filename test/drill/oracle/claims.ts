@@ -6,7 +6,7 @@ import type { Log } from "../view.ts"
 import type { World } from "../world.ts"
 import { mayStopFlow } from "./losses.ts"
 import type { Oracle } from "./oracle.ts"
-import { predictOutlook } from "./promotion.ts"
+import { isTangled, predictOutlook } from "./promotion.ts"
 
 interface Claim {
   readonly world: World
@@ -25,10 +25,6 @@ const hasMember = ({ name, world }: Claim, side: string): boolean =>
 
 const isStopped = (oracle: Oracle, { world }: Claim): boolean =>
   oracle.hasTrouble || !oracle.is("mirroring") || mayStopFlow(world, oracle.route.flow)
-
-/** The target is not simply the source's records, once each and in order. */
-const isTangled = (oracle: Oracle): boolean =>
-  !oracle.isExactlyOnce || oracle.had("replay", "both-sides-written", "source-deleted", "target-deleted")
 
 /** The group has an offset on the old primary that was within its log at the last `reverse`. */
 const mayPrecedeFailover = ({ endsAtReversal, targets }: Oracle, group: string): boolean =>
@@ -87,9 +83,11 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "step-failed": (oracle, { message }) =>
     hasIncident(oracle) ||
     (message.includes(`${oracle.route.topic}, whose producers have moved`) && oracle.states.includes("promoted")),
-  "group-rereads": (oracle, { name, records }) =>
-    isTangled(oracle) &&
-    (records === null || predictOutlook(oracle, name).reread.length > 0 || returnsToPassed(oracle, name))
+  "group-rereads": (oracle, { message, name, records }) =>
+    message.includes("a promoted topic") ?
+      oracle.states.includes("promoted") && returnsToPassed(oracle, name) :
+      isTangled(oracle) &&
+      (records === null || predictOutlook(oracle, name).reread.length > 0 || returnsToPassed(oracle, name))
 }
 
 const hasIncident = (oracle: Oracle): boolean => oracle.incidents.size > 0 || !oracle.isStarted

@@ -2,7 +2,7 @@
 import type { Invocation } from "../invocation.ts"
 import { toValues } from "../view.ts"
 import type { Oracle, Written } from "./oracle.ts"
-import { judgeGroup, judgeTopic } from "./promotion.ts"
+import { judgeGroup, judgeTopic, judgeUnmovedGroup } from "./promotion.ts"
 import { beginReverse, endReverse } from "./reversal.ts"
 import { changesState, hasSucceeded, listOutcomes } from "./topicState.ts"
 import { listValues } from "./violation.ts"
@@ -74,9 +74,13 @@ const endRefused = (oracle: Oracle, command: Invocation): void => {
 }
 
 const endGroupMove = (oracle: Oracle, command: Invocation, group: string): void => {
-  if (oracle.is("promoted") || !oracle.sources.some(({ committed }) => committed.has(group))) return
+  if (!oracle.sources.some(({ committed }) => committed.has(group))) return
   // A repeated command moves nothing, and says that the group may process these records twice.
   if (command.names(oracle.route, group, "group-on-both-sides")) return
+  const isRepeated = command.report(oracle.route)?.groupMove?.earlier.includes(group) === true
+  if (oracle.is("promoted") || (isRepeated && oracle.states.includes("promoted"))) {
+    return judgeUnmovedGroup(oracle, command, group)
+  }
   if (command.isUndisturbed) judgeGroup(oracle, command, group)
   oracle.readers.get(group)!.hasMoved = true
 }

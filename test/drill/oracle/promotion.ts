@@ -44,6 +44,18 @@ export const judgeGroup = (oracle: Oracle, command: Invocation, group: string): 
   expect(7, "that is ahead on the target", skipped.filter(isNeeded), "group-ahead")
 }
 
+/** The target is not simply the source's records, once each and in order. */
+export const isTangled = (oracle: Oracle): boolean =>
+  !oracle.isExactlyOnce || oracle.had("replay", "both-sides-written", "source-deleted", "target-deleted")
+
+/** `promote --group` leaves a promoted topic alone. Rereads that its order causes were named at its promotion. */
+export const judgeUnmovedGroup = (oracle: Oracle, command: Invocation, group: string): void => {
+  if (!command.isUndisturbed || isTangled(oracle) || command.report(oracle.route) === undefined) return
+  const { reread } = predictOutlook(oracle, group)
+  if (reread.length === 0 || command.names(oracle.route, group, "group-rereads")) return
+  oracle.fail(2, "promote did not name a group that rereads", `${group}: ${listValues(reread)}`)
+}
+
 export const judgeTopic = (oracle: Oracle, command: Invocation): void => {
   const { route, sources, targets } = oracle
   if (sources.length === 0) return

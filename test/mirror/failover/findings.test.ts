@@ -65,7 +65,8 @@ describe("a group's findings", () => {
       groups: [{ ...GROUP, ...group }],
       offsets: [{ ...OFFSET, ...offset }],
       isComplete,
-      overtakenOffsets: []
+      overtakenOffsets: [],
+      staleOffsets: []
     }
     assert.deepStrictEqual(summarize(assessGroups(snapshotOf(scope), groups)), expected)
   })

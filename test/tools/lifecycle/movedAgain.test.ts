@@ -1,10 +1,10 @@
-/** A group's move ends in a topic that fails over and back, and still holds in its other topics. */
+/** `promote --group` for a group whose topics fail over at different times. */
 import { assert, it } from "vitest"
 import { Effect } from "effect"
 import { makeRecoveryWorld } from "./recoveryWorld.ts"
 import { inVirtualTime } from "./virtualTime.ts"
 
-it("promote --group moves the group again in that topic, and keeps its progress in the others", () =>
+it("moves the group again in a topic that has failed over and back, and keeps its progress in the others", () =>
   inVirtualTime(Effect.gen(function*() {
     const { catchUp, east, run, west } = yield* makeRecoveryWorld(["logs"])
     yield* east.consumeThrough("app", "logs", "a")
@@ -23,4 +23,31 @@ it("promote --group moves the group again in that topic, and keeps its progress 
     assert.deepInclude(yield* move(), { groups: ["app"], isDone: true })
     assert.deepStrictEqual([west.unread("app", "orders"), west.unread("app", "logs")], ["e", "c"])
     assert.deepInclude(yield* move(), { groups: [], earlier: ["app"] })
+  })))
+
+it.each([false, true])(
+  "names a promoted topic that the group has read on the source (moved earlier: %s)",
+  (wasMoved) =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, follow, run, west } = yield* makeRecoveryWorld(["logs"])
+      yield* catchUp
+      if (wasMoved) yield* run("promote --group app")
+      yield* run("promote --topic logs")
+      west.write("logs", "d")
+      yield* east.consumeThrough("app", "logs", "b")
+      yield* follow((yield* run("promote --group app", 1)).find("group-rereads", "app"))
+      yield* run("promote --group app")
+      assert.deepStrictEqual([west.unread("app", "orders"), west.unread("app", "logs")], ["", "cd"])
+    }))
+)
+
+it("accepts a reset on the target after the move", () =>
+  inVirtualTime(Effect.gen(function*() {
+    const { catchUp, run, west } = yield* makeRecoveryWorld()
+    yield* catchUp
+    yield* run("promote --group app")
+    yield* run("promote")
+    yield* west.consumeThrough("app", "orders", "a")
+    yield* run("promote --group app")
+    assert.strictEqual(west.unread("app", "orders"), "bc")
   })))

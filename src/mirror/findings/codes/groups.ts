@@ -73,7 +73,7 @@ export const GROUP_FINDINGS = {
     isAcceptable: true,
     isTransient: true,
     about:
-      "A group will read some records again on the target. The records that it has read and those that it has not are mixed there, for example because they were mirrored out of order. onceover places the group before the first unread one. If the group lags, letting it catch up on the source often avoids that."
+      "A group will read some records again on the target. The records that it has read and those that it has not are mixed there, for example because they were mirrored out of order. onceover places the group before the first unread one. If the group lags, letting it catch up on the source often avoids that. `promote --group` also reports a group that has read further on the source in a topic that is already promoted, and gives the command that moves it forward."
   },
   "group-ahead": {
     severity: "risk",
