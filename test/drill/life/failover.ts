@@ -47,6 +47,8 @@ const judgeHandOver = Effect.fnUntraced(function*(world: World, command: Invocat
     if (failovers === 0) world.fail({ invariant: 7, rule: `promote left ${what} behind, unnamed`, detail })
     else world.fail({ invariant: 8, rule: `a round trip lost ${what}`, detail })
   }
+  // The new primary may have only its predecessor, which looks the same if both are empty.
+  if (command.has("--force") && topic.wasRecreated) topic.hazards.add("stranded")
   topic.startOver(now?.configs)
   topic.deletedValues.clear()
   topic.wasOwnTopic = old === null && now !== null

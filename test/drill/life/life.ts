@@ -28,6 +28,7 @@ export class LiveTopic {
   readonly changedConfigs = new Set<string>()
   readonly deletedKeys = new Set<string>()
   hasCommitted = false
+  wasRecreated = false
 
   constructor(prefix: string, name: LiveTopicName) {
     this.name = prefix + name
@@ -38,7 +39,7 @@ export class LiveTopic {
   startOver(configs: ReadonlyMap<string, string | null> | undefined): void {
     this.configs = configs === undefined ? null : new Map(configs)
     for (const changes of [this.values, this.changedConfigs, this.deletedKeys]) changes.clear()
-    this.hasCommitted = false
+    this.hasCommitted = this.wasRecreated = false
   }
 }
 

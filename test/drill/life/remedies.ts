@@ -78,13 +78,14 @@ export const insist = Effect.fnUntraced(function*(world: World, args: ReadonlyAr
     const { command } = yield* runCommand(world, [...args, ...[...allowed].flatMap((code) => ["--allow", code])])
     if (command.code === 0) return command
     judgeReplacement(world, command)
-    const progress = allowed.size + tried.size
+    const allowedBefore = allowed.size
+    const progress = allowedBefore + tried.size
     obstacles = command.findings().filter(({ outcome }) => outcome === "stops")
     for (const finding of obstacles) {
       judgeObstacle(world, finding)
-      // Another obstacle may have stopped the remedy, so it gets one more try once it is the last.
+      // Another obstacle may have stopped the remedy, so it gets another try once it is the last, or more are allowed.
       const isLast = obstacles.every(({ code }) => code === finding.code)
-      const key = `${finding.code} ${finding.subject.name} ${isLast && finding.allow === null}`
+      const key = `${finding.code} ${finding.subject.name} ${finding.allow === null ? [isLast, allowedBefore] : ""}`
       const tries = !tried.has(key) && !(accepts && finding.allow !== null)
       if (tries && (yield* followRemedy(world, finding))) tried.add(key)
       else if (finding.allow !== null) allowed.add(finding.allow)

@@ -130,6 +130,7 @@ const createTopic = Effect.fnUntraced(function*(world: World, client: Client, to
   yield* client.createTopic(topic.name, 1, configs)
   while ((yield* client.describeTopics([topic.name])).length === 0) yield* Effect.sleep(50)
   topic.startOver(yield* client.describeConfigs(topic.name))
+  topic.wasRecreated = topic.hazards.has("deleted")
   for (const name of Object.keys(configs)) topic.changedConfigs.add(name)
 })
 
