@@ -106,6 +106,12 @@ export const CreatedTopicRecord = defineKind("made", OnePart, Text)
 export const StartPositionRecord = defineKind("beginning", OnePart, Schema.Union([json(KnownOffsets), Text]))
 
 /**
+ * [source topic, its id]: each partition's log start offset when the flow first saw the topic, or after its last gap (null:
+ * unknown). It matters only until the flow has mirrored from the partition.
+ */
+export const LogStartsRecord = defineKind("log starts", TwoParts, json(KnownOffsets))
+
+/**
  * [share group, source topic id]: the offsets at which mirroring starts. The group starts earlier, so the lanes discard
  * the records before these offsets.
  */

@@ -1,5 +1,6 @@
 /** Builds a flow's services in order: connect, choose the binding, run the guards, prepare the clusters, open the ledger. */
 import { type Context, Deferred, Effect, Layer } from "effect"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { BlockedPartitions } from "../catchUp/blockedPartitions.ts"
 import { formatCommand } from "../commands/commandText.ts"
@@ -30,7 +31,20 @@ import type { FlowHandle } from "./flowHandle.ts"
 import { openGuarantee } from "./guarantee.ts"
 import { openFlowOffsets } from "./offsetTasks.ts"
 import { assertNoNewReplay } from "./pausing.ts"
-import { Clusters, Control, Flow, Guarantee, Ledger, Monitor, OffsetMap, Routing, Schemas, Topics } from "./services.ts"
+import { makeGapCheck } from "./gapCheck.ts"
+import {
+  Clusters,
+  Control,
+  Flow,
+  GapCheck,
+  Guarantee,
+  Ledger,
+  Monitor,
+  OffsetMap,
+  Routing,
+  Schemas,
+  Topics
+} from "./services.ts"
 import { listClosedTopics } from "../commands/directions.ts"
 import { blockNewTopics } from "../access/changeBlocks.ts"
 
@@ -123,7 +137,7 @@ const ledgerOptions = Effect.fnUntraced(function*(topics: FlowTopics) {
 })
 
 const prepareTopics = Effect.gen(function*() {
-  const { config, flow, gap, log, metrics, state } = yield* Flow
+  const { catchUp, config, flow, gap, log, metrics, state } = yield* Flow
   const clusters = yield* Clusters
   const { chain, naming } = yield* Routing
   const { candidate } = yield* Guarantee
@@ -135,7 +149,8 @@ const prepareTopics = Effect.gen(function*() {
     monitor.gaps.forgetTopic(topic.source)
   }
   const connected = { config, flow, clusters, chain, naming, controlLog }
-  const findSourceGap = watchSourceGaps(monitor, gap)
+  const skipsEmptied = catchUp !== null && !offsetModeOf(flow).resumesFromTarget
+  const findSourceGap = watchSourceGaps(monitor, gap, skipsEmptied ? "emptied" : null)
   const guards = new FlowGuards({ ...connected, binding: candidate.name, findSourceGap }, { state, log })
   const topics = new FlowTopics({
     ...connected,
@@ -147,7 +162,7 @@ const prepareTopics = Effect.gen(function*() {
     onForget: forget
   })
   const selection = yield* topics.preview
-  yield* guards.start(selection)
+  const guardRecords = yield* guards.start(selection)
 
   // Nothing above has changed either cluster.
   const { targetAdmin } = clusters
@@ -161,6 +176,7 @@ const prepareTopics = Effect.gen(function*() {
   yield* joinElection
   const deliveryLimit = yield* prepareShareGroup(clusters.source, flow, selection.topics, candidate.name === "ledger")
   yield* topics.firstRefresh
+  yield* controlLog.write(guardRecords)
   yield* beginWithoutLedger(yield* ledgerOptions(topics))
   const recordsAtStart = yield* startReplays({
     ...connected,
@@ -265,4 +281,7 @@ export const startLayer = (config: ResolvedConfig, handle: FlowHandle) =>
   )
 
 /** What the lanes need in addition. Built only once the flow has a topic. */
-export const laneLayer = Layer.effect(OffsetMap, openOffsetMap).pipe(next(Ledger, openLedger))
+export const laneLayer = Layer.effect(OffsetMap, openOffsetMap).pipe(
+  next(Ledger, openLedger),
+  next(GapCheck, makeGapCheck)
+)

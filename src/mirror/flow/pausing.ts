@@ -7,7 +7,7 @@ import { findNewReplays } from "./startReplays.ts"
 import { ReplayRequested } from "../errors.ts"
 import { StuckPartitions } from "../progress/stuckPartitions.ts"
 import { runLanes } from "./lanes.ts"
-import { Control, Flow, Guarantee, Ledger, Monitor, Topics } from "./services.ts"
+import { Control, Flow, GapCheck, Guarantee, Ledger, Monitor, Topics } from "./services.ts"
 import { toTopicState } from "../commands/topicStates.ts"
 import { listPausedReplays } from "../commands/replays.ts"
 
@@ -28,7 +28,10 @@ const unpausedTopics = Effect.gen(function*() {
 
 export const updateSubscriptions = Effect.gen(function*() {
   const currentTopics = yield* unpausedTopics
-  for (const member of (yield* Flow).members) yield* member.subscribe(currentTopics())
+  const { gap, members } = yield* Flow
+  yield* (yield* GapCheck).checkGaps
+  if (Deferred.isDoneUnsafe(gap)) return
+  for (const member of members) yield* member.subscribe(currentTopics())
 })
 
 /** Fails if this run of the flow does not follow a replay. A replay starts with the flow, while the group is empty. */
@@ -55,6 +58,7 @@ const watchStates = Effect.gen(function*() {
   const { log, metrics, rebind, state } = yield* Flow
   const { follower } = yield* Control
   const { topics } = yield* Topics
+  const { checkGaps } = yield* GapCheck
   let before: ReadonlyMap<string, TopicState> = new Map()
   while (true) {
     // A topic that appears while the whole flow is paused is paused without a command.
@@ -70,7 +74,7 @@ const watchStates = Effect.gen(function*() {
       )
       if (names.length === 0) continue
       log("info", `${STATE_TEXT[entered]}: ${listFirst(names, MAX_LOGGED_TOPICS, ", ")}`)
-      if (entered === "mirroring") yield* updateSubscriptions
+      yield* entered === "mirroring" ? updateSubscriptions : checkGaps
     }
     before = now
     yield* changed
@@ -96,6 +100,7 @@ const restartOnPause = Effect.gen(function*() {
   const { gap, metrics, rebind, state, stopping } = yield* Flow
   const { follower } = yield* Control
   const { repairs } = yield* Ledger
+  const { checkGaps } = yield* GapCheck
   const currentTopics = yield* unpausedTopics
   const isEnding = (): boolean => stopping() || Deferred.isDoneUnsafe(gap) || Deferred.isDoneUnsafe(rebind)
   const stuck = yield* watchStuckPartitions
@@ -108,6 +113,9 @@ const restartOnPause = Effect.gen(function*() {
       if (isEnding()) return
       yield* Effect.sleep(IDLE_POLL_MS)
     }
+    yield* checkGaps
+    if (Deferred.isDoneUnsafe(gap)) return
+    if (currentTopics().length === 0) continue
     const isPaused = yield* follower.untilPause((isOutdated) =>
       runLanes(currentTopics, () => isEnding() || isOutdated() || isResetDue())
     )

@@ -77,3 +77,8 @@ export class Schemas extends Context.Service<Schemas, FlowSchemas | null>()("onc
 export class OffsetMap extends Context.Service<OffsetMap, FlowOffsets>()("onceover/OffsetMap") {}
 
 export class Ledger extends Context.Service<Ledger, LedgerLifecycle>()("onceover/Ledger") {}
+
+export class GapCheck extends Context.Service<GapCheck, {
+  /** Run it after each change of the topics or their states, before the lanes follow that change. */
+  readonly checkGaps: Effect.Effect<void>
+}>()("onceover/GapCheck") {}

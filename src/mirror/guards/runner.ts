@@ -2,6 +2,7 @@
 import { Clock, Effect } from "effect"
 import { pluralize } from "../../util/plural.ts"
 import type { WireError } from "../../wire/errors.ts"
+import type { ControlRecord } from "../control/records.ts"
 import { FlowStopped } from "../errors.ts"
 import type { FlowState } from "../status/flowState.ts"
 import type { Log } from "../../util/log.ts"
@@ -108,18 +109,21 @@ export class FlowGuards {
     this.#guards = guards
   }
 
-  /** Fails at the first refusal. Changes neither cluster. */
-  start(selection: TopicSelection): Effect.Effect<void, WireError | FlowStopped> {
+  /** Fails at the first refusal. Changes neither cluster, and returns the control records to write. */
+  start(selection: TopicSelection): Effect.Effect<ReadonlyArray<ControlRecord>, WireError | FlowStopped> {
     return Effect.gen({ self: this }, function*() {
       const run = beginPass(this.#context, selection)
+      const due: Array<ControlRecord> = []
       for (const guard of this.#guards.filter(({ when }) => when === "start")) {
-        const { findings } = yield* run(guard)
+        const { findings, records = [] } = yield* run(guard)
+        due.push(...records)
         const refusals = messagesOf(guard, findings, ["refuse"])
         if (refusals.length > 0) return yield* new FlowStopped({ what: refusals.join("; ") })
         // An empty result is not reported, so that a restart keeps the first start's warnings: the flow's own offsets then
         // hide their cause.
         if (findings.length > 0) this.#report(guard, { findings, atMs: yield* Clock.currentTimeMillis, topics: "" })
       }
+      return due
     })
   }
 

@@ -1,7 +1,7 @@
 /** Applies lane events to the flow's state, metrics and log. */
 import type { FlowMetrics } from "../../metrics/flowMetrics.ts"
 import { pluralize } from "../../util/plural.ts"
-import { rangeSet, size } from "../../util/offsetRanges.ts"
+import { between, rangeSet, size, union } from "../../util/offsetRanges.ts"
 import type { Delivery, AckSummary, OffsetAck } from "../sources/delivery.ts"
 import type { LaneEvents } from "./laneEvents.ts"
 import type { FlowState } from "../status/flowState.ts"
@@ -110,7 +110,7 @@ export const makeLaneReporter = (
     },
     rejected: (delivery, offset) => {
       const at = partitionOf(delivery)
-      if (offset !== undefined) at.rejectedOffset = offset
+      if (offset !== undefined) at.rejectedOffsets = union(at.rejectedOffsets ?? [], between(offset, offset + 1))
       state.markNonRetriable(at)
     },
     unblocked: (delivery) => {

@@ -90,8 +90,8 @@ const reportGaps = Effect.fnUntraced(function*(
     const done = union(yield* parts.doneIn(at), parts.gapRules?.listHarmless(at) ?? [])
     const acknowledged = union(parts.state.acknowledgedIn(name), done)
     const { lag: left = null, position: groupStart = null } = progress ?? {}
-    const { rejectedOffset } = parts.state.partitions.get(name) ?? {}
-    const sample = { ...at, groupStart, left, logStart, highWatermark, rejectedOffset }
+    const { rejectedOffsets } = parts.state.partitions.get(name) ?? {}
+    const sample = { ...at, groupStart, left, logStart, highWatermark, rejectedOffsets }
     const gap = parts.gaps.check({ ...sample, acknowledged })
     if (gap === null || (yield* isPurged(parts.cluster, gap))) continue
     const lost = parts.gaps.check({ ...sample, acknowledged: union(acknowledged, parts.mirroredBefore?.(at) ?? []) })

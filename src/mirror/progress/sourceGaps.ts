@@ -32,16 +32,16 @@ export interface GapSample extends TopicPartition {
   readonly highWatermark: number
   /** The offsets that this process remembers acknowledging, and those in the ledger. */
   readonly acknowledged: RangeSet
-  /** An offset that is known to have held a record, because the target rejected it. */
-  readonly rejectedOffset?: number | undefined
+  /** Offsets that are known to have held a record, because the target rejected it. */
+  readonly rejectedOffsets?: RangeSet | undefined
 }
 
 /** The lag count bounds the gap only at the first check, before the broker moves the group's start offset. */
 const findBounds = (sample: GapSample, from: number, isFirst: boolean): Pick<SourceGap, "atLeast" | "atMost"> => {
-  const { acknowledged, highWatermark, left, logStart, rejectedOffset = -1 } = sample
+  const { acknowledged, highWatermark, left, logStart, rejectedOffsets = [] } = sample
   const missing = subtract(between(from, logStart), acknowledged)
   const last = missing.at(-1)
-  const rejected = size(intersect(missing, between(rejectedOffset, rejectedOffset + 1)))
+  const rejected = size(intersect(missing, rejectedOffsets))
   if (!isFirst) return { atLeast: last?.last === logStart - 1 ? size([last]) : rejected, atMost: size(missing) }
   if (left === null) return { atLeast: 0, atMost: size(missing) }
   const atMost = Math.min(size(missing), left)

@@ -1,81 +1,165 @@
 /**
- * Finds source gaps in partitions that appeared while no process ran: added ones, and those of a recreated topic. No group offset
- * shows those gaps. A new topic has none, because its records may have expired before the file selected it.
+ * Finds source gaps in partitions from which the flow has mirrored nothing yet: empty ones, added ones, and those of a recreated
+ * topic. Neither a group offset nor the ledger shows those gaps, so the flow stores the log start offsets that it has accounted
+ * for. A new topic has no gap, because its records may have expired before the file selected it.
  */
 import { Effect } from "effect"
 import { findTopics } from "../../admin/findTopics.ts"
 import { readGroupProgress } from "../../admin/groupProgress.ts"
-import { reachableStarts } from "../../admin/listOffsets.ts"
+import { reachableEnds, reachableStarts } from "../../admin/listOffsets.ts"
+import { startOf } from "../../config/flowStart.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { firstUncovered } from "../../util/offsetRanges.ts"
-import { partitionNameOf } from "../../wire/partitionName.ts"
-import { hasSelectionMoved } from "../commands/directions.ts"
-import { readCommands, selectPermitted } from "../commands/flowCommands.ts"
-import { type ControlRecords, DirectionRecord } from "../control/records.ts"
+import { partitionName, partitionNameOf, partitionNames, type SourcePartition } from "../../wire/partitionName.ts"
+import { wasRecreated } from "../../wire/topicId.ts"
+import { findOpenings, hasSelectionMoved } from "../commands/directions.ts"
+import { readCommands } from "../commands/flowCommands.ts"
+import { findReplay } from "../commands/replays.ts"
+import { type ControlRecord, type ControlRecords, DirectionRecord, LogStartsRecord } from "../control/records.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
 import { firstOffsetToMirror, readIdentities } from "../topics/topicIds.ts"
 import { isRerouted } from "../transforms/routed.ts"
 import { makeGapRules } from "./gapRules.ts"
+import type { ProgressTracker } from "./lag.ts"
 import { isPurged } from "./purges.ts"
 import type { SourceGap } from "./sourceGaps.ts"
 
-type GapContext = Pick<ConnectedFlow, "chain" | "clusters" | "flow">
+type GapContext = Pick<ConnectedFlow, "chain" | "clusters" | "flow"> & Pick<ProgressTracker, "doneIn">
 
 export interface UnseenGap extends SourceGap {
   /** The gap is reported, but never stops the flow. */
   readonly isAccepted: boolean
 }
 
-interface ChangedTopic extends MirroredTopic {
-  /** How many of its partitions the flow has seen. 0 if it was recreated. */
-  readonly seen: number
+export interface UnseenGaps {
+  readonly gaps: ReadonlyArray<UnseenGap>
+  /** Write these unless a gap stops the flow. The gaps are then not found again. */
+  readonly records: ReadonlyArray<ControlRecord>
 }
 
-/** A flow stores a topic's id, and grows its target topic, before it reads a record. */
-const listChangedTopics = Effect.fnUntraced(
-  function*({ chain, clusters }: GapContext, records: ControlRecords, topics: ReadonlyArray<MirroredTopic>) {
-    const identities = readIdentities(records)
-    const known = selectPermitted(readCommands(records), "partitions", topics)
-      .filter(({ source }) => identities.get(source)?.values().some(({ cluster }) => cluster === clusters.sourceId))
-    const onTarget = yield* findTopics(clusters.target, known.map(({ target }) => target))
-    return known.flatMap((topic): ReadonlyArray<ChangedTopic> => {
-      if (!identities.get(topic.source)?.has(topic.sourceId)) return [{ ...topic, seen: 0 }]
-      const seen = onTarget.get(topic.target)?.partitions.length ?? Infinity
-      return seen < topic.partitions && !isRerouted(chain, topic) ? [{ ...topic, seen }] : []
-    })
-  }
-)
+interface WatchedTopic extends MirroredTopic {
+  /** As in LogStartsRecord. */
+  readonly accounted: ReadonlyArray<number | null>
+  /** It has replaced a mirrored topic, and no process has seen it yet. */
+  readonly isRecreated: boolean
+}
 
-/** Call it before the topic refresh, after which no process could find these gaps. */
+/** Offsets that the source has deleted since they were last accounted for. */
+interface DeletedRange extends SourcePartition {
+  readonly of: WatchedTopic
+  readonly from: number
+  readonly to: number
+}
+
+type LogStarts = ReadonlyMap<string, number>
+
+const listWatchedTopics = (
+  { clusters }: GapContext,
+  records: ControlRecords,
+  topics: ReadonlyArray<MirroredTopic>,
+  starts: LogStarts
+): ReadonlyArray<WatchedTopic> => {
+  const identities = readIdentities(records)
+  return topics.map((topic) => {
+    const { partitions, source, sourceId } = topic
+    const known = [...identities.get(source) ?? []]
+    const isRecreated = known.some(([, { cluster }]) => cluster === clusters.sourceId) &&
+      known.every(([id]) => wasRecreated(id, sourceId))
+    const stored = LogStartsRecord.get(records, [source, sourceId])
+    const isNew = stored === undefined && !isRecreated && findOpenings(records, topic) === null
+    const accounted = partitionNames(source, partitions).map((name, partition) =>
+      isNew || stored?.[partition] === null ? starts.get(name) ?? null : stored?.[partition] ?? 0
+    )
+    return { ...topic, accounted, isRecreated }
+  })
+}
+
+/** A replay reports its own gaps. */
+const listDeletedRanges = (
+  { flow }: GapContext,
+  records: ControlRecords,
+  topic: WatchedTopic,
+  starts: LogStarts
+): ReadonlyArray<DeletedRange> => {
+  const { listHarmless } = makeGapRules(() => records)
+  return listSourcePartitions(topic).flatMap((at) => {
+    const first = firstOffsetToMirror(records, startOf(flow, at.topic), at) ?? 0
+    const from = firstUncovered(listHarmless(at), Math.max(first, topic.accounted[at.partition] ?? 0))
+    const to = starts.get(partitionNameOf(at)) ?? 0
+    return from < to && findReplay(records, at) === null ? [{ ...at, of: topic, from, to }] : []
+  })
+}
+
+const listTopicsOf = (ranges: ReadonlyArray<DeletedRange>) => [...new Set(ranges.map(({ of }) => of))]
+
+const selectUnread = Effect.fnUntraced(function*(context: GapContext, ranges: ReadonlyArray<DeletedRange>) {
+  const { clusters: { source }, doneIn, flow } = context
+  const unread: Array<DeletedRange> = []
+  if (ranges.length === 0) return unread
+  const progress = yield* readGroupProgress(flow.groupProtocol.value, source, flow.groupId, listTopicsOf(ranges))
+  for (const range of ranges.filter((at) => !progress.has(partitionNameOf(at)))) {
+    if ((yield* doneIn(range)).length === 0 && !(yield* isPurged(source, range))) unread.push(range)
+  }
+  return unread
+})
+
+/** The group may have lost its offsets, or have a new id. So a gap is certain only if the target cannot have had the records. */
+const readCertainty = Effect.fnUntraced(function*(
+  { chain, clusters: { target } }: GapContext,
+  records: ControlRecords,
+  topics: ReadonlyArray<WatchedTopic>
+) {
+  const found = yield* findTopics(target, topics.map((topic) => topic.target))
+  const logs = [...found].map(([name, { partitions }]) => ({ source: name, partitions: partitions.length }))
+  const ends = yield* reachableEnds(target, logs, false)
+  return ({ of: topic, partition }: DeletedRange): boolean => {
+    if (topic.isRecreated) return true
+    const name = partitionName(topic.target, partition)
+    const firstCopy = findOpenings(records, topic)?.[partition]?.targetOffset ?? 0
+    return !isRerouted(chain, topic) && !ends.missing.has(name) && (ends.found.get(name) ?? 0) <= firstCopy
+  }
+})
+
+const isAccepted = ({ flow }: GapContext, records: ControlRecords, topic: string): boolean => {
+  // Such a flow cannot set on.source.gap: continue.
+  if (offsetModeOf(flow).keepsOffsets) return true
+  // The records may have expired while the topic waited for `reverse`.
+  return hasSelectionMoved(records) || DirectionRecord.get(records, [topic]) !== undefined
+}
+
+const planRecords = (
+  records: ControlRecords,
+  topics: ReadonlyArray<WatchedTopic>,
+  reported: ReadonlyArray<DeletedRange>
+): ReadonlyArray<ControlRecord> => {
+  const ends = new Map(reported.map((range) => [partitionNameOf(range), range.to]))
+  return topics.flatMap(({ accounted, source, sourceId }) => {
+    const offsets = accounted.map((offset, partition) => ends.get(partitionName(source, partition)) ?? offset)
+    const isStored = LogStartsRecord.get(records, [source, sourceId])?.join() === offsets.join()
+    return isStored ? [] : [LogStartsRecord.make([source, sourceId], offsets)]
+  })
+}
+
+/** Call it before the lanes read these topics. A paused topic's gaps are found once it is resumed. */
 export const findUnseenGaps = Effect.fnUntraced(
   function*(context: GapContext, records: ControlRecords, topics: ReadonlyArray<MirroredTopic>) {
-    const { clusters: { source }, flow } = context
-    const changed = yield* listChangedTopics(context, records, topics)
-    if (changed.length === 0) return []
-    const { found: starts } = yield* reachableStarts(source, changed)
-    const progress = yield* readGroupProgress(flow.groupProtocol.value, source, flow.groupId, changed)
-    const { listHarmless } = makeGapRules(() => records)
-    const isAccepted = (topic: ChangedTopic): boolean => {
-      // Such a flow cannot set on.source.gap: continue.
-      if (offsetModeOf(flow).keepsOffsets) return true
-      // The records may have expired while the topic waited for `reverse`.
-      if (hasSelectionMoved(records) || DirectionRecord.get(records, [topic.source]) !== undefined) return true
-      // Without progress, the flow may never have been able to grow the target topic, and the partition is not new.
-      return topic.seen > 0 && !listSourcePartitions(topic).some((at) => progress.has(partitionNameOf(at)))
-    }
-    const gaps: Array<UnseenGap> = []
-    for (const topic of changed) {
-      for (const at of listSourcePartitions(topic).slice(topic.seen)) {
-        const name = partitionNameOf(at)
-        const from = firstUncovered(listHarmless(at), firstOffsetToMirror(records, "earliest", at) ?? 0)
-        const to = starts.get(name) ?? 0
-        if (from >= to || progress.has(name) || (yield* isPurged(source, { ...at, to }))) continue
-        gaps.push({ ...at, from, to, atLeast: to - from, atMost: to - from, isAccepted: isAccepted(topic) })
-      }
-    }
-    return gaps
+    const { found: starts } = yield* reachableStarts(context.clusters.source, topics)
+    const watched = listWatchedTopics(context, records, topics, starts)
+    const { may } = readCommands(records)
+    const deleted = watched.filter(({ source }) => may("records", source))
+      .flatMap((topic) => listDeletedRanges(context, records, topic, starts))
+    const unread = yield* selectUnread(context, deleted)
+    const changes = planRecords(records, watched, unread)
+    if (unread.length === 0) return { gaps: [], records: changes }
+    const isCertain = yield* readCertainty(context, records, listTopicsOf(unread))
+    const gaps = unread.map((range): UnseenGap => {
+      const { from, partition, to, topic } = range
+      const bounds = { atLeast: isCertain(range) ? to - from : 0, atMost: to - from }
+      return { topic, partition, from, to, ...bounds, isAccepted: isAccepted(context, records, topic) }
+    })
+    return { gaps, records: changes }
   },
   // The refresh reports a topic that it cannot describe.
-  Effect.orElseSucceed((): ReadonlyArray<UnseenGap> => [])
+  Effect.orElseSucceed((): UnseenGaps => ({ gaps: [], records: [] }))
 )

@@ -38,8 +38,8 @@ export interface PartitionState extends TopicPartition {
   mirroredTimestampMs: number
   /** For the last mirrored batch: the time from its oldest record's timestamp to the target's acknowledgement. */
   latencySeconds: number | null
-  /** The source offset of the last record that blocked the partition because the target rejected it. */
-  rejectedOffset?: number
+  /** The source offsets of the records that blocked the partition because the target rejected them, until the group has passed them. */
+  rejectedOffsets?: RangeSet
   state: PartitionStateName
   reason: string | null
 }
@@ -225,6 +225,8 @@ export class FlowState {
 
   /** Discards the ranges below `start`, which are no longer needed. */
   forgetAcknowledged(key: string, start: number): void {
+    const at = this.partitions.get(key)
+    if (at?.rejectedOffsets !== undefined) at.rejectedOffsets = at.rejectedOffsets.filter(({ last }) => last >= start)
     const above = this.acknowledgedIn(key).filter((range) => range.last >= start)
     if (above.length > 0) this.#acknowledged.set(key, above)
     else this.#acknowledged.delete(key)

@@ -1,12 +1,8 @@
 /** The stages that bring the target's topic configs up to date, and compare the keys of compacted topics. */
 import { Effect } from "effect"
-import { CommandError } from "../../mirror/commands/sender.ts"
 import { applyPendingConfigs } from "../../mirror/failover/configs.ts"
 import { isComparable } from "../../mirror/failover/topicInventory.ts"
 import { requireKnown } from "../../mirror/findings/observed.ts"
-import { describeGap } from "../../mirror/progress/sourceGaps.ts"
-import { findUnseenGaps } from "../../mirror/progress/unseenGaps.ts"
-import { buildChain } from "../../mirror/transforms/build.ts"
 import { compareDoubtfulKeys } from "../keys/compareKeys.ts"
 import type { Stage } from "./promotion.ts"
 
@@ -16,14 +12,6 @@ export const syncConfigs: Stage = Effect.fnUntraced(function*(promotion, { topic
   if (request.dryRun || !flow.enabled || pending.length === 0) return {}
   const context = { config, flow, records: yield* sender.read, topics: pending.filter(isComparable) }
   const clusters = yield* requireKnown(reader.clusters)
-  // Once the target has the new partitions, the flow can no longer find their gaps.
-  const chain = yield* buildChain(flow.transforms)
-  const gaps = yield* findUnseenGaps({ chain, clusters, flow }, context.records, context.topics)
-  const fatal = gaps.find(({ isAccepted }) => flow.onSourceGap === "fail" && !isAccepted)
-  if (fatal !== undefined) {
-    return yield* new CommandError({ what: `${describeGap(fatal)}. To accept the loss, set on.source.gap: continue` })
-  }
-  for (const gap of gaps) promotion.onWarning(describeGap(gap))
   yield* applyPendingConfigs(context, clusters, { store: sender.write, onChange: onStep })
   return {}
 })
