@@ -67,6 +67,11 @@ const parseCommand = (message: string): ReadonlyArray<string> | null => {
 
 const followCommand = Effect.fnUntraced(function*(world: World, message: string, args: ReadonlyArray<string>) {
   const valueOf = (flag: string) => args[args.indexOf(flag) + 1] ?? ""
+  // The log still has the lines of a reverse flow that has since given the topic back.
+  const isOutdated = world.oracles.some(({ route }) =>
+    `${route.flow}.reverse` === valueOf("--flow") && route.topic === valueOf("--topic") && route.turns % 2 === 0
+  )
+  if (isOutdated) return false
   const oracle = world.oracles.find(({ route }) =>
     route.flow === valueOf("--flow") && route.topic === valueOf("--topic")
   )
@@ -162,6 +167,6 @@ export const recover = Effect.fnUntraced(function*(world: World) {
         ? "records never arrive"
         : "records are not restored"
       world.fail({ invariant: 6, rule, detail: oracle.describeMissing() })
-    } else judgeUnreportedLosses(oracle)
+    } else judgeUnreportedLosses(world, oracle)
   }
 })

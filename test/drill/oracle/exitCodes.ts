@@ -1,4 +1,5 @@
 /** A command may be refused only for a reason. claims.ts checks the reasons that a planned `promote` gives. */
+import type { Finding } from "../../../src/mirror/findings/finding.ts"
 import type { Invocation } from "../invocation.ts"
 import { KILLED, type Process } from "../process.ts"
 import type { World } from "../world.ts"
@@ -27,7 +28,15 @@ export const judgeExit = (
   wasDown: ReadonlySet<string>
 ): void => {
   if (duty === null || command.code === 0 || command.code === KILLED || command.code === EXIT_USAGE) return
-  if (duty === NO_FINDING && command.findings().some(({ outcome }) => outcome === "stops")) return
+  const stopping = command.findings().filter(({ outcome }) => outcome === "stops")
+  if (duty === NO_FINDING && stopping.length > 0) return
+  // Another topic has failed back since the first command, and its applications could not follow.
+  const hasFailedBack = ({ code, subject }: Finding): boolean =>
+    code === "topic-not-reversed" &&
+    world.oracles.some(({ route, states }) =>
+      route.topic === subject.name && states.includes("promoted") && route.source === command.option("--to")
+    )
+  if (command.isPlannedPromotion && stopping.length > 0 && stopping.every(hasFailedBack)) return
   const name = `${command.name}${command.has("--force") ? " --force" : ""}`
   // To give the applications their write access back, `resume` needs the source.
   const needsSource = command.isPlannedPromotion ||
