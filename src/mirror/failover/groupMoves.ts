@@ -4,8 +4,10 @@ import { listFirst } from "../../util/text.ts"
 import { partitionName, partitionNameOf } from "../../wire/partitionName.ts"
 import { makeCommand } from "../commands/commandText.ts"
 import { hasMoveEnded, type LastOffsets, readMovedGroups } from "../commands/movedGroups.ts"
+import { type ControlRecords, SyncedOffsetsRecord } from "../control/records.ts"
 import { aboutGroup, type Finding, makeFinding } from "../findings/finding.ts"
-import { type GroupInventory, type ListedGroup, listTopicsOf } from "./groupInventory.ts"
+import type { AssessedOffset } from "../sync/groupPass.ts"
+import type { GroupInventory, ListedGroup } from "./groupInventory.ts"
 import { reportOvertaken } from "./offsetFindings.ts"
 import { listMovingOffsets, type TopicSnapshot } from "./snapshot.ts"
 import { isPromoted, toNames } from "./topicInventory.ts"
@@ -110,25 +112,27 @@ const findOvertaken = (snapshot: TopicSnapshot, { overtakenOffsets }: GroupInven
     reportOvertaken(snapshot, group, offsets)
   )
 
+/** The group has not read on since onceover committed its offset on the target. So it is behind there because it was reset. */
+const wasSynced = (
+  records: ControlRecords,
+  { group, position, targetPartition, targetTopic }: AssessedOffset
+): boolean =>
+  SyncedOffsetsRecord.get(records, [group, targetTopic])
+    ?.some(([partition, source]) => partition === targetPartition && source === position) === true
+
 /** No command moves a group in a promoted topic unasked, because it may have been reset on the target since. */
 const findStaleOffsets = (
   { file, flow, records }: TopicSnapshot,
-  { groups, staleOffsets }: GroupInventory
+  { staleOffsets }: GroupInventory
 ): ReadonlyArray<Finding> => {
-  const moved = readMovedGroups(records)
-  const byGroup = Map.groupBy(staleOffsets, ({ group }) => group)
-  return groups.flatMap((group) => {
-    const { id } = group
-    const behind = new Set(byGroup.get(id)?.map(partitionNameOf))
-    const stale = listLateCommits(group, moved.get(id) ?? new Map(), listTopicsOf(group))
-      .filter((at) => behind.has(partitionNameOf(at)))
-    if (stale.length === 0) return []
+  const unsynced = staleOffsets.filter((offset) => !wasSynced(records, offset))
+  return [...Map.groupBy(unsynced, ({ group }) => group)].map(([id, stale]) => {
     const where = listFirst(stale.map(partitionNameOf))
     const message =
       `group ${id} may read some records of ${where} again on "${flow.target}": it has later offsets on "${flow.source}", and this command does not change a promoted topic`
     const command = makeCommand("offsets translate", file, { flow: flow.name, group: id, commit: true })
-    const text = `To move it forward, unless you have reset it on "${flow.target}"`
-    return [makeFinding("group-rereads", aboutGroup(id), message, { remedies: [{ text, command }] })]
+    const text = `To move it forward in all its topics, which also undoes any reset on "${flow.target}"`
+    return makeFinding("group-rereads", aboutGroup(id), message, { remedies: [{ text, command }] })
   })
 }
 

@@ -51,3 +51,14 @@ it("accepts a reset on the target after the move", () =>
     yield* run("promote --group app")
     assert.strictEqual(west.unread("app", "orders"), "bc")
   })))
+
+it("accepts a reset on the target in a topic that was promoted before the move", () =>
+  inVirtualTime(Effect.gen(function*() {
+    const { catchUp, east, run, west } = yield* makeRecoveryWorld(["logs"])
+    yield* east.consumeThrough("app", "logs", "c")
+    yield* catchUp
+    yield* run("promote --topic logs --allow group-split")
+    yield* west.consumeThrough("app", "logs", "a")
+    yield* run("promote --group app")
+    assert.strictEqual(west.unread("app", "logs"), "bc")
+  })))
