@@ -14,23 +14,29 @@ import { TruncatedGoals, type Goal, resetRecreatedGoals } from "./unreachableGoa
 
 const rangesOf = Effect.fnUntraced(function*(parts: ProgressTracker, topics: ReadonlyArray<MirroredTopic>) {
   const ends = yield* reachableEnds(parts.cluster, topics, parts.committed)
-  return { ends, starts: yield* reachableStarts(parts.cluster, topics) }
+  const starts = yield* reachableStarts(parts.cluster, topics)
+  const emptied = new Set(
+    [...ends.found].flatMap(([name, end]) => end > 0 && end === starts.found.get(name) ? [topicIn(name)] : [])
+  )
+  const fetched = topics.filter(({ source }) => emptied.has(source) && parts.fetchesGaps?.(source) === true)
+  const committed: ProgressMap = fetched.length === 0 ? new Map() : yield* progressOf(parts, fetched)
+  return { committed, ends, starts }
 })
 
 const setGoal = (
   goal: Goal,
   name: string,
   topicId: string,
-  { ends, starts }: Record<"ends" | "starts", LogOffsets>
+  { committed, ends, starts }: Record<"ends" | "starts", LogOffsets> & { readonly committed: ProgressMap }
 ): void => {
   const end = ends.found.get(name)
   const start = starts.found.get(name)
   if (end === undefined || start === undefined) goal.set(name, { end: Infinity, topicId })
-  else if (end > start) goal.set(name, { end, topicId })
+  else if (end > Math.min(start, committed.get(name)?.position ?? start)) goal.set(name, { end, topicId })
   else goal.delete(name)
 }
 
-/** The goal is the current end offset of every partition that has records. */
+/** The goal is the current end offset of every partition that has records, or a gap that a lane has yet to find. */
 export const takeGoal = Effect.fnUntraced(function*(parts: ProgressTracker): Effect.fn.Return<Goal, WireError> {
   const topics = parts.topics()
   const goal: Goal = new Map()

@@ -107,7 +107,7 @@ export const StartPositionRecord = defineKind("beginning", OnePart, Schema.Union
 
 /**
  * [source topic, its id]: each partition's log start offset when the flow first saw the topic, or after its last gap (null:
- * unknown). It matters only until the flow has mirrored from the partition.
+ * unknown; absent: 0). It matters only until the flow has mirrored from the partition.
  */
 export const LogStartsRecord = defineKind("log starts", TwoParts, json(KnownOffsets))
 

@@ -77,6 +77,9 @@ const trackProgress = Effect.fnUntraced(function*(ledger: SharedLedger | null) {
       follower.commands.may("records", at.topic)
         ? firstOffsetToMirror(controlLog.cached(), startOf(flow, at.topic), at)
         : null,
+    fetchesGaps: (topic) =>
+      flow.groupProtocol.value === "consumer" && !offsetModeOf(flow).resumesFromTarget &&
+      follower.commands.may("records", topic),
     doneEnd: (at) => ledger === null ? 0 : doneEnd(ledger, at),
     doneIn: (at) => Effect.sync(() => ledger === null ? [] : doneOffsets(ledger, at))
   } satisfies ProgressTracker

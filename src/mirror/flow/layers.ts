@@ -1,6 +1,5 @@
 /** Builds a flow's services in order: connect, choose the binding, run the guards, prepare the clusters, open the ledger. */
 import { type Context, Deferred, Effect, Layer } from "effect"
-import { offsetModeOf } from "../../config/offsetMode.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { BlockedPartitions } from "../catchUp/blockedPartitions.ts"
 import { formatCommand } from "../commands/commandText.ts"
@@ -45,7 +44,7 @@ import {
   Schemas,
   Topics
 } from "./services.ts"
-import { listClosedTopics } from "../commands/directions.ts"
+import { hasSelection, listClosedTopics } from "../commands/directions.ts"
 import { blockNewTopics } from "../access/changeBlocks.ts"
 
 const makeFlow = Effect.fnUntraced(function*(config: ResolvedConfig, handle: FlowHandle) {
@@ -97,10 +96,11 @@ const openControl = Effect.gen(function*() {
   yield* Effect.forkScoped(Effect.andThen(Deferred.await(admitted), follower.run))
   // Before the guards, so that the reverse flow runs even if this one is refused.
   yield* follower.refresh
-  const hasClosedTopic = (): boolean => listClosedTopics(controlLog.cached()).length > 0
-  yield* hasClosedTopic()
+  const isReversed = (): boolean =>
+    listClosedTopics(controlLog.cached()).length > 0 || !hasSelection(run.flow, controlLog.cached())
+  yield* isReversed()
     ? run.startReverseFlow
-    : Effect.forkScoped(Effect.andThen(follower.until(hasClosedTopic), run.startReverseFlow))
+    : Effect.forkScoped(Effect.andThen(follower.until(isReversed), run.startReverseFlow))
   return {
     controlLog,
     follower,
@@ -137,7 +137,7 @@ const ledgerOptions = Effect.fnUntraced(function*(topics: FlowTopics) {
 })
 
 const prepareTopics = Effect.gen(function*() {
-  const { catchUp, config, flow, gap, log, metrics, state } = yield* Flow
+  const { config, flow, gap, log, metrics, state } = yield* Flow
   const clusters = yield* Clusters
   const { chain, naming } = yield* Routing
   const { candidate } = yield* Guarantee
@@ -149,8 +149,7 @@ const prepareTopics = Effect.gen(function*() {
     monitor.gaps.forgetTopic(topic.source)
   }
   const connected = { config, flow, clusters, chain, naming, controlLog }
-  const skipsEmptied = catchUp !== null && !offsetModeOf(flow).resumesFromTarget
-  const findSourceGap = watchSourceGaps(monitor, gap, skipsEmptied ? "emptied" : null)
+  const findSourceGap = watchSourceGaps(monitor, gap)
   const guards = new FlowGuards({ ...connected, binding: candidate.name, findSourceGap }, { state, log })
   const topics = new FlowTopics({
     ...connected,

@@ -1,5 +1,5 @@
 /** Keeps a flow's lanes subscribed to exactly the topics in the state "mirroring", and ends them when the group must be moved. */
-import { Deferred, Effect } from "effect"
+import { Deferred, Effect, Fiber, FiberSet } from "effect"
 import { listFirst } from "../../util/text.ts"
 import { readCommands, selectPermitted } from "../commands/flowCommands.ts"
 import { TOPIC_STATES, type TopicState } from "../../metrics/status.ts"
@@ -7,6 +7,7 @@ import { findNewReplays } from "./startReplays.ts"
 import { ReplayRequested } from "../errors.ts"
 import { StuckPartitions } from "../progress/stuckPartitions.ts"
 import { runLanes } from "./lanes.ts"
+import type { LaneSourceError } from "./laneSource.ts"
 import { Control, Flow, GapCheck, Guarantee, Ledger, Monitor, Topics } from "./services.ts"
 import { toTopicState } from "../commands/topicStates.ts"
 import { listPausedReplays } from "../commands/replays.ts"
@@ -18,20 +19,21 @@ const MAX_LOGGED_TOPICS = 5
 const unpausedTopics = Effect.gen(function*() {
   const { controlLog, follower } = yield* Control
   const { recordsAtStart, topics } = yield* Topics
+  const { isChecked } = yield* GapCheck
   const deferred = listPausedReplays(recordsAtStart, topics.list)
   return (): ReadonlyArray<string> => {
     // The flow is about to restart for these, and the replay would duplicate what a lane wrote until then.
     const withheld = deferred.union(new Set(findNewReplays(recordsAtStart, controlLog.cached(), topics.list)))
-    return topics.names.filter((topic) => follower.commands.may("records", topic) && !withheld.has(topic))
+    return topics.names.filter((topic) =>
+      follower.commands.may("records", topic) && isChecked(topic) && !withheld.has(topic)
+    )
   }
 })
 
 export const updateSubscriptions = Effect.gen(function*() {
   const currentTopics = yield* unpausedTopics
-  const { gap, members } = yield* Flow
   yield* (yield* GapCheck).checkGaps
-  if (Deferred.isDoneUnsafe(gap)) return
-  for (const member of members) yield* member.subscribe(currentTopics())
+  for (const member of (yield* Flow).members) yield* member.subscribe(currentTopics())
 })
 
 /** Fails if this run of the flow does not follow a replay. A replay starts with the flow, while the group is empty. */
@@ -59,6 +61,7 @@ const watchStates = Effect.gen(function*() {
   const { follower } = yield* Control
   const { topics } = yield* Topics
   const { checkGaps } = yield* GapCheck
+  const updates = yield* FiberSet.make<void, LaneSourceError>()
   let before: ReadonlyMap<string, TopicState> = new Map()
   while (true) {
     // A topic that appears while the whole flow is paused is paused without a command.
@@ -68,16 +71,19 @@ const watchStates = Effect.gen(function*() {
       topics.names.map((topic) => [topic, toTopicState(follower.commands.stateOf(topic))])
     )
     metrics.topicStates([...now].map(([topic, topicState]) => ({ topic: topics.targetOf(topic), state: topicState })))
+    let isResumed = false
     for (const entered of TOPIC_STATES) {
       const names = topics.names.filter((topic) =>
         now.get(topic) === entered && (before.get(topic) ?? "mirroring") !== entered
       )
       if (names.length === 0) continue
       log("info", `${STATE_TEXT[entered]}: ${listFirst(names, MAX_LOGGED_TOPICS, ", ")}`)
-      yield* entered === "mirroring" ? updateSubscriptions : checkGaps
+      if (entered === "mirroring") isResumed = true
     }
+    // These wait for the source, and the states must be reported also while it is down.
+    yield* FiberSet.run(updates, isResumed ? updateSubscriptions : checkGaps)
     before = now
-    yield* changed
+    yield* Effect.raceFirst(changed, FiberSet.join(updates))
   }
 })
 
@@ -106,6 +112,8 @@ const restartOnPause = Effect.gen(function*() {
   const stuck = yield* watchStuckPartitions
   const isResetDue = (): boolean => stuck?.isDue === true
   yield* follower.refresh
+  // Spares a start the wait for the next poll below.
+  yield* Effect.timeoutOption(Effect.flatMap(Effect.forkChild(checkGaps), Fiber.join), IDLE_POLL_MS)
   while (true) {
     yield* assertNoNewReplay
     yield* repairs?.reset((topic) => !follower.commands.may("records", topic)) ?? Effect.void
@@ -113,9 +121,6 @@ const restartOnPause = Effect.gen(function*() {
       if (isEnding()) return
       yield* Effect.sleep(IDLE_POLL_MS)
     }
-    yield* checkGaps
-    if (Deferred.isDoneUnsafe(gap)) return
-    if (currentTopics().length === 0) continue
     const isPaused = yield* follower.untilPause((isOutdated) =>
       runLanes(currentTopics, () => isEnding() || isOutdated() || isResetDue())
     )
@@ -128,4 +133,4 @@ const restartOnPause = Effect.gen(function*() {
 })
 
 /** Ends when the flow is stopping and every lane has finished its transactions. */
-export const runUnpausedLanes = Effect.raceFirst(restartOnPause, watchStates)
+export const runUnpausedLanes = Effect.raceFirst(restartOnPause, Effect.scoped(watchStates))

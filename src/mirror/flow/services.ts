@@ -79,6 +79,8 @@ export class OffsetMap extends Context.Service<OffsetMap, FlowOffsets>()("onceov
 export class Ledger extends Context.Service<Ledger, LedgerLifecycle>()("onceover/Ledger") {}
 
 export class GapCheck extends Context.Service<GapCheck, {
-  /** Run it after each change of the topics or their states, before the lanes follow that change. */
+  /** The lanes may read the topic. */
+  readonly isChecked: (topic: string) => boolean
+  /** Run it after each change of the topics or their states. It waits while the source is down. */
   readonly checkGaps: Effect.Effect<void>
 }>()("onceover/GapCheck") {}

@@ -3,17 +3,11 @@
  * because a share group then skips the gap silently.
  */
 import { Deferred, Effect } from "effect"
-import { LedgerState } from "../../txn/ledger/ledgerState.ts"
-import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
-import { ledgerViewOf } from "../../txn/ledger/positions.ts"
-import type { SourcePartition } from "../../wire/partitionName.ts"
-import { ProtocolError } from "../../wire/protocol/bytes.ts"
 import { findReplay, mirroredBefore } from "../commands/replays.ts"
-import { readFlowLedger } from "../ledger/otherFlows.ts"
-import { reportCommittedGaps, type Unfetched } from "../progress/committedGaps.ts"
+import { makeDoneLookup } from "../ledger/doneLookup.ts"
 import { makeGapRules } from "../progress/gapRules.ts"
 import { observeLag, type SourceMonitor } from "../progress/lag.ts"
-import { findUnseenGaps } from "../progress/unseenGaps.ts"
+import { findUnseenGaps, NO_GAPS } from "../progress/unseenGaps.ts"
 import type { GuardContext } from "./facts.ts"
 import type { Guard } from "./guard.ts"
 
@@ -21,26 +15,20 @@ import type { Guard } from "./guard.ts"
  * Builds `findSourceGap` from one lag check, without reporting the lag. The listeners in `monitor` complete `stop` if a gap
  * stops the flow.
  */
-export const watchSourceGaps = (
-  monitor: SourceMonitor,
-  stop: Deferred.Deferred<string>,
-  unfetched: Unfetched | null
-): GuardContext["findSourceGap"] =>
-(topics, mirrored, unseen) =>
-  Effect.matchEffect(
-    Effect.gen(function*() {
-      for (const gap of unseen) monitor.onGap(gap, gap.isAccepted)
-      if (monitor.mode === "consumer" && unfetched !== null) {
-        yield* reportCommittedGaps({ ...monitor, ...mirrored }, topics, unfetched)
+export const watchSourceGaps =
+  (monitor: SourceMonitor, stop: Deferred.Deferred<string>): GuardContext["findSourceGap"] =>
+  (topics, mirrored, unseen) =>
+    Effect.matchEffect(
+      Effect.suspend(() => {
+        for (const gap of unseen) monitor.onGap(gap, gap.isAccepted)
+        return observeLag({ ...monitor, ...mirrored, doneEnd: () => 0, topics: () => topics, onLag: () => undefined })
+      }),
+      {
+        onSuccess: () => Deferred.isDoneUnsafe(stop) ? Deferred.await(stop) : Effect.succeed(null),
+        // A gap in one partition counts even if a later request fails.
+        onFailure: (error) => Deferred.isDoneUnsafe(stop) ? Deferred.await(stop) : Effect.fail(error)
       }
-      yield* observeLag({ ...monitor, ...mirrored, doneEnd: () => 0, topics: () => topics, onLag: () => undefined })
-    }),
-    {
-      onSuccess: () => Deferred.isDoneUnsafe(stop) ? Deferred.await(stop) : Effect.succeed(null),
-      // A gap in one partition counts even if a later request fails.
-      onFailure: (error) => Deferred.isDoneUnsafe(stop) ? Deferred.await(stop) : Effect.fail(error)
-    }
-  )
+    )
 
 export const sourceGap: Guard = {
   task: "source gap",
@@ -48,21 +36,16 @@ export const sourceGap: Guard = {
   when: "start",
   run: Effect.fnUntraced(
     function*(facts) {
-      const { binding, clusters: { sourceId, target }, controlLog, findSourceGap, flow, topics } = facts
+      const { binding, clusters, controlLog, findSourceGap, flow, topics } = facts
       // The ledger may show that an earlier group of this flow mirrored the deleted records. It is read only if there is a gap.
-      const ledger = yield* Effect.cached(readFlowLedger(target, flow.name))
-      const doneIn = (partition: SourcePartition) =>
-        Effect.flatMap(ledger, (tail) => {
-          if (tail instanceof LedgerState) return Effect.succeed(ledgerViewOf(tail, sourceId).of(partition).done)
-          return tail === null && binding === "ledger"
-            ? Effect.fail(new ProtocolError({ what: `${ledgerTopicName(flow.name)} cannot be read now` }))
-            : Effect.succeed([])
-        })
-      const { gaps: unseen, records } = yield* findUnseenGaps({ ...facts, doneIn }, controlLog.cached(), topics)
-      // Without the ledger, a consumer resumes at its committed offset.
-      const ignoresLedger = flow.groupProtocol.value === "consumer" && binding !== "ledger"
+      const doneIn = yield* makeDoneLookup(clusters, flow.name, { isRequired: binding === "ledger" })
+      // The flow repeats this check before its lanes start, and reports a failure then.
+      const { gaps: unseen, records } = yield* Effect.orElseSucceed(
+        findUnseenGaps({ ...facts, doneIn }, controlLog.cached(), topics),
+        () => NO_GAPS
+      )
       const gap = yield* findSourceGap(topics, {
-        doneIn: ignoresLedger ? () => Effect.succeed([]) : doneIn,
+        doneIn,
         gapRules: makeGapRules(controlLog.cached),
         mirroredBefore: (at) => mirroredBefore(findReplay(controlLog.cached(), at))
       }, unseen)

@@ -50,6 +50,8 @@ export interface ProgressTracker extends SourceMonitor {
   readonly doneEnd: (at: SourcePartition) => number
   /** Where the flow starts in a partition that it is mirroring; null if that is unknown. */
   readonly firstOffset?: (at: SourcePartition) => number | null
+  /** Whether a lane finds a gap of this topic by fetching at the committed offset, and commits past it. */
+  readonly fetchesGaps?: (topic: string) => boolean
   /** All offsets that the ledger has for a partition. */
   readonly doneIn: (at: SourcePartition) => Effect.Effect<RangeSet, WireError>
 }

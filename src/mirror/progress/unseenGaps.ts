@@ -10,6 +10,7 @@ import { reachableEnds, reachableStarts } from "../../admin/listOffsets.ts"
 import { startOf } from "../../config/flowStart.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { firstUncovered } from "../../util/offsetRanges.ts"
+import type { WireError } from "../../wire/errors.ts"
 import { partitionName, partitionNameOf, partitionNames, type SourcePartition } from "../../wire/partitionName.ts"
 import { wasRecreated } from "../../wire/topicId.ts"
 import { findOpenings, hasSelectionMoved } from "../commands/directions.ts"
@@ -19,7 +20,6 @@ import { type ControlRecord, type ControlRecords, DirectionRecord, LogStartsReco
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
 import { firstOffsetToMirror, readIdentities } from "../topics/topicIds.ts"
-import { isRerouted } from "../transforms/routed.ts"
 import { makeGapRules } from "./gapRules.ts"
 import type { ProgressTracker } from "./lag.ts"
 import { isPurged } from "./purges.ts"
@@ -36,13 +36,18 @@ export interface UnseenGaps {
   readonly gaps: ReadonlyArray<UnseenGap>
   /** Write these unless a gap stops the flow. The gaps are then not found again. */
   readonly records: ReadonlyArray<ControlRecord>
+  /** Those of new topics. Write them only when the lanes are about to start, because retention goes on until then. */
+  readonly firstRecords: ReadonlyArray<ControlRecord>
 }
+
+export const NO_GAPS: UnseenGaps = { gaps: [], records: [], firstRecords: [] }
 
 interface WatchedTopic extends MirroredTopic {
   /** As in LogStartsRecord. */
   readonly accounted: ReadonlyArray<number | null>
   /** It has replaced a mirrored topic, and no process has seen it yet. */
   readonly isRecreated: boolean
+  readonly isNew: boolean
 }
 
 /** Offsets that the source has deleted since they were last accounted for. */
@@ -71,7 +76,7 @@ const listWatchedTopics = (
     const accounted = partitionNames(source, partitions).map((name, partition) =>
       isNew || stored?.[partition] === null ? starts.get(name) ?? null : stored?.[partition] ?? 0
     )
-    return { ...topic, accounted, isRecreated }
+    return { ...topic, accounted, isNew, isRecreated }
   })
 }
 
@@ -117,15 +122,17 @@ const readCertainty = Effect.fnUntraced(function*(
     if (topic.isRecreated) return true
     const name = partitionName(topic.target, partition)
     const firstCopy = findOpenings(records, topic)?.[partition]?.targetOffset ?? 0
-    return !isRerouted(chain, topic) && !ends.missing.has(name) && (ends.found.get(name) ?? 0) <= firstCopy
+    // A transform may have dropped the records, or routed them elsewhere.
+    return chain === null && !ends.missing.has(name) && (ends.found.get(name) ?? 0) <= firstCopy
   }
 })
 
-const isAccepted = ({ flow }: GapContext, records: ControlRecords, topic: string): boolean => {
+const isAccepted = ({ flow }: GapContext, records: ControlRecords, range: DeletedRange): boolean => {
   // Such a flow cannot set on.source.gap: continue.
   if (offsetModeOf(flow).keepsOffsets) return true
+  if (findOpenings(records, range.of) !== null) return range.to <= makeGapRules(() => records).findAcceptedEnd(range)
   // The records may have expired while the topic waited for `reverse`.
-  return hasSelectionMoved(records) || DirectionRecord.get(records, [topic]) !== undefined
+  return hasSelectionMoved(records) || DirectionRecord.get(records, [range.topic]) !== undefined
 }
 
 const planRecords = (
@@ -143,23 +150,28 @@ const planRecords = (
 
 /** Call it before the lanes read these topics. A paused topic's gaps are found once it is resumed. */
 export const findUnseenGaps = Effect.fnUntraced(
-  function*(context: GapContext, records: ControlRecords, topics: ReadonlyArray<MirroredTopic>) {
+  function*(
+    context: GapContext,
+    records: ControlRecords,
+    topics: ReadonlyArray<MirroredTopic>
+  ): Effect.fn.Return<UnseenGaps, WireError> {
     const { found: starts } = yield* reachableStarts(context.clusters.source, topics)
     const watched = listWatchedTopics(context, records, topics, starts)
     const { may } = readCommands(records)
     const deleted = watched.filter(({ source }) => may("records", source))
       .flatMap((topic) => listDeletedRanges(context, records, topic, starts))
     const unread = yield* selectUnread(context, deleted)
-    const changes = planRecords(records, watched, unread)
-    if (unread.length === 0) return { gaps: [], records: changes }
+    const changes = {
+      records: planRecords(records, watched.filter(({ isNew }) => !isNew), unread),
+      firstRecords: planRecords(records, watched.filter(({ isNew }) => isNew), [])
+    }
+    if (unread.length === 0) return { gaps: [], ...changes }
     const isCertain = yield* readCertainty(context, records, listTopicsOf(unread))
     const gaps = unread.map((range): UnseenGap => {
       const { from, partition, to, topic } = range
       const bounds = { atLeast: isCertain(range) ? to - from : 0, atMost: to - from }
-      return { topic, partition, from, to, ...bounds, isAccepted: isAccepted(context, records, topic) }
+      return { topic, partition, from, to, ...bounds, isAccepted: isAccepted(context, records, range) }
     })
-    return { gaps, records: changes }
-  },
-  // The refresh reports a topic that it cannot describe.
-  Effect.orElseSucceed((): UnseenGaps => ({ gaps: [], records: [] }))
+    return { gaps, ...changes }
+  }
 )

@@ -11,6 +11,7 @@ import {
   type ControlRecords,
   type ControlRecord,
   CreatedTopicRecord,
+  LogStartsRecord,
   RemoteTopicRecord,
   SkipToStartRecord,
   StartPositionRecord
@@ -141,7 +142,11 @@ const makeStartRecords = Effect.fnUntraced(function*(
   }
   return [
     ...fresh.flatMap(recordsOf),
-    ...of("recreated").map((topic) => StartPositionRecord.make([topic.sourceId], "earliest"))
+    ...of("recreated").flatMap(({ source: name, sourceId }) => [
+      StartPositionRecord.make([sourceId], "earliest"),
+      // `promote` may have stored that it has reported a gap.
+      LogStartsRecord.make([name, sourceId], LogStartsRecord.get(controlLog.cached(), [name, sourceId]) ?? [])
+    ])
   ]
 })
 

@@ -1,5 +1,6 @@
 /** `onceover pause` and `onceover resume`. They need the source only to look up a topic that the flow has not seen yet. */
 import { Effect } from "effect"
+import { oppositeOf } from "../../config/reverseFlow.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import type { TopicState } from "../../metrics/status.ts"
 import { formatCommand } from "../../mirror/commands/commandText.ts"
@@ -21,7 +22,7 @@ import {
   unknownTopicError,
   type FlowPlan
 } from "./selection.ts"
-import { listClosedTopics } from "../../mirror/commands/directions.ts"
+import { hasSelection, listClosedTopics } from "../../mirror/commands/directions.ts"
 import { nextState, toTopicState } from "../../mirror/commands/topicStates.ts"
 import { describeFinding } from "../../mirror/findings/finding.ts"
 import { blockResumed, unblockResumed } from "./standbyAccess.ts"
@@ -146,13 +147,27 @@ const planPause = Effect.fnUntraced(function*(
   return { flow, apply }
 })
 
+/** New topics may belong to a direction that has no topic now. Its target is the other's source, which the command must not need. */
+const coverNewTopics = (config: ResolvedConfig, flow: ResolvedFlow, request: Command, result: PauseResult) =>
+  openFlow(config, oppositeOf(flow)).pipe(
+    Effect.flatMap((opened) => planPause(config, opened, null, request)),
+    Effect.flatMap(({ apply }) => apply),
+    Effect.match({
+      onSuccess: (other): ReadonlyArray<PauseResult> => [result, other],
+      onFailure: ({ message }) => {
+        const note = `the command does not cover new topics on "${flow.target}" yet: ${message}. Run it again later`
+        return [{ ...result, notes: [...result.notes, note] }]
+      }
+    })
+  )
+
 /** Checks every flow before it changes one. */
 export const setPaused = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   command: PauseReport["command"],
   { flow: name, passOver = false, topics }: PauseRequest
 ) {
-  const flows = yield* selectDirections(config, name, topics ?? undefined, { coversNewTopics: true })
+  const flows = yield* selectDirections(config, name, topics ?? undefined)
   const opened = yield* Effect.forEach(flows, (flow) => inFlow(flow, openFlow(config, flow)), {
     concurrency: "unbounded"
   })
@@ -169,5 +184,14 @@ export const setPaused = Effect.fnUntraced(function*(
     const own = topics?.filter((topic) => one.known.has(topic)) ?? null
     if (own?.length !== 0) plans.push(yield* inFlow(one.flow, planPause(config, one, own, { command, passOver })))
   }
-  return { command, flows: yield* applyInFlows(plans) } satisfies PauseReport
+  const lacksNewTopics = ({ flow, sender }: typeof opened[number]): boolean =>
+    topics === null && !(flow.reverses !== undefined && flow.name === name) && !hasSelection(flow, sender.records) &&
+    flows.every((other) => other.name !== oppositeOf(flow).name)
+  const results = yield* Effect.forEach(yield* applyInFlows(plans), (result) => {
+    const one = opened.find((other) => other.flow.name === result.flow && lacksNewTopics(other))
+    return one === undefined
+      ? Effect.succeed([result])
+      : coverNewTopics(config, one.flow, { command, passOver }, result)
+  })
+  return { command, flows: results.flat() } satisfies PauseReport
 }, Effect.scoped)

@@ -30,17 +30,11 @@ const readControlRecords = Effect.fnUntraced(function*(config: ResolvedConfig, f
   return yield* (yield* openReadOnlyControlLog(target, flow.name)).read
 }, Effect.scoped)
 
-interface DirectionOptions {
-  /** Without `topics`: also the direction that new topics will have, even if it has no topic now. */
-  readonly coversNewTopics?: boolean
-}
-
 /** A flow, its reverse flow, or both: those that mirror one of `topics`, or any topic, now. */
 export const findDirections = (
   config: ResolvedConfig,
   flow: ResolvedFlow,
-  topics?: ReadonlyArray<string>,
-  { coversNewTopics = false }: DirectionOptions = {}
+  topics?: ReadonlyArray<string>
 ): Effect.Effect<ReadonlyArray<ResolvedFlow>, { readonly message: string }> => {
   const [, reverse] = listDirections(flow)
   if (reverse === undefined) return Effect.succeed([flow])
@@ -49,9 +43,8 @@ export const findDirections = (
     const closed = listClosedTopics(records)
     const isReversed = (topic: string) => hasSelection(flow, records) ? closed.includes(topic) : !isForward(topic)
     const names = topics ?? [...closed, ...SourceTopicRecord.list(records).map(([[name]]) => name)]
-    const used = new Set(names.map((topic) => isReversed(topic) ? reverse : flow))
-    if (coversNewTopics && topics === undefined) used.add(hasSelection(flow, records) ? flow : reverse)
-    return used.size === 0 ? [flow] : [flow, reverse].filter((direction) => used.has(direction))
+    if (!names.some(isReversed)) return [flow]
+    return names.every(isReversed) ? [reverse] : [flow, reverse]
   })
   if (topics === undefined) return fromTarget
   // The flow's target is the source of its reversed topics, and may be down or silent. Only their own target is needed.
@@ -76,16 +69,11 @@ const narrowToTopics = (
 }
 
 /** Like `selectFlows`, in the direction that the topics have now. */
-export const selectDirections = (
-  config: ResolvedConfig,
-  name: string | null,
-  topics?: ReadonlyArray<string>,
-  options?: DirectionOptions
-) =>
+export const selectDirections = (config: ResolvedConfig, name: string | null, topics?: ReadonlyArray<string>) =>
   Effect.map(
     Effect.forEach(
       narrowToTopics(config, selectFlows(config, name), topics),
-      (flow) => inFlow(flow, findDirections(config, flow, topics, options)),
+      (flow) => inFlow(flow, findDirections(config, flow, topics)),
       {
         concurrency: "unbounded"
       }

@@ -12,6 +12,7 @@ import { drainAndVerify } from "./catchUp.ts"
 import { checkClients, confirmQuiet, recheckClients } from "./clients.ts"
 import { findDeletedKeys, syncConfigs } from "./configs.ts"
 import { listOpenTransactions, readTarget, recallGroupsAhead, refusePadding } from "./forced.ts"
+import { checkGaps } from "./gaps.ts"
 import { advanceGroups, awaitMirror, moveGroups, storeMoves } from "./moveGroups.ts"
 import type { PromoteCommand } from "./open.ts"
 import { runPhases } from "./phases.ts"
@@ -23,7 +24,7 @@ import { copySchemas, releaseSubjects } from "./schemas.ts"
 import { awaitClients, findLasting } from "./wait.ts"
 
 /** Brings the target up to date, as the running flow would. A dry run only compares. */
-const CATCH_UP: Phase = [syncConfigs, copySchemas, copyAcls, drainAndVerify, findDeletedKeys]
+const CATCH_UP: Phase = [checkGaps, syncConfigs, copySchemas, copyAcls, drainAndVerify, findDeletedKeys]
 
 const CHECKS: ReadonlyArray<Phase> = [
   [checkTarget, findStranded, checkReturning, checkClients],

@@ -32,8 +32,7 @@ describe.each(["share", "consumer"])("on.source.gap: fail (%s)", (protocol) => {
         east.deleteRecords("orders", partition, 2)
         const gap = `orders-${partition}: the source no longer has offsets 0 to 1`
         assert.include((yield* run("check", 1)).flows[0].problems.join(), gap)
-        const refused = yield* run("promote", 1)
-        assert.include(refused.find("drain-incomplete", refused.flows[0].name).message, gap)
+        assert.include((yield* run("promote", 1)).flows[0].problems.join(), gap)
         for (let start = 0; start < 2; start++) assert.include((yield* Effect.flip(catchUp)).message, gap)
         log.length = 0
         yield* configure({ "on.source.gap": "continue" })
@@ -79,18 +78,24 @@ describe.each(["share", "consumer"])("on.source.gap: fail (%s)", (protocol) => {
         }))
     )
 
-    it("stops when it is resumed after a loss", () =>
-      inVirtualTime(Effect.gen(function*() {
-        const { east, run, start, until, west } = yield* makeWorld
-        yield* run("pause --topic logs")
-        const { ended } = yield* start
-        yield* until(() => west.read("orders") === "abc")
-        east.write("logs", "xyz")
-        east.expireBefore("logs", "z")
-        yield* run("resume")
-        assert.match((yield* Effect.flip(ended)).message, LOSS)
-        assert.strictEqual(west.read("logs"), "")
-      })))
+    it.each([0, 20_000])(
+      "stops when it is resumed after a loss, and the source responds after %i ms",
+      (delayMs) =>
+        inVirtualTime(Effect.gen(function*() {
+          const { east, run, start, until, west } = yield* makeWorld
+          yield* run("pause --topic logs")
+          const { ended } = yield* start
+          yield* until(() => west.read("orders") === "abc")
+          east.write("logs", "xyz")
+          east.expireBefore("logs", "z")
+          if (delayMs > 0) east.freezeBroker(1)
+          yield* run("resume")
+          yield* Effect.sleep(delayMs)
+          east.thawBroker(1)
+          assert.match((yield* Effect.flip(ended)).message, LOSS)
+          assert.strictEqual(west.read("logs"), "")
+        }))
+    )
 
     it("does not stop a new group for records that an earlier one has mirrored", () =>
       inVirtualTime(Effect.gen(function*() {
@@ -117,5 +122,62 @@ describe.each(["share", "consumer"])("on.source.gap: fail (%s)", (protocol) => {
       for (let start = 0; start < 2; start++) yield* catchUp
       assert.lengthOf(log.filter((line) => LOSS.test(line)), 1)
       assert.strictEqual(east.read("logs"), "z")
+    })))
+
+  it("refuses to promote after a loss that has left no backlog", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, run } = yield* makeRecoveryWorld(["logs"], settings)
+      yield* catchUp
+      east.grow("logs", 2)
+      east.append("logs", 1, [{ value: "x" }])
+      east.deleteRecords("logs", 1, 1)
+      assert.include((yield* run("promote", 1)).flows[0].problems.join(), "logs-1: the source no longer has")
+    })))
+
+  it("warns about a topic that was recreated during a pause", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { east, log, run, start, until, west } = yield* makeRecoveryWorld(["logs"], settings)
+      yield* start
+      yield* until(() => west.read("logs") === "abc")
+      yield* run("pause")
+      east.remove("logs")
+      east.write("logs", "xyz")
+      yield* until(() => log.some((line) => line.includes("recreated")))
+      east.expireBefore("logs", "z")
+      yield* run("resume")
+      yield* until(() => west.read("logs") === "abcz")
+      assert.include(log.join(), "logs-0: the source no longer has offsets 0 to 1")
+    })))
+
+  it("takes no records for lost that expire while the first start creates the topics", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, west } = yield* makeRecoveryWorld([], settings)
+      west.faults(({ apiName, request }) => {
+        const isCreating = apiName === "CreateTopics" && !request.validateOnly
+        if (isCreating && request.topics.some(({ name }) => name === "orders")) east.deleteRecords("orders", 0, 1)
+        return { kind: "delay", requestMs: 2, responseMs: 0 }
+      })
+      yield* catchUp
+      assert.strictEqual(west.read("orders"), "bc")
+    })))
+
+  it("does not stop a new group for records that a transform has dropped", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, configure, east, log } = yield* makeRecoveryWorld(["logs"], {
+        ...settings,
+        "delivery.guarantee": "at-least-once",
+        transforms: ["drop"],
+        "transforms.drop.type": "Filter",
+        "transforms.drop.predicate": "wanted",
+        "transforms.drop.negate": true,
+        predicates: ["wanted"],
+        "predicates.wanted.type": "HasHeaderKey",
+        "predicates.wanted.name": "wanted"
+      })
+      yield* catchUp
+      east.expireBefore("logs", "c")
+      yield* configure({ "group.id": "another" })
+      yield* catchUp
+      assert.notMatch(log.join("\n"), LOSS)
     })))
 })
