@@ -112,7 +112,7 @@ const restartOnPause = Effect.gen(function*() {
   const stuck = yield* watchStuckPartitions
   const isResetDue = (): boolean => stuck?.isDue === true
   yield* follower.refresh
-  // Spares a start the wait for the next poll below.
+  // A quick check lets the lanes start without waiting for the poll below.
   yield* Effect.timeoutOption(Effect.flatMap(Effect.forkChild(checkGaps), Fiber.join), IDLE_POLL_MS)
   while (true) {
     yield* assertNoNewReplay

@@ -147,7 +147,7 @@ const planPause = Effect.fnUntraced(function*(
   return { flow, apply }
 })
 
-/** New topics may belong to a direction that has no topic now. Its target is the other's source, which the command must not need. */
+/** New topics may belong to a direction that has no topic now. Its target may be down, so a failure is only a note. */
 const coverNewTopics = (config: ResolvedConfig, flow: ResolvedFlow, request: Command, result: PauseResult) =>
   openFlow(config, oppositeOf(flow)).pipe(
     Effect.flatMap((opened) => planPause(config, opened, null, request)),
