@@ -1,0 +1,73 @@
+/** Defines a kind of control record: how its key and its value are encoded. */
+import { Option, Schema } from "effect"
+
+/** A null value is a tombstone. */
+export type ControlRecord = readonly [key: string, value: string | null]
+/** The last value of each key. */
+export type ControlRecords = ReadonlyMap<string, string>
+
+/** A record that does not match the kind's Schema is treated as absent: a later release may have written it. */
+export interface RecordKind<Key extends ReadonlyArray<string>, Value> {
+  readonly make: (key: Key, value: Value) => readonly [key: string, value: string]
+  readonly tombstone: (key: Key) => ControlRecord
+  /** Whether an encoded key belongs to this kind. */
+  readonly isKey: (key: string) => boolean
+  readonly get: (records: ControlRecords, key: Key) => Value | undefined
+  readonly list: (records: ControlRecords) => ReadonlyArray<readonly [Key, Value]>
+}
+
+interface DecodedRecord<Key, Value> {
+  readonly valueText: string
+  readonly entry: readonly [Key, Value] | null
+}
+
+/** For each kind. Deleted records stay in its cache until it has decoded this much. */
+const MAX_CACHED_CHARACTERS = 2_000_000
+
+export const defineKind = <Key extends ReadonlyArray<string>, Value>(
+  name: string,
+  keySchema: Schema.Codec<Key>,
+  valueSchema: Schema.Codec<Value, string>
+): RecordKind<Key, Value> => {
+  const prefix = `[${JSON.stringify(name)}`
+  const encodeKey = (key: Key): string => JSON.stringify([name, ...key])
+  const isKey = Schema.is(keySchema)
+  const parseKey = Schema.decodeOption(Schema.fromJsonString(Schema.Array(Schema.String)))
+  const encodeValue = Schema.encodeSync(valueSchema)
+  const decodeValue = Schema.decodeUnknownOption(valueSchema)
+  // Periodic tasks read thousands of records, of which few have changed.
+  const cache = new Map<string, DecodedRecord<Key, Value>>()
+  let cachedCharacters = 0
+  const decode = (keyText: string, valueText: string): readonly [Key, Value] | null => {
+    const known = cache.get(keyText)
+    if (known?.valueText === valueText) return known.entry
+    if (cachedCharacters > MAX_CACHED_CHARACTERS) {
+      cache.clear()
+      cachedCharacters = 0
+    }
+    const key = Option.getOrUndefined(parseKey(keyText))?.slice(1)
+    const value = decodeValue(valueText)
+    const entry = isKey(key) && Option.isSome(value) ? [key, value.value] as const : null
+    cache.set(keyText, { valueText, entry })
+    cachedCharacters += keyText.length + valueText.length
+    return entry
+  }
+  return {
+    make: (key, value) => [encodeKey(key), encodeValue(value)],
+    tombstone: (key) => [encodeKey(key), null],
+    isKey: (key) => key.startsWith(prefix),
+    get: (records, key) => {
+      const keyText = encodeKey(key)
+      const valueText = records.get(keyText)
+      return valueText === undefined ? undefined : decode(keyText, valueText)?.[1]
+    },
+    list: (records) => {
+      const found: Array<readonly [Key, Value]> = []
+      records.forEach((valueText, keyText) => {
+        const entry = keyText.startsWith(prefix) ? decode(keyText, valueText) : null
+        if (entry !== null) found.push(entry)
+      })
+      return found
+    }
+  }
+}
