@@ -7,6 +7,7 @@
  *    sent the last successful request, and ends before the session timeout. The coordinator's timer starts later, on
  *    receipt, and a rebalance waits just as long for a silent member.
  * 2. A leader that stops leaves the group at once. One that crashes is replaced within the session timeout.
+ * 3. If the lease ends but the session survives, no rebalance follows. The next successful heartbeat restores leadership.
  *
  * Notes
  * - A former leader's request may arrive after the new leader's. Control tasks must tolerate that: each reads the current
@@ -101,6 +102,8 @@ class Member {
   #sessionMs: number
   #memberId = ""
   #generation = -1
+  /** The coordinator has made this member the leader of `#generation`. It leads only while it also has a lease. */
+  #isElected = false
   #leads = false
   #electionFailed = false
   /** When the lease ends, on the monotonic clock. */
@@ -152,19 +155,20 @@ class Member {
   }
 
   #stepDown(): void {
-    this.#leaseEndMs = 0
+    this.#isElected = false
     this.#setLeading(false)
   }
 
   /**
-   * Extends the leader's lease after a successful request. It counts from `sentAt`, so that it ends before the
-   * coordinator's session timer does.
+   * Extends the lease after a successful request, also a lease that has expired. It counts from `sentAt`, so that it ends
+   * before the coordinator's session timer does.
    */
-  #renewLease(sentAt: number): void {
+  #renewLease(sentAt: number, receivedAt: number): void {
     this.#leaseEndMs = sentAt + this.#sessionMs * (1 - MARGIN_FRACTION)
+    this.#setLeading(this.#isElected && receivedAt < this.#leaseEndMs)
   }
 
-  /** Gives up leadership when the lease expires. */
+  /** Suspends leadership when the lease expires. */
   get watch(): Effect.Effect<never> {
     return Effect.gen({ self: this }, function*() {
       while (true) {
@@ -174,7 +178,7 @@ class Member {
           continue
         }
         const left = this.#leaseEndMs - (yield* nowMs)
-        if (left <= 0) this.#stepDown()
+        if (left <= 0) this.#setLeading(false)
         else yield* Effect.sleep(Math.ceil(left))
       }
     })
@@ -237,8 +241,10 @@ class Member {
       if (response.errorCode !== NONE) return yield* this.#onErrorCode("SyncGroup", response.errorCode)
       this.#electionFailed = false
       this.#warnings.clear("election")
-      this.#renewLease(sentAt)
-      this.#setLeading(leads)
+      this.#isElected = leads
+      this.#renewLease(sentAt, yield* nowMs)
+      // After a failed election this process leads already, and `watch` has yet to learn of the lease.
+      this.#changed.notify()
       if (exchange !== null) yield* exchange.onAssignment(response.assignment)
       return "heartbeat"
     })
@@ -253,7 +259,7 @@ class Member {
         memberId: this.#memberId
       }, { purpose: this.#purpose, timeoutMs: this.#sessionMs })
       if (response.errorCode !== NONE) return yield* this.#onErrorCode("Heartbeat", response.errorCode)
-      this.#renewLease(sentAt)
+      this.#renewLease(sentAt, yield* nowMs)
       return "heartbeat"
     })
   }
@@ -320,7 +326,7 @@ class Member {
   restartOnDefect(work: Effect.Effect<never>): Effect.Effect<never> {
     return work.pipe(
       Effect.catchDefect((defect) => {
-        this.#stepDown()
+        this.#setLeading(false)
         const what = defect instanceof Error ? `${defect.name}: ${defect.message}` : String(defect)
         this.#options.log("error", `unexpected error in leader election: ${what}`)
         return Effect.sleep(SLOW_RETRY_MS)

@@ -150,6 +150,35 @@ describe("the leader of a flow's control tasks", () => {
       yield* TestClock.adjust(5_000)
     })))
 
+  // The lease ends 5 s after the last confirmed heartbeat was sent, and the session after 6 s.
+  it.effect.each([3_000, 3_700, 4_200, 5_500, 7_000, 20_000])(
+    "exists again after the broker has paused for %i ms",
+    (pauseMs) =>
+      Effect.scoped(Effect.gen(function*() {
+        const embedded = yield* makeEmbedded({})
+        const cluster = yield* embedded.cluster("a")
+        let delayMs = 0
+        const member = yield* makeLeadership({
+          cluster: {
+            ...cluster,
+            request: (...given) => {
+              const request = Effect.delay(cluster.request(...given), delayMs)
+              delayMs = 0
+              return request
+            }
+          },
+          flow: "f",
+          log: quiet
+        })
+        yield* passUntil(member.leads, 20_000)
+        delayMs = pauseMs
+        yield* passUntil(() => delayMs === 0, 20_000)
+        yield* TestClock.adjust(pauseMs)
+        yield* passUntil(member.leads, 20_000)
+        assert.strictEqual(yield* member.whileLeading(Effect.succeed("ran")), "ran")
+      }))
+  )
+
   it("uses a reserved group id", () => {
     assert.strictEqual(leaderGroupId("east->west"), "__onceover_control_east->west")
   })
