@@ -207,6 +207,8 @@ describe("a user-defined transform", () => {
         ["Promise.resolve(new Uint8Array(3))", "bytes"],
         ["[r]", "a list"],
         ["({ card: '****' })", "an object with no record field"],
+        ["({ card: '****', timestamp: 5 })", "an object with unknown fields and no value"],
+        ["Promise.resolve({ card: '****', key: 'k', offset: 1 })", "an object with unknown fields and no value"],
         ["new Map([['value', 'masked']])", "an object with no record field"]
       ] as const
     ) {
@@ -215,6 +217,12 @@ describe("a user-defined transform", () => {
         made.kind === "failed" ? made.error.message : made.kind,
         `returned ${what}; expected a record or null`
       )
+    }
+  })
+  it("may return only some fields of a record, or a record with additional fields", async () => {
+    for (const result of ["{ timestamp: 5 }", "{ ...r, timestamp: 5, extra: 1 }"]) {
+      const made = await kept([module(`export const transform = (r) => (${result})`)])
+      assert.deepStrictEqual(made, record({ timestamp: 5n }))
     }
   })
   it("may return any thenable", async () => {

@@ -76,9 +76,11 @@ const describeNonRecord = (result: unknown, given: UserRecord): string | null =>
   if (typeof result !== "object" || result === null) return `a ${typeof result}`
   if (Array.isArray(result)) return "a list"
   if (ArrayBuffer.isView(result)) return "bytes"
-  return Object.keys(result).some((field) => Object.hasOwn(given, field))
-    ? null
-    : "an object with no record field"
+  const fields = Object.keys(result)
+  const known = fields.filter((field) => Object.hasOwn(given, field))
+  if (known.length === 0) return "an object with no record field"
+  // A payload can have a field such as `timestamp` by chance. Its field names are data, so the message omits them.
+  return known.length < fields.length && !known.includes("value") ? "an object with unknown fields and no value" : null
 }
 
 const fromUser = (result: unknown, record: MirrorRecord, given: UserRecord): MirrorRecord | null => {
