@@ -3,7 +3,7 @@
  * survive restarts, such as source topic ids and copied ACLs. records.ts defines the records.
  *
  * `read` returns everything that any process wrote before the call, including every completed `write`. If the topic is
- * unusable (a missing ACL), one warning is logged and the records are kept in memory only.
+ * unusable (a missing ACL), one warning is logged and the records are kept in memory, until `repair` can write them.
  *
  * There is no lock. A process writes a key only if it is the leader, or if any process would write the same value. Commands
  * are ordered (orderedRecords.ts).
@@ -14,6 +14,7 @@ import { makeProducer, type Producer, produceWithin } from "../../txn/producer/p
 import { flowOfTopic, flowTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import { decodeRecords, encodeBatch, type Rec } from "../../wire/batch/records.ts"
 import { ProtocolError } from "../../wire/protocol/bytes.ts"
+import { INVALID_TIMESTAMP } from "../../wire/protocol/errorCodes.ts"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
 import { BrokerError, type WireError } from "../../wire/errors.ts"
 import {
@@ -24,7 +25,7 @@ import {
   tryDecode
 } from "../../admin/internalTopic.ts"
 import { splitIntoChunks } from "../../admin/chunkRequests.ts"
-import { isRetriable } from "../../wire/retry.ts"
+import { isRetriable, nowMs } from "../../wire/retry.ts"
 import { wasRecreated } from "../../wire/topicId.ts"
 import type { Log } from "../../util/log.ts"
 import { ControlCache } from "./orderedRecords.ts"
@@ -48,6 +49,10 @@ export interface PolledControlLog extends ControlLog {
   readonly revision: () => number
   /** Completes once the topic has records that are not cached. It waits on the broker, and retries after any error. */
   readonly awaitUnread: Effect.Effect<void>
+  /** Tries an unusable topic again now and then, and writes the records that were kept in memory. */
+  readonly repair: Effect.Effect<never>
+  /** When the cache was last known to be complete, on the monotonic clock. */
+  readonly readAtMs: () => number
 }
 
 export interface ControlLogOptions {
@@ -66,6 +71,9 @@ export const controlTopicName = (flow: string): string => flowTopicName(PREFIX, 
 /** The flow that a control topic belongs to; null for any other topic. */
 export const flowOfControlTopic = (topic: string): string | null => flowOfTopic(PREFIX, topic)
 
+/** Shows whether the topic accepts this process's records, and changes nothing. */
+export const PROBE: ControlRecord = [JSON.stringify(["write-probe"]), null]
+
 const MAX_BYTES = 1024 * 1024
 const WRITE_TIMEOUT_MS = 30_000
 /** A read stops after this many consecutive empty fetches. */
@@ -81,7 +89,11 @@ const LONG_POLL_MS = 10_000
 /** How long `awaitUnread` waits before its next fetch, if the topic could not be read or had nothing new. */
 const UNREADABLE_RETRY_MS = 2_000
 const EMPTY_RETRY_MS = 250
-const CONFIGS = [{ name: "cleanup.policy", value: "compact" }]
+const REPAIR_INTERVAL_MS = 5_000
+const WRITE_PERMITS = 1_024
+/** Every start reads the whole topic, and the broker does not compact the segment that it is writing. */
+const SEGMENT_MS = 24 * 60 * 60 * 1_000
+const CONFIGS = [{ name: "cleanup.policy", value: "compact" }, { name: "segment.ms", value: String(SEGMENT_MS) }]
 
 /**
  * Writes are split into batches of this size, because the records of thousands of topics would exceed the broker's
@@ -103,7 +115,13 @@ class ControlTopic {
   #contents = new ControlCache()
   /** Allows one read at a time. Concurrent reads could apply an older batch after a newer one. */
   readonly #reading = Semaphore.makeUnsafe(1)
-  problem: string | null = null
+  /** `repair` takes all permits, so that it never writes an older value after a newer one. */
+  readonly #writing = Semaphore.makeUnsafe(WRITE_PERMITS)
+  /** Each ends only when the same kind of request succeeds: a topic that rejects writes may still be readable. */
+  readonly #problems = new Map<"read" | "write", string>()
+  /** The cached records that the topic lacks. */
+  readonly #unwritten = new Map<string, string | null>()
+  readAtMs = -Infinity
   revision = 0
 
   constructor(options: ControlLogOptions, producer: Producer, purpose: string) {
@@ -132,8 +150,15 @@ class ControlTopic {
     return this.#contents.records
   }
 
+  get problem(): string | null {
+    return this.#problems.get("read") ?? this.#problems.get("write") ?? null
+  }
+
   #cache(entries: ReadonlyArray<ControlRecord>): void {
-    for (const entry of entries) this.#contents.add(entry)
+    for (const entry of entries) {
+      this.#contents.add(entry)
+      this.#unwritten.delete(entry[0])
+    }
     this.revision++
   }
 
@@ -189,50 +214,53 @@ class ControlTopic {
         if (lost.length > 0) yield* this.#append(lost)
         this.#cache(lost)
       } else yield* this.#catchUp
-      this.problem = null
+      this.#problems.delete("read")
+      this.readAtMs = yield* nowMs
     })
   }
 
-  /** After a non-retriable error, such as a missing ACL, the flow continues with records in memory only. */
-  #degraded(work: Effect.Effect<void, WireError>): Effect.Effect<void, WireError> {
-    return Effect.catchTag(work, "BrokerError", (error) =>
+  /** Returns false after a non-retriable error, such as a missing ACL. The flow then continues with records in memory. */
+  #attempt(kind: "read" | "write", work: Effect.Effect<void, WireError>): Effect.Effect<boolean, WireError> {
+    return Effect.catchTag(Effect.as(work, true), "BrokerError", (error) =>
       Effect.suspend(() => {
         if (isRetriable(error)) return Effect.fail(error)
-        const reason = `the topic ${this.#name} on "${this.#options.target.name}" cannot be used: ${error.message}`
+        const advice = error.code === INVALID_TIMESTAMP ? ". Correct the clock of this machine or of the broker" : ""
+        const reason =
+          `the topic ${this.#name} on "${this.#options.target.name}" cannot be used: ${error.message}${advice}`
         if (this.problem === null) {
           this.#options.log(
             "warn",
             `recreated topics and copied ACLs are tracked only until this process stops: ${reason}`
           )
         }
-        this.problem = reason
-        return Effect.void
+        this.#problems.set(kind, reason)
+        return Effect.succeed(false)
       }))
   }
 
   get read(): Effect.Effect<ControlRecords, WireError> {
     // A read creates the topic only to restore cached records after the topic was deleted.
     return Effect.map(
-      this.#reading.withPermit(Effect.suspend(() => this.#degraded(this.#refresh(this.cached.size > 0)))),
+      this.#reading.withPermit(Effect.suspend(() => this.#attempt("read", this.#refresh(this.cached.size > 0)))),
       () => this.cached
     )
   }
 
   get poll(): Effect.Effect<ControlRecords, WireError> {
     return Effect.gen({ self: this }, function*() {
-      if (this.problem !== null) return this.cached
+      if (this.#problems.has("read")) return this.cached
       const end = this.#next < 0 ? Option.none() : yield* Effect.option(Effect.timeout(this.#log.end, POLL_TIMEOUT_MS))
+      if (!Option.contains(end, this.#next)) return yield* this.read
+      this.readAtMs = yield* nowMs
       // The permit keeps the caller from seeing a recreated topic's records half restored.
-      return yield* Option.contains(end, this.#next)
-        ? this.#reading.withPermit(Effect.sync(() => this.cached))
-        : this.read
+      return yield* this.#reading.withPermit(Effect.sync(() => this.cached))
     })
   }
 
   get awaitUnread(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function*() {
       while (true) {
-        const isReadable = this.problem === null && this.#next >= 0
+        const isReadable = !this.#problems.has("read") && this.#next >= 0
         const fetched = isReadable
           ? yield* Effect.orElseSucceed(this.#longPoll.read(this.#topicId, this.#next), () => null)
           : null
@@ -275,13 +303,30 @@ class ControlTopic {
   }
 
   write(entries: ReadonlyArray<ControlRecord>): Effect.Effect<void, WireError> {
+    return entries.length === 0 ? Effect.void : this.#writing.withPermit(this.#write(entries))
+  }
+
+  #write(entries: ReadonlyArray<ControlRecord>): Effect.Effect<void, WireError> {
     return Effect.gen({ self: this }, function*() {
-      if (entries.length === 0) return
-      if (this.#next < 0) yield* this.#degraded(this.#refresh(true))
-      if (this.problem === null) yield* this.#degraded(this.#append(entries))
+      if (this.#next < 0) yield* this.#attempt("read", this.#refresh(true))
+      const isWritten = !this.#problems.has("read") && (yield* this.#attempt("write", this.#append(entries)))
       // Only the log shows which proposal came first.
-      this.#cache(entries.filter(([key, value]) => value === null || !VersionRecord.isKey(key)))
+      const kept = entries.filter(([key, value]) => value === null || !VersionRecord.isKey(key))
+      this.#cache(kept)
+      if (!isWritten) kept.forEach(([key, value]) => this.#unwritten.set(key, value))
+      else if (this.#unwritten.size === 0) this.#problems.delete("write")
     })
+  }
+
+  get repair(): Effect.Effect<never> {
+    const attempt = Effect.gen({ self: this }, function*() {
+      if (this.problem === null && this.#unwritten.size === 0) return
+      // What another process has written meanwhile replaces the unwritten record of the same key.
+      yield* this.read
+      yield* this.#writing.withPermits(WRITE_PERMITS)(Effect.suspend(() => this.#write([PROBE, ...this.#unwritten])))
+      if (this.problem === null) this.#options.log("info", `the topic ${this.#name} can be used again`)
+    })
+    return Effect.forever(Effect.delay(Effect.ignore(attempt), REPAIR_INTERVAL_MS))
   }
 }
 
@@ -302,6 +347,8 @@ export const makeControlLog = (options: ControlLogOptions): Effect.Effect<Polled
       read: Effect.suspend(() => log.read),
       poll: log.poll,
       awaitUnread: log.awaitUnread,
+      repair: log.repair,
+      readAtMs: () => log.readAtMs,
       revision: () => log.revision,
       write: (entries) => log.write(entries),
       problem: () => log.problem

@@ -1,6 +1,5 @@
 /** The work that one process does for the whole flow, while it is the leader. */
-import { Effect } from "effect"
-import type { ControlLog } from "../control/controlLog.ts"
+import { Clock, Effect, Schedule } from "effect"
 import { type ControlTask, runTasks } from "../control/tasks.ts"
 import { watchHangingTransactions } from "./hangingTransactions.ts"
 import { listReroutedTopics } from "../transforms/routed.ts"
@@ -9,16 +8,18 @@ import { makeControlTasks } from "./controlTasks.ts"
 import { watchReadiness } from "./readinessTask.ts"
 import { Clusters, Control, Flow, Ledger, OffsetMap, Routing, Topics } from "./services.ts"
 
-/** Keeps a control topic that the target has rejected in the status and the metrics. */
-const reportControlTopic = (controlLog: ControlLog, intervalMs: number): ControlTask => ({
-  name: "control-topic",
-  intervalMs,
-  pass: Effect.sync(() => {
-    const reason = controlLog.problem()
-    const problems = reason === null ? [] : [`commands such as pause and promote cannot reach the flow: ${reason}`]
-    return { changed: 0, problems, notes: [] }
-  })
-})
+const CONTROL_TOPIC_TASK = "control-topic"
+
+/** Keeps a control topic that the target rejects in the status and the metrics of each process that it affects. */
+const reportControlTopic = Effect.gen(function*() {
+  const { metrics, state } = yield* Flow
+  const reason = (yield* Control).controlLog.problem()
+  if (reason === null && !state.tasks.has(CONTROL_TOPIC_TASK)) return
+  const reasons = reason === null ? [] : [`commands such as pause and promote cannot reach the flow: ${reason}`]
+  const atMs = yield* Clock.currentTimeMillis
+  state.task(CONTROL_TOPIC_TASK, { state: reason === null ? "ok" : "problem", reasons, atMs })
+  metrics.controlPass(CONTROL_TOPIC_TASK, 0, reasons.length)
+}).pipe(Effect.repeat(Schedule.spaced("5 seconds")))
 
 export const runLeaderTasks = Effect.gen(function*() {
   const run = yield* Flow
@@ -36,10 +37,7 @@ export const runLeaderTasks = Effect.gen(function*() {
       changed: topics.changed,
       onPass: (task, { changed, problems }) => metrics.controlPass(task, changed, problems.length)
     })
-  const syncTasks = [
-    ...makeControlTasks({ ...run, clusters, chain, naming, controlLog, follower, topics }),
-    ...controlLog.problem() === null ? [] : [reportControlTopic(controlLog, flow.refreshTopicsIntervalMs)]
-  ]
+  const syncTasks = makeControlTasks({ ...run, clusters, chain, naming, controlLog, follower, topics })
   const clearGroupMetrics = Effect.sync(() => metrics.groups([]))
   // Of the topics that a transform chooses per record, only those that this process has written are known.
   const written = (): ReadonlyMap<string, number> =>
@@ -52,6 +50,7 @@ export const runLeaderTasks = Effect.gen(function*() {
     tasks.length === 0 ? Effect.void : leadership.whileLeading(Effect.ensuring(runAll(tasks), clearGroupMetrics)),
     leadership.whileLeading(watchTombstones({ ...run, clusters, controlLog }, () => topics.list)),
     watchReadiness,
+    reportControlTopic,
     ledger === null
       ? Effect.void
       : leadership.whileLeading(

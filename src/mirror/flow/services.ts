@@ -4,7 +4,7 @@ import type { ResolvedConfig } from "../../config/types.ts"
 import type { EnsureOutput, BlockedPartitions } from "../catchUp/blockedPartitions.ts"
 import type { CommandFollower } from "../commands/follower.ts"
 import type { FlowClusters } from "../connect.ts"
-import type { ControlLog } from "../control/controlLog.ts"
+import type { PolledControlLog } from "../control/controlLog.ts"
 import type { Leadership } from "../control/leader.ts"
 import type { ControlRecords } from "../control/records.ts"
 import type { GuaranteeChanged, ReplayRequested } from "../errors.ts"
@@ -49,7 +49,7 @@ export class Routing extends Context.Service<Routing, {
 export class Guarantee extends Context.Service<Guarantee, ChosenBinding>()("onceover/Guarantee") {}
 
 export class Control extends Context.Service<Control, {
-  readonly controlLog: ControlLog
+  readonly controlLog: PolledControlLog
   readonly leadership: Leadership
   readonly follower: CommandFollower
   /** Lets this process join the leader election. Joining creates a group, so the guards must pass first. */

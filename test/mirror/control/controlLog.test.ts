@@ -1,6 +1,9 @@
 /** The control topic, on an in-memory cluster. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
+import { TestClock } from "effect/testing"
+import { INVALID_TIMESTAMP } from "../../../src/wire/protocol/errorCodes.ts"
+import { rejectWrites } from "../../kit/embedded/rejectWrites.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { controlTopicName, makeControlLog } from "../../../src/mirror/control/controlLog.ts"
 import { createTopics } from "../../../src/wire/messages/createTopics.ts"
@@ -117,6 +120,24 @@ describe("a flow's control records", () => {
       assert.deepStrictEqual([...yield* one.read], [["a", "1"]])
       assert.isNull(one.problem())
       assert.deepStrictEqual([...yield* (yield* open("two")).read], [["a", "1"]])
+    })))
+
+  it.effect("are written later if the topic can be read but rejects them, unless another process has replaced them", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { embedded, open } = yield* opened
+      yield* Effect.forkScoped(Effect.forever(TestClock.adjust(50)))
+      const [one, two] = [yield* open("one"), yield* open("two")]
+      yield* one.write([["deleted", "1"]])
+      yield* one.read
+      const acceptWrites = rejectWrites(embedded, NAME, INVALID_TIMESTAMP)
+      yield* one.write([["deleted", null], ["kept", "1"], ["replaced", "1"]])
+      yield* one.read
+      assert.match(one.problem() ?? "", /INVALID_TIMESTAMP.*Correct the clock/)
+      acceptWrites()
+      yield* two.write([["replaced", "2"]])
+      yield* Effect.forkScoped(one.repair)
+      while (one.problem() !== null) yield* Effect.sleep(100)
+      assert.deepStrictEqual(Object.fromEntries(yield* two.read), { kept: "1", replaced: "2" })
     })))
 
   it.live("fail to write, and are not cached, while the target rejects them", () =>
