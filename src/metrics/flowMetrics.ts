@@ -168,6 +168,10 @@ const build = (
       lagAges.retain(byTopic)
       for (const [topic, seconds] of byTopic) lagAges.get(topic).set(seconds)
     },
+    /** Removes the lag gauges of partitions that the source has not reported lately. */
+    unknownLag: (partitions: ReadonlyArray<{ readonly targetTopic: string; readonly partition: number }>) => {
+      for (const { partition, targetTopic } of partitions) lags.get(targetTopic).delete(partition)
+    },
     transaction: (outcome: (typeof OUTCOMES)[number]) => outcomes.get(outcome).add(1),
     duplicatesPrevented: (records: number) => prevented.add(records),
     recordsSkipped: (reason: (typeof SKIP_REASONS)[number], records: number) => skipped.get(reason).add(records),
@@ -192,7 +196,7 @@ const build = (
     },
     /** The last argument of `groups`. */
     groupStates: () => groupStates,
-    /** Replaces the result of the failover check. Null if this process does not run it. */
+    /** Replaces the result of the failover check. Null while it is unknown. */
     failover: (status: Pick<FailoverStatus, "ready" | "findings"> | null) => {
       const byCode = Map.groupBy(status?.findings ?? [], ({ code }) => code)
       setReady(status === null ? [] : [[{}, Number(status.ready)]])

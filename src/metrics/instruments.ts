@@ -90,11 +90,11 @@ export const INSTRUMENTS = {
     ["topic"]
   ),
   onceover_lag_records: gauge(
-    "The source partition's end offset minus the offset up to which the flow has mirrored and acknowledged its records.",
+    "The source partition's end offset minus the offset up to which the flow has mirrored and acknowledged its records. The series is absent once the source has not reported these offsets for 20 seconds.",
     PARTITION
   ),
   onceover_lag_seconds: gauge(
-    "Age of the topic's oldest record that is not mirrored yet, or 0 if the flow has caught up. The age is taken from the first timestamp of the record's batch, and updated every 5 seconds. Values below 5 seconds are estimates.",
+    "Age of the topic's oldest record that is not mirrored yet, or 0 if the flow has caught up. The age is taken from the first timestamp of the record's batch, and updated every 5 seconds. Values below 5 seconds are estimates. The series is absent while the lag of one of the topic's partitions is unknown.",
     ["topic"]
   ),
   onceover_paused_topics: gauge("Number of topics that an operator has paused or promoted. /status lists them."),
@@ -140,10 +140,10 @@ export const INSTRUMENTS = {
     ["group"]
   ),
   onceover_failover_ready: gauge(
-    "1 if the last failover check had no finding that would stop promote, 0 otherwise. That check does not compare the clusters' records. Only the flow's leader reports this metric."
+    "1 if the flow is ready to fail over, 0 otherwise. The failover check does not compare the clusters' records. Every process reports the leader's result. The metric is absent until the first check after a start or a command."
   ),
   onceover_failover_findings: gauge(
-    "Number of findings in the last failover check, by code and severity. /status gives their messages and remedies. Only the flow's leader reports this metric.",
+    "Number of findings in the last failover check, by code and severity. /status gives their messages and remedies.",
     ["code", "severity"]
   ),
   onceover_failover_at_risk_seconds: gauge(

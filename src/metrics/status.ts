@@ -72,7 +72,9 @@ export const ControlStatus = Schema.Struct({
   /** Problems first, then informational messages. */
   reasons: Schema.Array(Schema.String),
   /** When the task last ran, in ISO 8601. null if this process has not run it. */
-  at: Schema.NullOr(Schema.String)
+  at: Schema.NullOr(Schema.String),
+  /** When its last successful pass began. Only for the periodic tasks that this process runs. */
+  succeededAt: Schema.optionalKey(Schema.NullOr(Schema.String))
 })
 
 export const ThrottlingStatus = Schema.Struct({
@@ -87,12 +89,14 @@ export const ThrottlingStatus = Schema.Struct({
 export const GroupStatus = Schema.Struct({
   /** A consumer group or share group on the source. */
   group: Schema.String,
-  /** Whether its offsets were in sync on the target at the last pass, so that its members could start there. */
+  /** Whether its offsets were in sync on the target at a recent pass, so that its members could start there. */
   ready: Schema.Boolean,
   /** Records that the group would consume again on the target. */
   behindRecords: Schema.Number,
   /** The number of partitions by state, as in onceover_group_partitions. */
-  partitions: Schema.Record(Schema.String, Schema.Number)
+  partitions: Schema.Record(Schema.String, Schema.Number),
+  /** When its offsets were last synced, in ISO 8601. It would also read again what it has consumed since. */
+  syncedAt: Schema.optionalKey(Schema.NullOr(Schema.String))
 })
 
 export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
@@ -112,7 +116,7 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   control: Schema.optionalKey(Schema.Array(ControlStatus)),
   /** The clusters that have throttled the flow. Absent if none has. */
   throttling: Schema.optionalKey(Schema.Array(ThrottlingStatus)),
-  /** The highest `lagSeconds` of its partitions. This and the next two fields are absent in older versions. */
+  /** The highest `lagSeconds` of its partitions, or null if one is unknown. This and the next two fields are absent in older versions. */
   lagSeconds: Schema.optionalKey(Schema.NullOr(Schema.Number)),
   /** The source topics that an operator has paused or promoted. */
   pausedTopics: Schema.optionalKey(Schema.Array(Schema.String)),
@@ -124,7 +128,7 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   groups: Schema.optionalKey(Schema.Array(GroupStatus)),
   /** The seconds of records that an outage of the source would lose now. Null if unknown, or if every topic is promoted. */
   secondsAtRisk: Schema.optionalKey(Schema.NullOr(Schema.Number)),
-  /** Null before the first check, from a command until the next check, and unless this process is the flow's leader. Absent for a flow without topics. */
+  /** Null before the first check, and from a command until the next check. Absent for a flow without topics. */
   failover: Schema.optionalKey(Schema.NullOr(FailoverStatus)),
   partitions: Schema.Array(PartitionStatus)
 }) {}

@@ -8,6 +8,7 @@ import { LogOnChange } from "../../util/logOnChange.ts"
 import type { Signal } from "../../util/signal.ts"
 import type { Log } from "../../util/log.ts"
 import type { FlowState } from "../status/flowState.ts"
+import type { TaskAge } from "../status/taskAges.ts"
 
 export interface TaskReport {
   /** Changes made on the target. */
@@ -46,12 +47,33 @@ const MIN_PAUSE_MS = 500
 const failOnPatternTimeout = (defect: unknown): Effect.Effect<never, PatternTimeout> =>
   defect instanceof PatternTimeout ? Effect.fail(defect) : Effect.die(defect)
 
+/** A last resort against a pass that never ends. Each request has a much shorter timeout. */
+const PASS_TIMEOUT_MS = 600_000
+
+const runPass = Effect.fnUntraced(function*(task: ControlTask, age: TaskAge) {
+  const timeoutMs = PASS_TIMEOUT_MS + age.maxAgeMs
+  age.passStartedAtMs = yield* Clock.currentTimeMillis
+  const report = yield* task.pass.pipe(
+    Effect.catchDefect(failOnPatternTimeout),
+    Effect.timeoutOrElse({
+      duration: timeoutMs,
+      orElse: () =>
+        Effect.fail({ message: `a pass of the task "${task.name}" did not end within ${timeoutMs / 1000} s` })
+    }),
+    Effect.tapError(({ message }) => Effect.sync(() => void (age.failure = message)))
+  )
+  age.failure = null
+  age.succeededAtMs = age.passStartedAtMs
+  return report
+})
+
 const runTask = (task: ControlTask, { changed, log, onPass, state }: TaskPorts): Effect.Effect<never> =>
   Effect.gen(function*() {
     const changes = new LogOnChange(log)
+    const age = state.taskAges.add(task.name, task.intervalMs, yield* Clock.currentTimeMillis)
     while (true) {
       const { next } = changed
-      const report = yield* reportFailure(Effect.catchDefect(task.pass, failOnPatternTimeout))
+      const report = yield* reportFailure(runPass(task, age))
       changes.replaceAll([
         ...report.problems.map((message) => ({ level: "warn", message } as const)),
         ...report.notes.map((message) => ({ level: "info", message } as const))
@@ -74,6 +96,7 @@ export const runTasks = (tasks: ReadonlyArray<ControlTask>, ports: TaskPorts): E
     Effect.ensuring(Effect.sync(() => {
       for (const { name } of tasks) {
         ports.state.task(name, { state: "elsewhere", reasons: [], atMs: null })
+        ports.state.taskAges.remove(name)
         ports.onPass(name, EMPTY_REPORT)
       }
     }))

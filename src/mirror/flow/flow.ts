@@ -39,8 +39,9 @@ const refreshTopics = Effect.fnUntraced(function*(progress: ProgressTracker) {
     directions = follower.commands.turns
     const changed = yield* Effect.result(topics.refresh)
     const problem = changed._tag === "Failure" ? `could not refresh the topics: ${changed.failure.message}` : null
-    state.stall("refresh", problem)
-    if (changed._tag === "Failure") yield* Effect.logWarning(problem)
+    // After a forced promotion the source may stay down, and the flow has nothing to mirror.
+    state.stall("refresh", state.isPromoted ? null : problem)
+    if (changed._tag === "Failure") yield* state.isPromoted ? Effect.logDebug(problem) : Effect.logWarning(problem)
     else if (changed.success) {
       // A share group skips deleted offsets silently, so a new topic's position is noted before its first fetch.
       if (progress.mode === "share") yield* Effect.ignore(Effect.timeout(observeLag(progress), POSITION_TIMEOUT_MS))
@@ -127,7 +128,7 @@ const mirror = Effect.gen(function*() {
   const background = Effect.all([
     refreshTopics(progress),
     runLeaderTasks,
-    watchAndStoreLag(progress, (yield* Control).controlLog),
+    watchAndStoreLag(progress, (yield* Control).controlLog, (yield* Flow).metrics),
     catchUp === null ? Effect.void : awaitCaughtUp(catchUp, progress),
     ledger.background
   ], { concurrency: "unbounded", discard: true })

@@ -94,6 +94,7 @@ const openControl = Effect.gen(function*() {
   const processId = yield* makeRandomId
   const follower = new CommandFollower({ controlLog, processId, log: run.log })
   yield* Effect.forkScoped(Effect.andThen(Deferred.await(admitted), follower.run))
+  yield* Effect.forkScoped(Effect.andThen(Deferred.await(admitted), controlLog.repair))
   // Before the guards, so that the reverse flow runs even if this one is refused.
   yield* follower.refresh
   const isReversed = (): boolean =>
@@ -233,7 +234,7 @@ const startSchemas = Effect.gen(function*() {
 })
 
 const openOffsetMap = Effect.gen(function*() {
-  const { config, flow, log, metrics } = yield* Flow
+  const { config, flow, log, metrics, state } = yield* Flow
   const { controlLog, follower } = yield* Control
   const { recordsAtStart, topics } = yield* Topics
   return yield* openFlowOffsets({
@@ -247,7 +248,11 @@ const openOffsetMap = Effect.gen(function*() {
     guarantee: (yield* Guarantee).candidate.guarantee,
     topics: () => topics.list,
     ownGroups: () => ownGroups(config, flow, controlLog.cached()),
-    onGroups: (rows) => metrics.groups(summarizeGroups(rows))
+    onGroups: (rows) => {
+      const groups = summarizeGroups(rows)
+      metrics.groups(groups)
+      state.taskAges.recordGroups(groups)
+    }
   })
 })
 

@@ -9,7 +9,6 @@ import { type ProgressMap, readGroupProgress } from "../../admin/groupProgress.t
 import { type MirroredTopic, listSourcePartitions } from "../topics/selectTopics.ts"
 import { describeNotReplayed } from "../commands/replays.ts"
 import type { GapRules } from "./gapRules.ts"
-import { LagAges } from "./lagAge.ts"
 import { isPurged } from "./purges.ts"
 import type { GapWatch, SourceGap } from "./sourceGaps.ts"
 import type { Log } from "../../util/log.ts"
@@ -37,8 +36,6 @@ export interface SourceMonitor {
   readonly onTruncated: (cut: Truncation) => void
   /** Receives the end offsets of each `observeLag`. */
   readonly onEnds?: (ends: EndOffsets) => Effect.Effect<void>
-  /** Receives the lag in seconds by target topic. */
-  readonly onLagSeconds?: (byTopic: ReadonlyMap<string, number>, nowMs: number) => void
   readonly log: Log
 }
 
@@ -155,6 +152,7 @@ export const observeLag = Effect.fnUntraced(function*(parts: ProgressTracker): E
   yield* reportTruncations(parts, [...watched], both, found)
   if (share) yield* reportGaps(parts, [...watched], found, starts)
   const progress = share ? addOwnAcknowledgements(parts.state, found) : found
+  const polledAtMs = yield* Clock.currentTimeMillis
   // Skip topics that were removed during the requests, or their lag gauge would never be cleared.
   const now = new Map(parts.topics().map(({ source, sourceId }) => [source, sourceId]))
   for (const topic of topics) {
@@ -169,9 +167,12 @@ export const observeLag = Effect.fnUntraced(function*(parts: ProgressTracker): E
       const state = parts.state.partition(topic.source, partition, topic.target)
       const unstable = Math.max(0, (high.get(name) ?? end) - end)
       const left = known === undefined || known.lag === null ? Infinity : Math.max(0, known.lag - unstable)
+      const processed = state.end - (state.lag ?? Infinity)
+      state.polledAtMs = polledAtMs
       state.end = end
       state.lag = Math.min(Math.max(0, end - position), left)
       state.position = state.lag === 0 ? Math.max(position, end) : position
+      if (state.lag === 0 || end - state.lag !== processed) state.advancedAtMs = polledAtMs
       if (share && known !== undefined) {
         // An unwatched topic keeps its position, so that its gap is found if it is mirrored again.
         const isChecked = watched.has(topic) || known.lag === 0
@@ -189,19 +190,5 @@ export const observeLag = Effect.fnUntraced(function*(parts: ProgressTracker): E
       }
       parts.onLag(topic.source, partition, state.lag)
     }
-  }
-  parts.state.lagPolledAtMs = yield* Clock.currentTimeMillis
-})
-
-const LAG_INTERVAL_MS = 5_000
-
-export const watchLag = Effect.fnUntraced(function*(parts: ProgressTracker): Effect.fn.Return<never> {
-  const ages = new LagAges(parts, LAG_INTERVAL_MS)
-  while (true) {
-    yield* Effect.catch(observeLag(parts), (error) => Effect.logDebug(`could not compute the lag: ${error.message}`))
-    // Also after a failure: the records that were waiting keep getting older.
-    const seconds = yield* ages.update()
-    parts.onLagSeconds?.(seconds, yield* Clock.currentTimeMillis)
-    yield* Effect.sleep(LAG_INTERVAL_MS)
   }
 })

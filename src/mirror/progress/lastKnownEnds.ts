@@ -8,7 +8,8 @@ import { partitionNames } from "../../wire/partitionName.ts"
 import { readCommands } from "../commands/flowCommands.ts"
 import type { ControlLog } from "../control/controlLog.ts"
 import { type ControlRecord, SourceEndRecord } from "../control/records.ts"
-import { type ProgressTracker, watchLag } from "./lag.ts"
+import type { ProgressTracker } from "./lag.ts"
+import { type LagMetrics, watchLag } from "./lagWatch.ts"
 
 const POLL_MS = 1_000
 /** Three intervals of `watchLag`. */
@@ -20,7 +21,11 @@ interface Sample {
 }
 
 /** `watchLag`, which also stores what it last saw. */
-export const watchAndStoreLag = (progress: ProgressTracker, controlLog: ControlLog): Effect.Effect<never> => {
+export const watchAndStoreLag = (
+  progress: ProgressTracker,
+  controlLog: ControlLog,
+  metrics: LagMetrics
+): Effect.Effect<never> => {
   const { log, state, topics } = progress
   const samples = new Map<string, Sample>()
 
@@ -56,5 +61,5 @@ export const watchAndStoreLag = (progress: ProgressTracker, controlLog: ControlL
     Effect.catch(({ message }) => Effect.sync(() => log("debug", `could not store the last known lag: ${message}`)))
   )
 
-  return Effect.raceFirst(watchLag({ ...progress, onEnds }), Effect.forever(Effect.delay(store, POLL_MS)))
+  return Effect.raceFirst(watchLag({ ...progress, onEnds }, metrics), Effect.forever(Effect.delay(store, POLL_MS)))
 }

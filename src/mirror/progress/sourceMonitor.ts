@@ -13,7 +13,7 @@ import { describeTruncation, TruncationWatch } from "./truncation.ts"
 interface MonitoredFlow {
   readonly flow: ResolvedFlow
   readonly state: FlowState
-  readonly metrics: Pick<FlowMetrics, "sourceGap"> & Partial<Pick<FlowMetrics, "lagSeconds" | "secondsAtRisk">>
+  readonly metrics: Pick<FlowMetrics, "sourceGap">
   readonly log: Log
   /** Completed with the reason when a gap must stop the flow. */
   readonly gap: Deferred.Deferred<string>
@@ -39,10 +39,6 @@ export const makeSourceMonitor = (
     committed: flow.isolationLevel === "read_committed",
     state,
     log,
-    onLagSeconds: (byTopic, nowMs) => {
-      metrics.lagSeconds?.(byTopic)
-      metrics.secondsAtRisk?.(state.secondsAtRisk(nowMs))
-    },
     gaps: new GapWatch(),
     onGap: (found, isAccepted = false) => report(describeGap(found), found.atMost, found.atLeast > 0 && !isAccepted),
     // A consumer without a ledger detects truncation itself, when it validates its position.

@@ -9,6 +9,7 @@ import { PAUSE_MS, type ThrottlePeriod } from "../../wire/client/throttle.ts"
 import { partitionName, type TopicPartition } from "../../wire/partitionName.ts"
 import { wasRecreated } from "../../wire/topicId.ts"
 import { RecentRate } from "./recentRate.ts"
+import { TaskAges } from "./taskAges.ts"
 
 export type FlowStateName = "starting" | "running" | "blocked" | "retrying" | "failed" | "stopping" | "stopped"
 export type PartitionStateName = "running" | "blocked"
@@ -31,6 +32,10 @@ export interface PartitionState extends TopicPartition {
   end: number
   /** The age of the oldest record that is not mirrored yet; null until known. */
   lagSeconds: number | null
+  /** When `lag` was computed or, before that, when the flow began to poll it. */
+  polledAtMs: number | null
+  /** When the flow's group last advanced in the partition, or had nothing to mirror there. */
+  advancedAtMs: number | null
   mirrored: number
   /** Null until a record is mirrored. */
   rate: RecentRate | null
@@ -57,6 +62,10 @@ export interface TaskState {
 /** After this time without a poll of the lag, the source may have any number of new records. */
 const STALE_LAG_MS = 20_000
 
+/** Whether the last poll of the partition's position and lag is too old to describe the present. */
+export const isLagStale = ({ polledAtMs }: PartitionState, nowMs: number): boolean =>
+  polledAtMs !== null && Math.abs(nowMs - polledAtMs) > STALE_LAG_MS
+
 export class FlowState {
   readonly name: string
   readonly source: string
@@ -77,6 +86,10 @@ export class FlowState {
   get pausedTopics(): ReadonlyArray<string> {
     return [...this.topicStates].flatMap(([topic, state]) => state === "mirroring" ? [] : [topic])
   }
+  /** Every topic is promoted, so the flow needs nothing from its source. */
+  get isPromoted(): boolean {
+    return this.topicStates.size > 0 && this.topicStates.values().every((state) => state === "promoted")
+  }
   readonly partitions = new Map<string, PartitionState>()
   /** An index of the blocked partitions, which avoids scanning thousands of partitions at every change. */
   readonly #blocked = new Set<PartitionState>()
@@ -84,6 +97,7 @@ export class FlowState {
   readonly #topicIds = new Map<string, string>()
   readonly #acknowledged = new Map<string, RangeSet>()
   readonly tasks = new Map<string, TaskState>()
+  readonly taskAges = new TaskAges()
   /** Temporary reasons for a stall, such as an unreachable target, keyed by the component that reported them. */
   readonly #stalls = new Map<string, string>()
   /** When the source last throttled the flow. */
@@ -92,10 +106,10 @@ export class FlowState {
   targetThrottle: () => ThrottlePeriod = () => ({ sinceMs: 0, untilMs: 0 })
   /** By alias, for each cluster that has throttled the flow; see ThrottlingStatus. */
   readonly throttling = new Map<string, { readonly seconds: number; readonly quota: string | null }>()
-  /** The result of the last failover check; null unless this process runs it. */
+  /** Whether the flow could fail over; null while that is unknown. */
   failover: FailoverStatus | null = null
-  /** When the source last reported its end offsets. */
-  lagPolledAtMs = -Infinity
+  /** Why the last poll of the lag failed, or null. */
+  lagFailure: string | null = null
   /** When the last wait for max.bytes.per.second ends. */
   rateLimitedUntilMs = -Infinity
   /** When records were last mirrored. */
@@ -161,19 +175,18 @@ export class FlowState {
     return Math.max(sinceMs, this.#lastMirroredMs)
   }
 
-  /** Whether the last poll of positions and lag is too old to describe the present. */
-  isLagStale(nowMs: number): boolean {
-    return nowMs - this.lagPolledAtMs > STALE_LAG_MS
+  /** The partitions whose lag the source has not reported lately. */
+  listStale(nowMs: number): ReadonlyArray<PartitionState> {
+    return this.partitions.values().filter((at) => isLagStale(at, nowMs)).toArray()
   }
 
   /** The seconds of records that an outage of the source would lose. Null if unknown, or if every topic is promoted. */
   secondsAtRisk(nowMs: number): number | null {
-    if (this.isLagStale(nowMs)) return null
     let most: number | null = null
-    for (const { lagSeconds, topic } of this.partitions.values()) {
-      if (this.topicStates.get(topic) === "promoted") continue
-      if (lagSeconds === null) return null
-      most = Math.max(most ?? 0, lagSeconds)
+    for (const at of this.partitions.values()) {
+      if (this.topicStates.get(at.topic) === "promoted") continue
+      if (at.lagSeconds === null || isLagStale(at, nowMs)) return null
+      most = Math.max(most ?? 0, at.lagSeconds)
     }
     return most
   }
@@ -194,6 +207,8 @@ export class FlowState {
         lag: null,
         end: 0,
         lagSeconds: null,
+        polledAtMs: null,
+        advancedAtMs: null,
         mirrored: 0,
         rate: null,
         mirroredTimestampMs: 0,

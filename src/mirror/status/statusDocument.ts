@@ -2,9 +2,9 @@
 import { listFirst } from "../../util/text.ts"
 import type { FlowMetrics, GroupSyncState } from "../../metrics/flowMetrics.ts"
 import type { FlowSample } from "../../metrics/history.ts"
-import type { StatusInput } from "../../metrics/status.ts"
+import type { ControlStatus, StatusInput } from "../../metrics/status.ts"
 import { PAUSE_MS, type ThrottlePeriod } from "../../wire/client/throttle.ts"
-import type { FlowState, PartitionState } from "./flowState.ts"
+import { type FlowState, isLagStale, type PartitionState, type TaskState } from "./flowState.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
 
 interface ReportedFlow {
@@ -13,20 +13,18 @@ interface ReportedFlow {
 }
 
 const iso = (ms: number): string => new Date(ms).toISOString()
+const toIsoOrNull = (ms: number | null): string | null => ms === null ? null : iso(ms)
 const MILLIS = 1000
 
 /** Positions and lag come from polls of the source. Lanes may have mirrored more since the last one that it responded to. */
-const listPartitions = (state: FlowState, nowMs: number): ReadonlyArray<PartitionState> => {
-  const all = [...state.partitions.values()]
-  return state.isLagStale(nowMs) ? all.map((at) => ({ ...at, position: null, lag: null, lagSeconds: null })) : all
-}
-
-/** Null if no partition's is known. */
-const maxLagSeconds = (partitions: ReadonlyArray<PartitionState>): number | null =>
-  partitions.reduce<number | null>(
-    (most, { lagSeconds }) => lagSeconds === null ? most : Math.max(most ?? 0, lagSeconds),
-    null
+const listPartitions = (state: FlowState, nowMs: number): ReadonlyArray<PartitionState> =>
+  [...state.partitions.values()].map((at) =>
+    isLagStale(at, nowMs) ? { ...at, position: null, lag: null, lagSeconds: null } : at
   )
+
+/** Null if one of the values is unknown, or if there are none. */
+const combine = (values: ReadonlyArray<number | null>, add: (a: number, b: number) => number): number | null =>
+  values.length > 0 && values.every((value) => value !== null) ? values.reduce((a, b) => add(a, b)) : null
 
 const listThrottling = ({ rateLimitedUntilMs, target, throttling }: FlowState, nowMs: number) =>
   [...throttling].map(([cluster, { quota, seconds }]) => {
@@ -41,12 +39,35 @@ const READY_STATES: ReadonlySet<string> = new Set(["synced", "unbegun"])
 const countRereads = ({ failover }: FlowState, group: string): number =>
   failover?.findings.find(({ code, subject }) => code === "group-rereads" && subject.name === group)?.records ?? 0
 
-const toGroupStatus = (state: FlowState, { behind, group, partitions }: GroupSyncState) => ({
-  group,
-  ready: partitions.has("synced") && partitions.keys().every((one) => READY_STATES.has(one)),
-  behindRecords: behind + countRereads(state, group),
-  partitions: Object.fromEntries(partitions)
-})
+const toGroupStatus = (state: FlowState, { behind, group, partitions }: GroupSyncState, nowMs: number) => {
+  const age = state.taskAges.groups.get(group)
+  const wasSynced = partitions.has("synced") && partitions.keys().every((one) => READY_STATES.has(one))
+  return {
+    group,
+    ready: wasSynced && age?.isOverdue(nowMs) !== true,
+    behindRecords: behind + countRereads(state, group),
+    partitions: Object.fromEntries(partitions),
+    ...(age === undefined ? {} : { syncedAt: toIsoOrNull(age.succeededAtMs) })
+  }
+}
+
+/** The last result of a periodic task counts only while it is recent. */
+const listTasks = (state: FlowState, nowMs: number): ReadonlyArray<typeof ControlStatus.Type> => {
+  const isIdle = state.isPromoted && state.listStale(nowMs).length > 0
+  return [...new Set([...state.tasks.keys(), ...state.taskAges.tasks.keys()])].flatMap((task) => {
+    const [last, age] = [state.tasks.get(task), state.taskAges.tasks.get(task)]
+    const toStatus = (taskState: TaskState["state"], reasons: ReadonlyArray<string>) => [{
+      task,
+      state: taskState,
+      reasons,
+      at: toIsoOrNull(last?.atMs ?? null),
+      ...(age === undefined ? {} : { succeededAt: toIsoOrNull(age.succeededAtMs) })
+    }]
+    if (age !== undefined && isIdle) return toStatus("ok", ["it has nothing to do, because every topic is promoted"])
+    if (age?.isOverdue(nowMs) === true) return toStatus("problem", [age.describeOverdue()])
+    return last === undefined ? [] : toStatus(last.state, last.reasons)
+  })
+}
 
 /** The flow is reported as blocked if the target takes longer than this to respond. */
 const SILENT_MS = 10_000
@@ -95,9 +116,8 @@ export const visibleState = (
 /** Samples the values that the web page plots. */
 export const sampleFlows = (handles: ReadonlyArray<ReportedFlow>, nowMs: number): ReadonlyArray<FlowSample> =>
   handles.map(({ metrics, state }) => {
-    const lags = listPartitions(state, nowMs).flatMap((p) => p.lag === null ? [] : [p.lag])
     const { bytesMirrored, recordsMirrored } = metrics.totals()
-    const lag = lags.length === 0 ? null : lags.reduce((sum, one) => sum + one, 0)
+    const lag = combine(listPartitions(state, nowMs).map((p) => p.lag), (a, b) => a + b)
     return { flow: state.name, records: recordsMirrored, bytes: bytesMirrored, lag }
   })
 
@@ -121,18 +141,13 @@ export const buildStatusDocument = (
       since: iso(state.sinceMs),
       lanes: state.lanes,
       totals: metrics.totals(),
-      lagSeconds: maxLagSeconds(partitions),
+      lagSeconds: combine(partitions.map((p) => p.lagSeconds), Math.max),
       secondsAtRisk: state.secondsAtRisk(service.nowMs),
       ...(state.failover === null && state.topicStates.size === 0 ? {} : { failover: state.failover }),
       pausedTopics: state.pausedTopics,
       topics: [...state.topicStates].map(([topic, topicState]) => ({ topic, state: topicState })),
-      groups: metrics.groupStates().map((group) => toGroupStatus(state, group)),
-      control: [...state.tasks].map(([task, { atMs, reasons, state: taskState }]) => ({
-        task,
-        state: taskState,
-        reasons,
-        at: atMs === null ? null : iso(atMs)
-      })),
+      groups: metrics.groupStates().map((group) => toGroupStatus(state, group, service.nowMs)),
+      control: listTasks(state, service.nowMs),
       ...(state.throttling.size === 0 ? {} : { throttling: listThrottling(state, service.nowMs) }),
       partitions: partitions.map((p) => ({
         topic: p.topic,

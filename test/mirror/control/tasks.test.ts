@@ -1,6 +1,7 @@
 /** How control tasks run and report their problems. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
+import { TestClock } from "effect/testing"
 import { runTasks } from "../../../src/mirror/control/tasks.ts"
 import { FlowState } from "../../../src/mirror/status/flowState.ts"
 import { PatternTimeout } from "../../../src/util/boundedRegex.ts"
@@ -46,4 +47,19 @@ it.effect("a pattern that times out is a problem of its control task, and does n
     yield* Effect.forkChild(runTasks(tasks, ports), { startImmediately: true })
     yield* Effect.yieldNow
     assert.deepStrictEqual(state.tasks.get("groups")?.reasons, [timeout.message])
+  }))
+
+it.effect("a pass that hangs makes its task overdue, and is abandoned for a new one", () =>
+  Effect.gen(function*() {
+    const state = new FlowState({ name: "f", source: "e", target: "w", mode: "share", lanes: 1, wanted: "", nowMs: 0 })
+    let passes = 0
+    const pass = Effect.suspend(() =>
+      ++passes === 2 ? Effect.never : Effect.succeed({ changed: 0, problems: [], notes: [] })
+    )
+    const ports = { state, log: () => undefined, changed: new Signal(), onPass: () => undefined }
+    yield* Effect.forkChild(runTasks([{ name: "groups", intervalMs: 5_000, pass }], ports), { startImmediately: true })
+    for (const [atMs, isOverdue] of [[44_000, false], [46_000, true], [600_000, true], [700_000, false]] as const) {
+      yield* TestClock.setTime(atMs)
+      assert.strictEqual(state.taskAges.tasks.get("groups")?.isOverdue(atMs), isOverdue, `at ${atMs}`)
+    }
   }))

@@ -17,14 +17,14 @@ describe("/status", () => {
     Effect.gen(function*() {
       const { state, statusAt } = yield* makeFlow
       const progressAt = (nowMs: number) => {
-        const { lagSeconds, partitions: [at] } = statusAt(nowMs)
-        return [at?.position, at?.lag, at?.lagSeconds, lagSeconds]
+        const { lagSeconds, partitions: [first] } = statusAt(nowMs)
+        return [first?.position, first?.lag, first?.lagSeconds, lagSeconds]
       }
-      Object.assign(state.partition("orders", 0, "orders"), { position: 202, lag: 30, lagSeconds: 0.117 })
-      state.lagPolledAtMs = 0
+      const at = Object.assign(state.partition("orders", 0, "orders"), { position: 202, lag: 30, lagSeconds: 0.117 })
+      at.polledAtMs = 0
       assert.deepStrictEqual(progressAt(5_000), [202, 30, 0.117, 0.117])
       assert.deepStrictEqual(progressAt(25_000), [null, null, null, null])
-      state.lagPolledAtMs = 30_000
+      at.polledAtMs = 30_000
       assert.deepStrictEqual(progressAt(30_000), [202, 30, 0.117, 0.117])
     }))
 })
