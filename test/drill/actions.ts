@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import * as apps from "./applications.ts"
 import { translateCheckpoint } from "./checkpoints.ts"
 import type { Group } from "./client.ts"
+import { listBrokers } from "./clusters.ts"
 import { failOver, judgeProtection, protect } from "./life/failover.ts"
 import { changeTopic } from "./life/users.ts"
 import { type Interruption, runCommand } from "./operator.ts"
@@ -155,6 +156,11 @@ const signal = (world: World, { before, do: kind, host, passes = 0 }: StepOf<"ki
   else process.beforeRequest = (api) => api === before && ++seen > passes ? Effect.sync(send) : Effect.void
 }
 
+const stall = (world: World, { broker, kind, ms, side }: StepOf<"stall">) => {
+  const all = listBrokers(world.clusters, side)
+  return world.startStall({ kind, side, addresses: broker === undefined ? all : [all[(broker - 1) % all.length]!] }, ms)
+}
+
 type Action<Kind extends Step["do"]> = (world: World, step: StepOf<Kind>) => Effect.Effect<unknown> | void
 
 const ACTIONS: { readonly [Kind in Step["do"]]: Action<Kind> } = {
@@ -196,6 +202,7 @@ const ACTIONS: { readonly [Kind in Step["do"]]: Action<Kind> } = {
   stop: (world, { host }) => stopService(world, nameHost(world, host)),
   start: (world, { host }) => world.startService(nameHost(world, host)),
   down: (world, { side }) => world.startOutage(side),
+  stall,
   wake: stopFaults
 }
 

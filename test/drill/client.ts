@@ -35,6 +35,11 @@ export interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
+interface FetchPosition {
+  readonly topicId: string
+  readonly partition: number
+  readonly next: number
+}
 export interface Group {
   readonly name: string
   readonly kind: "consumer" | "share"
@@ -58,6 +63,7 @@ export interface Transaction extends Required<Pick<BatchOptions, "producerId" | 
 }
 
 const ANY: Destination = { kind: "any" }
+const toBroker = (id: number | undefined): Destination => id === undefined ? ANY : { kind: "broker", id }
 const TIMEOUT_MS = 30_000
 /** The drill's members and transactions outlive any history, so they need no heartbeats. */
 const LIFETIME_MS = 900_000
@@ -81,6 +87,8 @@ const toMessages = (batch: BatchView) =>
 
 export class Client {
   readonly #cluster: Cluster
+  /** By partition name, with the topic's name and with its id. No leader moves during a history. */
+  readonly #leaders = new Map<string, number>()
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster
@@ -108,8 +116,21 @@ export class Client {
     const request = { topics: names.map((name) => ({ name })), allowAutoTopicCreation: false }
     return Effect.map(
       this.#call(ANY, metadata, 12, request, () => true),
-      ({ topics }) => topics.filter(({ errorCode }) => errorCode === 0)
+      ({ topics }) => {
+        for (const { name, partitions, topicId } of topics) {
+          for (const { leaderId, partitionIndex } of partitions.filter(({ leaderId }) => leaderId >= 0)) {
+            for (const topic of [name, topicId]) this.#leaders.set(`${topic}-${partitionIndex}`, leaderId)
+          }
+        }
+        return topics.filter(({ errorCode }) => errorCode === 0)
+      }
     )
+  }
+
+  #findLeader(topic: string, partition: number): Effect.Effect<Destination> {
+    const key = `${topic}-${partition}`
+    const described = this.#leaders.has(key) ? Effect.void : Effect.asVoid(this.describeTopics([topic]))
+    return Effect.map(described, () => toBroker(this.#leaders.get(key)))
   }
 
   createTopic(name: string, numPartitions: number, settings: Readonly<Record<string, string>>) {
@@ -155,7 +176,10 @@ export class Client {
 
   deleteRecords({ partition, topic }: TopicPartition, offset: number) {
     const topics = [{ name: topic, partitions: [{ partitionIndex: partition, offset }] }]
-    return this.#call(ANY, deleteRecords, 2, { topics, timeoutMs: TIMEOUT_MS }, (code) => code === 3)
+    return Effect.flatMap(
+      this.#findLeader(topic, partition),
+      (to) => this.#call(to, deleteRecords, 2, { topics, timeoutMs: TIMEOUT_MS }, (code) => code === 3)
+    )
   }
 
   startAtEarliest(shareGroup: string) {
@@ -202,7 +226,7 @@ export class Client {
         })),
         { codec: "none", ...transaction === null ? {} : { ...transaction, baseSequence: 0, transactional: true } }
       )
-      const { responses } = yield* this.#call(ANY, produce, 11, {
+      const { responses } = yield* this.#call(yield* this.#findLeader(topic, partition), produce, 11, {
         transactionalId: transaction?.transactionalId ?? null,
         acks: -1,
         timeoutMs: TIMEOUT_MS,
@@ -213,14 +237,22 @@ export class Client {
   }
 
   /** Reads each partition from its offset, with read_committed. A partition with an error is left out. */
-  fetch(from: ReadonlyArray<{ readonly topicId: string; readonly partition: number; readonly next: number }>) {
+  fetch(from: ReadonlyArray<FetchPosition>) {
+    const byLeader = Map.groupBy(from, ({ partition, topicId }) => this.#leaders.get(`${topicId}-${partition}`))
+    return Effect.map(
+      Effect.forEach(byLeader, ([id, logs]) => this.#fetchFrom(toBroker(id), logs)),
+      (all) => all.flat()
+    )
+  }
+
+  #fetchFrom(to: Destination, from: ReadonlyArray<FetchPosition>) {
     const topics = [...Map.groupBy(from, ({ topicId }) => topicId)].map(([topicId, logs]) => ({
       topicId,
       partitions: logs.map(({ next, partition }) => ({ partition, fetchOffset: next, partitionMaxBytes: 1 << 20 }))
     }))
     const request = { maxWaitMs: 0, minBytes: 0, isolationLevel: 1, topics }
     return Effect.map(
-      this.#call(ANY, fetch, 13, request, () => true),
+      this.#call(to, fetch, 13, request, () => true),
       ({ responses }) =>
         responses.flatMap(({ partitions, topicId }) =>
           partitions.filter(({ errorCode }) => errorCode === 0).map((found) => {
@@ -246,7 +278,7 @@ export class Client {
       topics: [{ name: topic, partitions: [{ partitionIndex: partition, timestamp: EARLIEST }] }]
     }
     return Effect.map(
-      this.#call(ANY, listOffsets, 7, request, () => true),
+      Effect.flatMap(this.#findLeader(topic, partition), (to) => this.#call(to, listOffsets, 7, request, () => true)),
       ({ topics }) => topics[0]?.partitions[0]?.offset ?? -1
     )
   }

@@ -2,12 +2,18 @@
 import { Clock, Effect, Exit, Random, Scheduler, Scope } from "effect"
 import { decodeRecords } from "../../src/wire/batch/records.ts"
 import { makeBrokerPool } from "../../src/wire/client/brokerPool.ts"
+import { createPartitions } from "../../src/wire/messages/createPartitions.ts"
+import { createTopics } from "../../src/wire/messages/createTopics.ts"
+import { showHostPort } from "../../src/wire/settings.ts"
 import { type EmbeddedAcls, installAcls } from "../kit/embedded/acls.ts"
 import { makeEmbedded } from "../kit/embedded/embedded.ts"
+import { editResponses } from "../kit/embedded/intercept.ts"
 import { makeEmbeddedPool } from "../kit/embedded/link.ts"
 import type { Log } from "../kit/embedded/model/partitionLog.ts"
+import type { ClusterState } from "../kit/embedded/model/state.ts"
 import { Dice } from "../simulation/dice.ts"
 import { Gate, Loop } from "../simulation/loop.ts"
+import { applyBudgets, type Budgets } from "./budgets.ts"
 
 export const SIDES = ["east", "west"] as const
 export type Side = typeof SIDES[number]
@@ -23,8 +29,21 @@ export interface Clusters {
   readonly compact?: (side: Side, topic: string) => void
 }
 
+export const listBrokers = ({ bootstrap }: Clusters, side: Side): ReadonlyArray<string> => bootstrap[side].split(",")
+
+/** Real brokers ignore these, because several histories share them and this process. */
+export interface StageOptions {
+  readonly seed: number
+  /** In each cluster. The default is 1. */
+  readonly brokers?: number
+  readonly budgets?: Budgets
+}
+
 /** Runs `work` on a pair of clusters, with the clock that they use. */
-export type Stage = <A>(seed: number, work: (clusters: Clusters) => Effect.Effect<A, never, Scope.Scope>) => Promise<A>
+export type Stage = <A>(
+  options: StageOptions,
+  work: (clusters: Clusters) => Effect.Effect<A, never, Scope.Scope>
+) => Promise<A>
 
 /** Sessions are as short as those of the kit's real brokers. */
 const GROUP_CONFIGS = {
@@ -34,17 +53,36 @@ const GROUP_CONFIGS = {
   "share.session.timeout.ms": "6000"
 }
 
-const makeCluster = Effect.fnUntraced(function*(side: Side, seed: number) {
+/** The embedded cluster would put the first partition of every topic on its first broker. A recreated topic gets the same leaders. */
+const spreadLeaders = ({ brokers, topics }: ClusterState, seed: number, placed: WeakSet<object>): void => {
+  for (const { name, partitions } of topics.values()) {
+    for (const partition of partitions.filter((one) => !placed.has(one))) {
+      const shift = new Dice(seed, name).int(0, brokers.size - 1)
+      const replicas = partition.replicas.map((id) => (id + shift) % brokers.size + 1)
+      placed.add(Object.assign(partition, { replicas, leader: replicas[0] }))
+    }
+  }
+}
+
+const makeCluster = Effect.fnUntraced(function*(side: Side, { brokers = 1, seed }: StageOptions) {
   const dice = new Dice(seed, side)
   const embedded = yield* makeEmbedded({
     clusterId: `${side}-cluster-000000000`,
     seed: dice.int(1, 1e9),
+    brokers,
     kip848: true,
     markerDelayMs: () => dice.int(1, 10)
   })
   for (const broker of embedded.state.brokers.values()) broker.host = side
   embedded.configure("broker", "", { "message.timestamp.after.max.ms": "3600000" })
   const configured = new Set<string>()
+  const placed = new WeakSet<object>()
+  const spread = <A>(response: A): A => {
+    spreadLeaders(embedded.state, seed, placed)
+    return response
+  }
+  editResponses(embedded, createTopics, spread)
+  editResponses(embedded, createPartitions, spread)
   embedded.faults(({ request }) => {
     const { groupId } = request as { readonly groupId?: string }
     if (typeof groupId === "string" && !configured.has(groupId)) {
@@ -81,13 +119,15 @@ const compact = (log: Log): void => {
 /** Ends a run that loops without advancing virtual time. */
 const MAX_EVENTS = 2_000_000
 
-export const embeddedStage: Stage = async (seed, work) => {
+export const embeddedStage: Stage = async (options, work) => {
+  applyBudgets(options.budgets ?? {})
   const loop = new Loop()
   // The scope is never closed: without the loop nothing runs, and all of it is garbage.
   const fiber = Effect.gen(function*() {
-    const embedded = { east: yield* makeCluster("east", seed), west: yield* makeCluster("west", seed) }
+    const embedded = { east: yield* makeCluster("east", options), west: yield* makeCluster("west", options) }
+    const listAddresses = (side: Side) => [...embedded[side].state.brokers.values()].map(showHostPort).join()
     return yield* work({
-      bootstrap: { east: "east:9001", west: "west:9001" },
+      bootstrap: { east: listAddresses("east"), west: listAddresses("west") },
       prefix: "",
       acls: { east: installAcls(embedded.east), west: installAcls(embedded.west) },
       compact: (side, topic) => compact(embedded[side].log(topic, 0)),
@@ -96,7 +136,7 @@ export const embeddedStage: Stage = async (seed, work) => {
   }).pipe(
     Scope.provide(Scope.makeUnsafe()),
     Effect.provideService(Clock.Clock, loop.clock(new Gate())),
-    Effect.provideService(Random.Random, new Dice(seed, "drill").service),
+    Effect.provideService(Random.Random, new Dice(options.seed, "drill").service),
     Effect.provideService(Scheduler.Scheduler, loop.scheduler),
     Effect.runFork
   )

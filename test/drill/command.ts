@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { existsSync, mkdirSync, writeFileSync } from "node:fs"
 import { basename, join } from "node:path"
 import { scriptOptions } from "../kit/scriptOptions.ts"
+import { BUDGET_PATCHES } from "./budgets.ts"
 import { CANARIES } from "./canaries.ts"
 import type { Stage } from "./clusters.ts"
 import type { History, Result } from "./history.ts"
@@ -64,7 +65,7 @@ export const drillCommand = async (args: ReadonlyArray<string>, print: (text: st
     print(mistakes.join("\n"))
     return 2
   }
-  installHooks(canary === undefined ? [] : [canary])
+  installHooks([...canary === undefined ? [] : [canary], ...BUDGET_PATCHES])
   const { drawHistory, runHistory, shrink } = await import("./history.ts")
   const histories = new Map(
     scripts?.map((name) => [basename(name, ".json"), readScript(name)]) ??

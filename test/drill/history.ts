@@ -61,7 +61,7 @@ export const drawHistory = (seed: number, chosenTheme?: string): History => {
 
 /** With `rule`, the run ends at the first step that breaks it. */
 export const runHistory = ({ seed, setup, steps }: History, stage: Stage, rule = ""): Promise<Result> =>
-  stage(seed, (clusters) =>
+  stage({ ...setup, seed }, (clusters) =>
     Effect.gen(function*() {
       const world = yield* World.open(setup, clusters)
       yield* Effect.gen(function*() {

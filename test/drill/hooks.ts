@@ -1,6 +1,6 @@
 /**
  * Node.js module hooks that run the product's unchanged source inside the drill. They replace the few exports that reach the
- * operating system with those of host.ts, and apply a canary's patches. Call `installHooks` before anything imports src.
+ * operating system with those of host.ts, and patch in a canary and the budgets. Call `installHooks` before anything imports src.
  */
 import { readFileSync } from "node:fs"
 import { registerHooks } from "node:module"
@@ -24,6 +24,7 @@ const REPLACED: Readonly<Record<string, string>> = {
   "cli/initCommand.ts": "createFile",
   "cli/logging.ts": "makePino",
   "mirror/flow/instanceId.ts": "claimInstance",
+  "metrics/http.ts": "serveHttp",
   "metrics/processMetrics.ts": "registerProcessMetrics",
   "mirror/copy/yieldEventLoop.ts": "yieldIfDue"
 }
@@ -34,7 +35,9 @@ export const installHooks = (patches: ReadonlyArray<Patch>): void => {
   for (const { file, find, replace } of patches) {
     const text = patched.get(SRC + file) ?? readFileSync(new URL(SRC + file), "utf8")
     const matches = text.match(new RegExp(find, "g"))?.length ?? 0
-    if (matches !== 1) throw new Error(`${find} matches src/${file} ${matches} times. Update the canary.`)
+    if (matches !== 1) {
+      throw new Error(`${find} matches src/${file} ${matches} times. Update canaries.ts or budgets.ts.`)
+    }
     patched.set(SRC + file, text.replace(find, replace))
   }
   registerHooks({

@@ -1,7 +1,8 @@
-/** What a process gets from its machine: connections, files and a log. hooks.ts puts these functions in place of the product's. */
+/** What a process gets from its machine: connections, files, a log and an HTTP port. hooks.ts puts these functions in place of the product's. */
 import { Context, Effect, Fiber } from "effect"
 import { pino } from "pino"
 import type * as Logging from "../../src/cli/logging.ts"
+import type { HttpOptions } from "../../src/metrics/http.ts"
 import type * as Pool from "../../src/wire/client/brokerPool.ts"
 
 export class Host extends Context.Service<Host, {
@@ -9,6 +10,7 @@ export class Host extends Context.Service<Host, {
   readonly openPool: typeof Pool.makeBrokerPool
   readonly files: Map<string, string>
   readonly log: (message: string) => void
+  readonly serve: (status: HttpOptions["status"]) => void
 }>()("drill/Host") {}
 
 export const makeBrokerPool = (...args: Parameters<typeof Pool.makeBrokerPool>) =>
@@ -32,6 +34,12 @@ export const makePino: typeof Logging.makePino = ({ level }) => {
 
 export const claimInstance = (_flow: string, configured: string | null) =>
   Host.use(({ name }) => Effect.succeed(configured ?? name))
+
+export const serveHttp = ({ port, status }: HttpOptions) =>
+  Host.use(({ name, serve }) => {
+    serve(status)
+    return Effect.succeed({ host: name, port, url: `http://${name}:${port}` })
+  })
 
 export const registerProcessMetrics = () => Effect.void
 

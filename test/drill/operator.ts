@@ -60,7 +60,7 @@ export const runCommand = Effect.fnUntraced(function*(
   const command = new Invocation(args, (only === undefined ? world.oracles : [only]).map(({ route }) => route))
   const oracles = world.oracles.filter(({ route }) => command.routes.includes(route))
   const duty = findDuty(world, command, oracles)
-  const wasDown = new Set(interruption === undefined && world.running.size === 0 ? world.down : [])
+  const wasDown = new Set(interruption === undefined && world.running.size === 0 ? world.unreachable : [])
   command.isUndisturbed = command.hasReachedTarget = world.running.size === 0
   world.running.add(command)
   if (command.name === "reverse") world.view.watch(world.groups)

@@ -7,12 +7,15 @@ import { parseCommandLine } from "../../src/cli/commandLine.ts"
 import { loadPipeline } from "../../src/cli/ports.ts"
 import { program } from "../../src/cli/program.ts"
 import { withReload } from "../../src/cli/reload.ts"
+import type { StatusInput } from "../../src/metrics/status.ts"
 import type { BrokerPool } from "../../src/wire/client/brokerPool.ts"
-import { ConnectionError } from "../../src/wire/errors.ts"
+import { ConnectionError, type WireError } from "../../src/wire/errors.ts"
 import type { ConnectionPort } from "../../src/wire/network/connection.ts"
+import { type HostPort, showHostPort } from "../../src/wire/settings.ts"
 import { Dice } from "../simulation/dice.ts"
-import { type Clusters, type Side, SIDES } from "./clusters.ts"
+import { type Clusters, listBrokers, type Side, SIDES } from "./clusters.ts"
 import { Host } from "./host.ts"
+import type { Network } from "./network.ts"
 
 const pipeline = await Effect.runPromise(loadPipeline)
 
@@ -21,6 +24,7 @@ export interface Machine {
   readonly files: Map<string, string>
   /** The clusters that refuse connections. */
   readonly down: ReadonlySet<Side>
+  readonly network: Network
   /** Receives each line of a process's log and standard error. */
   readonly onLine: (process: Process, line: string) => void
 }
@@ -39,6 +43,8 @@ export class Process {
   /** The kinds of request that it has sent. */
   readonly apis = new Set<string>()
   isFrozen = false
+  /** Reads /status. Null unless the process serves HTTP. */
+  status: Effect.Effect<StatusInput> | null = null
   /** Runs before each request, and may delay it. */
   beforeRequest: (api: string) => Effect.Effect<void> = () => Effect.void
   readonly #machine: Machine
@@ -74,7 +80,13 @@ export class Process {
     const clock = yield* Clock.Clock
     const sleep: Clock.Clock["sleep"] = (duration) => Effect.andThen(clock.sleep(duration), this.#gate.await)
     this.#fiber = yield* run.pipe(
-      Effect.provideService(Host, { name: this.name, files: this.#machine.files, log, openPool: this.#openPool }),
+      Effect.provideService(Host, {
+        name: this.name,
+        files: this.#machine.files,
+        log,
+        openPool: this.#openPool,
+        serve: (status) => void (this.status = status)
+      }),
       Effect.provideService(Clock.Clock, Object.assign(Object.create(clock) as Clock.Clock, { sleep })),
       Effect.provideService(Random.Random, new Dice(yield* Random.nextIntBetween(0, 1e9), this.name).service),
       Effect.provideService(Metric.MetricRegistry, new Map()),
@@ -88,26 +100,44 @@ export class Process {
   })
 
   readonly #openPool: Host["Service"]["openPool"] = (config, ...rest) => {
-    const { clusters, down } = this.#machine
-    const [{ host, port } = { host: "", port: 0 }] = config.bootstrap
-    const address = `${host}:${port}`
-    const side = SIDES.find((one) => clusters.bootstrap[one] === address)!
-    const refused = new ConnectionError({ address, kind: "refused", outcome: "unsent", what: "connection refused" })
+    const { clusters, down, network } = this.#machine
+    const side = SIDES.find((one) => listBrokers(clusters, one).includes(showHostPort(config.bootstrap[0]!)))!
+    /** As in the product's pool, an address is failing from a timeout until a new connection to it succeeds. */
+    const unresponsive = new Set<string>()
+    const noteFailure = (error: WireError) =>
+      Effect.sync(() => {
+        if (error._tag === "ConnectionError" && error.kind === "timeout") unresponsive.add(error.address)
+      })
+    const connect = (pool: BrokerPool, broker: HostPort, purpose: string): Effect.Effect<unknown, WireError> => {
+      const address = showHostPort(broker)
+      if (down.has(side)) {
+        const refused = new ConnectionError({ address, kind: "refused", outcome: "unsent", what: "connection refused" })
+        return Effect.delay(Effect.fail(refused), REFUSED_AFTER_MS)
+      }
+      if (pool.open(broker, purpose) !== null) return Effect.void
+      return network.connect(address, config.connectTimeoutMs).pipe(
+        Effect.tapError(noteFailure),
+        Effect.map(() => unresponsive.delete(address)),
+        Effect.andThen(this.#gate.await)
+      )
+    }
     return Effect.map(clusters.openPool(side)(config, ...rest), (pool): BrokerPool => ({
       ...pool,
-      acquire: (...args) =>
-        Effect.flatMap(this.#gate.await, () =>
-          down.has(side)
-            ? Effect.delay(Effect.fail(refused), REFUSED_AFTER_MS)
-            : Effect.map(pool.acquire(...args), (connection) => {
-              this.#intercept(connection.link, side)
-              if (down.has(side)) this.disconnect(side)
-              return connection
-            }))
+      isFailing: (broker) => unresponsive.has(showHostPort(broker)) || pool.isFailing(broker),
+      acquire: (broker, purpose) =>
+        this.#gate.await.pipe(
+          Effect.flatMap(() => connect(pool, broker, purpose)),
+          Effect.flatMap(() => pool.acquire(broker, purpose)),
+          Effect.map((connection) => {
+            this.#intercept(connection.link, side, noteFailure)
+            if (down.has(side)) this.disconnect(side)
+            return connection
+          })
+        )
     }))
   }
 
-  #intercept(link: ConnectionPort, side: Side): void {
+  #intercept(link: ConnectionPort, side: Side, onFailure: (error: WireError) => Effect.Effect<void>): void {
     if (this.#links.has(link)) return
     this.#links.set(link, side)
     const sendRaw = link.sendRaw.bind(link)
@@ -118,7 +148,9 @@ export class Process {
         return this.beforeRequest(request.name)
       }).pipe(
         Effect.andThen(gate),
-        Effect.flatMap(() => Effect.exit(sendRaw(request))),
+        Effect.flatMap(() => this.#machine.network.carry(link, request, sendRaw)),
+        Effect.tapError(onFailure),
+        Effect.exit,
         Effect.flatMap((exit) => Effect.andThen(gate, exit))
       )
   }

@@ -1,7 +1,7 @@
 /** The flows and settings of a seed. Keeping topic names, with defaults for everything else, is the most likely draw. */
 import type { Dice } from "../simulation/dice.ts"
 import type { Group } from "./client.ts"
-import type { Clusters, Side } from "./clusters.ts"
+import type { Clusters, Side, StageOptions } from "./clusters.ts"
 import { LIVE_TOPICS } from "./life/life.ts"
 import type { Theme } from "./themes.ts"
 
@@ -19,7 +19,7 @@ const VARIATIONS: ReadonlyArray<readonly [chance: number, Settings]> = [
   [0.1, { "transaction.max.records": 5 }]
 ]
 
-export interface Setup {
+export interface Setup extends Omit<StageOptions, "seed"> {
   /** `two-flows`: one for each topic. `two-way`: each cluster's `orders` is mirrored to the other, under a prefix. */
   readonly layout: "one-flow" | "two-flows" | "two-way"
   readonly settings: Settings
@@ -76,6 +76,9 @@ export const simplifySetup = (setup: Setup): ReadonlyArray<Setup> => [
   ...setup.usesInit ? [{ ...setup, usesInit: false }] : [],
   ...setup.processes === 1 ? [] : [{ ...setup, processes: 1 }],
   ...setup.partitions === 1 ? [] : [{ ...setup, partitions: 1 }],
+  ...(setup.brokers ?? 1) === 1 ? [] : [{ ...setup, brokers: 1 }],
+  ...Object.keys(setup.budgets ?? {}).length > 1 ? [{ ...setup, budgets: {} }] : [],
+  ...Object.keys(setup.budgets ?? {}).map((name) => ({ ...setup, budgets: without(setup.budgets!, name) })),
   ...Object.keys(setup.settings).map((key) => ({
     ...setup,
     settings: without(setup.settings, key)
@@ -132,7 +135,6 @@ export const FILE = "/etc/onceover/mirror.yaml"
 export const renderFile = (setup: Setup, settings: Settings, { acls, bootstrap, prefix }: Clusters): string =>
   JSON.stringify({
     clusters: { east: { "bootstrap.servers": bootstrap.east }, west: { "bootstrap.servers": bootstrap.west } },
-    http: { listen: false },
     flows: [...Map.groupBy(listRoutes(setup, prefix), ({ flow }) => flow)].map(([name, routes]) => ({
       name,
       source: routes[0]!.source,

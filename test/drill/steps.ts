@@ -6,6 +6,7 @@ import type { Batch } from "./applications.ts"
 import type { Side } from "./clusters.ts"
 import type { LiveTopicName } from "./life/life.ts"
 import type { ChangeName } from "./life/users.ts"
+import type { Stall } from "./network.ts"
 import type { EditName } from "./setup.ts"
 
 export type End = "source" | "target"
@@ -89,6 +90,8 @@ export type Step =
   }
   | { readonly do: "stop" | "start"; readonly host?: number }
   | { readonly do: "down"; readonly side: Side }
+  // The next steps run during the stall. Without `broker`, which counts from 1, the whole cluster stalls.
+  | { readonly do: "stall"; readonly ms: number; readonly broker?: number | undefined } & Pick<Stall, "kind" | "side">
   | { readonly do: "wake" }
 
 export type StepOf<Kind extends Step["do"]> = Step & { readonly do: Kind }

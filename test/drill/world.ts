@@ -4,6 +4,7 @@ import { type Client, type Group, type Member, openClient, type Transaction } fr
 import type { Clusters, Side } from "./clusters.ts"
 import type { Invocation } from "./invocation.ts"
 import { Life } from "./life/life.ts"
+import { Network, type Stall } from "./network.ts"
 import { grantAccess, judgeAcls } from "./oracle/access.ts"
 import { judgeChanges } from "./oracle/changes.ts"
 import { judgeLossClaim } from "./oracle/losses.ts"
@@ -20,6 +21,7 @@ export interface Line {
 }
 
 const RECONNECT_MS = 2000
+const CONNECT_TIMEOUT_MS = 10_000
 
 export class World implements Machine {
   readonly setup: Setup
@@ -31,6 +33,7 @@ export class World implements Machine {
   readonly life: Life
   readonly files = new Map<string, string>()
   readonly down = new Set<Side>()
+  readonly network: Network
   readonly #cutOffUntilMs = { east: 0, west: 0 }
   /** The latest process of each host. */
   readonly services = new Map<string, Process>()
@@ -56,6 +59,7 @@ export class World implements Machine {
     this.clients = clients
     const startMs = clock.currentTimeMillisUnsafe()
     this.#elapsedMs = () => clock.currentTimeMillisUnsafe() - startMs
+    this.network = new Network(this.#elapsedMs)
     this.life = new Life(clusters.prefix)
     this.groups = listGroups(clusters.prefix)
     const routes = listRoutes(setup, clusters.prefix)
@@ -126,11 +130,36 @@ export class World implements Machine {
     this.noteFaults()
   }
 
+  /** The history goes on meanwhile. */
+  startStall(stall: Stall, ms: number): Effect.Effect<unknown> {
+    this.note(`a ${stall.kind} of ${stall.addresses.join(", ")} begins, for ${ms / 1000} s`)
+    this.network.begin(stall)
+    this.noteFaults()
+    return Effect.forkDetach(Effect.delay(Effect.sync(() => this.#endStall(stall)), ms))
+  }
+
+  #endStall(stall: Stall): void {
+    if (!this.network.end(stall)) return
+    this.note(`the ${stall.kind} of ${stall.addresses.join(", ")} ends`)
+    this.#noteReturn(stall.side, stall.kind === "silence" ? CONNECT_TIMEOUT_MS : 0)
+  }
+
+  /** A running process is cut off until its last attempt to connect has failed, and its backoff has passed. */
+  #noteReturn(side: Side, attemptMs: number): void {
+    if (this.liveServices.length === 0) return
+    this.#cutOffUntilMs[side] = Math.max(this.#cutOffUntilMs[side], this.#elapsedMs() + attemptMs + RECONNECT_MS)
+  }
+
+  /** The clusters that onceover cannot reach, in whole or in part. */
+  get unreachable(): ReadonlySet<Side> {
+    return this.down.union(this.network.impaired)
+  }
+
   endOutages(): void {
+    for (const stall of this.network.stalls) this.#endStall(stall)
     for (const side of this.down) {
       this.note(`${side} is up`)
-      // A running process is cut off until its backoff has passed.
-      if (this.liveServices.length > 0) this.#cutOffUntilMs[side] = this.#elapsedMs() + RECONNECT_MS
+      this.#noteReturn(side, 0)
     }
     this.down.clear()
   }
@@ -138,13 +167,14 @@ export class World implements Machine {
   /** Tells the running commands about the faults that are active now. */
   noteFaults(): void {
     const isFrozen = this.liveServices.some((process) => process.isFrozen)
+    const { unreachable } = this
     for (const command of this.running) {
       // A whole flow with reversed topics has a target on each cluster.
       const isTargetDown = command.routes.some(({ source, target, turns }) =>
-        this.down.has(target) ||
-        (turns % 2 === 1 && this.down.has(source) && !command.has("--topic") && !command.has("--to"))
+        unreachable.has(target) ||
+        (turns % 2 === 1 && unreachable.has(source) && !command.has("--topic") && !command.has("--to"))
       )
-      if (isFrozen || this.down.size > 0) command.isUndisturbed = false
+      if (isFrozen || unreachable.size > 0) command.isUndisturbed = false
       const isCutOff = command.routes.some(({ target }) => this.#elapsedMs() < this.#cutOffUntilMs[target])
       if (isFrozen || isTargetDown || isCutOff || this.heldDrains.size > 0) command.hasMissedProcess = true
       if (isTargetDown) command.hasReachedTarget = false

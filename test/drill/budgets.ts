@@ -1,0 +1,61 @@
+/**
+ * Budgets and thresholds that are constants in src. A seed draws tiny ones, so that a short history reaches the compaction,
+ * merging and expiry that take a service days. Patches make the constants variables in memory, so src has no test switches.
+ */
+import type { Dice } from "../simulation/dice.ts"
+import type { Patch } from "./hooks.ts"
+
+/** Values by the names in `BUDGETS`. An absent budget keeps the value that it has in src. */
+export type Budgets = Readonly<Record<string, unknown>>
+
+/** The constant must be declared on one line, and be read when it is used rather than when its module is loaded. */
+type Budget = readonly [file: string, constant: string, values: ReadonlyArray<unknown>]
+
+const BUDGETS: Readonly<Record<string, Budget>> = {
+  ledgerSnapshot: [
+    "txn/ledger/snapshots.ts",
+    "SNAPSHOT_LIMITS",
+    [{ entries: 1, bytes: 1e6 }, { entries: 4, bytes: 1e6 }, { entries: 2000, bytes: 200 }]
+  ],
+  snapshotRanges: ["txn/ledger/snapshots.ts", "RANGES_PER_RECORD", [1, 3]],
+  controlFetchBytes: ["mirror/control/controlLog.ts", "MAX_BYTES", [2000]],
+  offsetsPerCommit: ["admin/chunkRequests.ts", "OFFSETS_PER_COMMIT", [1, 2]],
+  aclsPerRequest: ["mirror/access/aclRequests.ts", "ACLS_PER_REQUEST", [1, 2]],
+  standbyRanges: ["mirror/failover/standbyWrites.ts", "REMEMBERED_RANGES", [1, 2]],
+  scannedRanges: ["mirror/offsets/recordScanner.ts", "REMEMBERED_RANGES", [1, 2]],
+  endSamples: ["mirror/offsets/lowerBounds.ts", "MAX_SAMPLES", [4, 8]]
+}
+
+/** Most budgets are tiny together, because one threshold often lies behind another. */
+export const drawBudgets = (dice: Dice): Budgets =>
+  Object.fromEntries(
+    Object.entries(BUDGETS).filter(() => dice.chance(0.8)).map(([name, [, , values]]) => [name, dice.pick(values)])
+  )
+
+export const BUDGET_PATCHES: ReadonlyArray<Patch> = Object.entries(BUDGETS).map(([name, [file, constant]]) => ({
+  file,
+  find: new RegExp(`const (${constant}\\b.*)`),
+  replace: [
+    "let $1",
+    `import { registerBudget as register_${name} } from "${import.meta.url}"`,
+    `register_${name}("${name}", ${constant}, (value) => ${constant} = value)`
+  ].join("; ")
+}))
+
+let current: Budgets = {}
+const updates: Array<() => void> = []
+
+/** A patched module calls this when it is loaded. */
+export const registerBudget = (name: string, usual: unknown, assign: (value: unknown) => void): void => {
+  const update = () => assign(current[name] ?? usual)
+  updates.push(update)
+  update()
+}
+
+/** The budgets apply to every history that runs from now on. */
+export const applyBudgets = (budgets: Budgets): void => {
+  const unknown = Object.keys(budgets).find((name) => !(name in BUDGETS))
+  if (unknown !== undefined) throw new Error(`budgets.ts has no budget ${unknown}. Update the script.`)
+  current = budgets
+  for (const update of updates) update()
+}
