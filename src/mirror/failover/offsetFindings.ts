@@ -77,7 +77,8 @@ const findRereads: OffsetRule = ({ flow }, group, offsets) => {
   )
   if (early.length === 0) return []
   const records = early.every(({ readAgain }) => readAgain > 0) ? sum(early.map(({ readAgain }) => readAgain)) : null
-  const what = records === null ? "may read some records" : `will read ${pluralize(records, "record")}`
+  const verb = early.every(({ exact }) => exact) ? "will read" : "may read"
+  const what = records === null ? "may read some records" : `${verb} ${pluralize(records, "record")}`
   // If a group is ahead on the target, `reason` describes that, and not why it reads records again.
   const explained = early.find(({ ahead, reason }) => ahead === null && reason !== null)
   const why = explained?.reason ?? "the records have another order there"

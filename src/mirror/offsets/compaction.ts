@@ -12,15 +12,13 @@ import type { WireError } from "../../wire/errors.ts"
 import { partitionName } from "../../wire/partitionName.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { topicIdOf } from "./laneRecords.ts"
+import { MAP_BUDGET, planMerges, shareBudget } from "./merging.ts"
+import { mergeLoose } from "./runs.ts"
 import type { OffsetMap } from "./offsetMap.ts"
 import type { OffsetsTopic } from "./offsetsTopic.ts"
 
 /** Compaction starts after this many new bytes, or twice the size of the last snapshot if that is more. */
 const COMPACT_AFTER_BYTES = 4 * 1024 * 1024
-/** Limits on the offset ranges (`Run`) that the map keeps: in total, and per target partition. Older ones are merged. */
-const MAX_RUNS = 1_000_000
-const MAX_RUNS_PER_TARGET = 500_000
-const MIN_RUNS_PER_TARGET = 100
 /** Concurrent Metadata requests. */
 const CONCURRENCY = 8
 
@@ -35,7 +33,13 @@ export interface CompactionOptions {
   >
 }
 
-const countTargets = (map: OffsetMap): number => [...map.sources].reduce((sum, { targets }) => sum + targets.size, 0)
+const mergeOldRuns = (map: OffsetMap): void => {
+  const all = [...map.stored].flatMap(({ targets }) => [...targets.values()].map(({ runs }) => runs))
+  const newest = shareBudget(all.map(({ size }) => size), MAP_BUDGET)
+  for (const runs of all) {
+    for (const group of planMerges(runs, newest, MAP_BUDGET)) runs.replace(mergeLoose(group))
+  }
+}
 
 /** Ids of topics in the map that are not mirrored and that the source does not know. Kafka never reuses a topic id. */
 const findUnknownTopics = ({ source, topic, topics }: CompactionOptions): Effect.Effect<ReadonlySet<string>> => {
@@ -79,8 +83,7 @@ export const makeCompaction = (options: CompactionOptions): Effect.Effect<Readon
           if (start !== undefined) map.pruneBelow(topicIdOf(source, sourceId), partition, start, starts.target)
         }
       }
-      const share = Math.floor(MAX_RUNS / Math.max(1, countTargets(map)))
-      map.mergeOldest(Math.min(MAX_RUNS_PER_TARGET, Math.max(MIN_RUNS_PER_TARGET, share)))
+      mergeOldRuns(map)
     })
     problems = yield* Effect.match(compaction, {
       onSuccess: () => [],

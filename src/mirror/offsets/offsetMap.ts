@@ -161,13 +161,6 @@ export class OffsetMap {
       for (const [name, { topicId }] of entries) if (topicIds.has(topicId)) entries.delete(name)
     }
   }
-
-  /** Merges the oldest offset ranges (`Run`) into approximate ones until no target partition has more than `limit`. */
-  mergeOldest(limit: number): void {
-    for (const entry of this.stored) {
-      for (const targetMap of entry.targets.values()) targetMap.runs.mergeOldest(limit)
-    }
-  }
 }
 
 /** The offsets in [from, to) that were not processed. */

@@ -36,7 +36,7 @@ export const looseRun = (source: number, count: number, target: number, high: nu
 export const openRun = (source: number, count: number, least: number): Run =>
   looseRun(source, count, least, least + UNBOUNDED_SPAN)
 
-const isOpen = ({ high, target }: Run): boolean => high - target >= UNBOUNDED_SPAN
+export const isOpen = ({ high, target }: Run): boolean => high - target >= UNBOUNDED_SPAN
 
 /** The source offset after a run. */
 export const sourceEndOf = (run: Run): number => run.source + run.count

@@ -14,7 +14,7 @@
  * Appending takes constant time. Inserting rewrites a few hundred runs. A lookup reads as many, plus the summary of each
  * later block. For memory use, see runTable.ts.
  */
-import { sourceEndOf, exactRun, looseRun, type OffsetBound, type Run, targetEndOf } from "./run.ts"
+import { sourceEndOf, exactRun, isOpen, looseRun, type OffsetBound, type Run, targetEndOf } from "./run.ts"
 import { RunTable } from "./runTable.ts"
 import { pinHiddenClass } from "../../util/pinHiddenClass.ts"
 
@@ -79,7 +79,7 @@ const overlay = (over: ReadonlyArray<Run>, run: Run): ReadonlyArray<Run> => {
 }
 
 /** One run that spans all of `runs`, and keeps only their lowest and highest target offsets. */
-const mergeLoose = (runs: ReadonlyArray<Run>): Run => {
+export const mergeLoose = (runs: ReadonlyArray<Run>): Run => {
   const first = runs[0] as Run
   let { high, target } = first
   for (const run of runs) {
@@ -104,6 +104,11 @@ export class Runs {
   /** The lowest source offset; Infinity if there is no run. */
   get sourceStart(): number {
     return this.#runs.at(0)?.source ?? Infinity
+  }
+  /** The source offset after the last run; 0 if there is none. */
+  get sourceEnd(): number {
+    const last = this.#runs.at(this.size - 1)
+    return last === undefined ? 0 : sourceEndOf(last)
   }
   get all(): ReadonlyArray<Run> {
     return this.#runs.slice()
@@ -188,15 +193,17 @@ export class Runs {
 
   /**
    * Counts the records that a consumer reads twice if it has consumed up to `source` and resumes at `target`.
-   * Only exact runs count. Linear in the number of runs.
+   * A loose run counts with as many as it can hold. Linear in the number of runs.
    */
   countRereads(source: number, target: number): number {
     let records = 0
     for (const run of this.#runs) {
       if (run.source >= source) break
-      if (run.loose) continue
-      const end = run.target + Math.min(run.count, source - run.source)
-      records += Math.max(0, end - Math.max(run.target, target))
+      // Without a highest offset, a run that the consumer has passed would count forever.
+      if (isOpen(run) && run.target < target && sourceEndOf(run) <= source) continue
+      const consumed = Math.min(run.count, source - run.source)
+      const end = run.loose ? run.high + 1 : run.target + consumed
+      records += Math.min(consumed, Math.max(0, end - Math.max(run.target, target)))
     }
     return records
   }
@@ -234,22 +241,10 @@ export class Runs {
     ])
   }
 
-  /**
-   * Merges the oldest runs, `each` at a time, into loose runs until at most `limit` remain. A leading loose run is left
-   * alone: it may be very old, and runs merged with it would translate to its start.
-   */
-  mergeOldest(limit: number, each = 64): void {
-    const { size } = this.#runs
-    if (size <= limit) return
+  /** Puts a merged run in place of the runs that it was made from. */
+  replace(merged: Run): void {
     this.#inverse = null
-    const merged = this.#runs.slice(0, 1).filter(({ loose }) => loose)
-    let at = merged.length
-    while (merged.length + size - at > limit && at < size) {
-      const group = this.#runs.slice(at, at + each)
-      at += group.length
-      merged.push(mergeLoose(group))
-    }
-    this.#runs.replace(0, at, merged)
+    this.#runs.replace(this.#runs.indexAfter(merged.source), this.#runs.indexAfter(sourceEndOf(merged)), [merged])
   }
 }
 pinHiddenClass(new Runs())

@@ -22,14 +22,19 @@ const listRuns = (snapshot: TranslationSnapshot, request: ResumeRequest): Readon
 const findTargetStart = (snapshot: TranslationSnapshot, { target }: ResumeRequest): number =>
   snapshot.target.starts.get(partitionNameOf(target)) ?? 0
 
-/** Counts the records that the consumer reads twice if it resumes at the target offset `offset`. */
+/**
+ * Counts the records that the consumer reads twice if it resumes at the target offset `offset`. For a position in a merged range,
+ * that is an upper bound, and never 0.
+ */
 export const countRereads = (snapshot: TranslationSnapshot, request: ResumeRequest, offset: number): number => {
   const { partition, position, topic } = request
   const countBelow = (end: number): number =>
     listRuns(snapshot, request).reduce((sum, runs) => sum + runs.countRereads(end, offset), 0)
   // The map still lists the copies in a target topic that was deleted.
   const replaced = replacedBelow(snapshot.records, topic, partition)
-  return countBelow(position) - (replaced === 0 ? 0 : countBelow(Math.min(position, replaced)))
+  const records = countBelow(position) - (replaced === 0 ? 0 : countBelow(Math.min(position, replaced)))
+  const isMerged = listRuns(snapshot, request).some((runs) => runs.from(position)?.exact === false)
+  return isMerged ? Math.max(1, records) : records
 }
 
 /** Those of the target offsets at which the map has a record that the consumer has not read. */

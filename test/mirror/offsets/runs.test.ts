@@ -2,7 +2,8 @@
 import { assert, describe, it } from "vitest"
 import fc from "fast-check"
 import { exactRun, looseRun, type Run } from "../../../src/mirror/offsets/run.ts"
-import { Runs } from "../../../src/mirror/offsets/runs.ts"
+import { MAP_BUDGET, planMerges } from "../../../src/mirror/offsets/merging.ts"
+import { mergeLoose, Runs } from "../../../src/mirror/offsets/runs.ts"
 
 const runs = (...list: ReadonlyArray<Run>): Runs => {
   const made = new Runs()
@@ -99,20 +100,21 @@ describe("the runs of a partition", () => {
       fc.property(mirrored, fc.integer({ min: 1, max: 10 }), fc.integer({ min: 2, max: 5 }), (added, limit, each) => {
         const made = runs(...added)
         const truth = runs(...added)
-        made.mergeOldest(limit, each)
+        const budget = { ...MAP_BUDGET, lagPerMergedOffset: 0, minRunsPerMerge: 2, maxRunsPerMerge: each }
+        for (const group of planMerges(made, limit, budget)) made.replace(mergeLoose(group))
         const firstExact = made.all.find((run) => !run.loose)?.source ?? Infinity
         for (let at = 0; at < 300; at++) {
-          const mergeOldest = made.from(at)
+          const merged = made.from(at)
           const full = truth.from(at)
-          if (full !== null) assert.isAtMost(mergeOldest?.offset ?? Infinity, full.offset)
-          if (at >= firstExact) assert.deepStrictEqual(mergeOldest, full)
+          if (full !== null) assert.isAtMost(merged?.offset ?? Infinity, full.offset)
+          if (at >= firstExact) assert.deepStrictEqual(merged, full)
         }
         for (let at = 0; at < 300; at++) {
-          const mergeOldest = made.inverse.from(at)
+          const merged = made.inverse.from(at)
           const full = truth.inverse.from(at)
-          if (full !== null) assert.isAtMost(mergeOldest?.offset ?? Infinity, full.offset)
+          if (full !== null) assert.isAtMost(merged?.offset ?? Infinity, full.offset)
         }
-        assert.isAtMost(made.size, Math.max(limit, Math.ceil(truth.size / each)))
+        assert.isAtMost(made.size, limit + Math.ceil(truth.size / each))
       })
     )
   })
@@ -180,7 +182,7 @@ describe("the runs of a partition", () => {
     const count = 300_000
     for (let n = 0; n < count; n++) made.add(exactRun(10 * n, 10, 11 * n))
     assert.strictEqual(made.size, count)
-    made.mergeOldest(100_000)
+    for (const group of planMerges(made, 99_000, MAP_BUDGET)) made.replace(mergeLoose(group))
     assert.isAtMost(made.size, 100_000)
     assert.deepStrictEqual(made.from(10 * count - 5), { offset: 11 * count - 6, exact: true })
     assert.deepStrictEqual(made.from(65), { offset: 0, exact: false })
