@@ -34,6 +34,7 @@ export const mirrorOrder: ReadonlyArray<string> = [
   "service.ts",
   "flow/",
   // Tasks and checks that run beside the lanes.
+  "readiness/",
   "failover/",
   "schemas/",
   "mm2/",

@@ -20,7 +20,7 @@ const describeReadiness = (findings: ReadonlyArray<ShownFinding>, isDone: boolea
   const open = countOpenFindings(findings)
   if (isDone) return open === 0 ? "done" : `done, with ${pluralize(open, "finding")}`
   const stopping = findings.filter(({ outcome }) => outcome === "stops").length
-  if (stopping > 0) return `NOT ready: ${pluralize(stopping, "problem")} would stop promote`
+  if (stopping > 0) return `NOT ready: ${pluralize(stopping, "problem")}`
   return open === 0 ? "ready" : `ready, with ${pluralize(open, "warning")}`
 }
 

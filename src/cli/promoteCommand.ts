@@ -5,6 +5,7 @@ import { pluralize } from "../util/plural.ts"
 import { listFirst } from "../util/text.ts"
 import { partitionName } from "../wire/partitionName.ts"
 import { type Detail, layOutReport, listNames, renderTable } from "./detail.ts"
+import { countOpenFindings } from "./failoverLines.ts"
 import { pointToReference, renderFindings } from "./findingLines.ts"
 import { indent } from "./table.ts"
 import { renderVerify } from "./verifyCommand.ts"
@@ -76,11 +77,19 @@ const formatGroupMove = (flow: PromotedFlow, detail: Detail): ReadonlyArray<stri
   ]
 }
 
+const formatLastReport = ({ lastReport }: PromotedFlow): string => {
+  if (lastReport === null) return "the service has stored no findings, so nothing is known of the standby's readiness"
+  const { ageSeconds, at, groupsSyncedAt } = lastReport
+  const age = ageSeconds === null ? "" : ` (${ageSeconds} s ago)`
+  return `the service last reported at ${at}${age}; groups were last synced at ${groupsSyncedAt ?? "an unknown time"}`
+}
+
 const formatFlow = (flow: PromotedFlow, report: PromoteReport, detail: Detail): string => {
   const { alreadyPromoted, endedTransactions: ended, groups, partitions, topics, verified } = flow
   const others = topics.filter((topic) => !alreadyPromoted.includes(topic))
   const state = flow.promoted ? "promoted" : flow.paused ? "paused" : "not promoted"
   const facts = [
+    ...(report.force && others.length > 0 ? [formatLastReport(flow)] : []),
     ...(flow.drained ? ["this command ran the flow to drain it"] : []),
     ...(verified === null ? [] : [formatVerified(verified, detail)]),
     ...(ended.length === 0 ? [] : [
@@ -109,6 +118,10 @@ const formatFlow = (flow: PromotedFlow, report: PromoteReport, detail: Detail): 
 
 /** What is true now, and what to do next. */
 const formatSummary = ({ dryRun, flows, force, ok }: PromoteReport): string => {
+  if (dryRun && force && ok) {
+    const warnings = pluralize(countOpenFindings(flows.flatMap(({ findingDetails }) => findingDetails)), "warning")
+    return `Dry run: nothing was changed. --force would promote despite ${warnings}.`
+  }
   if (dryRun) return `Dry run: nothing was changed. ${ok ? "No" : "A"} problem was found.`
   const promoted = flows.filter(isDone)
   const targets = [...new Set(promoted.map((flow) => `"${destinationOf(flow)}"`))].join(", ")

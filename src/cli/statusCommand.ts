@@ -5,6 +5,7 @@ import type { ResolvedConfig } from "../config/types.ts"
 import { type FlowStatus, StatusDocument } from "../metrics/status.ts"
 import { escapeStrings } from "../util/escapeControls.ts"
 import { pluralize } from "../util/plural.ts"
+import { sum } from "../util/sum.ts"
 import { type Detail, listNames, renderTable, shortenLines } from "./detail.ts"
 import { countOpenFindings, describeMoved, renderReadiness } from "./failoverLines.ts"
 import { pointToReference } from "./findingLines.ts"
@@ -85,10 +86,12 @@ const rate = (n: number): string => n > 0 && n < 10 ? String(Number(n.toPrecisio
 const seconds = (n: number | null): string =>
   n === null ? "?" : n < 1 ? `${Math.max(1, Math.round(n * 1000))} ms` : `${n < 60 ? n.toFixed(1) : number(n)} s`
 
-/** Sums the known values. Returns null if there are none. */
-const sum = (values: ReadonlyArray<number | null>): number | null => {
-  const known = values.filter((value) => value !== null)
-  return known.length === 0 ? null : known.reduce((total, value) => total + value, 0)
+/** A partition whose lag is unknown may have any number of waiting records. */
+const formatLag = ({ partitions }: FlowStatus): string => {
+  const known = partitions.flatMap(({ lag }) => lag ?? [])
+  if (known.length === 0) return "?"
+  const unknown = partitions.length - known.length
+  return `${number(sum(known))}${unknown === 0 ? "" : `, and unknown in ${pluralize(unknown, "partition")}`}`
 }
 
 /** The topics that are not in the state "mirroring". Older services list them only as paused. */
@@ -129,9 +132,7 @@ const formatProgress = (flow: FlowStatus): string => {
   const latencies = flow.partitions.filter((p) => p.rate > 0).flatMap((p) => p.latencySeconds ?? [])
   const latency = latencies.length === 0 ? "" : `, latency ${seconds(Math.max(...latencies))}`
   const age = (flow.lagSeconds ?? 0) > 0 ? ` (${seconds(flow.lagSeconds ?? null)})` : ""
-  return `${rate(sum(flow.partitions.map((p) => p.rate)) ?? 0)} records/s, lag ${
-    number(sum(flow.partitions.map((p) => p.lag)))
-  }${age}${latency}`
+  return `${rate(sum(flow.partitions.map((p) => p.rate)))} records/s, lag ${formatLag(flow)}${age}${latency}`
 }
 
 /** Lists the non-zero counts of records that were not mirrored normally. */
@@ -201,10 +202,13 @@ const formatControl = ({ control = [] }: FlowStatus, detail: Detail): ReadonlyAr
   ].map((text) => `control    ${text}`)
 }
 
-const formatLoss = ({ partitions, secondsAtRisk = null, source, state }: FlowStatus): ReadonlyArray<string> => {
+const findByCode = ({ failover }: FlowStatus, wanted: string) => failover?.findings.find(({ code }) => code === wanted)
+
+const formatLoss = (flow: FlowStatus): ReadonlyArray<string> => {
+  const { partitions, secondsAtRisk = null, source, state } = flow
   if (secondsAtRisk === null) {
     const isUnread = state === "blocked" && partitions.length > 0 && partitions.every(({ lag }) => lag === null)
-    return isUnread
+    return isUnread || findByCode(flow, "lag-unknown") !== undefined
       ? [`at risk    unknown, because the flow cannot read "${source}". The rest of this status may be out of date`]
       : []
   }
@@ -214,11 +218,13 @@ const formatLoss = ({ partitions, secondsAtRisk = null, source, state }: FlowSta
 
 const formatFailover = ({ failover }: FlowStatus, detail: Detail): ReadonlyArray<string> => {
   if (failover === undefined) return []
-  if (failover === null) return ["failover   not checked yet, or checked by another process"]
+  if (failover === null) return ["failover   not checked yet"]
   const isDone = failover.topics.length > 0 && failover.topics.every(({ moved }) => moved)
+  const { groupsSyncedAt = null } = failover
   const hasBegun = [...failover.topics, ...failover.groups].some(({ moved }) => moved)
   return [
     ...renderReadiness(failover.findings, detail, isDone),
+    ...(isDone || groupsSyncedAt === null ? [] : [`synced     the groups' offsets as of ${groupsSyncedAt}`]),
     ...(hasBegun ? [`moved      ${describeMoved(failover)}`] : [])
   ]
 }
@@ -264,6 +270,8 @@ const listTroubles = ({ control = [], failover, guarantee, partitions, state }: 
 
 const summarize = ({ flows }: StatusDocument): string => {
   const lines = flows.flatMap((flow) => {
+    const unprotected = findByCode(flow, "primary-unprotected")
+    if (unprotected !== undefined) return [`Flow ${flow.name} has failed over: ${unprotected.text}`]
     const troubles = listTroubles(flow)
     return troubles.length === 0 ? [] : [`Flow ${flow.name} needs attention: ${troubles.join(", ")}.`]
   })

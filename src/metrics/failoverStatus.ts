@@ -42,11 +42,13 @@ export type GroupLocation = typeof GroupLocation.Type
 export const FailoverStatus = Schema.Struct({
   /** When the clusters were read, in ISO 8601. */
   at: Schema.String,
-  /** No finding would stop `promote`. Records are not compared. */
+  /** No finding would stop `promote`, and the service keeps the standby up to date. Records are not compared. */
   ready: Schema.Boolean,
   /** The most severe first. */
   findings: Schema.Array(FindingStatus),
   topics: Schema.Array(TopicLocation),
-  groups: Schema.Array(GroupLocation)
+  groups: Schema.Array(GroupLocation),
+  /** Every group was synced at this time or later, in ISO 8601. Null if that is unknown. Absent in older versions. */
+  groupsSyncedAt: Schema.optionalKey(Schema.NullOr(Schema.String))
 })
 export type FailoverStatus = typeof FailoverStatus.Type

@@ -73,7 +73,7 @@ const describeCause = (cause: Cause.Cause<unknown>): string => {
 
 const makeSupervised = Effect.fnUntraced(function*(
   flow: ResolvedFlow,
-  options: ServiceOptions & Pick<FlowHandle, "checksFailover">,
+  options: ServiceOptions,
   startReverseFlow: Effect.Effect<void>
 ): Effect.fn.Return<Supervised, never, Scope.Scope> {
   const mode = flow.groupProtocol.value
@@ -95,7 +95,7 @@ const makeSupervised = Effect.fnUntraced(function*(
     metrics,
     stopping: () => stopping,
     catchUp: options.untilCaughtUp ? new CatchUp() : null,
-    checksFailover: options.checksFailover,
+    checksFailover: !options.untilCaughtUp,
     started: yield* Deferred.make<void>(),
     ledgerMemory: { topicId: null },
     startReverseFlow
@@ -336,7 +336,7 @@ export const startService = Effect.fnUntraced(function*(
   const services = yield* Effect.context<never>()
   const prepare = (flow: ResolvedFlow): Effect.Effect<Supervised> =>
     Scope.provide(
-      makeSupervised(flow, { ...options, checksFailover }, Effect.suspend(() => startReverseFlow(flow))),
+      makeSupervised(flow, options, Effect.suspend(() => startReverseFlow(flow))),
       flowScope
     )
   const start: StartFlow = (flow) => Effect.flatMap(prepare(flow), (one) => launch({ ...one, failedFirst: false }))
@@ -355,8 +355,6 @@ export const startService = Effect.fnUntraced(function*(
   const toServiceError = Effect.mapError(({ message }: Error) => new ServiceError({ lines: [message] }))
   const collector = yield* toServiceError(exportMetrics(VERSION))
   if (collector !== null) yield* Effect.logInfo(`exporting metrics to ${collector}`)
-  // Only the HTTP server and the exported metrics show the result.
-  const checksFailover = !options.untilCaughtUp && (config.http !== null || collector !== null)
   const initial = yield* Effect.forEach(enabled, prepare)
   const status = Effect.map(
     Clock.currentTimeMillis,

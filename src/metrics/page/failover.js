@@ -66,7 +66,7 @@ export const makeFailover = () => {
       node.hidden = failover === undefined
       if (failover === undefined) return
       const { text, tone } = failover === null
-        ? { text: "not checked yet, or checked by another process", tone: "" }
+        ? { text: "not checked yet", tone: "" }
         : judge(failover)
       setText(label, `Failover to ${flow.target}: `)
       setText(verdict, text)

@@ -161,7 +161,7 @@ const throughput = (flow) => flow.partitions.reduce((sum, p) => sum + p.rate, 0)
 /** @param {Flow} flow */
 const lagOf = (flow) => {
   const known = flow.partitions.flatMap((p) => p.lag === null ? [] : [p.lag])
-  return known.length === 0 ? null : known.reduce((sum, lag) => sum + lag, 0)
+  return known.length === 0 || known.length < flow.partitions.length ? null : known.reduce((sum, lag) => sum + lag, 0)
 }
 
 /** Returns the latency of the slowest active partition. @param {Flow} flow */

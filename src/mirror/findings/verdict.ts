@@ -29,10 +29,14 @@ const judge = ({ allowed, isForced = false, isStrict }: FindingPolicy, finding: 
 
 const RANKS: Readonly<Record<Severity, number>> = { problem: 0, risk: 1, note: 2 }
 
+/** The most severe first. */
+export const compareSeverity = (a: Pick<Finding, "severity">, b: Pick<Finding, "severity">): number =>
+  RANKS[a.severity] - RANKS[b.severity]
+
 const compareText = (a: string, b: string): number => Number(a > b) - Number(a < b)
 
 const compareFindings = (a: Finding, b: Finding): number =>
-  RANKS[a.severity] - RANKS[b.severity] || compareText(a.code, b.code) || compareText(a.subject.name, b.subject.name)
+  compareSeverity(a, b) || compareText(a.code, b.code) || compareText(a.subject.name, b.subject.name)
 
 /** Returns each finding once, the most severe first. */
 export const judgeFindings = (

@@ -1,20 +1,17 @@
-/** The leader's periodic failover check, for /status and the metrics. It uses the flow's connections and offset map. */
+/** Connects the periodic failover check to the flow's connections and offset map, and its result to /status, the metrics and the log. */
 import { Clock, Effect } from "effect"
 import type { FailoverStatus } from "../../metrics/failoverStatus.ts"
 import { LogOnChange } from "../../util/logOnChange.ts"
-import { type ClientLocations, locateClients } from "../failover/locations.ts"
+import { locateClients } from "../failover/locations.ts"
 import type { FlowReader } from "../failover/reader.ts"
 import { judgeForFlow, makeReadinessCheck } from "../failover/readiness.ts"
-import { aboutFlow, describeFinding, makeFinding } from "../findings/finding.ts"
+import { aboutFlow, makeFinding } from "../findings/finding.ts"
 import { toKnown } from "../findings/observed.ts"
 import type { JudgedFinding } from "../findings/verdict.ts"
 import { unknownTopics } from "../guards/unknownTopics.ts"
+import { runReadinessWatch } from "../readiness/readinessWatch.ts"
 import { Clusters, Control, Flow, OffsetMap, Topics } from "./services.ts"
 
-/** The first check, also after a command, waits for the sync tasks, whose pending work would be findings. */
-const FIRST_DELAY_MS = 10_000
-/** A stray write is reported within a minute, even if one check just misses it. */
-const INTERVAL_MS = 30_000
 const TIMEOUT_MS = 60_000
 
 const makeCheck = Effect.gen(function*() {
@@ -54,18 +51,6 @@ const makeCheck = Effect.gen(function*() {
   )
 })
 
-const toStatus = (
-  findings: ReadonlyArray<JudgedFinding>,
-  locations: ClientLocations | null,
-  atMs: number
-): FailoverStatus => ({
-  at: new Date(atMs).toISOString(),
-  ready: findings.every(({ outcome }) => outcome !== "stops"),
-  findings: findings.map((finding) => ({ ...finding, text: describeFinding(finding) })),
-  topics: locations?.topics ?? [],
-  groups: locations?.groups ?? []
-})
-
 /** A growing count of records is not logged again. The lanes already log why a cluster does not respond. */
 const listWarnings = ({ findings }: FailoverStatus) =>
   findings.filter(({ code, outcome }) => outcome === "stops" && code !== "step-failed")
@@ -73,28 +58,20 @@ const listWarnings = ({ findings }: FailoverStatus) =>
 
 /** Never ends, unless the service has no use for the check. */
 export const watchReadiness = Effect.gen(function*() {
-  const { checksFailover, log, metrics, state } = yield* Flow
+  const { checksFailover, config, flow, log, metrics, state } = yield* Flow
   if (!checksFailover) return
-  const { follower, leadership } = yield* Control
-  const check = yield* makeCheck
   const warnings = new LogOnChange(log)
-  const publish = (status: FailoverStatus | null): void => {
-    state.failover = status
-    metrics.failover(status)
-  }
-  const pass = Effect.gen(function*() {
-    const atMs = yield* Clock.currentTimeMillis
-    const { findings, locations } = yield* check
-    const status = toStatus(findings, locations ?? state.failover, atMs)
-    publish(status)
-    warnings.replaceAll(listWarnings(status))
-    yield* Effect.sleep(INTERVAL_MS)
+  yield* runReadinessWatch({
+    ...yield* Control,
+    file: config.path,
+    flow,
+    state,
+    check: Effect.zipWith(Clock.currentTimeMillis, yield* makeCheck, (atMs, found) => ({ atMs, ...found })),
+    hasOutage: (nowMs) => state.listStale(nowMs).length > 0,
+    publish: (status) => {
+      state.failover = status
+      metrics.failover(status)
+      if (status !== null) warnings.replaceAll(listWarnings(status))
+    }
   })
-  // A command outdates both the last result and a check that is still running.
-  const checkUntilCommand = Effect.forever(pass).pipe(
-    Effect.delay(FIRST_DELAY_MS),
-    Effect.raceFirst(Effect.suspend(() => follower.commanded.next)),
-    Effect.ensuring(Effect.sync(() => publish(null)))
-  )
-  yield* leadership.whileLeading(Effect.forever(checkUntilCommand))
 })

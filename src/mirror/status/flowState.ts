@@ -180,6 +180,11 @@ export class FlowState {
     return this.partitions.values().filter((at) => isLagStale(at, nowMs)).toArray()
   }
 
+  /** The flow has failed over, and its source does not respond. */
+  isUnprotected(nowMs: number): boolean {
+    return this.isPromoted && this.listStale(nowMs).length > 0
+  }
+
   /** The seconds of records that an outage of the source would lose. Null if unknown, or if every topic is promoted. */
   secondsAtRisk(nowMs: number): number | null {
     let most: number | null = null

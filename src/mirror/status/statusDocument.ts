@@ -53,7 +53,7 @@ const toGroupStatus = (state: FlowState, { behind, group, partitions }: GroupSyn
 
 /** The last result of a periodic task counts only while it is recent. */
 const listTasks = (state: FlowState, nowMs: number): ReadonlyArray<typeof ControlStatus.Type> => {
-  const isIdle = state.isPromoted && state.listStale(nowMs).length > 0
+  const isIdle = state.isUnprotected(nowMs)
   return [...new Set([...state.tasks.keys(), ...state.taskAges.tasks.keys()])].flatMap((task) => {
     const [last, age] = [state.tasks.get(task), state.taskAges.tasks.get(task)]
     const toStatus = (taskState: TaskState["state"], reasons: ReadonlyArray<string>) => [{

@@ -21,6 +21,7 @@ import type { Phase } from "./promotion.ts"
 import type { PromoteReport, PromoteRequest } from "./report.ts"
 import { checkReturning, forgetMoves, returnGroups } from "./returnGroups.ts"
 import { copySchemas, releaseSubjects } from "./schemas.ts"
+import { recallVerdict } from "./serviceVerdict.ts"
 import { awaitClients, findLasting } from "./wait.ts"
 
 /** Brings the target up to date, as the running flow would. A dry run only compares. */
@@ -46,6 +47,7 @@ const BEFORE_WAITING: Phase = [checkTarget, ...CATCH_UP, findLasting]
 const FORCED: Phase = [
   refusePadding,
   recallGroupsAhead,
+  recallVerdict,
   promoteTopics,
   unblockTarget,
   releaseSubjects,
@@ -53,7 +55,14 @@ const FORCED: Phase = [
   readTarget
 ]
 
-const FORCED_DRY_RUN: Phase = [refusePadding, recallGroupsAhead, listOpenTransactions, takeSnapshot, readTarget]
+const FORCED_DRY_RUN: Phase = [
+  refusePadding,
+  recallGroupsAhead,
+  recallVerdict,
+  listOpenTransactions,
+  takeSnapshot,
+  readTarget
+]
 
 /** Each attempt connects again, because topics and commands may have changed during the wait. */
 const promoteOnceStopped = Effect.fnUntraced(function*(command: PromoteCommand, phases: ReadonlyArray<Phase>) {

@@ -49,6 +49,9 @@ export interface PromotionOutcome {
   /** With `--force`: what the target has. */
   readonly partitions?: ReadonlyArray<RecoveryPoint>
   readonly syncedGroups?: PromotedFlow["groups"]
+  /** With `--force`: the service's last findings. A finding of the command replaces one with the same code and subject. */
+  readonly recalled?: ReadonlyArray<Finding>
+  readonly lastReport?: PromotedFlow["lastReport"]
 }
 
 /** Returns what it has learned. Its findings are added to the earlier ones, and its other fields replace theirs. */

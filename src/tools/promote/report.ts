@@ -34,6 +34,15 @@ export interface RecoveryPoint {
   readonly lagAt: string | null
 }
 
+/** When the flow's leader last stored what it knew. Times are on its clock, in ISO 8601. */
+export interface ServiceReport {
+  readonly at: string
+  /** By this machine's clock. Null if that clock is before `at`. */
+  readonly ageSeconds: number | null
+  /** Every group was synced at this time or later. Null if that is unknown. */
+  readonly groupsSyncedAt: string | null
+}
+
 /** What --group means in one flow. */
 export interface GroupMove {
   /** The groups return from the flow's target to its source. */
@@ -81,6 +90,8 @@ export interface PromotedFlow extends ReportedFindings {
   readonly checklist: ReadonlyArray<string>
   /** --force only. */
   readonly partitions: ReadonlyArray<RecoveryPoint>
+  /** --force only. Null if the service has never stored its findings. */
+  readonly lastReport: ServiceReport | null
 }
 
 export interface PromoteReport {

@@ -10,6 +10,7 @@ import { isPromoted, toNames } from "../../mirror/failover/topicInventory.ts"
 import { CATALOG } from "../../mirror/findings/catalog.ts"
 import type { Finding } from "../../mirror/findings/finding.ts"
 import { type FindingPolicy, reportFindings } from "../../mirror/findings/verdict.ts"
+import { identifyFinding } from "../../mirror/readiness/verdict.ts"
 import { toRow } from "../../mirror/sync/offsetRow.ts"
 import { toFailures } from "../operate/commandRun.ts"
 import { listChecklist } from "./checklist.ts"
@@ -26,13 +27,16 @@ export const policyOf = ({ flow, request }: Pick<Promotion, "flow" | "request">)
 /** A dry run does not drain the flow, so it can only note what may clear by that. */
 export const collectFindings = (
   { request }: Promotion,
-  { findings, snapshot }: PromotionOutcome
+  { findings, recalled = [], snapshot }: PromotionOutcome
 ): ReadonlyArray<Finding> => {
   const isUndrained = request.dryRun && findings.some(({ code }) => code === "backlog-to-drain")
   const soften = (finding: Finding): Finding =>
     isUndrained && CATALOG[finding.code].isTransient === true ? { ...finding, severity: "note" } : finding
+  const own = [...findings, ...snapshot === undefined ? [] : listFindings(snapshot).map(soften)]
+  // Two findings about the whole flow may have nothing but their code in common.
+  const replaced = new Set(own.filter(({ subject }) => subject.kind !== "flow").map(identifyFinding))
   // A promotion either needs a killed attempt's write blocks, or removes them.
-  return [...findings, ...snapshot === undefined ? [] : listFindings(snapshot).map(soften)]
+  return [...own, ...recalled.filter((finding) => !replaced.has(identifyFinding(finding)))]
     .filter(({ code }) => request.dryRun || code !== "primary-blocked")
 }
 
@@ -53,7 +57,8 @@ const NOTHING = {
   findings: [],
   endedTransactions: [],
   checklist: [],
-  partitions: []
+  partitions: [],
+  lastReport: null
 } satisfies Partial<PromotedFlow>
 
 /** The report of a flow that could not be opened. */
@@ -139,6 +144,7 @@ export const summarizePromotion = (promotion: Promotion, outcome: PromotionOutco
     groupsMoved: outcome.groupsMoved ?? false,
     endedTransactions: outcome.endedTransactions ?? [],
     partitions: outcome.partitions ?? [],
+    lastReport: outcome.lastReport ?? null,
     groups: outcome.syncedGroups ?? [],
     ...summarizeGroups(outcome.snapshot),
     ...summarizeMoves(promotion),

@@ -1,0 +1,41 @@
+/** The findings about the running service. Each ends by itself when its cause does. */
+import type { FindingDefinitions } from "../definition.ts"
+
+export const SERVICE_FINDINGS = {
+  "lag-unknown": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The source has not reported the offsets of some partitions for 20 seconds, so the target may lack any number of their records. A broker is down or silent, or rejects onceover's login. Fix that or, if the source is lost, run `promote --force`."
+  },
+  "partition-stalled": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "A partition has waiting records, and the flow has not advanced in it for a minute. A failover would lose those records. The status and the log of the process that reads the partition give the cause, such as a record that the target rejects."
+  },
+  "sync-stalled": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The sync of group offsets, of one group, of topic configs, of ACLs or of schemas has not succeeded for three of its intervals plus 30 seconds. The target lacks the changes since then. Fix the cause that the leader's status names, and the sync resumes by itself."
+  },
+  "leader-missing": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "No leader of the flow has written its heartbeat to the control topic for 50 seconds, so groups, topic configs and ACLs may no longer be synced. Check the logs of the flow's processes. A leader that runs 0.3.0 or earlier, or `run --until-caught-up`, writes no heartbeat."
+  },
+  "control-topic-unusable": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "This process cannot read or write the flow's control topic, so `promote` would fail, even with `--force`. The target is down, an ACL is missing, or the broker rejects the timestamps of a wrong clock. The process keeps trying, and then writes what the topic has missed."
+  },
+  "primary-unprotected": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "Every topic is promoted and the old primary does not respond, so new records exist on only one cluster. When the old primary is back, run `reverse`. If it will not return, stop the flow."
+  }
+} as const satisfies FindingDefinitions
