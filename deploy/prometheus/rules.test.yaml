@@ -47,6 +47,39 @@ tests:
         alertname: OnceoverLagTooOld
         exp_alerts: [{ exp_labels: { severity: warning, flow: f, topic: t }, exp_annotations: { summary: Topic t of flow f lags by 10m 0s., description: "A failover now would lose the records of that period. /status shows whether the topic is paused, blocked or throttled." } }]
 
+  - name: a broker problem with the cause login raises its own alert until it ends
+    interval: 1m
+    input_series:
+      - { series: 'onceover_broker_problems{flow="f",cluster="east",cause="login"}', values: "1x5 0x5" }
+      - { series: 'onceover_broker_problems{flow="f",cluster="west",cause="login"}', values: "0x11" }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: OnceoverLoginFails
+        exp_alerts: [{ exp_labels: { severity: critical, flow: f, cluster: east }, exp_annotations: { summary: Flow f cannot log in to cluster east., description: "Check the password, the certificates or the token endpoint. The log has the error." } }]
+      - { eval_time: 7m, alertname: OnceoverLoginFails, exp_alerts: [] }
+
+  - name: a broker problem with the cause unreachable raises its own alert until it ends
+    interval: 1m
+    input_series:
+      - { series: 'onceover_broker_problems{flow="f",cluster="east",cause="unreachable"}', values: "1x5 0x5" }
+      - { series: 'onceover_broker_problems{flow="f",cluster="west",cause="unreachable"}', values: "0x11" }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: OnceoverBrokerUnreachable
+        exp_alerts: [{ exp_labels: { severity: warning, flow: f, cluster: east }, exp_annotations: { summary: Flow f cannot connect to a broker of cluster east., description: "The log names the broker. Check that it runs, and that its advertised address is right." } }]
+      - { eval_time: 7m, alertname: OnceoverBrokerUnreachable, exp_alerts: [] }
+
+  - name: a broker problem with the cause silent raises its own alert until it ends
+    interval: 1m
+    input_series:
+      - { series: 'onceover_broker_problems{flow="f",cluster="east",cause="silent"}', values: "1x5 0x5" }
+      - { series: 'onceover_broker_problems{flow="f",cluster="west",cause="silent"}', values: "0x11" }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: OnceoverBrokerSilent
+        exp_alerts: [{ exp_labels: { severity: warning, flow: f, cluster: east }, exp_annotations: { summary: A broker of cluster east does not respond to flow f., description: "The log names the broker. Check it and the network path to it." } }]
+      - { eval_time: 7m, alertname: OnceoverBrokerSilent, exp_alerts: [] }
+
   - name: no process at all
     interval: 1m
     input_series: []

@@ -31,6 +31,30 @@ groups:
           summary: Flow {{ $labels.flow }} runs in no process.
           description: "The reason is in words in /status, on the page at / and in the log."
 
+      - alert: OnceoverLoginFails
+        expr: max by (flow, cluster) (onceover_broker_problems{cause="login"}) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Flow {{ $labels.flow }} cannot log in to cluster {{ $labels.cluster }}.
+          description: Check the password, the certificates or the token endpoint. The log has the error.
+
+      - alert: OnceoverBrokerUnreachable
+        expr: max by (flow, cluster) (onceover_broker_problems{cause="unreachable"}) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Flow {{ $labels.flow }} cannot connect to a broker of cluster {{ $labels.cluster }}.
+          description: The log names the broker. Check that it runs, and that its advertised address is right.
+
+      - alert: OnceoverBrokerSilent
+        expr: max by (flow, cluster) (onceover_broker_problems{cause="silent"}) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: A broker of cluster {{ $labels.cluster }} does not respond to flow {{ $labels.flow }}.
+          description: The log names the broker. Check it and the network path to it.
+
       - alert: OnceoverRestarts
         expr: resets(process_cpu_seconds_total[1h]) > 3 and on (instance, job) last_over_time(onceover_build_info[10m]) == 1
         labels: { severity: warning }

@@ -167,7 +167,7 @@ export interface GroupRef {
 
 const GROUPS_PER_REQUEST = 100
 /** Concurrent requests. */
-const CONCURRENCY = 4
+const CONCURRENCY = 16
 
 /** Fetches the offsets of several groups from one coordinator. Groups with an error are omitted. */
 const fetchBatch = Effect.fnUntraced(function*(

@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { parseCommitMetadata } from "./commitMetadata.ts"
+import { isAvoidedBroker } from "../wire/avoidedBrokers.ts"
 import type { Cluster } from "../wire/cluster.ts"
 import type { WireError } from "../wire/errors.ts"
 import { wasRecreated } from "../wire/topicId.ts"
@@ -47,3 +48,7 @@ export const readGroupProgress = (
       return progress
     }
   )
+
+/** Empty if the group's coordinator is avoided. Only for callers to which no progress is the safe assumption. */
+export const readReachableProgress: typeof readGroupProgress = (...args) =>
+  Effect.catchIf(readGroupProgress(...args), isAvoidedBroker, () => Effect.succeed<ProgressMap>(new Map()))

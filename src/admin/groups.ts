@@ -2,7 +2,8 @@
  * Lists and deletes groups of every type, and alters the offsets of empty ones. groupOffsets.ts reads their offsets.
  */
 import { Effect } from "effect"
-import type { Cluster } from "../wire/cluster.ts"
+import { isAvoidedBroker } from "../wire/avoidedBrokers.ts"
+import type { BrokerNode, Cluster } from "../wire/cluster.ts"
 import {
   GROUP_ID_NOT_FOUND,
   ILLEGAL_GENERATION,
@@ -39,25 +40,44 @@ export interface Group {
 const LAST_NAMED_VERSION = 9
 const EMPTY_STATES = new Set(["Empty", "Dead"])
 
+const listGroupsOf = Effect.fnUntraced(function*(cluster: Cluster, broker: number) {
+  const response = yield* cluster.request({ kind: "broker", id: broker }, listGroups, {})
+  if (response.errorCode !== NONE) return yield* brokerError("ListGroups", response.errorCode, `broker ${broker}`)
+  return response.groups.map(({ groupId: id, groupState, groupType, protocolType }): Group => ({
+    id,
+    kind: groupType.toLowerCase() === "share" ? "share" : "consumer",
+    protocolType,
+    empty: groupState === "" ? null : EMPTY_STATES.has(groupState),
+    broker
+  }))
+})
+
+export interface GroupListing {
+  /** By id. */
+  readonly groups: ReadonlyMap<string, Group>
+  /** By broker id. Unless this is empty, a group that is not listed may still exist. */
+  readonly unreachable: ReadonlyMap<number, WireError>
+}
+
+const listGroupsExcept = (cluster: Cluster, maySkip: (error: WireError) => boolean) =>
+  cluster.retrying(Effect.gen(function*() {
+    const unreachable = new Map<number, WireError>()
+    const list = ({ id }: BrokerNode) =>
+      Effect.catchIf(listGroupsOf(cluster, id), maySkip, (error) => {
+        unreachable.set(id, error)
+        return Effect.succeed([])
+      })
+    const found = yield* Effect.forEach(yield* cluster.brokers, list, { concurrency: "unbounded" })
+    return { groups: new Map(found.flat().map((group) => [group.id, group])), unreachable }
+  }))
+
 /** All groups, by id. */
 export const listAllGroups = (cluster: Cluster): Effect.Effect<ReadonlyMap<string, Group>, WireError> =>
-  cluster.retrying(Effect.gen(function*() {
-    const groups = new Map<string, Group>()
-    for (const { id: broker } of yield* cluster.brokers) {
-      const response = yield* cluster.request({ kind: "broker", id: broker }, listGroups, {})
-      if (response.errorCode !== NONE) return yield* brokerError("ListGroups", response.errorCode, `broker ${broker}`)
-      for (const { groupId: id, groupState, groupType, protocolType } of response.groups) {
-        groups.set(id, {
-          id,
-          kind: groupType.toLowerCase() === "share" ? "share" : "consumer",
-          protocolType,
-          empty: groupState === "" ? null : EMPTY_STATES.has(groupState),
-          broker
-        })
-      }
-    }
-    return groups
-  }))
+  Effect.map(listGroupsExcept(cluster, () => false), ({ groups }) => groups)
+
+/** The groups of all brokers but the avoided ones. */
+export const listReachableGroups = (cluster: Cluster): Effect.Effect<GroupListing, WireError> =>
+  listGroupsExcept(cluster, isAvoidedBroker)
 
 const groupError = (api: string, code: number, groupId: string, detail: string | null = null): BrokerError =>
   brokerError(api, code, `group ${groupId}`, detail)

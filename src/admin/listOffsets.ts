@@ -5,6 +5,7 @@
  * others return all offsets or fail, and retry within `default.api.timeout.ms`.
  */
 import { Effect } from "effect"
+import { isAvoidedBroker, SkipsAvoidedBrokers } from "../wire/avoidedBrokers.ts"
 import type { Cluster, Destination, RequestOptions, TopicMetadata } from "../wire/cluster.ts"
 import type { WireError } from "../wire/errors.ts"
 import { EARLIEST, LATEST, listOffsets } from "../wire/messages/listOffsets.ts"
@@ -125,7 +126,9 @@ const listReachable = Effect.fnUntraced(function*(
   const missing = new Map([...first.missing, ...second?.missing ?? []])
   for (const name of found.keys()) missing.delete(name)
   const [reason] = missing.values()
-  const allUnreachable = found.size === 0 && [...missing.values()].every((error) => error._tag === "ConnectionError")
+  const skips = yield* SkipsAvoidedBrokers
+  const isAwaited = (error: WireError) => error._tag === "ConnectionError" && !(skips && isAvoidedBroker(error))
+  const allUnreachable = found.size === 0 && missing.values().every(isAwaited)
   if (allUnreachable && reason !== undefined) return yield* Effect.fail(reason)
   return { found, epochs, missing }
 })

@@ -1,5 +1,7 @@
 /** A flow's client settings: those of the cluster, with the flow's overrides applied. */
+import { Effect } from "effect"
 import { groupOffsetReset } from "./flowStart.ts"
+import { findFlow } from "./reverseFlow.ts"
 import type { ClientSettingValues, ResolvedConfig, ResolvedFlow } from "./types.ts"
 
 const clusterSettings = (config: ResolvedConfig, alias: string): ClientSettingValues =>
@@ -29,3 +31,21 @@ export const adminSettings = (
   ...clusterSettings(config, flow[end]),
   ...flow.adminOverrides
 })
+
+export type SelectSettings = (config: ResolvedConfig, flow: ResolvedFlow) => ClientSettingValues
+
+const LOGIN_SETTING = /^(sasl|ssl|https)\./
+
+/** A client's settings with the secrets that the referenced files hold now. Any other change needs a reload. */
+export const rereadSecrets = (
+  config: ResolvedConfig,
+  flow: ResolvedFlow,
+  select: SelectSettings
+): Effect.Effect<ClientSettingValues> => {
+  const settings = select(config, flow)
+  if (config.rereadReferences === undefined) return Effect.succeed(settings)
+  return Effect.map(config.rereadReferences, (latest) => {
+    const current = select(latest, findFlow(latest, flow.name) ?? flow)
+    return { ...settings, ...Object.fromEntries(Object.entries(current).filter(([key]) => LOGIN_SETTING.test(key))) }
+  })
+}

@@ -4,8 +4,9 @@
  * `loadConfig` returns a consistent configuration, or fails with a ConfigError that lists every problem (exit code 2).
  * It opens no connection and changes nothing.
  */
-import { Effect, Result } from "effect"
+import { Effect, Result, Semaphore } from "effect"
 import { dirname, resolve } from "node:path"
+import { isDeepStrictEqual } from "node:util"
 import { adminSettings, sourceSettings, targetSettings } from "./clients.ts"
 import { HIDDEN, isSecretSetting, parseClientConfig, parsing, type SettingsError } from "../wire/settings.ts"
 import { parseSecurity } from "../wire/security/security.ts"
@@ -27,6 +28,38 @@ const loadProperties = (path: string, folder: string): Effect.Effect<LoadedFile>
     Effect.map((text): LoadedFile => ({ ok: true, file: readProperties(text), text })),
     Effect.catch((why) => Effect.succeed<LoadedFile>({ ok: false, why }))
   )
+
+type LoadedFiles = ReadonlyMap<string, LoadedFile>
+
+const loadReferencedFiles = Effect.fnUntraced(function*(root: Tree, folder: string): Effect.fn.Return<LoadedFiles> {
+  const files = new Map<string, LoadedFile>()
+  for (const file of referencedFiles(root)) files.set(file, yield* loadProperties(file, folder))
+  for (const file of referencedFiles(listJavaValues(root, files))) files.set(file, yield* loadProperties(file, folder))
+  return files
+})
+
+/** Resolves the configuration again only if a file has changed, because every failed login runs this. */
+const makeRereader = (
+  initial: { readonly config: ResolvedConfig; readonly files: LoadedFiles },
+  loadFiles: Effect.Effect<LoadedFiles>,
+  resolveAgain: () => Effect.Effect<ResolvedConfig, ConfigError>
+): Effect.Effect<ResolvedConfig> => {
+  let { config, files } = initial
+  let lastProblem = ""
+  return Semaphore.makeUnsafe(1).withPermit(Effect.gen(function*() {
+    const latest = yield* loadFiles
+    if (isDeepStrictEqual(latest, files)) return config
+    const resolved = yield* Effect.result(resolveAgain())
+    const problem = Result.isFailure(resolved) ? resolved.failure.lines.join("; ") : ""
+    if (Result.isSuccess(resolved)) {
+      config = resolved.success
+      files = latest
+      yield* Effect.logInfo(`read the secrets again, because a file that ${config.path} refers to has changed`)
+    } else if (problem !== lastProblem) yield* Effect.logWarning(`could not read the secrets again: ${problem}`)
+    lastProblem = problem
+    return config
+  }))
+}
 
 /** The settings of one client as the network layer receives them, and the path of each in the file. */
 interface ClientToValidate {
@@ -120,11 +153,8 @@ export const parseConfig = Effect.fn("parseConfig")(
     if (syntaxErrors.length > 0) return yield* fail(syntaxErrors)
     const root = dropExtensions(tree.root)
     const folder = dirname(resolve(path))
-    const files = new Map<string, LoadedFile>()
-    for (const file of referencedFiles(root)) files.set(file, yield* loadProperties(file, folder))
-    for (const file of referencedFiles(listJavaValues(root, files))) {
-      files.set(file, yield* loadProperties(file, folder))
-    }
+    const loadFiles = loadReferencedFiles(root, folder)
+    const files = yield* loadFiles
     const replaced = replaceReferences(root, { env, files })
     const resolution = resolveFile({ path, folder, source: tree, root: replaced.tree })
     const wire = (yield* Effect.all(clusterClients(resolution.clusters).map(validateClient))).flat()
@@ -139,10 +169,13 @@ export const parseConfig = Effect.fn("parseConfig")(
     if (wrong.length > 0 || resolution.config === null) return yield* fail(wrong)
     const inFlows = (yield* Effect.all(flowClients(resolution.config).map(validateClient))).flat()
     if (inFlows.length > 0) return yield* fail(locate(inFlows))
-    return {
+    const config = {
       ...resolution.config,
       warnings: [...lookalikes.map((p) => locateProblem(path, p)), ...warnings, ...resolution.config.warnings]
     }
+    if (files.size === 0) return config
+    const rereadReferences = makeRereader({ config, files }, loadFiles, () => parseConfig(text, env, path))
+    return { ...config, rereadReferences }
   }
 )
 

@@ -6,6 +6,7 @@
  * patterns compile), so the rest of the program does not validate them again.
  */
 
+import type { Effect } from "effect"
 import type { ControlSettings } from "./controlSettings.ts"
 import type { OffsetSettings } from "./offsetSettings.ts"
 import type { SchemaSettings } from "./schemaSettings.ts"
@@ -152,4 +153,9 @@ export interface ResolvedConfig {
   readonly shutdownTimeoutMs: number
   /** Messages to log once at startup, for example about settings that have no effect. */
   readonly warnings: ReadonlyArray<string>
+  /**
+   * The same configuration with the current content of the files that it refers to. While one of them is invalid, it returns the
+   * last valid result. Absent if the configuration refers to no file.
+   */
+  readonly rereadReferences?: Effect.Effect<ResolvedConfig>
 }

@@ -8,6 +8,7 @@
  * and decoding the records would cost more than mirroring them. Counts are therefore exact, and quantiles accurate to one batch.
  */
 import { Effect, type Scope } from "effect"
+import { BROKER_PROBLEM_CAUSES, type BrokerProblem } from "../wire/cluster.ts"
 import type { FailoverStatus } from "./failoverStatus.ts"
 import { INSTRUMENTS, type InstrumentName, type Mode, OUTCOMES, SKIP_REASONS } from "./instruments.ts"
 import { type Counter, type Gauge, type Histogram, type Labels, makeSeries, type Series, SeriesMap } from "./series.ts"
@@ -121,6 +122,7 @@ const build = (
   const lags = byKey((topic) =>
     new SeriesMap((partition: number) => gauge("onceover_lag_records", mirrored.get(topic).get(partition).labels))
   )
+  const setBrokerProblems = replacing("onceover_broker_problems")
   const setGuarantee = replacing("onceover_guarantee")
   const setTopicStates = replacing("onceover_topic_state")
   const setGroupLags = replacing("onceover_group_behind_records")
@@ -179,6 +181,15 @@ const build = (
     sourceGap: (records: number) => gap.add(records),
     loopsPrevented: (records: number) => loops.add(records),
     schemasCopied: (versions: number) => schemas.add(versions),
+    /** Replaces the problems of all clusters, by alias. */
+    brokerProblems: (byCluster: ReadonlyMap<string, ReadonlyArray<BrokerProblem>>) =>
+      setBrokerProblems(
+        [...byCluster].flatMap(([cluster, problems]) =>
+          BROKER_PROBLEM_CAUSES.map((cause) =>
+            [{ cluster, cause }, problems.filter((one) => one.cause === cause).length] as const
+          )
+        )
+      ),
     /** Adds throttle time. The cluster's series exists from the first call. */
     throttled: (cluster: string, seconds: number) => throttles.get(cluster).add(seconds),
     /** Records one pass of a control task: the number of changes made and of problems left. */

@@ -156,6 +156,10 @@ export const INSTRUMENTS = {
     "Time during which a quota of the cluster throttled at least one of the flow's connections, or during which the flow paused its fetches to stay below a quota. For the target cluster, the time also includes waits for max.bytes.per.second. /status names the quota or limit.",
     ["cluster"]
   ),
+  onceover_broker_problems: gauge(
+    "Brokers that this process cannot use. The cause is login (TLS or SASL fails, or there is no token), unreachable (connections are refused or closed) or silent (no response). The log has each broker's error.",
+    ["cluster", "cause"]
+  ),
   onceover_flow_running: gauge("1 while the flow is running, 0 otherwise. /status reports why a flow is not running."),
   onceover_guarantee: gauge(
     "Always 1. The wanted label is the configured delivery guarantee, and the effective label is the guarantee that the flow provides. The binding label names the exactly-once mechanism, or is none for at-least-once.",

@@ -1,6 +1,6 @@
 /** Connects a flow to its two clusters, and checks that it can use its group. */
 import { Effect, type Scope } from "effect"
-import { adminSettings, sourceSettings, targetSettings } from "../config/clients.ts"
+import { adminSettings, rereadSecrets, type SelectSettings, sourceSettings, targetSettings } from "../config/clients.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { assertGroupType, type GroupCollisionError } from "../group/groupType.ts"
 import { librdkafka } from "../group/membership/nativeMember.ts"
@@ -46,11 +46,15 @@ export const describeSameCluster = (
 
 export type TargetClusters = Pick<FlowClusters, "target" | "targetAdmin">
 
+const openClient = (config: ResolvedConfig, flow: ResolvedFlow, end: "source" | "target", select: SelectSettings) =>
+  OpenCluster.use((open) =>
+    nameCluster(flow, end, open(flow[end], select(config, flow), rereadSecrets(config, flow, select)))
+  )
+
 const openTarget = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
-  const open = yield* OpenCluster
-  const target = yield* nameCluster(flow, "target", open(flow.target, targetSettings(config, flow)))
+  const target = yield* openClient(config, flow, "target", targetSettings)
   const targetAdmin = Object.keys(flow.adminOverrides).length > 0
-    ? yield* nameCluster(flow, "target", open(flow.target, adminSettings(config, flow, "target")))
+    ? yield* openClient(config, flow, "target", (...of) => adminSettings(...of, "target"))
     : target
   return { target, targetAdmin }
 })
@@ -67,8 +71,7 @@ export const connectFlow = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   flow: ResolvedFlow
 ): Effect.fn.Return<FlowClusters, ClusterUnusable | FlowStopped, Scope.Scope> {
-  const open = yield* OpenCluster
-  const source = yield* nameCluster(flow, "source", open(flow.source, sourceSettings(config, flow)))
+  const source = yield* openClient(config, flow, "source", sourceSettings)
   const { target, targetAdmin } = yield* openTarget(config, flow)
   const sourceId = yield* nameCluster(flow, "source", source.clusterId)
   const targetId = yield* nameCluster(flow, "target", target.clusterId)

@@ -58,6 +58,22 @@ export interface RequestOptions {
   readonly waitsForQuota?: boolean
 }
 
+/**
+ * - login: TLS or SASL fails, or there is no token or ticket.
+ * - unreachable: the address cannot be resolved, or the connection is refused or closed.
+ * - silent: connection attempts or requests get no response.
+ */
+export const BROKER_PROBLEM_CAUSES = ["login", "unreachable", "silent"] as const
+
+/** Why a client cannot use a broker. */
+export interface BrokerProblem {
+  /** "host:port" */
+  readonly address: string
+  readonly cause: (typeof BROKER_PROBLEM_CAUSES)[number]
+  /** Starts with the address that failed, which may be that of a token endpoint. */
+  readonly message: string
+}
+
 export interface Cluster {
   /** The alias from the configuration. */
   readonly name: string
@@ -67,9 +83,12 @@ export interface Cluster {
   readonly quotas: Quotas
   /** What this client has learned about the largest request that its brokers read. */
   readonly requestSize: RequestSize
+  /** At most one for each broker. A problem is cleared once the broker works again or has left the cluster. */
+  readonly problems: () => ReadonlyArray<BrokerProblem>
   readonly clusterId: Effect.Effect<string, WireError>
   /** The highest finalized level of each feature ("share.version" -> 2). Cached for at most metadata.max.age.ms. */
   readonly features: Effect.Effect<ReadonlyMap<string, number>, WireError>
+  /** Brokers with a problem come last. */
   readonly brokers: Effect.Effect<ReadonlyArray<BrokerNode>, WireError>
   /**
    * Sends one request without retries. Fails with UnsupportedError if client and broker have no version in common. The

@@ -45,6 +45,10 @@ export class ConnectionError extends Schema.TaggedError<ConnectionError>()("Conn
   /** "unsent": the request was never sent. "unknown": the broker may have processed it. */
   outcome: Schema.Literals(["unsent", "unknown"]),
   what: Schema.String,
+  /** The broker was reached, but the login could not get a token or a ticket. */
+  isLogin: Schema.optionalKey(Schema.Boolean),
+  /** The broker has a lasting problem while others respond (avoidedBrokers.ts). */
+  isAvoided: Schema.optionalKey(Schema.Boolean),
   /** The size of the request in flight, if that is large enough to be the reason for a closed connection or a timeout. */
   requestBytes: Schema.optionalKey(Schema.Number)
 }) {

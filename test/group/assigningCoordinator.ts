@@ -288,6 +288,7 @@ export class AssigningCoordinator {
       name: "fake",
       quotas: new Quotas(),
       requestSize: new RequestSize(),
+      problems: () => [],
       clusterId: unused,
       features: unused,
       brokers: unused,

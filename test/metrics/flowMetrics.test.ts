@@ -36,6 +36,7 @@ const tellAll = (m: FlowMetrics): void => {
   m.offsetCommit(0.01)
   m.loopsPrevented(1)
   m.throttled("west", 1.5)
+  m.brokerProblems(new Map([["east", []]]))
   m.controlPass("settings", 2, 1)
   m.topicStates([{ topic: "east.orders", state: "promoted" }])
   m.groups([{ group: "app", partitions: new Map([["synced", 2]]), behind: 3 }])

@@ -1,6 +1,6 @@
 /** Gives each of a flow's lanes its group member, its binding and its reporting, and runs them. */
 import { Deferred, Effect } from "effect"
-import { sourceSettings, targetSettings } from "../../config/clients.ts"
+import { rereadSecrets, sourceSettings, targetSettings } from "../../config/clients.ts"
 import type { Binding } from "../../txn/binding.ts"
 import { withGenerationCheck } from "../../txn/ledger/generations.ts"
 import { sameList } from "../../util/sameList.ts"
@@ -79,7 +79,8 @@ export const runLanes = Effect.fnUntraced(
       const subscribed = currentTopics()
       const source = yield* makeLaneSource({
         cluster: clusters.source,
-        settings: sourceSettings(config, flow),
+        // librdkafka keeps its secrets, so a failed login restarts the flow, and the new member needs the current ones.
+        settings: yield* rereadSecrets(config, flow, sourceSettings),
         flow,
         lane: name,
         topics: subscribed,

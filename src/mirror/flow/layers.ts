@@ -20,6 +20,7 @@ import { reportOpenTransactions } from "../progress/openTransactions.ts"
 import { makeSourceMonitor } from "../progress/sourceMonitor.ts"
 import { prepareShareGroup } from "../ledger/start/prepareShareGroup.ts"
 import { reportLimits } from "../status/brokerLimits.ts"
+import { reportBrokerProblems } from "../status/brokerProblems.ts"
 import { makeLog } from "../../util/log.ts"
 import { summarizeGroups } from "../sync/groupOffset.ts"
 import { ownGroups } from "../sync/internalGroups.ts"
@@ -65,7 +66,7 @@ const makeFlow = Effect.fnUntraced(function*(config: ResolvedConfig, handle: Flo
 
 const connect = Effect.gen(function*() {
   const run = yield* Flow
-  const clusters = yield* connectFlow(run.config, run.flow)
+  const clusters = yield* reportBrokerProblems(connectFlow(run.config, run.flow), run)
   if (clusters.sourceId === clusters.targetId) yield* Effect.logInfo(describeSameCluster(run.flow, clusters))
   yield* Effect.forkScoped(reportLimits(clusters, run, run.log))
   return clusters

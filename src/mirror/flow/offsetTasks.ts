@@ -8,6 +8,7 @@
 import { Effect, type Scope } from "effect"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { findTopics } from "../../admin/findTopics.ts"
+import { skipAvoidedBrokers } from "../../wire/avoidedBrokers.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { groupFilter, type GroupSnapshot, makeGroupRefresh, mayRunOnBoth } from "../sync/selectGroups.ts"
 import { reportGroups } from "../sync/groupMessages.ts"
@@ -171,7 +172,7 @@ const groupTask = (
     isIndependent: (group) => follower.commands.turns === "" && mayRunOnBoth(settings, group),
     matches: groupFilter(settings.groups, settings.groupsExclude, () => own)
   }
-  const refreshGroups = makeGroupRefresh(sync)
+  const refreshGroups = makeGroupRefresh(sync, { isBackground: true })
   let snapshot: GroupSnapshot | null = null
   let refreshedAtMs = -Infinity
   const pass = Effect.gen(function*() {
@@ -180,19 +181,19 @@ const groupTask = (
       return { changed: 0, problems: [], notes: [] }
     }
     const now = yield* nowMs
-    if (snapshot === null || now - refreshedAtMs >= settings.refreshGroupsIntervalMs) {
+    if (snapshot === null || snapshot.unreachable.size > 0 || now - refreshedAtMs >= settings.refreshGroupsIntervalMs) {
       own = others.union(options.ownGroups())
       const found = yield* refreshGroups
       others = yield* mirrors(found.groups)
       snapshot = { ...found, groups: found.groups.filter(({ id }) => !others.has(id)) }
       refreshedAtMs = now
-      yield* synced.retain(new Set(found.groups.map(({ id }) => id)))
+      if (found.unreachable.size === 0) yield* synced.retain(new Set(found.groups.map(({ id }) => id)))
     }
     yield* endUnmapped
     const { rows } = yield* syncGroups(sync, snapshot)
     onRows(rows.filter(({ closed }) => closed !== true))
-    return reportGroups(options.config.path, flow, rows)
-  })
+    return reportGroups(options.config.path, flow, rows, snapshot.unreachable)
+  }).pipe(skipAvoidedBrokers)
   const passGroups: RunGroupPass = (request) =>
     makeGroupPass({ flow, clusters, translator, synced, topics: topics(), own: others.union(options.ownGroups()) })(
       request

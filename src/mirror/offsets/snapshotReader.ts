@@ -1,6 +1,6 @@
 /** Reads the snapshots that offsets are translated from. What it keeps between reads only saves requests or raises floors. */
 import { Effect, Semaphore } from "effect"
-import { readGroupProgress } from "../../admin/groupProgress.ts"
+import { readReachableProgress } from "../../admin/groupProgress.ts"
 import { reachableEnds, reachableStarts, toPartitionCounts, toTopicLogs } from "../../admin/listOffsets.ts"
 import type { Cluster, TopicMetadata } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
@@ -130,7 +130,7 @@ export class TranslationReader {
         return
       }
       const topics = this.#options.topics()
-      const progress = yield* readGroupProgress("share", source, groupId, topics)
+      const progress = yield* readReachableProgress("share", source, groupId, topics)
       const ends = (yield* reachableEnds(source, topics, false)).found
       for (const topic of topics) {
         for (const partition of partitionIndexes(topic.partitions)) {

@@ -3,7 +3,7 @@
  * snapshot, and fetches the offsets about which the rules need to know more.
  */
 import { Effect } from "effect"
-import { type ProgressMap, readGroupProgress } from "../../admin/groupProgress.ts"
+import { type ProgressMap, readReachableProgress } from "../../admin/groupProgress.ts"
 import type { Partition } from "../../group/fetch/fetchPartition.ts"
 import { between, type RangeSet, size } from "../../util/offsetRanges.ts"
 import type { TopicMetadata } from "../../wire/cluster.ts"
@@ -78,7 +78,7 @@ export class Translator {
       const mode = rule === "order" ? "consumer" : "share"
       const progress: ProgressMap = source === null
         ? new Map()
-        : yield* readGroupProgress(mode, source, groupId, topics())
+        : yield* readReachableProgress(mode, source, groupId, topics())
       return { ...yield* this.read, progress }
     })
   }

@@ -1,4 +1,5 @@
 /** What the log and the status say about a pass of group sync. Pure. */
+import type { GroupListing } from "../../admin/groups.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { listFirst } from "../../util/text.ts"
 import { partitionName } from "../../wire/partitionName.ts"
@@ -66,7 +67,15 @@ const listGroups = (
 ): ReadonlyArray<string> => [...new Set(rows.filter(test).map(({ group }) => group))]
 
 /** `file` is the configuration file. The messages have no counts, because each change of a message is logged. */
-export const reportGroups = (file: string, flow: ResolvedFlow, all: ReadonlyArray<GroupOffset>): TaskReport => {
+export const reportGroups = (
+  file: string,
+  flow: ResolvedFlow,
+  all: ReadonlyArray<GroupOffset>,
+  unreachable: GroupListing["unreachable"]
+): TaskReport => {
+  const unlisted = [...unreachable].map(([broker, { message }]) =>
+    `the groups that broker ${broker} of "${flow.source}" coordinates are not synced: ${message}`
+  )
   const rows = all.filter(({ closed }) => closed !== true)
   const translate = (group: string, rewind: boolean) =>
     formatCommand("offsets translate", file, { flow: flow.name, group, commit: true, rewind })
@@ -83,7 +92,12 @@ export const reportGroups = (file: string, flow: ResolvedFlow, all: ReadonlyArra
     )
   return {
     changed: rows.filter(({ targetCommitted, targetCurrent }) => targetCommitted !== targetCurrent).length,
-    problems: [...describeGroupStates(rows, PROBLEM_STATES), ...describeHeldGroups(file, flow, rows), ...unmirrored],
+    problems: [
+      ...unlisted,
+      ...describeGroupStates(rows, PROBLEM_STATES),
+      ...describeHeldGroups(file, flow, rows),
+      ...unmirrored
+    ],
     notes: [
       ...describeGroupStates(rows, INFO_STATES),
       ...ahead,

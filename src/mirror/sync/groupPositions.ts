@@ -21,6 +21,8 @@ export interface PendingGroup {
   readonly targetId: string
   /** The group as the target lists it. */
   readonly there: Group | undefined
+  /** Set if the group is not listed, but may be on a broker that did not list its groups. */
+  readonly listingError: WireError | undefined
   readonly positions: Positions
   readonly offsets: ReadonlyArray<PlannedOffset>
 }
@@ -94,6 +96,11 @@ export const readTargetOffsets = Effect.fnUntraced(function*(
     broker: there?.broker ?? null
   }))
   const fetched = new Map(yield* fetchOffsetsOfGroups(target, groups))
+  for (const { listingError, targetId } of pending) {
+    const current = fetched.get(targetId)
+    // The group exists, so its coordinator has just returned. Its type and members are unknown until the next pass.
+    if (listingError !== undefined && current instanceof Map && current.size > 0) fetched.set(targetId, listingError)
+  }
   yield* Effect.forEach(confirm ? pending : [], ({ offsets, targetId, there }) => {
     const current = fetched.get(targetId)
     if (!(current instanceof Map) || there?.empty === false) return Effect.void

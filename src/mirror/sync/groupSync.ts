@@ -16,7 +16,6 @@
  */
 import { Effect } from "effect"
 import { NOT_STARTED, type Positions } from "../../admin/groupOffsets.ts"
-import { listAllGroups } from "../../admin/groups.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
@@ -50,7 +49,7 @@ import {
   readTargetEnds,
   readTargetOffsets
 } from "./groupPositions.ts"
-import type { GroupSelection, GroupSnapshot, SourceGroup } from "./selectGroups.ts"
+import { type GroupSelection, type GroupSnapshot, listGroupsForSync, type SourceGroup } from "./selectGroups.ts"
 import { fetchExactPositions, fetchResetPolicies, resolveStartOffset } from "./sharePositions.ts"
 import type { SyncedOffsets } from "./syncedOffsets.ts"
 
@@ -247,7 +246,7 @@ export const syncGroups = Effect.fnUntraced(function*(
   const context = yield* readContext(options, listing, sourceOffsets)
   const { snapshot } = context
   if (listing.groups.length === 0) return { rows: [], snapshot }
-  const onTarget = yield* listAllGroups(options.target)
+  const { groups: onTarget, unreachable } = yield* listGroupsForSync(options.target, options.policy === "background")
   const finished = [...failed]
   const pending: Array<PendingGroup> = []
   for (const group of listing.groups) {
@@ -257,7 +256,9 @@ export const syncGroups = Effect.fnUntraced(function*(
     yield* Effect.yieldNow
     const targetId = options.as ?? group.id
     const offsets = translateGroup(context, group, positions)
-    const one = { group, targetId, there: onTarget.get(targetId), positions, offsets }
+    const there = onTarget.get(targetId)
+    const [listingError] = there === undefined ? unreachable.values() : []
+    const one = { group, targetId, there, listingError, positions, offsets }
     if (hasTypeConflict(one)) finished.push(...markFailed(one, "the target has a group of another type with this id"))
     else if (offsets.length > 0) pending.push(one)
   }

@@ -6,7 +6,7 @@ import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { fetchOffsetsOfGroups } from "../../admin/groupOffsets.ts"
-import { listAllGroups, type Group } from "../../admin/groups.ts"
+import { type Group, type GroupListing, listAllGroups, listReachableGroups } from "../../admin/groups.ts"
 import { reachableEnds } from "../../admin/listOffsets.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 
@@ -35,12 +35,20 @@ export const groupFilter = (
 export const mayRunOnBoth = ({ groups, isGroupsExcludeSet }: OffsetSettings, { id, protocolType }: Group): boolean =>
   (protocolType === "streams" || (!isGroupsExcludeSet && id.startsWith("connect-"))) && !groups.includes(id)
 
+const selectSynced = ({ matches }: GroupSelection, groups: ReadonlyMap<string, Group>): ReadonlyArray<SourceGroup> =>
+  // Connect's workers commit no offsets, so group sync needs no ACLs on their group.
+  [...groups.values()].filter(({ id, protocolType }) => protocolType !== "connect" && matches(id))
+    .sort((a, b) => a.id < b.id ? -1 : 1)
+
+/** Lists the groups of a cluster. Only the service goes on without a broker; a command must see every group. */
+export const listGroupsForSync = (cluster: Cluster, isBackground: boolean): Effect.Effect<GroupListing, WireError> =>
+  isBackground
+    ? listReachableGroups(cluster)
+    : Effect.map(listAllGroups(cluster), (groups) => ({ groups, unreachable: new Map() }))
+
 /** Lists the source groups whose offsets are synced. */
 export const listSourceGroups = (options: GroupSelection): Effect.Effect<ReadonlyArray<SourceGroup>, WireError> =>
-  Effect.map(listAllGroups(options.source), (groups) =>
-    // Connect's workers commit no offsets, so group sync needs no ACLs on their group.
-    [...groups.values()].filter(({ id, protocolType }) => protocolType !== "connect" && options.matches(id))
-      .sort((a, b) => a.id < b.id ? -1 : 1))
+  Effect.map(listAllGroups(options.source), (groups) => selectSynced(options, groups))
 
 /** The selected groups that have an offset in one of these topics. Omits groups that the principal may not read. */
 export const listConsumingGroups = Effect.fnUntraced(function*(
@@ -63,6 +71,8 @@ export type LogEndOffsets = ReadonlyMap<string, number>
 
 export interface GroupSnapshot {
   readonly groups: ReadonlyArray<SourceGroup>
+  /** The brokers that did not list their groups. `groups` has those that were known before. */
+  readonly unreachable: GroupListing["unreachable"]
   /** Last stable offsets, fetched before the groups were listed. Empty if there is no share group. */
   readonly ends: LogEndOffsets
   /**
@@ -121,23 +131,28 @@ class ShareGroupHistory {
 
 /** Returns an effect that lists the groups each time it runs, and keeps the history of share groups. */
 export const makeGroupRefresh = (
-  options: GroupSelection & { readonly topics: () => ReadonlyArray<MirroredTopic> }
+  options: GroupSelection & { readonly topics: () => ReadonlyArray<MirroredTopic> },
+  { isBackground } = { isBackground: false }
 ): Effect.Effect<GroupSnapshot, WireError> => {
   const history = new ShareGroupHistory()
   let shares = true
+  let known: ReadonlyArray<SourceGroup> = []
   const refresh = Effect.fnUntraced(function*(wanted: boolean) {
     const atMs = yield* nowMs
     const fetched = wanted || history.isDue(atMs)
     const ends: LogEndOffsets = fetched
       ? (yield* reachableEnds(options.source, options.topics(), true)).found
       : new Map()
-    return { fetched, snapshot: { atMs, ends }, groups: yield* listSourceGroups(options) }
+    const { groups, unreachable } = yield* listGroupsForSync(options.source, isBackground)
+    const earlier = unreachable.size === 0 ? [] : known.map((group) => [group.id, { ...group, empty: null }] as const)
+    known = selectSynced(options, new Map<string, Group>([...earlier, ...groups]))
+    return { fetched, snapshot: { atMs, ends }, groups: known, unreachable }
   })
   return Effect.gen(function*() {
     const first = yield* refresh(shares)
     shares = first.groups.some(({ kind }) => kind === "share")
     // The end offsets are valid only if they were fetched before the groups were listed.
-    const { groups, snapshot } = shares && !first.fetched ? yield* refresh(true) : first
-    return { groups, ends: snapshot.ends, since: history.add(groups, snapshot) }
+    const { groups, snapshot, unreachable } = shares && !first.fetched ? yield* refresh(true) : first
+    return { groups, unreachable, ends: snapshot.ends, since: history.add(groups, snapshot) }
   })
 }

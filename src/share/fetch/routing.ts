@@ -4,9 +4,10 @@
  */
 import { Effect, Result } from "effect"
 import type { TopicMetadata } from "../../wire/cluster.ts"
+import type { WireError } from "../../wire/errors.ts"
 import { backoffMs, BrokerLink, type ShareConsumerState } from "../consumerState.ts"
 import { partitionKey, type TopicIdPartition } from "./shareSession.ts"
-import { forgetUnassigned, reportLeaderless } from "./unreachable.ts"
+import { forgetUnassigned, reportUnrouted } from "./unreachable.ts"
 
 export interface Routes {
   /** The assigned partitions, by leader. */
@@ -37,13 +38,15 @@ export const computeRoutes = (
 const resolveTopics = Effect.fnUntraced(
   function*(core: ShareConsumerState, assignment: ReadonlyMap<string, ReadonlyArray<number>>) {
     const topics = new Map<string, TopicMetadata>()
+    const errors = new Map<string, WireError>()
     for (const topicId of assignment.keys()) {
       const found = yield* Effect.result(core.cluster.topicById(topicId))
+      if (Result.isFailure(found)) errors.set(topicId, found.failure)
       if (Result.isFailure(found) || found.success === null) continue
       topics.set(topicId, found.success)
       core.topicNames.set(topicId, found.success.name)
     }
-    return topics
+    return { topics, errors }
   }
 )
 
@@ -82,12 +85,12 @@ export const runRouting = Effect.fnUntraced(
         else yield* core.cluster.learnLeader(hint.topic, hint.partition, hint.leader, hint.endpoint ?? undefined)
       }
       const assignment = core.assignment
-      const topics = yield* resolveTopics(core, assignment)
+      const { errors, topics } = yield* resolveTopics(core, assignment)
       const routes = computeRoutes(assignment, topics)
       forgetUnassigned(core)
       if (routes.unresolved.length > 0) {
         failures++
-        reportLeaderless(core, routes.unresolved, failures)
+        reportUnrouted(core, routes.unresolved, errors, failures)
         for (const topic of topics.values()) yield* core.cluster.invalidate(topic.name)
       } else failures = 0
       if (core.closing) return

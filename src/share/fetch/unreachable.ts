@@ -2,6 +2,7 @@
  * Reports partitions that cannot be read because their broker is down or rejects them, or they have no leader. Brief outages are
  * routine and not reported. A reported partition gets a recovery event once any broker serves it again.
  */
+import type { WireError } from "../../wire/errors.ts"
 import { kafkaError } from "../../wire/protocol/kafkaErrors.ts"
 import type { BrokerLink, ShareConsumerState } from "../consumerState.ts"
 import { partitionKey, type TopicIdPartition } from "./shareSession.ts"
@@ -57,13 +58,17 @@ export const onBrokerResponse = (core: ShareConsumerState, link: BrokerLink): vo
   }
 }
 
-/** Reports partitions that still have no leader after several metadata refreshes. */
-export const reportLeaderless = (
+/** Reports partitions that still have no leader after several metadata refreshes. `errors`: the failed refreshes, by topic id. */
+export const reportUnrouted = (
   core: ShareConsumerState,
   partitions: ReadonlyArray<TopicIdPartition>,
+  errors: ReadonlyMap<string, WireError>,
   refreshes: number
 ): void => {
-  if (refreshes > REPORT_AFTER) reportUnreachable(core, partitions, "no broker leads it now")
+  if (refreshes <= REPORT_AFTER) return
+  for (const at of partitions) {
+    reportUnreachable(core, [at], errors.get(at.topicId)?.message ?? "no broker leads it now")
+  }
 }
 
 /** Clears the problems of partitions that are no longer assigned to this member. */

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import type { Cluster, Destination, RequestOptions } from "../../wire/cluster.ts"
 import { UNKNOWN_SERVER_ERROR } from "../../wire/protocol/errorCodes.ts"
-import type { WireError } from "../../wire/errors.ts"
+import type { ConnectionError, WireError } from "../../wire/errors.ts"
 import { kafkaError } from "../../wire/protocol/kafkaErrors.ts"
 import { queryLeader } from "../../admin/listOffsets.ts"
 import {
@@ -27,7 +27,7 @@ export interface UnreachablePartitions<P> {
   /** Partitions to retry: they have no leader, or it did not respond or returned a retriable error. */
   readonly later: ReadonlyArray<P>
   /** Set if a broker did not respond at all. */
-  readonly connectionError?: string | undefined
+  readonly connectionError?: Pick<ConnectionError, "message" | "isAvoided"> | undefined
 }
 
 /** A partition is in neither list if its leader permanently rejects the request (a missing ACL, an older broker). */
@@ -69,8 +69,8 @@ export const isPermanentRejection = (error: WireError): boolean =>
 export const mayStillArrive = (error: WireError): boolean =>
   error._tag === "ProtocolError" || (error._tag === "ConnectionError" && error.outcome !== "unsent")
 
-const connectionErrorOf = (error: WireError): string | undefined =>
-  error._tag === "ConnectionError" ? error.message : undefined
+const connectionErrorOf = (error: WireError): ConnectionError | undefined =>
+  error._tag === "ConnectionError" ? error : undefined
 
 /** If the Metadata request is rejected, retries topic by topic, so that one denied topic does not hide the others. */
 const fetchLeaders = (cluster: Cluster, names: ReadonlyArray<string>): ReturnType<Cluster["leaders"]> =>
@@ -99,7 +99,7 @@ export const queryPartitions = Effect.fnUntraced(function*<P extends TopicPartit
   if (topics._tag === "Failure") {
     const { failure } = topics
     const connectionError = failure._tag === "TimeoutError"
-      ? `no response within ${timeoutMs} ms`
+      ? { message: `no response within ${timeoutMs} ms` }
       : connectionErrorOf(failure)
     return { found: [], later: requested, connectionError }
   }
@@ -117,7 +117,7 @@ export const queryPartitions = Effect.fnUntraced(function*<P extends TopicPartit
   }
   const later = [...remaining.values()]
   for (const { topic } of later) yield* cluster.invalidate(topic)
-  return { found, later, connectionError: errors.values().map(connectionErrorOf).find((what) => what !== undefined) }
+  return { found, later, connectionError: errors.values().map(connectionErrorOf).find((error) => error !== undefined) }
 })
 
 const LIST_STABLE_OFFSETS: LeaderRequest<PartitionResponse & { readonly offset: number }, number> = {

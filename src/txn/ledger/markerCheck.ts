@@ -155,8 +155,9 @@ export class MarkerCheck implements PartitionGate {
         })
       }
       if (connectionError !== undefined) {
+        const { isAvoided = false, message: what } = connectionError
         const address = this.#options.cluster.name
-        return yield* new ConnectionError({ address, kind: "timeout", outcome: "unsent", what: connectionError })
+        return yield* new ConnectionError({ address, kind: "timeout", outcome: "unsent", what, isAvoided })
       }
       return new Map(this.#enter(partitions).map((at) => [partitionNameOf(at), at.withheld ?? NO_LEADER]))
     })

@@ -21,7 +21,7 @@ export class Partition {
   /** Nothing is sent before this time, in milliseconds. It is monotonic, so a wall clock change cannot stall the partition. */
   notBefore = 0
   lastReason = "no response yet"
-  /** When the brokers began to report the partition as unavailable. Null if it is available or they do not respond. */
+  /** Since when the partition or its leader has been unavailable. Null if it is available or no broker responds. */
   unavailableSince: number | null = null
 
   constructor(topic: string, partition: number, key: string, mayRestart: boolean) {

@@ -6,6 +6,7 @@
  * batch gets exactly one outcome. After `abandon`, the partitions are ready for the next call: a new epoch fences the
  * batches that were in flight (sequences.ts).
  */
+import { isAvoidedBroker } from "../../wire/avoidedBrokers.ts"
 import { splitBatches } from "../../wire/batch/recordBatch.ts"
 import { passThroughVerdict } from "../../wire/batch/passThrough.ts"
 import { rewriteForProduce } from "../../wire/batch/rewrite.ts"
@@ -232,7 +233,7 @@ export class ProduceState {
     return p.sequences.step()
   }
 
-  /** Starts the partition's backoff. `isUnavailable`: the brokers respond, and report the partition as unavailable. */
+  /** Starts the partition's backoff. `isUnavailable`: the target responds, but cannot serve this partition. */
   #pause(p: Partition, reason: string, now: number, isUnavailable = false, code: number | null = null): void {
     p.pause(now, this.#context.settings, this.jitter, code === CONCURRENT_TRANSACTIONS)
     p.unavailableSince = isUnavailable ? p.unavailableSince ?? now : null
@@ -294,10 +295,13 @@ export class ProduceState {
     const isFatal = error._tag === "UnsupportedError" || isEncodingBug(error)
     if (isFatal) this.failed ??= new ProducerRefused({ what: error.message })
     const maybeWritten = !isFatal && !(error._tag === "ConnectionError" && error.outcome === "unsent")
+    const isUnavailable = isAvoidedBroker(error)
     for (const { slot } of request.parts) {
+      const p = this.#partitionOf(slot)
       slot.item.lastCode = null
       this.#context.routes.markStale(slot.item.topic)
-      this.#scheduleRetry(this.#partitionOf(slot), slot, maybeWritten, error.message, now)
+      this.#scheduleRetry(p, slot, maybeWritten, error.message, now, isUnavailable)
+      if (isUnavailable) this.#skipIfOverdue(p, LEADER_NOT_AVAILABLE, error.message, now)
     }
   }
 

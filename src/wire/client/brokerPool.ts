@@ -6,6 +6,7 @@
  * - An idle connection closes after connections.max.idle.ms, unless its purpose starts with `KEEP_OPEN_PREFIX`.
  * - A connection whose SASL session is expiring is replaced, and closes after its last response.
  * - A new connection reloads the certificates if their files have changed.
+ * - After a failed login the secrets are read again. If they have changed, the login is repeated before any caller sees the error.
  * - Connections close with the pool's scope, so resources acquired after the pool can still send requests as they close.
  */
 import { Deferred, Effect, Exit, Scope } from "effect"
@@ -57,9 +58,15 @@ export interface BrokerPool {
 
 const usable = (slot: Slot): boolean => slot.ready === null || (slot.ready.link.isOpen && !slot.ready.link.isExpiring)
 
+/** A broker that rejects a client certificate may just close the connection. */
+const mayBeFailedLogin = (error: WireError): boolean =>
+  error._tag === "ConnectionError" && ["authentication", "tls", "closed"].includes(error.kind)
+
+/** `refreshSecrets` returns whether `readSecurity` has new secrets to read. */
 export const makeBrokerPool = Effect.fnUntraced(function*(
   config: ClientConfig,
-  readSecurity: Effect.Effect<Security, SettingsError>
+  readSecurity: Effect.Effect<Security, SettingsError>,
+  refreshSecrets: Effect.Effect<boolean> = Effect.succeed(false)
 ): Effect.fn.Return<BrokerPool, SettingsError, Scope.Scope> {
   let security = yield* readSecurity
   // A scope closes its newest resources first. In the caller's scope, lazily opened connections would close too early.
@@ -112,11 +119,22 @@ export const makeBrokerPool = Effect.fnUntraced(function*(
       clientId: config.clientId,
       connectTimeoutMs: timeoutMs,
       maxResponseBytes: config.maxResponseBytes,
-      security,
+      // Re-authentication uses the secrets of its own time.
+      get security() {
+        return security
+      },
       onTimeout: () => unresponsive.add(shown)
     }).pipe(Scope.provide(scope))
     const versions = yield* requestApiVersions(link, timeoutMs)
     return { link, versions, scope, throttledUntilMs: 0 }
+  })
+
+  const openWithLatestSecrets = Effect.fnUntraced(function*(address: HostPort, shown: string, scope: Scope.Closeable) {
+    const used = security
+    const first = yield* Effect.result(openFresh(address, shown, scope))
+    if (first._tag === "Success") return first.success
+    if (mayBeFailedLogin(first.failure) && (yield* refreshSecrets)) yield* reloadSecurity
+    return yield* security === used ? Effect.fail(first.failure) : openFresh(address, shown, scope)
   })
 
   const recordFailure = Effect.fnUntraced(function*(shown: string) {
@@ -127,7 +145,7 @@ export const makeBrokerPool = Effect.fnUntraced(function*(
 
   const open = Effect.fnUntraced(function*(key: string, slot: Slot, address: HostPort) {
     const scope = yield* Scope.fork(poolScope)
-    const result = yield* Effect.exit(openFresh(address, slot.address, scope))
+    const result = yield* Effect.exit(openWithLatestSecrets(address, slot.address, scope))
     if (Exit.isSuccess(result)) {
       health.delete(slot.address)
       unresponsive.delete(slot.address)

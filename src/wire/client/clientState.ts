@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import type { BrokerNode, Cluster } from "../cluster.ts"
 import { nowMs, type RetryOptions } from "../retry.ts"
 import type { ClientConfig } from "../settings.ts"
+import type { BrokerHealth } from "./brokerHealth.ts"
 import type { BrokerPool } from "./brokerPool.ts"
 import { MetadataCache } from "./metadataCache.ts"
 import { Quotas } from "./throttle.ts"
@@ -10,6 +11,7 @@ import { Quotas } from "./throttle.ts"
 export interface ClientState extends Pick<Cluster, "name" | "principal"> {
   readonly config: ClientConfig
   readonly pool: BrokerPool
+  readonly health: BrokerHealth
   readonly cache: MetadataCache
   /** By `coordinatorKey`. */
   readonly coordinators: Map<string, BrokerNode>
@@ -24,7 +26,7 @@ export interface ClientState extends Pick<Cluster, "name" | "principal"> {
 }
 
 export const makeClientState = (
-  given: Pick<ClientState, "config" | "name" | "pool" | "principal" | "request">
+  given: Pick<ClientState, "config" | "health" | "name" | "pool" | "principal" | "request">
 ): ClientState => ({
   ...given,
   cache: new MetadataCache(),

@@ -15,5 +15,8 @@ const SLOW_KEYS: ReadonlySet<number> = new Set(
   [describeShareGroupOffsets, alterShareGroupOffsets, deleteShareGroupOffsets].map(({ key }) => key)
 )
 
+/** Whether the connection carries admin requests, and so holds no state on the broker. */
+export const isControlPurpose = (purpose: string): boolean => purpose === CONTROL || purpose === SLOW
+
 export const purposeOf = ({ key }: { readonly key: number }, { purpose }: RequestOptions): string =>
   purpose ?? (SLOW_KEYS.has(key) ? SLOW : CONTROL)

@@ -8,6 +8,7 @@ import { Clock, Effect } from "effect"
 import type { Cluster, Destination } from "../cluster.ts"
 import { ConnectionError, type WireError } from "../errors.ts"
 import { monotonicMs, retryWithin } from "../retry.ts"
+import { showHostPort } from "../settings.ts"
 import { acquireAny } from "./anyBroker.ts"
 import { negotiateVersion } from "./apiVersions.ts"
 import { type PooledConnection, unsentWithin } from "./brokerPool.ts"
@@ -17,11 +18,18 @@ import { coordinatorKey, invalidateCoordinator, isCoordinator, requestCoordinato
 import { fetchMetadata, readBrokers } from "./metadataRequests.ts"
 import { awaitThrottleEnd } from "./throttle.ts"
 
+/** Keeps a caller that retries without a backoff from blocking the event loop. */
+const AVOIDANCE_DELAY_MS = 10
+
 const acquire = Effect.fnUntraced(function*(client: ClientState, to: Destination, purpose: string, timeoutMs: number) {
-  const { cache, config, pool } = client
+  const { cache, config, health, pool } = client
   const node = yield* findNode(client, to, timeoutMs)
   if (node === undefined) return yield* acquireAny(pool, [...cache.brokers.values()], config, purpose)
-  return yield* Effect.tapError(pool.acquire({ host: node.host, port: node.port }, purpose), () => {
+  const avoidance = pool.open(node, purpose) === null ? health.findAvoidance(showHostPort(node)) : null
+  const connecting: Effect.Effect<PooledConnection, WireError> = avoidance === null
+    ? pool.acquire({ host: node.host, port: node.port }, purpose)
+    : Effect.delay(Effect.fail(avoidance), AVOIDANCE_DELAY_MS)
+  return yield* Effect.tapError(connecting, () => {
     // The broker may have moved, so refresh its address at the next lookup.
     cache.brokersAtMs = -Infinity
     return invalidateCoordinator(client, to)
@@ -30,9 +38,13 @@ const acquire = Effect.fnUntraced(function*(client: ClientState, to: Destination
 
 /** Returns undefined if any broker may serve the request. */
 const findNode = Effect.fnUntraced(function*(client: ClientState, to: Destination, timeoutMs: number) {
-  const { backoff, cache, coordinators, name } = client
+  const { backoff, cache, coordinators, health, name } = client
   if (to.kind === "any") return undefined
-  if (to.kind === "controller") return (yield* readBrokers(client)).get(cache.controllerId)
+  if (to.kind === "controller") {
+    const node = (yield* readBrokers(client)).get(cache.controllerId)
+    // Under KRaft the metadata names a random broker, and every broker forwards to the controller.
+    return node === undefined || health.findAvoidance(showHostPort(node)) !== null ? undefined : node
+  }
   if (isCoordinator(to)) {
     return coordinators.get(coordinatorKey(to)) ??
       (yield* retryWithin(requestCoordinator(client, to), { ...backoff, timeoutMs: timeoutMs * 0.9 }))
@@ -65,17 +77,19 @@ const findOpen = (
 
 export const makeRequest = (client: ClientState): Cluster["request"] => (to, api, value, options = {}) =>
   Clock.clockWith((clock) => {
-    const { cache, config, quotas } = client
+    const { cache, config, health, quotas } = client
     const send = (ready: PooledConnection, leftMs: number) => {
       const { link, versions } = ready
       return Effect.flatMap(negotiateVersion(link.address, versions, api, options), (version) => {
         const body = typeof value === "function" ? value(version) : value
         return Effect.matchEffect(link.send(api, version, body, Math.max(1, leftMs)), {
           onSuccess: (response) => {
+            health.recordResponse(link.address)
             quotas.learn(ready, api.name, response as object, clock)
             return Effect.succeed(response)
           },
           onFailure: (error) => {
+            if (error._tag === "ConnectionError") health.expectResponse(link.address)
             // The broker may have moved, so refresh its address at the next lookup.
             if (error._tag === "ConnectionError" && error.kind === "timeout") cache.brokersAtMs = -Infinity
             return Effect.andThen(logUndecodable(client, link.address, api.name, error), Effect.fail(error))

@@ -71,6 +71,7 @@ export class BrokerConnection {
   /** Unsent requests that wait for SASL re-authentication. */
   readonly #queued = new Set<Pending>()
   #renewing = false
+  #hasBegunLogin = false
   #writer: FrameWriter | null = null
   #socket: Socket | null = null
   readonly #reader: FrameReader
@@ -153,8 +154,11 @@ export class BrokerConnection {
   }
 
   #connectTimedOut(): void {
-    const what = `could not connect within ${this.#options.connectTimeoutMs} ms (socket.connection.setup.timeout.ms)`
-    this.fail(this.#error("timeout", "unsent", what))
+    const limit = `within ${this.#options.connectTimeoutMs} ms (socket.connection.setup.timeout.ms)`
+    const awaitsBroker = !this.#hasBegunLogin || this.#pending.size > 0
+    if (awaitsBroker) return this.fail(this.#error("timeout", "unsent", `could not connect ${limit}`))
+    const what = `the SASL login got no token or ticket ${limit}; check the token endpoint or the KDC`
+    this.#failWith(toLoginFailure(this.#error("timeout", "unsent", what)))
   }
 
   /** TCP, TLS and SASL. Interrupting it closes the connection. */
@@ -263,6 +267,7 @@ export class BrokerConnection {
   #logIn(): void {
     const { host, security: { sasl } } = this.#options
     if (sasl === null) return this.#loggedIn({ kind: "started", lifetimeMs: 0 })
+    this.#hasBegunLogin = true
     const send: SendRequest = ({ key, name, request, response }, version, value) =>
       new Promise((resolve) => {
         if (this.#failure !== null) return
@@ -279,7 +284,7 @@ export class BrokerConnection {
   #loggedIn(result: LoginResult): void {
     if (this.#failure !== null) return
     if (result.kind === "not begun" && this.#renewing) this.#expiring = true
-    else if (result.kind !== "started") return this.#failWith(result.error)
+    else if (result.kind !== "started") return this.#failWith(toLoginFailure(result.error))
     else if (result.lifetimeMs > 0) this.#renewAt = performance.now() + result.lifetimeMs * RENEWED_AFTER
     if (!this.#renewing) {
       this.#phase = "greeting"
@@ -319,6 +324,9 @@ export class BrokerConnection {
 export type ConnectionPort =
   & Pick<BrokerConnection, "address" | "isOpen" | "isExpiring" | "inflight" | "idleMs" | "send" | "sendRaw" | "fail">
   & Partial<Pick<BrokerConnection, "throttled">>
+
+const toLoginFailure = (error: unknown): unknown =>
+  error instanceof ConnectionError ? new ConnectionError({ ...error, isLogin: true }) : error
 
 /** Copies a failure with outcome "unsent", for a request that was still queued. */
 const unsent = (reason: WireError): WireError =>

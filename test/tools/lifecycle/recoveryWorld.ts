@@ -23,8 +23,8 @@ import { makeWorkFolder } from "../../kit/paths.ts"
 const pipeline = await Effect.runPromise(loadPipeline)
 
 /** Each record's value is one letter, and only partition 0 is used. */
-const startCluster = Effect.fnUntraced(function*(name: string, seed: number) {
-  const cluster = yield* makeEmbedded({ clusterId: `recovery-${name}`, seed, kip848: true })
+const startCluster = Effect.fnUntraced(function*(name: string, seed: number, brokers: number) {
+  const cluster = yield* makeEmbedded({ clusterId: `recovery-${name}`, seed, brokers, kip848: true })
   const { groups, topics } = cluster.state
   const recordsOf = (topic: string) =>
     (topics.get(topic)?.partitions[0]?.log.batches ?? []).filter(({ view }) => !view.isControl)
@@ -83,56 +83,63 @@ const runProgram = Effect.fnUntraced(function*(words: ReadonlyArray<string>, exp
 export const listCodes = ({ findings }) => findings.map(({ code }) => code)
 
 /** East has these topics, each with a, b and c. Group "app" has read all of "orders". Nothing runs yet. */
-export const makeRecoveryWorld = Effect.fnUntraced(function*(topics: ReadonlyArray<string> = [], settings: Plain = {}) {
-  const [east, west] = [yield* startCluster("east", 1), yield* startCluster("west", 2)]
-  for (const topic of ["orders", ...topics]) east.write(topic, "abc")
-  yield* east.consumeThrough("app", "orders", "c")
-  const folder = yield* Effect.acquireRelease(
-    Effect.sync(() => makeWorkFolder("recovery")),
-    (path) => Effect.sync(() => rmSync(path, { recursive: true }))
-  )
-  const file = join(folder, "onceover.yaml")
-  const init =
-    `init --source ${east.bootstrap} --target ${west.bootstrap} --for recovery --source-alias east --target-alias west`
-  const { request } = parseCommandLine([...init.split(" "), "--out", file])
-  const written = parse((yield* composeFirstFile(request, {})).yaml)
-  const intervals = ["refresh.topics", "refresh.groups", "sync.group.offsets"].map((
-    task
-  ) => [`${task}.interval.seconds`, 2])
-  const editFile = (changes: Plain) => {
-    Object.assign(written.flows[0], changes)
-    writeFileSync(file, stringify({ ...written, http: { listen: false } }))
-    return loadConfig(file, {})
+export const makeRecoveryWorld = Effect.fnUntraced(
+  function*(topics: ReadonlyArray<string> = [], settings: Plain = {}, brokers = 1) {
+    const [east, west] = [yield* startCluster("east", 1, brokers), yield* startCluster("west", 2, brokers)]
+    for (const topic of ["orders", ...topics]) east.write(topic, "abc")
+    yield* east.consumeThrough("app", "orders", "c")
+    const folder = yield* Effect.acquireRelease(
+      Effect.sync(() => makeWorkFolder("recovery")),
+      (path) => Effect.sync(() => rmSync(path, { recursive: true }))
+    )
+    const file = join(folder, "onceover.yaml")
+    const init =
+      `init --source ${east.bootstrap} --target ${west.bootstrap} --for recovery --source-alias east --target-alias west`
+    const { request } = parseCommandLine([...init.split(" "), "--out", file])
+    const written = parse((yield* composeFirstFile(request, {})).yaml)
+    const intervals = ["refresh.topics", "refresh.groups", "sync.group.offsets"].map((
+      task
+    ) => [`${task}.interval.seconds`, 2])
+    const editFile = (changes: Plain) => {
+      Object.assign(written.flows[0], changes)
+      writeFileSync(file, stringify({ ...written, http: { listen: false } }))
+      return loadConfig(file, {})
+    }
+    let config = yield* editFile({ ...Object.fromEntries(intervals), "tasks.max": 1, ...settings })
+    const log: Array<string> = []
+    const logger = Logger.layer([Logger.make(({ message }) => void log.push([message].flat().join(" ")))])
+    const start = (untilCaughtUp: boolean) =>
+      Effect.provide(Effect.suspend(() => startService(config, { untilCaughtUp })), logger)
+    return {
+      east,
+      west,
+      log,
+      /** Changes the flow's settings for the next command or service. */
+      configure: (changes: Plain) => Effect.map(editFile(changes), (edited) => void (config = edited)),
+      start: start(false),
+      /** Only a service that has an HTTP server runs the failover check. */
+      startWithChecks: Effect.provide(
+        Effect.suspend(() =>
+          startService({ ...config, http: { host: "127.0.0.1", port: 0 } }, { untilCaughtUp: false })
+        ),
+        logger
+      ),
+      catchUp: Effect.scoped(Effect.flatMap(start(true), ({ ended }) => Effect.provide(ended, logger))),
+      /** Runs a command on the file, and asserts its exit code. */
+      run: (line: string, expected = 0) => runProgram([...line.split(" "), file], expected),
+      /** Runs the first command that the finding advises. */
+      follow: ({ remedies }: Pick<JudgedFinding, "remedies">, expected = 0) =>
+        runProgram(remedies.find(({ command }) => command !== undefined)!.command!.slice(1), expected),
+      until: (condition: () => boolean) =>
+        Effect.sync(condition).pipe(
+          Effect.repeat({ until: (isMet) => isMet, schedule: Schedule.spaced(200) }),
+          Effect.timeoutOrElse({
+            duration: "90 seconds",
+            orElse: () => assert.fail(`${condition}\n${log.join("\n")}`)
+          }),
+          // `read` also sees records whose transaction is about to commit.
+          Effect.andThen(Effect.sleep("1 second"))
+        )
+    }
   }
-  let config = yield* editFile({ ...Object.fromEntries(intervals), "tasks.max": 1, ...settings })
-  const log: Array<string> = []
-  const logger = Logger.layer([Logger.make(({ message }) => void log.push([message].flat().join(" ")))])
-  const start = (untilCaughtUp: boolean) =>
-    Effect.provide(Effect.suspend(() => startService(config, { untilCaughtUp })), logger)
-  return {
-    east,
-    west,
-    log,
-    /** Changes the flow's settings for the next command or service. */
-    configure: (changes: Plain) => Effect.map(editFile(changes), (edited) => void (config = edited)),
-    start: start(false),
-    /** Only a service that has an HTTP server runs the failover check. */
-    startWithChecks: Effect.provide(
-      Effect.suspend(() => startService({ ...config, http: { host: "127.0.0.1", port: 0 } }, { untilCaughtUp: false })),
-      logger
-    ),
-    catchUp: Effect.scoped(Effect.flatMap(start(true), ({ ended }) => Effect.provide(ended, logger))),
-    /** Runs a command on the file, and asserts its exit code. */
-    run: (line: string, expected = 0) => runProgram([...line.split(" "), file], expected),
-    /** Runs the first command that the finding advises. */
-    follow: ({ remedies }: Pick<JudgedFinding, "remedies">, expected = 0) =>
-      runProgram(remedies.find(({ command }) => command !== undefined)!.command!.slice(1), expected),
-    until: (condition: () => boolean) =>
-      Effect.sync(condition).pipe(
-        Effect.repeat({ until: (isMet) => isMet, schedule: Schedule.spaced(200) }),
-        Effect.timeoutOrElse({ duration: "90 seconds", orElse: () => assert.fail(`${condition}\n${log.join("\n")}`) }),
-        // `read` also sees records whose transaction is about to commit.
-        Effect.andThen(Effect.sleep("1 second"))
-      )
-  }
-})
+)

@@ -1,0 +1,62 @@
+/** Reports the brokers that a flow cannot use, with the cause, in the log and the metrics. */
+import { Effect, type Scope } from "effect"
+import type { FlowMetrics } from "../../metrics/flowMetrics.ts"
+import type { Log } from "../../util/log.ts"
+import type { BrokerProblem, Cluster } from "../../wire/cluster.ts"
+import { OpenCluster } from "../sharedClusters.ts"
+
+const INTERVAL_MS = 1_000
+/** A broker that restarts is unreachable until the metadata drops it, which is not worth a warning. */
+const WARN_AFTER_UPDATES = 5
+
+type ProblemsByCluster = ReadonlyMap<string, ReadonlyArray<BrokerProblem>>
+
+/** A flow with admin.override.* has two clients of its target. */
+const listProblems = (clients: ReadonlyArray<Cluster>): ProblemsByCluster =>
+  new Map([...Map.groupBy(clients, ({ name }) => name)].map(([name, same]) => {
+    const byAddress = new Map(same.flatMap((client) => client.problems()).map((one) => [one.address, one]))
+    return [name, [...byAddress.values()]]
+  }))
+
+const makeProblemLogger = (log: Log) => {
+  let updates: ReadonlyMap<string, number> = new Map()
+  return (problems: ProblemsByCluster): void => {
+    const current = new Map<string, number>()
+    for (const [cluster, ofCluster] of problems) {
+      for (const { address, message } of ofCluster) {
+        const broker = `broker ${address} of "${cluster}"`
+        const count = (updates.get(broker) ?? 0) + 1
+        current.set(broker, count)
+        if (count === WARN_AFTER_UPDATES) log("warn", `a broker of "${cluster}" cannot be used: ${message}`)
+      }
+    }
+    for (const [broker, count] of updates) {
+      if (count < WARN_AFTER_UPDATES || current.has(broker)) continue
+      log("info", `${broker} can be used again, or has left the cluster`)
+    }
+    updates = current
+  }
+}
+
+/**
+ * Reports the problems of the clients that `connect` opens, until the scope closes. The gauges keep their values until the next
+ * `connect` has ended, so that a flow that keeps failing to start keeps its alert.
+ */
+export const reportBrokerProblems = Effect.fnUntraced(function*<A, E, R>(
+  connect: Effect.Effect<A, E, R>,
+  { log, metrics }: { readonly log: Log; readonly metrics: Pick<FlowMetrics, "brokerProblems"> }
+): Effect.fn.Return<A, E, R | Scope.Scope> {
+  const clients: Array<Cluster> = []
+  const open = yield* OpenCluster
+  const openAndWatch: typeof open = (...args) =>
+    Effect.tap(open(...args), (client) => Effect.sync(() => clients.push(client)))
+  const logProblems = makeProblemLogger(log)
+  const update = Effect.sync(() => {
+    const problems = listProblems(clients)
+    metrics.brokerProblems(problems)
+    logProblems(problems)
+  })
+  const connected = yield* Effect.ensuring(Effect.provideService(connect, OpenCluster, openAndWatch), update)
+  yield* Effect.forkScoped(Effect.ensuring(Effect.forever(Effect.delay(update, INTERVAL_MS)), update))
+  return connected
+})

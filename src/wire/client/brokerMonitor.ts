@@ -1,0 +1,54 @@
+/** Keeps a client's `BrokerHealth` up to date: observes its connection attempts, and probes brokers that do not respond. */
+import { Effect } from "effect"
+import { type HostPort, showHostPort } from "../settings.ts"
+import { requestApiVersions } from "./apiVersions.ts"
+import { type BrokerHealth, CHECK_INTERVAL_MS } from "./brokerHealth.ts"
+import type { BrokerPool } from "./brokerPool.ts"
+import type { ClientState } from "./clientState.ts"
+
+export const observePool = (pool: BrokerPool, health: BrokerHealth): BrokerPool => ({
+  ...pool,
+  isFailing: (node) => pool.isFailing(node) || health.isSuspect(showHostPort(node)),
+  acquire: (node, purpose) =>
+    Effect.suspend(() => {
+      const open = pool.open(node, purpose)
+      if (open !== null) return Effect.succeed(open)
+      const address = showHostPort(node)
+      health.expectResponse(address)
+      return pool.acquire(node, purpose).pipe(
+        Effect.tap(({ link }) => Effect.sync(() => health.recordConnection(link, purpose))),
+        Effect.tapError((error) => Effect.sync(() => health.recordFailure(address, error)))
+      )
+    })
+})
+
+/** Once the brokers are known, a dead address in bootstrap.servers is no problem. */
+export const listBrokerAddresses = ({ cache, config }: ClientState): ReadonlyArray<HostPort> =>
+  cache.brokers.size === 0 ? config.bootstrap : [...cache.brokers.values()]
+
+const probe = Effect.fnUntraced(function*({ health, pool }: ClientState, node: HostPort) {
+  const address = showHostPort(node)
+  const purpose = `probe:${address}`
+  // Only a new connection shows that a problem has ended.
+  if (health.isSuspect(address)) yield* pool.release(purpose)
+  const { link } = yield* pool.acquire(node, purpose)
+  yield* Effect.match(requestApiVersions(link, health.graceMs), {
+    onSuccess: () => health.recordResponse(address),
+    onFailure: (error) => health.isSuspect(address) ? health.recordFailure(address, error) : undefined
+  })
+}, (probing) => Effect.ignore(probing))
+
+/** Sends nothing while the brokers respond. */
+export const monitorBrokers = Effect.fnUntraced(function*(client: ClientState): Effect.fn.Return<never> {
+  const probing = new Set<string>()
+  while (true) {
+    yield* Effect.sleep(CHECK_INTERVAL_MS)
+    const nodes = new Map(listBrokerAddresses(client).map((node) => [showHostPort(node), node]))
+    const due = client.health.check([...nodes.keys()])
+    for (const [address, node] of nodes) {
+      if (!due.has(address) || probing.has(address)) continue
+      probing.add(address)
+      yield* Effect.forkChild(Effect.ensuring(probe(client, node), Effect.sync(() => probing.delete(address))))
+    }
+  }
+})

@@ -1,0 +1,68 @@
+/** One of two brokers stops responding, and its connections stay open. */
+import { inVirtualTime } from "./virtualTime.ts"
+import { assert, it } from "@effect/vitest"
+import { Effect, Metric } from "effect"
+import { makeRecoveryWorld } from "./recoveryWorld.ts"
+
+const SILENT = 2
+
+const countSilent = (cluster: string) =>
+  Effect.map(
+    Metric.snapshot,
+    (all) =>
+      all.find(({ attributes, id }) =>
+        id === "onceover_broker_problems" && attributes.cluster === cluster && attributes.cause === "silent"
+      ).state.value
+  )
+
+/** The broker leads only the topic "far", and coordinates only the group "remote". */
+const makeWorld = Effect.fnUntraced(function*(side: "east" | "west", settings) {
+  const world = yield* makeRecoveryWorld(["far"], settings, 2)
+  const { east, west } = world
+  yield* east.consumeThrough("remote", "orders", "c")
+  yield* east.consumeThrough("app", "far", "c")
+  const cluster = world[side]
+  cluster.state.movedCoordinators.get = (key) => key === "group:remote" ? SILENT : 1
+  yield* world.start
+  yield* world.until(() => west.read("far") === "abc" && west.unread("remote", "orders") === "")
+  for (const [name, { partitions }] of cluster.state.topics) {
+    partitions.forEach((_, partition) => cluster.moveLeader(name, partition, name === "far" ? SILENT : 1))
+  }
+  yield* Effect.sleep("10 seconds")
+  const setSilent = (isSilent: boolean) =>
+    cluster.faults(({ brokerId, client }) =>
+      isSilent && brokerId === SILENT && client !== "app"
+        ? { kind: "loseRequest", then: "silence" }
+        : { kind: "delay", requestMs: 2, responseMs: 0 }
+    )
+  return { ...world, setSilent }
+})
+
+it.each([["east", "share"], ["east", "consumer"], ["west", "share"], ["west", "consumer"]] as const)(
+  "the rest goes on while a broker of %s is silent, and everything heals, in %s mode",
+  (side, mode) =>
+    inVirtualTime(Effect.gen(function*() {
+      const { east, log, setSilent, until, west } = yield* makeWorld(side, { "group.protocol": mode })
+      setSilent(true)
+      for (const topic of ["orders", "far"]) east.write(topic, "d")
+      yield* east.consumeThrough("remote", "orders", "d")
+      yield* east.consumeThrough("app", "far", "d")
+      yield* Effect.sleep("1 minute")
+      // The clock is virtual, so the length of a round does not depend on the machine.
+      for (const letter of "efghijklmn") {
+        east.write("orders", letter)
+        yield* east.consumeThrough("app", "orders", letter)
+        yield* Effect.sleep("6 seconds")
+        assert.include(west.read("orders"), letter, log.join("\n"))
+        assert.strictEqual(west.unread("app", "orders"), "", `${letter}\n${log.join("\n")}`)
+      }
+      assert.strictEqual(yield* countSilent(side), 1)
+      assert.match(log.join("\n"), /group remote cannot be synced.*:9002: the broker does not respond/)
+      assert.notInclude(log.join("\n"), "no broker leads it")
+
+      setSilent(false)
+      yield* until(() => west.read("far") === "abcd" && west.unread("app", "far") === "")
+      yield* until(() => west.unread("remote", "orders") === "efghijklmn")
+      assert.strictEqual(yield* countSilent(side), 0)
+    }))
+)
