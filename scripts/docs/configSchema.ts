@@ -45,9 +45,11 @@ const describeType = (table: TypeTable): JsonSchema => {
 
 /** The keys `KIND.NAME.PARAMETER`, as patterns. */
 const describeBlocks = (kind: string, table: TypeTable, common: JsonSchema = {}): JsonSchema => {
-  const parameters = Object.values(table).flatMap((type) => Object.entries(type)).map(([name, { allowed }]) =>
-    [name, { description: `Allowed: ${allowed}.`, anyOf: [refer("clientText")] }] as const
-  )
+  const byName = Map.groupBy(Object.values(table).flatMap((type) => Object.entries(type)), ([name]) => name)
+  const parameters = [...byName].map(([name, uses]) => {
+    const allowed = [...new Set(uses.map(([, info]) => info.allowed))].join(". Or: ")
+    return [name, { description: `Allowed: ${allowed}.`, anyOf: [refer("clientText")] }] as const
+  })
   const keys = { type: describeType(table), ...common, ...Object.fromEntries(parameters) }
   return Object.fromEntries(
     Object.entries(keys).map(([key, schema]) => [`^${kind}\\..+\\.${escapePattern(key)}$`, schema])

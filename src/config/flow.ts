@@ -139,6 +139,7 @@ const deadLetter = (v: Values): ResolvedFlow["deadLetter"] => {
   if (topic === undefined) return null
   return {
     topic,
+    content: v["errors.deadletterqueue.content"],
     contextHeaders: v["errors.deadletterqueue.context.headers.enable"],
     replicationFactor: v["errors.deadletterqueue.topic.replication.factor"]
   }

@@ -120,7 +120,7 @@ const checkDeadLetters = ({ partial, keys: { raw, report } }: FlowFacts): void =
   const diverts = partial["on.record.refused"] === "deadletter"
   if (raw[DEAD_LETTER] === undefined) {
     if (diverts) report("on.record.refused", `is "deadletter" but ${DEAD_LETTER} is not set`)
-    for (const name of ["context.headers.enable", "topic.replication.factor"]) {
+    for (const name of ["content", "context.headers.enable", "topic.replication.factor"]) {
       const key = `errors.deadletterqueue.${name}`
       if (raw[key] !== undefined) report(key, `has no effect: ${DEAD_LETTER} is not set`)
     }

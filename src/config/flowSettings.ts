@@ -175,6 +175,9 @@ export const errorSettings = {
   "errors.deadletterqueue.topic.replication.factor": replicationFactor.default(-1).about(
     "The replication factor of the dead-letter topic, if the flow has to create it. -1 uses the target's `default.replication.factor`."
   ),
+  "errors.deadletterqueue.content": oneOf("record", "position").default("record").about(
+    "What a [dead-letter record](transforms.md#dead-letter-records) holds.\n\n- `record`: the record's key, value, headers and timestamp. If a transform failed, these are the source's, without any masking.\n- `position`: only the record's position on the source, the transform's name and the error's class."
+  ),
   "errors.deadletterqueue.context.headers.enable": flag.default(false).about(
     "Whether to add Kafka Connect's `__connect.errors.*` headers to each dead-letter record. The headers give the record's source topic, partition and offset, the transform that failed, and the exception."
   )

@@ -34,6 +34,10 @@ export const TRANSFORM_TYPES: TypeTable = {
     replacement: requiredParam("the new topic name, $1 for the first group")
   },
   Filter: {},
+  MaskJson: {
+    fields: requiredParam("dotted paths such as customer.email, separated by commas"),
+    replacement: optionalParam("the text that replaces each field's value; without it the fields are removed")
+  },
   module: { path: requiredParam("the path of a JavaScript module that exports transform(record)") }
 }
 export const PREDICATE_TYPES: TypeTable = {

@@ -41,7 +41,7 @@ export interface PredicateSpec {
 
 export interface TransformSpec {
   readonly name: string
-  /** Short type name: "InsertHeader", "DropHeaders", "RenameHeader", "RegexRouter", "Filter", or "module". */
+  /** A key of TRANSFORM_TYPES (transforms.ts). */
   readonly type: string
   /** For "module", `path` is absolute. */
   readonly params: ReadonlyMap<string, string>
@@ -53,6 +53,8 @@ export interface TransformSpec {
 export interface DeadLetterSettings {
   /** A topic on the target cluster. */
   readonly topic: string
+  /** With `position`, a dead-letter record holds nothing of the source record. */
+  readonly content: "record" | "position"
   /** Adds Connect's `__connect.errors.*` headers. */
   readonly contextHeaders: boolean
   /** -1: the broker's default. */

@@ -230,7 +230,12 @@ describe("between settings of a flow", () => {
           "errors.deadletterqueue.context.headers.enable": true
         })
       )
-      assert.deepStrictEqual(flow.deadLetter, { topic: "dead", contextHeaders: true, replicationFactor: -1 })
+      assert.deepStrictEqual(flow.deadLetter, {
+        topic: "dead",
+        content: "record",
+        contextHeaders: true,
+        replicationFactor: -1
+      })
     }))
 
   it.effect("warns about settings that have no effect in the flow's mode", () =>

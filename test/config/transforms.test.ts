@@ -54,12 +54,12 @@ describe("transforms", () => {
     [
       "without a type",
       { transforms: ["a"] },
-      "flows[0].transforms.a.type is missing; allowed: InsertHeader, DropHeaders, RenameHeader, RegexRouter, Filter, module"
+      "flows[0].transforms.a.type is missing; allowed: InsertHeader, DropHeaders, RenameHeader, RegexRouter, Filter, MaskJson, module"
     ],
     [
       "of a Java class that does not exist here",
-      { transforms: ["a"], "transforms.a.type": "com.example.Mask" },
-      "flows[0].transforms.a.type is \"com.example.Mask\"; Java classes cannot run here; allowed: InsertHeader, DropHeaders, RenameHeader, RegexRouter, Filter, module"
+      { transforms: ["a"], "transforms.a.type": "com.example.Encrypt" },
+      "flows[0].transforms.a.type is \"com.example.Encrypt\"; Java classes cannot run here; allowed: InsertHeader, DropHeaders, RenameHeader, RegexRouter, Filter, MaskJson, module"
     ],
     [
       "with a missing parameter",

@@ -58,6 +58,7 @@ export const EDITS: Readonly<Record<EditName, (settings: Settings, prefix: strin
       ...settings,
       "on.record.refused": "deadletter",
       "errors.deadletterqueue.topic.name": `${prefix}dead-letters`,
+      "errors.deadletterqueue.content": settings["tasks.max"] === 2 ? "position" : "record",
       "errors.deadletterqueue.topic.replication.factor": 1
     }),
   mode: (settings) => {

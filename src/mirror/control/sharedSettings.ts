@@ -61,6 +61,7 @@ export const sharedSettings = (flow: ResolvedFlow, sourceId: string): SharedSett
     "on.record.refused": flow.onRecordRefused,
     "errors.tolerance": flow.errorsTolerance,
     "errors.deadletterqueue.topic.name": flow.deadLetter?.topic ?? "",
+    "errors.deadletterqueue.content": flow.deadLetter?.content ?? "record",
     "sync.topic.configs.enabled": control.syncSettings,
     "config.properties.exclude": list(control.settingsExclude),
     "use.defaults.from": control.useDefaultsFrom,

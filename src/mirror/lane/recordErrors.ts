@@ -50,6 +50,9 @@ interface Unwritten {
   readonly error: ProduceFailure | null
 }
 
+const STORE_POSITION =
+  ". Change that topic's configs, or set errors.deadletterqueue.content: position to store only the record's position and the error's class"
+
 /** Writes one dead-letter record. Returns null on success. */
 const writeDeadLetter = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, txn: LaneTransaction, failed: DeadLetter) {
   const { deadLetter } = lane.options
@@ -63,9 +66,11 @@ const writeDeadLetter = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, txn
     const outcome = (yield* txn.write([output]))[0]
     if (outcome?.kind === "written") return null
     const why = outcome === undefined ? AFTER_REJECTED : describeUnwritten(outcome)
+    const error = outcome?.kind === "rejected" ? outcome.error : null
+    const remedy = error instanceof RecordRefused ? STORE_POSITION : ""
     unwritten = {
-      why: why === ABORTED ? why : `it could not be written to the dead-letter topic ${output.topic}: ${why}`,
-      error: outcome?.kind === "rejected" ? outcome.error : null
+      why: why === ABORTED ? why : `it could not be written to the dead-letter topic ${output.topic}: ${why}${remedy}`,
+      error
     }
     if (outcome?.kind !== "rejected" || outcome.scope !== "partition") break
   }
@@ -109,7 +114,8 @@ const handleRejectedRecord = Effect.fnUntraced(function*<E>(
     sourceTopic,
     stage: "TASK_PUT",
     executor: error.name,
-    error
+    error,
+    atMs: yield* Clock.currentTimeMillis
   })
   if (unwritten !== null) {
     // The dead-letter record itself was rejected, so a retry will not help.
@@ -280,11 +286,16 @@ const divertRecord = Effect.fnUntraced(function*<E>(
       sourceTopic: delivery.topic,
       stage: "TRANSFORMATION",
       executor: failure.transform,
-      error: failure.error
+      error: failure.error,
+      atMs: yield* Clock.currentTimeMillis
     }
     const unwritten = yield* writeDeadLetter(lane, txn, failed)
     if (unwritten !== null) {
       const { error, why } = unwritten
+      if (error instanceof RecordRefused) {
+        options.events.rejected(delivery, offset)
+        return suggestSkip(options.skips, `${message}; ${why}`, delivery, offset)
+      }
       if (error !== null && isPermanentRejection(error)) {
         return yield* new FlowStopped({ what: suggestSkip(options.skips, `${message}; ${why}`, delivery, offset) })
       }

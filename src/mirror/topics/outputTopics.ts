@@ -3,12 +3,13 @@
  * deleted.
  */
 import { Effect } from "effect"
+import type { CreationHooks } from "../../admin/createTopics.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { BrokerError, WireError } from "../../wire/errors.ts"
 import { isRetriable } from "../../wire/retry.ts"
 import type { Output } from "../copy/copyUnit.ts"
-import { deadLetter, type DeadLetter } from "../copy/deadLetters.ts"
+import { type DeadLetter, encodeDeadLetter } from "../copy/deadLetters.ts"
 import type { FlowTopics } from "./flowTopics.ts"
 import { makeTargetTopics, type TargetTopics } from "./targetTopics.ts"
 import type { Log } from "../../util/log.ts"
@@ -23,6 +24,24 @@ export interface OutputTopicsOptions {
   readonly log: Log
 }
 
+const UNLIMITED = "9223372036854775807"
+
+/** With the cluster's defaults, the dead-letter topic would reject a record for the same reason as the target topic did. */
+const DEAD_LETTER_CONFIGS = [
+  { name: "cleanup.policy", value: "delete" },
+  // The default of socket.request.max.bytes, which no batch can exceed.
+  { name: "max.message.bytes", value: String(100 * 1024 * 1024) },
+  { name: "message.timestamp.after.max.ms", value: UNLIMITED },
+  { name: "message.timestamp.before.max.ms", value: UNLIMITED }
+]
+
+const makeDeadLetterHooks = (log: Log): CreationHooks => ({
+  configsOf: (topics) => Effect.succeed(new Map(topics.map((topic) => [topic, DEAD_LETTER_CONFIGS]))),
+  onRejected: (topic, config, reason) =>
+    log("info", `the dead-letter topic ${topic} was created without its own ${config}: ${reason}`),
+  onCreated: () => Effect.void
+})
+
 export class OutputTopics {
   readonly #options: OutputTopicsOptions
   /** For the dead-letter topic, which has its own replication factor. */
@@ -31,11 +50,11 @@ export class OutputTopics {
   readonly #lost = new Set<string>()
 
   constructor(options: OutputTopicsOptions) {
-    const { flow, targetAdmin } = options
+    const { flow, log, targetAdmin } = options
     this.#options = options
     this.#deadLetterTopics = flow.deadLetter === null
       ? null
-      : makeTargetTopics(targetAdmin, flow.deadLetter.replicationFactor)
+      : makeTargetTopics(targetAdmin, flow.deadLetter.replicationFactor, makeDeadLetterHooks(log))
   }
 
   /** Returns null if the dead-letter topic exists or none is configured. */
@@ -97,13 +116,15 @@ export class OutputTopics {
 
   /** Builds a lane's dead-letter records. Null without a dead-letter topic. */
   deadLetterBuilder(lane: number): ((letter: DeadLetter) => Output) | null {
-    const { flow: { deadLetter: settings, name }, topics: { targets } } = this.#options
+    const { flow: { deadLetter: settings, name }, topics } = this.#options
     if (settings === null) return null
-    return ({ error, executor, record, sourceTopic, stage }) =>
-      deadLetter(record, { flow: name, lane, sourceTopic, stage, executor, error }, {
-        topic: settings.topic,
-        partitions: Math.max(1, targets.partitionsOf(settings.topic)),
-        contextHeaders: settings.contextHeaders
+    return (letter) =>
+      encodeDeadLetter(letter, {
+        ...settings,
+        flow: name,
+        lane,
+        sourceTopicId: topics.find(letter.sourceTopic)?.sourceId ?? "",
+        partitions: Math.max(1, topics.targets.partitionsOf(settings.topic))
       })
   }
 }

@@ -1,9 +1,10 @@
 /**
- * The built-in transforms: the Kafka Connect transforms commonly used for mirroring. They take Connect's parameter names, so a
+ * The built-in transforms. Those that Kafka Connect has too take Connect's parameter names, so a
  * MirrorMaker 2 configuration works unchanged.
  */
 import type { PredicateSpec } from "../../config/types.ts"
 import type { Captures } from "../../util/boundedRegex.ts"
+import { maskJson } from "./maskJson.ts"
 import { type Parameters, readParameters } from "./parameters.ts"
 import type { Envelope, Header, OnEnvelope, Transform } from "./transform.ts"
 
@@ -97,13 +98,38 @@ const regexRouter = (parameters: Parameters): OnEnvelope => {
   }
 }
 
-const factories: Readonly<Record<string, (parameters: Parameters) => OnEnvelope>> = {
-  InsertHeader: insertHeader,
-  DropHeaders: dropHeaders,
-  RenameHeader: renameHeader,
-  RegexRouter: regexRouter,
+/** Wildcards and JSONPath would match no field, and so would silently mask nothing. */
+const isDottedPath = (path: string): boolean =>
+  !/[*[\]]/.test(path) && path.split(".").every((name) => name !== "" && name !== "$")
+
+type Factory = (parameters: Parameters) => Omit<Transform, "name">
+
+const maskFields: Factory = ({ optional, reject }) => {
+  const paths = list(optional("fields"))
+  if (paths.length === 0 || !paths.every(isDottedPath)) {
+    reject("fields", "dotted paths such as customer.email, separated by commas, without wildcards or brackets")
+  }
+  const replacement = optional("replacement")
+  return {
+    apply: (record) =>
+      record.value === null ? record : { ...record, value: maskJson(record.value, paths, replacement) },
+    route: (record) => record
+  }
+}
+
+const fromEnvelope = (make: (parameters: Parameters) => OnEnvelope): Factory => (parameters) => {
+  const onEnvelope = make(parameters)
+  return { apply: onEnvelope, onEnvelope, route: onEnvelope }
+}
+
+const factories: Readonly<Record<string, Factory>> = {
+  InsertHeader: fromEnvelope(insertHeader),
+  DropHeaders: fromEnvelope(dropHeaders),
+  RenameHeader: fromEnvelope(renameHeader),
+  RegexRouter: fromEnvelope(regexRouter),
   // Drops every record or, with a predicate, only the matching ones.
-  Filter: () => () => null
+  Filter: fromEnvelope(() => () => null),
+  MaskJson: maskFields
 }
 
 export const builtinTypes: ReadonlyArray<string> = Object.keys(factories)
@@ -111,7 +137,6 @@ export const builtinTypes: ReadonlyArray<string> = Object.keys(factories)
 /** Throws TransformError for an invalid parameter. */
 export const makeBuiltin = (spec: PredicateSpec): Transform => {
   const parameters = readParameters("transforms", spec)
-  const onEnvelope = factories[spec.type]?.(parameters) ??
-    parameters.reject("type", `${builtinTypes.join(", ")}, module`)
-  return { name: spec.name, apply: onEnvelope, onEnvelope }
+  const made = factories[spec.type]?.(parameters) ?? parameters.reject("type", `${builtinTypes.join(", ")}, module`)
+  return { name: spec.name, ...made }
 }

@@ -11,6 +11,8 @@ export interface TransformChain {
   readonly apply: (record: MirrorRecord) => TransformOutcome | Promise<TransformOutcome>
   /** The fast path. Present if every transform needs only the envelope. */
   readonly onEnvelope?: OnEnvelope | undefined
+  /** Predicts a record's target topic. Present if that depends only on the envelope. */
+  readonly route?: OnEnvelope | undefined
   /** A first step of the fast path. If present, `apply` is equivalent to this step followed by `onEnvelope`. */
   readonly inPlace?: InPlace
 }
@@ -37,8 +39,7 @@ export const failUnlessDropped = (
   return outcome instanceof Promise ? outcome.then(choose) : choose(outcome)
 }
 
-const allOnEnvelopes = (transforms: ReadonlyArray<Transform>): OnEnvelope | undefined => {
-  const all = transforms.map(({ onEnvelope }) => onEnvelope)
+const composeAll = (all: ReadonlyArray<OnEnvelope | undefined>): OnEnvelope | undefined => {
   if (all.includes(undefined)) return undefined
   return <R extends Envelope>(record: R): R | null => {
     let next: R | null = record
@@ -68,11 +69,16 @@ export const makeChain = (transforms: ReadonlyArray<Transform>): TransformChain 
     }
     return { kind: "keep", record }
   }
-  return { apply: (record) => from(0, record), onEnvelope: allOnEnvelopes(transforms) }
+  return {
+    apply: (record) => from(0, record),
+    onEnvelope: composeAll(transforms.map(({ onEnvelope }) => onEnvelope)),
+    route: composeAll(transforms.map(({ route }) => route))
+  }
 }
 
 /** Stands in for a missing chain where a step is added before or after it. */
 export const EMPTY_CHAIN: TransformChain = {
   apply: (record) => ({ kind: "keep", record }),
-  onEnvelope: (record) => record
+  onEnvelope: (record) => record,
+  route: (record) => record
 }

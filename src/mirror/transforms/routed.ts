@@ -10,7 +10,7 @@ const PROBES = [[], [ANY_HEADER]].flatMap((headers) => [NO_VALUE, null].map((val
 
 /** Returns each probe's target topic, or null if the probe is dropped or the chain needs the whole record. */
 const probeTargets = (chain: TransformChain, topic: string): ReadonlyArray<string | null> =>
-  PROBES.map((probe) => chain.onEnvelope?.({ topic, ...probe })?.topic ?? null)
+  PROBES.map((probe) => chain.route?.({ topic, ...probe })?.topic ?? null)
 
 /** `topic` is the target topic before transforms. Returns null if the result depends on the record, or an ordinary record is dropped. */
 export const predictTargetTopic = (chain: TransformChain | null, topic: string): string | null => {
@@ -38,4 +38,4 @@ export const listReroutedTopics = <T extends { readonly target: string }>(
 
 /** True if the transforms drop every record of a topic. False if the chain needs the whole record to decide. */
 export const dropsAll = (chain: TransformChain | null, topic: string): boolean =>
-  chain?.onEnvelope !== undefined && probeTargets(chain, topic).every((name) => name === null)
+  chain?.route !== undefined && probeTargets(chain, topic).every((name) => name === null)

@@ -55,4 +55,6 @@ export interface Transform {
   readonly apply: (record: MirrorRecord) => MirrorRecord | null | Promise<MirrorRecord | null>
   /** Equivalent to `apply`, but never throws. Absent if the transform needs the whole record. */
   readonly onEnvelope?: OnEnvelope | undefined
+  /** What `apply` does to the envelope, unless it fails. Absent if that depends on the key or the value. */
+  readonly route?: OnEnvelope | undefined
 }

@@ -13,6 +13,7 @@ import { checkClientSettings } from "./checkClients.ts"
 import { pluralize } from "../../util/plural.ts"
 import { checkControl } from "./checkControl.ts"
 import { checkTopics } from "./checkTopics.ts"
+import { checkDeadLetterContent } from "./checkTransforms.ts"
 import { stopsFlow } from "./checkAcls.ts"
 import { describeMissingAcl, type MissingAcl } from "../../mirror/sync/missingAcls.ts"
 import { checkOtherProcesses } from "../../mirror/control/otherProcesses.ts"
@@ -222,7 +223,7 @@ const checkFlow = (
   if (!flow.enabled) {
     return Effect.succeed({ ...head, ...empty, problems, warnings: ["the flow is disabled (enabled: false)"] })
   }
-  warnings.push(...checkClientSettings(config, flow))
+  warnings.push(...checkClientSettings(config, flow), ...checkDeadLetterContent(flow))
   const store = stores.find(({ source, target }) => source === flow.source && target === flow.target)
   const examined = Effect.catch(examine(config, flow, store, warnings, problems), ({ message }) => {
     problems.push(message)

@@ -9,7 +9,7 @@ import type { TopicPartition } from "../../wire/partitionName.ts"
 import { digestParts, type RecordParts } from "./digest.ts"
 
 interface Entry {
-  /** 0 if the dead-letter topic uses LogAppendTime. */
+  /** 0 if the record's own timestamp is unknown. */
   readonly timestamp: bigint
   claimed: boolean
 }
@@ -18,6 +18,7 @@ export interface SourcePosition extends TopicPartition {
   readonly offset: number
 }
 
+const byPositionAlone = ({ offset, partition, topic }: SourcePosition): string => `${topic}/${partition}/${offset}`
 // Key and value are included because a recreated source topic uses the same offsets again.
 const byPosition = ({ offset, partition, topic }: SourcePosition, { key, value }: RecordParts): string =>
   `${topic} ${partition} ${offset} ${key} ${value}`
@@ -29,12 +30,18 @@ export class DeadLetterIndex {
   /** Why a dead-lettered record may be missing from the index, or null. */
   caveat: string | null = null
 
-  add(record: Rec, flow: string, timestamps: boolean): void {
+  /** `sourceIds` has the current id of each source topic. */
+  add(record: Rec, flow: string, timestamps: boolean, sourceIds: ReadonlyMap<string, string>): void {
     this.size++
     const parts = digestParts(record, timestamps)
     const origin = readOrigin(record.headers)
-    const name = origin?.flow === flow ? byPosition(origin, parts) : byContent(parts)
-    const entry = { timestamp: parts.timestamp, claimed: false }
+    if (origin?.flow !== flow) this.#put(byContent(parts), parts.timestamp)
+    else if (origin.topicId === sourceIds.get(origin.topic)) this.#put(byPositionAlone(origin), 0n)
+    else this.#put(byPosition(origin, parts), parts.timestamp)
+  }
+
+  #put(name: string, timestamp: bigint): void {
+    const entry = { timestamp, claimed: false }
     const entries = this.#entries.get(name)
     if (entries === undefined) this.#entries.set(name, [entry])
     else entries.push(entry)
@@ -43,7 +50,8 @@ export class DeadLetterIndex {
   #find(position: SourcePosition, parts: RecordParts, unclaimed: boolean): Entry | undefined {
     const fits = ({ claimed, timestamp }: Entry): boolean =>
       !(unclaimed && claimed) && (timestamp === parts.timestamp || timestamp === 0n || parts.timestamp === 0n)
-    return this.#entries.get(byPosition(position, parts))?.find(fits) ?? this.#entries.get(byContent(parts))?.find(fits)
+    const findBy = (name: string) => this.#entries.get(name)?.find(fits)
+    return findBy(byPositionAlone(position)) ?? findBy(byPosition(position, parts)) ?? findBy(byContent(parts))
   }
 
   has(position: SourcePosition, parts: RecordParts): boolean {

@@ -10,7 +10,8 @@ const MAX_ENTRIES = 500_000
 /** Reads the flow's dead-letter topic. Never fails: a read error becomes the index's caveat. */
 export const loadDeadLetters = (
   { deadLetter, name }: Pick<ResolvedFlow, "deadLetter" | "name">,
-  { findTarget, onMore, target }: Pick<Comparison, "findTarget" | "onMore" | "target">
+  { findTarget, onMore, target }: Pick<Comparison, "findTarget" | "onMore" | "target">,
+  sourceIds: ReadonlyMap<string, string>
 ): Effect.Effect<DeadLetterIndex> =>
   Effect.suspend(() => {
     const index = new DeadLetterIndex()
@@ -23,7 +24,7 @@ export const loadDeadLetters = (
         if (range.from > 0) index.caveat ??= `the oldest records of the dead-letter topic ${topic} have been deleted`
         onMore(lengthOf([range]))
         yield* readActual(target, range, (record) => {
-          if (index.size < MAX_ENTRIES) index.add(record, name, range.hashing.timestamps)
+          if (index.size < MAX_ENTRIES) index.add(record, name, range.hashing.timestamps, sourceIds)
           else index.caveat = `only ${MAX_ENTRIES} records of the dead-letter topic ${topic} were checked`
         })
       }

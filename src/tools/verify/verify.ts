@@ -185,12 +185,13 @@ const verifyFlow = Effect.fnUntraced(function*(
     findTarget: plan.findTarget,
     onMore: progress.addTotal
   }
+  const sourceIds = new Map(allTopics.map((topic) => [topic.source, topic.sourceId]))
   const comparison: Comparison = {
     ...readers,
     sourceEnd: plan.sourceEnd,
     findRuns: yield* openRuns(clusters, flow.name),
     otherWriters: plan.otherWriters,
-    deadLetters: yield* Effect.cached(loadDeadLetters(flow, readers)),
+    deadLetters: yield* Effect.cached(loadDeadLetters(flow, readers, sourceIds)),
     toleratesFailures: flow.deadLetter !== null || flow.errorsTolerance === "all",
     // Order is assumed only in consumer mode, because a share group may have run with `ordering: none`. It is not assumed
     // for a topic that is mirrored both ways, whose records interleave differently on each cluster.

@@ -36,7 +36,7 @@ const topicRules: Rules = {
   "index.interval.bytes": rule("4096", whole(0)),
   "max.compaction.lag.ms": rule("9223372036854775807"),
   "max.message.bytes": rule("1048588", whole(0)),
-  "message.timestamp.after.max.ms": rule("3600000", whole(0)),
+  "message.timestamp.after.max.ms": rule("3600000", whole(0, 2 ** 63)),
   "message.timestamp.before.max.ms": rule("9223372036854775807"),
   "message.timestamp.type": rule("CreateTime", among("CreateTime", "LogAppendTime")),
   "min.cleanable.dirty.ratio": rule("0.5"),

@@ -1,0 +1,29 @@
+/** What the tests of whole flows with transforms share. */
+import { Effect } from "effect"
+import { verifyService } from "../../../src/tools/verify/verify.ts"
+import { decodeRecords } from "../../../src/wire/batch/records.ts"
+import type { Plain } from "../../kit/configFile.ts"
+import { type FlowWorld, makeFlowWorld } from "../flowWorld.ts"
+
+export const LONG = { timeout: 90_000 }
+export const DEAD_LETTERS = { "errors.deadletterqueue.topic.name": "dead" }
+
+/** A flow in consumer mode, whose source has the topic `orders`. */
+export const makeOrdersWorld = (flow: Plain) =>
+  Effect.tap(
+    makeFlowWorld({ "group.protocol": "consumer", ...flow }, {}, { kip848: true }),
+    ({ east }) => Effect.sync(() => east.createTopic("orders"))
+  )
+
+export const mirror = (world: FlowWorld, flow: Plain = {}) => world.runAs(flow, { untilCaughtUp: true })
+
+export const verify = (world: FlowWorld, flow: Plain = {}) =>
+  Effect.gen(function*() {
+    const all = { flow: null, topics: null, from: null, to: null, sample: null }
+    const { equal, flows: [first] } = yield* verifyService(yield* world.config(flow), all, () => {})
+    return { equal, flow: first, partition: first?.partitions[0] }
+  })
+
+/** The records of a target topic's first partition, in order. */
+export const readTarget = ({ west }: FlowWorld, topic: string) =>
+  west.log(topic, 0).batches.flatMap(({ view }) => view.isControl ? [] : decodeRecords(view))
