@@ -115,6 +115,12 @@ describe("the plan of a reversal", () => {
 })
 
 describe("a missing ACL of the opposite direction", () => {
+  it("on the history topic is no finding, so that the grants of earlier releases suffice", () => {
+    const acl = { feature: "a task", principal: "User:mirror", cluster: "east", operation: "WRITE" }
+    const rights = [{ ...acl, resource: "TOPIC" as const, names: ["__onceover_history_back"] }]
+    assert.isEmpty(judgeOppositeFlow("/onceover.yaml", { name: "back", problems: [], rights }, ["orders"]))
+  })
+
   it.each(
     [
       ["WRITE", "TOPIC", "orders", "reverse-flow-blocked"],

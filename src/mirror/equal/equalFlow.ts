@@ -16,6 +16,7 @@ import type { ControlLog } from "../control/controlLog.ts"
 import { type ControlRecords, EqualProducerRecord, EqualStartRecord } from "../control/records.ts"
 import { OffsetMap } from "../offsets/offsetMap.ts"
 import type { OffsetMapReader } from "../offsets/offsetsTopic.ts"
+import { NO_HISTORY } from "../offsets/restoreRuns.ts"
 import { exactRun } from "../offsets/run.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { describePadding, nameTarget } from "./messages.ts"
@@ -87,6 +88,7 @@ export const openIdentityMap = (target: Cluster, sourceId: string, read: ReadRec
   let map = new OffsetMap(sourceId)
   const known = new Map<string, TargetLog>()
   return {
+    history: NO_HISTORY,
     get map() {
       return map
     },

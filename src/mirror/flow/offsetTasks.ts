@@ -30,6 +30,8 @@ import type { Log } from "../../util/log.ts"
 import type { MapRecordBuilder } from "../lane/laneContext.ts"
 import { makeMapRecordBuilder, topicIdOf } from "../offsets/laneRecords.ts"
 import { makeCompaction } from "../offsets/compaction.ts"
+import { makeBlockWriter } from "../offsets/historyTopic.ts"
+import { indexPositions } from "../offsets/keptPositions.ts"
 import { mm2Tasks } from "../mm2/tasks.ts"
 import type { SourceEntry } from "../offsets/record.ts"
 import { watchMirrors } from "../sync/internalGroups.ts"
@@ -206,9 +208,10 @@ const COMPACTION_CHECK_MS = 60_000
 
 /** Runs even if group sync is off, because lanes write map records whenever there is a map. */
 const compactionTask = (
-  { clusters: { source, target }, topics }: FlowOffsetsOptions,
+  { clusters: { source, target, targetAdmin }, controlLog, flow, topics }: FlowOffsetsOptions,
   topic: OffsetsTopic,
-  translator: Translator
+  translator: Translator,
+  rows: () => ReadonlyArray<GroupOffset>
 ): ControlTask => {
   const starts = Effect.gen(function*() {
     const existing = toPartitionCounts(yield* translator.targets)
@@ -217,7 +220,14 @@ const compactionTask = (
       target: (yield* reachableStarts(target, toTopicLogs(existing))).found
     }
   })
-  const compact = makeCompaction({ source, topics, topic, starts })
+  const compact = makeCompaction({
+    source,
+    topics,
+    topic,
+    starts,
+    history: makeBlockWriter(target, targetAdmin, flow.name),
+    indexPositions: () => indexPositions(topics(), rows(), controlLog.cached())
+  })
   const pass = Effect.map(Effect.andThen(topic.read, compact), (problems) => ({ changed: 0, problems, notes: [] }))
   return { name: "offset-map", intervalMs: COMPACTION_CHECK_MS, pass }
 }
@@ -264,7 +274,7 @@ export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<Flow
       newMapRecordBuilder: () =>
         stored && makeMapRecordBuilder(stored.name, clusters.sourceId, readGenerations(options.recordsAtStart)),
       tasks: [
-        ...stored === null ? [] : [compactionTask(options, stored, translator)],
+        ...stored === null ? [] : [compactionTask(options, stored, translator, () => rows)],
         ...(wanted ? [groups] : []),
         ...others
       ],

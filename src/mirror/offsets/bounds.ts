@@ -66,14 +66,19 @@ export const IN_FLIGHT =
 /** The bound of records that may be anywhere in the target partition. */
 const anywhere = (name: BoundName): ReadonlyArray<ResumeBound> => [{ name, offset: 0, exact: false }]
 
-export const findRuns = ({ map }: TranslationSnapshot, request: Omit<ResumeRequest, "position">): Runs | undefined =>
-  targetMapOf(findSourceMap(map, request), request.target.topic, request.target.partition)?.runs
+export const findRuns = (
+  { map, restored }: TranslationSnapshot,
+  request: Omit<ResumeRequest, "position">
+): Runs | undefined => {
+  const runs = targetMapOf(findSourceMap(map, request), request.target.topic, request.target.partition)?.runs
+  return runs && restored(runs)
+}
 
 /** Maps the source's copies to their originals on the target. */
 export const listOriginals = (
-  { copiedBack }: TranslationSnapshot,
+  { copiedBack, restored }: TranslationSnapshot,
   { partition, topic }: MirroredPartition
-): ReadonlyArray<Runs> => copiedBack(topic.source, partition)?.runs.map(({ inverse }) => inverse) ?? []
+): ReadonlyArray<Runs> => copiedBack(topic.source, partition)?.maps.map(({ runs }) => restored(runs).inverse) ?? []
 
 /**
  * Below this source offset, unmapped records may be anywhere on the target. They were mirrored without the map, or before the
@@ -100,7 +105,8 @@ const boundSupersededCopies: FindBounds = (snapshot, request) => {
   const { from, start, to } = replay
   const entry = findSourceMap(snapshot.map, request)
   const logStart = findSourceStart(snapshot, request)
-  const firstCopy = targetMapOf(entry, topic.target, partition)?.runs.exactOffset(position) ?? null
+  const firstCopy =
+    findRuns(snapshot, { ...request, target: { topic: topic.target, partition } })?.exactOffset(position) ?? null
   const missesFirst = position < Math.min(logStart ?? to, to) && firstCopy === null
   const isCatchingUp = start === null || Math.max(endOf(entry?.covered), logStart ?? 0, from) < to
   const precedesReplay = position < from && keptBelow(replay) < from

@@ -7,10 +7,14 @@
  */
 import { Effect } from "effect"
 import type { Partition } from "../../group/fetch/fetchPartition.ts"
-import { between, contains, endOf, type RangeSet, subtract, union } from "../../util/offsetRanges.ts"
+import { between, contains, endOf, intersect, type RangeSet, subtract, union } from "../../util/offsetRanges.ts"
 import type { Cluster } from "../../wire/cluster.ts"
-import { type CopyIndex, listCopies, type ListedOffsets } from "./copyIndex.ts"
+import { type CopyIndex, listCopies, type ListedOffsets, selectArchived } from "./copyIndex.ts"
 import { RecordScanner, type ScanDepth, type ScanResult } from "./recordScanner.ts"
+import { restoreCopies } from "./restoreSnapshot.ts"
+
+/** Like the limits of a scan, this ends a search early, and the next one continues there. */
+const MAX_SEARCHED_BLOCKS = 64
 
 export interface ForeignOffsets {
   /** Each of these offsets holds a record of another producer. */
@@ -81,7 +85,24 @@ export class TargetClassifier {
   }
 
   /** The first of the offsets that is foreign or unknown. Null if a group can be moved past all of them. */
-  findFirstForeign(index: CopyIndex, at: Partition, offsets: RangeSet): Effect.Effect<number | null> {
+  readonly findFirstForeign = Effect.fnUntraced(
+    { self: this },
+    function*(this: TargetClassifier, index: CopyIndex, at: Partition, offsets: RangeSet) {
+      let first = yield* this.#findFirst(index, at, offsets)
+      // A record in a merged range may be a copy. Its history block shows that, and the search goes on.
+      for (let blocks = 0; first !== null && blocks < MAX_SEARCHED_BLOCKS; blocks++) {
+        const restored: CopyIndex = yield* restoreCopies(index, at, first, first + 1)
+        if (restored === index) break
+        const from: number = first
+        first = yield* this.#findFirst(restored, at, intersect(offsets, between(from, Infinity)))
+        if (first === from || first === null) break
+        if (selectArchived(restored, at, between(first, first + 1)).length === 0) break
+      }
+      return first
+    }
+  )
+
+  #findFirst(index: CopyIndex, at: Partition, offsets: RangeSet): Effect.Effect<number | null> {
     return Effect.map(
       this.#scan(index, at, offsets, "first"),
       ({ records, unread }) => union(records, unread)[0]?.first ?? null

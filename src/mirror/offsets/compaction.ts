@@ -1,6 +1,5 @@
 /**
- * Keeps the offset map small: drops the detail of records that the source has deleted, and merges old runs (ranges of
- * consecutive source offsets with their target offsets, see run.ts).
+ * Keeps the offset map small: drops the records that both clusters have deleted, and moves old runs (run.ts) to history blocks.
  *
  * A topic is removed from the map only if the source reports its id as unknown. The source may be lost, or an ACL may
  * hide the topic for a while, and that is when consumer groups need the map to fail over.
@@ -12,33 +11,33 @@ import type { WireError } from "../../wire/errors.ts"
 import { partitionName } from "../../wire/partitionName.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { topicIdOf } from "./laneRecords.ts"
-import { MAP_BUDGET, planMerges, shareBudget } from "./merging.ts"
-import { mergeLoose } from "./runs.ts"
+import { type ArchiveOptions, archiveOldRuns, findLinkedOffsets } from "./archiving.ts"
+import type { BlockWriter } from "./historyTopic.ts"
+import { getMapBudget, type MapBudget } from "./merging.ts"
 import type { OffsetMap } from "./offsetMap.ts"
 import type { OffsetsTopic } from "./offsetsTopic.ts"
 
 /** Compaction starts after this many new bytes, or twice the size of the last snapshot if that is more. */
 const COMPACT_AFTER_BYTES = 4 * 1024 * 1024
+/** How many compactions in a row are postponed while the history topic is unavailable. Memory grows meanwhile. */
+const MAX_POSTPONEMENTS = 30
 /** Concurrent Metadata requests. */
 const CONCURRENCY = 8
+
+/** Log start offsets by partition name. Unreachable partitions are omitted. */
+interface LogStarts {
+  readonly source: ReadonlyMap<string, number>
+  readonly target: ReadonlyMap<string, number>
+}
 
 export interface CompactionOptions {
   readonly source: Pick<Cluster, "topicById">
   readonly topics: () => ReadonlyArray<MirroredTopic>
   readonly topic: Pick<OffsetsTopic, "map" | "size" | "compact">
-  /** Log start offsets by partition name. Unreachable partitions are omitted. */
-  readonly starts: Effect.Effect<
-    { readonly source: ReadonlyMap<string, number>; readonly target: ReadonlyMap<string, number> },
-    WireError
-  >
-}
-
-const mergeOldRuns = (map: OffsetMap): void => {
-  const all = [...map.stored].flatMap(({ targets }) => [...targets.values()].map(({ runs }) => runs))
-  const newest = shareBudget(all.map(({ size }) => size), MAP_BUDGET)
-  for (const runs of all) {
-    for (const group of planMerges(runs, newest, MAP_BUDGET)) runs.replace(mergeLoose(group))
-  }
+  readonly history: BlockWriter
+  readonly starts: Effect.Effect<LogStarts, WireError>
+  readonly indexPositions: () => ArchiveOptions["positionsOf"]
+  readonly budget?: MapBudget
 }
 
 /** Ids of topics in the map that are not mirrored and that the source does not know. Kafka never reuses a topic id. */
@@ -55,12 +54,36 @@ const findUnknownTopics = ({ source, topic, topics }: CompactionOptions): Effect
   )
 }
 
+const pruneDeleted = (map: OffsetMap, topics: ReadonlyArray<MirroredTopic>, starts: LogStarts): void => {
+  map.pruneSuperseded(starts.target)
+  for (const { partitions, source, sourceId } of topics) {
+    for (let partition = 0; partition < partitions; partition++) {
+      const start = starts.source.get(partitionName(source, partition))
+      if (start !== undefined) map.pruneBelow(topicIdOf(source, sourceId), partition, start, starts.target)
+    }
+  }
+}
+
+/** A failed write postpones its compaction. Too many in a row count as a rejection. */
+const limitPostponements = (write: BlockWriter["write"]): BlockWriter["write"] => {
+  let failures = 0
+  return (blocks) =>
+    write(blocks).pipe(
+      Effect.tap(() => Effect.sync(() => failures = 0)),
+      Effect.catch((error) => ++failures > MAX_POSTPONEMENTS ? Effect.succeed(error.message) : Effect.fail(error))
+    )
+}
+
+const describeRejection = (reason: string): string =>
+  `a group that lags far behind would read up to a quarter of its lag again, because the offset map's history cannot be stored: ${reason}. If an ACL is missing, "onceover check FILE --print-acls" prints the command that grants it`
+
 /**
  * Returns an effect that compacts the offset map if it has grown enough, and yields the problems of the last
  * compaction.
  */
 export const makeCompaction = (options: CompactionOptions): Effect.Effect<ReadonlyArray<string>, WireError> => {
-  const { topic, topics } = options
+  const { budget = getMapBudget(), history, topic, topics } = options
+  const write = limitPostponements(history.write)
   /**
    * Topic ids that the source did not know at the previous compaction. A topic is removed only if it is unknown twice:
    * a broker that has just started may not know it yet.
@@ -74,21 +97,22 @@ export const makeCompaction = (options: CompactionOptions): Effect.Effect<Readon
     const unknownNow = yield* findUnknownTopics(options)
     const gone = unknownNow.intersection(unknownBefore)
     unknownBefore = unknownNow
-    const compaction = topic.compact((map) => {
+    const linked = findLinkedOffsets(topic.map)
+    const found: Array<string> = []
+    const prune = Effect.fnUntraced(function*(map: OffsetMap, asOf: number) {
       map.removeTopics(gone)
-      map.pruneSuperseded(starts.target)
-      for (const { partitions, source, sourceId } of topics()) {
-        for (let partition = 0; partition < partitions; partition++) {
-          const start = starts.source.get(partitionName(source, partition))
-          if (start !== undefined) map.pruneBelow(topicIdOf(source, sourceId), partition, start, starts.target)
-        }
-      }
-      mergeOldRuns(map)
+      pruneDeleted(map, topics(), starts)
+      const rejection = yield* archiveOldRuns(map, { budget, asOf, write, positionsOf: options.indexPositions() })
+      if (rejection !== null) found.push(describeRejection(rejection))
     })
-    problems = yield* Effect.match(compaction, {
-      onSuccess: () => [],
-      onFailure: ({ message }) => [`the offset-map topic cannot be compacted and keeps growing: ${message}`]
-    })
+    const report = (what: string) => ({ message }: WireError) => Effect.sync(() => found.push(`${what}: ${message}`))
+    yield* Effect.catch(topic.compact(prune), report("the offset-map topic cannot be compacted and keeps growing"))
+    const unneededBelow = Math.min(linked.end, findLinkedOffsets(topic.map, starts.target).first)
+    if (unneededBelow > linked.first) {
+      const what = "the offset map's history keeps the entries of deleted records until its retention.ms"
+      yield* Effect.catch(history.deleteBelow(unneededBelow), report(what))
+    }
+    problems = found
     return problems
   })
 }

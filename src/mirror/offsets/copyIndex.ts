@@ -6,6 +6,8 @@ import { wasRecreated } from "../../wire/topicId.ts"
 import { type ControlRecords, ReplayRecord, ReplayStartRecord, TargetIdRecord } from "../control/records.ts"
 import { replacedBelow } from "../topics/targetIds.ts"
 import { generationOf, type OffsetMap, type SourcePartitionMap } from "./offsetMap.ts"
+import { type BlockReader, type FindRestored, NO_HISTORY, UNRESTORED } from "./restoreRuns.ts"
+import { toTargetRanges } from "./run.ts"
 import type { Runs } from "./runs.ts"
 
 interface IndexedRuns {
@@ -18,6 +20,9 @@ export interface CopyIndex {
   readonly records: ControlRecords
   /** By target partition name. */
   readonly partitions: ReadonlyMap<string, ReadonlyArray<IndexedRuns>>
+  readonly history: BlockReader
+  /** See restoreSnapshot.ts. */
+  readonly restored: FindRestored
 }
 
 /** Disjoint sets of target offsets. */
@@ -31,11 +36,11 @@ export interface ListedOffsets {
 }
 
 /** Apply the replays to the map first (generations.ts). */
-export const indexCopies = (map: OffsetMap, records: ControlRecords): CopyIndex => {
+export const indexCopies = (map: OffsetMap, records: ControlRecords, history = NO_HISTORY): CopyIndex => {
   const list = (entries: Iterable<SourcePartitionMap>, isSuperseded: boolean) =>
     [...entries].flatMap((entry) => [...entry.targets.values()].map((target) => ({ ...target, entry, isSuperseded })))
   const all = [...list(map.sources, false), ...list(map.superseded, true)]
-  return { records, partitions: Map.groupBy(all, partitionNameOf) }
+  return { records, partitions: Map.groupBy(all, partitionNameOf), history, restored: UNRESTORED }
 }
 
 /** The offset below which the runs apply: 0 if they went to a deleted topic. Superseded copies precede their replay's. */
@@ -57,9 +62,15 @@ export const findEndOfCopies = ({ partitions, records }: CopyIndex, at: Partitio
   (partitions.get(partitionNameOf(at)) ?? [])
     .reduce((end, one) => Math.max(end, Math.min(one.runs.targetEnd, findLimit(records, one, at))), 0)
 
+/** Those of the target offsets about which a history block says more. */
+export const selectArchived = ({ partitions, restored }: CopyIndex, at: Partition, offsets: RangeSet): RangeSet => {
+  const old = (partitions.get(partitionNameOf(at)) ?? []).flatMap(({ runs }) => restored(runs).old)
+  return intersect(offsets, toTargetRanges(old.filter(({ link }) => link !== undefined)))
+}
+
 /** Divides target offsets by what the map says about them. `sourceBelow` leaves out the copies of later records. */
 export const listCopies = (
-  { partitions, records }: CopyIndex,
+  { partitions, records, restored }: CopyIndex,
   at: Partition,
   offsets: RangeSet,
   sourceBelow = Infinity
@@ -76,7 +87,7 @@ export const listCopies = (
     const limit = findLimit(records, indexed, at)
     // The copies of earlier records went to a target topic that was deleted.
     const replaced = replacedBelow(records, { target: at.topic, sourceId: entry.topicId }, entry.partition)
-    for (const { high, loose, source, target } of runs.all) {
+    for (const { high, loose, source, target } of restored(runs).all) {
       const last = Math.min(high, limit - 1)
       if (last < from) continue
       if (loose) found.loose.push({ first: target, last })

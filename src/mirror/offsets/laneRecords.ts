@@ -4,9 +4,9 @@
  */
 import type { StagedRange } from "../../txn/binding.ts"
 import type { Outgoing } from "../../txn/producer/produceState.ts"
-import { encodeBatch } from "../../wire/batch/records.ts"
 import { rangeSet } from "../../util/offsetRanges.ts"
 import { isTopicId } from "../../wire/topicId.ts"
+import { BATCH_BYTES, encodeInternalBatch, groupIntoBatches, type KeyValue } from "./batching.ts"
 import type { GenerationOf } from "./generations.ts"
 import { splitRecord } from "./splitRecords.ts"
 import { encodeMapRecord, type MapRecord, type SourceEntry } from "./record.ts"
@@ -17,8 +17,6 @@ import type { WrittenBatch, MapRecordBuilder } from "../lane/laneContext.ts"
 /** Identifies a source topic as the ledger does: by id, or by name if the brokers have no topic ids. */
 export const topicIdOf = (topic: string, topicId: string): string => isTopicId(topicId) ? topicId : topic
 
-/** Offset-map records need no timestamp, because their topic uses LogAppendTime. */
-const NO_TIMESTAMP = -1n
 const runsOf = ({ offsets, recordCount }: WrittenBatch["output"], baseOffset: number): ReadonlyArray<Run> => {
   if (typeof offsets === "number") return [exactRun(offsets, recordCount, baseOffset)]
   const runs: Array<Run> = []
@@ -83,41 +81,15 @@ export const buildMapRecord = (
   return { clusterId, sources }
 }
 
-const encodeMapBatch = (topic: string, records: ReadonlyArray<MapRecord>): Outgoing => ({
-  topic,
-  partition: 0,
-  bytes: encodeBatch(
-    records.map((record, offset) => ({
-      offset,
-      timestamp: NO_TIMESTAMP,
-      key: null,
-      value: encodeMapRecord(record),
-      headers: []
-    })),
-    { codec: "none" }
-  )
-})
-
-/** Approximate batch size, well below the default max.message.bytes of 1 MB. */
-const BATCH_BYTES = 256 * 1024
-
-/** Encodes a map record for the offset-map topic. Only an unusually large one needs several batches. */
-export const encodeMapBatches = (topic: string, record: MapRecord): ReadonlyArray<Outgoing> => {
-  const whole = encodeMapBatch(topic, [record])
-  if (whole.bytes.length <= BATCH_BYTES) return [whole]
-  const batches: Array<Outgoing> = []
-  let pending: Array<MapRecord> = []
-  let size = 0
-  for (const piece of splitRecord(record)) {
-    pending.push(piece)
-    size += encodeMapRecord(piece).length
-    if (size < BATCH_BYTES) continue
-    batches.push(encodeMapBatch(topic, pending))
-    pending = []
-    size = 0
-  }
-  return pending.length === 0 ? batches : [...batches, encodeMapBatch(topic, pending)]
+/** Encodes a map record for the offset-map topic. Only an unusually large one is split. */
+export const encodeInPieces = (record: MapRecord): ReadonlyArray<KeyValue> => {
+  const whole = encodeMapRecord(record)
+  const values = whole.length <= BATCH_BYTES ? [whole] : Array.from(splitRecord(record), encodeMapRecord)
+  return values.map((value) => ({ key: null, value }))
 }
+
+export const encodeMapBatches = (topic: string, record: MapRecord): ReadonlyArray<Outgoing> =>
+  Array.from(groupIntoBatches(encodeInPieces(record)), (batch) => encodeInternalBatch(topic, batch))
 
 /** Each lane needs its own builder, because a builder remembers where its lane's last batches ended on the target. */
 export const makeMapRecordBuilder = (

@@ -12,19 +12,19 @@ const LAG_PER_MERGED_OFFSET = 4
 const MIN_RUNS_PER_MERGE = 8
 const MAX_RUNS_PER_MERGE = 1_024
 
-export const MAP_BUDGET = {
+export const getMapBudget = () => ({
   /** How many of the newest runs are never merged: in total, and per target partition. */
   maxRuns: MAX_RUNS,
   maxRunsPerTarget: MAX_RUNS_PER_TARGET,
   minRunsPerTarget: MIN_RUNS_PER_TARGET,
   /** A merged range is followed by at least this many source offsets for each of its own. */
   lagPerMergedOffset: LAG_PER_MERGED_OFFSET,
-  /** At least 2. The higher it is, the less often a range is merged again. */
+  /** At least 2. The higher it is, the fewer history blocks lead to an old run. */
   minRunsPerMerge: MIN_RUNS_PER_MERGE,
   maxRunsPerMerge: MAX_RUNS_PER_MERGE
-}
+})
 
-export type MapBudget = Readonly<typeof MAP_BUDGET>
+export type MapBudget = Readonly<ReturnType<typeof getMapBudget>>
 
 /** How many runs each target partition may keep, given how many each has. What one does not need goes to the others. */
 export const shareBudget = (sizes: ReadonlyArray<number>, budget: MapBudget): number => {
@@ -37,13 +37,18 @@ export const shareBudget = (sizes: ReadonlyArray<number>, budget: MapBudget): nu
   return budget.maxRunsPerTarget
 }
 
-/** Groups of consecutive runs to merge. The `newest` runs are left alone. */
-export const planMerges = (runs: Runs, newest: number, budget: MapBudget): ReadonlyArray<ReadonlyArray<Run>> => {
+/** Groups of consecutive runs to merge. The `newest` runs and the kept ones are left alone. */
+export const planMerges = (
+  runs: Runs,
+  newest: number,
+  budget: MapBudget,
+  isKept: (run: Run) => boolean = () => false
+): ReadonlyArray<ReadonlyArray<Run>> => {
   if (runs.size <= newest) return []
   const old = runs.slice(0, runs.size - newest)
   const { sourceEnd } = runs
   const fits = (first: Run, last: Run | undefined): boolean => {
-    if (last === undefined || isOpen(last)) return false
+    if (last === undefined || isOpen(last) || isKept(last)) return false
     return (sourceEndOf(last) - first.source) * budget.lagPerMergedOffset <= sourceEnd - sourceEndOf(last)
   }
   const groups: Array<ReadonlyArray<Run>> = []

@@ -44,9 +44,14 @@ const merge = (entry: SourcePartitionMap, added: SourceEntry): void => {
     const name = targetKey(topic, partition)
     const targetMap = entry.targets.get(name) ?? { topic, partition, runs: new Runs() }
     entry.targets.set(name, targetMap)
-    for (const run of runs) targetMap.runs.add(run)
+    targetMap.runs.addAll(runs)
   }
 }
+
+const copyEntry = (entry: SourcePartitionMap): SourcePartitionMap => ({
+  ...entry,
+  targets: new Map(entry.targets.entries().map(([name, target]) => [name, { ...target, runs: target.runs.copy() }]))
+})
 
 export const generationOf = (entry: Pick<SourceEntry, "replay"> | null): number => entry?.replay?.generation ?? 0
 
@@ -64,6 +69,13 @@ export class OffsetMap {
   /** `clusterId` is the source's. Map records of another source cluster are ignored. */
   constructor(clusterId: string) {
     this.clusterId = clusterId
+  }
+
+  copy(): OffsetMap {
+    const copy = new OffsetMap(this.clusterId)
+    for (const [name, entry] of this.#sources) copy.#sources.set(name, copyEntry(entry))
+    for (const [name, entry] of this.#superseded) copy.#superseded.set(name, copyEntry(entry))
+    return copy
   }
 
   get sources(): Iterable<SourcePartitionMap> {
@@ -121,7 +133,6 @@ export class OffsetMap {
     if (entry.targets.size > 0) this.#superseded.set(name, entry)
   }
 
-  /** A newer generation gets a new object, because a compaction may be writing the previous one. */
   #getOrCreate(added: SourceEntry): SourcePartitionMap {
     const { partition, replay, topicId } = added
     const name = sourceKey(topicId, partition)
@@ -137,7 +148,7 @@ export class OffsetMap {
   }
 
   /**
-   * Drops the exact target offsets of records below the source's log start offset. The covered ranges stay.
+   * Drops the runs of records that both clusters have deleted. The covered ranges stay.
    * `targetStarts` has the target's log start offsets by partition name.
    */
   pruneBelow(topicId: string, partition: number, source: number, targetStarts: ReadonlyMap<string, number>): void {

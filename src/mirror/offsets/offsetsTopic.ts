@@ -4,19 +4,16 @@
  *
  * - `read` sees only committed records, and reports whether it reached the end: an open transaction hides the records
  *   after it.
- * - `compact` loses nothing: the snapshot is acknowledged before the records that it covers are deleted, and a concurrent
- *   reader merges the snapshot into its map.
+ * - `compact` loses nothing: the snapshot is acknowledged before the records that it covers are deleted. It works on a
+ *   copy of the map, so `read` does not wait for it.
  */
 import { Effect, type Scope, Semaphore } from "effect"
 import { visibleBatches } from "../../group/fetch/readCommitted.ts"
 import { flowTopicName } from "../../txn/ledger/ledgerTopic.ts"
-import { makeProducer, type Producer, produceWithin } from "../../txn/producer/producer.ts"
-import { decodeRecords } from "../../wire/batch/records.ts"
-import type { BatchView } from "../../wire/batch/recordBatch.ts"
+import { makeProducer, type Producer } from "../../txn/producer/producer.ts"
 import { ProtocolError } from "../../wire/protocol/bytes.ts"
 import type { Cluster } from "../../wire/cluster.ts"
-import { brokerError, type WireError } from "../../wire/errors.ts"
-import { REQUEST_TIMED_OUT } from "../../wire/protocol/errorCodes.ts"
+import type { WireError } from "../../wire/errors.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { SAFE_REPLICAS } from "../../admin/createTopics.ts"
 import {
@@ -27,15 +24,19 @@ import {
   tryDecode
 } from "../../admin/internalTopic.ts"
 import { snapshotRecords } from "./splitRecords.ts"
-import { encodeMapBatches } from "./laneRecords.ts"
-import { decodeMapRecord, type MapRecord } from "./record.ts"
+import { appendRecords } from "./appendRecords.ts"
+import { encodeSnapshotKey } from "./historyBlock.ts"
+import { HistoryReader } from "./historyTopic.ts"
+import { encodeInPieces } from "./laneRecords.ts"
+import { MapCursor } from "./mapCursor.ts"
+import type { BlockReader } from "./restoreRuns.ts"
+import { encodeMapRecord, type MapRecord } from "./record.ts"
 import { OffsetMap } from "./offsetMap.ts"
 
 export const offsetsTopicName = (flow: string): string => flowTopicName("__onceover_offsets_", flow)
 
 const MAX_WAIT_MS = 100
 const MAX_BYTES = 1024 * 1024
-const WRITE_TIMEOUT_MS = 30_000
 /** How long `read` waits for an open transaction. */
 const OPEN_TRANSACTION_WAIT_MS = 2_000
 const CONFIGS = [
@@ -52,64 +53,41 @@ export const ensureOffsetsTopic = (cluster: Cluster, flow: string): Effect.Effec
   tryEnsureInternalTopic(cluster, offsetsTopicName(flow), SAFE_REPLICAS, CONFIGS)
 
 export interface OffsetMapReader {
+  /** A compaction replaces it with another object. */
   readonly map: OffsetMap
+  readonly history: BlockReader
   /** Returns false if an open transaction hides the newest records. */
   readonly read: Effect.Effect<boolean, WireError>
 }
+
+type PruneMap = (map: OffsetMap, asOf: number) => Effect.Effect<void, WireError>
 
 export interface OffsetsTopic extends OffsetMapReader {
   readonly name: string
   /** Bytes read since the last compaction, and the size of its snapshot. */
   readonly size: () => { readonly newBytes: number; readonly snapshotBytes: number }
-  /**
-   * Writes a snapshot of the map after `prune`, and deletes the records that it covers. Unread records stay. The
-   * snapshot is written in parts, so nothing else may remove entries from the map meanwhile.
-   */
-  readonly compact: (prune: (map: OffsetMap) => void) => Effect.Effect<void, WireError>
+  /** Writes a snapshot of a pruned copy of the map, and deletes the records that it covers: those below the offset `asOf`. */
+  readonly compact: (prune: PruneMap) => Effect.Effect<void, WireError>
   readonly append: (records: Iterable<MapRecord>) => Effect.Effect<void, WireError>
   /** True if nothing was ever written to the topic. */
   readonly isNew: Effect.Effect<boolean, WireError>
 }
 
-/**
- * Adds the offset-map records at or after `from` to `map`, and returns their size in bytes. Decodes one at a time to
- * keep the heap small.
- */
-const addAll = (map: OffsetMap, name: string, batches: ReadonlyArray<BatchView>, from: number) =>
-  Effect.try({
-    try: () => {
-      let bytes = 0
-      for (const view of batches) {
-        for (const { offset, value } of decodeRecords(view)) {
-          if (value === null || offset < from) continue
-          map.add(decodeMapRecord(value))
-          bytes += value.length
-        }
-      }
-      return bytes
-    },
-    catch: (cause) =>
-      cause instanceof ProtocolError
-        ? new ProtocolError({ what: `${name}: ${cause.what}` })
-        : new ProtocolError({ what: String(cause) })
-  })
-
 class OffsetMapTopic implements OffsetsTopic {
   readonly name: string
+  readonly history: BlockReader
   readonly #cluster: Cluster
   readonly #producer: Producer
   readonly #log: InternalTopic
-  #map: OffsetMap
+  #cursor: MapCursor
   #id = ""
-  #next = -1
   readonly #lock = Semaphore.makeUnsafe(1)
-  #newBytes = 0
-  #snapshotBytes = 0
 
   constructor(cluster: Cluster, flow: string, sourceId: string, producer: Producer) {
     this.#cluster = cluster
     this.#producer = producer
-    this.#map = new OffsetMap(sourceId)
+    this.#cursor = new MapCursor(new OffsetMap(sourceId), -1)
+    this.history = new HistoryReader(cluster, flow)
     this.name = offsetsTopicName(flow)
     this.#log = internalTopic({
       cluster,
@@ -123,89 +101,92 @@ class OffsetMapTopic implements OffsetsTopic {
   }
 
   get map(): OffsetMap {
-    return this.#map
+    return this.#cursor.map
   }
-  readonly size = () => ({ newBytes: this.#newBytes, snapshotBytes: this.#snapshotBytes })
+  readonly size = () => ({ newBytes: this.#cursor.newBytes, snapshotBytes: this.#cursor.snapshotBytes })
 
   get isNew(): Effect.Effect<boolean, WireError> {
     return Effect.map(this.#log.end, (end) => end === 0)
   }
 
-  /** One Fetch. Returns false if it made no progress. */
-  get #fetch(): Effect.Effect<boolean, WireError> {
-    return Effect.gen({ self: this }, function*() {
-      const before = this.#next
-      const fetched = yield* this.#log.read(this.#id, before)
-      if (fetched === null) {
-        // Another process compacted the map. The deleted records are in its snapshot, and adding them twice is harmless.
-        this.#next = yield* this.#log.start
-        return true
-      }
-      const visible = yield* tryDecode(() => visibleBatches(fetched.batches, fetched.aborted, before, true))
-      this.#newBytes += yield* addAll(this.#map, this.name, visible.batches, before)
-      this.#next = visible.next
-      return visible.next > before
-    })
-  }
-
-  get read(): Effect.Effect<boolean, WireError> {
-    return this.#lock.withPermit(this.#read)
-  }
-
-  get #read(): Effect.Effect<boolean, WireError> {
-    return Effect.gen({ self: this }, function*() {
-      const { id } = (yield* findTopic(this.#cluster, this.name)) ?? { id: "" }
-      if (id !== this.#id || this.#next < 0) {
-        this.#map = new OffsetMap(this.#map.clusterId)
-        this.#id = id
-        this.#next = yield* this.#log.start
-      }
-      const end = yield* this.#log.end
+  /** Reads up to the offset `until`. Returns false if an open transaction is in the way. */
+  readonly #advance = Effect.fnUntraced(
+    { self: this },
+    function*(this: OffsetMapTopic, cursor: MapCursor, until: number) {
+      let end = until
       let idleSince: number | null = null
-      while (this.#next < end) {
-        if (yield* this.#fetch) {
-          idleSince = null
+      while (cursor.next < end) {
+        const before = cursor.next
+        const fetched = yield* this.#log.read(this.#id, before)
+        if (fetched === null) {
+          cursor.skipTo(yield* this.#log.start)
+          // The snapshot of the deleted records may be past the earlier end offset.
+          end = yield* this.#log.end
           continue
         }
+        const { batches, next } = yield* tryDecode(() => visibleBatches(fetched.batches, fetched.aborted, before, true))
+        yield* Effect.mapError(
+          tryDecode(() => cursor.add(batches, next)),
+          ({ what }) => new ProtocolError({ what: `${this.name}: ${what}` })
+        )
         const now = yield* nowMs
-        idleSince ??= now
-        if (now - idleSince > OPEN_TRANSACTION_WAIT_MS) return false
+        idleSince = next > before ? null : idleSince ?? now
+        if (now - (idleSince ?? now) > OPEN_TRANSACTION_WAIT_MS) return false
+      }
+      cursor.isWhole = true
+      return true
+    }
+  )
+
+  get read(): Effect.Effect<boolean, WireError> {
+    return this.#lock.withPermit(Effect.gen({ self: this }, function*() {
+      const { id } = (yield* findTopic(this.#cluster, this.name)) ?? { id: "" }
+      if (id !== this.#id || this.#cursor.next < 0) {
+        this.#cursor = yield* this.#openCursor
+        this.#id = id
+      }
+      if (!(yield* this.#advance(this.#cursor, yield* this.#log.end))) return false
+      // A map only grows, so a reader starts again from the snapshot of another process.
+      if (this.#cursor.compactedBelow > this.#cursor.start) {
+        const fresh = yield* this.#openCursor
+        if (fresh.start > this.#cursor.start) yield* this.#adopt(fresh, yield* this.#log.end)
       }
       return true
+    }))
+  }
+
+  get #openCursor(): Effect.Effect<MapCursor, WireError> {
+    return Effect.map(this.#log.start, (start) => new MapCursor(new OffsetMap(this.map.clusterId), start))
+  }
+
+  /** Switches to another map once that has caught up. Translations in progress keep the previous one. */
+  #adopt(cursor: MapCursor, until: number): Effect.Effect<void, WireError> {
+    return Effect.map(this.#advance(cursor, until), (hasCaughtUp) => {
+      if (hasCaughtUp) this.#cursor = cursor
     })
   }
 
   append(records: Iterable<MapRecord>): Effect.Effect<void, WireError> {
-    return Effect.gen({ self: this }, function*() {
-      for (const record of records) {
-        const outcomes = yield* produceWithin(this.#producer, encodeMapBatches(this.name, record), WRITE_TIMEOUT_MS)
-          .pipe(
-            Effect.mapError((error) => brokerError("Produce", REQUEST_TIMED_OUT, this.name, error.message))
-          )
-        const rejected = outcomes.find((outcome) => !outcome.ok)
-        if (rejected?.ok === false) {
-          return yield* new ProtocolError({ what: `${this.name} cannot be written: ${rejected.error.message}` })
-        }
-      }
-    })
+    return Effect.asVoid(appendRecords(this.#producer, this.name, Iterator.from(records).flatMap(encodeInPieces)))
   }
 
-  compact(prune: (map: OffsetMap) => void): Effect.Effect<void, WireError> {
-    return this.#lock.withPermit(Effect.gen({ self: this }, function*() {
-      prune(this.#map)
-      // All transactions below this offset have ended, and their records are in the map.
-      const below = this.#next
-      const snapshot = snapshotRecords({ clusterId: this.#map.clusterId, sources: this.#map.stored })
-      const done = yield* Effect.result(
-        Effect.andThen(this.append(snapshot), this.#log.deleteBelow(below))
-      )
-      const before = this.#newBytes
-      yield* this.#read
-      // Also after a failure: the snapshot's own bytes must not trigger another compaction.
-      this.#snapshotBytes = this.#newBytes - before
-      this.#newBytes = 0
-      if (done._tag === "Failure") return yield* Effect.fail(done.failure)
-    }))
+  compact(prune: PruneMap): Effect.Effect<void, WireError> {
+    return Effect.gen({ self: this }, function*() {
+      // All transactions below `asOf` have ended, and their records are in the map.
+      const { isWhole, next: asOf } = this.#cursor
+      if (!isWhole) return
+      const id = this.#id
+      const map = this.map.copy()
+      yield* prune(map, asOf)
+      const snapshot = snapshotRecords({ clusterId: map.clusterId, sources: map.stored })
+        .map((record) => ({ key: encodeSnapshotKey(record, asOf), value: encodeMapRecord(record) }))
+      const written = yield* Effect.result(appendRecords(this.#producer, this.name, snapshot))
+      if ((yield* findTopic(this.#cluster, this.name))?.id !== id) return
+      // Also after a failure: memory must shrink, and the same records must not trigger another compaction.
+      const pruned = new MapCursor(map, asOf, { isWhole })
+      yield* this.#lock.withPermit(Effect.suspend(() => this.#adopt(pruned, this.#cursor.next)))
+      yield* written._tag === "Failure" ? Effect.fail(written.failure) : this.#log.deleteBelow(asOf)
+    })
   }
 }
 

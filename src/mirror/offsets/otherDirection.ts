@@ -17,6 +17,7 @@ import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { topicIdOf } from "./laneRecords.ts"
 import { ANY_CLUSTER, targetMapOf } from "./offsetMap.ts"
 import { type OffsetsTopic, offsetsTopicName, openOffsetsTopic } from "./offsetsTopic.ts"
+import type { BlockReader } from "./restoreRuns.ts"
 import type { Runs } from "./runs.ts"
 import { orIfDenied } from "../../wire/denied.ts"
 
@@ -26,7 +27,7 @@ const SEARCH_INTERVAL_MS = 60_000
 /** What the other direction has done with one target partition. */
 export interface CopiedBack {
   /** The runs of its maps, from this flow's target to its source. */
-  readonly runs: ReadonlyArray<Runs>
+  readonly maps: ReadonlyArray<{ readonly runs: Runs; readonly history: BlockReader }>
   /** The target offsets that it has processed. */
   readonly covered: RangeSet
   /** The target offset at which it started. It has copied no earlier record. */
@@ -47,7 +48,7 @@ interface TopicPair {
   readonly starts: ReadonlyArray<number | null>
   /** Identifies the target topic in the other direction's maps. */
   readonly mapKey: string
-  readonly maps: ReadonlyArray<OffsetsTopic>
+  readonly maps: ReadonlyArray<Pick<OffsetsTopic, "map" | "history">>
   readonly openings: ReadonlyArray<Opening> | null
   readonly hasCut: boolean
 }
@@ -56,11 +57,14 @@ const NEW_PARTITION: Opening = { done: EMPTY, targetOffset: 0 }
 
 const toCopiedBack = (pair: TopicPair, topic: string, partition: number): CopiedBack => {
   const entries = pair.maps.flatMap(({ map }) => map.sourcePartition(pair.mapKey, partition) ?? [])
-  const runs = entries.flatMap((entry) => targetMapOf(entry, topic, partition)?.runs ?? [])
+  const maps = pair.maps.flatMap(({ history, map }) => {
+    const runs = targetMapOf(map.sourcePartition(pair.mapKey, partition), topic, partition)?.runs
+    return runs === undefined ? [] : [{ runs, history }]
+  })
   return {
-    runs,
+    maps,
     covered: entries.reduce((all, { covered }) => union(all, covered), EMPTY),
-    began: Math.min(pair.starts[partition] ?? 0, ...runs.map(({ sourceStart }) => sourceStart)),
+    began: Math.min(pair.starts[partition] ?? 0, ...maps.map(({ runs }) => runs.sourceStart)),
     opening: pair.openings === null ? null : pair.openings[partition] ?? NEW_PARTITION,
     isRead: pair.maps.length > 0,
     hasCut: pair.hasCut
@@ -122,7 +126,7 @@ export class OtherDirection {
           .filter(({ sourceId, targetId }) => sourceId === id && !wasRecreated(targetId, topic.sourceId))
           .map(({ flow }) => flow)
         for (const { name } of flows) if (!read.has(name)) read.set(name, yield* this.#readMap(name))
-        const maps = flows.flatMap(({ name }) => read.get(name) ?? [])
+        const maps = flows.flatMap(({ name }) => read.get(name) ?? []).map(({ history, map }) => ({ history, map }))
         const hasCut = flows.some(({ cutTopics }) => cutTopics.has(topic.source))
         if (maps.length > 0 || openings !== null) {
           const starts = flows[0]?.startOffsets.get(id) ?? []

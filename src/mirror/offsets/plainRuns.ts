@@ -1,5 +1,5 @@
 /** A short list of runs (offset ranges, see run.ts), stored as plain numbers: 32 bytes per run. Pure. */
-import type { Run } from "./run.ts"
+import type { HistoryLink, Run } from "./run.ts"
 
 const WIDTH = 4
 /** A safe number of arguments to spread into a call. */
@@ -15,11 +15,20 @@ const numbersOf = ({ count, high, loose, source, target }: Run): Array<number> =
 
 export class PlainRuns {
   #numbers: Array<number> = []
+  /** By the source offset of their runs. */
+  #links: Map<number, HistoryLink> | null = null
 
   static of(runs: ReadonlyArray<Run>): PlainRuns {
     const plain = new PlainRuns()
     plain.replace(0, 0, runs)
     return plain
+  }
+
+  copy(): PlainRuns {
+    const copy = new PlainRuns()
+    copy.#numbers = this.#numbers.slice()
+    copy.#links = this.#links && new Map(this.#links)
+    return copy
   }
 
   get size(): number {
@@ -38,13 +47,15 @@ export class PlainRuns {
   at(n: number): Run | undefined {
     if (n < 0 || n >= this.size) return undefined
     const high = this.#number(n, 3)
-    return {
+    const run = {
       source: this.#number(n, 0),
       count: this.#number(n, 1),
       target: this.#number(n, 2),
       high: high < 0 ? -high - 1 : high,
       loose: high < 0
     }
+    const link = this.#links?.get(run.source)
+    return link === undefined ? run : { ...run, link }
   }
 
   slice(from = 0): Array<Run> {
@@ -59,6 +70,12 @@ export class PlainRuns {
 
   /** Replaces the runs at indexes [from, to). */
   replace(from: number, to: number, runs: ReadonlyArray<Run>): void {
+    for (let n = from; n < to; n++) this.#links?.delete(this.#number(n, 0))
+    for (const { link, source } of runs) {
+      if (link === undefined) continue
+      this.#links ??= new Map()
+      this.#links.set(source, link)
+    }
     const [only] = runs
     // Most partitions have one run, and an array that grows reserves space for four.
     if (this.#numbers.length === 0 && only !== undefined && runs.length === 1) {

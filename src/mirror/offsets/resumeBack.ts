@@ -6,6 +6,7 @@ import { replacedBelow } from "../topics/targetIds.ts"
 import { firstOffsetToMirror } from "../topics/topicIds.ts"
 import { findUnmappedEnd, type KnownBound } from "./bounds.ts"
 import { coverEmptyOffsets } from "./coveredOffsets.ts"
+import { restoreRuns } from "./restoreRuns.ts"
 import type { Runs } from "./runs.ts"
 import { firstUncovered, type RangeSet } from "../../util/offsetRanges.ts"
 import { chooseLowest, explainUnusableMap, type ResumePoint, toUnknownPoint, TWO_WAY, withhold } from "./resume.ts"
@@ -14,14 +15,15 @@ import {
   findSourceStart,
   type MirroredPartition,
   type ProgressSnapshot,
-  toSourcePartition,
-  type TranslationSnapshot
+  toSourcePartition
 } from "./snapshot.ts"
 
 /** A source partition and the offset in it. */
 export interface SourceResumePoint extends TopicPartition, ResumePoint {
   /** Where the flow started. Earlier records are not on the target. 0: unknown, or no record was skipped. */
   readonly began: number
+  /** Counts the records that the consumer reads twice if it resumes at this source offset. */
+  readonly countRereads: (offset: number) => number
 }
 
 const findFlowStart = (snapshot: ProgressSnapshot, of: MirroredPartition, logStart: number): number => {
@@ -55,23 +57,18 @@ export const resumeBack = Effect.fnUntraced(function*(
   const at = toSourcePartition(origin)
   const logStart = findSourceStart(snapshot, origin) ?? 0
   const began = findFlowStart(snapshot, origin, logStart)
+  const { runs } = origin.targetMap
+  const restored = yield* restoreRuns(snapshot.copies.history, runs, [{ side: "target", position }])
+  const countRereads = (offset: number) => restored(runs).inverse.countRereads(position, offset)
   const obstacle = explainUnusableMap(snapshot, partitionNameOf(target))
-  if (obstacle !== null) return { ...at, began, ...toUnknownPoint(obstacle) }
+  if (obstacle !== null) return { ...at, began, countRereads, ...toUnknownPoint(obstacle) }
   const mapped = findSourceMap(snapshot.map, origin)?.covered ?? []
   const covered = yield* coverEmptyOffsets(source, at, mapped, { began, logStart })
-  const found = translateBack(covered, origin.targetMap.runs, position, logStart)
+  const found = translateBack(covered, restored(runs), position, logStart)
   // If a record went to both a deleted target topic and its successor, the map may have its offset in the deleted one.
   const replaced = replacedBelow(snapshot.records, { target: target.topic, sourceId: at.topicId }, at.partition)
   const point = (found.offset ?? 0) < replaced
     ? chooseLowest([{ name: "recreated-target", offset: 0, exact: false }], logStart)
     : found
-  return { ...at, began, ...snapshot.isTwoWay(at.topic) ? withhold(point, TWO_WAY) : point }
+  return { ...at, began, countRereads, ...snapshot.isTwoWay(at.topic) ? withhold(point, TWO_WAY) : point }
 })
-
-/** Counts the records that a consumer reads twice if it stops at `position` on the target and resumes at `offset` on the source. */
-export const countRereadsBack = (
-  { origins }: TranslationSnapshot,
-  target: TopicPartition,
-  position: number,
-  offset: number
-): number => origins.get(partitionNameOf(target))?.[0]?.targetMap.runs.inverse.countRereads(position, offset) ?? 0

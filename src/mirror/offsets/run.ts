@@ -1,6 +1,20 @@
 /** A run maps consecutive offsets of a source partition to offsets of a target partition. Pure. */
 import { type RangeSet, rangeSet } from "../../util/offsetRanges.ts"
 
+/** Leads from a merged run to the history block with the runs that it was made from (historyBlock.ts). */
+export interface HistoryLink {
+  /** The block's offset in the history topic. */
+  readonly offset: number
+  /** The lowest offset of this block and of those that it leads to. */
+  readonly oldest: number
+  /** How far the offset-map topic had been read at the merge. A later merge knows all that an earlier one did. */
+  readonly asOf: number
+  readonly crc: number
+}
+
+/** Includes the checksum, because a recreated history topic has another block at the same offset. */
+export const keyOfLink = ({ crc, offset }: Pick<HistoryLink, "crc" | "offset">): string => `${offset}/${crc}`
+
 export interface Run {
   readonly source: number
   /** The number of source offsets. */
@@ -11,6 +25,8 @@ export interface Run {
   readonly high: number
   /** True if the exact target offsets are unknown: the records are somewhere between `target` and `high`. */
   readonly loose: boolean
+  /** Only a loose run can have one. */
+  readonly link?: HistoryLink
 }
 
 /** The value of `high - target` in a `Run` whose highest target offset is unknown. */

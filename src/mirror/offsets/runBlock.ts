@@ -4,7 +4,7 @@
  */
 import { ByteReader, ByteWriter } from "../../wire/protocol/bytes.ts"
 import { sourceEndOf, lowest, type OffsetBound, type Run } from "./run.ts"
-import { readRuns, writeRuns } from "./runBytes.ts"
+import { readLinks, readRuns, writeLinks, writeRuns } from "./runBytes.ts"
 
 /** The maximum number of runs in a block. */
 export const MAX_BLOCK_RUNS = 256
@@ -23,6 +23,7 @@ export interface RunBlock {
 const encodeBlock = (runs: ReadonlyArray<Run>): RunBlock => {
   const out = new ByteWriter()
   writeRuns(out, runs)
+  writeLinks(out, runs)
   // A slice of Node's buffer pool would keep the whole pool alive.
   const bytes = Buffer.allocUnsafeSlow(out.length)
   let at = 0
@@ -47,6 +48,9 @@ export const encodeBlocks = (runs: ReadonlyArray<Run>): ReadonlyArray<RunBlock> 
 let last: { readonly block: RunBlock; readonly runs: ReadonlyArray<Run> } | null = null
 
 export const decodeBlock = (block: RunBlock): ReadonlyArray<Run> => {
-  if (last?.block !== block) last = { block, runs: readRuns(new ByteReader(block.bytes)) }
+  if (last?.block !== block) {
+    const reader = new ByteReader(block.bytes)
+    last = { block, runs: readLinks(reader, readRuns(reader)) }
+  }
   return last.runs
 }

@@ -47,3 +47,26 @@ export const readRuns = (reader: ByteReader): Array<Run> => {
   }
   return runs
 }
+
+/** Writes the runs' links, which `writeRuns` leaves out. historyBlock.ts has the format. */
+export const writeLinks = (out: ByteWriter, runs: ReadonlyArray<Run>): void => {
+  writeNumber(out, runs.filter(({ link }) => link !== undefined).length)
+  runs.forEach(({ link }, index) => {
+    if (link === undefined) return
+    for (const number of [index, link.offset, link.offset - link.oldest, link.asOf, link.crc]) writeNumber(out, number)
+  })
+}
+
+/** Returns the runs with their links. */
+export const readLinks = (reader: ByteReader, runs: ReadonlyArray<Run>): ReadonlyArray<Run> => {
+  const linked = runs.slice()
+  for (let left = readCount(reader, 5); left > 0; left--) {
+    const index = readNumber(reader)
+    const run = runs[index]
+    if (run?.loose !== true) throw new ProtocolError({ what: "corrupt offset-map record: a link has no merged run" })
+    const offset = readNumber(reader)
+    const link = { offset, oldest: offset - readNumber(reader), asOf: readNumber(reader), crc: readNumber(reader) }
+    linked[index] = { ...run, link }
+  }
+  return linked
+}

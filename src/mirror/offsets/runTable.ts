@@ -1,5 +1,5 @@
 /**
- * A compact sorted list of runs (offset ranges, see run.ts). A flow keeps up to a million (compaction.ts), and under
+ * A compact sorted list of runs (offset ranges, see run.ts). A flow keeps up to a million (merging.ts), and under
  * steady load they account for most of a process's memory growth. So only the newest are plain numbers; older ones are
  * encoded at about 4 bytes each (runBlock.ts). Most partitions have a single run. Pure.
  */
@@ -26,6 +26,14 @@ const firstWhere = (size: number, holds: (n: number) => boolean): number => {
 export class RunTable {
   #blocks = NONE
   #newest = new PlainRuns()
+
+  /** The copy shares the encoded bytes. */
+  copy(): RunTable {
+    const copy = new RunTable()
+    if (this.#blocks.length > 0) copy.#blocks = this.#blocks.map((block) => ({ ...block }))
+    copy.#newest = this.#newest.copy()
+    return copy
+  }
 
   /** The number of runs in blocks. */
   get #inBlocks(): number {

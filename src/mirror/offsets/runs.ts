@@ -2,7 +2,7 @@
  * Maps the records of one source partition to one target partition, as runs sorted by source offset. Pure.
  *
  * An exact run gives the target offset of each of its records. A loose run only gives a range of target offsets; merging
- * old exact runs produces one.
+ * old runs produces one, with a link to the history block that keeps them.
  *
  * Invariants
  * 1. Runs are disjoint and sorted by source offset.
@@ -39,18 +39,27 @@ export const runsFrom = (runs: ReadonlyArray<Run>, source: number): ReadonlyArra
 const joins = (a: Run, b: Run): boolean =>
   !a.loose && !b.loose && sourceEndOf(a) === b.source && a.target + a.count === b.target
 
-/** Whether `a` overrides `b` at a source offset that both contain. */
-const wins = (a: Run, b: Run, at: number): boolean => {
-  if (a.loose !== b.loose) return b.loose
-  if (a.loose) return a.target <= b.target
-  return a.target + at - a.source <= b.target + at - b.source
+const chooseLoose = (a: Run, b: Run): Run => {
+  if (a.link !== undefined && b.link !== undefined) return a.link.asOf > b.link.asOf ? a : b
+  if (a.link === undefined && b.link === undefined) return a.target <= b.target ? a : b
+  const [linked, other] = a.link === undefined ? [b, a] : [a, b]
+  if (linked.target <= other.target && other.high <= linked.high) return linked
+  // The other run has records that the history block lacks, so the block must not replace it.
+  return looseRun(a.source, a.count, Math.min(a.target, b.target), Math.max(a.high, b.high))
+}
+
+/** The run that applies at the source offsets that both contain. */
+const choose = (a: Run, b: Run): Run => {
+  if (a.loose !== b.loose) return a.loose ? b : a
+  if (a.loose) return chooseLoose(a, b)
+  return a.target - a.source <= b.target - b.source ? a : b
 }
 
 /** Whether `run` already maps everything that `other` does. `add` then skips `other`, so rereading the map is cheap. */
 const subsumes = (run: Run, other: Run): boolean =>
   run.loose || other.loose
     ? run.loose === other.loose && run.source === other.source && run.count === other.count &&
-      run.target === other.target && run.high === other.high
+      run.target === other.target && run.high === other.high && (run.link?.asOf ?? -1) >= (other.link?.asOf ?? -1)
     : run.source <= other.source && sourceEndOf(run) >= sourceEndOf(other) &&
       run.target - run.source === other.target - other.source
 
@@ -70,7 +79,7 @@ const overlay = (over: ReadonlyArray<Run>, run: Run): ReadonlyArray<Run> => {
     const first = Math.max(at, old.source)
     if (at < old.source) appendRun(mixed, sliceRun(run, at, old.source - 1))
     const last = Math.min(sourceEndOf(old), sourceEndOf(run)) - 1
-    appendRun(mixed, sliceRun(wins(run, old, first) ? run : old, first, last))
+    appendRun(mixed, sliceRun(choose(run, old), first, last))
     at = last + 1
     if (sourceEndOf(old) > at) appendRun(mixed, sliceRun(old, at, sourceEndOf(old) - 1))
   }
@@ -89,11 +98,32 @@ export const mergeLoose = (runs: ReadonlyArray<Run>): Run => {
   return looseRun(first.source, sourceEndOf(runs[runs.length - 1] as Run) - first.source, target, high)
 }
 
+const NO_LINKS = { source: 0, target: 0 }
+
 export class Runs {
-  readonly #runs = new RunTable()
+  #runs = new RunTable()
   #inverse: Runs | null = null
   #targetEnd = 0
+  #linkedEnds = NO_LINKS
+  #version = 0
 
+  /** Changes whenever the runs do. */
+  get version(): number {
+    return this.#version
+  }
+  /** No run with a link reaches these offsets. */
+  get linkedEnds(): Readonly<typeof NO_LINKS> {
+    return this.#linkedEnds
+  }
+  /** The runs that start below `linkedEnds`. */
+  get old(): ReadonlyArray<Run> {
+    return this.#runs.slice(0, this.#oldCount)
+  }
+  get #oldCount(): number {
+    const { source } = this.#linkedEnds
+    const n = this.#runs.indexAfter(source)
+    return (this.#runs.at(n)?.source ?? Infinity) < source ? n + 1 : n
+  }
   get size(): number {
     return this.#runs.size
   }
@@ -117,6 +147,10 @@ export class Runs {
   slice(from: number, to: number): ReadonlyArray<Run> {
     return this.#runs.slice(from, to)
   }
+  /** The first run that ends after a source offset. */
+  firstFrom(source: number): Run | undefined {
+    return this.#runs.at(this.#runs.indexAfter(source))
+  }
   /** The runs from a source offset on. */
   listFrom(source: number): ReadonlyArray<Run> {
     return runsFrom(this.#runs.slice(this.#runs.indexAfter(source), this.size), source)
@@ -137,30 +171,44 @@ export class Runs {
 
   add(run: Run): void {
     if (run.count <= 0) return
-    this.#targetEnd = Math.max(this.#targetEnd, targetEndOf(run))
+    this.#raiseEnds(run)
     const { size } = this.#runs
     const last = this.#runs.at(size - 1)
     if (last === undefined || run.source >= sourceEndOf(last)) return this.#push(last, run)
     const from = this.#runs.indexAfter(run.source)
     const old = this.#runs.at(from) as Run
     if (subsumes(old, run)) return
-    this.#inverse = null
     const end = this.#runs.indexAfter(sourceEndOf(run) - 1)
     const to = (this.#runs.at(end)?.source ?? Infinity) < sourceEndOf(run) ? end + 1 : end
-    // Include one neighbour on each side, so that adjacent runs are joined.
+    this.#spliceJoined(from, to, overlay(this.#runs.slice(from, to), run))
+  }
+
+  /** Adds sorted, disjoint runs. Those of a snapshot precede the runs that were read before it, and are inserted at once. */
+  addAll(runs: ReadonlyArray<Run>): void {
+    if (runs.length > 1) {
+      const at = this.#runs.indexAfter((runs[0] as Run).source)
+      if ((this.#runs.at(at)?.source ?? Infinity) >= sourceEndOf(runs.at(-1) as Run)) {
+        for (const run of runs) this.#raiseEnds(run)
+        return this.#spliceJoined(at, at, runs)
+      }
+    }
+    for (const run of runs) this.add(run)
+  }
+
+  /** Includes one neighbour on each side, so that adjacent runs are joined. */
+  #spliceJoined(from: number, to: number, runs: ReadonlyArray<Run>): void {
     const first = Math.max(0, from - 1)
-    const after = Math.min(size, to + 1)
+    const after = Math.min(this.size, to + 1)
     const joined: Array<Run> = []
-    const mixed = overlay(this.#runs.slice(from, to), run)
-    for (const one of [...this.#runs.slice(first, from), ...mixed, ...this.#runs.slice(to, after)]) {
+    for (const one of [...this.#runs.slice(first, from), ...runs, ...this.#runs.slice(to, after)]) {
       appendRun(joined, one)
     }
-    this.#runs.replace(first, after, joined)
+    this.#splice(first, after, joined)
   }
 
   /** Appends a run that follows all others on the source. */
   #push(last: Run | undefined, run: Run): void {
-    this.#inverse = null
+    this.#markChanged()
     if (last === undefined || !joins(last, run)) return this.#runs.push(run)
     const { size } = this.#runs
     this.#runs.replace(size - 1, size, [exactRun(last.source, last.count + run.count, last.target)])
@@ -210,41 +258,59 @@ export class Runs {
 
   /** The target offset of one record; null if it is unmapped or only known approximately. */
   exactOffset(source: number): number | null {
-    const run = this.#runs.at(this.#runs.indexAfter(source))
+    const run = this.firstFrom(source)
     return run === undefined || run.loose || run.source > source ? null : run.target + source - run.source
   }
 
   /**
-   * Merges everything below the offset `source` into one loose (approximate) run. The target may retain those records
-   * longer than the source, and a consumer that has not read them must start before them. Runs below the target's log
-   * start offset, `targetStart`, are dropped. The very last record stays exact, because it bounds the records that
-   * follow.
+   * Drops the runs below the offset `source` that are also below the target's log start offset, `targetStart`. The very last
+   * record stays, because it bounds the records that follow.
    */
   pruneBelow(source: number, targetStart = 0): void {
-    const last = this.#runs.at(this.#runs.size - 1)
-    if (last === undefined) return
-    const below = Math.min(source, sourceEndOf(last) - 1)
-    const n = this.#runs.indexAfter(below)
-    const first = this.#runs.at(n) as Run
-    const isCut = first.source < below
-    if (n === 0 && !isCut) return
-    let retained: ReadonlyArray<Run> = []
-    for (const run of this.#runs) {
-      if (run.source >= below) break
-      const old = sliceRun(run, run.source, Math.min(below, sourceEndOf(run)) - 1)
-      if (old.high >= targetStart) retained = [mergeLoose([...retained, old])]
-    }
-    this.#inverse = null
-    this.#runs.replace(0, isCut ? n + 1 : n, [
-      ...retained,
-      ...(isCut ? [sliceRun(first, below, sourceEndOf(first) - 1)] : [])
-    ])
+    if ((this.from(0)?.offset ?? Infinity) >= targetStart) return
+    const below = Math.min(source, this.sourceEnd - 1)
+    const old = this.#runs.slice(0, this.#runs.indexAfter(below) + 1)
+    const isDeleted = (run: Run) => runsBelow([run], below).some(({ high }) => high < targetStart)
+    const count = old.findLastIndex(isDeleted) + 1
+    this.#splice(0, count, old.slice(0, count).flatMap((run) => isDeleted(run) ? runsFrom([run], below) : [run]))
   }
 
   /** Puts a merged run in place of the runs that it was made from. */
   replace(merged: Run): void {
+    this.#raiseEnds(merged)
+    this.#splice(this.#runs.indexAfter(merged.source), this.#runs.indexAfter(sourceEndOf(merged)), [merged])
+  }
+
+  copy(): Runs {
+    const copy = new Runs()
+    copy.#runs = this.#runs.copy()
+    copy.#targetEnd = this.#targetEnd
+    copy.#linkedEnds = this.#linkedEnds
+    return copy
+  }
+
+  /** A copy that has other runs in place of `old`. */
+  withOld(runs: ReadonlyArray<Run>): Runs {
+    const copy = this.copy()
+    copy.#splice(0, this.#oldCount, runs)
+    return copy
+  }
+
+  #raiseEnds(run: Run): void {
+    this.#targetEnd = Math.max(this.#targetEnd, targetEndOf(run))
+    if (run.link === undefined) return
+    const { source, target } = this.#linkedEnds
+    this.#linkedEnds = { source: Math.max(source, sourceEndOf(run)), target: Math.max(target, run.high + 1) }
+  }
+
+  #splice(from: number, to: number, runs: ReadonlyArray<Run>): void {
+    this.#markChanged()
+    this.#runs.replace(from, to, runs)
+  }
+
+  #markChanged(): void {
     this.#inverse = null
-    this.#runs.replace(this.#runs.indexAfter(merged.source), this.#runs.indexAfter(sourceEndOf(merged)), [merged])
+    this.#version++
   }
 }
 pinHiddenClass(new Runs())

@@ -1,10 +1,10 @@
 /** The target offsets that must be classified before a consumer is moved past them. The first foreign one is a bound. Pure. */
-import { between, EMPTY, intersect, type RangeSet, subtract } from "../../util/offsetRanges.ts"
-import { partitionNameOf } from "../../wire/partitionName.ts"
+import { between, EMPTY, intersect, type RangeSet, subtract, union } from "../../util/offsetRanges.ts"
+import { partitionNameOf, type TopicPartition } from "../../wire/partitionName.ts"
 import { findPassedOver, otherFlowCutKey } from "../commands/cuts.ts"
 import { PassedCutRecord } from "../control/records.ts"
 import type { BoundName, ResumeRequest } from "./bounds.ts"
-import { listCopies } from "./copyIndex.ts"
+import { listCopies, selectArchived } from "./copyIndex.ts"
 import { startAfter } from "./otherDirection.ts"
 import {
   findFirstUnmapped,
@@ -25,6 +25,13 @@ export interface BoundSearch {
  * copies, and before the translated offset, for at-least-once copies from a release that recorded no periods.
  */
 const SAMPLED_GAPS = 16
+
+/** The offsets that the map does not list, and the merged ranges whose history blocks may show more of them. */
+const selectPossibleGaps = (snapshot: MapSnapshot, target: TopicPartition, offsets: RangeSet): RangeSet => {
+  const at = toTargetPartition(snapshot, target)
+  const { approximate, unlisted } = listCopies(snapshot.copies, at, offsets)
+  return union(unlisted, selectArchived(snapshot.copies, at, approximate))
+}
 
 /**
  * After a cut, the target's own records may lie between the flow's. A group that has not read them is held before them,
@@ -59,8 +66,8 @@ const selectUnlisted = (snapshot: TranslationSnapshot, request: ResumeRequest, p
   const isPlain = isOrdered && snapshot.isTwoWay(topic.source) === false
   if (isPlain && target.topic !== topic.source) return EMPTY
   const offsets = subtract(passed, between(0, startAfter(snapshot.copiedBack(target.topic, target.partition))))
+  if (!isPlain || !snapshot.transactional) return selectPossibleGaps(snapshot, target, offsets)
   const gaps = listCopies(snapshot.copies, toTargetPartition(snapshot, target), offsets).unlisted
-  if (!isPlain || !snapshot.transactional) return gaps
   const wide = gaps.slice(0, -SAMPLED_GAPS).filter(({ first, last }) => first === offsets[0]?.first || last > first)
   return [...wide.slice(0, SAMPLED_GAPS), ...gaps.slice(-SAMPLED_GAPS)]
 }
@@ -86,7 +93,7 @@ export const planUnorderedSearch = (
   snapshot: MapSnapshot,
   mapped: MappedPartition
 ): { readonly offsets: RangeSet; readonly end: number } | null => {
-  const { copiedBack, copies, periodsOf, rule, target } = snapshot
+  const { copiedBack, periodsOf, rule, target } = snapshot
   const { unordered } = periodsOf(mapped)
   // The "samples" floor already precedes such copies.
   if (rule === "samples" || findFirstUnmapped(snapshot, mapped) >= unordered) return null
@@ -95,5 +102,5 @@ export const planUnorderedSearch = (
   const from = Math.max(target.starts.get(name) ?? 0, startAfter(copiedBack(topic.source, partition)))
   const afterPeriod = targetMap.runs.from(unordered)
   const end = Math.max(from, afterPeriod?.exact === true ? afterPeriod.offset : target.ends.get(name) ?? 0)
-  return { offsets: listCopies(copies, toTargetPartition(snapshot, targetMap), between(from, end)).unlisted, end }
+  return { offsets: selectPossibleGaps(snapshot, targetMap, between(from, end)), end }
 }

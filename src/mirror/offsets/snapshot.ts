@@ -13,6 +13,7 @@ import { topicIdOf } from "./laneRecords.ts"
 import type { FloorRule, Floors } from "./lowerBounds.ts"
 import type { OffsetMap, SourcePartitionMap, TargetPartitionMap } from "./offsetMap.ts"
 import type { FindCopiedBack } from "./otherDirection.ts"
+import type { FindRestored } from "./restoreRuns.ts"
 
 /** By partition name. */
 export type PartitionOffsets = ReadonlyMap<string, number>
@@ -60,6 +61,8 @@ export interface MapSnapshot {
 }
 
 export interface TranslationSnapshot extends MapSnapshot {
+  /** The rules read the runs of both directions through this (restoreSnapshot.ts). */
+  readonly restored: FindRestored
   /** See targetTails.ts. */
   readonly tails: PartitionOffsets
   /** The lowest offset that an unmapped copy from an unordered period can have. */

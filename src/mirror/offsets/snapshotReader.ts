@@ -17,6 +17,7 @@ import { type FloorRule, FloorTracker } from "./lowerBounds.ts"
 import type { OffsetMap } from "./offsetMap.ts"
 import type { OffsetMapReader } from "./offsetsTopic.ts"
 import type { OtherDirection } from "./otherDirection.ts"
+import { UNRESTORED } from "./restoreRuns.ts"
 import { planUnorderedSearch } from "./searches.ts"
 import {
   findSourceMap,
@@ -169,7 +170,7 @@ export class TranslationReader {
         records,
         map,
         isMapComplete,
-        copies: indexCopies(map, records),
+        copies: indexCopies(map, records, offsets.history),
         origins: Map.groupBy(listMapped(map, topics()), ({ targetMap }) => partitionNameOf(targetMap)),
         sourceStarts,
         target: { ...targets, starts, ends, unreachable },
@@ -186,6 +187,7 @@ export class TranslationReader {
       const snapshot = yield* this.#readMap
       return {
         ...snapshot,
+        restored: UNRESTORED,
         tails: yield* this.#tails.read(snapshot),
         unorderedCopies: yield* findUnorderedCopies(this.#classifier, snapshot),
         truncated: yield* findTruncated(target, snapshot),

@@ -12,11 +12,13 @@ import { partitionNameOf } from "../../wire/partitionName.ts"
 import type { KnownBound, ResumeRequest } from "./bounds.ts"
 import { TargetClassifier } from "./classifier.ts"
 import { RecordScanner } from "./recordScanner.ts"
+import { restoreSnapshot } from "./restoreSnapshot.ts"
 import { findResumePoint, type ResumePoint } from "./resume.ts"
 import { listSearches } from "./searches.ts"
 import { type ProgressSnapshot, toSourcePartition, toTargetPartition, type TranslationSnapshot } from "./snapshot.ts"
 import { TranslationReader, type TranslatorOptions } from "./snapshotReader.ts"
 import {
+  countRereads,
   listExpiredOffsets,
   listMissedOffsets,
   listPendingOffsets,
@@ -83,17 +85,23 @@ export class Translator {
     })
   }
 
+  /** Like `resume`, but from the offset map and its history alone. */
+  lookUp(snapshot: TranslationSnapshot, request: ResumeRequest): Effect.Effect<ResumePoint> {
+    return Effect.map(restoreSnapshot(snapshot, request), (restored) => findResumePoint(restored, request, []))
+  }
+
   /** Where a consumer resumes on the target. `current`: its offset there, if it has one. */
   resume(snapshot: TranslationSnapshot, request: ResumeRequest, current = 0): Effect.Effect<ResumePoint> {
     return Effect.gen({ self: this }, function*() {
-      const mapped = findResumePoint(snapshot, request, [])
+      const restored = yield* restoreSnapshot(snapshot, request)
+      const mapped = findResumePoint(restored, request, [])
       const found: Array<KnownBound> = []
-      for (const { name, offsets } of listSearches(snapshot, request, current, mapped.offset ?? 0)) {
+      for (const { name, offsets } of listSearches(restored, request, current, mapped.offset ?? 0)) {
         const at = toTargetPartition(snapshot, request.target)
         const offset = yield* this.#classifier.findFirstForeign(snapshot.copies, at, offsets)
         if (offset !== null) found.push({ name, offset, exact: false })
       }
-      return found.length === 0 ? mapped : findResumePoint(snapshot, request, found)
+      return found.length === 0 ? mapped : findResumePoint(restored, request, found)
     })
   }
 
@@ -105,23 +113,37 @@ export class Translator {
     return Effect.map(scan, ({ records, unread }) => records.length === 0 && unread.length === 0)
   }
 
+  /** Counts the records that the consumer reads twice if it resumes at the target offset `offset`. */
+  countRereads(snapshot: TranslationSnapshot, request: ResumeRequest, offset: number): Effect.Effect<number> {
+    return Effect.map(restoreSnapshot(snapshot, request), (restored) => countRereads(restored, request, offset))
+  }
+
   /** Counts the unread records that only the source has. Null if there are too many, or the source is down. */
   countMissed(snapshot: TranslationSnapshot, request: ResumeRequest): Effect.Effect<number | null> {
-    return countRecords(this.#sourceRecords, toSourcePartition(request), listMissedOffsets(snapshot, request))
+    return Effect.flatMap(
+      restoreSnapshot(snapshot, request),
+      (restored) => countRecords(this.#sourceRecords, toSourcePartition(request), listMissedOffsets(restored, request))
+    )
   }
 
   /** As `countMissed`, for a group that has read the target up to the offset `current`. */
   countExpired(snapshot: TranslationSnapshot, request: ResumeRequest, current: number): Effect.Effect<number | null> {
-    return countRecords(this.#sourceRecords, toSourcePartition(request), listExpiredOffsets(snapshot, request, current))
+    return Effect.flatMap(
+      restoreSnapshot(snapshot, request, current),
+      (restored) =>
+        countRecords(this.#sourceRecords, toSourcePartition(request), listExpiredOffsets(restored, request, current))
+    )
   }
 
-  /** Counts the unread records before the target offset `current`. Where the map is approximate, that is an upper bound. */
+  /** Counts the unread records before the target offset `current`. Across merged ranges, that is an upper bound. */
   countSkipped(snapshot: TranslationSnapshot, request: ResumeRequest, current: number): Effect.Effect<number> {
-    const { exact, offset } = findResumePoint(snapshot, request, [])
-    if (offset === null || offset >= current) return Effect.succeed(0)
-    if (exact) return Effect.succeed(size(selectUnread(snapshot, request, between(offset, current))))
-    const end = Math.min(current, snapshot.target.ends.get(partitionNameOf(request.target)) ?? current)
-    return this.#countOnTarget(snapshot, request, omitRead(snapshot, request, between(offset, end)))
+    return Effect.flatMap(restoreSnapshot(snapshot, request, current), (restored) => {
+      const { exact, offset } = findResumePoint(restored, request, [])
+      if (offset === null || offset >= current) return Effect.succeed(0)
+      if (exact) return Effect.succeed(size(selectUnread(restored, request, between(offset, current))))
+      const end = Math.min(current, restored.target.ends.get(partitionNameOf(request.target)) ?? current)
+      return this.#countOnTarget(restored, request, omitRead(restored, request, between(offset, end)))
+    })
   }
 
   /** Counts the records from the target offset `current` on that precede the other direction's start. */

@@ -147,13 +147,22 @@ const checkAdvance = Effect.fnUntraced(function*(
   return amend(offset, { unmirroredRecords, reason }, policy === "background" ? null : commit)
 })
 
+/** An offset in a merged range of the map becomes exact with the range's history block. */
+const refineOffset = (context: PassContext, offset: PlannedOffset): Effect.Effect<PlannedOffset> => {
+  const { request, row, source } = offset
+  if (row.exact || row.targetPosition === null) return Effect.succeed(offset)
+  const found = context.translator.lookUp(context.snapshot, request)
+  return Effect.map(found, (point) => amend(offset, describePoint(context, source, point)))
+}
+
 /** Gives a translated offset its state, and the commit that the policy asks for. */
 export const compareOffset = Effect.fnUntraced(function*(
   context: PassContext,
-  offset: PlannedOffset,
+  coarse: PlannedOffset,
   there: TargetGroup
 ): Effect.fn.Return<PlannedOffset, WireError> {
   const { policy, snapshot, translator } = context
+  const offset = yield* refineOffset(context, coarse)
   const { request, row, source } = offset
   const name = partitionNameOf(request.target)
   const found = there.positions.get(name)

@@ -9,7 +9,6 @@ import { type DeletedTopicCopy, listDeletedTopicCopies } from "../offsets/delete
 import type { Translator } from "../offsets/translator.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { TranslationSnapshot } from "../offsets/snapshot.ts"
-import { countRereads } from "../offsets/unreadRecords.ts"
 import type { CommitPolicy } from "./groupCommit.ts"
 import type { GroupOffset } from "./groupOffset.ts"
 import { syncGroups } from "./groupSync.ts"
@@ -82,7 +81,7 @@ const assessOffset = Effect.fnUntraced(function*(
   // A group with members on the target keeps its offsets. Records before a group's first offset were never consumed.
   const moves = row.state !== "active" && !row.firstOffset && targetPosition !== null
   const kept = ahead?.writer === "onceover" ? 0 : targetCommitted ?? 0
-  const readAgain = moves ? countRereads(snapshot, request, Math.max(targetPosition, kept)) : 0
+  const readAgain = moves ? yield* translator.countRereads(snapshot, request, Math.max(targetPosition, kept)) : 0
   const isMirrored = yield* translator.hasMapped(snapshot, request)
   return { ...row, readAgain, missesRecords: missedRecords !== 0, missedRecords, isMirrored }
 })

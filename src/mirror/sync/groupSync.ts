@@ -160,7 +160,8 @@ const applyOutcome = (
   const keepsOffset = commit.offset === row.targetCurrent
   if (failure !== null) return keepsOffset && failure.state === "active" ? row : { ...row, ...failure }
   if (keepsOffset) return row
-  const { reason } = row.ahead === null ? row : findResumePoint(snapshot, request, [])
+  const explain = () => row.exact ? null : findResumePoint(snapshot, request, []).reason
+  const reason = row.ahead === null ? row.reason : explain()
   return { ...row, state: "synced", ahead: null, targetCommitted: commit.offset, reason }
 }
 

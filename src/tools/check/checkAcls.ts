@@ -27,6 +27,7 @@ import {
   type RequiredAcl
 } from "../../mirror/sync/missingAcls.ts"
 import { HEARTBEATS, checkpointsTopic, offsetSyncsTopic } from "../../mirror/topics/naming.ts"
+import { historyTopicName } from "../../mirror/offsets/historyTopic.ts"
 import { offsetsTopicName } from "../../mirror/offsets/offsetsTopic.ts"
 import { ownGroups } from "../../mirror/sync/internalGroups.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
@@ -102,6 +103,8 @@ const ownTopics = ({ binding, flow, guarantee }: CheckContext, { admin, source, 
   if (storesMap && offsets.map && guarantee !== null) {
     add(offsetsTopicName(flow.name), "there is no offset map (offset.map.enabled)", ["READ", "WRITE"])
     add(offsetsTopicName(flow.name), "the offset map grows without bound", ["DELETE"])
+    add(historyTopicName(flow.name), "groups that lag far behind read some records again", ["READ", "WRITE"])
+    add(historyTopicName(flow.name), "the offset map's history outlasts the mirrored records", ["DELETE"])
   }
   if (flow.deadLetter !== null) {
     add(flow.deadLetter.topic, "dead-letter records cannot be written (errors.deadletterqueue.topic.name)", ["WRITE"])

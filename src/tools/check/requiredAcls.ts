@@ -8,6 +8,7 @@ import { oppositeOf, whyIrreversible } from "../../config/reverseFlow.ts"
 import type { ClientSettingValues, ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { controlTopicName } from "../../mirror/control/controlLog.ts"
 import { leaderGroupId } from "../../mirror/control/leader.ts"
+import { historyTopicName } from "../../mirror/offsets/historyTopic.ts"
 import { offsetsTopicName } from "../../mirror/offsets/offsetsTopic.ts"
 import { CLUSTER_NAME, type MissingAcl } from "../../mirror/sync/missingAcls.ts"
 import { checkpointsTopic, HEARTBEATS, namingOf, offsetSyncsTopic } from "../../mirror/topics/naming.ts"
@@ -85,10 +86,13 @@ const grantMirroredTopics = (context: GrantContext): Grants => {
   ]
 }
 
-/** `retire` looks for all three internal topics, whichever of them the flow uses. */
+/** `retire` looks for all internal topics, whichever of them the flow uses. */
 const grantOwnResources = ({ admin, flow, reader, writer }: GrantContext): Grants => {
   const ledger = toLiteral(ledgerTopicName(flow.name))
-  const topics = [ledger, toLiteral(offsetsTopicName(flow.name)), toLiteral(controlTopicName(flow.name))]
+  const topics = [
+    ledger,
+    ...[offsetsTopicName, historyTopicName, controlTopicName].map((of) => toLiteral(of(flow.name)))
+  ]
   const group = [toLiteral(flow.groupId)]
   const leaderGroup = [toLiteral(leaderGroupId(flow.name))]
   const { isTransactional } = offsetModeOf(flow)

@@ -6,7 +6,7 @@ import { reachableEnds, reachableStarts, toPartitionCounts, toTopicLogs } from "
 import type { ResolvedConfig } from "../../config/types.ts"
 import { FlowStopped } from "../../mirror/errors.ts"
 import { type ResumePoint, toUnknownPoint } from "../../mirror/offsets/resume.ts"
-import { countRereadsBack, resumeBack, type SourceResumePoint } from "../../mirror/offsets/resumeBack.ts"
+import { resumeBack, type SourceResumePoint } from "../../mirror/offsets/resumeBack.ts"
 import { translateMetadata } from "../../mirror/sync/applicationMetadata.ts"
 import { commitGroup, planCommit } from "../../mirror/sync/groupCommit.ts"
 import type { OpenFlow } from "../../mirror/sync/groupPass.ts"
@@ -120,7 +120,7 @@ const planPartition = (
       ahead,
       firstOffset: isUnbegun
     })
-  const rows = all.map(({ at, firstOffset, result, targetOffset }): OffsetRow => ({
+  const rows = all.map(({ at, back, firstOffset, result, targetOffset }): OffsetRow => ({
     flow: flow.name,
     group,
     kind,
@@ -132,7 +132,7 @@ const planPartition = (
     targetOffset,
     exact: lowest.result.exact,
     readAgain: targetOffset !== null && !firstOffset && offset !== null
-      ? countRereadsBack(snapshot, at, targetOffset, Math.max(offset, current?.offset ?? 0))
+      ? back.countRereads(Math.max(offset, current?.offset ?? 0))
       : 0,
     committed: current?.offset ?? null,
     state: state !== "synced" && targetOffset === null ? "unbegun" : state,

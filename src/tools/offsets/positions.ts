@@ -3,9 +3,8 @@ import { Effect } from "effect"
 import { reachableEnds, toPartitionCounts, toTopicLogs } from "../../admin/listOffsets.ts"
 import { FlowStopped } from "../../mirror/errors.ts"
 import { listTargets, type ResumePoint } from "../../mirror/offsets/resume.ts"
-import { countRereadsBack, resumeBack } from "../../mirror/offsets/resumeBack.ts"
+import { resumeBack } from "../../mirror/offsets/resumeBack.ts"
 import type { ProgressSnapshot, TranslationSnapshot } from "../../mirror/offsets/snapshot.ts"
-import { countRereads } from "../../mirror/offsets/unreadRecords.ts"
 import type { OpenFlow } from "../../mirror/sync/groupPass.ts"
 import type { OffsetRow } from "../../mirror/sync/offsetRow.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
@@ -54,7 +53,7 @@ const translateOffsetBack = Effect.fnUntraced(function*(opened: OpenFlow, snapsh
     targetPartition: partition,
     targetOffset: offset,
     exact,
-    readAgain: sourceOffset === null ? 0 : countRereadsBack(snapshot, at, offset, sourceOffset),
+    readAgain: sourceOffset === null ? 0 : back.countRereads(sourceOffset),
     reason
   }
   return [row]
@@ -81,7 +80,9 @@ const translateOffset = Effect.fnUntraced(function*(opened: OpenFlow, snapshot: 
         targetPartition: target.partition,
         targetOffset,
         exact,
-        readAgain: targetOffset === null ? 0 : countRereads(snapshot, request, targetOffset),
+        readAgain: targetOffset === null || offset < 0
+          ? 0
+          : yield* translator.countRereads(snapshot, request, targetOffset),
         reason
       }
       // Such records would be read again once they arrive. From a source that is down, none will.

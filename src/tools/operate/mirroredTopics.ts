@@ -13,6 +13,8 @@ import { applyReplays } from "../../mirror/offsets/generations.ts"
 import { topicIdOf } from "../../mirror/offsets/laneRecords.ts"
 import { ANY_CLUSTER, OffsetMap } from "../../mirror/offsets/offsetMap.ts"
 import { offsetsTopicName, openOffsetsTopic } from "../../mirror/offsets/offsetsTopic.ts"
+import { NO_HISTORY } from "../../mirror/offsets/restoreRuns.ts"
+import { restoreCopies } from "../../mirror/offsets/restoreSnapshot.ts"
 import { TargetClassifier } from "../../mirror/offsets/classifier.ts"
 import { findEndOfCopies, indexCopies } from "../../mirror/offsets/copyIndex.ts"
 import type { Partition } from "../../group/fetch/fetchPartition.ts"
@@ -41,13 +43,18 @@ export const findEarlierPauses = (records: ControlRecords): (topic: string) => b
 /** `isComplete` is false if an open transaction hides map records. */
 const readOffsetMap = (target: Cluster, flow: ResolvedFlow, records: ControlRecords) =>
   Effect.scoped(Effect.gen(function*() {
-    const none = { map: new OffsetMap(ANY_CLUSTER), isComplete: true, hasMap: false }
+    const none = { map: new OffsetMap(ANY_CLUSTER), history: NO_HISTORY, isComplete: true, hasMap: false }
     const isStored = offsetModeOf(flow).storesMap
     if (isStored && (yield* findTopic(target, offsetsTopicName(flow.name))) === undefined) return none
     const topic = isStored
       ? yield* openOffsetsTopic(target, flow.name, ANY_CLUSTER)
       : openIdentityMap(target, ANY_CLUSTER, Effect.succeed(records))
-    const read = Effect.map(topic.read, (isComplete) => ({ map: topic.map, isComplete, hasMap: flow.offsets.map }))
+    const read = Effect.map(topic.read, (isComplete) => ({
+      map: topic.map,
+      history: topic.history,
+      isComplete,
+      hasMap: flow.offsets.map
+    }))
     return yield* orIfDenied(read, none)
   }))
 
@@ -55,7 +62,7 @@ export const readMirroredTopics = Effect.fnUntraced(
   function*(target: Cluster, flow: ResolvedFlow, topics: ReadonlyArray<StoredTopic>, records: ControlRecords) {
     const found = yield* readFlowLedger(target, flow.name)
     const ledger = found instanceof LedgerState ? found : null
-    const { hasMap, isComplete, map } = yield* readOffsetMap(target, flow, records)
+    const { hasMap, history, isComplete, map } = yield* readOffsetMap(target, flow, records)
     applyReplays(map, records)
     const mapped = Map.groupBy(map.sources, ({ topicId }) => topicId)
     const routed = Map.groupBy(listStoredRoutes(records, ["routed"]), ({ sourceId }) => sourceId)
@@ -88,7 +95,7 @@ export const readMirroredTopics = Effect.fnUntraced(
         metadata.get(topic.target ?? "")?.partitions.length ?? 0,
         ...entriesOf(topic).map(({ partition }) => partition + 1)
       )
-    const copies = indexCopies(map, records)
+    const copies = indexCopies(map, records, history)
     const classifier = new TargetClassifier(target)
     /** The map of a recreated or truncated partition can reach past its end. */
     const endOfCopies = (at: Partition): number => {
@@ -131,7 +138,8 @@ export const readMirroredTopics = Effect.fnUntraced(
         const [first, end] = [Math.max(targetOffsets[partition] ?? 0, starts.get(name) ?? 0), high.get(name)]
         if (end === undefined) return true
         const at = { topic, topicId, partition }
-        const found = yield* classifier.classify(copies, at, between(first, end), "first")
+        const restored = yield* restoreCopies(copies, at, first, end)
+        const found = yield* classifier.classify(restored, at, between(first, end), "first")
         // The flow has stopped, so the map lists copies here only if the partition was truncated or recreated.
         if ([found.foreign, found.unknown, found.copies].some(({ length }) => length > 0)) return true
       }

@@ -14,7 +14,9 @@ import { connectTarget, type TargetClusters } from "../../mirror/connect.ts"
 import { controlTopicName } from "../../mirror/control/controlLog.ts"
 import { leaderGroupId } from "../../mirror/control/leader.ts"
 import { listProcesses } from "../../mirror/control/otherProcesses.ts"
+import { historyTopicName } from "../../mirror/offsets/historyTopic.ts"
 import { offsetsTopicName } from "../../mirror/offsets/offsetsTopic.ts"
+import { orIfDenied } from "../../wire/denied.ts"
 import { OpenCluster } from "../../mirror/sharedClusters.ts"
 import { retireTransactionalIds } from "../../txn/ledger/knownTransactions.ts"
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
@@ -86,7 +88,10 @@ const planSource = Effect.fnUntraced(function*(config: ResolvedConfig, flow: Res
 /** The control topic is last, because it holds the pause that keeps a failed-over flow from running again. */
 const planTarget = Effect.fnUntraced(function*({ targetAdmin: cluster }: TargetClusters, flow: string) {
   const deletions = [...yield* planGroup(cluster, leaderGroupId(flow))]
-  for (const name of [offsetsTopicName(flow), ledgerTopicName(flow), controlTopicName(flow)]) {
+  // The grants of releases up to 0.3.0 do not cover the history topic, and a flow with those grants has none.
+  const history = yield* orIfDenied(findTopic(cluster, historyTopicName(flow)), undefined)
+  const optional = history === undefined ? [] : [history.name]
+  for (const name of [...optional, offsetsTopicName(flow), ledgerTopicName(flow), controlTopicName(flow)]) {
     if ((yield* findTopic(cluster, name)) === undefined) continue
     const run = Effect.flatMap(
       deleteTopic(cluster, name),

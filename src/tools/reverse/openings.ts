@@ -5,7 +5,8 @@ import { findPassedOver, isCutIn, listOpenCuts } from "../../mirror/commands/cut
 import type { Direction, Opening } from "../../mirror/commands/directions.ts"
 import { CommandError } from "../../mirror/commands/sender.ts"
 import { listCopies } from "../../mirror/offsets/copyIndex.ts"
-import { between, intersect, type RangeSet, subtract } from "../../util/offsetRanges.ts"
+import { restoreCopies } from "../../mirror/offsets/restoreSnapshot.ts"
+import { between, endOf, intersect, type RangeSet, subtract } from "../../util/offsetRanges.ts"
 import { partitionIndexes, partitionName, partitionNameOf } from "../../wire/partitionName.ts"
 import { type MirroredTopics, readMirroredTopics } from "../operate/mirroredTopics.ts"
 import type { ReversalInventory } from "./inventory.ts"
@@ -26,7 +27,8 @@ const refuse = (at: Partition, why: string): CommandError =>
 
 /** The ranges between the flow's copies that hold the target's own records, each from its first record on. */
 const findOwnRanges = Effect.fnUntraced(
-  function*({ classifier, copies }: MirroredTopics, at: Partition, offsets: RangeSet) {
+  function*({ classifier, copies: merged }: MirroredTopics, at: Partition, offsets: RangeSet) {
+    const copies = yield* restoreCopies(merged, at, offsets[0]?.first ?? 0, endOf(offsets))
     const { approximate, unlisted } = listCopies(copies, at, offsets)
     if (approximate.length > 0) {
       return yield* refuse(at, "the offset map no longer distinguishes the flow's records from the target's own")

@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { controlTopicName } from "../../mirror/control/controlLog.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../mirror/findings/finding.ts"
 import { makeCommand } from "../../mirror/commands/commandText.ts"
+import { historyTopicName } from "../../mirror/offsets/historyTopic.ts"
 import { offsetsTopicName } from "../../mirror/offsets/offsetsTopic.ts"
 import { describeMissingAcl, type MissingAcl } from "../../mirror/sync/missingAcls.ts"
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
@@ -20,6 +21,9 @@ const isRequired = (
   return ["READ", "WRITE", "CREATE"].includes(operation) && names.some((name) => used.has(name))
 }
 
+/** The grants of releases up to 0.3.0 lack the history topic, and must still suffice. The flow reports it if it needs the topic. */
+const isOptional = (flow: string, { names }: MissingAcl): boolean => names.includes(historyTopicName(flow))
+
 /** Pure. */
 export const judgeOppositeFlow = (
   file: string,
@@ -32,7 +36,7 @@ export const judgeOppositeFlow = (
   }]
   return [
     ...problems.map((problem) => makeFinding("reverse-flow-blocked", aboutFlow(name), `flow ${name}: ${problem}`)),
-    ...rights.filter((acl) => !problems.includes(describeMissingAcl(acl))).map((acl) =>
+    ...rights.filter((acl) => !isOptional(name, acl) && !problems.includes(describeMissingAcl(acl))).map((acl) =>
       makeFinding(
         isRequired(name, topics, acl) ? "reverse-flow-blocked" : "reverse-flow-limited",
         aboutFlow(name),

@@ -5,6 +5,7 @@ import type { FlowClusters } from "../../mirror/connect.ts"
 import { topicIdOf } from "../../mirror/offsets/laneRecords.ts"
 import { targetMapOf } from "../../mirror/offsets/offsetMap.ts"
 import { offsetsTopicName, openOffsetsTopic } from "../../mirror/offsets/offsetsTopic.ts"
+import { restoreRuns } from "../../mirror/offsets/restoreRuns.ts"
 import type { SourceRange, TargetRange } from "./ranges.ts"
 
 export const openRuns = Effect.fnUntraced(function*({ sourceId, target }: FlowClusters, flow: string) {
@@ -12,12 +13,15 @@ export const openRuns = Effect.fnUntraced(function*({ sourceId, target }: FlowCl
     if ((yield* findTopic(target, offsetsTopicName(flow))) === undefined) return null
     const topic = yield* openOffsetsTopic(target, flow, sourceId)
     yield* topic.read
-    return topic.map
+    return topic
   })
-  const map = yield* Effect.cached(Scope.provide(Effect.orElseSucceed(read, () => null), yield* Effect.scope))
-  return (from: SourceRange, to: TargetRange) =>
-    Effect.map(map, (found) => {
-      const entry = found?.sourcePartition(topicIdOf(from.topic, from.topicId), from.partition) ?? null
-      return targetMapOf(entry, to.topic, to.partition)?.runs ?? null
-    })
+  const opened = yield* Effect.cached(Scope.provide(Effect.orElseSucceed(read, () => null), yield* Effect.scope))
+  return Effect.fnUntraced(function*(from: SourceRange, to: TargetRange) {
+    const topic = yield* opened
+    const entry = topic?.map.sourcePartition(topicIdOf(from.topic, from.topicId), from.partition) ?? null
+    const runs = targetMapOf(entry, to.topic, to.partition)?.runs
+    if (topic === null || runs === undefined) return null
+    const starts = [{ side: "source", position: from.from }, { side: "target", position: to.from }] as const
+    return (yield* restoreRuns(topic.history, runs, starts))(runs)
+  })
 })

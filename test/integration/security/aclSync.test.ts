@@ -163,6 +163,7 @@ describe("ACLs on topics", () => {
         `User:poor DESCRIBE_CONFIGS TOPIC ${topic} east`,
         // The map of offsets and the control topic, which are not there and could be made; and offsets of groups.
         ...["DELETE", "READ", "WRITE"].map((right) => `User:poor ${right} TOPIC __onceover_offsets_${topic} west`),
+        ...["DELETE", "READ", "WRITE"].map((right) => `User:poor ${right} TOPIC __onceover_history_${topic} west`),
         ...["READ", "WRITE"].map((right) => `User:poor ${right} TOPIC __onceover_control_${topic} west`),
         `User:poor READ TOPIC east.${topic} west`
       ].toSorted()

@@ -59,6 +59,7 @@ const on = (topic: string, ...operations: ReadonlyArray<Permission[0]>): Readonl
 const ownTopics = (flow: string): ReadonlyArray<Permission> => [
   ...on(`__onceover_ledger_${flow}`, "CREATE", "READ", "WRITE", "DELETE", "ALTER_CONFIGS"),
   ...on(`__onceover_offsets_${flow}`, "CREATE", "READ", "WRITE", "DELETE"),
+  ...on(`__onceover_history_${flow}`, "CREATE", "READ", "WRITE", "DELETE"),
   ...on(`__onceover_control_${flow}`, "CREATE", "READ", "WRITE"),
   ["READ", "GROUP", `__onceover_control_${flow}`],
   ["WRITE", "TRANSACTIONAL_ID", "onceover.*"]

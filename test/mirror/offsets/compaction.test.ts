@@ -9,6 +9,7 @@ import { exactRun } from "../../../src/mirror/offsets/run.ts"
 import type { Cluster } from "../../../src/wire/cluster.ts"
 import { deleteRecords } from "../../../src/wire/messages/deleteRecords.ts"
 import { makeFlowWorld } from "../flowWorld.ts"
+import { MemoryHistory } from "./memoryHistory.ts"
 
 const TOPIC_AUTHORIZATION_FAILED = 29
 
@@ -60,6 +61,8 @@ describe("the offset-map topic", () => {
         source: cluster,
         topics: () => [],
         topic,
+        history: new MemoryHistory(),
+        indexPositions: () => () => [],
         starts: Effect.succeed({ source: new Map(), target: new Map() })
       })
       const pass = Effect.andThen(topic.read, compact)

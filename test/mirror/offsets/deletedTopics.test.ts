@@ -8,6 +8,7 @@ import { BrokerError } from "../../../src/wire/errors.ts"
 import { listOffsets } from "../../../src/wire/messages/listOffsets.ts"
 import { makeFlowWorld } from "../flowWorld.ts"
 import { removeTopic } from "../removeTopic.ts"
+import { MemoryHistory } from "./memoryHistory.ts"
 
 const LONG = { timeout: 60_000 }
 
@@ -68,8 +69,10 @@ describe("a topic that was deleted on the source", () => {
         topic: {
           map,
           size: () => ({ newBytes: 2 ** 30, snapshotBytes: 0 }),
-          compact: (prune) => Effect.sync(() => prune(map))
+          compact: (prune) => prune(map, 0)
         },
+        history: new MemoryHistory(),
+        indexPositions: () => () => [],
         starts: Effect.succeed({ source: new Map(), target: new Map() })
       })
       const kept = () => [...map.sources].map(({ topicId }) => topicId)

@@ -1,6 +1,6 @@
 /** How the map's old runs are merged, over many compactions. */
 import { assert, describe, it } from "vitest"
-import { MAP_BUDGET, planMerges, shareBudget } from "../../../src/mirror/offsets/merging.ts"
+import { getMapBudget, planMerges, shareBudget } from "../../../src/mirror/offsets/merging.ts"
 import { exactRun, looseRun } from "../../../src/mirror/offsets/run.ts"
 import { mergeLoose, Runs } from "../../../src/mirror/offsets/runs.ts"
 import { countRereads } from "../../../src/mirror/offsets/unreadRecords.ts"
@@ -12,7 +12,7 @@ describe("merging old runs", () => {
     const transactions = 120_000
     for (let n = 1; n <= transactions; n++) {
       runs.add(exactRun(10 * (n - 1), 10, 11 * (n - 1)))
-      if (n % 600 === 0) planMerges(runs, 200, MAP_BUDGET).forEach((group) => runs.replace(mergeLoose(group)))
+      if (n % 600 === 0) planMerges(runs, 200, getMapBudget()).forEach((group) => runs.replace(mergeLoose(group)))
     }
     assert.isBelow(runs.size, 400)
     for (let position = 5; position < 10 * transactions; position += 997) {
@@ -26,9 +26,9 @@ describe("merging old runs", () => {
 
   it("gives busy partitions the budget of idle ones", () => {
     const sizes = (idle: number, busy: number) => [...Array(idle).fill(1), ...Array(busy).fill(600_000)]
-    assert.strictEqual(shareBudget(sizes(5_000, 40), MAP_BUDGET), 24_875)
-    assert.strictEqual(shareBudget(sizes(5_000, 1), MAP_BUDGET), MAP_BUDGET.maxRunsPerTarget)
-    assert.strictEqual(shareBudget(sizes(0, 30_000), MAP_BUDGET), MAP_BUDGET.minRunsPerTarget)
+    assert.strictEqual(shareBudget(sizes(5_000, 40), getMapBudget()), 24_875)
+    assert.strictEqual(shareBudget(sizes(5_000, 1), getMapBudget()), getMapBudget().maxRunsPerTarget)
+    assert.strictEqual(shareBudget(sizes(0, 30_000), getMapBudget()), getMapBudget().minRunsPerTarget)
   })
 
   it("never reports 0 records read again for an offset in a merged range", () => {

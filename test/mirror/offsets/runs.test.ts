@@ -2,7 +2,7 @@
 import { assert, describe, it } from "vitest"
 import fc from "fast-check"
 import { exactRun, looseRun, type Run } from "../../../src/mirror/offsets/run.ts"
-import { MAP_BUDGET, planMerges } from "../../../src/mirror/offsets/merging.ts"
+import { getMapBudget, planMerges } from "../../../src/mirror/offsets/merging.ts"
 import { mergeLoose, Runs } from "../../../src/mirror/offsets/runs.ts"
 
 const runs = (...list: ReadonlyArray<Run>): Runs => {
@@ -100,7 +100,7 @@ describe("the runs of a partition", () => {
       fc.property(mirrored, fc.integer({ min: 1, max: 10 }), fc.integer({ min: 2, max: 5 }), (added, limit, each) => {
         const made = runs(...added)
         const truth = runs(...added)
-        const budget = { ...MAP_BUDGET, lagPerMergedOffset: 0, minRunsPerMerge: 2, maxRunsPerMerge: each }
+        const budget = { ...getMapBudget(), lagPerMergedOffset: 0, minRunsPerMerge: 2, maxRunsPerMerge: each }
         for (const group of planMerges(made, limit, budget)) made.replace(mergeLoose(group))
         const firstExact = made.all.find((run) => !run.loose)?.source ?? Infinity
         for (let at = 0; at < 300; at++) {
@@ -152,18 +152,15 @@ describe("the runs of a partition", () => {
     }))
   })
 
-  it("keep one loose run that starts before all records that only the target retains, however often the source deletes more", () => {
-    fc.assert(fc.property(mirrored, fc.array(fc.nat(150), { minLength: 1, maxLength: 4 }), (added, drops) => {
+  it("stay exact for the records that only the target retains", () => {
+    fc.assert(fc.property(mirrored, fc.nat(150), fc.nat(150), (added, gone, targetStart) => {
       const made = runs(...added)
       const truth = runs(...added)
-      for (const gone of drops.toSorted((a, b) => a - b)) made.pruneBelow(gone)
-      const below = Math.min(Math.max(...drops), Math.max(...added.map((run) => run.source + run.count - 1)))
+      made.pruneBelow(gone, targetStart)
       for (let at = 0; at < 300; at++) {
-        const full = truth.from(at)
-        if (at >= below) assert.deepStrictEqual(made.from(at), full)
-        else assert.isAtMost(made.from(at)?.offset ?? Infinity, full?.offset ?? Infinity)
+        const copy = truth.exactOffset(at)
+        if (at >= gone || (copy ?? 0) >= targetStart) assert.strictEqual(made.exactOffset(at), copy)
       }
-      assert.isAtMost(made.all.filter((run) => run.source < below).length, 1)
     }))
   })
 
@@ -182,7 +179,7 @@ describe("the runs of a partition", () => {
     const count = 300_000
     for (let n = 0; n < count; n++) made.add(exactRun(10 * n, 10, 11 * n))
     assert.strictEqual(made.size, count)
-    for (const group of planMerges(made, 99_000, MAP_BUDGET)) made.replace(mergeLoose(group))
+    for (const group of planMerges(made, 99_000, getMapBudget())) made.replace(mergeLoose(group))
     assert.isAtMost(made.size, 100_000)
     assert.deepStrictEqual(made.from(10 * count - 5), { offset: 11 * count - 6, exact: true })
     assert.deepStrictEqual(made.from(65), { offset: 0, exact: false })

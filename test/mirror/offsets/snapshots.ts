@@ -3,6 +3,7 @@ import { readPeriods } from "../../../src/mirror/ledger/periods.ts"
 import type { ResumeRequest } from "../../../src/mirror/offsets/bounds.ts"
 import { indexCopies } from "../../../src/mirror/offsets/copyIndex.ts"
 import { OffsetMap } from "../../../src/mirror/offsets/offsetMap.ts"
+import { UNRESTORED } from "../../../src/mirror/offsets/restoreRuns.ts"
 import { type Run, sourceEndOf } from "../../../src/mirror/offsets/run.ts"
 import type { TranslationSnapshot } from "../../../src/mirror/offsets/snapshot.ts"
 import { rangeSet } from "../../../src/util/offsetRanges.ts"
@@ -41,6 +42,7 @@ export const makeSnapshot = (map: OffsetMap, changes: Partial<TranslationSnapsho
     floors: { stable: atTarget(END), samples: new Map() },
     periodsOf: ({ partition, topic }) => readPeriods(records, topic)(partition),
     copiedBack: () => null,
+    restored: UNRESTORED,
     tails: atTarget(END),
     unorderedCopies: new Map(),
     truncated: new Set(),

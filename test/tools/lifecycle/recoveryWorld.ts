@@ -69,7 +69,8 @@ const runProgram = Effect.fnUntraced(function*(words: ReadonlyArray<string>, exp
     pipeline: Effect.succeed(pipeline),
     setShutdownTimeout: () => {}
   })
-  const flows = JSON.parse(printed.out || "{}").flows ?? []
+  const json = JSON.parse(printed.out || "{}")
+  const flows = json.flows ?? []
   const findings: ReadonlyArray<JudgedFinding> = flows.flatMap((flow) => flow.findingDetails ?? [])
   const summary = [words.join(" "), ...findings.map((one) => `${one.outcome} ${one.code}: ${one.message}`), printed.err]
     .join("\n")
@@ -77,7 +78,7 @@ const runProgram = Effect.fnUntraced(function*(words: ReadonlyArray<string>, exp
   const find = (wanted: string, name: string): JudgedFinding =>
     findings.find((one) => one.code === wanted && one.subject.name === name) ??
       assert.fail(`no ${wanted} of ${name}: ${summary}`)
-  return { flows, findings, find, progress: printed.err }
+  return { json, flows, findings, find, progress: printed.err }
 })
 
 export const listCodes = ({ findings }) => findings.map(({ code }) => code)
