@@ -86,14 +86,6 @@ const rate = (n: number): string => n > 0 && n < 10 ? String(Number(n.toPrecisio
 const seconds = (n: number | null): string =>
   n === null ? "?" : n < 1 ? `${Math.max(1, Math.round(n * 1000))} ms` : `${n < 60 ? n.toFixed(1) : number(n)} s`
 
-/** A partition whose lag is unknown may have any number of waiting records. */
-const formatLag = ({ partitions }: FlowStatus): string => {
-  const known = partitions.flatMap(({ lag }) => lag ?? [])
-  if (known.length === 0) return "?"
-  const unknown = partitions.length - known.length
-  return `${number(sum(known))}${unknown === 0 ? "" : `, and unknown in ${pluralize(unknown, "partition")}`}`
-}
-
 /** The topics that are not in the state "mirroring". Older services list them only as paused. */
 const listStopped = ({ pausedTopics = [], topics = [] }: FlowStatus): ReadonlyMap<string, string> =>
   new Map([
@@ -132,7 +124,11 @@ const formatProgress = (flow: FlowStatus): string => {
   const latencies = flow.partitions.filter((p) => p.rate > 0).flatMap((p) => p.latencySeconds ?? [])
   const latency = latencies.length === 0 ? "" : `, latency ${seconds(Math.max(...latencies))}`
   const age = (flow.lagSeconds ?? 0) > 0 ? ` (${seconds(flow.lagSeconds ?? null)})` : ""
-  return `${rate(sum(flow.partitions.map((p) => p.rate)))} records/s, lag ${formatLag(flow)}${age}${latency}`
+  const lags = flow.partitions.flatMap((p) => p.lag ?? [])
+  const lag = number(lags.length === 0 ? null : sum(lags))
+  const unknown = lags.length === 0 ? 0 : flow.partitions.length - lags.length
+  const caveat = unknown === 0 ? "" : `; the lag of ${pluralize(unknown, "more partition")} is unknown`
+  return `${rate(sum(flow.partitions.map((p) => p.rate)))} records/s, lag ${lag}${age}${latency}${caveat}`
 }
 
 /** Lists the non-zero counts of records that were not mirrored normally. */

@@ -258,6 +258,7 @@ it("shows lag in seconds, paused topics, throttling and which groups are ready t
   }))
   const text = renderStatus({ ...document, flows })
   assert.include(text, "lag 5 (12.5 s)")
+  assert.include(text, "the lag of 1 more partition is unknown")
   assert.include(text, "paused     audit")
   assert.include(text, "throttled  west: by producer_byte_rate, 3.0 s in total")
   assert.match(text, /search +no +40 +1 synced, 1 behind\n +billing +yes +0 +2 synced/)
