@@ -179,3 +179,26 @@ tests:
           - { labels: '{alertname="OnceoverCannotFailOver"}', value: 1 }
           - { labels: '{alertname="OnceoverWritesToWrongCluster"}', value: 1 }
           - { labels: '{alertname="OnceoverBusy"}', value: 1 }
+
+  - name: each result that is too old has its own alert, which ends with its finding
+    interval: 1m
+    input_series:
+      - { series: 'onceover_build_info{instance="a",job="onceover"}', values: "1x60" }
+      - { series: 'onceover_topic_state{flow="g",topic="t",state="mirroring"}', values: "1x60" }
+      - { series: 'onceover_failover_ready{flow="g"}', values: "_x30 1x30" }
+      - { series: 'onceover_failover_findings{flow="f",code="lag-unknown",severity="problem"}', values: "1x30 stale" }
+      - { series: 'onceover_failover_findings{flow="f",code="sync-stalled",severity="problem"}', values: "1x30 stale" }
+      - { series: 'onceover_failover_findings{flow="f",code="leader-missing",severity="problem"}', values: "1x30 stale" }
+      - { series: 'onceover_failover_findings{flow="f",code="control-topic-unusable",severity="problem"}', values: "1x30 stale" }
+      - { series: 'onceover_failover_findings{flow="f",code="primary-unprotected",severity="problem"}', values: "1x30 stale" }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{alertname="OnceoverFailoverUnknown"}', value: 1 }
+          - { labels: '{alertname="OnceoverLagUnknown"}', value: 1 }
+          - { labels: '{alertname="OnceoverSyncStalled"}', value: 1 }
+          - { labels: '{alertname="OnceoverLeaderMissing"}', value: 1 }
+          - { labels: '{alertname="OnceoverControlTopicUnusable"}', value: 1 }
+          - { labels: '{alertname="OnceoverPrimaryUnprotected"}', value: 1 }
+      - { expr: "ALERTS", eval_time: 40m, exp_samples: [] }

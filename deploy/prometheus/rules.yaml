@@ -92,6 +92,55 @@ groups:
           summary: A finding would stop a failover of flow {{ $labels.flow }}.
           description: onceover status and onceover check print each finding with its remedy.
 
+      - alert: OnceoverFailoverUnknown
+        expr: max by (flow) (onceover_topic_state) unless on (flow) onceover_failover_ready
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: No process knows whether flow {{ $labels.flow }} could fail over.
+          description: The flow or its leader restarts before a failover check ends. The processes' logs say why.
+
+      # The lag gauges are absent then, so no alert on their values can fire.
+      - alert: OnceoverLagUnknown
+        expr: max by (flow) (onceover_failover_findings{code="lag-unknown"}) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The source of flow {{ $labels.flow }} does not report its offsets.
+          description: A broker is down or silent, or rejects the login. Any number of records may be waiting. onceover status names the partitions.
+
+      - alert: OnceoverSyncStalled
+        expr: max by (flow) (onceover_failover_findings{code="sync-stalled"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Flow {{ $labels.flow }} no longer syncs groups, topic configs, ACLs or schemas.
+          description: onceover status says what is not synced, since when, and why.
+
+      - alert: OnceoverLeaderMissing
+        expr: max by (flow) (onceover_failover_findings{code="leader-missing"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Flow {{ $labels.flow }} has no leader that reports.
+          description: Groups, topic configs and ACLs may not be synced. Check the target and the processes' logs.
+
+      - alert: OnceoverControlTopicUnusable
+        expr: max by (flow) (onceover_failover_findings{code="control-topic-unusable"}) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: A process of flow {{ $labels.flow }} cannot use the control topic on the target.
+          description: promote would fail, even with --force. The target is down, an ACL is missing, or a clock is wrong. onceover status says which.
+
+      - alert: OnceoverPrimaryUnprotected
+        expr: max by (flow) (onceover_failover_findings{code="primary-unprotected"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Flow {{ $labels.flow }} has failed over, and its new primary has no standby.
+          description: When the old primary is back, run onceover reverse.
+
       # It fires at once, because the primary's consumers miss every further record.
       - alert: OnceoverWritesToWrongCluster
         expr: max by (flow, code) (onceover_failover_findings{code=~"records-on-standby|records-past-cut"}) > 0
