@@ -6,6 +6,7 @@ import { Clock, Effect } from "effect"
 import { PatternTimeout } from "../../util/boundedRegex.ts"
 import { LogOnChange } from "../../util/logOnChange.ts"
 import type { Signal } from "../../util/signal.ts"
+import { listFirst } from "../../util/text.ts"
 import type { Log } from "../../util/log.ts"
 import type { FlowState } from "../status/flowState.ts"
 import type { TaskAge } from "../status/taskAges.ts"
@@ -17,6 +18,8 @@ export interface TaskReport {
   readonly problems: ReadonlyArray<string>
   /** Informational messages; no action is needed. */
   readonly notes: ReadonlyArray<string>
+  /** The pass could not list all of its work, so it does not count as a success. */
+  readonly isPartial?: boolean
 }
 
 export interface ControlTask {
@@ -62,8 +65,8 @@ const runPass = Effect.fnUntraced(function*(task: ControlTask, age: TaskAge) {
     }),
     Effect.tapError(({ message }) => Effect.sync(() => void (age.failure = message)))
   )
-  age.failure = null
-  age.succeededAtMs = age.passStartedAtMs
+  age.failure = report.isPartial === true ? listFirst(report.problems, 1, "; ") : null
+  if (age.failure === null) age.succeededAtMs = age.passStartedAtMs
   return report
 })
 

@@ -13,6 +13,7 @@ import { makeGapRules } from "../progress/gapRules.ts"
 import { observeLag, type ProgressTracker } from "../progress/lag.ts"
 import { watchAndStoreLag } from "../progress/lastKnownEnds.ts"
 import { firstOffsetToMirror } from "../topics/topicIds.ts"
+import { TOPIC_STALLS } from "../status/flowState.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import { watchGuarantee } from "./guarantee.ts"
 import { runUnpausedLanes, updateSubscriptions } from "./pausing.ts"
@@ -40,7 +41,7 @@ const refreshTopics = Effect.fnUntraced(function*(progress: ProgressTracker) {
     const changed = yield* Effect.result(topics.refresh)
     const problem = changed._tag === "Failure" ? `could not refresh the topics: ${changed.failure.message}` : null
     // After a forced promotion the source may stay down, and the flow has nothing to mirror.
-    state.stall("refresh", state.isPromoted ? null : problem)
+    state.stall(TOPIC_STALLS.refresh, state.isPromoted ? null : problem)
     if (changed._tag === "Failure") yield* state.isPromoted ? Effect.logDebug(problem) : Effect.logWarning(problem)
     else if (changed.success) {
       // A share group skips deleted offsets silently, so a new topic's position is noted before its first fetch.

@@ -60,6 +60,7 @@ const listWarnings = ({ findings }: FailoverStatus) =>
 export const watchReadiness = Effect.gen(function*() {
   const { checksFailover, config, flow, log, metrics, state } = yield* Flow
   if (!checksFailover) return
+  const { source, target } = yield* Clusters
   const warnings = new LogOnChange(log)
   yield* runReadinessWatch({
     ...yield* Control,
@@ -67,7 +68,7 @@ export const watchReadiness = Effect.gen(function*() {
     flow,
     state,
     check: Effect.zipWith(Clock.currentTimeMillis, yield* makeCheck, (atMs, found) => ({ atMs, ...found })),
-    hasOutage: (nowMs) => state.listStale(nowMs).length > 0,
+    hasOutage: (nowMs) => state.listStale(nowMs).length + source.problems().length + target.problems().length > 0,
     publish: (status) => {
       state.failover = status
       metrics.failover(status)

@@ -1,11 +1,12 @@
 /** Polls the lag, and keeps its gauges true: a partition that the source has not reported lately has no lag gauge. */
 import { Clock, Effect, Schedule } from "effect"
 import type { FlowMetrics } from "../../metrics/flowMetrics.ts"
+import { skipAvoidedBrokers } from "../../wire/avoidedBrokers.ts"
 import { partitionIndexes } from "../../wire/partitionName.ts"
 import { observeLag, type ProgressTracker } from "./lag.ts"
 import { LagAges } from "./lagAge.ts"
 
-export type LagMetrics = Pick<FlowMetrics, "lagSeconds" | "secondsAtRisk" | "unknownLag">
+export type LagMetrics = Pick<FlowMetrics, "forgetTopic" | "lagSeconds" | "secondsAtRisk" | "unknownLag">
 
 const LAG_INTERVAL_MS = 5_000
 
@@ -20,6 +21,16 @@ const trackPartitions = ({ state, topics }: ProgressTracker, nowMs: number): voi
   }
 }
 
+/** A lane that finishes its last records of a removed topic brings back the topic's state and series. */
+const forgetRemovedTopics = ({ state, topics }: ProgressTracker, metrics: LagMetrics): void => {
+  const kept = new Set([...topics().map(({ source }) => source), ...state.blocked.map(({ topic }) => topic)])
+  for (const { targetTopic, topic } of state.partitions.values()) {
+    if (kept.has(topic)) continue
+    state.forgetTopic(topic)
+    metrics.forgetTopic(targetTopic)
+  }
+}
+
 export const watchLag = (parts: ProgressTracker, metrics: LagMetrics): Effect.Effect<never> => {
   const { state } = parts
   const ages = new LagAges(parts, LAG_INTERVAL_MS)
@@ -27,6 +38,7 @@ export const watchLag = (parts: ProgressTracker, metrics: LagMetrics): Effect.Ef
 
   const publish = Effect.map(Clock.currentTimeMillis, (nowMs) => {
     trackPartitions(parts, nowMs)
+    forgetRemovedTopics(parts, metrics)
     const stale = state.listStale(nowMs)
     const current = new Set(parts.topics().map(({ target }) => target))
     const known = current.difference(new Set(stale.map(({ targetTopic }) => targetTopic)))
@@ -36,8 +48,8 @@ export const watchLag = (parts: ProgressTracker, metrics: LagMetrics): Effect.Ef
   })
 
   const poll = Effect.gen(function*() {
-    state.lagFailure = yield* Effect.match(observeLag(parts), {
-      onSuccess: () => null,
+    state.lagFailure = yield* Effect.match(skipAvoidedBrokers(observeLag(parts)), {
+      onSuccess: () => parts.cluster.problems()[0]?.message ?? null,
       onFailure: ({ message }) => message
     })
     // Also after a failure: the records that were waiting keep getting older.

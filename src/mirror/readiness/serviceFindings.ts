@@ -72,6 +72,7 @@ export const findStalls = (state: FlowState, nowMs: number): ReadonlyArray<Findi
   state.isPromoted ? [] : [
     ...findUnknownLag(state, nowMs),
     ...findStalledPartitions(state),
+    ...state.topicStalls.map((reason) => makeFinding("sync-stalled", aboutFlow(state.name), reason)),
     ...findStalledTasks(state, nowMs),
     ...findStalledGroups(state, nowMs)
   ]
@@ -80,7 +81,7 @@ export const findStalls = (state: FlowState, nowMs: number): ReadonlyArray<Findi
 export const hasFirstResults = ({ isPromoted, partitions, taskAges, topicStates }: FlowState): boolean => {
   const ages = [...SYNCED_BY_TASK.keys().map((task) => taskAges.tasks.get(task)), ...taskAges.groups.values()]
   const isLagKnown = partitions.values().every(({ lag, topic }) =>
-    lag !== null || topicStates.get(topic) === "promoted"
+    lag !== null || topicStates.get(topic) !== "mirroring"
   )
   return isPromoted || (isLagKnown && ages.every((age) => age?.succeededAtMs !== null))
 }

@@ -59,6 +59,9 @@ export interface TaskState {
   readonly atMs: number | null
 }
 
+/** The components that report a failed topic refresh, and topics that cannot be mirrored. */
+export const TOPIC_STALLS = { refresh: "refresh", blocked: "topics" } as const
+
 /** After this time without a poll of the lag, the source may have any number of new records. */
 const STALE_LAG_MS = 20_000
 
@@ -108,7 +111,7 @@ export class FlowState {
   readonly throttling = new Map<string, { readonly seconds: number; readonly quota: string | null }>()
   /** Whether the flow could fail over; null while that is unknown. */
   failover: FailoverStatus | null = null
-  /** Why the last poll of the lag failed, or null. */
+  /** Why the last poll of the lag failed or missed a broker, or null. */
   lagFailure: string | null = null
   /** When the last wait for max.bytes.per.second ends. */
   rateLimitedUntilMs = -Infinity
@@ -152,6 +155,11 @@ export class FlowState {
     if (reason === null) this.#stalls.delete(component)
     else this.#stalls.set(component, reason)
     return true
+  }
+
+  /** Why a selected topic may be missing on the target. */
+  get topicStalls(): ReadonlyArray<string> {
+    return Object.values(TOPIC_STALLS).flatMap((component) => this.#stalls.get(component) ?? [])
   }
 
   /** Tracks a request to the target. Call the returned function when the response arrives. */

@@ -29,7 +29,7 @@ export class SuccessAge {
 
 export class TaskAge extends SuccessAge {
   passStartedAtMs = this.sinceMs
-  /** Why the last pass failed as a whole, or null. */
+  /** Why the last pass did not succeed, or null. */
   failure: string | null = null
 
   describeOverdue(): string {

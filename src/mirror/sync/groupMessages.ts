@@ -91,6 +91,7 @@ export const reportGroups = (
       }`
     )
   return {
+    isPartial: unreachable.size > 0,
     changed: rows.filter(({ targetCommitted, targetCurrent }) => targetCommitted !== targetCurrent).length,
     problems: [
       ...unlisted,

@@ -22,7 +22,7 @@ import { makeConfigRules, type ConfigRules } from "./configs.ts"
 import { compareTargetIds, hasStoredId } from "./targetIds.ts"
 import { makeTargetTopics, type TargetTopics } from "./targetTopics.ts"
 import type { Log } from "../../util/log.ts"
-import type { FlowState } from "../status/flowState.ts"
+import { type FlowState, TOPIC_STALLS } from "../status/flowState.ts"
 import { TopicIndex } from "./topicIndex.ts"
 import { isAdopted } from "../commands/directions.ts"
 import { describeFinding } from "../findings/finding.ts"
@@ -49,7 +49,6 @@ export type TargetLookup =
 const isSameMapping = (topic: MirroredTopic, before: MirroredTopic | undefined): boolean =>
   before !== undefined && before.sourceId === topic.sourceId && before.target === topic.target
 
-const TOPICS_TASK = "topics"
 /** The most topics that /status lists with their reason. */
 const MAX_STATUS_TOPICS = 3
 /** If a refresh finds more new topics than this, they are logged as one summary line. */
@@ -292,6 +291,6 @@ export class FlowTopics {
     const message = `${pluralize(blocked.length, "topic")} cannot be mirrored: ${
       listFirst(blocked, MAX_STATUS_TOPICS, "; ")
     }`
-    state.stall(TOPICS_TASK, blocked.length === 0 ? null : message)
+    state.stall(TOPIC_STALLS.blocked, blocked.length === 0 ? null : message)
   }
 }

@@ -118,13 +118,6 @@ export const makeRecoveryWorld = Effect.fnUntraced(
       /** Changes the flow's settings for the next command or service. */
       configure: (changes: Plain) => Effect.map(editFile(changes), (edited) => void (config = edited)),
       start: start(false),
-      /** Only a service that has an HTTP server runs the failover check. */
-      startWithChecks: Effect.provide(
-        Effect.suspend(() =>
-          startService({ ...config, http: { host: "127.0.0.1", port: 0 } }, { untilCaughtUp: false })
-        ),
-        logger
-      ),
       catchUp: Effect.scoped(Effect.flatMap(start(true), ({ ended }) => Effect.provide(ended, logger))),
       /** Runs a command on the file, and asserts its exit code. */
       run: (line: string, expected = 0) => runProgram([...line.split(" "), file], expected),

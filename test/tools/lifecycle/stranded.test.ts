@@ -68,14 +68,14 @@ describe("reverse", () => {
 
   it("reports a stopped group's rereads in the status, and before promote waits for the clients", () =>
     inVirtualTime(Effect.gen(function*() {
-      const { catchUp, east, run, startWithChecks, west } = yield* makeRecoveryWorld()
+      const { catchUp, east, run, start, west } = yield* makeRecoveryWorld()
       yield* catchUp
       yield* run("promote --force")
       east.write("orders", "s")
       west.write("orders", "wxyz")
       yield* west.consumeThrough("app", "orders", "z")
       yield* run("reverse --stranded mirror --allow stranded-reread")
-      const service = yield* startWithChecks
+      const service = yield* start
       const readBack = Effect.delay(Effect.map(service.status, ({ flows }) => flows[1]), "5 seconds")
       const back = yield* Effect.repeat(readBack, { until: (flow) => flow?.failover?.ready === false, times: 20 })
       assert.strictEqual(back?.groups?.find(({ group }) => group === "app")?.behindRecords, 4)

@@ -18,7 +18,7 @@ export const SERVICE_FINDINGS = {
     severity: "problem",
     isAcceptable: false,
     about:
-      "The sync of group offsets, of one group, of topic configs, of ACLs or of schemas has not succeeded for three of its intervals plus 30 seconds. The target lacks the changes since then. Fix the cause that the leader's status names, and the sync resumes by itself."
+      "The sync of group offsets, of one group, of topic configs, of ACLs or of schemas has not succeeded for three of its intervals plus 30 seconds, or the flow cannot start a selected topic. The target lacks the changes since then. Fix the cause that the leader's status names, and the sync resumes by itself."
   },
   "leader-missing": {
     severity: "problem",
