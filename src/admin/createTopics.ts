@@ -339,13 +339,21 @@ const awaitLeaders = (cluster: Cluster, topics: ReadonlyArray<TopicSpec>): Effec
   )
 }
 
+/** Callers treat a hook's veto like that of a broker's policy. Its message names no request, because none was sent. */
+class CreationVeto extends BrokerError {
+  override get message(): string {
+    return this.detail ?? ""
+  }
+}
+
 export interface CreationHooks {
   /** The configs to create these topics with. `defaults`: the cluster's, if it reports them. */
   readonly configsOf: (
     topics: ReadonlyArray<string>,
     defaults: ConfigValues
   ) => Effect.Effect<ReadonlyMap<string, ReadonlyArray<TopicConfig>>, WireError>
-  readonly beforeCreating?: (topics: ReadonlyArray<string>) => Effect.Effect<void>
+  /** Returns the topics that must not be created, each with the reason. */
+  readonly beforeCreating?: (topics: ReadonlyArray<string>) => Effect.Effect<ReadonlyMap<string, string>, WireError>
   readonly onRejected: (topic: string, config: string, reason: string) => void
   /** Not called for a topic that another client created first. */
   readonly onCreated: (topics: ReadonlyArray<{ readonly name: string; readonly id: string }>) => Effect.Effect<void>
@@ -369,11 +377,18 @@ export const ensureTopics = Effect.fn("ensureTopics")(function*(
   const configs = hooks === null || names.length === 0
     ? null
     : yield* hooks.configsOf(names, yield* readTopicDefaults(cluster, names))
-  if (hooks?.beforeCreating !== undefined && names.length > 0) yield* hooks.beforeCreating(names)
-  const missing = names.length === 0 ? [] : (yield* stillWanted).filter(({ name }) => !known.has(name))
+  const vetoes = hooks?.beforeCreating === undefined || names.length === 0
+    ? new Map<string, string>()
+    : yield* hooks.beforeCreating(names)
+  const missing = names.length === 0
+    ? []
+    : (yield* stillWanted).filter(({ name }) => !known.has(name) && !vetoes.has(name))
   const specs = missing.map((topic) => ({ ...topic, configs: configs?.get(topic.name) ?? [] }))
   const results = yield* createTopics(cluster, specs, { replicas })
   const errors = errorsOf(results)
+  for (const [subject, detail] of vetoes) {
+    errors.set(subject, new CreationVeto({ api: "CreateTopics", code: POLICY_VIOLATION, subject, detail }))
+  }
   const created = [...results].flatMap(([name, { id, rejected }]) => id === null ? [] : [{ name, id, rejected }])
   for (const { name, rejected } of created) {
     // Only the caller's configs: a rejected durability config matters only if the effective value is unsafe.

@@ -8,10 +8,11 @@ import {
   TargetNamesRecord,
   WritableTopicRecord
 } from "../control/records.ts"
-import { type Acl, aclKey, aclOfKey, isAllow, isDeny, omitAcls, toLiteral, TOPIC_RESOURCE } from "./acl.ts"
-import { type AclContext, copiesAll, type SourceAcls, type TargetAcls } from "./aclState.ts"
+import { type Acl, aclKey, aclOfKey, isAllow, isDeny, isOnTopics, omitAcls, toLiteral, TOPIC_RESOURCE } from "./acl.ts"
+import { type AclContext, copiesAll, listCopiedAcls, type SourceAcls, type TargetAcls } from "./aclState.ts"
 import type { CopyInputs } from "./copyInputs.ts"
 import { type CopyPlan, NO_COPIES, planCopies } from "./copyPlan.ts"
+import { listUnprotected, makeMirrorAcls, makeOpenFilter, toTargetPattern } from "./openTarget.ts"
 import { getPrincipalMapping, listMirrorPrincipals, mapPrincipals } from "./principals.ts"
 import { listInternalResources } from "./resources.ts"
 import type { AclRoute } from "./topicCopies.ts"
@@ -23,12 +24,15 @@ export interface AclFacts extends Pick<AclContext, "config" | "flow" | "naming" 
   readonly records: ControlRecords
   /** Null if the source has no authorizer, or was not read. */
   readonly source: SourceAcls | null
+  /** The source may have allow.everyone.if.no.acl.found. */
+  readonly maySourceBeOpen: boolean
   readonly target: TargetAcls
 }
 
 export interface AclStep {
   readonly action: "create" | "delete"
-  readonly role: "copy" | "block"
+  /** "mirror": the mirror's own ACL on an open target. It has no record, because it is never deleted. */
+  readonly role: "copy" | "block" | "mirror"
   readonly acls: ReadonlyArray<Acl>
 }
 
@@ -39,7 +43,11 @@ export interface AclPlan {
   readonly obsolete: ReadonlyArray<ControlRecord>
   readonly inputs: CopyInputs
   readonly copies: CopyPlan
+  /** The target's ACLs after the steps, without blocks. */
+  readonly planned: ReadonlyArray<Acl>
   readonly unblockable: ReadonlyArray<UnblockableTopic>
+  /** The topics that the source protects, and whose copies may be open to everyone even after the steps. */
+  readonly unprotected: ReadonlyArray<AclRoute>
 }
 
 /** Returns a test for the source topics whose standby is the target. After a whole `promote`, no new topic is one. */
@@ -95,12 +103,6 @@ const toCopyInputs = (facts: AclFacts, blocks: ReadonlyArray<Acl>): CopyInputs =
   }
 }
 
-/** The target's ACLs once the copies are made, without blocks. */
-export const listPlannedAcls = ({ copies, inputs }: Pick<AclPlan, "copies" | "inputs">): ReadonlyArray<Acl> => [
-  ...omitAcls(inputs.target, copies.revoked),
-  ...copies.missing
-]
-
 const planTargetBlocks = (
   { config, flow, records, target, topics }: AclFacts,
   acls: ReadonlyArray<Acl>,
@@ -135,16 +137,40 @@ const listResolved = ({ full, source, target }: CopyInputs): ReadonlyArray<strin
   })
 }
 
+/** `acls`: the target's. */
+export const findUnprotectedCopies = (
+  { maySourceBeOpen, source, target }: AclFacts,
+  acls: ReadonlyArray<Acl>,
+  topics: ReadonlyArray<AclRoute>
+): ReadonlyArray<AclRoute> =>
+  source === null ? [] : listUnprotected({ ...source, mayBeOpen: maySourceBeOpen }, { ...target, acls }, topics)
+
+/** `sync.acls: all` protects a copy that has no users to lock out: it is new, or has lost the ACLs that it had. */
+const planProtection = (facts: AclFacts, { full, mirror, topics }: CopyInputs): ReadonlyArray<Acl> => {
+  const { records, target } = facts
+  if (full === null || mirror === null || !target.mayBeOpen) return []
+  const hadAcls = new Set(listCopiedAcls(records).filter(isOnTopics).map(({ resourceName }) => resourceName))
+  const inUse = new Set(target.topics).difference(hadAcls)
+  const unused = topics.filter((route) => !inUse.has(route.target))
+  return makeMirrorAcls(mirror, findUnprotectedCopies(facts, target.acls, unused).map(toTargetPattern))
+}
+
 export const planAcls = (facts: AclFacts): AclPlan => {
   const recorded = listBlocks(facts.records, "target")
   const inputs = toCopyInputs(facts, recorded)
-  const copies = facts.source !== null && facts.flow.control.syncAcls ? planCopies(inputs) : NO_COPIES
-  const planned = listPlannedAcls({ copies, inputs })
+  const protection = planProtection(facts, inputs)
+  const copies = facts.source !== null && facts.flow.control.syncAcls
+    ? planCopies({ ...inputs, target: [...inputs.target, ...protection] })
+    : NO_COPIES
+  const closed = [...protection, ...copies.missing].filter(makeOpenFilter(facts.target))
+  const mirrorAcls = makeMirrorAcls(inputs.mirror ?? [], closed)
+  const planned = [...omitAcls(inputs.target, copies.revoked), ...mirrorAcls, ...copies.missing]
   const { blocks, missing, stale, unblockable } = planTargetBlocks(facts, planned, recorded)
   // A DENY that turns from a copy into a block, or back, only gets the other record.
   const revoked = omitAcls(copies.revoked, blocks)
   const lifted = omitAcls(stale, planned)
   const steps: ReadonlyArray<AclStep> = [
+    { action: "create", role: "mirror", acls: mirrorAcls },
     { action: "create", role: "block", acls: missing },
     { action: "create", role: "copy", acls: copies.missing.filter(isDeny) },
     { action: "create", role: "copy", acls: copies.missing.filter(isAllow) },
@@ -159,5 +185,14 @@ export const planAcls = (facts: AclFacts): AclPlan => {
     ...omitAcls(stale, lifted).map((block) => forgetBlock("target", block)),
     ...(facts.source === null ? [] : listResolved(inputs)).map((key) => RevokedAclRecord.tombstone([key]))
   ]
-  return { steps: steps.filter(({ acls }) => acls.length > 0), obsolete, inputs, copies, unblockable }
+  const unprotected = findUnprotectedCopies(facts, planned, facts.topics)
+  return {
+    steps: steps.filter(({ acls }) => acls.length > 0),
+    obsolete,
+    inputs,
+    copies,
+    planned,
+    unblockable,
+    unprotected
+  }
 }

@@ -102,8 +102,7 @@ export const readTargetAcls = Effect.fnUntraced(
     const clients = copiesAll(flow)
       ? yield* readClientResources(config, flow, source, targetAdmin)
       : { sourceNames: [], targetNames: [] }
-    const mayBeOpen = (copiesAll(flow) || flow.control.isStandbyReadOnly) &&
-      (yield* mayBeOpenByDefault(targetAdmin, acls))
+    const mayBeOpen = yield* mayBeOpenByDefault(targetAdmin, acls)
     return { acls, topics, ...clients, mayBeOpen } satisfies TargetAcls
   }
 )

@@ -28,6 +28,7 @@ export interface AclSite {
 const isRejected = (error: BrokerError): boolean => !isRetriable(error) && error.code !== UNKNOWN_SERVER_ERROR
 
 const applyStep = Effect.fnUntraced(function*({ cluster, controlLog, side }: AclSite, { acls, action, role }: AclStep) {
+  if (role === "mirror") return yield* changeAcls(cluster, "CreateAcls", acls)
   const forget = (gone: ReadonlyArray<Acl>) =>
     controlLog.write(
       gone.map((acl) => role === "block" ? forgetBlock(side, acl) : CopiedAclRecord.tombstone([aclKey(acl)]))
@@ -61,14 +62,19 @@ const mustWait = (failed: AclIndex, action: AclStep["action"], acl: Acl): boolea
 /** Returns what was changed, and one message for each ACL that the cluster rejected. */
 export const applySteps = Effect.fnUntraced(function*(site: AclSite, steps: ReadonlyArray<AclStep>) {
   const failed = new AclIndex([])
+  /** Any other ACL on these resources would lock the mirror out. */
+  const withoutMirror = new AclIndex([])
   const done: Array<AclStep> = []
   const problems: Array<string> = []
   for (const step of steps) {
-    const acls = step.acls.filter((acl) => !mustWait(failed, step.action, acl))
+    const acls = step.acls.filter((acl) =>
+      !mustWait(failed, step.action, acl) && withoutMirror.listOverlapping(acl).length === 0
+    )
     if (acls.length === 0) continue
     const errors = yield* applyStep(site, { ...step, acls })
     for (const [acl, { message }] of errors) {
       failed.add(acl)
+      if (step.role === "mirror") withoutMirror.add(acl)
       problems.push(message)
     }
     done.push({ ...step, acls: acls.filter((acl) => !errors.has(acl)) })

@@ -1,6 +1,6 @@
 /** Lists the resources that ACLs can match, and determines which of them belong to the target. */
 import { Effect } from "effect"
-import { allows, readGroupOperations } from "../../admin/authorizedOperations.ts"
+import { allows, readGroupOperations, readTopicOperations } from "../../admin/authorizedOperations.ts"
 import { BROKER_RESOURCE } from "../../admin/describeConfigs.ts"
 import { listAllGroups } from "../../admin/groups.ts"
 import { compilePatterns } from "../../config/pattern.ts"
@@ -15,9 +15,9 @@ import {
   type Acl,
   GROUP_RESOURCE,
   PREFIXED,
-  READ,
   type ResourcePattern,
   toLiteral,
+  toOperation,
   TOPIC_RESOURCE,
   TRANSACTIONAL_ID_RESOURCE
 } from "./acl.ts"
@@ -86,10 +86,11 @@ export const readClientResources = Effect.fnUntraced(
 
 const ALLOW_EVERYONE = "allow.everyone.if.no.acl.found"
 const PROBE_GROUP = toLiteral(GROUP_RESOURCE, "~onceover-has-no-acl")
+const PROBE_TOPIC = toLiteral(TOPIC_RESOURCE, "-onceover-has-no-acl")
 
 /**
  * Whether resources without ACLs may be open to everyone. Brokers hide the setting's value, so this asks what the mirror
- * may do with a group that has no ACL. For a super user, only the setting's absence proves anything.
+ * may do with a group or topic that has no ACL. For a super user, only the setting's absence proves anything.
  */
 export const mayBeOpenByDefault = Effect.fnUntraced(function*(cluster: Cluster, acls: ReadonlyArray<Acl>) {
   const response = yield* cluster.retrying(Effect.gen(function*() {
@@ -100,7 +101,16 @@ export const mayBeOpenByDefault = Effect.fnUntraced(function*(cluster: Cluster, 
   const [described] = response.results
   const isSet = described?.configs.some(({ name, value }) => name === ALLOW_EVERYONE && value !== "false") === true
   if (described?.errorCode === NONE && !isSet) return false
-  if (acls.some((acl) => coversPattern(acl, PROBE_GROUP))) return isSet
-  const operations = yield* readGroupOperations(cluster, PROBE_GROUP.resourceName)
-  return typeof operations === "number" && allows(operations, READ)
+  const hasAcl = (probe: ResourcePattern): boolean => acls.some((acl) => coversPattern(acl, probe))
+  if (hasAcl(PROBE_GROUP)) {
+    if (hasAcl(PROBE_TOPIC)) return isSet
+    return (yield* readTopicOperations(cluster, [PROBE_TOPIC.resourceName])).every(({ operations }) =>
+      operations !== null
+    )
+  }
+  // A mirror that cannot list the ACLs may have been granted READ on every group, but hardly DELETE.
+  return yield* readGroupOperations(cluster, PROBE_GROUP.resourceName).pipe(
+    Effect.map((operations) => typeof operations === "number" && allows(operations, toOperation("DELETE"))),
+    Effect.catchTag("UnsupportedError", () => Effect.succeed(isSet))
+  )
 })

@@ -16,6 +16,7 @@ import {
 } from "./acl.ts"
 import { AclIndex, coversOperation, coversPattern, patternsOverlap } from "./authorizer.ts"
 import type { CopyInputs } from "./copyInputs.ts"
+import { resemblesProtection } from "./openTarget.ts"
 
 export class TargetRules {
   readonly #inputs: CopyInputs
@@ -42,7 +43,9 @@ export class TargetRules {
     this.#handedOver = new Map(inputs.handedOver.map((name) => [name, toLiteral(TOPIC_RESOURCE, name)]))
     const grants = this.#handedOver.values().flatMap((topic) => this.#index.listCovering(topic)).filter(isAllow)
     this.#moved = new Set(grants.map(({ principal }) => principal))
-    this.#mirrorGrants = inputs.target.filter((acl) => isAllow(acl) && inputs.mirror?.includes(acl.principal) === true)
+    this.#mirrorGrants = inputs.target.filter((acl) =>
+      isAllow(acl) && inputs.mirror?.includes(acl.principal) === true && !resemblesProtection(acl)
+    )
   }
 
   isPresent(acl: Acl): boolean {

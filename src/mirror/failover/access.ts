@@ -75,7 +75,7 @@ const readAcls = Effect.fnUntraced(function*(reader: FlowReader, clusters: FlowC
   const { naming, topics } = yield* openAclContext(reader, clusters)
   // They are read after the ACLs, so that they include every block and copy that was listed.
   const records = new Map(yield* controlLog.read)
-  return { ...compared, facts: { config, flow, naming, topics, records, source, target } }
+  return { ...compared, facts: { config, flow, naming, topics, records, source, maySourceBeOpen, target } }
 })
 
 const readBoth = <A>(clusters: FlowClusters, fetch: (cluster: Cluster) => Effect.Effect<A, WireError>) =>

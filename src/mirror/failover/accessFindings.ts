@@ -1,16 +1,18 @@
 /** Names the applications that could not log in or work after a failover. Pure. */
 import { listTopics } from "../../util/plural.ts"
 import { isAllow, toLiteral, TOPIC_RESOURCE } from "../access/acl.ts"
-import { listPlannedAcls, planAcls } from "../access/aclPlan.ts"
+import { planAcls } from "../access/aclPlan.ts"
 import { copiesAll } from "../access/aclState.ts"
 import { AclIndex } from "../access/authorizer.ts"
 import { AccessComparison } from "../access/compareAccess.ts"
+import { makeOpenFilter, toTargetPattern } from "../access/openTarget.ts"
 import { getPrincipalMapping, listMirrorPrincipals, makePrincipalMapper, mapPrincipals } from "../access/principals.ts"
 import { aboutFlow, aboutPrincipal, type Finding, makeFinding } from "../findings/finding.ts"
 import { knownOr } from "../findings/observed.ts"
 import type { AccessSnapshot, ComparedAcls } from "./access.ts"
 import { assessAcls } from "./aclFindings.ts"
 import { findLeftoverBlocks, findUnblockable } from "./blockFindings.ts"
+import { findExposedCopies } from "./exposureFindings.ts"
 import { findDifferingQuotas, findMissingUsers } from "./loginFindings.ts"
 
 const reportUnchecked = ({ flow }: AccessSnapshot, what: string, reason: string): Finding =>
@@ -38,11 +40,11 @@ const findOpenTopics = (
 ): ReadonlyArray<Finding> => {
   const { flow, topics } = snapshot
   const isOpen = source === null ? flow.control.isFailoverStrict || copiesAll(flow) : maySourceBeOpen
-  if (facts === null || facts.target.mayBeOpen || !isOpen) return []
+  if (facts === null || !isOpen) return []
   const index = new AclIndex(source?.acls ?? [])
-  const open = topics.map((topic) => topic.source).filter((name) =>
-    index.listCovering(toLiteral(TOPIC_RESOURCE, name)).length === 0
-  )
+  const isOpenOnTarget = makeOpenFilter(facts.target)
+  const open = topics.filter((route) => !isOpenOnTarget(toTargetPattern(route))).map((topic) => topic.source)
+    .filter((name) => index.listCovering(toLiteral(TOPIC_RESOURCE, name)).length === 0)
   const reason =
     `they may need no ACL on "${flow.source}", but "${flow.target}" has an authorizer. Grant them access there`
   return open.length === 0 ? [] : [reportUnchecked(snapshot, `the clients of ${listTopics(open)}`, reason)]
@@ -68,8 +70,9 @@ const listAccessFindings = (snapshot: AccessSnapshot): ReadonlyArray<Finding> =>
   const plan = acls?.facts ? planAcls(acls.facts) : null
   // The next sync, at the latest promote's own, makes the planned copies.
   const isSynced = acls?.mayAlter.target === true && !flow.control.aclsDryRun
-  const target = plan === null ? [] : isSynced ? listPlannedAcls(plan) : plan.inputs.target
+  const target = plan === null ? [] : isSynced ? plan.planned : plan.inputs.target
   const comparison = new AccessComparison(source, target, topics)
+  const isOpen = makeOpenFilter(acls?.facts?.target ?? { acls: [], mayBeOpen: false })
   // A principal without an ALLOW may be a super user.
   const granted = new Set([...source, ...target].filter(isAllow).map(({ principal }) => principal))
   const moves = (principal: string): boolean =>
@@ -79,8 +82,12 @@ const listAccessFindings = (snapshot: AccessSnapshot): ReadonlyArray<Finding> =>
     ...findLeftoverBlocks(snapshot),
     ...acls === null
       ? []
-      : [...findOpenTopics(snapshot, acls), ...findUnblockable(snapshot, acls, plan?.unblockable ?? [])],
-    ...plan === null ? [] : assessAcls({ config, flow, plan, comparison }),
+      : [
+        ...findOpenTopics(snapshot, acls),
+        ...findExposedCopies(snapshot, acls, target),
+        ...findUnblockable(snapshot, acls, plan?.unblockable ?? [])
+      ],
+    ...plan === null ? [] : assessAcls({ config, flow, plan, comparison, isOpen }),
     ...findUnnamed(snapshot, new Set(applications.filter(isAllow).map(({ principal }) => principal))),
     ...users.isKnown ? findMissingUsers(snapshot, users.value, moves) : [],
     ...quotas.isKnown ? findDifferingQuotas(snapshot, quotas.value, moves) : []

@@ -16,46 +16,30 @@ import {
   nameOperation,
   omitAcls
 } from "../access/acl.ts"
-import { makeAclCommands, toClusterAddress } from "../access/aclCommands.ts"
 import type { AclPlan } from "../access/aclPlan.ts"
 import { AclIndex } from "../access/authorizer.ts"
 import type { AccessComparison, AccessGap } from "../access/compareAccess.ts"
 import { describeExcessive } from "../access/copyPlan.ts"
 import { copyUnchanged } from "../access/fullCopies.ts"
-import { type FlowSide, getPrincipalMapping } from "../access/principals.ts"
+import type { FlowSide } from "../access/principals.ts"
 import { findOriginals } from "../access/revokedCopies.ts"
-import { aboutPrincipal, type Finding, makeFinding, type Remedy } from "../findings/finding.ts"
-import type { AccessSnapshot } from "./access.ts"
+import { aboutPrincipal, type Finding, makeFinding } from "../findings/finding.ts"
+import { byPrincipal, type RemedyContext, toClosingSteps, toCommands, toSteps } from "./aclRemedies.ts"
 
-export interface AclAssessment extends Pick<AccessSnapshot, "config" | "flow"> {
+export interface AclAssessment extends RemedyContext {
   readonly plan: AclPlan
   readonly comparison: AccessComparison
+  /** Whether the ACL would be the first on a resource of the target that may be open to everyone. */
+  readonly isOpen: (acl: Acl) => boolean
 }
 
-const byPrincipal = <A extends { readonly acl: Acl }>(
-  items: ReadonlyArray<A>
-) => [...Map.groupBy(items, ({ acl }) => acl.principal)]
-
-const toCommands = (
-  { config, flow }: AclAssessment,
-  side: FlowSide,
-  action: "add" | "remove",
-  acls: ReadonlyArray<Acl>
-) => {
-  const toSource = new Map(side === "source" ? [...getPrincipalMapping(flow)].map(([from, to]) => [to, from]) : [])
-  const named = acls.map((acl) => ({ ...acl, principal: toSource.get(acl.principal) ?? acl.principal }))
-  return makeAclCommands(toClusterAddress(config, flow[side]), action, named)
-}
-
-/** One remedy that takes several commands. */
-const toSteps = (text: string, commands: ReturnType<typeof toCommands>): ReadonlyArray<Remedy> =>
-  commands.map((command, n) => ({ text: n === 0 ? text : "After that", command }))
-
-const closeGaps = (assessment: AclAssessment, text: string, gaps: ReadonlyArray<AccessGap>) =>
-  toSteps(text, [
-    ...toCommands(assessment, "target", "add", gaps.flatMap(({ toAdd }) => toAdd)),
+const closeGaps = (assessment: AclAssessment, text: string, gaps: ReadonlyArray<AccessGap>) => {
+  const added = gaps.flatMap(({ toAdd }) => toAdd)
+  return toClosingSteps(assessment, text, added.filter(assessment.isOpen), [
+    ...toCommands(assessment, "target", "add", added),
     ...toCommands(assessment, "target", "remove", gaps.flatMap(({ toRemove }) => toRemove))
   ])
+}
 
 const describeGaps = (gaps: ReadonlyArray<AccessGap>): string =>
   listFirst(
@@ -134,9 +118,10 @@ const findRevoked = (assessment: AclAssessment, side: FlowSide, keys: Iterable<s
   const findings = byPrincipal(revoked).map(([principal, own]) => {
     const [copies, originals] = [own.map(({ acl }) => acl), dedupeAcls(own.flatMap((one) => one.originals))]
     const [gone, left] = [copies, originals].map((acls) => listFirst(acls.map(describeAcl), 2, "; "))
+    const open = side === "target" ? copies.filter(assessment.isOpen) : []
     const remedies = [
       ...toSteps("To remove it there too", toCommands(assessment, otherSide, "remove", originals)),
-      ...toSteps("To restore it instead", toCommands(assessment, side, "add", copies))
+      ...toClosingSteps(assessment, "To restore it instead", open, toCommands(assessment, side, "add", copies))
     ]
     const message = `${gone} was deleted on "${flow[side]}", but "${flow[otherSide]}" still has ${left}`
     return makeFinding("acl-revoked", aboutPrincipal(principal), message, { remedies })

@@ -47,6 +47,7 @@ import {
 } from "./services.ts"
 import { hasSelection, listClosedTopics } from "../commands/directions.ts"
 import { blockNewTopics } from "../access/changeBlocks.ts"
+import { protectNewTopics } from "../access/newTopics.ts"
 
 const makeFlow = Effect.fnUntraced(function*(config: ResolvedConfig, handle: FlowHandle) {
   const { groupId, groupProtocol, source } = handle.flow
@@ -158,7 +159,8 @@ const prepareTopics = Effect.gen(function*() {
     state,
     log,
     isLeader: leadership.leads,
-    beforeCreating: (created) => blockNewTopics(connected, created),
+    beforeCreating: (created, routes) =>
+      Effect.andThen(blockNewTopics(connected, created), protectNewTopics(connected, routes)),
     onSelected: (selection) => guards.refresh(selection),
     onForget: forget
   })

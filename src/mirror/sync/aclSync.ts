@@ -9,6 +9,8 @@ import { describeAcl } from "../access/acl.ts"
 import { type AclFacts, type AclPlan, type AclStep, planAcls } from "../access/aclPlan.ts"
 import { type AclContext, readSourceAcls, readTargetAcls } from "../access/aclState.ts"
 import { applySteps } from "../access/applySteps.ts"
+import { describeUnprotected } from "../access/openTarget.ts"
+import { mayBeOpenByDefault } from "../access/resources.ts"
 import { listBlocks } from "../access/writeBlocks.ts"
 import type { WithCommands } from "../commands/follower.ts"
 import type { ControlRecords } from "../control/records.ts"
@@ -19,25 +21,34 @@ export interface AclSyncOptions extends AclContext {
   readonly onChange: (message: string) => void
 }
 
-type StepLabels = Readonly<Record<AclStep["role"], Readonly<Record<AclStep["action"], string>>>>
+interface StepLabels extends Readonly<Record<"copy" | "block", Readonly<Record<AclStep["action"], string>>>> {
+  readonly mirror: string
+}
 
 const DONE: StepLabels = {
+  mirror: "created so that the mirror keeps its access",
   copy: { create: "copied", delete: "removed because the source revoked it" },
   block: { create: "write block added", delete: "write block removed" }
 }
 const DRY_RUN: StepLabels = {
+  mirror: "dry run: would be created so that the mirror keeps its access",
   copy: { create: "dry run: would be copied", delete: "dry run: would be removed" },
   block: { create: "dry run: write block would be added", delete: "dry run: write block would be removed" }
 }
 const PREVIEW: StepLabels = {
+  mirror: "would create ACL, so that the mirror keeps its access",
   copy: { create: "would create ACL", delete: "would delete ACL, which the source has revoked" },
   block: { create: "would create write block", delete: "would delete write block" }
 }
 
 const describeSteps = (labels: StepLabels, steps: ReadonlyArray<AclStep>): ReadonlyArray<string> =>
-  steps.flatMap(({ acls, action, role }) => acls.map((acl) => `${labels[role][action]}: ${describeAcl(acl)}`))
+  steps.flatMap(({ acls, action, role }) => {
+    const label = role === "mirror" ? labels.mirror : labels[role][action]
+    return acls.map((acl) => `${label}: ${describeAcl(acl)}`)
+  })
 
-const listNotes = ({ copies, unblockable }: AclPlan): ReadonlyArray<string> => [
+const listNotes = ({ copies, unblockable, unprotected }: AclPlan): ReadonlyArray<string> => [
+  ...unprotected.length === 0 ? [] : [describeUnprotected(unprotected)],
   ...copies.notes,
   ...Map.groupBy(unblockable, ({ reason }) => reason).entries().map(([reason, same]) =>
     `writes to ${listTopics(same.map(({ topic }) => topic))} are not blocked on the target: ${reason}`
@@ -52,14 +63,18 @@ const limitProblems = (problems: ReadonlyArray<string>): ReadonlyArray<string> =
 export const needsAclSync = ({ control }: ResolvedFlow, records: ControlRecords): boolean =>
   control.syncAcls || control.isStandbyReadOnly || listBlocks(records, "target").length > 0
 
-type ClusterAcls = Pick<AclFacts, "source" | "target">
+type ClusterAcls = Pick<AclFacts, "maySourceBeOpen" | "source" | "target">
 
 /** Null if the target has no authorizer. */
 const readClusterAcls = Effect.fnUntraced(function*(context: AclContext) {
   const { clusters, controlLog, flow } = context
   const source = flow.control.syncAcls ? yield* readSourceAcls(clusters.source, flow, controlLog.read) : null
   const target = yield* readTargetAcls(context)
-  return target === null ? null : { source, target }
+  if (target === null) return null
+  // To the plan, the source's default matters only if the target is open.
+  const maySourceBeOpen = source === null || !target.mayBeOpen ||
+    (yield* mayBeOpenByDefault(clusters.source, source.acls))
+  return { source, maySourceBeOpen, target }
 })
 
 const readPlan = (context: AclContext, acls: ClusterAcls) =>

@@ -32,8 +32,14 @@ import { describeWithheld } from "./withheldTopics.ts"
 export interface FlowTopicsOptions extends ConnectedFlow {
   /** Runs in each refresh, after the target topics are created and before the flow subscribes to new ones. */
   readonly onSelected: (selection: TopicSelection) => Effect.Effect<void, WireError>
-  /** Runs before these topics are created on the target. */
-  readonly beforeCreating?: (topics: ReadonlyArray<MirroredTopic>) => Effect.Effect<void>
+  /**
+   * Runs before these topics are created on the target. `routes` also has the topics that transforms route to. Returns the target
+   * topics that must not be created, each with the reason.
+   */
+  readonly beforeCreating: (
+    topics: ReadonlyArray<MirroredTopic>,
+    routes: ReadonlyArray<Pick<MirroredTopic, "source" | "target">>
+  ) => Effect.Effect<ReadonlyMap<string, string>, WireError>
   readonly isLeader: () => boolean
   readonly state: FlowState
   readonly log: Log
@@ -88,7 +94,10 @@ export class FlowTopics {
       (...rejection) => this.#reportRejectedConfig(...rejection)
     )
     const beforeCreating = (names: ReadonlyArray<string>) =>
-      options.beforeCreating?.(names.flatMap((name) => this.#all.byTarget.get(name) ?? [])) ?? Effect.void
+      options.beforeCreating(
+        names.flatMap((name) => this.#all.byTarget.get(name) ?? []),
+        names.flatMap((target) => this.#sourcesOf(target).map((source) => ({ source, target })))
+      )
     this.#creation = { ...hooks, beforeCreating }
     this.targets = makeTargetTopics(clusters.targetAdmin, flow.replicationFactor, {
       ...this.#creation,

@@ -2,6 +2,7 @@
 import type { OffsetStore } from "../../config/mm2/offsetStores.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { makeAdminCommand, toClusterAddress, toToolName } from "../../mirror/access/aclCommands.ts"
+import { UNKNOWN_PRINCIPAL } from "../../mirror/access/openTarget.ts"
 import { type CommandWords, formatWords } from "../../mirror/commands/commandText.ts"
 import { coversPattern } from "./aclPatterns.ts"
 import { listRequiredGrants, type MirrorGrant } from "./requiredAcls.ts"
@@ -18,8 +19,6 @@ export interface GrantsReport {
   readonly grants: ReadonlyArray<PrintedGrant>
   readonly warnings: ReadonlyArray<string>
 }
-
-const UNKNOWN_PRINCIPAL = "User:PRINCIPAL"
 
 const IMPLIED: Readonly<Record<string, string>> = {
   READ: "DESCRIBE",

@@ -189,8 +189,6 @@ describe.concurrent("on secured clusters,", () => {
     const reads = ["gone", "ops"].map((user) => `ALLOW ${user} READ topic fares`)
     const onCluster = "ALLOW ops DESCRIBE_CONFIGS cluster kafka-cluster"
     await addAcls(east, ...reads, onCluster)
-    // These brokers set allow.everyone.if.no.acl.found, so the flow would not create the first ACL of a topic.
-    await addAcls(west, "ALLOW admin ALL topic fares")
     const { awaitFindings, run } = await mirror("fares", { "sync.acls": "all" })
     await runTools(listCommands(await awaitFindings("promote", /^acl-/, "acl-not-copied User:ops")))
     await awaitFindings("promote", /^acl-/)

@@ -1,6 +1,4 @@
 /** Applications move from Kafka 3.9 to the pinned Kafka and back, with SCRAM and ACLs, and with only the printed commands. */
-import { appendFileSync, readFileSync } from "node:fs"
-import { join } from "node:path"
 import { Effect } from "effect"
 import fc from "fast-check"
 import { afterAll, assert, beforeAll, expect, it, onTestFinished } from "vitest"
@@ -23,11 +21,21 @@ import type { ReverseReport } from "../../../src/tools/reverse/report.ts"
 import { makeCluster } from "../../../src/wire/client/clusterClient.ts"
 import type { Cluster } from "../../../src/wire/cluster.ts"
 import { createTopics, deleteTopics, untilSettled } from "../../kit/admin.ts"
-import { runCli, startCli } from "../../kit/cli.ts"
+import { startCli } from "../../kit/cli.ts"
 import { parseAcl } from "../../kit/embedded/acls.ts"
 import type { KafkaCluster } from "../../kit/kafka.ts"
 import { load, openLoader } from "../../kit/loader.ts"
-import { asSuperUser, configureUser, consume, login, setAcls, startSecuredPair } from "./securedPair.ts"
+import {
+  asSuperUser,
+  configureUser,
+  consume,
+  login,
+  onceover,
+  produce,
+  setAcls,
+  startSecuredPair,
+  writeFirstFile
+} from "./securedPair.ts"
 import type { RetireReport } from "../../../src/tools/operate/retire.ts"
 import { until } from "../../kit/until.ts"
 
@@ -122,9 +130,6 @@ it.each([["east", 1], ["west", 2]] as const)(
   }
 )
 
-const produce = (cluster: KafkaCluster, user: string, topic: string, value: string) =>
-  load(cluster, [{ topic, partition: 0, value }], { properties: login(cluster, user) })
-
 const transact = async (cluster: KafkaCluster, user: string, transactionalId: string, topic: string, value: string) => {
   const producer = await openLoader(cluster, { transactionalId, properties: login(cluster, user) })
   await producer.begin()
@@ -164,42 +169,6 @@ const assertStandby = (cluster: KafkaCluster) => {
   ])
 }
 
-const onceover = async (expectedCode: number, ...args: ReadonlyArray<string>): Promise<string> => {
-  const { code, err, out } = await runCli(args, { timeoutMs: 120_000 })
-  assert.strictEqual(code, expectedCode, out + err)
-  return out
-}
-
-const writeFirstFile = async (): Promise<string> => {
-  const { east, folder, west } = pair
-  const file = join(folder, "onceover.yaml")
-  const address = (
-    side: string,
-    alias: string,
-    cluster: KafkaCluster
-  ) => [
-    `--${side}`,
-    cluster.listeners["SASL"]!,
-    `--${side}-alias`,
-    alias,
-    `--${side}-config`,
-    join(folder, "mirror.properties")
-  ]
-  await onceover(
-    0,
-    "init",
-    "--for",
-    "migration",
-    "--out",
-    file,
-    ...address("source", "east", east),
-    ...address("target", "west", west)
-  )
-  appendFileSync(file, "http: { listen: false }\n")
-  assert.match(readFileSync(file, "utf8"), /^ +sync\.acls: "?all[^]*^ +standby\.read\.only: true/m)
-  return file
-}
-
 const listAcls = async (cluster: KafkaCluster) => (await asSuperUser(cluster, fetchAcls))!.map(aclKey).toSorted()
 
 /** The reverse flow cannot run on east without its transactional ids, and cannot sync configs without ALTER_CONFIGS. */
@@ -221,7 +190,7 @@ it("five applications move, fail back and keep working, and only the primary acc
   await asSuperUser(east, (admin) => setAcls(admin, "CreateAcls", APPLICATION_ACLS))
   await runApplications(east, "first")
 
-  const file = await writeFirstFile()
+  const file = await writeFirstFile(pair)
   const { grants } = JSON.parse(await onceover(0, "check", file, "--print-acls", "--json")) as GrantsReport
   await runTools(grants.map(({ command }) => command))
   const original = await listAcls(east)

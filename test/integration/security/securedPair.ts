@@ -1,6 +1,6 @@
 /** Kafka 3.9 ("east") and the pinned Kafka ("west"), with SCRAM and an authorizer, and the clients that use them. */
 import { execFile } from "node:child_process"
-import { rmSync, writeFileSync } from "node:fs"
+import { appendFileSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { promisify } from "node:util"
 import { Effect, type Scope } from "effect"
@@ -13,9 +13,10 @@ import { makeCluster } from "../../../src/wire/client/clusterClient.ts"
 import type { Cluster } from "../../../src/wire/cluster.ts"
 import { authorizer } from "../../kit/acls.ts"
 import { jdkCommand } from "../../kit/broker.ts"
+import { runCli } from "../../kit/cli.ts"
 import { type KafkaCluster, startCluster } from "../../kit/kafka.ts"
 import { clientsJar } from "../../kit/kafkaMessages.ts"
-import type { Bootstrap } from "../../kit/loader.ts"
+import { type Bootstrap, load } from "../../kit/loader.ts"
 import { makeWorkFolder, projectRoot, versions } from "../../kit/paths.ts"
 import { call, connect, disconnect, KafkaConsumer, type Message, TO_THE_END } from "../../kit/rdkafka.ts"
 import { until } from "../../kit/until.ts"
@@ -33,7 +34,7 @@ export const login = (cluster: KafkaCluster, user: string) => ({
 const toProperties = (user: string): string =>
   `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=${SCRAM} required username="${user}" password="secret";\n`
 
-const startSecured = (name: string, version: string) =>
+const startSecured = (name: string, version: string, isOpenByDefault: boolean) =>
   startCluster({
     name: `secured-${name}`,
     version,
@@ -41,7 +42,7 @@ const startSecured = (name: string, version: string) =>
     properties: {
       ...authorizer,
       "super.users": "User:ANONYMOUS;User:admin",
-      "allow.everyone.if.no.acl.found": "false",
+      "allow.everyone.if.no.acl.found": String(isOpenByDefault),
       "listener.name.sasl.sasl.enabled.mechanisms": "SCRAM-SHA-512",
       "listener.name.sasl.scram-sha-512.sasl.jaas.config": `${SCRAM} required;`
     }
@@ -54,10 +55,10 @@ export const configureUser = (
 ): CommandWords =>
   `kafka-configs.sh --bootstrap-server ${bootstrap} --alter --user ${user} --add-config ${config}`.split(" ")
 
-export const startSecuredPair = async () => {
+export const startSecuredPair = async ({ isOpenByDefault = false } = {}) => {
   const [east, west] = await Promise.all([
-    startSecured("east", versions.kafkaOld),
-    startSecured("west", versions.kafka)
+    startSecured("east", versions.kafkaOld, isOpenByDefault),
+    startSecured("west", versions.kafka, isOpenByDefault)
   ])
   // A broker loads its group coordinator at the first request, and a consumer reports the errors of that time.
   for (const cluster of [east, west]) await asSuperUser(cluster, (admin) => readGroupOperations(admin, "first"))
@@ -119,4 +120,44 @@ export const consume = async (
   } finally {
     await disconnect(consumer)
   }
+}
+
+export const produce = (cluster: KafkaCluster, user: string, topic: string, value: string) =>
+  load(cluster, [{ topic, partition: 0, value }], { properties: login(cluster, user) })
+
+export const onceover = async (expectedCode: number, ...args: ReadonlyArray<string>): Promise<string> => {
+  const { code, err, out } = await runCli(args, { timeoutMs: 120_000 })
+  assert.strictEqual(code, expectedCode, out + err)
+  return out
+}
+
+export const writeFirstFile = async (
+  { east, folder, west }: Awaited<ReturnType<typeof startSecuredPair>>
+): Promise<string> => {
+  const file = join(folder, "onceover.yaml")
+  const address = (
+    side: string,
+    alias: string,
+    cluster: KafkaCluster
+  ) => [
+    `--${side}`,
+    cluster.listeners["SASL"]!,
+    `--${side}-alias`,
+    alias,
+    `--${side}-config`,
+    join(folder, "mirror.properties")
+  ]
+  await onceover(
+    0,
+    "init",
+    "--for",
+    "migration",
+    "--out",
+    file,
+    ...address("source", "east", east),
+    ...address("target", "west", west)
+  )
+  appendFileSync(file, "http: { listen: false }\n")
+  assert.match(readFileSync(file, "utf8"), /^ +sync\.acls: "?all[^]*^ +standby\.read\.only: true/m)
+  return file
 }

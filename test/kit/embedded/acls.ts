@@ -18,8 +18,11 @@ import { createAcls } from "../../../src/wire/messages/createAcls.ts"
 import { deleteAcls } from "../../../src/wire/messages/deleteAcls.ts"
 import { describeAcls } from "../../../src/wire/messages/describeAcls.ts"
 import { describeClientQuotas } from "../../../src/wire/messages/describeClientQuotas.ts"
+import { describeConfigs } from "../../../src/wire/messages/describeConfigs.ts"
 import { describeUserScramCredentials } from "../../../src/wire/messages/describeUserScramCredentials.ts"
+import type { ResponseOf } from "../../../src/wire/protocol/schema.ts"
 import type { Embedded } from "./embedded.ts"
+import { describeConfigsHandler } from "./handlers/configs.ts"
 import { handler } from "./handlers/handler.ts"
 import { makeApiVersionsHandler } from "./handlers/apiVersions.ts"
 
@@ -46,6 +49,17 @@ export const parseAcl = (text: string): Acl => {
 }
 
 const OK = { errorCode: 0, errorMessage: null }
+/** Brokers hide the value. */
+const ALLOW_EVERYONE = {
+  name: "allow.everyone.if.no.acl.found",
+  value: null,
+  readOnly: true,
+  configSource: 4,
+  isSensitive: true,
+  synonyms: [],
+  configType: 0,
+  documentation: null
+}
 const SCRAM_SHA_512 = { mechanism: 2, iterations: 4096 }
 
 export class EmbeddedAcls {
@@ -62,6 +76,8 @@ export class EmbeddedAcls {
   readonly stored = new Map<string, Acl>()
   readonly users = new Set<string>()
   readonly quotas: Array<ClientQuota> = []
+  /** allow.everyone.if.no.acl.found */
+  isOpenByDefault = false
   /** The error code for creating or deleting this ACL. Unless it is 0, nothing changes. */
   reject: (acl: Acl) => number = () => 0
 
@@ -83,7 +99,7 @@ export class EmbeddedAcls {
 
   /** "alice READ topic orders" */
   allows(request: string): boolean {
-    return new AclIndex(this.list()).allows(parseAcl(`ALLOW ${request}`))
+    return new AclIndex(this.list()).allows(parseAcl(`ALLOW ${request}`), this.isOpenByDefault)
   }
 
   change(action: "add" | "remove", acl: Acl) {
@@ -99,6 +115,13 @@ export const installAcls = ({ driver: { engine }, state }: Embedded): EmbeddedAc
   const acls = new EmbeddedAcls(state.brokers)
   const handlers = [
     makeApiVersionsHandler(() => [...engine.handlers]),
+    handler(describeConfigs, (call) => {
+      const [resource] = call.request.resources
+      if (!acls.isOpenByDefault || resource?.configurationKeys?.[0] !== ALLOW_EVERYONE.name) {
+        return describeConfigsHandler.handle(call) as ResponseOf<typeof describeConfigs>
+      }
+      return { results: [{ ...OK, ...resource, configs: [ALLOW_EVERYONE] }] }
+    }),
     handler(describeAcls, () => ({ ...OK, resources: acls.list().map((acl) => ({ ...acl, acls: [acl] })) })),
     handler(createAcls, ({ request }) => ({
       results: request.creations.map(({ resourcePatternType, ...acl }) =>

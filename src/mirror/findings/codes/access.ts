@@ -20,6 +20,18 @@ export const ACCESS_FINDINGS = {
     about:
       "An ALLOW that onceover copied earlier allows something that the primary denies, and onceover cannot add the DENY. Remove the ALLOW with the printed command, and grant something narrower."
   },
+  "copy-unprotected": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "The primary protects a topic, but no ACL matches its copy, and the standby sets `allow.everyone.if.no.acl.found`. If that is `true`, every principal can read and write the copy. The printed command gives the copy its first ACL, for the mirror. From then on, every other principal needs an ACL too."
+  },
+  "target-without-acls": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "The primary protects a topic with ACLs, but the standby has no authorizer. Unless something else restricts access there, such as a provider's roles, every client that can connect can read and write the copy."
+  },
   "acl-not-copied": {
     severity: "note",
     isAcceptable: false,

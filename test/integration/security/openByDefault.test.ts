@@ -1,0 +1,64 @@
+/** Both clusters have allow.everyone.if.no.acl.found=true, and the mirror is no super user. */
+import { assert, expect, it, onTestFinished } from "vitest"
+import type { PromoteReport } from "../../../src/tools/promote/report.ts"
+import { createTopics } from "../../kit/admin.ts"
+import { parseAcl } from "../../kit/embedded/acls.ts"
+import {
+  asSuperUser,
+  configureUser,
+  consume,
+  onceover,
+  produce,
+  setAcls,
+  startSecuredPair,
+  writeFirstFile
+} from "./securedPair.ts"
+
+const USERS = ["admin", "mirror", "billing", "outsider"]
+/** The copy of "cards" exists already, as an earlier release would have left it. */
+const PROTECTED = ["salaries", "cards"]
+const ACLS = ["mirror", "billing"].flatMap((user) =>
+  ["topic salaries", "topic cards", "group billing"].map((resource) => parseAcl(`ALLOW ${user} ALL ${resource}`))
+)
+const DENIED = /Topic authorization failed/i
+
+it(
+  "a new copy is protected, and the printed commands protect an existing one without locking the mirror out",
+  async () => {
+    const pair = await startSecuredPair({ isOpenByDefault: true })
+    onTestFinished(pair.stop)
+    const { east, runTools, west } = pair
+    await runTools([east, west].flatMap((cluster) => USERS.map((user) => configureUser(cluster, user))))
+    const topics = [...PROTECTED, "news"]
+    await createTopics(east, topics.map((topic) => ({ topic })))
+    await asSuperUser(east, (admin) => setAcls(admin, "CreateAcls", ACLS))
+    const file = await writeFirstFile(pair)
+    await createTopics(west, [{ topic: "cards" }])
+    const mirror = async (value: string) => {
+      await Promise.all(topics.map((topic) => produce(east, "billing", topic, value)))
+      await onceover(0, "run", file, "--until-caught-up")
+    }
+
+    await mirror("first")
+    await expect(consume(west, "outsider", "outsider", "salaries")).rejects.toThrow(DENIED)
+    await expect(produce(west, "outsider", "salaries", "forged")).rejects.toThrow(DENIED)
+    for (const topic of ["news", "cards"]) {
+      assert.deepStrictEqual(await consume(west, "outsider", "outsider", topic), ["first"])
+    }
+    assert.match(await onceover(0, "check", file), /no ACL protects (topic )?cards on/)
+
+    const { flows } = JSON.parse(await onceover(1, "promote", file, "--dry-run", "--json")) as PromoteReport
+    const findings = flows[0]!.findingDetails.filter(({ code }) => /^access-|^copy-/.test(code))
+    assert.deepStrictEqual(findings.map(({ code }) => code), ["access-lost", "copy-unprotected"])
+    await runTools(findings.flatMap(({ remedies }) => remedies.map(({ command }) => command!)))
+    for (const topic of PROTECTED) await consume(east, "billing", "billing", topic)
+    await mirror("second")
+    // The open topic has no writers that a block could name.
+    await onceover(0, "promote", file, "--allow", "writes-not-blocked")
+    for (const topic of PROTECTED) {
+      assert.deepStrictEqual(await consume(west, "billing", "billing", topic), ["second"])
+      await expect(consume(west, "outsider", "outsider", topic)).rejects.toThrow(DENIED)
+    }
+  },
+  360_000
+)
