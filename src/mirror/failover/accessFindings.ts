@@ -1,18 +1,21 @@
 /** Names the applications that could not log in or work after a failover. Pure. */
 import { listTopics } from "../../util/plural.ts"
-import { isAllow, toLiteral, TOPIC_RESOURCE } from "../access/acl.ts"
-import { planAcls } from "../access/aclPlan.ts"
-import { copiesAll } from "../access/aclState.ts"
+import { isAllow, omitAcls, toLiteral, TOPIC_RESOURCE } from "../access/acl.ts"
+import { type AclFacts, type AclPlan, planAcls } from "../access/aclPlan.ts"
+import { copiesAll, listCopiedAcls } from "../access/aclState.ts"
 import { AclIndex } from "../access/authorizer.ts"
 import { AccessComparison } from "../access/compareAccess.ts"
+import { listRecreated } from "../access/deletedCopies.ts"
 import { makeOpenFilter, toTargetPattern } from "../access/openTarget.ts"
 import { getPrincipalMapping, listMirrorPrincipals, makePrincipalMapper, mapPrincipals } from "../access/principals.ts"
 import { aboutFlow, aboutPrincipal, type Finding, makeFinding } from "../findings/finding.ts"
 import { knownOr } from "../findings/observed.ts"
+import { needsAclSync } from "../sync/aclSync.ts"
 import type { AccessSnapshot, ComparedAcls } from "./access.ts"
 import { assessAcls } from "./aclFindings.ts"
 import { findLeftoverBlocks, findUnblockable } from "./blockFindings.ts"
-import { findExposedCopies } from "./exposureFindings.ts"
+import { findRepeatedDeletion, reportDeleted, reportPending } from "./copyFindings.ts"
+import { findExposedCopies, listSurplus } from "./exposureFindings.ts"
 import { findDifferingQuotas, findMissingUsers } from "./loginFindings.ts"
 
 const reportUnchecked = ({ flow }: AccessSnapshot, what: string, reason: string): Finding =>
@@ -61,16 +64,41 @@ const findUnnamed = ({ flow }: AccessSnapshot, principals: ReadonlySet<string>):
   })
 }
 
+/** A snapshot's plan serves two kinds of findings. */
+const plans = new WeakMap<AclFacts, AclPlan>()
+
+const getPlan = (facts: AclFacts): AclPlan => {
+  const plan = plans.get(facts) ?? planAcls(facts)
+  plans.set(facts, plan)
+  return plan
+}
+
+/** Whether the next sync, at the latest that of a planned `promote`, carries out the plan. */
+const isPlanApplied = ({ acls, flow }: AccessSnapshot): boolean =>
+  acls.isKnown && acls.value.mayAlter.target && !flow.control.aclsDryRun
+
+/** The snapshot's own records were read before the ACLs, so they have no copy that was made since the listing. */
+const findDeletions = ({ flow, records }: AccessSnapshot, plan: AclPlan): ReadonlyArray<Finding> => {
+  const repeated = needsAclSync(flow, records) ? findRepeatedDeletion(flow, records) : []
+  return repeated.length > 0 ? repeated : reportDeleted(flow, listRecreated(records, plan.steps))
+}
+
+/** The copies that only a forced failover would lack. Before the flow's first run, there is no standby that could lack them. */
+export const findPendingCopies = (snapshot: AccessSnapshot | null): ReadonlyArray<Finding> => {
+  const facts = snapshot && knownOr(snapshot.acls, null)?.facts
+  if (!facts || snapshot.records.size === 0 || !isPlanApplied(snapshot)) return []
+  return reportPending(snapshot.flow, omitAcls(getPlan(facts).copies.missing, listCopiedAcls(snapshot.records)))
+}
+
 const listAccessFindings = (snapshot: AccessSnapshot): ReadonlyArray<Finding> => {
   const { config, flow, quotas, topics, users } = snapshot
   const acls = knownOr(snapshot.acls, null)
   const mirror = new Set(listMirrorPrincipals(config, flow, "source"))
   const applications = acls?.source?.acls.filter(({ principal }) => !mirror.has(principal)) ?? []
   const source = mapPrincipals(getPrincipalMapping(flow), applications)
-  const plan = acls?.facts ? planAcls(acls.facts) : null
-  // The next sync, at the latest promote's own, makes the planned copies.
-  const isSynced = acls?.mayAlter.target === true && !flow.control.aclsDryRun
-  const target = plan === null ? [] : isSynced ? plan.planned : plan.inputs.target
+  const plan = acls?.facts ? getPlan(acls.facts) : null
+  // The planned copies that do not exist have their own findings.
+  const target = plan === null ? [] : isPlanApplied(snapshot) ? plan.planned : plan.inputs.target
   const comparison = new AccessComparison(source, target, topics)
   const isOpen = makeOpenFilter(acls?.facts?.target ?? { acls: [], mayBeOpen: false })
   // A principal without an ALLOW may be a super user.
@@ -87,7 +115,12 @@ const listAccessFindings = (snapshot: AccessSnapshot): ReadonlyArray<Finding> =>
         ...findExposedCopies(snapshot, acls, target),
         ...findUnblockable(snapshot, acls, plan?.unblockable ?? [])
       ],
-    ...plan === null ? [] : assessAcls({ config, flow, plan, comparison, isOpen }),
+    ...plan === null
+      ? []
+      : [
+        ...findDeletions(snapshot, plan),
+        ...assessAcls({ config, flow, plan, comparison, isOpen, surplus: listSurplus(snapshot, plan, target) })
+      ],
     ...findUnnamed(snapshot, new Set(applications.filter(isAllow).map(({ principal }) => principal))),
     ...users.isKnown ? findMissingUsers(snapshot, users.value, moves) : [],
     ...quotas.isKnown ? findDifferingQuotas(snapshot, quotas.value, moves) : []

@@ -25,12 +25,15 @@ import type { FlowSide } from "../access/principals.ts"
 import { findOriginals } from "../access/revokedCopies.ts"
 import { aboutPrincipal, type Finding, makeFinding } from "../findings/finding.ts"
 import { byPrincipal, type RemedyContext, toClosingSteps, toCommands, toSteps } from "./aclRemedies.ts"
+import { reportSurplus } from "./exposureFindings.ts"
 
 export interface AclAssessment extends RemedyContext {
   readonly plan: AclPlan
   readonly comparison: AccessComparison
   /** Whether the ACL would be the first on a resource of the target that may be open to everyone. */
   readonly isOpen: (acl: Acl) => boolean
+  /** The target's ALLOWs that the source has no equivalent of. */
+  readonly surplus: ReadonlyArray<Acl>
 }
 
 const closeGaps = (assessment: AclAssessment, text: string, gaps: ReadonlyArray<AccessGap>) => {
@@ -111,7 +114,7 @@ const findRevoked = (assessment: AclAssessment, side: FlowSide, keys: Iterable<s
   const { flow, plan: { inputs } } = assessment
   const otherSide = side === "source" ? "target" : "source"
   const deleted = omitAcls([...keys].flatMap((key) => aclOfKey(key) ?? []), inputs[side])
-  if (deleted.length === 0) return { copies: [], findings: [] }
+  if (deleted.length === 0) return { copies: [], originals: [], findings: [] }
   const [here, there] = [new AclIndex(inputs[side]), new AclIndex(inputs[otherSide])]
   const revoked = deleted.map((acl) => ({ acl, originals: findOriginals(there, acl) }))
     .filter(({ acl, originals }) => originals.length > 0 && findOriginals(here, acl).length === 0)
@@ -126,17 +129,21 @@ const findRevoked = (assessment: AclAssessment, side: FlowSide, keys: Iterable<s
     const message = `${gone} was deleted on "${flow[side]}", but "${flow[otherSide]}" still has ${left}`
     return makeFinding("acl-revoked", aboutPrincipal(principal), message, { remedies })
   })
-  return { copies: revoked.map(({ acl }) => acl), findings }
+  return { copies: revoked.map(({ acl }) => acl), originals: revoked.flatMap(({ originals }) => originals), findings }
 }
 
 export const assessAcls = (assessment: AclAssessment): ReadonlyArray<Finding> => {
-  const { full } = assessment.plan.inputs
+  const { plan, surplus } = assessment
+  const { full } = plan.inputs
   const onTarget = findRevoked(assessment, "target", full?.withdrawn ?? [])
+  const onSource = findRevoked(assessment, "source", full?.inherited ?? [])
   const revoked = new AclIndex(onTarget.copies)
+  const explained = [...onSource.originals, ...plan.copies.excessive.map(({ acl }) => acl)]
   return [
     ...findGaps(assessment, (acl) => findOriginals(revoked, acl).length > 0),
     ...findExcessive(assessment),
     ...onTarget.findings,
-    ...findRevoked(assessment, "source", full?.inherited ?? []).findings
+    ...onSource.findings,
+    ...reportSurplus(assessment, plan, omitAcls(surplus, explained))
   ]
 }

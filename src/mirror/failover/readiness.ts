@@ -7,6 +7,7 @@ import { knownOr } from "../findings/observed.ts"
 import { type JudgedFinding, judgeFindings } from "../findings/verdict.ts"
 import type { Translator } from "../offsets/translator.ts"
 import type { RunGroupPass } from "../sync/groupPass.ts"
+import { findPendingCopies } from "./accessFindings.ts"
 import { listFindings } from "./assess.ts"
 import type { FlowReader } from "./reader.ts"
 import { WHOLE_FLOW } from "./scope.ts"
@@ -61,7 +62,11 @@ export const makeReadinessCheck = (
   return Effect.gen(function*() {
     const earlier = translator?.latest ?? null
     const snapshot = yield* readSnapshot(reader, WHOLE_FLOW)
-    const findings = [...listLastingFindings(snapshot), ...yield* checkStandby(snapshot, earlier)]
+    const findings = [
+      ...listLastingFindings(snapshot),
+      ...findPendingCopies(snapshot.access),
+      ...yield* checkStandby(snapshot, earlier)
+    ]
     return { snapshot, findings: judgeForFlow(reader.flow, findings) }
   })
 }

@@ -5,10 +5,12 @@
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { listTopics, pluralize } from "../../util/plural.ts"
+import { nowMs } from "../../wire/retry.ts"
 import { describeAcl } from "../access/acl.ts"
-import { type AclFacts, type AclPlan, type AclStep, planAcls } from "../access/aclPlan.ts"
+import { type AclPlan, type AclStep, planAcls } from "../access/aclPlan.ts"
 import { type AclContext, readSourceAcls, readTargetAcls } from "../access/aclState.ts"
 import { applySteps } from "../access/applySteps.ts"
+import { countRestoration, listRecreated } from "../access/deletedCopies.ts"
 import { describeUnprotected } from "../access/openTarget.ts"
 import { mayBeOpenByDefault } from "../access/resources.ts"
 import { listBlocks } from "../access/writeBlocks.ts"
@@ -63,8 +65,6 @@ const limitProblems = (problems: ReadonlyArray<string>): ReadonlyArray<string> =
 export const needsAclSync = ({ control }: ResolvedFlow, records: ControlRecords): boolean =>
   control.syncAcls || control.isStandbyReadOnly || listBlocks(records, "target").length > 0
 
-type ClusterAcls = Pick<AclFacts, "maySourceBeOpen" | "source" | "target">
-
 /** Null if the target has no authorizer. */
 const readClusterAcls = Effect.fnUntraced(function*(context: AclContext) {
   const { clusters, controlLog, flow } = context
@@ -77,14 +77,11 @@ const readClusterAcls = Effect.fnUntraced(function*(context: AclContext) {
   return { source, maySourceBeOpen, target }
 })
 
-const readPlan = (context: AclContext, acls: ClusterAcls) =>
-  Effect.map(context.controlLog.read, (records) => planAcls({ ...context, ...acls, records }))
-
 /** One message for each change that a pass would make, and for each ACL that it would leave out. Null without an authorizer. */
 export const previewAclSync = Effect.fnUntraced(function*(context: AclContext) {
   const acls = yield* readClusterAcls(context)
   if (acls === null) return null
-  const plan = yield* readPlan(context, acls)
+  const plan = planAcls({ ...context, ...acls, records: yield* context.controlLog.read })
   return [...describeSteps(PREVIEW, plan.steps), ...listNotes(plan)]
 })
 
@@ -104,9 +101,26 @@ const applyPlan = Effect.fnUntraced(function*({ clusters, controlLog, flow, onCh
   return { changed: changes.length, done, problems: limitProblems(problems), notes: listNotes(plan) }
 })
 
-export const syncAcls = Effect.fn("syncAcls")(function*(options: AclSyncOptions) {
+/** A broker may not list an ACL yet that this or another process has just created. */
+const CONFIRM_DELETION_MS = 1_000
+
+/** Returns null, and changes nothing, if ACLs seem to have been deleted and that has to be confirmed. */
+const attemptSync = Effect.fnUntraced(function*(options: AclSyncOptions, isConfirming: boolean) {
+  const { controlLog, flow } = options
   const acls = yield* readClusterAcls(options)
   if (acls === null) return NO_CHANGES
-  const change = Effect.flatMap(readPlan(options, acls), (plan) => applyPlan(options, plan))
+  const change = Effect.gen(function*() {
+    const records = new Map(yield* controlLog.read)
+    const plan = planAcls({ ...options, ...acls, records })
+    if (!isConfirming && !flow.control.aclsDryRun && listRecreated(records, plan.steps).length > 0) return null
+    const report = yield* applyPlan(options, plan)
+    yield* controlLog.write(countRestoration(records, listRecreated(records, report.done), yield* nowMs))
+    return report
+  })
   return yield* options.withCommands?.(() => change) ?? change
+})
+
+export const syncAcls = Effect.fn("syncAcls")(function*(options: AclSyncOptions) {
+  const report = yield* attemptSync(options, false)
+  return report ?? (yield* Effect.delay(attemptSync(options, true), CONFIRM_DELETION_MS)) ?? NO_CHANGES
 })

@@ -19,6 +19,7 @@ import { runPhases } from "./phases.ts"
 import { promoteTopics } from "./promoteTopics.ts"
 import type { Phase } from "./promotion.ts"
 import type { PromoteReport, PromoteRequest } from "./report.ts"
+import { restoreAcls } from "./restoreAcls.ts"
 import { checkReturning, forgetMoves, returnGroups } from "./returnGroups.ts"
 import { copySchemas, releaseSubjects } from "./schemas.ts"
 import { recallVerdict } from "./serviceVerdict.ts"
@@ -48,6 +49,7 @@ const FORCED: Phase = [
   refusePadding,
   recallGroupsAhead,
   recallVerdict,
+  restoreAcls,
   promoteTopics,
   unblockTarget,
   releaseSubjects,
@@ -59,6 +61,7 @@ const FORCED_DRY_RUN: Phase = [
   refusePadding,
   recallGroupsAhead,
   recallVerdict,
+  restoreAcls,
   listOpenTransactions,
   takeSnapshot,
   readTarget

@@ -80,6 +80,26 @@ describe("access findings", () => {
       assert.isFalse(world.west.allows("eve DESCRIBE topic orders"))
     }))
 
+  it.live("name the ALLOWs that an earlier flow has left, once the source has revoked them", () =>
+    Effect.gen(function*() {
+      const world = yield* makeAccessWorld(ALL, "ALLOW shop READ topic orders 10.0.0.1")
+      world.west.add(
+        "ALLOW shop READ topic orders 10.9.9.9",
+        "ALLOW gone READ topic ord*",
+        "ALLOW old WRITE topic orders"
+      )
+      yield* expectAndFix(world, "access-too-wide User:gone", "access-too-wide User:old")
+    }))
+
+  it.live("only note the target's administrators, and its own consumers in the default mode", () =>
+    Effect.gen(function*() {
+      const { assess, west } = yield* makeAccessWorld({})
+      west.add("ALLOW admin ALL topic *", "ALLOW ANONYMOUS ALL topic orders", "ALLOW other READ topic other")
+      assert.deepStrictEqual(name(yield* assess(ALL)), ["access-only-on-target User:admin"])
+      west.add("ALLOW local READ topic orders")
+      assert.include(name(yield* assess()), "access-only-on-target User:local")
+    }))
+
   it.live("name a principal whose name the mapping gives away, and copy none of its ACLs", () =>
     Effect.gen(function*() {
       const flow = { ...ALL, "acls.principal.mapping": { "User:a": "User:b" } }

@@ -18,7 +18,25 @@ export const ACCESS_FINDINGS = {
     severity: "risk",
     isAcceptable: true,
     about:
-      "An ALLOW that onceover copied earlier allows something that the primary denies, and onceover cannot add the DENY. Remove the ALLOW with the printed command, and grant something narrower."
+      "An ALLOW on the standby allows something that the primary does not. Either onceover copied it and cannot add a DENY that limits it, or the flow has `sync.acls: all` and did not create the ALLOW, which may be left over from an earlier flow. Remove it with the printed command, or grant the same access on the primary."
+  },
+  "access-only-on-target": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "A principal may read or write a copy on the standby, but not its original on the primary. That is normal for the standby's own consumers and administrators. If you did not intend it, remove or narrow the ALLOW."
+  },
+  "acl-copy-deleted": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "Another client has deleted ACLs that onceover created on the standby. The flow creates them again, but not after a failover, so the next deletion would lock the applications out. See [Tools that manage ACLs](acls.md#tools-that-manage-acls). After repeated deletions, the finding stays until an hour has passed without one."
+  },
+  "acl-copy-missing": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "The standby lacks ACLs that the flow copies, so after a forced failover the applications would lack that access. The next ACL sync or a planned `promote` creates them. After `promote --force`, run the printed commands."
   },
   "copy-unprotected": {
     severity: "risk",
