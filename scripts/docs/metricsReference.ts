@@ -35,6 +35,7 @@ These metrics describe the process as a whole, and have no \`flow\` label:
 | metric | kind | meaning |
 |---|---|---|
 | \`onceover_build_info\` | gauge | Always 1. The \`version\` label is onceover's version. |
+| \`onceover_log_lines_dropped_total\` | counter | Log lines that the process has dropped, because standard output did not accept them and the buffer of 1 MiB was full. |
 | \`process_resident_memory_bytes\` | gauge | Resident memory of the process, in bytes. |
 | \`process_cpu_seconds_total\` | counter | CPU time that the process has used, in user and system mode together. |
 | \`nodejs_eventloop_delay_seconds\` | gauge | 99th percentile of the delay of Node's event loop since the last scrape. The value includes the sampling interval of 20 ms, so an idle process reports about 0.02. |

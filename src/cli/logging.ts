@@ -1,15 +1,18 @@
 /**
  * Sends Effect's log to pino: one JSON object per line, or readable text on a terminal.
  *
- * Writes are synchronous, so a crash loses no line. A field named like a secret setting is redacted. An error is logged as its
+ * A field named like a secret setting is redacted. An error is logged as its
  * message, without Effect's internal fields.
  */
-import { Cause, Layer, Logger, type LogLevel as EffectLevel, References } from "effect"
+import { Cause, Context, Layer, Logger, type LogLevel as EffectLevel, References } from "effect"
 import { type DestinationStream, type Logger as Pino, pino } from "pino"
-import { PinoPretty } from "pino-pretty"
+import { prettyFactory } from "pino-pretty"
 import type { LogFormat, LogLevel } from "../config/types.ts"
+import { makeSeries } from "../metrics/series.ts"
 import { escapeControls, escapeStrings } from "../util/escapeControls.ts"
+import { pluralize } from "../util/plural.ts"
 import { isSecretSetting } from "../wire/settings.ts"
+import { serviceOutput } from "./logOutput.ts"
 
 const METHOD = { Fatal: "fatal", Error: "error", Warn: "warn", Info: "info", Debug: "debug", Trace: "trace" } as const
 const MINIMUM = {
@@ -57,7 +60,7 @@ const toPino = (log: Pino): Logger.Logger<unknown, void> =>
 export interface LogOptions {
   readonly level: LogLevel
   readonly format: LogFormat
-  /** 1 is standard output. 2 is standard error, for commands that print their result on standard output. */
+  /** 1 is standard output, for the service. 2 is standard error, for commands that print their result on standard output. */
   readonly fd: 1 | 2
   readonly isTerminal: boolean
 }
@@ -65,11 +68,9 @@ export interface LogOptions {
 const isPretty = ({ format, isTerminal }: LogOptions): boolean =>
   format === "pretty" || (format === "auto" && isTerminal)
 
-const destination = (options: LogOptions): DestinationStream => {
-  if (!isPretty(options)) return pino.destination({ dest: options.fd, sync: true })
-  return PinoPretty({
-    destination: options.fd,
-    sync: true,
+const withFormat = (options: LogOptions, output: DestinationStream): DestinationStream => {
+  if (!isPretty(options)) return output
+  const prettify = prettyFactory({
     colorize: options.isTerminal,
     ignore: "pid,hostname",
     translateTime: "SYS:HH:MM:ss.l",
@@ -77,6 +78,7 @@ const destination = (options: LogOptions): DestinationStream => {
     // By default, fields named "error" or "err" are spread over several lines.
     errorLikeObjectKeys: []
   })
+  return { write: (line) => output.write(prettify(line)) }
 }
 
 /** JSON leaves DEL, C1 controls and bidirectional overrides unescaped. A parser still reads the original values. */
@@ -85,12 +87,29 @@ const escapeJsonLine = (line: string): string => `${escapeControls(line.trimEnd(
 /** pino-pretty parses each line again, so the values themselves must be escaped. */
 const escapeValues = (line: string): string => `${JSON.stringify(escapeStrings<unknown>(JSON.parse(line)))}\n`
 
-export const makePino = (options: LogOptions): Pino =>
+const logTo = (options: LogOptions, output: DestinationStream): Pino =>
   pino({
     level: options.level,
     base: { pid: process.pid },
     hooks: { streamWrite: isPretty(options) ? escapeValues : escapeJsonLine }
-  }, destination(options))
+  }, withFormat(options, output))
+
+/** A command waits for a slow reader, but the service goes on whatever happens to its output. */
+export const makePino = (options: LogOptions): Pino => {
+  if (options.fd === 2) return logTo(options, pino.destination({ dest: 2, sync: true }))
+  const log = logTo(options, serviceOutput)
+  makeSeries(Context.empty()).observedCounter(
+    "onceover_log_lines_dropped_total",
+    "Log lines that standard output did not accept.",
+    {},
+    () => serviceOutput.droppedLines
+  )
+  serviceOutput.onRecovered = (lines, code) => {
+    const cause = code === "EAGAIN" ? "was not read fast enough" : `could not be written (${code})`
+    log.error(`dropped ${pluralize(lines, "earlier log line")}, because standard output ${cause}`)
+  }
+  return log
+}
 
 /** Replaces Effect's default logger with `log`. */
 export const layerLogging = (log: Pino, level: LogLevel): Layer.Layer<never> =>

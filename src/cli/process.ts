@@ -8,6 +8,7 @@
 import { Cause, Effect, Exit, Fiber, Latch } from "effect"
 import type { Environment } from "../config/references.ts"
 import { escapeControls } from "../util/escapeControls.ts"
+import { serviceOutput } from "./logOutput.ts"
 import { parseCommandLine } from "./commandLine.ts"
 import type { Pipeline } from "./ports.ts"
 import { type ProcessIo, EXIT_FAILED, program } from "./program.ts"
@@ -15,6 +16,9 @@ import { type ReloadOptions, withReload } from "./reload.ts"
 
 /** Time for connections and native clients to close, in addition to shutdown.timeout.ms. */
 const CLOSING_MS = 20_000
+/** How long the service's exit waits for a reader to take its last lines. */
+const LAST_LINES_MS = 5_000
+const LAST_LINES_POLL_MS = 10
 const KEEP_ALIVE_MS = 0x7fff_ffff
 const REDELIVERY_NOTE = "unacknowledged records will be redelivered"
 
@@ -48,14 +52,19 @@ const crash = (error: unknown): never => {
 }
 
 /** `exitCode` returns null while the command is still running. */
-const watchForCrashes = (exitCode: () => number | null): void => {
+const watchForCrashes = (isService: boolean, exitCode: () => number | null): void => {
+  process.on("uncaughtException", crash)
+  process.on("unhandledRejection", crash)
+  if (isService) {
+    // Node's warnings and a transform module's console use these streams.
+    for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {})
+    return
+  }
   // A closed pipe (`onceover status | head`) is not a failure.
   process.stdout.on(
     "error",
     (error: NodeJS.ErrnoException) => error.code === "EPIPE" ? process.exit(exitCode() ?? 0) : crash(error)
   )
-  process.on("uncaughtException", crash)
-  process.on("unhandledRejection", crash)
 }
 
 /** Pipes are written asynchronously, so exiting before they drain would truncate the output. */
@@ -63,6 +72,14 @@ const afterFlush = (end: () => void): void => {
   const { stderr, stdout } = process
   if (stdout.writableLength === 0 && stderr.writableLength === 0) end()
   else stdout.write("", () => stderr.write("", end))
+}
+
+/** Unlike a report, the service's log must not keep it from exiting. */
+const afterLastLines = (end: () => void, deadlineMs = performance.now() + LAST_LINES_MS): void => {
+  serviceOutput.flush()
+  const isWaiting = serviceOutput.awaitsReader || process.stdout.writableLength + process.stderr.writableLength > 0
+  if (isWaiting && performance.now() < deadlineMs) setTimeout(afterLastLines, LAST_LINES_POLL_MS, end, deadlineMs)
+  else end()
 }
 
 /** One Ctrl-C can arrive twice: from the terminal, and forwarded by a parent process. */
@@ -99,7 +116,9 @@ const runsUntilStopped = (line: ReturnType<typeof parseCommandLine>): boolean =>
 export const runProcess = (args: ReadonlyArray<string>, env: Environment, pipeline: Effect.Effect<Pipeline>): void => {
   /** null while the command is running. */
   let exitCode: number | null = null
-  watchForCrashes(() => exitCode)
+  const line = parseCommandLine(args)
+  const isService = "command" in line && line.command === "run"
+  watchForCrashes(isService, () => exitCode)
   /** null unless the service is running. Only the service uses native clients. */
   let stopMs: number | null = null
   const hangup = Latch.makeUnsafe()
@@ -125,8 +144,7 @@ export const runProcess = (args: ReadonlyArray<string>, env: Environment, pipeli
       stopMs = ms
     }
   }
-  const line = parseCommandLine(args)
-  if ("command" in line && line.command === "run" && !line.untilCaughtUp) {
+  if (isService && !line.untilCaughtUp) {
     process.on("SIGHUP", () => hangup.openUnsafe())
   }
   const fiber = Effect.runFork(program(line, edges))
@@ -136,7 +154,8 @@ export const runProcess = (args: ReadonlyArray<string>, env: Environment, pipeli
   fiber.addObserver((exit) => {
     const end = (code: number): void => {
       exitCode = code
-      afterFlush(() => stopMs === null ? process.exit(code) : exitImmediately(code))
+      const afterOutput = isService ? afterLastLines : afterFlush
+      afterOutput(() => stopMs === null ? process.exit(code) : exitImmediately(code))
     }
     if (Exit.isSuccess(exit)) end(exit.value)
     else if (Cause.hasInterruptsOnly(exit.cause)) {

@@ -1,14 +1,15 @@
 /** The CLI as a process: exit codes, one-line errors, signals and crashes. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { spawnSync } from "node:child_process"
+import { spawn, spawnSync } from "node:child_process"
 import { once } from "node:events"
-import { closeSync, constants, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs"
+import { closeSync, constants, existsSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs"
 import { createServer, type Server, type Socket } from "node:net"
 import type { AddressInfo } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { afterAll, beforeAll } from "vitest"
+import { text } from "node:stream/consumers"
+import { afterAll, beforeAll, onTestFinished } from "vitest"
 import { stringify } from "yaml"
 import { VERSION } from "../../src/version.ts"
 import { CLI_FIXTURE, type CliEnd, runCli, startCli } from "../kit/cli.ts"
@@ -183,6 +184,45 @@ describe("a service", () => {
     const { code, errLines } = await running.end
     assert.strictEqual(code, 1)
     assert.match(errLines.at(-1) ?? "", /^onceover: stopped by a second signal; /)
+  })
+})
+
+describe("a service whose output fails", () => {
+  const start = (service: string, out: "pipe" | number, err: "pipe" | number = "pipe") => {
+    const args = [join(projectRoot, CLI_FIXTURE), "run", file("output.yaml", config())]
+    const child = spawn(process.execPath, args, { env: { SERVICE: service }, stdio: ["ignore", out, err] })
+    onTestFinished(() => void child.kill("SIGKILL"))
+    let printed = ""
+    child.stderr?.on("data", (chunk) => printed += chunk)
+    const saw = (pattern: RegExp) => until(() => pattern.test(printed), { what: () => `${pattern} in ${printed}` })
+    return { child, saw, code: once(child, "exit").then(([code]) => code) }
+  }
+
+  it.each(["not read", "closed"])("goes on, and exits with 0 on SIGTERM, if the pipe is %s", async (state) => {
+    const { child, code, saw } = start("floods", "pipe")
+    if (state === "closed") child.stdout!.destroy()
+    await saw(/onceover_log_lines_dropped_total [1-9]/)
+    child.kill("SIGTERM")
+    await saw(/released/)
+    assert.strictEqual(await code, 0)
+  })
+
+  it("gives a late reader whole lines, the last line, and the number of the others", async () => {
+    const { child, saw } = start("floods", "pipe")
+    await saw(/onceover_log_lines_dropped_total [1-9]/)
+    child.kill("SIGTERM")
+    await saw(/released/)
+    const messages = (await text(child.stdout!)).trimEnd().split("\n").map((line) => JSON.parse(line).msg)
+    assert.deepStrictEqual(messages.splice(-2), [
+      "last line",
+      `dropped ${3_000 - messages.length} earlier log lines, because standard output was not read fast enough`
+    ])
+  })
+
+  it.runIf(existsSync("/dev/full"))("finishes with 0 if both outputs are on a full disk", async () => {
+    const full = openSync("/dev/full", "w")
+    onTestFinished(() => closeSync(full))
+    assert.strictEqual(await start("prints", full, full).code, 0)
   })
 })
 
