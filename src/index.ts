@@ -32,9 +32,23 @@ export type { ResolvedConfig, ResolvedFlow } from "./config/types.ts"
 export { readiness, StatusDocument, type StatusInput } from "./metrics/status.ts"
 export { ServiceError } from "./mirror/errors.ts"
 export { runService, type RunningService, startService } from "./mirror/service.ts"
+export type {
+  CreateTransform,
+  Transform,
+  TransformContext,
+  TransformHeader,
+  TransformInstance,
+  TransformParams,
+  TransformRecord,
+  TransformResult
+} from "./mirror/transforms/api.ts"
+export { type ProvidedTransform, provideTransforms } from "./mirror/transforms/provided.ts"
 export { checkService } from "./tools/check/check.ts"
 /** Translates offsets between source and target, as `onceover offsets` does. */
+export { promote, type PromoteOptions, verify, type VerifySelection } from "./tools/library.ts"
 export { type OffsetRow, type OffsetsQuestion, type OffsetsRequest, offsetsOf } from "./tools/offsets.ts"
+export type { PromoteReport } from "./tools/promote/report.ts"
+export type { VerifyReport } from "./tools/verify/report.ts"
 export { VERSION } from "./version.ts"
 
 /** The running service. RunningService describes its members. */

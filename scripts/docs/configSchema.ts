@@ -6,7 +6,7 @@ import { ALIAS, MAX_FLOWS } from "../../src/config/file.ts"
 import { flowSettings } from "../../src/config/flowSettings.ts"
 import { flag, patterns, type SettingInfo, type Settings } from "../../src/config/setting.ts"
 import { httpSettings, logSettings, topSettings } from "../../src/config/topSettings.ts"
-import { PREDICATE_TYPES, TRANSFORM_TYPES, type TypeTable } from "../../src/config/transforms.ts"
+import { PREDICATE_TYPES, TRANSFORM_TYPES, USER_PARAM, type TypeTable } from "../../src/config/transforms.ts"
 import { CLIENT_TEXT, defineClientSettings, describeCluster, describeOverrides } from "./clientSchema.ts"
 import { escapePattern, type JsonSchema, refer, REFERENCE, toPattern, toValueSchema } from "./valueSchema.ts"
 
@@ -43,6 +43,10 @@ const describeType = (table: TypeTable): JsonSchema => {
   }
 }
 
+/** A user's parameter may have any name, also `type` or `negate`. */
+const toKeyPattern = (kind: string, key: string): string =>
+  key === USER_PARAM ? `^${kind}\\..+\\.params\\..+$` : `^${kind}\\.(?!.+\\.params\\.).+\\.${escapePattern(key)}$`
+
 /** The keys `KIND.NAME.PARAMETER`, as patterns. */
 const describeBlocks = (kind: string, table: TypeTable, common: JsonSchema = {}): JsonSchema => {
   const byName = Map.groupBy(Object.values(table).flatMap((type) => Object.entries(type)), ([name]) => name)
@@ -52,7 +56,7 @@ const describeBlocks = (kind: string, table: TypeTable, common: JsonSchema = {})
   })
   const keys = { type: describeType(table), ...common, ...Object.fromEntries(parameters) }
   return Object.fromEntries(
-    Object.entries(keys).map(([key, schema]) => [`^${kind}\\..+\\.${escapePattern(key)}$`, schema])
+    Object.entries(keys).map(([key, schema]) => [toKeyPattern(kind, key), schema])
   )
 }
 

@@ -156,7 +156,7 @@ const edgeFiles = new Set([
   "src/wire/security/kerberos.ts",
   "src/wire/security/mskIam.ts",
   "src/group/membership/librdkafkaSettings.ts",
-  "src/mirror/transforms/module.ts"
+  "src/mirror/transforms/calls.ts"
 ])
 
 const isEdge = (file: string): boolean => {

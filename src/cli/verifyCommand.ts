@@ -195,6 +195,9 @@ const formatSummary = ({ equal, flows, limitedBy = [] }: VerifyReport, detail: D
   return [
     `${verdict}. ${pluralize(total((p) => p.source.records), noun)}: ${counts.join(", ")}.`,
     ...earlier,
+    ...(flows.some((flow) => flow.contentsCompared === false)
+      ? ["Values and headers were not compared, because a transform is not deterministic."]
+      : []),
     ...(backlog > 0 ? [`${formatBacklog(backlog)}; use run --until-caught-up first.`] : []),
     ...(apart.length > 0 ? [`Counted apart: ${apart.join(", ")}.`] : []),
     ...(limitedBy.length > 0 ? [`Limited by ${limitedBy.join(", ")}.`] : []),

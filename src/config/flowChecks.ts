@@ -9,7 +9,7 @@ import { nearest } from "./nearest.ts"
 import { compilePatterns } from "./pattern.ts"
 import { type Problem, problem, formatValue } from "./problems.ts"
 import { REGISTRY_URL } from "./registrySettings.ts"
-import type { FlowKeys } from "./transforms.ts"
+import { type FlowKeys, mayReroute } from "./transforms.ts"
 import type { ClientSettingValues, GroupProtocol, ResolvedFlow, TransformSpec } from "./types.ts"
 
 export interface FlowFacts {
@@ -51,11 +51,10 @@ const checkMapping = ({ partial, keys }: FlowFacts): void => {
 }
 
 /** Transforms that can route a record to a topic other than the mapped one. */
-const ROUTERS: ReadonlySet<string> = new Set(["RegexRouter", "module"])
 
 /** The mappings that certainly apply: the topic is mirrored, and no transform can reroute it. */
 const definiteMappings = (flow: ResolvedFlow): ReadonlyArray<readonly [from: string, to: string]> => {
-  if (!flow.enabled || flow.transforms.some(({ type }) => ROUTERS.has(type))) return []
+  if (!flow.enabled || flow.transforms.some(mayReroute)) return []
   const [include, exclude] = [compilePatterns(flow.topics), compilePatterns(flow.topicsExclude)]
   try {
     return [...flow.topicMapping].filter(([from]) => include?.test(from) === true && exclude?.test(from) !== true)

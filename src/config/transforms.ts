@@ -15,11 +15,33 @@ interface ParamInfo {
   readonly required: boolean
   readonly allowed: string
   readonly pattern?: true
+  readonly isValid?: (text: string) => boolean
 }
 export type TypeTable = Readonly<Record<string, Readonly<Record<string, ParamInfo>>>>
 
 const requiredParam = (allowed: string): ParamInfo => ({ required: true, allowed })
 const optionalParam = (allowed: string): ParamInfo => ({ required: false, allowed })
+
+const integerParam = (meaning: string, min: number, max: number, byDefault: number | string): ParamInfo => ({
+  ...optionalParam(`${meaning}, from ${min} to ${max} (default: ${byDefault})`),
+  isValid: (text) => /^\d+$/.test(text) && Number(text) >= min && Number(text) <= max
+})
+
+const DEFAULT_TIMEOUT_MS = 60_000
+/** The prefix of the parameters that are passed on to the user's code. */
+const USER_PREFIX = "params."
+export const USER_PARAM = `${USER_PREFIX}KEY`
+
+const CALL_PARAMS = {
+  concurrency: integerParam("the number of calls in progress per lane", 1, 10_000, 1),
+  "timeout.ms": integerParam("the milliseconds that one call may take", 1, 86_400_000, DEFAULT_TIMEOUT_MS),
+  "max.retries": integerParam("the number of retries for one record", 0, 1_000_000, "unlimited"),
+  deterministic: {
+    ...optionalParam("true (default), or false if the result for a record can change"),
+    isValid: (text: string) => /^(true|false)$/i.test(text)
+  },
+  [USER_PARAM]: optionalParam("text that the transform receives")
+}
 
 export const TRANSFORM_TYPES: TypeTable = {
   InsertHeader: { header: requiredParam("a header key"), "value.literal": requiredParam("the header's value") },
@@ -38,13 +60,43 @@ export const TRANSFORM_TYPES: TypeTable = {
     fields: requiredParam("dotted paths such as customer.email, separated by commas"),
     replacement: optionalParam("the text that replaces each field's value; without it the fields are removed")
   },
-  module: { path: requiredParam("the path of a JavaScript module that exports transform(record)") }
+  module: { path: requiredParam("the path of a JavaScript module that exports transform(record)"), ...CALL_PARAMS },
+  provided: CALL_PARAMS
 }
 export const PREDICATE_TYPES: TypeTable = {
   TopicNameMatches: { pattern: { ...requiredParam("a regular expression"), pattern: true } },
   HasHeaderKey: { name: requiredParam("a header key") },
   RecordIsTombstone: {}
 }
+
+/** Whether the transform is the user's own function, which may be slow and may choose any topic. */
+export const isUserCode = ({ type }: TransformSpec): boolean => type === "module" || type === "provided"
+
+export const mayReroute = (spec: TransformSpec): boolean => spec.type === "RegexRouter" || isUserCode(spec)
+
+/** Whether the processes of a flow may differ in this parameter, for example while a password is rotated. */
+export const isLocalParam = (name: string): boolean =>
+  name === "concurrency" || name === "timeout.ms" || name.startsWith(USER_PREFIX)
+
+export interface CallSettings {
+  readonly concurrency: number
+  readonly timeoutMs: number
+  /** Null means unlimited. */
+  readonly maxRetries: number | null
+  readonly isDeterministic: boolean
+  readonly params: Readonly<Record<string, string>>
+}
+
+/** The defaults stay out of the spec, because its digest is compared with that of processes on earlier releases. */
+export const readCallSettings = ({ params }: TransformSpec): CallSettings => ({
+  concurrency: Number(params.get("concurrency") ?? 1),
+  timeoutMs: Number(params.get("timeout.ms") ?? DEFAULT_TIMEOUT_MS),
+  maxRetries: params.has("max.retries") ? Number(params.get("max.retries")) : null,
+  isDeterministic: params.get("deterministic")?.toLowerCase() !== "false",
+  params: Object.fromEntries(
+    [...params].flatMap(([name, text]) => name.startsWith(USER_PREFIX) ? [[name.slice(USER_PREFIX.length), text]] : [])
+  )
+})
 
 /** A flow's raw keys, with each key's path and the original spelling of its value. */
 export interface FlowKeys {
@@ -92,10 +144,14 @@ const readType = ({ raw, report }: FlowKeys, key: string, table: TypeTable): str
   return null
 }
 
-const readParam = ({ raw, report, textOf }: FlowKeys, key: string, { allowed, pattern }: ParamInfo): string | null => {
+const readParam = (
+  { raw, report, textOf }: FlowKeys,
+  key: string,
+  { allowed, isValid, pattern }: ParamInfo
+): string | null => {
   const text = textOf(key)
   const parsed = text && pattern === true ? parsePattern(text) : null
-  if (!text) report(key, describeValue(raw[key]), { allowed })
+  if (!text || isValid?.(text) === false) report(key, describeValue(raw[key]), { allowed })
   else if (parsed?.ok === false) report(key, `${formatValue(text)} ${parsed.why}`, { allowed })
   else return parsed?.source ?? text
   return null
@@ -112,7 +168,7 @@ const readBlock = (keys: FlowKeys, kind: "transforms" | "predicates", name: stri
   for (const key of Object.keys(keys.raw)) {
     const param = key.slice(prefix.length)
     if (!key.startsWith(prefix) || common.includes(param)) continue
-    const info = infos.get(param)
+    const info = infos.get(param.startsWith(USER_PREFIX) ? USER_PARAM : param)
     if (info === undefined) {
       const hints = {
         allowed: [...infos.keys()].join(", ") || "none",
@@ -182,7 +238,7 @@ export const readTransforms = (keys: FlowKeys, folder: string): ReadonlyArray<Tr
     if (block === null) return []
     checkTransform(keys, block)
     const path = block.params.get("path")
-    const params = path === undefined ? block.params : new Map([["path", resolve(folder, path)]])
+    const params = path === undefined ? block.params : new Map(block.params).set("path", resolve(folder, path))
     return [{ ...block, params, predicate: predicates.get(wanted) ?? null, negate }]
   })
 }

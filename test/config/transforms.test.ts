@@ -46,20 +46,25 @@ describe("transforms", () => {
     }))
 
   it("have the same types in the config reader and in the pipeline", () => {
-    assert.sameMembers(Object.keys(TRANSFORM_TYPES), [...builtinTypes, "module"])
+    assert.sameMembers(Object.keys(TRANSFORM_TYPES), [...builtinTypes, "module", "provided"])
     assert.sameMembers(Object.keys(PREDICATE_TYPES), [...predicateTypes])
   })
 
   const wrong: ReadonlyArray<readonly [what: string, flow: Plain, line: string]> = [
     [
+      "with a concurrency of 0",
+      { transforms: ["a"], "transforms.a.type": "provided", "transforms.a.concurrency": 0 },
+      "flows[0].transforms.a.concurrency is 0; allowed: the number of calls in progress per lane, from 1 to 10000 (default: 1)"
+    ],
+    [
       "without a type",
       { transforms: ["a"] },
-      "flows[0].transforms.a.type is missing; allowed: InsertHeader, DropHeaders, RenameHeader, RegexRouter, Filter, MaskJson, module"
+      "flows[0].transforms.a.type is missing; allowed: InsertHeader, DropHeaders, RenameHeader, RegexRouter, Filter, MaskJson, module, provided"
     ],
     [
       "of a Java class that does not exist here",
       { transforms: ["a"], "transforms.a.type": "com.example.Encrypt" },
-      "flows[0].transforms.a.type is \"com.example.Encrypt\"; Java classes cannot run here; allowed: InsertHeader, DropHeaders, RenameHeader, RegexRouter, Filter, MaskJson, module"
+      "flows[0].transforms.a.type is \"com.example.Encrypt\"; Java classes cannot run here; allowed: InsertHeader, DropHeaders, RenameHeader, RegexRouter, Filter, MaskJson, module, provided"
     ],
     [
       "with a missing parameter",

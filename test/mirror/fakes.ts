@@ -4,7 +4,7 @@ import type { Delivery, OffsetAck, Source } from "../../src/mirror/sources/deliv
 import type { LaneOptions } from "../../src/mirror/lane/laneContext.ts"
 import type { LaneEvents } from "../../src/mirror/lane/laneEvents.ts"
 import { makeChain, type TransformChain } from "../../src/mirror/transforms/chain.ts"
-import type { Transform } from "../../src/mirror/transforms/transform.ts"
+import type { TransformStep } from "../../src/mirror/transforms/transform.ts"
 import { Hold } from "../../src/share/acquiredRecords.ts"
 import type { Binding, Outcome } from "../../src/txn/binding.ts"
 import { HeldBack, PartitionBlocked, type ProduceFailure, RecordRefused } from "../../src/txn/producer/produceErrors.ts"
@@ -33,7 +33,7 @@ export interface World {
 export interface WorldOptions {
   readonly mode?: "share" | "consumer"
   readonly deliveries: ReadonlyArray<ReadonlyArray<Delivery>>
-  readonly transforms?: ReadonlyArray<Transform>
+  readonly transforms?: ReadonlyArray<TransformStep>
   /** Why the target rejects a batch with these values. Null if it accepts the batch. */
   readonly refuses?: (values: ReadonlyArray<string>, topic: string) => "records" | "partition" | null
   /** The target verifies checksums, as brokers do. */

@@ -1,10 +1,10 @@
-import { Effect, Exit } from "effect"
+import { Effect, Exit, Scope } from "effect"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, describe, it, vi } from "vitest"
 import type { TransformSpec } from "../../src/config/types.ts"
-import { buildChain } from "../../src/mirror/transforms/build.ts"
+import { openLaneChains } from "../../src/mirror/transforms/build.ts"
 import type { MirrorRecord, TransformOutcome } from "../../src/mirror/transforms/transform.ts"
 
 const record = (changes: Partial<MirrorRecord> = {}): MirrorRecord => ({
@@ -37,6 +37,11 @@ const predicate = (type: string, params: Readonly<Record<string, string>> = {}) 
   type,
   params: new Map(Object.entries(params))
 })
+
+const scope = Scope.makeUnsafe()
+afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))
+const buildChain = (specs: ReadonlyArray<TransformSpec>) =>
+  Scope.provide(Effect.map(openLaneChains(specs), (makeChain) => makeChain()), scope)
 
 const run = async (specs: ReadonlyArray<TransformSpec>, given = record()): Promise<TransformOutcome> => {
   const chain = await Effect.runPromise(buildChain(specs))
@@ -265,5 +270,25 @@ describe("a user-defined transform", () => {
   it("is rejected at startup with a clear error if its module is unusable", async () => {
     assert.match(await refused([module(`export const other = 1`)]), /exports no function named transform/)
     assert.match(await refused([spec("module", { path: join(folder, "missing.mjs") })]), /cannot be loaded/)
+    assert.match(await refused([module("export const createTransform = () => {}")]), /must return { transform, close }/)
+    assert.match(
+      await refused([module("export const createTransform = () => Promise.reject(new Error('down'))")]),
+      /cannot be opened: down/
+    )
+  })
+
+  it("is opened with its parameters, and closed after its calls are aborted", async () => {
+    const path = module(`export const events = []
+      export const createTransform = async ({ url }) => ({
+        transform: (_, { signal }) => new Promise(() => signal.addEventListener("abort", () => events.push("aborted"))),
+        close: () => events.push("closed " + url)
+      })`).params.get("path") ?? ""
+    const { chain, pending } = await Effect.runPromise(Effect.scoped(Effect.gen(function*() {
+      const chain = (yield* openLaneChains([spec("module", { path, "params.url": "db" })]))()
+      return { chain, pending: chain?.apply(record()) }
+    })))
+    assert.deepInclude(await pending, { kind: "failed", retriable: true })
+    assert.deepInclude(await chain?.apply(record()), { kind: "failed", retriable: true })
+    assert.deepStrictEqual((await import(path)).events, ["aborted", "closed db"])
   })
 })

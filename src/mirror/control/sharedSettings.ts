@@ -7,6 +7,7 @@
 import { createHash } from "node:crypto"
 import { basename } from "node:path"
 import type { ResolvedFlow, TransformSpec } from "../../config/types.ts"
+import { isLocalParam } from "../../config/transforms.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 
 /** Short values by config key. */
@@ -28,7 +29,9 @@ const map = (values: ReadonlyMap<string, string | ReadonlyArray<string>>): strin
 const chainText = (specs: ReadonlyArray<TransformSpec>): string =>
   JSON.stringify(specs, (key, value: unknown) =>
     key === "params" && value instanceof Map
-      ? [...value].map(([name, text]) => [name, name === "path" ? basename(String(text)) : text])
+      ? [...value].filter(([name]) => !isLocalParam(name)).map((
+        [name, text]
+      ) => [name, name === "path" ? basename(String(text)) : text])
       : value)
 
 /** `sourceId` is the source cluster's id. */

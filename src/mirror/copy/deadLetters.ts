@@ -23,6 +23,8 @@ export interface DeadLetterContext extends DeadLetterSettings {
   readonly flow: string
   readonly lane: number
   readonly sourceTopicId: string
+  /** `verify` cannot reproduce the flow's failures, so each dead-letter record has to name its position. */
+  readonly needsPosition: boolean
   /** The dead-letter topic's partition count. */
   readonly partitions: number
 }
@@ -76,7 +78,9 @@ const buildPosition = (letter: DeadLetter, context: DeadLetterContext): Rec => (
 
 const buildCopy = (letter: DeadLetter, context: DeadLetterContext): Rec => {
   const headers = [...letter.record.headers]
-  if (context.contextHeaders) headers.push(...positionHeaders(letter, context), ...messageHeaders(letter.error))
+  if (context.contextHeaders || context.needsPosition) headers.push(...positionHeaders(letter, context))
+  if (context.contextHeaders) headers.push(...messageHeaders(letter.error))
+  if (context.needsPosition) headers.push(textHeader(TOPIC_ID, context.sourceTopicId))
   return { ...letter.record, offset: 0, headers }
 }
 

@@ -38,7 +38,7 @@ export const runLanes = Effect.fnUntraced(
   function*(currentTopics: () => ReadonlyArray<string>, stopping: () => boolean) {
     const { config, flow, gap, log, members, metrics, state } = yield* Flow
     const clusters = yield* Clusters
-    const { chain } = yield* Routing
+    const { makeLaneChain } = yield* Routing
     const { candidate } = yield* Guarantee
     const { deliveryLimit, ensureOutput, outputs, topics } = yield* Topics
     const offsetMap = yield* OffsetMap
@@ -54,23 +54,26 @@ export const runLanes = Effect.fnUntraced(
     const skips = makeSkips(follower, config.path, flow.name)
     const targetOf = (topic: string): string => topics.targetOf(topic)
     const onStall = makeFetchErrorReporter(state, targetOf, log)
-    const provenanceRules = {
-      chain: withProvenance(chain, clusters),
-      isLooping: (headers: ReadonlyArray<Header>) => isLooping(headers, clusters.targetId)
-    }
 
-    const resolveTarget = Effect.fnUntraced(
-      function*(topic: string, partition: number, topicId: string): Effect.fn.Return<TargetLookup, WireError> {
-        const resolved = topics.resolveTarget(topic, topicId)
-        if (!resolved.ok) return resolved
-        const problem = yield* ensureOutput(resolved.target, topic, partition)
-        if (problem !== null) return { ok: false, reason: `the target topic is not available: ${problem}` } as const
-        const waiting = schemas?.whyBlocked(topic) ?? null
-        if (waiting !== null) return { ok: false, reason: waiting } as const
-        const rules = needsProvenance(config, flow, clusters, topic) ? provenanceRules : { chain }
-        return { ok: true, rules: { targetTopic: resolved.target, ...rules } } as const
+    const makeTargetResolver = () => {
+      const chain = makeLaneChain()
+      const provenanceRules = {
+        chain: withProvenance(chain, clusters),
+        isLooping: (headers: ReadonlyArray<Header>) => isLooping(headers, clusters.targetId)
       }
-    )
+      return Effect.fnUntraced(
+        function*(topic: string, partition: number, topicId: string): Effect.fn.Return<TargetLookup, WireError> {
+          const resolved = topics.resolveTarget(topic, topicId)
+          if (!resolved.ok) return resolved
+          const problem = yield* ensureOutput(resolved.target, topic, partition)
+          if (problem !== null) return { ok: false, reason: `the target topic is not available: ${problem}` } as const
+          const waiting = schemas?.whyBlocked(topic) ?? null
+          if (waiting !== null) return { ok: false, reason: waiting } as const
+          const rules = needsProvenance(config, flow, clusters, topic) ? provenanceRules : { chain }
+          return { ok: true, rules: { targetTopic: resolved.target, ...rules } } as const
+        }
+      )
+    }
 
     const lane = Effect.fnUntraced(function*(n: number) {
       const name = `${flow.name}-${n}`
@@ -131,7 +134,7 @@ export const runLanes = Effect.fnUntraced(
           : repaired,
         binding: beforeTriage(ledger === null ? binding : withGenerationCheck(binding, ledger), follower.afterFetch),
         limits,
-        resolveTarget,
+        resolveTarget: makeTargetResolver(),
         ensureOutput,
         onTopicMissing: (topic) => outputs.onMissing(topic),
         deadLetter: outputs.deadLetterBuilder(n),

@@ -26,7 +26,7 @@ import { summarizeGroups } from "../sync/groupOffset.ts"
 import { ownGroups } from "../sync/internalGroups.ts"
 import { FlowTopics } from "../topics/flowTopics.ts"
 import { OutputTopics } from "../topics/outputTopics.ts"
-import { buildChain } from "../transforms/build.ts"
+import { openLaneChains } from "../transforms/build.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import { openGuarantee } from "./guarantee.ts"
 import { openFlowOffsets } from "./offsetTasks.ts"
@@ -75,7 +75,8 @@ const connect = Effect.gen(function*() {
 
 const buildRouting = Effect.gen(function*() {
   const { config, flow } = yield* Flow
-  return { naming: namingOf(config, flow, yield* Clusters), chain: yield* buildChain(flow.transforms) }
+  const makeLaneChain = yield* openLaneChains(flow.transforms)
+  return { naming: namingOf(config, flow, yield* Clusters), chain: makeLaneChain(), makeLaneChain }
 })
 
 const chooseBinding = Effect.gen(function*() {

@@ -44,6 +44,8 @@ export class Clusters extends Context.Service<Clusters, FlowClusters>()("onceove
 export class Routing extends Context.Service<Routing, {
   readonly naming: Naming
   readonly chain: TransformChain | null
+  /** Returns the same chain with its own limits on concurrent calls. */
+  readonly makeLaneChain: () => TransformChain | null
 }>()("onceover/Routing") {}
 
 export class Guarantee extends Context.Service<Guarantee, ChosenBinding>()("onceover/Guarantee") {}

@@ -27,6 +27,7 @@ import {
   type PendingUnit,
   singleRecord
 } from "./retryQueue.ts"
+import { RetriesExhausted } from "../transforms/retries.ts"
 import { isRepair } from "../sources/fetchHole.ts"
 import { describeRejection } from "./rejectedRecord.ts"
 import { suggestSkip } from "./skips.ts"
@@ -302,16 +303,17 @@ const divertRecord = Effect.fnUntraced(function*<E>(
       return why === ABORTED ? why : `${message}; ${why}`
     }
     options.events.deadLettered(delivery, offset, failure.error)
-  } else if (options.errorsTolerance === "all") options.events.skipped(delivery, offset, failure.error)
-  else {return yield* new FlowStopped({
-      what: suggestSkip(
-        options.skips,
-        `${message} (errors.tolerance is none and there is no dead-letter topic)`,
-        delivery,
-        offset
-      )
-    })}
-  return null
+    return null
+  }
+  const isExhausted = failure.error instanceof RetriesExhausted
+  if (options.errorsTolerance === "all" && !isExhausted) {
+    options.events.skipped(delivery, offset, failure.error)
+    return null
+  }
+  const why = isExhausted
+    ? `${message}, and there is no dead-letter topic. Fix the cause and restart the flow`
+    : `${message} (errors.tolerance is none and there is no dead-letter topic)`
+  return yield* new FlowStopped({ what: suggestSkip(options.skips, why, delivery, offset) })
 })
 
 /** Adds a record that was dead-lettered or skipped to the transaction. */

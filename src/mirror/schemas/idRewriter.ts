@@ -149,8 +149,9 @@ export class IdRewriter {
 
   /** Puts the rewriting in front of a chain. */
   prependTo(chain: TransformChain | null): TransformChain {
-    const { apply, onEnvelope } = chain ?? EMPTY_CHAIN
+    const { apply, concurrency, onEnvelope } = chain ?? EMPTY_CHAIN
     return {
+      concurrency,
       apply: (record) => {
         const rewritten = this.rewrite(record)
         if (rewritten instanceof UnknownSchemaId) return failUnlessDropped(chain, record, toFailure(rewritten))

@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import type { CreationHooks } from "../../admin/createTopics.ts"
+import { readCallSettings } from "../../config/transforms.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { BrokerError, WireError } from "../../wire/errors.ts"
@@ -116,13 +117,17 @@ export class OutputTopics {
 
   /** Builds a lane's dead-letter records. Null without a dead-letter topic. */
   deadLetterBuilder(lane: number): ((letter: DeadLetter) => Output) | null {
-    const { flow: { deadLetter: settings, name }, topics } = this.#options
+    const { flow: { deadLetter: settings, name, transforms }, topics } = this.#options
     if (settings === null) return null
+    const needsPosition = transforms.map(readCallSettings).some((one) =>
+      !one.isDeterministic || one.maxRetries !== null
+    )
     return (letter) =>
       encodeDeadLetter(letter, {
         ...settings,
         flow: name,
         lane,
+        needsPosition,
         sourceTopicId: topics.find(letter.sourceTopic)?.sourceId ?? "",
         partitions: Math.max(1, topics.targets.partitionsOf(settings.topic))
       })

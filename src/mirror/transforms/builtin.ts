@@ -6,7 +6,7 @@ import type { PredicateSpec } from "../../config/types.ts"
 import type { Captures } from "../../util/boundedRegex.ts"
 import { maskJson } from "./maskJson.ts"
 import { type Parameters, readParameters } from "./parameters.ts"
-import type { Envelope, Header, OnEnvelope, Transform } from "./transform.ts"
+import type { Envelope, Header, OnEnvelope, TransformStep } from "./transform.ts"
 
 const withHeaders = <R extends Envelope>(record: R, headers: ReadonlyArray<Header>): R => ({ ...record, headers })
 
@@ -102,7 +102,7 @@ const regexRouter = (parameters: Parameters): OnEnvelope => {
 const isDottedPath = (path: string): boolean =>
   !/[*[\]]/.test(path) && path.split(".").every((name) => name !== "" && name !== "$")
 
-type Factory = (parameters: Parameters) => Omit<Transform, "name">
+type Factory = (parameters: Parameters) => Omit<TransformStep, "name">
 
 const maskFields: Factory = ({ optional, reject }) => {
   const paths = list(optional("fields"))
@@ -135,8 +135,9 @@ const factories: Readonly<Record<string, Factory>> = {
 export const builtinTypes: ReadonlyArray<string> = Object.keys(factories)
 
 /** Throws TransformError for an invalid parameter. */
-export const makeBuiltin = (spec: PredicateSpec): Transform => {
+export const makeBuiltin = (spec: PredicateSpec): TransformStep => {
   const parameters = readParameters("transforms", spec)
-  const made = factories[spec.type]?.(parameters) ?? parameters.reject("type", `${builtinTypes.join(", ")}, module`)
+  const made = factories[spec.type]?.(parameters) ??
+    parameters.reject("type", `${builtinTypes.join(", ")}, module, provided`)
   return { name: spec.name, ...made }
 }

@@ -4,11 +4,13 @@
  * The chain never throws or rejects. An error from a transform becomes a "failed" outcome. It is retriable if
  * `error.retriable === true` or, following Connect's convention, the error is named RetriableError or RetriableException.
  */
-import type { Envelope, InPlace, MirrorRecord, OnEnvelope, Transform, TransformOutcome } from "./transform.ts"
+import type { Envelope, InPlace, MirrorRecord, OnEnvelope, TransformStep, TransformOutcome } from "./transform.ts"
 
 export interface TransformChain {
   /** Returns a promise only if a transform is asynchronous, which avoids allocating one per record. */
   readonly apply: (record: MirrorRecord) => TransformOutcome | Promise<TransformOutcome>
+  /** The highest `concurrency` of the transforms. Default: 1. */
+  readonly concurrency?: number | undefined
   /** The fast path. Present if every transform needs only the envelope. */
   readonly onEnvelope?: OnEnvelope | undefined
   /** Predicts a record's target topic. Present if that depends only on the envelope. */
@@ -17,9 +19,9 @@ export interface TransformChain {
   readonly inPlace?: InPlace
 }
 
-const isRetriable = (error: Error): boolean =>
-  ("retriable" in error && error.retriable === true) || error.name === "RetriableError" ||
-  error.name === "RetriableException"
+export const isRetriable = (error: unknown): error is Error =>
+  error instanceof Error && (("retriable" in error && error.retriable === true) || error.name === "RetriableError" ||
+    error.name === "RetriableException")
 
 const failed = (transform: string, thrown: unknown): TransformOutcome => {
   const error = thrown instanceof Error ? thrown : new Error(String(thrown))
@@ -48,11 +50,11 @@ const composeAll = (all: ReadonlyArray<OnEnvelope | undefined>): OnEnvelope | un
   }
 }
 
-export const makeChain = (transforms: ReadonlyArray<Transform>): TransformChain => {
+export const makeChain = (transforms: ReadonlyArray<TransformStep>): TransformChain => {
   const from = (start: number, first: MirrorRecord): TransformOutcome | Promise<TransformOutcome> => {
     let record = first
     for (let i = start; i < transforms.length; i++) {
-      const transform = transforms[i] as Transform
+      const transform = transforms[i] as TransformStep
       try {
         const result = transform.apply(record)
         if (result instanceof Promise) {
@@ -71,6 +73,7 @@ export const makeChain = (transforms: ReadonlyArray<Transform>): TransformChain 
   }
   return {
     apply: (record) => from(0, record),
+    concurrency: Math.max(...transforms.map(({ concurrency = 1 }) => concurrency)),
     onEnvelope: composeAll(transforms.map(({ onEnvelope }) => onEnvelope)),
     route: composeAll(transforms.map(({ route }) => route))
   }

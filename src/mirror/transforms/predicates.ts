@@ -1,7 +1,7 @@
 /** Kafka Connect's predicates, which select the records that a transform applies to. */
 import type { PredicateSpec } from "../../config/types.ts"
 import { type Parameters, readParameters } from "./parameters.ts"
-import type { Envelope, OnEnvelope, Transform } from "./transform.ts"
+import type { Envelope, OnEnvelope, TransformStep } from "./transform.ts"
 
 export type Predicate = (record: Envelope) => boolean
 
@@ -26,7 +26,7 @@ export const makePredicate = (spec: PredicateSpec): Predicate => {
 }
 
 /** Restricts a transform to records that match the predicate (with `negate`, that do not). Other records pass unchanged. */
-export const withPredicate = (transform: Transform, predicate: Predicate, negate: boolean): Transform => {
+export const withPredicate = (transform: TransformStep, predicate: Predicate, negate: boolean): TransformStep => {
   const restrict = (step: OnEnvelope | undefined): OnEnvelope | undefined =>
     step && ((record) => predicate(record) === negate ? record : step(record))
   return {

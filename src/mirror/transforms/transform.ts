@@ -49,10 +49,14 @@ export type TransformOutcome =
   | { readonly kind: "drop" }
   | { readonly kind: "failed"; readonly transform: string; readonly retriable: boolean; readonly error: Error }
 
+export type ApplyStep = (record: MirrorRecord) => MirrorRecord | null | Promise<MirrorRecord | null>
+
 /** One step of a chain. `apply` may return null to drop the record, or throw; chain.ts converts both to outcomes. */
-export interface Transform {
+export interface TransformStep {
   readonly name: string
-  readonly apply: (record: MirrorRecord) => MirrorRecord | null | Promise<MirrorRecord | null>
+  readonly apply: ApplyStep
+  /** How many calls may be in progress. Present for a user's code. */
+  readonly concurrency?: number
   /** Equivalent to `apply`, but never throws. Absent if the transform needs the whole record. */
   readonly onEnvelope?: OnEnvelope | undefined
   /** What `apply` does to the envelope, unless it fails. Absent if that depends on the key or the value. */

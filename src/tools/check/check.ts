@@ -25,7 +25,7 @@ import { checkLedger } from "../../mirror/ledger/checkLedger.ts"
 import { readTopicMapping } from "../../mirror/topics/readMapping.ts"
 import { checkGuards } from "../../mirror/guards/runner.ts"
 import { previewSourceGaps } from "./checkSource.ts"
-import { buildChain } from "../../mirror/transforms/build.ts"
+import { openCommandChain } from "../../mirror/transforms/build.ts"
 import { readFindings } from "../readiness.ts"
 import type { JudgedFinding } from "../../mirror/findings/verdict.ts"
 import { findDirections } from "../operate/selection.ts"
@@ -134,7 +134,7 @@ const examine = Effect.fnUntraced(function*(
     warnings.push(...found.warnings ?? [])
   }
   if (clusters.sourceId === clusters.targetId) warnings.push(describeSameCluster(flow, clusters))
-  const chain = yield* buildChain(flow.transforms)
+  const chain = yield* openCommandChain(flow.transforms)
   const choice = yield* chooseGuarantee(config, flow, clusters, { ...noopHooks, instance: "check" })
   const reasons = reasonsOf(choice)
   if (choice.effective === null) problems.push(refusalOf(choice))

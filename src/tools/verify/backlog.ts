@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { lengthOf } from "../../group/fetch/rangeReader.ts"
+import { RetriesExhausted } from "../../mirror/transforms/retries.ts"
 import { contains, endOf } from "../../util/offsetRanges.ts"
 import type { Rec } from "../../wire/batch/records.ts"
 import type { WireError } from "../../wire/errors.ts"
@@ -50,8 +51,10 @@ export const countBacklog = Effect.fnUntraced(function*(
         if (backlog.size < MAX_FINGERPRINTS) backlog.set(name, (backlog.get(name) ?? 0) + 1)
         else missing++
       },
-      skip: (_, outcome) => {
-        if (outcome.kind === "failed" && (outcome.retriable || !comparison.toleratesFailures)) missing++
+      skip: (record, outcome) => {
+        if (outcome.kind !== "failed") return
+        const isUnaccounted = outcome.error instanceof RetriesExhausted && !isDeadLettered(record)
+        if (outcome.retriable || !comparison.toleratesFailures || isUnaccounted) missing++
       }
     })
   }

@@ -1,6 +1,7 @@
 /** Compares source partitions with their target partitions: side by side, then by sums, then the records that make those differ. */
 import { Effect } from "effect"
 import { lengthOf } from "../../group/fetch/rangeReader.ts"
+import { RetriesExhausted } from "../../mirror/transforms/retries.ts"
 import { predictTargetTopic } from "../../mirror/transforms/routed.ts"
 import { size } from "../../util/offsetRanges.ts"
 import type { Rec } from "../../wire/batch/records.ts"
@@ -71,6 +72,7 @@ const sumSources = Effect.fnUntraced(function*(
   comparison.onMore(lengthOf(sources))
   const result: SourceSums = { targets: new Map(), skipped: new Map() }
   const hasher = new RecordHasher(hashing)
+  const deadLetters = comparison.limitsRetries === true ? yield* comparison.deadLetters : null
   for (const source of sources) {
     const skipped: Skipped = { filtered: 0, failed: 0, failures: [], fatal: null, last: -1 }
     result.skipped.set(source.topic, skipped)
@@ -83,6 +85,10 @@ const sumSources = Effect.fnUntraced(function*(
      * skip`).
      */
     const countOptional = (record: Rec): void => isUnprocessed(source, record.offset) ? undefined : countSkipped(record)
+    /** The flow never skips a record that has used up its retries. */
+    const isUnaccounted = (record: Rec, error: Error): boolean =>
+      error instanceof RetriesExhausted &&
+      deadLetters?.has({ ...source, offset: record.offset }, digestParts(record, true)) !== true
     yield* readExpected(comparison.source, source, {
       keep: (topic, record) => {
         skipped.last = record.offset
@@ -94,7 +100,7 @@ const sumSources = Effect.fnUntraced(function*(
         const offset = skipped.last = record.offset
         if (isOptional(source, offset)) return countOptional(record)
         if (outcome.kind === "drop") skipped.filtered++
-        else if (outcome.retriable || !comparison.toleratesFailures) {
+        else if (outcome.retriable || !comparison.toleratesFailures || isUnaccounted(record, outcome.error)) {
           skipped.fatal ??= `transform "${outcome.transform}" failed on offset ${offset} of ${source.topic}, ` +
             `so that record cannot be compared: ${outcome.error.message}`
         } else countSkipped(record)
@@ -258,7 +264,7 @@ const compareSums = (comparison: Comparison, task: TargetTask, pair: RangePair, 
   Effect.gen(function*() {
     const { known, partition, topic } = task
     const { sources, target } = pair
-    const isReusable = known !== null && target.hashing.timestamps &&
+    const isReusable = known !== null && target.hashing.timestamps && target.hashing.ignoresContents !== true &&
       sources.every(({ from }, i) => from === task.sources[i]?.from)
     const [sourceSums, actual] = yield* Effect.all([
       isReusable ? Effect.succeed(known) : sumSources(comparison, sources, target.hashing),

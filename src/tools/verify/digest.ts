@@ -22,6 +22,8 @@ export interface HashOptions {
   readonly timestamps: boolean
   /** With `offsets: equal`, a record's offset is part of its content. */
   readonly offsets?: true
+  /** Leaves out the value and the headers, because a transform is not deterministic. */
+  readonly ignoresContents?: true
 }
 
 /**
@@ -55,9 +57,12 @@ export class RecordHasher {
     for (const header of record.headers) size += 8 + header.key.length + (header.value?.length ?? 0)
     this.#reserve(size)
     this.#scratch.writeBigInt64LE(this.#options.timestamps ? record.timestamp : 0n, 0)
-    let at = this.#put(record.value, this.#put(record.key, 8))
-    for (const header of record.headers) {
-      if (!isProvenance(header)) at = this.#put(header.value, this.#put(header.key, at))
+    let at = this.#put(record.key, 8)
+    if (this.#options.ignoresContents !== true) {
+      at = this.#put(record.value, at)
+      for (const header of record.headers) {
+        if (!isProvenance(header)) at = this.#put(header.value, this.#put(header.key, at))
+      }
     }
     if (this.#options.offsets === true) at = this.#scratch.writeDoubleLE(record.offset ?? -1, at)
     // A string costs far less to allocate than a Buffer.

@@ -6,6 +6,7 @@
  */
 import { Effect } from "effect"
 import { lengthOf } from "../../group/fetch/rangeReader.ts"
+import type { Rec } from "../../wire/batch/records.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { digestBytes, digestParts } from "./digest.ts"
 import { type ExpectedVisitor, isOptional, readActual, readExpected } from "./expected.ts"
@@ -60,6 +61,11 @@ export const scanKeys = (
 ): Effect.Effect<ReadonlyMap<string, KeyState>, WireError> =>
   Effect.gen(function*() {
     const deadLetters = yield* comparison.deadLetters
+    // Where values cannot be compared, the timestamp tells the versions of a key apart.
+    const digestValue = ({ timestamp, value }: Rec): string | null =>
+      value !== null && target.hashing.ignoresContents === true
+        ? String(target.hashing.timestamps ? timestamp : 0)
+        : digestBytes(value)
     const stateOf = (key: Buffer | null): KeyState | null => {
       const digest = digestBytes(key)
       if (key === null || digest === null || !isWanted(digest)) return null
@@ -73,7 +79,7 @@ export const scanKeys = (
       const state = stateOf(record.key)
       if (state === null) return
       state.targetOffset = record.offset
-      state.targetValue = digestBytes(record.value)
+      state.targetValue = digestValue(record)
       state.overwritten = otherWriters === "unmarked" || otherWriters?.(record) === true
     })
     for (const source of sources) {
@@ -88,7 +94,7 @@ export const scanKeys = (
           const state = stateOf(record.key)
           if (state === null) return
           const { offset } = record
-          const matches = digestBytes(record.value) === state.targetValue
+          const matches = digestValue(record) === state.targetValue
           if (loopedBack && matches) state.overwritten = false
           const optional = loopedBack || isOptional(source, offset) || (deadLetters.size > 0 &&
             deadLetters.has({ ...source, offset }, digestParts(record, target.hashing.timestamps)))

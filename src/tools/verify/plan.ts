@@ -28,6 +28,8 @@ import { findTopics } from "../../admin/findTopics.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 
 type Offsets = ReadonlyMap<string, number>
+import { mayReroute } from "../../config/transforms.ts"
+import { comparesContents, listRepeatable } from "./repeatable.ts"
 
 export interface PlanRequest extends Pick<ConnectedFlow, "config" | "flow" | "clusters" | "chain"> {
   readonly controlRecords: ControlRecords
@@ -41,8 +43,7 @@ export interface PlanRequest extends Pick<ConnectedFlow, "config" | "flow" | "cl
 }
 
 /** Transforms that can change a record's topic. */
-const ROUTERS = new Set(["RegexRouter", "module"])
-const isRouted = (flow: ResolvedFlow): boolean => flow.transforms.some(({ type }) => ROUTERS.has(type))
+const isRouted = (flow: ResolvedFlow): boolean => listRepeatable(flow).some(mayReroute)
 
 /** Resolves `--from` or `--to` to an offset for each partition name. */
 const resolveBound = (
@@ -125,7 +126,7 @@ const planSource = (request: PlanRequest, topic: MirroredTopic, partition: numbe
     replay: findReplay(request.controlRecords, at),
     ...facts.configsOf(topic.source),
     leaderEpoch: facts.metadata.get(topic.source)?.partitions[partition]?.leaderEpoch,
-    isVerbatim: chain === null && request.mapIds === undefined,
+    isVerbatim: chain === null && request.mapIds === undefined && comparesContents(flow),
     targetTopic: topic.target,
     chain: setsProvenance ? withProvenance(chain, clusters) : chain,
     mapIds: request.mapIds,
@@ -204,7 +205,11 @@ const planTargets = Effect.fnUntraced(function*(
         leaderEpoch: metadata.get(topic)?.partitions[partition]?.leaderEpoch,
         passedOver: passedOver[partition],
         ...configs,
-        ...offsetModeOf(flow).keepsOffsets && { hashing: { ...configs.hashing, offsets: true as const } }
+        hashing: {
+          ...configs.hashing,
+          ...offsetModeOf(flow).keepsOffsets && { offsets: true as const },
+          ...!comparesContents(flow) && { ignoresContents: true as const }
+        }
       }
       ranges.set(name, open.has(name) && range.to < end ? failOpenTransaction(name) : Effect.succeed(range))
     }

@@ -144,6 +144,8 @@ export interface Comparison {
   readonly deadLetters: Effect.Effect<DeadLetterIndex>
   /** The flow moves past a record on which a transform fails permanently. */
   readonly toleratesFailures: boolean
+  /** A transform has `max.retries`. */
+  readonly limitsRetries?: boolean
   /** The flow keeps partition order. */
   readonly ordered: boolean
   /** `--to` was given, so the target may hold records from past the end of the range. */

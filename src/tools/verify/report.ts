@@ -98,6 +98,8 @@ export interface VerifiedFlow {
   readonly partitions: ReadonlyArray<VerifiedPartition>
   /** Offsets at the end of the source that were not compared because the flow is stalled before them. */
   readonly leftOut: number
+  /** Present if only keys and timestamps were compared, because a transform is not deterministic. */
+  readonly contentsCompared?: false
   /** Topic patterns that match nothing. */
   readonly warnings: ReadonlyArray<string>
   readonly notes: ReadonlyArray<string>

@@ -3,6 +3,7 @@
  * would and writes nothing. It never fails: whatever could not be compared is in the report.
  */
 import { Effect, type Scope, Semaphore } from "effect"
+import { readCallSettings } from "../../config/transforms.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { pluralize, listTopics } from "../../util/plural.ts"
 import { startOffsets } from "../../admin/listOffsets.ts"
@@ -13,7 +14,7 @@ import { partitionNameOf } from "../../wire/partitionName.ts"
 import { connectFlow } from "../../mirror/connect.ts"
 import { readTopicMapping } from "../../mirror/topics/readMapping.ts"
 import { loopsBack } from "../../mirror/topics/topology.ts"
-import { buildChain } from "../../mirror/transforms/build.ts"
+import { openCommandChain } from "../../mirror/transforms/build.ts"
 import { findUnknownTopics } from "../../mirror/guards/unknownTopics.ts"
 import { openPrefixes, type Schedule, storePrefixes } from "./incremental.ts"
 import { compareGroup } from "./compare.ts"
@@ -21,6 +22,7 @@ import { loadDeadLetters } from "./loadDeadLetters.ts"
 import { openRuns } from "./openRuns.ts"
 import type { VerifyOptions, VerifyProgress } from "./options.ts"
 import { type Plan, planComparison } from "./plan.ts"
+import { comparesContents, listRepeatable } from "./repeatable.ts"
 import type { Comparison, SourceGroup } from "./ranges.ts"
 import { emptyReport, type VerifiedFlow, type VerifiedPartition, type VerifyReport } from "./report.ts"
 import { findDirections, selectFlows } from "../operate/selection.ts"
@@ -118,8 +120,15 @@ const describeLimits = (flow: ResolvedFlow, options: VerifyOptions, plan: Plan):
         "LogAppendTime are not taken into account; grant DESCRIBE_CONFIGS"
     )
   }
-  if (flow.transforms.length > 0) {
-    const names = flow.transforms.map(({ name }) => name).join(", ")
+  if (!comparesContents(flow)) {
+    notes.push(
+      "a transform with deterministic: false was not called, so records are matched by key and timestamp; " +
+        "a record that it drops, or whose key, timestamp or topic it changes, counts as a difference"
+    )
+  }
+  const applied = listRepeatable(flow)
+  if (applied.length > 0) {
+    const names = applied.map(({ name }) => name).join(", ")
     notes.push(`transforms (${names}) were applied to the source's records before the comparison`)
   }
   if (options.sample !== null) notes.push(`a sample: ${pluralize(options.sample, "random partition")} of each topic`)
@@ -137,7 +146,7 @@ const verifyFlow = Effect.fnUntraced(function*(
 ): Effect.fn.Return<VerifiedFlow, { readonly message: string }, Scope.Scope> {
   const clusters = yield* connectFlow(config, flow)
   const { source, target } = clusters
-  const chain = yield* buildChain(flow.transforms)
+  const chain = yield* openCommandChain(listRepeatable(flow))
   const { all, found: matched, controlLog, topics: allTopics } = yield* readTopicMapping(config, flow, clusters)
   const isSelected = (topic: string): boolean => options.topics === null || options.topics.test(topic)
   const topics = allTopics.filter((topic) => isSelected(topic.source))
@@ -193,6 +202,7 @@ const verifyFlow = Effect.fnUntraced(function*(
     otherWriters: plan.otherWriters,
     deadLetters: yield* Effect.cached(loadDeadLetters(flow, readers, sourceIds)),
     toleratesFailures: flow.deadLetter !== null || flow.errorsTolerance === "all",
+    limitsRetries: flow.transforms.some((spec) => readCallSettings(spec).maxRetries !== null),
     // Order is assumed only in consumer mode, because a share group may have run with `ordering: none`. It is not assumed
     // for a topic that is mirrored both ways, whose records interleave differently on each cluster.
     ordered: flow.groupProtocol.value === "consumer" &&
@@ -227,6 +237,7 @@ const verifyFlow = Effect.fnUntraced(function*(
     equal: missing.length === 0 && partitions.every(({ equal }) => equal),
     partitions,
     leftOut: plan.leftOut,
+    ...!comparesContents(flow) && { contentsCompared: false },
     warnings: [...warnings, ...ids?.warnings ?? []],
     notes: [...describeLimits(flow, options, plan), ...ids?.notes ?? []],
     problem: missing.length > 0 ? missing.join("; ") : null

@@ -6,16 +6,16 @@ import { isLooping, PROVENANCE_HEADER, withProvenance } from "../../../src/mirro
 import { makeBuiltin } from "../../../src/mirror/transforms/builtin.ts"
 import { makeChain, type TransformChain } from "../../../src/mirror/transforms/chain.ts"
 import { makePredicate, withPredicate } from "../../../src/mirror/transforms/predicates.ts"
-import type { Transform } from "../../../src/mirror/transforms/transform.ts"
+import type { TransformStep } from "../../../src/mirror/transforms/transform.ts"
 import { splitBatches } from "../../../src/wire/batch/recordBatch.ts"
 import { decodeRecords } from "../../../src/wire/batch/records.ts"
 import { anyCodec, anyRecords } from "../../wire/batch/generate.ts"
 import { delivery, rec, storedBatch } from "../batches.ts"
 
-const builtin = (type: string, parameters: Readonly<Record<string, string>> = {}): Transform =>
+const builtin = (type: string, parameters: Readonly<Record<string, string>> = {}): TransformStep =>
   makeBuiltin({ name: type, type, params: new Map(Object.entries(parameters)) })
 
-const where = (type: string, parameters: Readonly<Record<string, string>>, transform: Transform, negate: boolean) =>
+const where = (type: string, parameters: Readonly<Record<string, string>>, transform: TransformStep, negate: boolean) =>
   withPredicate(transform, makePredicate({ name: type, type, params: new Map(Object.entries(parameters)) }), negate)
 
 const anyTransform = fc.constantFrom(

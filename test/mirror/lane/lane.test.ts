@@ -2,7 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Exit, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { RepairToken } from "../../../src/mirror/sources/fetchHole.ts"
-import type { Transform } from "../../../src/mirror/transforms/transform.ts"
+import type { TransformStep } from "../../../src/mirror/transforms/transform.ts"
 import { BindingStopped, type Outcome } from "../../../src/txn/binding.ts"
 import type { Outgoing } from "../../../src/txn/producer/produceState.ts"
 import { HOUR_MS, withJumpingClock } from "../../kit/jumpingClock.ts"
@@ -14,7 +14,7 @@ const three = () => delivery([[0, 2]], [storedBatch([rec(0), rec(1), rec(2)])])
 const one = (offset: number, deliveryCount = 1) =>
   delivery([[offset, offset, deliveryCount]], [storedBatch([rec(offset)])])
 
-const throwing = (offset: number, options: { readonly retriable: boolean; readonly times?: number }): Transform => {
+const throwing = (offset: number, options: { readonly retriable: boolean; readonly times?: number }): TransformStep => {
   let times = options.times ?? Infinity
   return {
     name: "strict",

@@ -1,7 +1,7 @@
 /** Consumer mode: whatever delays a record, later records of its partition do not overtake it. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import type { Transform } from "../../../src/mirror/transforms/transform.ts"
+import type { TransformStep } from "../../../src/mirror/transforms/transform.ts"
 import type { SourceRange } from "../../../src/txn/binding.ts"
 import { delivery, rec, storedBatch } from "../batches.ts"
 import { makeWorld, type World } from "../fakes.ts"
@@ -16,7 +16,7 @@ describe("in consumer mode", () => {
   it.effect("later records of a poll wait for one that a transform asks to retry", () =>
     Effect.gen(function*() {
       let tries = 0
-      const transform: Transform = {
+      const transform: TransformStep = {
         name: "shy",
         apply: (record) => {
           if (record.offset === 1 && tries++ < 2) throw Object.assign(new Error("not yet"), { retriable: true })
@@ -32,7 +32,7 @@ describe("in consumer mode", () => {
     (failedWrites) =>
       Effect.gen(function*() {
         let tries = 0
-        const transform: Transform = {
+        const transform: TransformStep = {
           name: "flaky",
           apply: (record) => {
             if (record.offset === 0 || (record.offset === 1 && tries++ < failedWrites)) throw new Error("no")

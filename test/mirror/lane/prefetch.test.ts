@@ -5,7 +5,7 @@ import { TestClock } from "effect/testing"
 import { Prefetcher, type CopyResult } from "../../../src/mirror/lane/prefetch.ts"
 import type { Delivery } from "../../../src/mirror/sources/delivery.ts"
 import { PollBuffer } from "../../../src/mirror/lane/pollBuffer.ts"
-import type { Transform } from "../../../src/mirror/transforms/transform.ts"
+import type { TransformStep } from "../../../src/mirror/transforms/transform.ts"
 import { delivery, rec, storedBatch } from "../batches.ts"
 import { makeWorld } from "../fakes.ts"
 import { runWorld } from "../runWorld.ts"
@@ -70,7 +70,7 @@ describe("during a write", () => {
       const large = (offset: number): Delivery =>
         delivery([[offset, offset]], [storedBatch([rec(offset, `${offset} ${filler}`)])])
       let copies = 0
-      const transform: Transform = {
+      const transform: TransformStep = {
         name: "seen",
         apply: (record) => {
           copies++

@@ -1,12 +1,19 @@
 /** What the tests of whole flows with transforms share. */
 import { Effect } from "effect"
-import { verifyService } from "../../../src/tools/verify/verify.ts"
+import * as library from "../../../src/index.ts"
 import { decodeRecords } from "../../../src/wire/batch/records.ts"
 import type { Plain } from "../../kit/configFile.ts"
 import { type FlowWorld, makeFlowWorld } from "../flowWorld.ts"
 
 export const LONG = { timeout: 90_000 }
 export const DEAD_LETTERS = { "errors.deadletterqueue.topic.name": "dead" }
+
+export const PROVIDED = { transforms: "lookup", "transforms.lookup.type": "provided" }
+
+export const withLookup = <R = never>(lookup: library.ProvidedTransform<R>) =>
+  Effect.provide(library.provideTransforms({ lookup }))
+
+export const numbers = (count: number): ReadonlyArray<string> => Array.from({ length: count }, (_, n) => String(n))
 
 /** A flow in consumer mode, whose source has the topic `orders`. */
 export const makeOrdersWorld = (flow: Plain) =>
@@ -19,11 +26,12 @@ export const mirror = (world: FlowWorld, flow: Plain = {}) => world.runAs(flow, 
 
 export const verify = (world: FlowWorld, flow: Plain = {}) =>
   Effect.gen(function*() {
-    const all = { flow: null, topics: null, from: null, to: null, sample: null }
-    const { equal, flows: [first] } = yield* verifyService(yield* world.config(flow), all, () => {})
+    const { equal, flows: [first] } = yield* library.verify(yield* world.config(flow))
     return { equal, flow: first, partition: first?.partitions[0] }
   })
 
 /** The records of a target topic's first partition, in order. */
 export const readTarget = ({ west }: FlowWorld, topic: string) =>
   west.log(topic, 0).batches.flatMap(({ view }) => view.isControl ? [] : decodeRecords(view))
+
+export const readValues = (world: FlowWorld) => readTarget(world, "east.orders").map(({ value }) => String(value))

@@ -1,0 +1,84 @@
+/** Converts a record for a user's transform, and checks and converts the result. */
+import type { TransformRecord } from "./api.ts"
+import type { Header, MirrorRecord } from "./transform.ts"
+
+/** A hidden property of each header, which preserves a key that is not UTF-8. */
+const raw = Symbol("raw header key")
+
+/** The user may keep or modify the copy. The original buffer is reused for retries, and later for other fetch responses. */
+const copyBytes = (bytes: Buffer | null): Buffer | null => bytes === null ? null : Buffer.from(bytes)
+
+export const toUser = (record: MirrorRecord): TransformRecord => ({
+  topic: record.topic,
+  partition: record.partition,
+  offset: record.offset,
+  timestamp: Number(record.timestamp),
+  key: copyBytes(record.key),
+  value: copyBytes(record.value),
+  headers: record.headers.map((h) => ({ key: h.key.toString("utf8"), value: copyBytes(h.value), [raw]: h.key }))
+})
+
+const asBytes = (value: unknown, field: string): Buffer | null => {
+  if (value === null) return null
+  if (Buffer.isBuffer(value)) return value
+  if (value instanceof Uint8Array) return Buffer.from(value.buffer, value.byteOffset, value.byteLength)
+  if (typeof value === "string") return Buffer.from(value, "utf8")
+  throw new TypeError(`returned a ${typeof value} as ${field}; expected a Buffer, a string or null`)
+}
+
+const asHeader = (header: unknown): Header => {
+  if (typeof header !== "object" || header === null || !("key" in header) || typeof header.key !== "string") {
+    throw new TypeError("returned a header that is not { key: string, value: Buffer | null }")
+  }
+  const original = raw in header ? header[raw] : undefined
+  const key = Buffer.isBuffer(original) && original.toString("utf8") === header.key
+    ? original
+    : Buffer.from(header.key, "utf8")
+  return { key, value: asBytes("value" in header ? header.value ?? null : null, `the value of header "${header.key}"`) }
+}
+
+/** A timestamp beyond 64 bits would fail the whole batch. It is rejected here, where the error can name the transform. */
+const asTimestamp = (value: unknown): bigint => {
+  if (typeof value === "number" && Math.abs(value) < 2 ** 63) return BigInt(Math.trunc(value))
+  throw new TypeError(`returned ${String(value)} as the timestamp; expected milliseconds since 1970`)
+}
+
+/**
+ * Describes a result that is not a record, or returns null if it is one. An unrelated object, such as a bare new value, must be
+ * rejected: it would leave every field unchanged, so data that the transform should mask would be mirrored unmasked.
+ */
+const describeNonRecord = (result: unknown, given: TransformRecord): string | null => {
+  if (result === undefined) return "nothing"
+  if (typeof result !== "object" || result === null) return `a ${typeof result}`
+  if (Array.isArray(result)) return "a list"
+  if (ArrayBuffer.isView(result)) return "bytes"
+  const fields = Object.keys(result)
+  const known = fields.filter((field) => Object.hasOwn(given, field))
+  if (known.length === 0) return "an object with no record field"
+  // A payload can have a field such as `timestamp` by chance. Its field names are data, so the message omits them.
+  return known.length < fields.length && !known.includes("value") ? "an object with unknown fields and no value" : null
+}
+
+export const fromUser = (result: unknown, record: MirrorRecord, given: TransformRecord): MirrorRecord | null => {
+  if (result === null) return null
+  const what = describeNonRecord(result, given)
+  if (what !== null) throw new TypeError(`returned ${what}; expected a record or null`)
+  const next = { ...given, ...(result as Partial<TransformRecord>) }
+  if (typeof next.topic !== "string" || next.topic === "") {
+    throw new TypeError("returned a record whose topic is empty or not a string")
+  }
+  if (!Array.isArray(next.headers)) throw new TypeError("returned headers that are not a list")
+  // An unchanged timestamp keeps its full 64-bit precision.
+  const timestamp = next.timestamp === given.timestamp && given.timestamp === Number(record.timestamp)
+    ? record.timestamp
+    : asTimestamp(next.timestamp)
+  return {
+    topic: next.topic,
+    partition: record.partition,
+    offset: record.offset,
+    timestamp,
+    key: asBytes(next.key ?? null, "the key"),
+    value: asBytes(next.value ?? null, "the value"),
+    headers: next.headers.map(asHeader)
+  }
+}
