@@ -22,6 +22,7 @@ for (const [name, { flow, play }] of Object.entries(HISTORIES)) {
     const { east, fields, west } = world
     return {
       fields: [...fields].sort(),
+      acls: { east: [...east.acls.stored.values()], west: [...west.acls.stored.values()] },
       east: yield* saveCluster(east.embedded),
       west: yield* saveCluster(west.embedded)
     }

@@ -65,11 +65,35 @@ const promoteEqual = Effect.fnUntraced(function*(world: OperatorWorld) {
   yield* world.onceover("promote FILE --json")
 })
 
+/** Moves group "app" ahead of its topic, to a standby on which "shop" may not write. */
+const stage = Effect.fnUntraced(function*(world: OperatorWorld) {
+  const { east, onceover } = world
+  east.acls.add("ALLOW shop ALL topic orders")
+  east.embedded.createTopic("prices", { settings: { "cleanup.policy": "compact" } })
+  east.embedded.append("prices", 0, [{ key: "tea", value: "3" }])
+  yield* mirror(world, 100)
+  yield* onceover("check FILE --print-acls --json")
+  yield* onceover("keys FILE --topic prices --json")
+  yield* onceover("promote FILE --group app --json")
+  yield* onceover("plan FILE --json")
+  yield* onceover("offsets translate FILE --group slow --as trial --commit --json")
+})
+
+/** Leaves a replay that no process has started. */
+const requestReplay = Effect.fnUntraced(function*(world: OperatorWorld) {
+  yield* mirror(world)
+  yield* world.onceover("replay FILE --topic orders --from 1 --yes")
+})
+
+const READ_ONLY_STANDBY = { "sync.acls": "all", "standby.read.only": true, "failover.strict": true }
+
 export const HISTORIES = {
   promoted: { flow: { "group.protocol": "consumer" }, play: promote },
   reversed: { flow: { "group.protocol": "share" }, play: reverse },
   forced: { flow: { "group.protocol": "share" }, play: force },
   equal: { flow: { offsets: "equal" }, play: (world: OperatorWorld) => mirror(world, 100) },
   equalPromoted: { flow: { offsets: "equal" }, play: promoteEqual },
-  operated: { flow: { "group.protocol": "consumer" }, play: operate }
+  operated: { flow: { "group.protocol": "consumer" }, play: operate },
+  staged: { flow: { "group.protocol": "consumer", ...READ_ONLY_STANDBY }, play: stage },
+  replayRequested: { flow: { "group.protocol": "consumer" }, play: requestReplay }
 }

@@ -10,6 +10,7 @@ import { loadPipeline } from "../../src/cli/ports.ts"
 import { program } from "../../src/cli/program.ts"
 import { decodeRecords } from "../../src/wire/batch/records.ts"
 import type { Plain } from "../kit/configFile.ts"
+import { installAcls } from "../kit/embedded/acls.ts"
 import { makeEmbedded } from "../kit/embedded/embedded.ts"
 import { offsetKey } from "../kit/embedded/model/groupOffsets.ts"
 import { serve } from "../kit/embedded/server.ts"
@@ -25,6 +26,7 @@ const openSide = Effect.fnUntraced(function*(name: string) {
   const read = (from?: number): string => listRecords(from).map(({ value }) => String(value)).join("")
   return {
     embedded,
+    acls: installAcls(embedded),
     bootstrap,
     read,
     produce: (values: string) => embedded.append("orders", 0, [...values].map((value) => ({ value }))),

@@ -1,7 +1,8 @@
-/** capture.ts wrote the files in 8c9d472c/ with that commit's code. Never regenerate them. */
+/** Each release's own code wrote the files in its folder (capture.ts). Never regenerate them. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { readFileSync } from "node:fs"
+import { existsSync, readFileSync } from "node:fs"
+import type { Acl } from "../../src/mirror/access/acl.ts"
 import * as controlRecords from "../../src/mirror/control/records.ts"
 import { decodeMapRecord, encodeMapRecord } from "../../src/mirror/offsets/record.ts"
 import { decodeEntry, encodeEntry } from "../../src/txn/ledger/entry.ts"
@@ -14,12 +15,26 @@ type HistoryName = keyof typeof HISTORIES
 
 const LONG = { timeout: 180_000 }
 
-const readCapture = (name: string): { fields: ReadonlyArray<string>; east: StoredCluster; west: StoredCluster } =>
-  JSON.parse(readFileSync(new URL(`8c9d472c/${name}.json`, import.meta.url), "utf8"))
+const RELEASES = ["8c9d472c", "cd385628"]
+
+interface Capture {
+  readonly fields: ReadonlyArray<string>
+  readonly acls?: Readonly<Record<"east" | "west", ReadonlyArray<Acl>>>
+  readonly east: StoredCluster
+  readonly west: StoredCluster
+}
+
+/** A release lacks the histories that were added after it. */
+const listCaptures = (release: string, names: ReadonlyArray<string>): ReadonlyArray<Capture> =>
+  names.map((name) => new URL(`${release}/${name}.json`, import.meta.url))
+    .filter((file) => existsSync(file))
+    .map((file) => JSON.parse(readFileSync(file, "utf8")))
+
+const KINDS = controlRecords as unknown as Record<string, controlRecords.RecordKind<ReadonlyArray<string>, unknown>>
 
 /** The records of one kind of internal topic in all histories, without tombstones. */
-const listStored = (prefix: string) => {
-  const records = Object.keys(HISTORIES).map(readCapture)
+const listStored = (release: string, prefix: string) => {
+  const records = listCaptures(release, Object.keys(HISTORIES))
     .flatMap(({ east, west }) => [...east.topics, ...west.topics])
     .flatMap(({ name, partitions }) => name.startsWith(prefix) ? partitions.flat().map(toBatch) : [])
     .flatMap((batch) => batch.isControl ? [] : decodeRecords(batch))
@@ -28,18 +43,20 @@ const listStored = (prefix: string) => {
   return records
 }
 
-const restore = Effect.fnUntraced(function*(name: HistoryName) {
+const restore = Effect.fnUntraced(function*(release: string, name: HistoryName) {
   const world = yield* makeOperatorWorld(HISTORIES[name].flow)
-  for (const side of ["east", "west"] as const) yield* restoreCluster(world[side].embedded, readCapture(name)[side])
+  const capture = listCaptures(release, [name])[0]!
+  for (const side of ["east", "west"] as const) {
+    yield* restoreCluster(world[side].embedded, capture[side])
+    for (const acl of capture.acls?.[side] ?? []) world[side].acls.change("add", acl)
+  }
   return world
 })
 
-describe("8c9d472c's bytes are read and written unchanged", () => {
+describe.each(RELEASES)("%s's bytes are read and written unchanged", (release) => {
   it("in the control topic", () => {
-    const kinds = Object.values(controlRecords) as unknown as Array<
-      controlRecords.RecordKind<ReadonlyArray<string>, unknown>
-    >
-    for (const { key, value } of listStored("__onceover_control_")) {
+    const kinds = Object.values(KINDS)
+    for (const { key, value } of listStored(release, "__onceover_control_")) {
       const stored = new Map([[key, String(value)]])
       const rewritten = kinds.flatMap((kind) => kind.list(stored).map((record) => kind.make(...record)))
       assert.deepStrictEqual(rewritten, [...stored])
@@ -47,52 +64,55 @@ describe("8c9d472c's bytes are read and written unchanged", () => {
   })
 
   it("in the ledger", () => {
-    for (const { value } of listStored("__onceover_ledger_")) {
+    for (const { value } of listStored(release, "__onceover_ledger_")) {
       assert.deepStrictEqual(encodeEntry(decodeEntry(value)), value)
     }
   })
 
   it("in the offset map", () => {
-    for (const { value } of listStored("__onceover_offsets_")) {
+    for (const { value } of listStored(release, "__onceover_offsets_")) {
       assert.deepStrictEqual(encodeMapRecord(decodeMapRecord(value)), value)
     }
   })
 })
 
-describe.concurrent("after an upgrade from 8c9d472c,", () => {
-  it.live.each(["reversed", "forced", "equalPromoted", "operated"] as const)(
-    "commands keep their exit codes and --json fields (%s)",
+describe.concurrent("commands keep their exit codes and --json fields", () => {
+  it.live.each(["reversed", "forced", "equalPromoted", "operated", "staged"] as const)(
+    "in the history %s",
     (name) =>
       Effect.gen(function*() {
         const world = yield* makeOperatorWorld(HISTORIES[name].flow)
         yield* HISTORIES[name].play(world)
         const today = new Set([...world.fields].flatMap((field) => [field, field.replace(/: \w+$/, "")]))
-        const { fields } = readCapture(name)
+        const fields = RELEASES.flatMap((release) => listCaptures(release, [name])).flatMap(({ fields }) => fields)
         assert.isNotEmpty(fields)
         assert.deepStrictEqual(fields.filter((field) => !today.has(field)), [])
       }),
     LONG
   )
+})
 
+describe.concurrent.each(RELEASES)("after an upgrade from %s,", (release) => {
   it.live(
-    "a promoted flow is reversed and fails back, without the target's other topics",
+    "a promoted flow is reversed and fails back, with another topic only if that is known to be new",
     () =>
       Effect.gen(function*() {
-        const { east, onceover, west } = yield* restore("promoted")
+        const { east, onceover, west } = yield* restore(release, "promoted")
         west.embedded.createTopic("local")
         yield* onceover("promote FILE")
         assert.deepStrictEqual([west.unread("app"), west.unread("slow")], ["e", "bcde"])
         yield* onceover("reverse FILE")
         yield* onceover("promote FILE --to east")
         assert.deepStrictEqual([east.read(), east.unread("app"), east.unread("slow")], ["abcde", "e", "bcde"])
-        assert.isFalse(east.embedded.state.topics.has("local"))
+        // 8c9d472c did not store which topics the target had at the promotion.
+        assert.strictEqual(east.embedded.state.topics.has("local"), release !== "8c9d472c")
       }),
     LONG
   )
 
   it.live("a reversed flow keeps its direction, fails back and protects the topic again", () =>
     Effect.gen(function*() {
-      const { east, onceover, west } = yield* restore("reversed")
+      const { east, onceover, west } = yield* restore(release, "reversed")
       west.produce("f")
       yield* west.consume("slow", "b")
       yield* onceover("run FILE --until-caught-up")
@@ -107,7 +127,7 @@ describe.concurrent("after an upgrade from 8c9d472c,", () => {
 
   it.live("a flow that was promoted by force recovers its stranded record", () =>
     Effect.gen(function*() {
-      const { east, onceover, west } = yield* restore("forced")
+      const { east, onceover, west } = yield* restore(release, "forced")
       yield* onceover("reverse FILE", 1)
       yield* onceover("reverse FILE --stranded mirror")
       yield* onceover("run FILE --until-caught-up")
@@ -116,7 +136,7 @@ describe.concurrent("after an upgrade from 8c9d472c,", () => {
 
   it.live("a flow with equal offsets keeps them, and is promoted", () =>
     Effect.gen(function*() {
-      const { east, onceover, west } = yield* restore("equal")
+      const { east, onceover, west } = yield* restore(release, "equal")
       east.produce("de")
       yield* east.consume("app", "d")
       yield* onceover("promote FILE")
@@ -126,9 +146,42 @@ describe.concurrent("after an upgrade from 8c9d472c,", () => {
 
   it.live("a stored skip applies, and a cancelled replay does not", () =>
     Effect.gen(function*() {
-      const { east, onceover, west } = yield* restore("operated")
+      const { east, onceover, west } = yield* restore(release, "operated")
       east.produce("e")
       yield* onceover("run FILE --until-caught-up")
       assert.strictEqual(west.read(), "abcze")
+    }), LONG)
+})
+
+describe.concurrent("after an upgrade from cd385628,", () => {
+  it("every kind of control record is read and written unchanged, with its optional fields", () => {
+    const lines = readFileSync(new URL("cd385628/controlRecords.tsv", import.meta.url), "utf8").trimEnd().split("\n")
+    for (const line of lines) {
+      const [name = "", key = "", value = ""] = line.split("\t")
+      const kind = KINDS[name]
+      const rewritten = kind?.list(new Map([[key, value]])).map((record) => kind.make(...record))
+      assert.deepStrictEqual(rewritten, [[key, value]], name)
+    }
+  })
+
+  it.live("a moved group keeps its offset, and promote lifts the standby's write block", () =>
+    Effect.gen(function*() {
+      const { east, onceover, west } = yield* restore("cd385628", "staged")
+      const listWritable = () => [east, west].map(({ acls }) => acls.allows("shop WRITE topic orders"))
+      assert.isTrue(west.acls.has("DENY shop WRITE topic orders"))
+      east.produce("de")
+      yield* onceover("run FILE --until-caught-up")
+      assert.deepStrictEqual(listWritable(), [true, false])
+      yield* west.consume("app", "d")
+      yield* onceover("promote FILE")
+      assert.deepStrictEqual([west.unread("app"), west.unread("slow")], ["e", "bcde"])
+      assert.deepStrictEqual(listWritable(), [false, true])
+    }), LONG)
+
+  it.live("a requested replay starts", () =>
+    Effect.gen(function*() {
+      const { onceover, west } = yield* restore("cd385628", "replayRequested")
+      yield* onceover("run FILE --until-caught-up")
+      assert.strictEqual(west.read(), "abcbc")
     }), LONG)
 })

@@ -1,10 +1,12 @@
 /** Lists the public names of this tree, one per line. The library and the HTTP routes are exercised, not just imported. */
-import { Effect, Logger } from "effect"
+import { Effect, Logger, SchemaAST } from "effect"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { COMMANDS } from "../../src/cli/commands.ts"
 import * as library from "../../src/index.ts"
 import { INSTRUMENTS } from "../../src/metrics/instruments.ts"
+import { StatusDocument } from "../../src/metrics/status.ts"
+import { FINDING_CODES } from "../../src/mirror/findings/catalog.ts"
 import { projectRoot } from "../kit/paths.ts"
 import { releasePorts, takePorts } from "../kit/ports.ts"
 import { until } from "../kit/until.ts"
@@ -14,6 +16,14 @@ const fieldPaths = (path: string, value: unknown): Array<string> => {
   if (Array.isArray(value)) return [path, ...value.flatMap((item) => fieldPaths(`${path}[]`, item))]
   if (typeof value !== "object" || value === null || Effect.isEffect(value)) return [path]
   return [path, ...Object.entries(value).flatMap(([key, field]) => fieldPaths(`${path}.${key}`, field))]
+}
+
+/** Includes the fields that a healthy service leaves out. */
+const listSchemaPaths = (path: string, ast: SchemaAST.AST): Array<string> => {
+  if (SchemaAST.isUnion(ast)) return ast.types.flatMap((type) => listSchemaPaths(path, type))
+  if (SchemaAST.isArrays(ast)) return ast.rest.flatMap((item) => listSchemaPaths(`${path}[]`, item))
+  if (!SchemaAST.isObjects(ast)) return [path]
+  return ast.propertySignatures.flatMap(({ name, type }) => listSchemaPaths(`${path}.${String(name)}`, type))
 }
 
 const commands = () =>
@@ -57,8 +67,9 @@ const running = Effect.gen(function*() {
     until(async () => {
       const document = await (await get("/status")).json() as library.StatusInput
       const [flow] = document.flows
-      return flow?.partitions.length && flow.control?.length && library.readiness(document).ready && document
-    }, { what: "a status with partitions and control tasks" })
+      return flow?.partitions.length && flow.control?.length && flow.failover && library.readiness(document).ready &&
+        document
+    }, { what: "a status with partitions, control tasks and a verdict" })
   )
   const routes = yield* Effect.promise(() =>
     Promise.all(ROUTES.map(async (route) => `route ${route} ${(await get(route)).status}`))
@@ -78,6 +89,8 @@ export const listSurface = Effect.map(running, (names) => [
     ...commands(),
     ...configKeys(),
     ...metrics(),
+    ...FINDING_CODES.map((code) => `finding ${code}`),
+    ...listSchemaPaths("/status schema ", SchemaAST.toEncoded(StatusDocument.ast)),
     ...Object.entries(library).map(([name, value]) => `export ${name}: ${typeof value}`),
     ...names
   ])
