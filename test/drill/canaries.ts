@@ -26,6 +26,13 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     replace: "$&, offset: Math.max(0, commit.offset - 2)",
     script: "planned-promotion"
   },
+  "finds-stranded-records-too-late": {
+    invariant: 5,
+    file: "tools/promote/account.ts",
+    find: /names\.size === 0/,
+    replace: "true",
+    script: "stranded-by-an-interrupted-promotion"
+  },
   "syncs-promoted-groups": {
     invariant: 3,
     file: "mirror/commands/topicStates.ts",

@@ -83,9 +83,15 @@ export const countStranded = Effect.fnUntraced(function*(
   )
 })
 
+/** `predicted`: the cuts of promoted topics that have none stored. */
 export const readStrandedTails = Effect.fnUntraced(
-  function*(source: Cluster, topics: ReadonlyArray<MirroredTopic>, records: ControlRecords) {
-    const cuts = new Map(listCurrentCuts(records).map((cut) => [cut.topic, cut]))
+  function*(
+    source: Cluster,
+    topics: ReadonlyArray<MirroredTopic>,
+    records: ControlRecords,
+    predicted: ReadonlyArray<Cut> = []
+  ) {
+    const cuts = new Map([...predicted, ...listCurrentCuts(records)].map((cut) => [cut.topic, cut]))
     const promoted = topics.flatMap((topic) => {
       const cut = cuts.get(topic.source)
       return cut === undefined ? [] : [{ ...topic, cut }]

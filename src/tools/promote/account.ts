@@ -1,12 +1,15 @@
 /** The stages that read the clusters for findings. They change nothing. */
 import { Effect } from "effect"
+import { listCurrentCuts } from "../../mirror/commands/cuts.ts"
 import { findNewTopics } from "../../mirror/failover/activity.ts"
-import { readSnapshot, readUnequal } from "../../mirror/failover/snapshot.ts"
+import { readSnapshot, readUnequal, type TopicSnapshot } from "../../mirror/failover/snapshot.ts"
 import { findStrandedRecords, readStrandedTails } from "../../mirror/failover/stranded.ts"
 import { findUnequalOffsets } from "../../mirror/failover/topicFindings.ts"
-import { isComparable } from "../../mirror/failover/topicInventory.ts"
+import { isComparable, toNames } from "../../mirror/failover/topicInventory.ts"
 import { requireKnown } from "../../mirror/findings/observed.ts"
-import type { Stage } from "./promotion.ts"
+import { listStoredTopics } from "../../mirror/topics/storedTopics.ts"
+import { readMirroredTopics } from "../operate/mirroredTopics.ts"
+import type { Promotion, Stage } from "./promotion.ts"
 
 /** Every running process must follow commands, and no target partition may have padding. */
 export const checkTarget: Stage = Effect.fnUntraced(function*({ flow, reader, sender }, { topics }) {
@@ -23,9 +26,22 @@ export const takeSnapshot: Stage = Effect.fnUntraced(function*({ onStep, reader,
   return { snapshot, topics: snapshot, findings: findNewTopics(topics, snapshot) }
 })
 
+/** The cuts that an interrupted command has yet to store. Their stranded records must stop this one before it acts. */
+const predictCuts = Effect.fnUntraced(
+  function*({ flow, reader, sender: { records } }: Promotion, { promoted }: TopicSnapshot) {
+    const names = new Set(toNames(promoted)).difference(new Set(listCurrentCuts(records).map(({ topic }) => topic)))
+    if (names.size === 0) return []
+    const uncut = listStoredTopics(flow, records).filter(({ source }) => names.has(source))
+    const { cutsOf } = yield* readMirroredTopics(reader.target, flow, uncut, records)
+    return uncut.flatMap((topic) => cutsOf(topic, 0))
+  }
+)
+
 /** After the cut, this finds the records of a producer that wrote just after the last check. */
-export const findStranded: Stage = Effect.fnUntraced(function*({ config, flow, reader, sender }, { topics }) {
+export const findStranded: Stage = Effect.fnUntraced(function*(promotion, { topics }) {
+  const { config, flow, reader, sender } = promotion
   const { source } = yield* requireKnown(reader.clusters)
   const inScope = [...topics.pending, ...topics.promoted].filter(isComparable)
-  return { findings: findStrandedRecords(config.path, flow, yield* readStrandedTails(source, inScope, sender.records)) }
+  const tails = yield* readStrandedTails(source, inScope, sender.records, yield* predictCuts(promotion, topics))
+  return { findings: findStrandedRecords(config.path, flow, tails) }
 })
