@@ -50,6 +50,10 @@ const describeReplayed = (topic: string, { from, generation, partition, repeated
 
 const describeFlowReplay = ({ requested, topic }: ReplayReport, result: ReplayResult): ReadonlyArray<string> => {
   const { flow, nextGeneration, notes, partitions, started, targetTopic } = result
+  if (result.nothingToReplay === true) {
+    const what = `flow ${flow}: nothing to replay, because ${topic} is not mirrored up to --from yet`
+    return [what, ...notes.map((note) => `  note: ${note}`)]
+  }
   const isRepeat = partitions.every(({ repeated }) => repeated)
   const describeWaiting = result.processes.length > 0 ? ["  the replay has not started yet"] : describeProcesses(result)
   const verb = isRepeat ? "already replays" : requested ? "replays" : "would replay"

@@ -257,7 +257,9 @@ const ReplayRequest = Schema.Struct({
   from: Schema.Number,
   to: Schema.Number,
   earlierTargetId: Schema.NullOr(Text),
-  mirrored: Schema.optionalKey(Ranges)
+  mirrored: Schema.optionalKey(Ranges),
+  /** The command left out other partitions of the topic, which the flow had not mirrored up to --from. */
+  omitsPartitions: Schema.optionalKey(Schema.Literal(true))
 })
 
 /**

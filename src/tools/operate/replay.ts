@@ -84,6 +84,8 @@ export interface ReplayResult extends SendResult {
   readonly nextGeneration: number
   /** A process has moved the group. */
   readonly started: boolean
+  /** The flow has mirrored no selected partition up to `--from`, so no request is stored. */
+  readonly nothingToReplay?: boolean
   /** What the operator should know about the result. */
   readonly notes: ReadonlyArray<string>
 }
@@ -181,6 +183,8 @@ const readTarget = Effect.fnUntraced(function*(
     name,
     id,
     hasRecords: (partition: number): boolean => empty[partition] === false,
+    wasEmptied: (partition: number): boolean =>
+      empty[partition] !== false && (starts.get(partitionName(name, partition)) ?? 0) > 0,
     /** Whether the target has deleted the replay's first copies. */
     hasDeleted: ({ from, partition, start, to }: Replay): boolean =>
       start !== null && from < to && (starts.get(partitionName(name, partition)) ?? 0) > start.targetOffset,
@@ -210,6 +214,26 @@ const assertGroupUnshared = Effect.fnUntraced(function*(config: ResolvedConfig, 
       listTopics([...foreign])
     } in group ${flow.groupId}. Kafka moves only an empty group, so this flow would stop until those members leave. Stop them, run this command again, and start them once the replay has started`
   )
+})
+
+/**
+ * The partitions that the flow has not mirrored up to `--from`. They get no request: it would have to start at their present
+ * position, and so duplicate the earlier records that the flow mirrors until the replay starts.
+ */
+const findLagging = Effect.fnUntraced(function*(
+  { flow }: TopicInFlow,
+  partitions: ReadonlyArray<SourcePartition & { readonly wanted: number; readonly next: number; readonly end: number }>
+) {
+  const lagging = partitions.filter(({ next, wanted }) => next < wanted)
+  const unordered = lagging.find(({ end, wanted }) => end > wanted)
+  if (unordered !== undefined && flow.deliveryGuarantee === "exactly-once") {
+    const { next, partition } = unordered
+    const name = partitionNameOf(unordered)
+    return yield* refuse(
+      `the flow has mirrored records of ${name} after --from, but not yet offset ${next}, so a replay would also duplicate records before --from. Let the flow catch up and run this command again, or use --partition ${partition} --from ${next}`
+    )
+  }
+  return new Set(lagging.filter(({ end, wanted }) => end <= wanted).map(({ partition }) => partition))
 })
 
 const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: TopicInFlow, request: ReplayRequest) {
@@ -242,19 +266,46 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
     (request.generation === null
       ? writesTo(replay, target.id) && (target.hasRecords(replay.partition) || !target.hasDeleted(replay))
       : replay.generation === request.generation)
+  const omitting = all.map((at) => findReplay(records, at)).find((one) => one?.omitsPartitions && isRepeat(one))
+  /** The earlier request that this command repeats. It has no offsets in a partition that it left out. */
+  const findRepeated = (at: SourcePartition): Replay | null => {
+    const previous = findReplay(records, at)
+    if (previous !== null && isRepeat(previous)) return previous
+    if (!omitting || omitting.generation <= generationOf(at)) return null
+    const isEmptied = request.generation === null && target.wasEmptied(at.partition)
+    const { wanted } = offsetsOf(partitionNameOf(at))
+    return isEmptied ? null : { ...omitting, partition: at.partition, from: wanted, to: wanted }
+  }
+  // A replay that waits to start keeps the flow from mirroring the topic, so its partitions do not advance.
+  const advancing = selected.filter((at) => findRepeated(at) === null && findReplay(records, at)?.start !== null)
+  const lagging = yield* findLagging(
+    found,
+    advancing.map((at) => {
+      const offsets = offsetsOf(partitionNameOf(at))
+      return { ...at, ...offsets, ...progressOf(at, offsets) }
+    })
+  )
+  const omits = lagging.size > 0 ? { omitsPartitions: true as const } : {}
   const { may, stateOf } = readCommands(records)
   const changes: Array<ControlRecord> = []
   const notes = new Set<string>()
+  const stillLacks = `${target.name} was deleted, and will still lack the records before --from`
   const partitions = selected.map((at): ReplayedPartition => {
     const { partition } = at
-    const previous = findReplay(records, at)
-    if (previous !== null && isRepeat(previous)) {
-      if (target.hasDeleted(previous)) notes.add(`${target.name} has since deleted records that this replay wrote`)
-      return { partition, generation: previous.generation, from: previous.from, to: previous.to, repeated: true }
+    const earlier = findRepeated(at)
+    if (earlier !== null) {
+      if (target.hasDeleted(earlier)) notes.add(`${target.name} has since deleted records that this replay wrote`)
+      return { partition, generation: earlier.generation, from: earlier.from, to: earlier.to, repeated: true }
     }
     const { logEnd, logStart, wanted } = offsetsOf(partitionNameOf(at))
     const { end, mirrored: copied, next } = progressOf(at, { logStart, logEnd })
+    const previous = findReplay(records, at)
     const unmirrored = previous?.start === null ? Math.min(next, previous.from) : next
+    if (wanted > unmirrored) notes.add("a partition that is not mirrored up to --from continues at its position")
+    if (lagging.has(partition)) {
+      if (next > logStart && !target.isOriginal(partition)) notes.add(stillLacks)
+      return { partition, generation: generationOf(at), from: next, to: next, repeated: false }
+    }
     // The other direction's copies must not be mirrored back.
     const copiesEnd =
       ((target.isOriginal(partition) ? findOpenings(records, mirrored, target.id) : null)?.[partition]?.done.at(-1)
@@ -269,16 +320,10 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
     // `--cancel` returns to the last replay that took effect, so only the start record of the one before that can go.
     const supersedes = previous !== null && isClaimed(records, previous)
     const replaced = supersedes ? previous : previous === null ? null : previous.replaced
-    const stored = { generation, requested, from, to, earlierTargetId, mirrored: kept }
+    const stored = { generation, requested, from, to, earlierTargetId, mirrored: kept, ...omits }
     changes.push(ReplayRecord.make(replayKey(at), replaced === undefined ? stored : { ...stored, replaced }))
     if (supersedes && previous.replaced) {
       changes.push(ReplayStartRecord.tombstone([...replayKey(at), String(previous.replaced.generation)]))
-    }
-    if (wanted > unmirrored) {
-      const unlessPaused = may("records", topic)
-        ? ". Unless you pause the topic first, the records that the flow mirrors there until the replay starts get a second copy"
-        : ""
-      notes.add(`a partition that is not mirrored up to --from continues at its position${unlessPaused}`)
     }
     if (wanted > 0 && wanted < logStart) notes.add("the source has deleted the first records from --from on")
     if (target.hasRecords(partition) && from < to) {
@@ -287,7 +332,7 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
     if (from > logStart) {
       notes.add(
         earlierTargetId === null
-          ? `${target.name} was deleted, and will still lack the records before --from`
+          ? stillLacks
           : "verify and promote will no longer compare the records before --from"
       )
     }
@@ -308,6 +353,10 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
     processes: [],
     warnings: []
   }
+  if (lagging.size === selected.length) return { apply: Effect.succeed({ ...result, nothingToReplay: true }) }
+  const awaited = selected.map((at) =>
+    lagging.has(at.partition) || findRepeated(at) !== null ? findReplay(records, at)?.generation ?? 0 : generation
+  )
   const apply = Effect.gen(function*() {
     if (!yes) return { ...result, started: changes.length === 0 && haveStarted(sender.records, selected) }
     const wasRunning = (yield* sender.processes)?.length !== 0
@@ -320,7 +369,7 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
     )
     const sent = yield* sender.send(changes)
     const started = wasRunning || sent.processes.length > 0
-      ? yield* awaitStart(sender, selected, partitions, formatCancelReplay(config.path, flow.name, topic))
+      ? yield* awaitStart(sender, selected, awaited, formatCancelReplay(config.path, flow.name, topic))
       : haveStarted(sender.records, selected)
     return { ...result, ...sent, started }
   })
@@ -328,20 +377,20 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
 })
 
 const haveStarted = (records: ControlRecords, partitions: ReadonlyArray<SourcePartition>): boolean =>
-  partitions.every((at) => (findReplay(records, at)?.start ?? null) !== null)
+  partitions.every((at) => findReplay(records, at)?.start !== null)
 
 /** Returns false if no process runs, or the topic is promoted. */
 const awaitStart = Effect.fnUntraced(function*(
   sender: CommandSender,
   partitions: ReadonlyArray<SourcePartition>,
-  requested: ReadonlyArray<ReplayedPartition>,
+  generations: ReadonlyArray<number>,
   cancel: string
 ) {
   const beganMs = yield* nowMs
   let seenMs = beganMs
   while (true) {
     const records = yield* sender.read
-    if (partitions.some((at, n) => (findReplay(records, at)?.generation ?? 0) < (requested[n]?.generation ?? 0))) {
+    if (partitions.some((at, n) => (findReplay(records, at)?.generation ?? 0) < (generations[n] ?? 0))) {
       return yield* new CommandError({ what: "another command has cancelled the replay" })
     }
     if (haveStarted(records, partitions)) return true

@@ -347,6 +347,29 @@ describe.concurrent("replay", () => {
       assert.deepStrictEqual([values(world), values(world, 1)], ["01233", "xyz!xyz!"])
     }), LONG)
 
+  it.live(
+    "leaves out a partition that lags behind --from, also when the command is repeated later",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeMirrored({})
+        world.append("a", 1, "z", "!")
+        const replay = (...options: ReadonlyArray<string>) =>
+          command(world, "replay", ["--topic", "a", "--from", "3", "--yes", ...options])
+        const alone = yield* replay("--partition", "1")
+        assert.isTrue(alone.isOk)
+        assert.include(alone.text, "nothing to replay")
+        yield* replay()
+        yield* catchUp(world)
+        for (const options of [[], ["--generation", "1"]]) {
+          assert.include((yield* replay(...options)).text, "this command changed nothing")
+        }
+        yield* replay("--generation", "2")
+        yield* catchUp(world)
+        assert.deepStrictEqual([values(world), values(world, 1)], ["012333", "xyz!!"])
+      }),
+    LONG
+  )
+
   it.live("without the ledger is not repeated when the flow returns to it", () =>
     Effect.gen(function*() {
       const world = yield* makeMirrored({})
