@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { runCli } from "../kit/cli.ts"
 import { CANARIES } from "./canaries.ts"
-import { listScripts } from "./scripts.ts"
+import { listKnownFailures, listScripts } from "./scripts.ts"
 
 const drill = (...args: ReadonlyArray<string | number>) =>
   runCli(args.map(String), { script: "scripts/drill.ts", timeoutMs: 230_000 })
@@ -21,6 +21,12 @@ describe("the drill", () => {
 
   it("finds that the invariants hold in the scripted histories", () =>
     assertPasses(`${listScripts().length} scripts`, "--script", "all"))
+
+  it.each(listKnownFailures())("still finds the known failure $name, and no other", async ({ breaks, name, path }) => {
+    const { err, out } = await drill("--script", path, "--no-shrink")
+    const broken = out.split("\n").filter((line) => line.startsWith("invariant "))
+    assert.deepStrictEqual(broken, [`${breaks}: ${name}`], out + err)
+  })
 
   it.each(Object.entries(CANARIES))("detects a mirror that %s", async (name, { invariant, script }) => {
     const { code, err, out } = await drill("--canary", name, "--script", script, "--no-shrink")

@@ -25,7 +25,6 @@ const WRITES = new Set(["Produce", "OffsetCommit", "AlterShareGroupOffsets", "In
 const COMMAND_TIMEOUT_MS = 300_000
 const RUN_TIMEOUT_MS = 200_000
 const MARKER_TIMEOUT_MS = 1000
-const FOLLOW_MS = 2_000
 
 const interrupt = Effect.fnUntraced(function*(world: World, process: Process, interruption: Interruption) {
   const reached = Deferred.makeUnsafe<"reached">()
@@ -94,8 +93,6 @@ export const runCommand = Effect.fnUntraced(function*(
   }
   // Readers get the copies of stranded records only after the transactions that precede them.
   if (command.name === "reverse" && command.code === 0 && command.has("mirror")) yield* endTransactions(world, true)
-  // A replay that was killed may have stored its order, which also covers what is written until the processes follow it.
-  if (command.name === "replay" && command.code === KILLED) yield* Effect.sleep(FOLLOW_MS)
   // The markers of a transaction that has just been committed may still be on their way.
   const areDecided = () => oracles.every(({ targets }) => targets.every(({ end, next }) => next >= end))
   yield* world.until(areDecided, MARKER_TIMEOUT_MS, 200)

@@ -1,5 +1,5 @@
 /** Scripted histories: the JSON files in histories/, which no change to the generator affects. */
-import { readdirSync, readFileSync } from "node:fs"
+import { globSync, readdirSync, readFileSync } from "node:fs"
 import { basename, join } from "node:path"
 import type { History } from "./history.ts"
 
@@ -11,6 +11,13 @@ export const listScripts = (): ReadonlyArray<string> =>
 /** Takes the name of a script in histories/, or the path of a JSON file. */
 export const readScript = (name: string): History =>
   JSON.parse(readFileSync(name.endsWith(".json") ? name : join(FOLDER, `${name}.json`), "utf8")) as History
+
+/** The scripts that onceover does not pass yet. `breaks` is the invariant and rule, as the drill prints them. */
+export const listKnownFailures = () =>
+  globSync(join(import.meta.dirname, "known-failures/*.json")).sort().map((path) => {
+    const { breaks } = readScript(path) as History & { readonly breaks: string }
+    return { name: basename(path, ".json"), path, breaks }
+  })
 
 /** In a step, an absent field is 0 or false. */
 const omitDefault = (key: string, value: unknown): unknown =>

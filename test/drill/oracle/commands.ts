@@ -43,10 +43,7 @@ export const beginCommand = (oracle: Oracle, command: Invocation): void => {
   }
   if (command.name === "replay") {
     const from = Number(command.option("--from")) || 0
-    // A partition that is not mirrored up to --from is replayed from its position, which a running flow may then pass.
-    const isCovered = (record: Written) =>
-      record.offset >= from || (oracle.states.includes("mirroring") && oracle.isOwed(record))
-    for (const record of oracle.written.values()) if (isCovered(record)) record.replays.add(command)
+    for (const record of oracle.written.values()) if (record.offset >= from) record.replays.add(command)
   }
   const skipped = command.name === "skip" ? findSkipped(oracle, command) : undefined
   if (skipped?.skipped === "no") skipped.skipped = "maybe"
@@ -64,11 +61,7 @@ const endRefused = (oracle: Oracle, command: Invocation): void => {
   for (const { replays } of oracle.written.values()) replays.delete(command)
   const isReportedPaused = command.report(oracle.route)?.paused === true && command.lists(oracle.route)
   if (changesState(command) && oracle.statesBefore.join() === "mirroring" && isReportedPaused) {
-    // Only a cut shows stranded records, so a command that stores the cut of an interrupted one finds them at its end.
-    const stopping = command.findings().filter(({ outcome }) => outcome === "stops")
-    const isFinishing = stopping.length > 0 &&
-      stopping.every(({ code, subject }) => code === "records-past-cut" && subject.name !== oracle.route.topic)
-    if (!isFinishing) oracle.fail(5, "a refused command changed a flow", `${command}: ${oracle.route.flow}`)
+    oracle.fail(5, "a refused command changed a flow", `${command}: ${oracle.route.flow}`)
     oracle.states = ["paused", "promoted"]
   }
 }
