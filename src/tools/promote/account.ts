@@ -38,10 +38,12 @@ const predictCuts = Effect.fnUntraced(
 )
 
 /** After the cut, this finds the records of a producer that wrote just after the last check. */
-export const findStranded: Stage = Effect.fnUntraced(function*(promotion, { topics }) {
-  const { config, flow, reader, sender } = promotion
+export const findStranded: Stage = Effect.fnUntraced(function*(promotion, { isRepeated, topics }) {
+  const { config, flow, reader, request, sender } = promotion
   const { source } = yield* requireKnown(reader.clusters)
   const inScope = [...topics.pending, ...topics.promoted].filter(isComparable)
-  const tails = yield* readStrandedTails(source, inScope, sender.records, yield* predictCuts(promotion, topics))
+  // A repeated command first finishes the interrupted one, so that the flow is fenced and the target is writable.
+  const predicted = isRepeated === true && !request.dryRun ? [] : yield* predictCuts(promotion, topics)
+  const tails = yield* readStrandedTails(source, inScope, sender.records, predicted)
   return { findings: findStrandedRecords(config.path, flow, tails) }
 })

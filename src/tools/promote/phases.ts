@@ -1,5 +1,6 @@
 /** Takes all flows of a command through its phases. No flow begins a phase unless every flow has passed the one before. */
 import { Effect, Result } from "effect"
+import { movesAnything } from "../../mirror/failover/snapshot.ts"
 import { mustStop } from "../../mirror/findings/verdict.ts"
 import { toFailures } from "../operate/commandRun.ts"
 import { openPromotions, type PromoteCommand } from "./open.ts"
@@ -34,9 +35,10 @@ export const runPhases = Effect.fnUntraced(
   function*(command: PromoteCommand, phases: ReadonlyArray<Phase>, { isWaiting = false } = {}) {
     const { dryRun, force } = command.request
     const { failures, promotions } = yield* openPromotions(command)
+    const isRepeated = !promotions.some(({ atStart }) => movesAnything(atStart))
     let all = promotions.map((promotion): PromotionProgress => ({
       promotion,
-      outcome: { topics: promotion.atStart, findings: [] }
+      outcome: { topics: promotion.atStart, isRepeated, findings: [] }
     }))
     // Under --force, a flow that cannot be opened does not keep the others from their failover.
     const isBlocked = failures.length > 0 && !force && !dryRun

@@ -33,6 +33,8 @@ export interface Promotion extends WatchedRun {
 export interface PromotionOutcome {
   /** The latest list of the topics. */
   readonly topics: TopicSnapshot
+  /** The command moves nothing new in any flow, so it can only finish an earlier one. */
+  readonly isRepeated?: boolean
   /** The first reading of the source's clients. Any later change means that one still runs. */
   readonly baseline?: ClientActivity
   /** When the quiet period after `baseline` ends. */
