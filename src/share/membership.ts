@@ -29,6 +29,8 @@ export interface MembershipState {
   sentTopics: ReadonlyArray<string> | null
   intervalMs: number
   failures: number
+  /** Why the last heartbeat got no response. Null if it got one. */
+  lastError: WireError | null
   joins: number
   /** Remaining heartbeats to send at a shortened interval. */
   quickHeartbeats: number
@@ -41,6 +43,7 @@ export const newMembership = (): MembershipState => ({
   sentTopics: null,
   intervalMs: 5000,
   failures: 0,
+  lastError: null,
   joins: 0,
   quickHeartbeats: 0,
   refusals: 0,
@@ -104,6 +107,7 @@ export const heartbeat = Effect.fnUntraced(
     if ((yield* nowMs) >= state.resendAtMs) state.sentTopics = null
     const changed = epoch === 0 || state.sentTopics === null || !sameList(state.sentTopics, topics)
     const result = yield* Effect.result(send(core, epoch, changed ? topics : null, HEARTBEAT_TIMEOUT_MS))
+    state.lastError = Result.isFailure(result) ? result.failure : null
     if (Result.isFailure(result)) {
       const error = result.failure
       // The subscription may not have arrived, so resend it.
@@ -239,10 +243,11 @@ export const join = Effect.fnUntraced(
       if (verdict === "ok") return
       const pauseMs = heartbeatPauseMs(core, state, verdict)
       if ((yield* nowMs) + pauseMs > until) {
+        const cause = state.lastError === null ? "" : `: ${state.lastError.message}`
         return yield* new ShareError({
           reason: "refused",
           groupId: core.groupId,
-          what: `the group's coordinator did not let the member join within ${timeoutMs} ms`
+          what: `the group's coordinator did not let the member join within ${timeoutMs} ms${cause}`
         })
       }
       yield* Effect.sleep(pauseMs)

@@ -50,7 +50,7 @@ export const fetchAt = Effect.fnUntraced(function*(
   const { cluster, purpose, readCommitted } = options
   const found = yield* fetchOnePartition(cluster, { kind: "broker", id: broker }, at, offset, options, { purpose })
     .pipe(
-      Effect.tapError((error) => error._tag === "BrokerError" ? cluster.invalidate(at.topic) : Effect.void)
+      Effect.tapError(() => cluster.invalidate(at.topic))
     )
   const records = found.records ?? Buffer.alloc(0)
   const visible = yield* tryDecode(() => {

@@ -39,6 +39,13 @@ const resolveTopics = Effect.fnUntraced(
   function*(core: ShareConsumerState, assignment: ReadonlyMap<string, ReadonlyArray<number>>) {
     const topics = new Map<string, TopicMetadata>()
     const errors = new Map<string, WireError>()
+    // One request refreshes all known topics. If it gets no response, a request for each topic would only wait again.
+    const names = [...assignment.keys()].flatMap((topicId) => core.topicNames.get(topicId) ?? [])
+    const refreshed = yield* Effect.result(core.cluster.leaders(names))
+    if (Result.isFailure(refreshed) && refreshed.failure._tag === "ConnectionError") {
+      for (const topicId of assignment.keys()) errors.set(topicId, refreshed.failure)
+      return { topics, errors }
+    }
     for (const topicId of assignment.keys()) {
       const found = yield* Effect.result(core.cluster.topicById(topicId))
       if (Result.isFailure(found)) errors.set(topicId, found.failure)

@@ -13,6 +13,9 @@ import { acquireProducerId } from "../producer/initProducerId.ts"
 import { describeTransaction } from "./hanging.ts"
 import type { UndecidedEntry } from "./ledgerState.ts"
 
+/** After this long without a fencing the timeouts start over. Otherwise every outage would lengthen them permanently. */
+const RESET_AFTER_MS = 3_600_000
+
 /**
  * Tracks how long each ledger entry has waited for its marker. Pure. Times are monotonic, so a wall clock change affects no
  * timeout.
@@ -22,6 +25,7 @@ export class FencingTimers {
   readonly #fenced = new Map<string, number>()
   /** When the wait for each entry began, by its ledger offset. */
   #since = new Map<number, number>()
+  #lastExpiredAtMs = -Infinity
 
   constructor(baseMs: number) {
     this.#baseMs = baseMs
@@ -37,6 +41,7 @@ export class FencingTimers {
     entries: ReadonlyArray<UndecidedEntry>,
     nowMs: number
   ): { readonly over: ReadonlyArray<string>; readonly leftMs: number } {
+    if (nowMs - this.#lastExpiredAtMs >= RESET_AFTER_MS) this.#fenced.clear()
     const over = new Set<string>()
     let leftMs = Infinity
     for (const entry of entries) {
@@ -46,6 +51,7 @@ export class FencingTimers {
       if (left <= 0) over.add(entry.done.transactionalId)
       else leftMs = Math.min(leftMs, left)
     }
+    if (over.size > 0) this.#lastExpiredAtMs = nowMs
     return { over: [...over], leftMs }
   }
 

@@ -66,6 +66,14 @@ describe("an unresponsive broker", () => {
         ])
       })))
 
+  it.effect("is named as the cause if the metadata cannot be refreshed either", () =>
+    whilePolling(1, (reports, source) =>
+      Effect.gen(function*() {
+        source.embedded.faults(() => ({ kind: "loseRequest", then: "close" }))
+        yield* TestClock.adjust(30_000)
+        assert.match(reports.join(), /^orders-0: .*the connection was lost/)
+      })))
+
   it.effect("is not reported if it recovers immediately", () =>
     whilePolling(2, (reports, source) =>
       Effect.gen(function*() {

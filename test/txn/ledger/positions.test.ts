@@ -72,6 +72,14 @@ describe("the fencing timeout", () => {
     assert.deepStrictEqual(patience.findExpired([entry(9, "a"), entry(10, "b")], 2_000), { over: [], leftMs: 100 })
   })
 
+  it("starts over after an hour without a fencing", () => {
+    const timers = new FencingTimers(100)
+    for (const now of [0, 100]) timers.findExpired([entry(5, "a")], now)
+    timers.fenced("a")
+    assert.strictEqual(timers.findExpired([entry(6, "a")], 3_600_000).leftMs, 200)
+    assert.strictEqual(timers.findExpired([entry(7, "a")], 3_600_100).leftMs, 100)
+  })
+
   it("is dropped for decided entries only", () => {
     const patience = new FencingTimers(100)
     patience.findExpired([entry(5, "a"), entry(6, "b")], 0)
