@@ -3,6 +3,7 @@
  */
 import { Effect } from "effect"
 import { isAvoidedBroker } from "../wire/avoidedBrokers.ts"
+import { commitPurposeOf } from "../wire/client/connectionKeys.ts"
 import type { BrokerNode, Cluster } from "../wire/cluster.ts"
 import {
   GROUP_ID_NOT_FOUND,
@@ -30,6 +31,8 @@ export interface Group {
   readonly kind: GroupKind
   /** "consumer", "share", "streams", "connect" (workers), a client's own, or "" if the group never had members. */
   readonly protocolType: string
+  /** The group uses the classic rebalance protocol, or has never had members. */
+  readonly isClassic: boolean
   /** The group has no members. Null before Kafka 2.6, which does not list group states. */
   readonly empty: boolean | null
   /** The group's coordinator. */
@@ -47,6 +50,7 @@ const listGroupsOf = Effect.fnUntraced(function*(cluster: Cluster, broker: numbe
     id,
     kind: groupType.toLowerCase() === "share" ? "share" : "consumer",
     protocolType,
+    isClassic: ["", "classic"].includes(groupType.toLowerCase()),
     empty: groupState === "" ? null : EMPTY_STATES.has(groupState),
     broker
   }))
@@ -105,7 +109,7 @@ const alterConsumerOffsets = Effect.fnUntraced(
           committedMetadata: position.metadata
         }))
       }))
-    }, { maxVersion: LAST_NAMED_VERSION })
+    }, { maxVersion: LAST_NAMED_VERSION, purpose: commitPurposeOf(groupId) })
     const results = new Map<string, BrokerError | null>()
     for (const topic of response.topics) {
       for (const { errorCode, partitionIndex } of topic.partitions) {
@@ -129,7 +133,7 @@ const alterShareOffsets = Effect.fnUntraced(
         topicName,
         partitions: partitions.map(({ offset, partition }) => ({ partitionIndex: partition, startOffset: offset }))
       }))
-    })
+    }, { purpose: commitPurposeOf(groupId) })
     const toError = ({ errorCode, errorMessage }: Pick<typeof response, "errorCode" | "errorMessage">) =>
       errorCode === NONE
         ? null

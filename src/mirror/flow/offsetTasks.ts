@@ -14,6 +14,7 @@ import { groupFilter, type GroupSnapshot, makeGroupRefresh, mayRunOnBoth } from 
 import { reportGroups } from "../sync/groupMessages.ts"
 import type { GroupOffset } from "../sync/groupOffset.ts"
 import { makeGroupPass, type RunGroupPass } from "../sync/groupPass.ts"
+import { makeOffsetRenewal, type RenewalScope } from "../sync/offsetRenewal.ts"
 import { SyncedOffsets } from "../sync/syncedOffsets.ts"
 import { makeFlowTranslator, type TranslatedFlow } from "./flowTranslator.ts"
 import { type GroupSyncOptions, syncGroups } from "../sync/groupSync.ts"
@@ -177,11 +178,9 @@ const groupTask = (
   const refreshGroups = makeGroupRefresh(sync, { isBackground: true })
   let snapshot: GroupSnapshot | null = null
   let refreshedAtMs = -Infinity
-  const pass = Effect.gen(function*() {
-    if (sync.topics().length === 0) {
-      onRows([])
-      return { changed: 0, problems: [], notes: [] }
-    }
+  /** Source topics by target topic, including the target topics that transforms chose. */
+  const syncedTopics = new Map<string, string>()
+  const syncOnce = Effect.gen(function*() {
     const now = yield* nowMs
     if (snapshot === null || snapshot.unreachable.size > 0 || now - refreshedAtMs >= settings.refreshGroupsIntervalMs) {
       own = others.union(options.ownGroups())
@@ -193,8 +192,28 @@ const groupTask = (
     }
     yield* endUnmapped
     const { rows } = yield* syncGroups(sync, snapshot)
+    for (const { targetTopic, topic } of rows) syncedTopics.set(targetTopic, topic)
     onRows(rows.filter(({ closed }) => closed !== true))
     return reportGroups(options.config.path, flow, rows, snapshot.unreachable)
+  })
+  const renew = makeOffsetRenewal(clusters.target, follower.withCommands)
+  const readRenewalScope = (): RenewalScope => {
+    // A group that the source has deleted may expire. A leader that has never reached the source renews all selected groups.
+    const onSource = snapshot && new Set(snapshot.groups.map(({ id }) => id))
+    return {
+      isSynced: ({ id }) => onSource?.has(id) ?? sync.matches(id),
+      sourceTopics: new Map([...syncedTopics, ...topics().map(({ source, target }) => [target, source] as const)])
+    }
+  }
+  const pass = Effect.gen(function*() {
+    if (sync.topics().length === 0) {
+      onRows([])
+      return { changed: 0, problems: [], notes: [] }
+    }
+    const result = yield* Effect.result(syncOnce)
+    const unrenewed = settings.syncGroups ? yield* renew(readRenewalScope) : []
+    const report = yield* Effect.fromResult(result)
+    return { ...report, problems: [...report.problems, ...unrenewed] }
   }).pipe(skipAvoidedBrokers)
   const passGroups: RunGroupPass = (request) =>
     makeGroupPass({ flow, clusters, translator, synced, topics: topics(), own: others.union(options.ownGroups()) })(

@@ -1,5 +1,6 @@
 /** Decides whether a translated offset is committed, and commits it. Both directions use this. */
 import { Effect } from "effect"
+import { splitIntoChunks } from "../../admin/chunkRequests.ts"
 import type { GroupKind, GroupPosition } from "../../admin/groupOffsets.ts"
 import { alterGroupOffsets, isGroupActiveError } from "../../admin/groups.ts"
 import type { Cluster } from "../../wire/cluster.ts"
@@ -43,7 +44,7 @@ export const planCommit = (
   // An earlier pass has committed the first offset, or the group has consumed there since.
   if (firstOffset) return { state: "synced", commit: null }
   if (current.offset < translated.offset) return { state: "behind", commit: translated }
-  // The offsets of a group that never had members expire offsets.retention.minutes after their last commit.
+  // A moved group gets a full retention period (offsetRenewal.ts).
   const renewal = policy === "hand-over" && kind === "consumer" ? current : null
   if (ahead !== null) {
     const rewinds = policy === "rewind" || (policy === "hand-over" && ahead.writer === "onceover")
@@ -62,6 +63,17 @@ export const toActiveFailure = ({ name }: Cluster): CommitFailure => ({
   state: "active",
   reason: `the group has members on "${name}"`
 })
+
+/** The groups of a batch are committed at the same time. */
+export const GROUPS_PER_BATCH = 32
+const BATCH_CONCURRENCY = 2
+
+/** The groups of a batch share one check for operator commands, and a command waits only for the batches in flight. */
+export const forEachBatch = <G, A, E>(
+  groups: ReadonlyArray<G>,
+  run: (batch: ReadonlyArray<G>) => Effect.Effect<A, E>
+): Effect.Effect<ReadonlyArray<A>, E> =>
+  Effect.forEach(splitIntoChunks(groups, () => 1, GROUPS_PER_BATCH), run, { concurrency: BATCH_CONCURRENCY })
 
 /** Returns the outcomes by partition name, with null for success. The coordinator rejects the commit if the group has members. */
 export const commitGroup = (

@@ -2,15 +2,16 @@
 import { Effect, Schedule } from "effect"
 import { CommandError, type CommandSender } from "../../mirror/commands/sender.ts"
 import { SourceEndRecord } from "../../mirror/control/records.ts"
-import { listApplicationGroups, listTopicsOf } from "../../mirror/failover/groupInventory.ts"
+import { type ListedGroup, listApplicationGroups, listTopicsOf } from "../../mirror/failover/groupInventory.ts"
 import { findLastKnownAhead } from "../../mirror/failover/offsetFindings.ts"
 import { listScopeTopics, readUnequal } from "../../mirror/failover/snapshot.ts"
 import { findUnequalOffsets } from "../../mirror/failover/topicFindings.ts"
-import { aboutFlow, makeFinding } from "../../mirror/findings/finding.ts"
+import { aboutFlow, aboutGroup, makeFinding } from "../../mirror/findings/finding.ts"
 import { observe } from "../../mirror/findings/observed.ts"
+import { ignoresRenewal, needsRenewal, renewGroups } from "../../mirror/sync/offsetRenewal.ts"
 import { listStoredTopics } from "../../mirror/topics/storedTopics.ts"
 import { listProducers } from "./fence.ts"
-import type { Stage } from "./promotion.ts"
+import type { Promotion, Stage } from "./promotion.ts"
 import { readRecoveryPoints } from "./recoveryPoints.ts"
 
 const LAG_TIMEOUT = "3 seconds"
@@ -46,9 +47,32 @@ export const listOpenTransactions: Stage = Effect.fnUntraced(function*({ flow, r
   return { findings, endedTransactions: open }
 })
 
-/** Reads how far each partition was mirrored, and which groups have offsets. */
+/** Group sync no longer renews the offsets, so this gives the applications a full retention period in which to start. */
+const renewOffsets = Effect.fnUntraced(function*(
+  { flow, reader, request }: Promotion,
+  groups: ReadonlyArray<ListedGroup>,
+  targets: ReadonlySet<string>
+) {
+  const stopped = groups.filter(needsRenewal)
+  const renewals = stopped.map(({ id, positions }) => ({
+    id,
+    positions: positions?.filter(({ topic }) => targets.has(topic)) ?? []
+  }))
+  const messages = yield* renewGroups(reader.target, request.dryRun ? [] : renewals)
+  for (const { id } of stopped.filter(ignoresRenewal)) {
+    messages.set(
+      id,
+      `group ${id} has had members on "${flow.target}", so its offsets there expire offsets.retention.minutes after the last one left`
+    )
+  }
+  const remedies = [{ text: "Start the group's consumers soon" }]
+  return [...messages].map(([id, message]) => makeFinding("offsets-may-expire", aboutGroup(id), message, { remedies }))
+})
+
+/** Reads how far each partition was mirrored and which groups have offsets, and renews those. */
 export const readTarget: Stage = Effect.fnUntraced(
-  function*({ flow, onStep, reader, sender }, { processes = [], topics }) {
+  function*(promotion, { processes = [], topics }) {
+    const { flow, onStep, reader, sender } = promotion
     const names = new Set(listScopeTopics(topics))
     if (processes.length > 0) yield* awaitLastKnownLag(sender, [...names])
     onStep(`reading what "${flow.target}" has`)
@@ -60,9 +84,9 @@ export const readTarget: Stage = Effect.fnUntraced(
       const message = `could not check which groups have offsets on "${flow.target}": ${groups.reason}`
       return { findings: [...findings, makeFinding("not-checked", aboutFlow(flow.name), message)], partitions }
     }
-    const syncedGroups = groups.value
+    const synced = groups.value
       .filter((group) => group.exclusion === null && !listTopicsOf(group).isDisjointFrom(targets))
-      .map(({ id, kind }) => ({ id, kind }))
-    return { findings, partitions, syncedGroups }
+    const syncedGroups = synced.map(({ id, kind }) => ({ id, kind }))
+    return { findings: [...findings, ...yield* renewOffsets(promotion, synced, targets)], partitions, syncedGroups }
   }
 )

@@ -1,4 +1,5 @@
 /** Chooses a request's connection. A broker serves each connection in order, so slow APIs get a separate one. */
+import { crc32 } from "node:zlib"
 import type { RequestOptions } from "../cluster.ts"
 import { alterShareGroupOffsets } from "../messages/alterShareGroupOffsets.ts"
 import { deleteShareGroupOffsets } from "../messages/deleteShareGroupOffsets.ts"
@@ -15,8 +16,15 @@ const SLOW_KEYS: ReadonlySet<number> = new Set(
   [describeShareGroupOffsets, alterShareGroupOffsets, deleteShareGroupOffsets].map(({ key }) => key)
 )
 
+const COMMIT_PREFIX = "commit:"
+const COMMIT_CONNECTIONS = 4
+
+/** A commit waits for replication, so groups are spread over connections. One group's commits stay in order. */
+export const commitPurposeOf = (groupId: string): string => `${COMMIT_PREFIX}${crc32(groupId) % COMMIT_CONNECTIONS}`
+
 /** Whether the connection carries admin requests, and so holds no state on the broker. */
-export const isControlPurpose = (purpose: string): boolean => purpose === CONTROL || purpose === SLOW
+export const isControlPurpose = (purpose: string): boolean =>
+  purpose === CONTROL || purpose === SLOW || purpose.startsWith(COMMIT_PREFIX)
 
 export const purposeOf = ({ key }: { readonly key: number }, { purpose }: RequestOptions): string =>
   purpose ?? (SLOW_KEYS.has(key) ? SLOW : CONTROL)

@@ -23,6 +23,12 @@ export const GROUP_FINDINGS = {
     about:
       "A group's offset cannot be translated or committed, or the group has members on the target. After a failover, the group would start at the last offset that was synced to the target, or at its `auto.offset.reset` if none was. The message gives the cause. If the group has members on the target, stop them."
   },
+  "offsets-may-expire": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "`promote --force` could not give a group's offsets on the target a full `offsets.retention.minutes`. Either the commit failed, or the group is a classic group that has had members there, whose retention counts from when the last one left. Start its consumers soon: once the offsets have expired, they start at their `auto.offset.reset`."
+  },
   "group-hidden": {
     severity: "risk",
     isAcceptable: true,

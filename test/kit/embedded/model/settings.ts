@@ -70,6 +70,7 @@ const groupRules: Rules = {
 
 const brokerRules: Rules = {
   "auto.create.topics.enable": rule("true", among("true", "false")),
+  "offsets.retention.minutes": rule("10080", whole(1)),
   "default.replication.factor": rule("1", whole(1)),
   "group.initial.rebalance.delay.ms": rule("0", whole(0)),
   "group.share.delivery.count.limit": rule("5", whole(2, 10)),
