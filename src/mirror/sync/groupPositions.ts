@@ -28,7 +28,7 @@ export interface PendingGroup {
 }
 
 /** Groups processed concurrently. */
-export const GROUP_CONCURRENCY = 4
+export const GROUP_CONCURRENCY = 8
 
 const NO_PARTITION = { topic: "", partition: -1 }
 

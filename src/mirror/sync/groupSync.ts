@@ -14,12 +14,12 @@
  * follows the source group's share.auto.offset.reset. It is committed once, when the mirror reaches it, and is not advanced,
  * so records that arrive while the group is empty are not skipped.
  */
-import { Effect } from "effect"
+import { Effect, Result } from "effect"
 import { NOT_STARTED, type Positions } from "../../admin/groupOffsets.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
-import { readCommands } from "../commands/flowCommands.ts"
+import { type FlowCommands, readCommands } from "../commands/flowCommands.ts"
 import type { WithCommands } from "../commands/follower.ts"
 import type { ResumeRequest } from "../offsets/bounds.ts"
 import { findResumePoint } from "../offsets/resume.ts"
@@ -39,7 +39,14 @@ import {
   type TargetGroup,
   translateGroup
 } from "./compareOffsets.ts"
-import { type CommitFailure, commitGroup, type CommitPolicy, toActiveFailure } from "./groupCommit.ts"
+import {
+  type CommitFailure,
+  commitGroup,
+  type CommitPolicy,
+  forEachBatch,
+  GROUPS_PER_BATCH,
+  toActiveFailure
+} from "./groupCommit.ts"
 import type { GroupOffset } from "./groupOffset.ts"
 import {
   GROUP_CONCURRENCY,
@@ -172,14 +179,14 @@ const rememberSynced = (synced: SyncedOffsets, row: GroupOffset): void => {
   if (targetCommitted === row.targetPosition) synced.add(group, { topic, partition }, [position, targetCommitted])
 }
 
-/** Commits a group's planned offsets, where that is allowed. */
+/** Commits a group's planned offsets, where that is allowed. `commands` is null if they do not limit the commits. */
 const commitPlanned = Effect.fnUntraced(function*(
   options: GroupSyncOptions,
   context: PassContext,
-  { group, targetId, there }: PendingGroup,
-  planned: ReadonlyArray<PlannedOffset>
+  { group, offsets: planned, targetId, there }: PendingGroup,
+  commands: FlowCommands | null
 ): Effect.fn.Return<ReadonlyArray<GroupOffset>, WireError> {
-  const { isIndependent, synced, target, withCommands } = options
+  const { isIndependent, synced, target } = options
   if (there?.empty === false) {
     const active = toActiveFailure(target)
     return markPending(planned, active).map((row) =>
@@ -190,21 +197,37 @@ const commitPlanned = Effect.fnUntraced(function*(
     return markPending(planned, { state: "active", reason: INDEPENDENT })
   }
   if (!options.commit) return planned.map(({ row }) => row)
-  const send = (isPermitted: (topic: string) => boolean) => {
-    const offsets = planned.flatMap(({ commit, request, row }) =>
-      commit !== null && isPermitted(row.topic) ? [{ ...request.target, ...commit }] : []
-    )
-    return commitGroup(target, { id: targetId, kind: group.kind }, offsets)
-  }
-  const outcomes = withCommands !== undefined && planned.some(({ commit }) => commit !== null)
-    ? yield* withCommands(({ hasMoved, may }) => send((topic) => may("groups", topic) && !hasMoved(group.id, topic)))
-    : yield* send(() => true)
+  const isPermitted = (topic: string): boolean =>
+    commands === null || (commands.may("groups", topic) && !commands.hasMoved(group.id, topic))
+  const offsets = planned.flatMap(({ commit, request, row }) =>
+    commit !== null && isPermitted(row.topic) ? [{ ...request.target, ...commit }] : []
+  )
+  const outcomes = yield* commitGroup(target, { id: targetId, kind: group.kind }, offsets)
   const rows = planned.map((offset) =>
     applyOutcome(context, offset, outcomes.get(partitionNameOf(offset.request.target)))
   )
   if (targetId === group.id) rows.forEach((row) => rememberSynced(synced, row))
   return rows
 })
+
+const commitBatch = (
+  options: GroupSyncOptions,
+  context: PassContext,
+  batch: ReadonlyArray<PendingGroup>
+): Effect.Effect<ReadonlyArray<GroupOffset>> => {
+  const commitOne = (one: PendingGroup, commands: FlowCommands | null) =>
+    Effect.catch(
+      commitPlanned(options, context, one, commands),
+      ({ message }) => Effect.succeed(markFailed(one, message))
+    )
+  const commitAll = (commands: FlowCommands | null) =>
+    Effect.forEach(batch, (one) => commitOne(one, commands), { concurrency: GROUPS_PER_BATCH })
+  const hasCommits = options.commit && batch.some(({ offsets }) => offsets.some(({ commit }) => commit !== null))
+  return Effect.match(hasCommits && options.withCommands ? options.withCommands(commitAll) : commitAll(null), {
+    onSuccess: (rows) => rows.flat(),
+    onFailure: ({ message }) => batch.flatMap((one) => markFailed(one, message))
+  })
+}
 
 const syncPending = Effect.fnUntraced(function*(
   options: GroupSyncOptions,
@@ -214,10 +237,10 @@ const syncPending = Effect.fnUntraced(function*(
 ) {
   const fetched = yield* readTargetOffsets(options.target, pending, options.commit)
   const ends = yield* readTargetEnds(options.target, pending)
-  const syncGroup = (one: PendingGroup): Effect.Effect<ReadonlyArray<GroupOffset>> => {
+  const plan = (one: PendingGroup): Effect.Effect<PendingGroup, ReadonlyArray<GroupOffset>> => {
     const positions = fetched.get(one.targetId)
     if (positions === undefined || "_tag" in positions) {
-      return Effect.succeed(markFailed(one, positions?.message ?? "the target returned no offsets for the group"))
+      return Effect.fail(markFailed(one, positions?.message ?? "the target returned no offsets for the group"))
     }
     const there = {
       id: one.targetId,
@@ -228,11 +251,17 @@ const syncPending = Effect.fnUntraced(function*(
     }
     const fetchExact = () => fetchExactPositions(options.source, one.group.id, one.positions, listing.ends)
     return planGroup(context, one, there, fetchExact).pipe(
-      Effect.flatMap((planned) => commitPlanned(options, context, one, planned)),
-      Effect.catch(({ message }) => Effect.succeed(markFailed(one, message)))
+      Effect.map((offsets) => ({ ...one, offsets })),
+      Effect.mapError(({ message }) => markFailed(one, message))
     )
   }
-  return (yield* Effect.forEach(pending, syncGroup, { concurrency: GROUP_CONCURRENCY })).flat()
+  const syncBatch = Effect.fnUntraced(function*(batch: ReadonlyArray<PendingGroup>) {
+    const plans = yield* Effect.forEach(batch, (one) => Effect.result(plan(one)), { concurrency: GROUP_CONCURRENCY })
+    const failed = plans.filter(Result.isFailure).flatMap(({ failure }) => failure)
+    const planned = plans.filter(Result.isSuccess).map(({ success }) => success)
+    return [...failed, ...yield* commitBatch(options, context, planned)]
+  })
+  return (yield* forEachBatch(pending, syncBatch)).flat()
 })
 
 const hasTypeConflict = ({ group, there }: PendingGroup): boolean =>
