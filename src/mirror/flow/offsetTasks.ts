@@ -215,10 +215,11 @@ const groupTask = (
     const report = yield* Effect.fromResult(result)
     return { ...report, problems: [...report.problems, ...unrenewed] }
   }).pipe(skipAvoidedBrokers)
+  // It shares the translator with group sync, which would wait whenever it waits for a broker.
   const passGroups: RunGroupPass = (request) =>
     makeGroupPass({ flow, clusters, translator, synced, topics: topics(), own: others.union(options.ownGroups()) })(
       request
-    )
+    ).pipe(skipAvoidedBrokers)
   return { name: "groups", intervalMs: settings.syncGroupsIntervalMs, pass, passGroups }
 }
 

@@ -10,6 +10,7 @@
 import type { BrokerProblem } from "../cluster.ts"
 import { ConnectionError, type WireError } from "../errors.ts"
 import type { ConnectionPort } from "../network/connection.ts"
+import { KEEP_OPEN_PREFIX } from "./brokerPool.ts"
 import { isControlPurpose } from "./connectionKeys.ts"
 
 export const CHECK_INTERVAL_MS = 1_000
@@ -112,7 +113,7 @@ export class BrokerHealth {
     const due = new Set<string>()
     for (const [address, broker] of this.#brokers) {
       broker.isAvoided = hasHealthyBroker && this.#isOverdue(broker)
-      if (broker.isAvoided && isSilent(broker)) this.#failAdminRequests(broker)
+      if (broker.isAvoided && isSilent(broker)) this.#closeConnections(broker)
       if (broker.checks >= PROBE_AFTER_CHECKS) due.add(address)
     }
     return due
@@ -133,10 +134,13 @@ export class BrokerHealth {
     broker.error ??= new ConnectionError({ address, kind: "timeout", outcome: "unknown", what })
   }
 
-  /** Fetches and writes keep their own timeouts, because closing their connections costs record locks and transactions. */
-  #failAdminRequests({ connections, error }: BrokerState): void {
+  /** Spares share sessions, and fetches and writes in flight, because closing those costs record locks and transactions. */
+  #closeConnections({ connections, error }: BrokerState): void {
     if (error === null) return
     const failure = new ConnectionError({ ...error, outcome: "unknown", isAvoided: true })
-    for (const [link, purpose] of connections) if (isControlPurpose(purpose)) link.fail(failure)
+    for (const [link, purpose] of connections) {
+      const isIdle = link.inflight === 0 && !purpose.startsWith(KEEP_OPEN_PREFIX)
+      if (isIdle || isControlPurpose(purpose)) link.fail(failure)
+    }
   }
 }
