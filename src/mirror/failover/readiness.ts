@@ -1,5 +1,6 @@
 /** Whether a flow could fail over, as far as that shows while its clients run and without comparing records. */
 import { Effect } from "effect"
+import { skipAvoidedBrokers } from "../../wire/avoidedBrokers.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { CATALOG } from "../findings/catalog.ts"
 import { aboutFlow, type Finding, makeFinding } from "../findings/finding.ts"
@@ -56,7 +57,7 @@ export const makeReadinessCheck = (
     if (translator === null || topics.length === 0) return []
     // Unless there are no groups, translating their offsets has just read the map.
     const { latest } = translator
-    const current = latest === null || latest === earlier ? yield* translator.read : latest
+    const current = latest === null || latest === earlier ? yield* skipAvoidedBrokers(translator.read) : latest
     return findStandbyWrites(snapshot, yield* standby.read(current, topics))
   }, Effect.catch((error) => Effect.succeed([toUnchecked(reader.flow, "for writes to the standby", error)])))
   return Effect.gen(function*() {

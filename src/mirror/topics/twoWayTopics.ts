@@ -78,20 +78,24 @@ const readTail = Effect.fnUntraced(function*(
   return ![...starts.missing.values(), ...ends.missing.values()].some(isRetriable)
 }, (read) => orIfDenied(read, true))
 
+/** Returns false if one of them has no reachable leader. */
 const readControlTopics = Effect.fnUntraced(function*(
   source: Cluster,
   { controlOffsets, written }: Evidence
 ) {
+  let isComplete = true
   for (const { id, name } of (yield* source.retrying(source.allTopics)).values()) {
     if (flowOfControlTopic(name) === null) continue
     const log = `${name} ${id}`
     const topic = { source: name, sourceId: id, target: name, partitions: 1 }
-    yield* readTail(source, topic, () => controlOffsets.get(log) ?? 0, ({ key, offset, value }) => {
+    const wasRead = yield* readTail(source, topic, () => controlOffsets.get(log) ?? 0, ({ key, offset, value }) => {
       const records = new Map(key === null || value === null ? [] : [[key.toString(), value.toString()]])
       for (const { target } of listStoredRoutes(records, ["target", "routed"])) written.add(target)
       controlOffsets.set(log, offset + 1)
     })
+    isComplete &&= wasRead
   }
+  return isComplete
 })
 
 const sampleHeaders = Effect.fnUntraced(function*(
@@ -118,13 +122,15 @@ export const findTwoWayTopics = Effect.fnUntraced(function*(
   const isTwoWay: IsTwoWay = (topic) =>
     loopsBack(config, flow, topic) && (written.has(topic) || loopsBack(config, flow, topic, "enabled flows"))
   const undecided = topics.filter(({ source }) => loopsBack(config, flow, source) && !isTwoWay(source))
-  if (undecided.length > 0) yield* readControlTopics(clusters.source, evidence)
+  const hasRoutes = undecided.length === 0 || (yield* readControlTopics(clusters.source, evidence))
   yield* Effect.forEach(
     undecided.filter(({ source }) => !written.has(source) && !sampled.has(source)),
     (topic) => sampleHeaders(clusters, topic, evidence),
     { concurrency: CONCURRENCY, discard: true }
   )
-  // A topic that could not be sampled counts as two-way until it is, so that no sync writes to an original.
-  const unsampled = new Set(undecided.map(({ source }) => source).filter((source) => !sampled.has(source)))
+  // A topic that could not be checked counts as two-way until it is, so that no sync writes to an original.
+  const unsampled = new Set(
+    undecided.map(({ source }) => source).filter((source) => !hasRoutes || !sampled.has(source))
+  )
   return (topic) => unsampled.has(topic) || isTwoWay(topic)
 })
