@@ -6,7 +6,7 @@
  * 2. Only offsets confirmed through `commit`, under the current assignment, are committed.
  * 3. On revocation, `onRevoke` runs and confirmed offsets are committed, each with a timeout. Nothing is committed for lost
  *    partitions. The new owner rereads whatever was not committed.
- * 4. Records missing from the source are never skipped silently (positions/outOfRange.ts, on.source.gap).
+ * 4. Records missing from the source are never skipped silently (positions/outOfRange.ts, `resolveGap`).
  * 5. Closing the scope commits confirmed offsets and leaves the group, with a timeout, also on interruption.
  */
 import { Deferred, Effect, FiberMap, Semaphore, type Scope } from "effect"
@@ -25,7 +25,7 @@ import {
 import { fetchTopicMetadata } from "./positions/topicMetadata.ts"
 import { CommitTracker, type Confirmed } from "./commit/commitTracker.ts"
 import { type CommitOutcome, commitBeforeLeave, flush, commitBeforeRevoke, runCommitter } from "./commit/committer.ts"
-import type { GapError, MembershipError } from "./errors.ts"
+import type { MembershipError } from "./errors.ts"
 import { runFetcher } from "./fetch/fetcher.ts"
 import { mergeChunks } from "./fetch/mergeFetches.ts"
 import type { MakeMembership, Membership, MembershipHandlers } from "./membership/membership.ts"
@@ -33,7 +33,14 @@ import { fetchFrom, moveTo, newPartition, type PartitionState } from "./partitio
 import { partitionKey } from "./position.ts"
 import { chooseProtocol, type RebalanceProtocol, membershipFor } from "./membership/protocol.ts"
 import { parseGroupSettings } from "./settings.ts"
-import { dropBuffered, fail, type Fetched, type GroupConsumerState, type StartAt } from "./consumerState.ts"
+import {
+  dropBuffered,
+  fail,
+  type Fetched,
+  type GroupConsumerState,
+  type ResolveGap,
+  type StartAt
+} from "./consumerState.ts"
 import { Signal } from "../util/signal.ts"
 import { runPositionUpdater } from "./positions/positionUpdater.ts"
 
@@ -44,9 +51,6 @@ export interface GroupConsumerOptions {
   readonly groupId: string
   /** "classic" works with every broker. "consumer" is KIP-848 (Kafka 4.0 or later). "auto" prefers it when available. */
   readonly protocol: RebalanceProtocol | "auto"
-  readonly onSourceGap: "fail" | "continue"
-  /** "gap" (default) treats a recreated topic like any other gap. "continue" always reads it from the beginning. */
-  readonly onTopicRecreated?: "gap" | "continue"
   /** Identifies this consumer's broker connections. Must be unique in the process, like a lane's name. */
   readonly name: string
   /**
@@ -63,10 +67,8 @@ export interface GroupConsumerOptions {
   readonly startAt?: StartAt
   /** Flags commits as the only record of progress. Default: true unless `startAt` is set. */
   readonly withoutLedger?: boolean
-  /** Called for each gap that is skipped (on.source.gap: continue). */
-  readonly onGap?: (gap: GapError) => void
-  /** Returns how many of the first offsets that the source has deleted are no loss. They are skipped under any policy. */
-  readonly excuseGap?: (gap: GapError) => Effect.Effect<number, WireError>
+  /** Default: every gap stops its partition. */
+  readonly resolveGap?: ResolveGap
   /** Called with the number of assigned partitions whenever it changes, and with 0 on close. */
   readonly onAssignment?: (partitions: number) => void
   /** Called with the seconds that a successful commit took. */
@@ -285,8 +287,6 @@ const makeShared = (
   cluster: options.cluster,
   groupId: options.groupId,
   settings,
-  onSourceGap: options.onSourceGap,
-  onTopicRecreated: options.onTopicRecreated ?? "gap",
   purpose: `fetch:${options.name}`,
   requestTimeoutMs: client.requestTimeoutMs,
   replicaMaxAgeMs: Math.max(MIN_REPLICA_AGE_MS, client.metadataMaxAgeMs),
@@ -297,8 +297,7 @@ const makeShared = (
   commits: new CommitTracker(),
   startAt: options.startAt ?? null,
   withoutLedger: options.withoutLedger ?? options.startAt === undefined,
-  onGap: options.onGap ?? (() => {}),
-  excuseGap: options.excuseGap,
+  resolveGap: options.resolveGap ?? (() => Effect.succeed(null)),
   onCommit: options.onCommit ?? (() => {}),
   initialPartitionCounts: new Map(),
   counts: new Map(),

@@ -9,8 +9,8 @@ import type { WireError } from "../wire/errors.ts"
 import type { Lease } from "../util/bufferPool.ts"
 import type { SourcePartition } from "../wire/partitionName.ts"
 import type { CommitTracker } from "./commit/commitTracker.ts"
-import { GapError, type MembershipError } from "./errors.ts"
-import { type PartitionState, moveTo, stop } from "./partitionState.ts"
+import type { GapError, MembershipError } from "./errors.ts"
+import { type PartitionState, moveTo } from "./partitionState.ts"
 import type { GroupSettings } from "./settings.ts"
 import type { Signal } from "../util/signal.ts"
 
@@ -31,7 +31,7 @@ export interface Fetched extends SourcePartition {
   readonly abortedRecords: number
   /** Reference counts on the pooled buffers that contain `batches`. Release them when the batches are no longer needed. */
   readonly leases?: ReadonlyArray<Lease>
-  /** Set if the consumer skipped a gap to reach this chunk (on.source.gap: continue). */
+  /** Set if the consumer skipped a gap to reach this chunk. */
   readonly gap: GapError | null
 }
 
@@ -52,9 +52,6 @@ export interface GroupConsumerState {
   readonly cluster: Cluster
   readonly groupId: string
   readonly settings: GroupSettings
-  readonly onSourceGap: "fail" | "continue"
-  /** "continue" reads a recreated topic from the beginning, regardless of `onSourceGap`. */
-  readonly onTopicRecreated: "gap" | "continue"
   /** A label for the broker connections. Requests with different labels use different connections. */
   readonly purpose: string
   readonly requestTimeoutMs: number
@@ -68,8 +65,7 @@ export interface GroupConsumerState {
   readonly commits: CommitTracker
   readonly startAt: StartAt | null
   readonly withoutLedger: boolean
-  readonly onGap: (gap: GapError) => void
-  readonly excuseGap?: ((gap: GapError) => Effect.Effect<number, WireError>) | undefined
+  readonly resolveGap: ResolveGap
   readonly onCommit: (seconds: number) => void
   /**
    * Each topic's partition count when the group started reading it. auto.offset.reset=latest applies only to these partitions;
@@ -117,39 +113,35 @@ export const dropBuffered = (shared: GroupConsumerState, state: PartitionState):
   shared.fetchable.notify()
 }
 
+/** Returns the offset at which reading resumes, usually `gap.to`, or null to stop the partition. */
+export type ResolveGap = (gap: GapError) => Effect.Effect<number | null, WireError>
+
 /**
- * Skips to `gap.to` or stops the partition, depending on the gap policy. A skip is queued as an empty chunk. Confirming it
- * commits the new position, so that a restart does not hit the gap again. `count`: the result of `excuseGap`.
+ * Moves the position to `next`. The skip is queued as an empty chunk. Confirming it commits the new position, so that a
+ * restart does not hit the gap again.
  */
-export const handleGap = (
+export const skipGap = (
   shared: GroupConsumerState,
   state: PartitionState,
-  found: GapError,
-  epoch: number,
-  count = 0
+  gap: GapError,
+  { epoch, next }: { readonly next: number; readonly epoch: number }
 ): void => {
-  const { from, kind, partition, topic } = found
-  const gap = count === 0 ? found : new GapError({ kind, topic, partition, from, to: from + count, count })
-  const shouldSkip = count > 0 || shared.onSourceGap === "continue" ||
-    (gap.kind === "recreated" && shared.onTopicRecreated === "continue")
-  if (!shouldSkip) return stop(state, gap)
-  if (count === 0) shared.onGap(gap)
   // After a forward skip, positions that await a commit stay valid. After a rewind or a recreated topic they do not, so a new
   // generation invalidates them.
-  if (gap.to < state.position || gap.kind === "recreated") {
+  if (next < state.position || gap.kind === "recreated") {
     state.generation = ++shared.generations
     // Queued chunks of the old generation are still returned, but no longer count as buffered.
     state.buffered = 0
     shared.commits.open(state, state.generation, -1)
-    state.deliveredTo = gap.to
+    state.deliveredTo = next
   }
-  state.position = gap.to
+  state.position = next
   state.positionEpoch = epoch
   state.recreated = false
   moveTo(state, "ready")
   enqueue(shared, state, {
-    first: gap.to,
-    next: gap.to,
+    first: next,
+    next,
     leaderEpoch: epoch,
     batches: [],
     bytes: 0,

@@ -105,22 +105,21 @@ export class GapError extends Schema.TaggedError<GapError>()("GapError", {
 }) {
   override get message(): string {
     const where = partitionNameOf(this)
-    const remedy = "set on.source.gap to continue to resume reading"
     switch (this.kind) {
       case "expired":
         return `${where}: offsets ${this.from} to ${this.to - 1} (at most ${
           pluralize(this.count, "record")
         }) are gone from the source, ` +
-          `deleted before they were mirrored; ${remedy} at ${this.to}`
+          `deleted before they were mirrored`
       case "truncated":
         return `${where}: the source's log was truncated at ${this.to}: offsets ${this.to} to ${
           this.from - 1
         } were mirrored and ` +
-          `now belong to different records; ${remedy} at ${this.to}`
+          `now belong to different records`
       case "recreated":
-        return `${where}: the topic was deleted and recreated on the source; position ${this.from} belonged to the old one; ${remedy} at ${this.to}`
+        return `${where}: the topic was deleted and recreated on the source; position ${this.from} belonged to the old one`
       case "beyond":
-        return `${where}: position ${this.from} is above the end of the source's log: the topic was truncated or recreated; ${remedy} at ${this.to}`
+        return `${where}: position ${this.from} is above the end of the source's log: the topic was truncated or recreated`
     }
   }
 }

@@ -167,6 +167,6 @@ export const recover = Effect.fnUntraced(function*(world: World) {
         ? "records never arrive"
         : "records are not restored"
       world.fail({ invariant: 6, rule, detail: oracle.describeMissing() })
-    } else judgeUnreportedLosses(world, oracle)
+    } else judgeUnreportedLosses(oracle)
   }
 })

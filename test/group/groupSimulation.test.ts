@@ -239,7 +239,6 @@ const simulate = (steps: ReadonlyArray<Step>): Effect.Effect<void, unknown, Scop
       settings: { "bootstrap.servers": "fake:1", "max.partition.fetch.bytes": 300 },
       groupId: "g",
       protocol: "classic",
-      onSourceGap: "fail",
       name: "lane",
       maxBufferedBytes: 1_500,
       membership: group.make

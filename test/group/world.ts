@@ -8,6 +8,7 @@ import type { TopicPartition } from "../../src/wire/partitionName.ts"
 import type { Fetched } from "../../src/group/consumerState.ts"
 import { decodeRecords } from "../../src/wire/batch/records.ts"
 import { fetch } from "../../src/wire/messages/fetch.ts"
+import { type GapChoices, makeGapResolver } from "../kit/gapResolver.ts"
 import { countInFlight } from "../kit/inFlight.ts"
 import { FakeMembership } from "./fakeMembership.ts"
 import { makeSource, type Source, type SourceOptions } from "./source.ts"
@@ -32,7 +33,7 @@ export const valuesOf = (piece: Fetched): ReadonlyArray<string> =>
 
 export const world = (
   source: SourceOptions | Source,
-  options: Partial<GroupConsumerOptions> = {},
+  options: Partial<GroupConsumerOptions> & GapChoices = {},
   prepare: (group: FakeMembership, cluster: Source) => void = () => {}
 ): Effect.Effect<World, unknown, Scope.Scope> =>
   Effect.gen(function*() {
@@ -46,9 +47,8 @@ export const world = (
       settings: { "bootstrap.servers": "fake:1" },
       groupId: "g",
       protocol: "classic",
-      onSourceGap: "fail",
       name: "lane",
-      onGap: (gap) => void gaps.push(gap),
+      resolveGap: makeGapResolver(options, gaps),
       membership: group.make,
       ...options
     })

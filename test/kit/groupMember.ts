@@ -6,6 +6,7 @@ import RdKafka from "@confluentinc/kafka-javascript"
 import { assert } from "@effect/vitest"
 import { Effect, Exit, Fiber, Scope } from "effect"
 import type { GapError } from "../../src/group/errors.ts"
+import { makeGapResolver } from "./gapResolver.ts"
 import {
   type GroupConsumer,
   type GroupConsumerOptions,
@@ -108,9 +109,8 @@ export const joinGroup = async (cluster: Bootstrap, options: MemberOptions): Pro
         settings,
         groupId: options.group,
         protocol: options.protocol ?? "auto",
-        onSourceGap: options.onSourceGap ?? "fail",
         name: "test",
-        onGap: (gap) => void gaps.push(gap),
+        resolveGap: makeGapResolver(options, gaps),
         onRevoke: (partitions) => Effect.suspend(() => options.onRevoke?.(member, partitions) ?? Effect.void),
         commitIntervalMs: 100,
         refreshTopicsMs: options.refreshTopicsMs ?? 500

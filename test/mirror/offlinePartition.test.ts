@@ -39,11 +39,10 @@ const makeWorld = Effect.gen(function*() {
     topics: () => topics,
     onLag: (topic, partition, lag) => lags.push(`${topic}-${partition}: ${lag}`),
     gaps: new GapWatch(),
-    onGap: () => assert.fail("nothing was dropped"),
+    onGaps: (gaps) => Effect.sync(() => assert.isEmpty(gaps)),
     truncations: null,
     doneEnd: () => 0,
     doneIn: () => Effect.succeed([]),
-    onTruncated: () => assert.fail("nothing was cut"),
     log: (level, message) => said.push(`${level} ${message}`)
   }
   return { east, cluster, topics, parts, lags, said }

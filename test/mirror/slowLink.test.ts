@@ -46,7 +46,6 @@ describe("over a slow link, records are fetched", () => {
         settings: { "bootstrap.servers": "fake:1", "auto.offset.reset": "earliest", "fetch.max.bytes": maxBytes },
         groupId: "g",
         protocol: "classic",
-        onSourceGap: "fail",
         name: "lane",
         membership: group.make
       })

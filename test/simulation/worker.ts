@@ -383,7 +383,6 @@ export class Worker {
           },
           groupId: GROUP,
           protocol: "classic",
-          onSourceGap: "fail",
           name,
           commitIntervalMs: 200,
           closeTimeoutMs: Math.min(2_000, plan.sessionTimeoutMs),

@@ -43,9 +43,6 @@ const explainIgnored = (scope: Scope | null, name: string, value: string): strin
     return "MirrorMaker's consumer joins no group; group.membership selects how onceover's members join"
   }
   if (name === "sasl.mechanism" && value === "") return "it is empty"
-  if (name === "auto.offset.reset" && value === "none") {
-    return "a new topic starts at its first record; see on.source.gap"
-  }
   const fixed = FIXED.get(name)
   if (fixed !== undefined && !fixed.includes(value.toLowerCase())) {
     return `onceover always uses ${fixed[0]}, because its guarantee depends on it; requests are still pipelined`

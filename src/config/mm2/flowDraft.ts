@@ -116,6 +116,16 @@ const reconcileIsolationLevel = (section: Section): void => {
   }
 }
 
+/** With `none`, MirrorMaker fails at a source gap. An explicit on.source.gap wins. */
+const reconcileOffsetReset = (section: Section): void => {
+  const key = "consumer.override.auto.offset.reset"
+  const from = section.get(key)?.from ?? null
+  if (from === null || !section.is(key, "none")) return
+  section.delete(key)
+  if (section.has("on.source.gap")) return section.ignore(from, "the file sets on.source.gap, which takes its place")
+  section.set("on.source.gap", "fail", from, "Was auto.offset.reset=none. A new topic starts at its first record.")
+}
+
 /** `unknown`: the properties that neither MirrorMaker nor onceover knows. */
 export const draftFlow = (
   properties: FlowProperties
@@ -138,5 +148,6 @@ export const draftFlow = (
   importClients(section, properties)
   importOverrides(section, effective)
   reconcileIsolationLevel(section)
+  reconcileOffsetReset(section)
   return { section, unknown }
 }

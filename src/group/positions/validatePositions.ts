@@ -10,10 +10,11 @@ import {
   type States,
   forEachLeader
 } from "./leaderRequests.ts"
+import type { GapError } from "../errors.ts"
 import { detectTruncation, diagnoseOutOfRange, makeGap } from "./outOfRange.ts"
 import type { WireError } from "../../wire/errors.ts"
-import { backOff, moveTo, type PartitionState, clearBackoff } from "../partitionState.ts"
-import { isCurrent, handleGap, type GroupConsumerState } from "../consumerState.ts"
+import { backOff, moveTo, type PartitionState, clearBackoff, stop } from "../partitionState.ts"
+import { isCurrent, skipGap, type GroupConsumerState } from "../consumerState.ts"
 import { partitionName } from "../../wire/partitionName.ts"
 import { wasRecreated } from "../../wire/topicId.ts"
 
@@ -28,6 +29,17 @@ const isSameTopic = (shared: GroupConsumerState, state: PartitionState): Effect.
     backOff(state, yield* nowMs, `${state.key} is being recreated on the source`)
     return false
   })
+
+const handleGap = Effect.fnUntraced(
+  function*(shared: GroupConsumerState, state: PartitionState, gap: GapError, epoch: number) {
+    const { stage } = state
+    if (!(yield* isSameTopic(shared, state))) return
+    const next = yield* shared.resolveGap(gap)
+    if (state.stage !== stage || !isCurrent(shared, state)) return
+    if (next === null) stop(state, gap)
+    else skipGap(shared, state, gap, { next, epoch })
+  }
+)
 
 /** Before Kafka 2.3, OffsetForLeaderEpoch requires a cluster ACL (KAFKA-8422), so validation is skipped there. */
 const TOPIC_ACL_VERSION = 3
@@ -66,7 +78,7 @@ export const validate = (shared: GroupConsumerState, states: States): Effect.Eff
           }
           const gap = detectTruncation(state, state.position, part)
           if (gap === null) moveTo(state, "ready")
-          else if (yield* isSameTopic(shared, state)) handleGap(shared, state, gap, part.leaderEpoch)
+          else yield* handleGap(shared, state, gap, part.leaderEpoch)
         }
       }
     })
@@ -88,9 +100,6 @@ export const resolveOutOfRange = (shared: GroupConsumerState, states: States): E
         ? makeGap(state, "recreated", state.position, first)
         : diagnoseOutOfRange(state, state.position, { start: first, end: last })
       if (gap === null) moveTo(state, "ready")
-      else if (yield* isSameTopic(shared, state)) {
-        const excused = gap.kind === "expired" && shared.excuseGap !== undefined ? yield* shared.excuseGap(gap) : 0
-        if (state.stage === "range" && isCurrent(shared, state)) handleGap(shared, state, gap, -1, excused)
-      }
+      else yield* handleGap(shared, state, gap, -1)
     }
   }).pipe((effect) => withPartitionErrors(shared, states, effect))

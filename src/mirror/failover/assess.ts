@@ -3,6 +3,7 @@ import { aboutFlow, type Finding, makeFinding } from "../findings/finding.ts"
 import type { Observed } from "../findings/observed.ts"
 import { findConfigDifferences } from "./configFindings.ts"
 import { assessDeletions } from "./deletionFindings.ts"
+import { assessGaps } from "./gapFindings.ts"
 import { assessGroups, findUnsyncedGroups } from "./groupFindings.ts"
 import { findMissedTombstones } from "./keyFindings.ts"
 import type { FailoverSnapshot } from "./snapshot.ts"
@@ -30,6 +31,7 @@ export const listFindings = (snapshot: FailoverSnapshot): ReadonlyArray<Finding>
   return [
     ...findOutage(snapshot),
     ...assessTopics(snapshot),
+    ...assessGaps(snapshot),
     ...assess("the records past the cut", snapshot.stranded, (tails) => findStrandedRecords(file, flow, tails)),
     ...assessAccess(snapshot.access),
     ...assess("the topic configs", snapshot.configs, (configs) => findConfigDifferences(flow, configs)),

@@ -2,19 +2,19 @@
 import { Clock, Deferred, Effect } from "effect"
 import { startOf } from "../../config/flowStart.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
-import { doneEnd, doneOffsets } from "../../txn/ledger/positions.ts"
+import { doneEnd } from "../../txn/ledger/positions.ts"
 import type { SharedLedger } from "../../txn/ledger/sharedLedger.ts"
 import type { CatchUp } from "../catchUp/catchUp.ts"
-import { findReplay, mirroredBefore } from "../commands/replays.ts"
 import { listProcesses } from "../control/otherProcesses.ts"
 import { FlowStopped } from "../errors.ts"
+import { toDoneLookup } from "../ledger/doneLookup.ts"
 import { stopIfFatal } from "../ledger/ledgerWatch.ts"
-import { makeGapRules } from "../progress/gapRules.ts"
 import { observeLag, type ProgressTracker } from "../progress/lag.ts"
 import { watchAndStoreLag } from "../progress/lastKnownEnds.ts"
 import { firstOffsetToMirror } from "../topics/topicIds.ts"
 import { TOPIC_STALLS } from "../status/flowState.ts"
 import type { FlowHandle } from "./flowHandle.ts"
+import { followStoredGaps } from "./gapCheck.ts"
 import { watchGuarantee } from "./guarantee.ts"
 import { runUnpausedLanes, updateSubscriptions } from "./pausing.ts"
 import { laneLayer, startLayer } from "./layers.ts"
@@ -26,6 +26,7 @@ import { offsetModeOf } from "../../config/offsetMode.ts"
 /** The refresh interval while a target topic could not be created: a quota or a missing ACL may pass. */
 const RETRY_MISSING_MS = 10_000
 const POSITION_TIMEOUT_MS = 5_000
+const LAST_CHECK_TIMEOUT_MS = 1_000
 
 /** A failed refresh is reported and retried at the next interval. */
 const refreshTopics = Effect.fnUntraced(function*(progress: ProgressTracker) {
@@ -71,8 +72,6 @@ const trackProgress = Effect.fnUntraced(function*(ledger: SharedLedger | null) {
   const { controlLog, follower } = yield* Control
   return {
     ...yield* Monitor,
-    gapRules: makeGapRules(controlLog.cached),
-    mirroredBefore: (at) => mirroredBefore(findReplay(controlLog.cached(), at)),
     topics: () => topics.list,
     onLag: (topic, partition, lag) => metrics.lag(topics.targetOf(topic), partition, lag),
     firstOffset: (at) =>
@@ -83,7 +82,7 @@ const trackProgress = Effect.fnUntraced(function*(ledger: SharedLedger | null) {
       flow.groupProtocol.value === "consumer" && !offsetModeOf(flow).resumesFromTarget &&
       follower.commands.may("records", topic),
     doneEnd: (at) => ledger === null ? 0 : doneEnd(ledger, at),
-    doneIn: (at) => Effect.sync(() => ledger === null ? [] : doneOffsets(ledger, at))
+    doneIn: toDoneLookup(ledger).doneIn
   } satisfies ProgressTracker
 })
 
@@ -128,12 +127,17 @@ const mirror = Effect.gen(function*() {
   const progress = yield* trackProgress(ledger.ledger)
   const background = Effect.all([
     refreshTopics(progress),
+    followStoredGaps,
     runLeaderTasks,
     watchAndStoreLag(progress, (yield* Control).controlLog, (yield* Flow).metrics),
     catchUp === null ? Effect.void : awaitCaughtUp(catchUp, progress),
     ledger.background
   ], { concurrency: "unbounded", discard: true })
   yield* Effect.raceFirst(runUnpausedLanes, Effect.raceFirst(background, awaitForcedEnd))
+  // Without the ledger, the next start cannot find a gap that the group has skipped since the last lag check.
+  if (progress.mode === "share" && ledger.ledger === null) {
+    yield* Effect.ignore(Effect.timeout(observeLag(progress), LAST_CHECK_TIMEOUT_MS))
+  }
   if (Deferred.isDoneUnsafe(gap)) return yield* new FlowStopped({ what: yield* Deferred.await(gap) })
   if (Deferred.isDoneUnsafe(rebind) && !stopping()) return yield* yield* Deferred.await(rebind)
 })

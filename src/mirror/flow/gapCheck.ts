@@ -1,26 +1,51 @@
-/** Looks for unseen source gaps in each topic before the lanes read it: at the start, and once it is new, resumed or reversed. */
+/** Checks each topic for source gaps before the lanes read it: at the start, and once it is new, resumed or reversed. */
 import { Deferred, Effect, Schedule, Semaphore } from "effect"
-import { doneOffsets } from "../../txn/ledger/positions.ts"
-import type { SourcePartition } from "../../wire/partitionName.ts"
+import type { WireError } from "../../wire/errors.ts"
 import { isRetriable } from "../../wire/retry.ts"
 import { selectPermitted } from "../commands/flowCommands.ts"
 import { LogStartsRecord } from "../control/records.ts"
-import { findUnseenGaps } from "../progress/unseenGaps.ts"
+import { toDoneLookup } from "../ledger/doneLookup.ts"
+import type { GapStore } from "../progress/gapPolicy.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { Clusters, Control, Flow, Ledger, Monitor, Routing, Topics } from "./services.ts"
 
 /** An unavailable control topic must not keep the flow from its topics. */
 const WRITE_TIMEOUT_MS = 2_000
 const RETRY_MS = 1_000
+const STORE_RETRY_MS = 5_000
+
+const retryStoring = <A>(request: Effect.Effect<A, WireError>): Effect.Effect<A, WireError> =>
+  request.pipe(
+    Effect.tapError(({ message }) => Effect.logWarning(`could not store a source gap; retrying: ${message}`)),
+    Effect.retry(Schedule.spaced(STORE_RETRY_MS))
+  )
+
+/** A flow waits for the target, because it may be unable to find the same gap again. */
+export const makeRetryingStore = ({ cached, read, write }: GapStore): GapStore => ({
+  cached,
+  read: retryStoring(read),
+  write: (entries) => retryStoring(write(entries))
+})
+
+/** A gap that one process has stored stops the others too. */
+export const followStoredGaps = Effect.gen(function*() {
+  const { follower } = yield* Control
+  const { topics } = yield* Topics
+  const { policy } = yield* Monitor
+  while (true) {
+    const changed = follower.changed.next
+    yield* policy.enforce(topics.list)
+    yield* changed
+  }
+})
 
 export const makeGapCheck = Effect.gen(function*() {
   const { flow, gap: stop } = yield* Flow
   const { controlLog, follower } = yield* Control
   const { topics } = yield* Topics
   const { ledger } = yield* Ledger
-  const { onGap } = yield* Monitor
-  const doneIn = (at: SourcePartition) => Effect.sync(() => ledger === null ? [] : doneOffsets(ledger, at))
-  const context = { flow, clusters: yield* Clusters, chain: (yield* Routing).chain, doneIn }
+  const { checkLogStarts } = yield* Monitor
+  const context = { flow, clusters: yield* Clusters, chain: (yield* Routing).chain, ...toDoneLookup(ledger) }
   const lock = yield* Semaphore.make(1)
   let checked: ReadonlySet<string> = new Set()
 
@@ -30,8 +55,7 @@ export const makeGapCheck = Effect.gen(function*() {
   const reportGaps = Effect.fnUntraced(
     function*(due: ReadonlyArray<MirroredTopic>) {
       if (due.length === 0) return
-      const { firstRecords, gaps, records } = yield* findUnseenGaps(context, controlLog.cached(), due)
-      for (const gap of gaps) onGap(gap, gap.isAccepted)
+      const { firstRecords, records } = yield* checkLogStarts(context, due)
       if (Deferred.isDoneUnsafe(stop)) return
       yield* Effect.ignore(Effect.timeout(controlLog.write([...records, ...firstRecords]), WRITE_TIMEOUT_MS))
     },

@@ -4,21 +4,17 @@ import { groupOffsetReset } from "../../config/flowStart.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { GapError } from "../../group/errors.ts"
 import type { GroupError } from "../../group/consumer.ts"
-import type { StartAt } from "../../group/consumerState.ts"
+import type { ResolveGap, StartAt } from "../../group/consumerState.ts"
 import type { FlowMetrics } from "../../metrics/flowMetrics.ts"
 import type { ShareEvent } from "../../share/consumer.ts"
 import type { ShareError } from "../../share/errors.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { WireError } from "../../wire/errors.ts"
-import { firstUncovered, format, type RangeSet } from "../../util/offsetRanges.ts"
-import type { SourcePartition, TopicPartition } from "../../wire/partitionName.ts"
+import { format } from "../../util/offsetRanges.ts"
+import type { TopicPartition } from "../../wire/partitionName.ts"
 import { type ClientConfig, type ClientSettings, parseClientConfig, type SettingsError } from "../../wire/settings.ts"
-import { describeNotReplayed } from "../commands/replays.ts"
 import type { Source } from "../sources/delivery.ts"
-import type { GapRules } from "../progress/gapRules.ts"
-import { isPurged } from "../progress/purges.ts"
-import { describeGap } from "../progress/sourceGaps.ts"
 import type { TransactionBudget } from "../lane/transactionBudget.ts"
 import { laneBufferBytes } from "../lane/transactionSizer.ts"
 import type { Log } from "../../util/log.ts"
@@ -48,15 +44,8 @@ export interface LaneSourceOptions {
   /** Consumer mode: start offsets that override the group's committed offsets. */
   readonly startAt?: StartAt
   readonly withoutLedger: boolean
-  /** Consumer mode: the offsets that a replay mirrors again although the target has them. */
-  readonly mirroredBefore: (at: SourcePartition) => RangeSet
-  readonly gapRules: GapRules
-  readonly topicIdOf: (topic: string) => string
-  /**
-   * Called if the source no longer has offsets that were still to be mirrored and on.source.gap is `fail`. The flow
-   * must stop.
-   */
-  readonly onGap: (reason: string) => void
+  /** Consumer mode. */
+  readonly resolveGap: ResolveGap
   /** Consumer mode: for a binding that keeps state for each partition. It reports every gap, and the flow continues. */
   readonly listener?: {
     readonly onForget: (partitions: ReadonlyArray<TopicPartition>) => void
@@ -138,28 +127,8 @@ const shareSource = (options: LaneSourceOptions, client: ClientConfig, maxBytes:
     onEvent: reportShareEvent(options)
   })
 
-/** Returns how many offsets at the start of the gap the consumer skips, whatever on.source.gap is. */
-const excuseGap = Effect.fnUntraced(function*(options: LaneSourceOptions, gap: GapError) {
-  const { gapRules, log, metrics } = options
-  const { from, partition, to, topic } = gap
-  if (options.listener !== undefined) return 0
-  if (yield* isPurged(options.cluster, { topic, partition, to })) return to - from
-  const at = { topic, topicId: options.topicIdOf(topic), partition }
-  const countLeading = (offsets: RangeSet): number => Math.min(firstUncovered(offsets, from), to) - from
-  const [harmless, mirrored] = [countLeading(gapRules.listHarmless(at)), countLeading(options.mirroredBefore(at))]
-  if (harmless > 0) return harmless
-  if (mirrored > 0) {
-    log("warn", describeNotReplayed(`${topic}-${partition}`, from, from + mirrored))
-    return mirrored
-  }
-  if (to > gapRules.findAcceptedEnd(at)) return 0
-  metrics.sourceGap(gap.count)
-  log("warn", describeGap({ topic, partition, from, to, atLeast: gap.count, atMost: gap.count }))
-  return gap.count
-})
-
 const groupSource = Effect.fnUntraced(function*(options: LaneSourceOptions, maxBytes: number) {
-  const { flow, log, metrics } = options
+  const { flow, metrics } = options
   const clock = yield* Effect.clockWith(Effect.succeed)
   return yield* makeGroupSource({
     consumer: {
@@ -174,9 +143,6 @@ const groupSource = Effect.fnUntraced(function*(options: LaneSourceOptions, maxB
       protocol: yield* membershipOf(options.cluster, options.flow, options.settings, options.log),
       ...(options.startAt === undefined ? {} : { startAt: options.startAt }),
       withoutLedger: options.withoutLedger,
-      onSourceGap: flow.onSourceGap,
-      // The flow detects a recreated topic by its id when it resolves the target topic.
-      onTopicRecreated: "continue",
       name: options.lane,
       commitIntervalMs: flow.offsetCommitIntervalMs,
       maxBufferedBytes: bufferBytes(flow),
@@ -186,11 +152,10 @@ const groupSource = Effect.fnUntraced(function*(options: LaneSourceOptions, maxB
       refreshTopicsMs: flow.refreshTopicsIntervalMs,
       onAssignment: options.assignments.of(options.lane),
       onCommit: metrics.offsetCommit,
-      excuseGap: (gap) => excuseGap(options, gap),
-      onGap: (gap: GapError) => {
-        if (gap.kind === "recreated") return
-        metrics.sourceGap(gap.count)
-        log("warn", gap.message)
+      resolveGap: (gap) => {
+        // The flow detects a recreated topic by its id when it resolves the target topic.
+        if (gap.kind === "recreated") return Effect.succeed(gap.to)
+        return options.listener === undefined ? options.resolveGap(gap) : Effect.succeed(null)
       }
     },
     topics: options.topics,
@@ -203,9 +168,6 @@ const groupSource = Effect.fnUntraced(function*(options: LaneSourceOptions, maxB
     onStall: ({ partition, topic }, reason, gap) => {
       if (gap !== null && options.listener !== undefined) return options.listener.onGap(gap)
       options.onStall(topic, partition, reason)
-      if (gap === null || reason === null) return
-      metrics.sourceGap(gap.count)
-      options.onGap(reason)
     },
     nowMs: () => clock.currentTimeMillisUnsafe()
   })

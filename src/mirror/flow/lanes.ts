@@ -1,12 +1,11 @@
 /** Gives each of a flow's lanes its group member, its binding and its reporting, and runs them. */
-import { Deferred, Effect } from "effect"
+import { Effect } from "effect"
 import { rereadSecrets, sourceSettings, targetSettings } from "../../config/clients.ts"
 import type { Binding } from "../../txn/binding.ts"
 import { withGenerationCheck } from "../../txn/ledger/generations.ts"
 import { sameList } from "../../util/sameList.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { makeSkips } from "./laneSkips.ts"
-import { findReplay, mirroredBefore } from "../commands/replays.ts"
 import { runLane } from "../lane/lane.ts"
 import type { TargetLookup } from "../lane/laneContext.ts"
 import { RateLimit } from "../lane/rateLimit.ts"
@@ -16,14 +15,14 @@ import { withStartFilter } from "../ledger/start/stored.ts"
 import { trackRedeliveries } from "../repair/redeliveries.ts"
 import { withRepairEvents, withRepairs } from "../repair/repairs.ts"
 import { makeAssignments } from "../sources/assignments.ts"
-import { makeGapRules } from "../progress/gapRules.ts"
+import { resolveConsumerGap } from "./consumerGaps.ts"
 import { makeLaneSource } from "./laneSource.ts"
 import { TopicTurns, withTurns } from "../lane/topicTurns.ts"
 import { makeLimitReporter } from "../status/brokerLimits.ts"
 import { makeLaneReporter, makeFetchErrorReporter } from "../lane/laneReporter.ts"
 import { isLooping, needsProvenance, withProvenance } from "../topics/provenance.ts"
 import type { Header } from "../transforms/transform.ts"
-import { Clusters, Control, Flow, Guarantee, Ledger, OffsetMap, Routing, Schemas, Topics } from "./services.ts"
+import { Clusters, Control, Flow, Guarantee, Ledger, Monitor, OffsetMap, Routing, Schemas, Topics } from "./services.ts"
 import { openEqualLane } from "./equalLane.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 
@@ -36,7 +35,7 @@ const beforeTriage = (binding: Binding, check: Effect.Effect<void>): Binding => 
 /** Ends once `stopping` is true and every lane has finished its transactions. */
 export const runLanes = Effect.fnUntraced(
   function*(currentTopics: () => ReadonlyArray<string>, stopping: () => boolean) {
-    const { config, flow, gap, log, members, metrics, state } = yield* Flow
+    const { config, flow, log, members, metrics, state } = yield* Flow
     const clusters = yield* Clusters
     const { makeLaneChain } = yield* Routing
     const { candidate } = yield* Guarantee
@@ -44,6 +43,7 @@ export const runLanes = Effect.fnUntraced(
     const offsetMap = yield* OffsetMap
     const { ledger, repairs, startAt: ledgerStartAt } = yield* Ledger
     const { controlLog, follower } = yield* Control
+    const monitor = yield* Monitor
     const schemas = yield* Schemas
     const rateLimit = flow.maxBytesPerSecond === null
       ? undefined
@@ -96,10 +96,7 @@ export const runLanes = Effect.fnUntraced(
         listener: equal,
         ...(startAt === null ? {} : { startAt }),
         withoutLedger: ledger === null && !offsetModeOf(flow).resumesFromTarget,
-        topicIdOf: (topic) => topics.find(topic)?.sourceId ?? "",
-        mirroredBefore: (at) => mirroredBefore(findReplay(controlLog.cached(), at)),
-        gapRules: makeGapRules(controlLog.cached),
-        onGap: (reason) => Deferred.doneUnsafe(gap, Effect.succeed(reason))
+        resolveGap: (gap) => resolveConsumerGap(monitor, topics.find(gap.topic)?.sourceId ?? "", gap)
       })
       yield* Effect.acquireRelease(
         Effect.sync(() => members.add(source)),

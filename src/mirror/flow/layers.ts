@@ -16,6 +16,7 @@ import { FlowStopped, type GuaranteeChanged, type ReplayRequested } from "../err
 import { FlowGuards } from "../guards/runner.ts"
 import { watchSourceGaps } from "../guards/sourceGap.ts"
 import { beginWithoutLedger, type LedgerLifecycleOptions, openLedgerLifecycle } from "../ledger/lifecycle.ts"
+import { findGapAmong } from "../progress/ledgerGaps.ts"
 import { reportOpenTransactions } from "../progress/openTransactions.ts"
 import { makeSourceMonitor } from "../progress/sourceMonitor.ts"
 import { prepareShareGroup } from "../ledger/start/prepareShareGroup.ts"
@@ -31,7 +32,7 @@ import type { FlowHandle } from "./flowHandle.ts"
 import { openGuarantee } from "./guarantee.ts"
 import { openFlowOffsets } from "./offsetTasks.ts"
 import { assertNoNewReplay } from "./pausing.ts"
-import { makeGapCheck } from "./gapCheck.ts"
+import { makeGapCheck, makeRetryingStore } from "./gapCheck.ts"
 import {
   Clusters,
   Control,
@@ -120,20 +121,24 @@ const openControl = Effect.gen(function*() {
 
 const makeMonitor = Effect.gen(function*() {
   const run = yield* Flow
+  const store = makeRetryingStore((yield* Control).controlLog)
   return {
-    ...makeSourceMonitor(run, (yield* Clusters).source, (yield* Guarantee).candidate.name),
+    ...makeSourceMonitor(run, (yield* Clusters).source, (yield* Guarantee).candidate.name, store),
     onEnds: reportOpenTransactions(run.state, run.log, (task, held) => run.metrics.controlPass(task, 0, held))
   }
 })
 
 const ledgerOptions = Effect.fnUntraced(function*(topics: FlowTopics) {
   const { flow, log, members, metrics } = yield* Flow
+  const { controlLog } = yield* Control
+  const { cluster, onGaps } = yield* Monitor
   return {
     flow,
     log,
     clusters: yield* Clusters,
     candidate: (yield* Guarantee).candidate,
-    controlLog: (yield* Control).controlLog,
+    controlLog,
+    reportDeleted: (at, offsets) => Effect.flatMap(findGapAmong(cluster, controlLog.cached(), at, offsets), onGaps),
     topics: () => topics.list,
     ownMembers: () => [...members].flatMap((source) => source.member?.()?.memberId ?? []),
     onRepaired: metrics.recordsRepaired
@@ -141,7 +146,7 @@ const ledgerOptions = Effect.fnUntraced(function*(topics: FlowTopics) {
 })
 
 const prepareTopics = Effect.gen(function*() {
-  const { config, flow, gap, log, metrics, state } = yield* Flow
+  const { config, flow, log, metrics, state } = yield* Flow
   const clusters = yield* Clusters
   const { chain, naming } = yield* Routing
   const { candidate } = yield* Guarantee
@@ -153,7 +158,7 @@ const prepareTopics = Effect.gen(function*() {
     monitor.gaps.forgetTopic(topic.source)
   }
   const connected = { config, flow, clusters, chain, naming, controlLog }
-  const findSourceGap = watchSourceGaps(monitor, gap)
+  const findSourceGap = watchSourceGaps(monitor)
   const guards = new FlowGuards({ ...connected, binding: candidate.name, findSourceGap }, { state, log })
   const topics = new FlowTopics({
     ...connected,
@@ -168,7 +173,7 @@ const prepareTopics = Effect.gen(function*() {
   const selection = yield* topics.preview
   const guardRecords = yield* guards.start(selection)
 
-  // Nothing above has changed either cluster.
+  // Nothing above has changed either cluster, except to store a source gap.
   const { targetAdmin } = clusters
   const outputs = new OutputTopics({ flow, topics, targetAdmin, beforeCreation: follower.afterFreeze, log })
   const problem = yield* outputs.ensureDeadLetterTopicAtStart

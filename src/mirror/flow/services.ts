@@ -10,7 +10,7 @@ import type { ControlRecords } from "../control/records.ts"
 import type { GuaranteeChanged, ReplayRequested } from "../errors.ts"
 import type { FlowGuards } from "../guards/runner.ts"
 import type { LedgerLifecycle } from "../ledger/lifecycle.ts"
-import type { SourceMonitor } from "../progress/lag.ts"
+import type { GapMonitor } from "../progress/sourceMonitor.ts"
 import type { FlowSchemas } from "../schemas/flowSchemas.ts"
 import type { Source } from "../sources/delivery.ts"
 import type { LaneSourceError } from "./laneSource.ts"
@@ -58,7 +58,7 @@ export class Control extends Context.Service<Control, {
   readonly joinElection: Effect.Effect<void>
 }>()("onceover/Control") {}
 
-export class Monitor extends Context.Service<Monitor, SourceMonitor>()("onceover/Monitor") {}
+export class Monitor extends Context.Service<Monitor, GapMonitor>()("onceover/Monitor") {}
 
 /** The flow's topics, after the guards have passed and both clusters are prepared. */
 export class Topics extends Context.Service<Topics, {

@@ -12,8 +12,8 @@ import type { BindingName } from "../../txn/binding.ts"
 import type { TopicMetadata } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import type { FlowClusters } from "../connect.ts"
-import type { ProgressTracker } from "../progress/lag.ts"
-import type { UnseenGap } from "../progress/unseenGaps.ts"
+import type { ControlRecord } from "../control/records.ts"
+import type { GapContext } from "../progress/unseenGaps.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import type { MirroredTopic, TopicSelection } from "../topics/selectTopics.ts"
 
@@ -29,12 +29,11 @@ export interface GuardContext extends Omit<ConnectedFlow, "naming"> {
   readonly binding: BindingName | null
   /** Only in `check`: whether `run` would first import MirrorMaker 2's offsets for this source topic. */
   readonly isTakenOver?: ((topic: string) => boolean) | undefined
-  /** Compares the group's offsets with the source's logs. Returns the gap that stops the flow, if there is one. */
+  /** Applies on.source.gap to these topics. Returns why the flow must not start, or the records to write when it does. */
   readonly findSourceGap: (
-    topics: ReadonlyArray<MirroredTopic>,
-    mirrored: Required<Pick<ProgressTracker, "doneIn" | "gapRules" | "mirroredBefore">>,
-    unseen: ReadonlyArray<UnseenGap>
-  ) => Effect.Effect<string | null, WireError>
+    context: GapContext,
+    topics: ReadonlyArray<MirroredTopic>
+  ) => Effect.Effect<{ readonly refusal: string | null; readonly records: ReadonlyArray<ControlRecord> }, WireError>
 }
 
 export interface Facts extends GuardContext, Omit<TopicSelection, "onTarget"> {

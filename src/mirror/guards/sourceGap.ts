@@ -1,34 +1,26 @@
 /**
- * Detects records that the source deleted or truncated before the flow mirrored them. The check precedes the first fetch,
- * because a share group then skips the gap silently.
+ * Detects records that the source deleted before the flow mirrored them. The check precedes the first fetch, because a share
+ * group then skips the gap silently. Unlike other guards it writes even if it refuses the start: it stores the gap.
  */
-import { Deferred, Effect } from "effect"
-import { findReplay, mirroredBefore } from "../commands/replays.ts"
+import { Effect } from "effect"
 import { makeDoneLookup } from "../ledger/doneLookup.ts"
-import { makeGapRules } from "../progress/gapRules.ts"
-import { observeLag, type SourceMonitor } from "../progress/lag.ts"
-import { findUnseenGaps, NO_GAPS } from "../progress/unseenGaps.ts"
+import { observeLag } from "../progress/lag.ts"
+import type { GapMonitor } from "../progress/sourceMonitor.ts"
 import type { GuardContext } from "./facts.ts"
 import type { Guard } from "./guard.ts"
 
-/**
- * Builds `findSourceGap` from one lag check, without reporting the lag. The listeners in `monitor` complete `stop` if a gap
- * stops the flow.
- */
-export const watchSourceGaps =
-  (monitor: SourceMonitor, stop: Deferred.Deferred<string>): GuardContext["findSourceGap"] =>
-  (topics, mirrored, unseen) =>
-    Effect.matchEffect(
-      Effect.suspend(() => {
-        for (const gap of unseen) monitor.onGap(gap, gap.isAccepted)
-        return observeLag({ ...monitor, ...mirrored, doneEnd: () => 0, topics: () => topics, onLag: () => undefined })
-      }),
-      {
-        onSuccess: () => Deferred.isDoneUnsafe(stop) ? Deferred.await(stop) : Effect.succeed(null),
-        // A gap in one partition counts even if a later request fails.
-        onFailure: (error) => Deferred.isDoneUnsafe(stop) ? Deferred.await(stop) : Effect.fail(error)
-      }
-    )
+/** Builds `findSourceGap`. One lag check covers the group's offsets, without reporting the lag. */
+export const watchSourceGaps = (monitor: GapMonitor): GuardContext["findSourceGap"] =>
+  Effect.fnUntraced(function*(context, topics) {
+    const tracker = { ...monitor, doneIn: context.doneIn, doneEnd: () => 0, topics: () => topics, onLag: () => {} }
+    const checked = yield* Effect.exit(monitor.checkLogStarts(context, topics))
+    const observed = yield* Effect.exit(observeLag(tracker))
+    // A gap in one partition counts even if a later request fails.
+    const refusal = yield* monitor.policy.stopReason
+    if (refusal !== null) return { refusal, records: [] }
+    yield* observed
+    return { refusal, records: (yield* checked).records }
+  })
 
 export const sourceGap: Guard = {
   task: "source gap",
@@ -36,20 +28,10 @@ export const sourceGap: Guard = {
   when: "start",
   run: Effect.fnUntraced(
     function*(facts) {
-      const { binding, clusters, controlLog, findSourceGap, flow, topics } = facts
-      // The ledger may show that an earlier group of this flow mirrored the deleted records. It is read only if there is a gap.
-      const doneIn = yield* makeDoneLookup(clusters, flow.name, { isRequired: binding === "ledger" })
-      // The flow repeats this check before its lanes start, and reports a failure then.
-      const { gaps: unseen, records } = yield* Effect.orElseSucceed(
-        findUnseenGaps({ ...facts, doneIn }, controlLog.cached(), topics),
-        () => NO_GAPS
-      )
-      const gap = yield* findSourceGap(topics, {
-        doneIn,
-        gapRules: makeGapRules(controlLog.cached),
-        mirroredBefore: (at) => mirroredBefore(findReplay(controlLog.cached(), at))
-      }, unseen)
-      return { findings: gap === null ? [] : [{ severity: "refuse", message: gap }], records }
+      const { binding, clusters, findSourceGap, flow, topics } = facts
+      const lookup = yield* makeDoneLookup(clusters, flow.name, { isRequired: binding === "ledger" })
+      const { records, refusal } = yield* findSourceGap({ ...facts, ...lookup }, topics)
+      return { findings: refusal === null ? [] : [{ severity: "refuse", message: refusal }], records }
     }
   )
 }

@@ -263,8 +263,10 @@ export class Sequencer {
         // The lane does not wait for that member if the ledger has no offset of the partition yet, or already has later
         // ones.
         const doneEnd = queue.progress.doneEnd()
-        if (isOverdue || doneEnd === 0 || doneEnd > first) queue.markEmpty(below(logStart))
-        else partition.recordAt = first
+        if (isOverdue || doneEnd === 0 || doneEnd > first) {
+          yield* ordering.reportDeleted?.(at, { missing: queue.missing, logStart }) ?? Effect.void
+          queue.markEmpty(below(logStart))
+        } else partition.recordAt = first
         return true
       }
       const fetched = yield* ordering.fetch(at, missing, isOverdue ? FETCH_BYTES : partition.probeBytes)

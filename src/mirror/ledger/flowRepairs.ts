@@ -18,10 +18,11 @@ import { prepareLedger } from "./prepare.ts"
 import { ledgerOrdering } from "../repair/ledgerOrdering.ts"
 import { listRedelivered } from "../repair/redeliveries.ts"
 import { makeRepairs, type Repairs, type RepairPartitionState } from "../repair/repairs.ts"
+import type { Ordering } from "../sources/delivery.ts"
 import { partitionName } from "../../wire/partitionName.ts"
 import type { FlowGroup, LedgerGroup } from "./groupState.ts"
 
-interface GroupRepairOptions extends Omit<FlowGroup, "mode"> {
+interface GroupRepairOptions extends Omit<FlowGroup, "mode">, Pick<Ordering, "reportDeleted"> {
   readonly onRepaired: (records: number) => void
   /** The longest interval between two checks for archived records. Default: 30,000. */
   readonly intervalMs?: number

@@ -19,6 +19,7 @@ import type { FlowClusters } from "../connect.ts"
 import { keepsOrder } from "../lane/ordering.ts"
 import { makeFlowRepairs, makeRedeliveryRepairs } from "./flowRepairs.ts"
 import type { Repairs } from "../repair/repairs.ts"
+import type { Ordering } from "../sources/delivery.ts"
 import type { Log } from "../../util/log.ts"
 import { prepareLedger } from "./prepare.ts"
 import { endUnorderedPeriod } from "./unorderedPeriods.ts"
@@ -30,7 +31,7 @@ import { partitionNameOf, type SourcePartition } from "../../wire/partitionName.
 import type { LedgerGroup } from "./groupState.ts"
 import { watchLedger } from "./ledgerWatch.ts"
 
-export interface LedgerLifecycleOptions {
+export interface LedgerLifecycleOptions extends Pick<Ordering, "reportDeleted"> {
   readonly flow: ResolvedFlow
   readonly clusters: FlowClusters
   readonly candidate: BindingCandidate

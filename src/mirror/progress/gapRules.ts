@@ -1,14 +1,18 @@
-/** How a failover changes the meaning of offsets that the source has deleted before the flow read them. Pure. */
-import { between, EMPTY, type RangeSet, union } from "../../util/offsetRanges.ts"
+/** How a failover or an accepted gap changes the meaning of offsets that the source has deleted before the flow read them. Pure. */
+import { between, type RangeSet, union } from "../../util/offsetRanges.ts"
 import type { SourcePartition } from "../../wire/partitionName.ts"
 import { findOpenings } from "../commands/directions.ts"
 import { type ControlRecords, PromotedRecord, StrandedRecord } from "../control/records.ts"
+import { findStoredGap } from "./storedGaps.ts"
 
 export interface GapRules {
   /** False for a promoted topic: the flow no longer reads it, and `reverse` reports what the source has lost. */
   readonly isWatched: (topic: string) => boolean
-  /** The offsets that held nothing to copy when `reverse` opened the direction, such as the other direction's last marker. */
-  readonly listHarmless: (at: SourcePartition) => RangeSet
+  /**
+   * The offsets whose deletion needs no report: those up to an accepted gap, and those that held nothing to copy when `reverse`
+   * opened the direction, such as the other direction's last marker.
+   */
+  readonly listAccounted: (at: SourcePartition) => RangeSet
   /**
    * A gap below this offset is reported, but does not stop the flow and its other topics. The records were stranded, or had
    * waited for `reverse`, so the oldest were about to expire.
@@ -22,9 +26,11 @@ export const makeGapRules = (current: () => ControlRecords): GapRules => {
     findOpenings(current(), { source: topic, sourceId: topicId })?.[partition]
   return {
     isWatched: (topic) => PromotedRecord.get(current(), [topic]) === undefined || isStranded(topic),
-    listHarmless: (at) => {
+    listAccounted: (at) => {
       const opening = findOpening(at)
-      return opening === undefined ? EMPTY : union(opening.done, between(0, opening.backlog?.from ?? 0))
+      const gap = findStoredGap(current(), at, "deleted")
+      const end = Math.max(opening?.backlog?.from ?? 0, gap?.isAccepted === true ? gap.to : 0)
+      return union(opening?.done ?? [], between(0, end))
     },
     findAcceptedEnd: (at) => isStranded(at.topic) ? Infinity : findOpening(at)?.backlog?.to ?? 0
   }

@@ -10,10 +10,10 @@ import { type MirroredTopic, listSourcePartitions } from "../topics/selectTopics
 import { describeNotReplayed } from "../commands/replays.ts"
 import type { GapRules } from "./gapRules.ts"
 import { isPurged } from "./purges.ts"
-import type { GapWatch, SourceGap } from "./sourceGaps.ts"
+import { type FoundGap, type GapWatch, toFoundGap } from "./sourceGaps.ts"
 import type { Log } from "../../util/log.ts"
 import type { FlowState } from "../status/flowState.ts"
-import type { EndOffsetSample, Truncation, TruncationWatch } from "./truncation.ts"
+import { type EndOffsetSample, toTruncationGap, type Truncation, type TruncationWatch } from "./truncation.ts"
 import { partitionName, partitionNameOf, partitionNames, type SourcePartition } from "../../wire/partitionName.ts"
 
 /** What watches a flow's source for as long as the flow runs. */
@@ -26,14 +26,13 @@ export interface SourceMonitor {
   readonly state: FlowState
   /** Used in share mode only. */
   readonly gaps: GapWatch
-  /** An accepted gap never stops the flow. */
-  readonly onGap: (gap: SourceGap, isAccepted?: boolean) => void
+  /** Completes once the gaps are stored. */
+  readonly onGaps: (gaps: ReadonlyArray<FoundGap>) => Effect.Effect<void, WireError>
   readonly gapRules?: GapRules
   /** The offsets that a replay mirrors again although the target has them. Their deletion loses nothing. */
   readonly mirroredBefore?: (at: SourcePartition) => RangeSet
   /** Null if the consumer detects truncation itself. */
   readonly truncations: TruncationWatch | null
-  readonly onTruncated: (cut: Truncation) => void
   /** Receives the end offsets of each `observeLag`. */
   readonly onEnds?: (ends: EndOffsets) => Effect.Effect<void>
   readonly log: Log
@@ -82,11 +81,12 @@ const reportGaps = Effect.fnUntraced(function*(
   if (passed.length === 0) return
   // The end offsets are read after the group's offsets, or a log that grew in between would appear to have lost records.
   const high = (yield* reachableEnds(parts.cluster, passed, false)).found
+  const gaps: Array<FoundGap> = []
   for (const at of passed.flatMap(listSourcePartitions)) {
     const name = partitionNameOf(at)
     const [logStart, highWatermark, progress] = [starts.get(name), high.get(name), found.get(name)]
     if (logStart === undefined || highWatermark === undefined) continue
-    const done = union(yield* parts.doneIn(at), parts.gapRules?.listHarmless(at) ?? [])
+    const done = union(yield* parts.doneIn(at), parts.gapRules?.listAccounted(at) ?? [])
     const acknowledged = union(parts.state.acknowledgedIn(name), done)
     const { lag: left = null, position: groupStart = null } = progress ?? {}
     const { rejectedOffsets } = parts.state.partitions.get(name) ?? {}
@@ -95,13 +95,14 @@ const reportGaps = Effect.fnUntraced(function*(
     if (gap === null || (yield* isPurged(parts.cluster, gap))) continue
     const lost = parts.gaps.check({ ...sample, acknowledged: union(acknowledged, parts.mirroredBefore?.(at) ?? []) })
     if (lost === null) parts.log("warn", describeNotReplayed(name, gap.from, gap.to))
-    else parts.onGap(lost, lost.to <= (parts.gapRules?.findAcceptedEnd(at) ?? 0))
+    else gaps.push(toFoundGap({ ...at, ...lost }))
   }
+  yield* parts.onGaps(gaps)
 })
 
 /** Reports logs that were truncated. */
 const reportTruncations = Effect.fnUntraced(function*(
-  { cluster, doneEnd, onTruncated, truncations }: ProgressTracker,
+  { cluster, doneEnd, onGaps, truncations }: ProgressTracker,
   topics: ReadonlyArray<MirroredTopic>,
   { epochs, high }: EndOffsets,
   found: ProgressMap
@@ -114,7 +115,9 @@ const reportTruncations = Effect.fnUntraced(function*(
     highWatermark: high.get(partitionNameOf(at)) ?? -1,
     leaderEpoch: epochs.get(partitionNameOf(at)) ?? -1
   })).filter(({ highWatermark }) => highWatermark >= 0)
-  for (const cut of yield* truncations.check(ends)) onTruncated(cut)
+  const toGap = (cut: Truncation): FoundGap =>
+    toTruncationGap(cut, topics.find(({ source }) => source === cut.topic)?.sourceId ?? "")
+  yield* onGaps((yield* truncations.check(ends)).map(toGap))
   const above = ends.filter((end) => positionOf(end) > end.highWatermark)
   if (above.length === 0) return
   // Read the end offsets again: the group may simply have advanced past the ones read earlier.
@@ -125,7 +128,7 @@ const reportTruncations = Effect.fnUntraced(function*(
     const cut = highWatermark === undefined
       ? null
       : yield* truncations.above({ ...end, highWatermark }, positionOf(end))
-    if (cut !== null) onTruncated(cut)
+    if (cut !== null) yield* onGaps([toGap(cut)])
   }
 })
 

@@ -11,7 +11,17 @@
  */
 import { pluralize } from "../../util/plural.ts"
 import { between, intersect, type RangeSet, size, subtract } from "../../util/offsetRanges.ts"
-import { topicIn, partitionName, partitionNameOf, type TopicPartition } from "../../wire/partitionName.ts"
+import {
+  topicIn,
+  partitionName,
+  partitionNameOf,
+  type SourcePartition,
+  type TopicPartition
+} from "../../wire/partitionName.ts"
+import type { StoredGap } from "./storedGaps.ts"
+
+/** What a detector passes to the gap policy. With `isAccepted`, the gap is reported but never stops the flow. */
+export type FoundGap = Omit<StoredGap, "earlierRecords" | "foundAtMs" | "turn">
 
 export interface SourceGap extends TopicPartition {
   /** The first offset of the gap; `to` is the log start offset. */
@@ -88,4 +98,10 @@ export const describeGap = ({ atLeast, atMost, from, partition, to, topic }: Sou
   return atLeast > 0
     ? `${deleted}. They were deleted before the flow had read them all, so ${records} may be missing on the target`
     : `${deleted}. Whether any record there (${records}) was not mirrored could not be determined`
+}
+
+export const toFoundGap = (gap: SourceGap & SourcePartition, isAccepted = false): FoundGap => {
+  const { atLeast, atMost: records, from, partition, to, topic, topicId } = gap
+  const kind = atLeast > 0 ? "deleted" : "undetermined"
+  return { topic, topicId, partition, kind, from, to, records, message: describeGap(gap), isAccepted }
 }

@@ -1,14 +1,18 @@
-/** Connects the detection of source gaps and truncation to the log, the metrics and on.source.gap. */
-import { Deferred, Effect } from "effect"
+/** Connects the detection of source gaps and truncation to the gap policy. */
+import type { Deferred } from "effect"
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { FlowMetrics } from "../../metrics/flowMetrics.ts"
 import type { BindingName } from "../../txn/binding.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { FlowState } from "../status/flowState.ts"
 import type { Log } from "../../util/log.ts"
+import { findReplay, mirroredBefore } from "../commands/replays.ts"
+import { GapPolicy, type GapStore } from "./gapPolicy.ts"
+import { makeGapRules } from "./gapRules.ts"
 import type { SourceMonitor } from "./lag.ts"
-import { describeGap, GapWatch } from "./sourceGaps.ts"
-import { describeTruncation, TruncationWatch } from "./truncation.ts"
+import { type LogStartCheck, makeLogStartCheck } from "./logStartCheck.ts"
+import { GapWatch } from "./sourceGaps.ts"
+import { TruncationWatch } from "./truncation.ts"
 
 interface MonitoredFlow {
   readonly flow: ResolvedFlow
@@ -19,19 +23,19 @@ interface MonitoredFlow {
   readonly gap: Deferred.Deferred<string>
 }
 
+export type GapMonitor = SourceMonitor & Required<Pick<SourceMonitor, "gapRules" | "mirroredBefore">> & {
+  readonly policy: GapPolicy
+  readonly checkLogStarts: LogStartCheck
+}
+
 export const makeSourceMonitor = (
   { flow, gap, log, metrics, state }: MonitoredFlow,
   source: Cluster,
-  binding: BindingName | null
-): SourceMonitor => {
+  binding: BindingName | null,
+  store: GapStore
+): GapMonitor => {
   const mode = flow.groupProtocol.value
-  /** Only offsets that the flow has certainly not read stop it. Anything else is a warning. */
-  const report = (message: string, records: number, mayStop: boolean): void => {
-    const stops = flow.onSourceGap === "fail" && mayStop
-    metrics.sourceGap(records)
-    log(stops ? "error" : "warn", message)
-    if (stops) Deferred.doneUnsafe(gap, Effect.succeed(`${message} (on.source.gap is fail)`))
-  }
+  const policy = new GapPolicy({ flow, store, log, countRecords: metrics.sourceGap, stop: gap })
   return {
     cluster: source,
     groupId: flow.groupId,
@@ -40,9 +44,12 @@ export const makeSourceMonitor = (
     state,
     log,
     gaps: new GapWatch(),
-    onGap: (found, isAccepted = false) => report(describeGap(found), found.atMost, found.atLeast > 0 && !isAccepted),
+    policy,
+    onGaps: (found) => policy.report(found),
+    checkLogStarts: makeLogStartCheck(policy, store.cached),
+    gapRules: makeGapRules(store.cached),
+    mirroredBefore: (at) => mirroredBefore(findReplay(store.cached(), at)),
     // A consumer without a ledger detects truncation itself, when it validates its position.
-    truncations: mode === "share" || binding === "ledger" ? new TruncationWatch(source) : null,
-    onTruncated: (found) => report(describeTruncation(found), found.before - found.at, true)
+    truncations: mode === "share" || binding === "ledger" ? new TruncationWatch(source) : null
   }
 }

@@ -12,6 +12,7 @@ import { offsetForLeaderEpoch } from "../../wire/messages/offsetForLeaderEpoch.t
 import { partitionName, partitionNameOf, type SourcePartition, type TopicPartition } from "../../wire/partitionName.ts"
 import { wasRecreated } from "../../wire/topicId.ts"
 import { START_OVER } from "../errors.ts"
+import type { FoundGap } from "./sourceGaps.ts"
 
 export interface Truncation extends TopicPartition {
   /** The offset that the log was truncated to. */
@@ -124,3 +125,9 @@ export const describeTruncation = ({ at, before, partition, topic }: Truncation)
   }: the source's log was truncated from offset ${before} to ${at}, as after an unclean leader election. New records at offsets ${at} to ${
     before - 1
   } count as already mirrored and are skipped. Run verify to see what the target lacks. ${START_OVER}`
+
+export const toTruncationGap = (truncation: Truncation, topicId: string): FoundGap => {
+  const { at: from, before: to, partition, topic } = truncation
+  const message = describeTruncation(truncation)
+  return { topic, topicId, partition, kind: "truncated", from, to, records: to - from, message, isAccepted: false }
+}

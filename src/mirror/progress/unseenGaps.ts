@@ -6,10 +6,10 @@
 import { Effect } from "effect"
 import { findTopics } from "../../admin/findTopics.ts"
 import { readGroupProgress } from "../../admin/groupProgress.ts"
-import { reachableEnds, reachableStarts } from "../../admin/listOffsets.ts"
+import { reachableEnds } from "../../admin/listOffsets.ts"
 import { startOf } from "../../config/flowStart.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
-import { firstUncovered } from "../../util/offsetRanges.ts"
+import { firstUncovered, type RangeSet } from "../../util/offsetRanges.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionName, partitionNameOf, partitionNames, type SourcePartition } from "../../wire/partitionName.ts"
 import { wasRecreated } from "../../wire/topicId.ts"
@@ -21,26 +21,25 @@ import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
 import { firstOffsetToMirror, readIdentities } from "../topics/topicIds.ts"
 import { makeGapRules } from "./gapRules.ts"
-import type { ProgressTracker } from "./lag.ts"
 import { isPurged } from "./purges.ts"
-import type { SourceGap } from "./sourceGaps.ts"
+import { type FoundGap, toFoundGap } from "./sourceGaps.ts"
 
-type GapContext = Pick<ConnectedFlow, "chain" | "clusters" | "flow"> & Pick<ProgressTracker, "doneIn">
-
-export interface UnseenGap extends SourceGap {
-  /** The gap is reported, but never stops the flow. */
-  readonly isAccepted: boolean
+export interface DoneLookup {
+  /** All offsets that the ledger has for a partition. */
+  readonly doneIn: (at: SourcePartition) => Effect.Effect<RangeSet, WireError>
+  /** False if the flow has no ledger, or may have mirrored records without it. */
+  readonly isLedgerComplete: Effect.Effect<boolean, WireError>
 }
 
+export type GapContext = Pick<ConnectedFlow, "chain" | "clusters" | "flow"> & DoneLookup
+
 export interface UnseenGaps {
-  readonly gaps: ReadonlyArray<UnseenGap>
+  readonly gaps: ReadonlyArray<FoundGap>
   /** Write these unless a gap stops the flow. The gaps are then not found again. */
   readonly records: ReadonlyArray<ControlRecord>
   /** Those of new topics. Write them only when the lanes are about to start, because retention goes on until then. */
   readonly firstRecords: ReadonlyArray<ControlRecord>
 }
-
-export const NO_GAPS: UnseenGaps = { gaps: [], records: [], firstRecords: [] }
 
 interface WatchedTopic extends MirroredTopic {
   /** As in LogStartsRecord. */
@@ -57,7 +56,7 @@ interface DeletedRange extends SourcePartition {
   readonly to: number
 }
 
-type LogStarts = ReadonlyMap<string, number>
+export type LogStarts = ReadonlyMap<string, number>
 
 const listWatchedTopics = (
   { clusters }: GapContext,
@@ -87,10 +86,10 @@ const listDeletedRanges = (
   topic: WatchedTopic,
   starts: LogStarts
 ): ReadonlyArray<DeletedRange> => {
-  const { listHarmless } = makeGapRules(() => records)
+  const { listAccounted } = makeGapRules(() => records)
   return listSourcePartitions(topic).flatMap((at) => {
     const first = firstOffsetToMirror(records, startOf(flow, at.topic), at) ?? 0
-    const from = firstUncovered(listHarmless(at), Math.max(first, topic.accounted[at.partition] ?? 0))
+    const from = firstUncovered(listAccounted(at), Math.max(first, topic.accounted[at.partition] ?? 0))
     const to = starts.get(partitionNameOf(at)) ?? 0
     return from < to && findReplay(records, at) === null ? [{ ...at, of: topic, from, to }] : []
   })
@@ -130,7 +129,7 @@ const readCertainty = Effect.fnUntraced(function*(
 const isAccepted = ({ flow }: GapContext, records: ControlRecords, range: DeletedRange): boolean => {
   // Such a flow cannot set on.source.gap: continue.
   if (offsetModeOf(flow).keepsOffsets) return true
-  if (findOpenings(records, range.of) !== null) return range.to <= makeGapRules(() => records).findAcceptedEnd(range)
+  if (findOpenings(records, range.of) !== null) return false
   // The records may have expired while the topic waited for `reverse`.
   return hasSelectionMoved(records) || DirectionRecord.get(records, [range.topic]) !== undefined
 }
@@ -153,9 +152,9 @@ export const findUnseenGaps = Effect.fnUntraced(
   function*(
     context: GapContext,
     records: ControlRecords,
-    topics: ReadonlyArray<MirroredTopic>
+    topics: ReadonlyArray<MirroredTopic>,
+    starts: LogStarts
   ): Effect.fn.Return<UnseenGaps, WireError> {
-    const { found: starts } = yield* reachableStarts(context.clusters.source, topics)
     const watched = listWatchedTopics(context, records, topics, starts)
     const { may } = readCommands(records)
     const deleted = watched.filter(({ source }) => may("records", source))
@@ -167,10 +166,12 @@ export const findUnseenGaps = Effect.fnUntraced(
     }
     if (unread.length === 0) return { gaps: [], ...changes }
     const isCertain = yield* readCertainty(context, records, listTopicsOf(unread))
-    const gaps = unread.map((range): UnseenGap => {
-      const { from, partition, to, topic } = range
-      const bounds = { atLeast: isCertain(range) ? to - from : 0, atMost: to - from }
-      return { topic, partition, from, to, ...bounds, isAccepted: isAccepted(context, records, range) }
+    const gaps = unread.map((range) => {
+      const atMost = range.to - range.from
+      return toFoundGap(
+        { ...range, atLeast: isCertain(range) ? atMost : 0, atMost },
+        isAccepted(context, records, range)
+      )
     })
     return { gaps, ...changes }
   }

@@ -11,7 +11,9 @@ import type { Ordering, PartitionProgress } from "../sources/delivery.ts"
 import { fetchHole } from "../sources/fetchHole.ts"
 import type { RepairOptions } from "./repairs.ts"
 
-type FetchOptions = Pick<RepairOptions, "cluster" | "purpose" | "readCommitted" | "firstOffset">
+type FetchOptions =
+  & Pick<RepairOptions, "cluster" | "purpose" | "readCommitted" | "firstOffset">
+  & Pick<Ordering, "reportDeleted">
 
 const progressOf = ({ firstOffset }: FetchOptions, ledger: SharedLedger, at: SourcePartition): PartitionProgress => {
   const { reader, sourceClusterId } = ledger
@@ -34,6 +36,7 @@ export const ledgerOrdering = (options: FetchOptions, ledger: SharedLedger, take
   const line = new FetchSizeOnTimeout()
   return {
     takeoverMs,
+    reportDeleted: options.reportDeleted,
     progressOf: (at) => progressOf(options, ledger, at),
     logStart: ({ partition, topic }) => logStartOffset(options.cluster, topic, partition),
     fetch: (at, ranges, maxBytes) => fetchHole({ ...options, line, maxBytes }, at, ranges, "overdue")

@@ -83,6 +83,13 @@ export interface Ordering {
   readonly takeoverMs: number
   readonly progressOf: (at: SourcePartition) => PartitionProgress
   readonly logStart: (at: SourcePartition) => Effect.Effect<number, WireError>
+  /** Called before a lane passes the missing offsets below the log start offset. */
+  readonly reportDeleted?:
+    | ((
+      at: SourcePartition,
+      offsets: { readonly missing: RangeSet; readonly logStart: number }
+    ) => Effect.Effect<void, WireError>)
+    | undefined
   /** Fetches the first `maxBytes` of these offsets outside the group. Returns null if they cannot be read now. */
   readonly fetch: (at: SourcePartition, ranges: RangeSet, maxBytes: number) => Effect.Effect<Delivery | null, WireError>
 }

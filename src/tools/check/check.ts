@@ -24,7 +24,7 @@ import { shareClusters } from "../../mirror/sharedClusters.ts"
 import { checkLedger } from "../../mirror/ledger/checkLedger.ts"
 import { readTopicMapping } from "../../mirror/topics/readMapping.ts"
 import { checkGuards } from "../../mirror/guards/runner.ts"
-import { previewSourceGaps } from "./checkSource.ts"
+import { makePreviewStore, makeSourceGapFinder } from "./checkSource.ts"
 import { openCommandChain } from "../../mirror/transforms/build.ts"
 import { readFindings } from "../readiness.ts"
 import type { JudgedFinding } from "../../mirror/findings/verdict.ts"
@@ -162,7 +162,8 @@ const examine = Effect.fnUntraced(function*(
   const onTarget = yield* findTopics(target, topics.map((t) => t.target))
   const starts = binding !== null && problems.length === 0
   add(yield* checkTopics({ flow, clusters, chain, topics, onSource, onTarget }))
-  const findSourceGap = yield* previewSourceGaps(flow, source, binding, (message) => warnings.push(message))
+  const gapStore = makePreviewStore(controlLog.cached())
+  const findSourceGap = makeSourceGapFinder(flow, source, gapStore, (message) => warnings.push(message))
   const isTakenOver = starts && store !== undefined
     ? yield* planImport(config, flow, store).pipe(Effect.match({
       onSuccess: (planned) => {

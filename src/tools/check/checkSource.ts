@@ -1,53 +1,75 @@
-/** Detects source gaps for `check` with the code that a starting flow uses, but on state that is then discarded. */
+/** Detects source gaps for `check` and `promote`, with the code and the policy of a starting flow. */
 import { Deferred, Effect } from "effect"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { readGroupProgress } from "../../admin/groupProgress.ts"
 import { reachableStarts } from "../../admin/listOffsets.ts"
+import type { ControlRecords } from "../../mirror/control/records.ts"
 import type { GuardContext } from "../../mirror/guards/facts.ts"
 import { watchSourceGaps } from "../../mirror/guards/sourceGap.ts"
+import type { GapStore } from "../../mirror/progress/gapPolicy.ts"
 import { isPurged } from "../../mirror/progress/purges.ts"
-import { makeSourceMonitor } from "../../mirror/progress/sourceMonitor.ts"
-import { TruncationWatch } from "../../mirror/progress/truncation.ts"
+import { type FoundGap, toFoundGap } from "../../mirror/progress/sourceGaps.ts"
+import { type GapMonitor, makeSourceMonitor } from "../../mirror/progress/sourceMonitor.ts"
+import type { GapContext } from "../../mirror/progress/unseenGaps.ts"
 import { FlowState } from "../../mirror/status/flowState.ts"
+import { listSourcePartitions, type MirroredTopic } from "../../mirror/topics/selectTopics.ts"
 import type { Log } from "../../util/log.ts"
-import type { BindingName } from "../../txn/binding.ts"
 import { between, size, subtract, union } from "../../util/offsetRanges.ts"
 import type { Cluster } from "../../wire/cluster.ts"
-import { partitionNames } from "../../wire/partitionName.ts"
+import { partitionNameOf } from "../../wire/partitionName.ts"
+
+/** Keeps what is written in memory. */
+export const makePreviewStore = (stored: ControlRecords): GapStore => {
+  const records = new Map(stored)
+  return {
+    cached: () => records,
+    read: Effect.succeed(records),
+    write: (entries) =>
+      Effect.sync(() => {
+        for (const [key, value] of entries) {
+          if (value === null) records.delete(key)
+          else records.set(key, value)
+        }
+      })
+  }
+}
+
+/** A running consumer gets OFFSET_OUT_OF_RANGE at its first fetch. A command does not fetch, so it compares offsets. */
+const reportConsumerGaps = Effect.fnUntraced(function*(
+  { cluster, gapRules, groupId, mirroredBefore, policy }: GapMonitor,
+  { doneIn }: GapContext,
+  topics: ReadonlyArray<MirroredTopic>
+) {
+  const logStarts = (yield* reachableStarts(cluster, topics)).found
+  const committed = yield* readGroupProgress("consumer", cluster, groupId, topics)
+  const gaps: Array<FoundGap> = []
+  for (const at of topics.filter(({ source }) => gapRules.isWatched(source)).flatMap(listSourcePartitions)) {
+    const name = partitionNameOf(at)
+    const [position = Infinity, to = 0] = [committed.get(name)?.position, logStarts.get(name)]
+    if (position >= to || (yield* isPurged(cluster, { ...at, to }))) continue
+    const done = union(yield* doneIn(at), mirroredBefore(at))
+    const lost = subtract(between(position, to), union(done, gapRules.listAccounted(at)))
+    if (lost[0] === undefined) continue
+    gaps.push(toFoundGap({ ...at, from: lost[0].first, to, atLeast: size(lost), atMost: size(lost) }))
+  }
+  yield* policy.report(gaps)
+})
 
 /** `warn` receives the gaps that would not stop the flow. */
-export const previewSourceGaps = (
+export const makeSourceGapFinder = (
   flow: ResolvedFlow,
   source: Cluster,
-  binding: BindingName | null,
+  store: GapStore,
   warn: (message: string) => void
-) =>
-  Effect.map(Deferred.make<string>(), (gap) => {
+): GuardContext["findSourceGap"] =>
+  Effect.fnUntraced(function*(context, topics) {
     const mode = flow.groupProtocol.value
     const log: Log = (level, message) => level === "warn" ? warn(message) : undefined
     const state = new FlowState({ ...flow, mode, lanes: 0, wanted: flow.deliveryGuarantee, nowMs: 0 })
-    const metrics = { sourceGap: () => undefined }
-    const monitor = makeSourceMonitor({ flow, state, metrics, log, gap }, source, binding)
-    const findGap = watchSourceGaps({ ...monitor, truncations: new TruncationWatch(source) }, gap)
-    // A running consumer gets OFFSET_OUT_OF_RANGE at its first fetch. `check` does not fetch, so it compares offsets.
-    const findConsumerGap: GuardContext["findSourceGap"] = Effect.fnUntraced(function*(topics, mirrored, unseen) {
-      if (topics.length === 0) return null
-      const logStarts = (yield* reachableStarts(source, topics)).found
-      const committed = yield* readGroupProgress("consumer", source, flow.groupId, topics)
-      const { findAcceptedEnd, isWatched, listHarmless } = mirrored.gapRules
-      for (const { partitions, source: topic, sourceId: topicId } of topics.filter((one) => isWatched(one.source))) {
-        for (const [partition, name] of partitionNames(topic, partitions).entries()) {
-          const [from = Infinity, to = 0] = [committed.get(name)?.position, logStarts.get(name)]
-          if (from >= to || (yield* isPurged(source, { topic, partition, to }))) continue
-          const at = { topic, topicId, partition }
-          const done = union(binding === "ledger" ? yield* mirrored.doneIn(at) : [], mirrored.mirroredBefore(at))
-          const lost = size(subtract(between(from, to), union(done, listHarmless(at))))
-          if (lost > 0) {
-            monitor.onGap({ topic, partition, from, to, atLeast: lost, atMost: lost }, to <= findAcceptedEnd(at))
-          }
-        }
-      }
-      return yield* findGap(topics, mirrored, unseen)
-    })
-    return mode === "share" ? findGap : findConsumerGap
+    const run = { flow, state, log, metrics: { sourceGap: () => undefined }, gap: yield* Deferred.make<string>() }
+    const monitor = makeSourceMonitor(run, source, null, store)
+    const resumesFromGroup = mode === "consumer" && !offsetModeOf(flow).resumesFromTarget
+    if (resumesFromGroup && topics.length > 0) yield* reportConsumerGaps(monitor, context, topics)
+    return yield* watchSourceGaps(monitor)(context, topics)
   })

@@ -70,6 +70,11 @@ describe("a MirrorMaker 2 file as the configuration", () => {
     Effect.gen(function*() {
       assert.strictEqual(flowOf(yield* load("")).onSourceGap, "continue")
       assert.strictEqual(flowOf(yield* load("on.source.gap = fail\n")).onSourceGap, "fail")
+      for (const prefix of ["east.consumer", "east->west.consumer", "east->west.consumer.override"]) {
+        const none = `${prefix}.auto.offset.reset = none\n`
+        assert.strictEqual(flowOf(yield* load(none)).onSourceGap, "fail")
+        assert.strictEqual(flowOf(yield* load(`${none}on.source.gap = continue\n`)).onSourceGap, "continue")
+      }
     }))
 
   it.effect("resolves like its import, and uses a consumer group by default", () =>

@@ -1,7 +1,6 @@
 /** A record that the source deletes before it is mirrored is reported, with its partition and offset. Nothing else is. */
-import { KILLED } from "../process.ts"
 import type { World } from "../world.ts"
-import type { Oracle, Written } from "./oracle.ts"
+import type { Oracle } from "./oracle.ts"
 import { listValues } from "./violation.ts"
 
 const LOSS_CLAIM = /on\.source\.gap|before (?:they were|it was) mirrored|before the flow had read them/
@@ -40,22 +39,9 @@ export const judgeLossClaim = (world: World, line: string): void => {
   }
 }
 
-/** A process has warned about the record's offset, and was killed before its next lag check could call that a loss. */
-const wasWarnedAbout = ({ processes }: World, { route }: Oracle, { log, offset }: Written): boolean => {
-  const warning = new RegExp(
-    `${route.topic}-${log.partition}: the share group skipped .*\\((\\d+)(?:-(\\d+))?\\) that the source has since deleted`
-  )
-  return processes.filter(({ code }) => code === KILLED).flatMap(({ lines }) => lines).some((line) => {
-    const [, first, last = first] = warning.exec(line) ?? []
-    return Number(first) <= offset && offset <= Number(last)
-  })
-}
-
 /** Call it once the topic has caught up. */
-export const judgeUnreportedLosses = (world: World, oracle: Oracle): void => {
-  const lost = [...oracle.unreportedLosses].filter((record) =>
-    record.copies === 0 && !oracle.isLeftOut(record) && !wasWarnedAbout(world, oracle, record)
-  )
+export const judgeUnreportedLosses = (oracle: Oracle): void => {
+  const lost = [...oracle.unreportedLosses].filter((record) => record.copies === 0 && !oracle.isLeftOut(record))
   if (lost.length > 0) oracle.fail(5, "did not report a loss", listValues(lost))
 }
 

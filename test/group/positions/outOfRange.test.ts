@@ -10,7 +10,7 @@ describe("an out-of-range position", () => {
     assert.deepInclude(gap, { kind: "expired", from: 10, to: 60, count: 50, topic: "orders", partition: 3 })
     assert.match(
       gap?.message ?? "",
-      /offsets 10 to 59 \(at most 50 records\) are gone from the source.*on\.source\.gap/s
+      /offsets 10 to 59 \(at most 50 records\) are gone from the source/
     )
   })
   it("past the log end offset has its own message and is not reported as expired", () => {

@@ -26,11 +26,10 @@ const makeWorld = Effect.gen(function*() {
     topics: () => [{ source: "orders", sourceId: id, target: "orders", partitions: 2 }],
     onLag: () => undefined,
     gaps: new GapWatch(),
-    onGap: () => undefined,
+    onGaps: () => Effect.void,
     truncations: null,
     doneEnd: () => 0,
     doneIn: () => Effect.succeed([]),
-    onTruncated: () => undefined,
     log: () => undefined
   }
   const givenUp: Array<string> = []

@@ -73,7 +73,6 @@ describe("a stalled partition", () => {
             settings: { "bootstrap.servers": "fake:1" },
             groupId: "g",
             protocol: "classic",
-            onSourceGap: "fail",
             name: "lane",
             commitIntervalMs: 3_600_000,
             membership: group.make

@@ -115,7 +115,7 @@ describe("reverse", () => {
         west.expireBefore("logs", "z")
         const service = yield* start
         yield* until(() => east.read("orders") === "abcxyz" && east.read("logs") === "abcz")
-        const gaps = log.filter((line) => line.includes("no longer has offsets"))
+        const gaps = log.filter((line) => /no longer has|gone from the source/.test(line))
         assert.deepStrictEqual(gaps.map((line) => line.split(":")[0]), ["logs-0"])
         assert.strictEqual((yield* service.status).flows[1]!.totals.sourceGapRecords, 2)
       }))

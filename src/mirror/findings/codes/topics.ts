@@ -27,6 +27,18 @@ export const TOPIC_FINDINGS = {
     about:
       "The comparison found lost, duplicated, altered or foreign records on the target, or could not compare a partition. `verify` lists them, and `replay` adds lost records again."
   },
+  "source-gap": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The source deleted records before they were mirrored, or its log was truncated, and `on.source.gap: fail` stops the flow. To accept the loss, start the flow once with `on.source.gap: continue`."
+  },
+  "source-gap-passed": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "The flow has continued after a source gap, so the target may lack those records. The finding names the topic's latest gap, and stays until the topic has failed over."
+  },
   "records-past-cut": {
     severity: "problem",
     isAcceptable: false,
