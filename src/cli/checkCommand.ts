@@ -6,6 +6,7 @@ import { type Detail, layOutReport, shortenLines, takeShown } from "./detail.ts"
 import { renderReadiness } from "./failoverLines.ts"
 import { pointToReference } from "./findingLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
+import { renderSamples } from "./sampleLines.ts"
 import { indent, table } from "./table.ts"
 
 type Flow = CheckReport["flows"][number]
@@ -50,7 +51,8 @@ const renderFlow = (flow: Flow, detail: Detail): string => {
     ...labelLines("change", flow.changes),
     ...(flow.findingDetails === undefined ? [] : renderReadiness(flow.findingDetails, detail)),
     "",
-    renderTopics(flow, detail)
+    renderTopics(flow, detail),
+    ...(flow.samples === undefined ? [] : renderSamples(flow.samples))
   ]
   return `${flow.name}  ${flow.source} -> ${flow.target}  ${verdict}\n${indent(lines.join("\n"))}`
 }

@@ -27,7 +27,7 @@ type CommandRequest =
   | { readonly command: "help"; readonly of: CommandName | null }
   | { readonly command: "version" }
   | { readonly command: "run"; readonly file: string; readonly untilCaughtUp: boolean }
-  | { readonly command: "check"; readonly file: string; readonly json: boolean }
+  | { readonly command: "check"; readonly file: string; readonly json: boolean; readonly sample?: number }
   | { readonly command: "print-acls"; readonly file: string; readonly json: boolean }
   | { readonly command: "plan"; readonly file: string; readonly request: Selection; readonly json: boolean }
   | OffsetsLine
@@ -102,8 +102,17 @@ const build = (command: CommandName, options: Options, positionals: ReadonlyArra
       return { command, file, untilCaughtUp: has("until-caught-up") }
     case "plan":
       return { command, file, request: { flow: text("flow"), topics }, json }
-    case "check":
-      return { command: has("print-acls") ? "print-acls" : command, file, json }
+    case "check": {
+      const sample = options.read(
+        "sample",
+        "a number of records from 1 to 9999",
+        (given) => /^[1-9]\d{0,3}$/.test(given) ? Number(given) : null
+      )
+      if (sample === null) return { command: has("print-acls") ? "print-acls" : command, file, json }
+      return has("print-acls")
+        ? reject("--sample cannot be combined with --print-acls")
+        : { command, file, json, sample }
+    }
     case "promote":
       return { command, file, request: parsePromote(options), json }
     case "reverse": {

@@ -70,6 +70,7 @@ export const COMMANDS = {
     text: "test the file against the clusters; read-only",
     options: {
       "print-acls": { value: null, text: "only print the commands that grant the mirror its ACLs; needs no cluster" },
+      sample: { value: "N", text: "show N records of each flow before and after its transforms" },
       all: ALL_OPTION,
       json: JSON_OPTION
     }

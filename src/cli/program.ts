@@ -193,16 +193,23 @@ const run = Effect.fnUntraced(function*(file: string, untilCaughtUp: boolean, ed
 
 const CHECK_PROGRESS_INTERVAL = "5 seconds"
 
-const check = Effect.fnUntraced(function*(pipeline: Pipeline, config: ResolvedConfig, edges: ProcessIo) {
-  for (const warning of config.warnings) yield* Effect.logWarning(warning)
-  const offsetStores = yield* readOffsetStores(config.path, config.flows)
-  let checked = 0
-  const showProgress = Effect.sync(() => printError(edges, `checked ${checked} of ${config.flows.length} flows`))
-  return yield* Effect.raceFirst(
-    pipeline.checkService(config, { checksFailover: true, offsetStores, onFlowChecked: () => void checked++ }),
-    config.flows.length === 1 ? Effect.never : Effect.forever(Effect.delay(showProgress, CHECK_PROGRESS_INTERVAL))
-  )
-})
+const check = Effect.fnUntraced(
+  function*(pipeline: Pipeline, config: ResolvedConfig, edges: ProcessIo, sample?: number) {
+    for (const warning of config.warnings) yield* Effect.logWarning(warning)
+    const offsetStores = yield* readOffsetStores(config.path, config.flows)
+    let checked = 0
+    const showProgress = Effect.sync(() => printError(edges, `checked ${checked} of ${config.flows.length} flows`))
+    return yield* Effect.raceFirst(
+      pipeline.checkService(config, {
+        checksFailover: true,
+        offsetStores,
+        sample,
+        onFlowChecked: () => void checked++
+      }),
+      config.flows.length === 1 ? Effect.never : Effect.forever(Effect.delay(showProgress, CHECK_PROGRESS_INTERVAL))
+    )
+  }
+)
 
 type LineOf<Command> = Extract<CommandLine, { readonly command: Command }>
 
@@ -332,7 +339,7 @@ const dispatch = (line: CommandLine, edges: ProcessIo): Effect.Effect<number, Co
       return runTool(line, edges, {
         flow: null,
         usesLogLevel: true,
-        run: (pipeline, config) => check(pipeline, config, edges),
+        run: (pipeline, config) => check(pipeline, config, edges, line.sample),
         render: renderCheck,
         isOk
       })

@@ -90,6 +90,8 @@ const build = (
   const prevented = keep(counter("onceover_duplicates_prevented_total"))
   const passedThrough = keep(counter("onceover_bytes_passed_through_total"))
   const deadLetters = keep(counter("onceover_dead_letters_total"))
+  const transformTimes = byKey((transform) => histogram("onceover_transform_seconds", { transform }))
+  const transformFailures = byKey((transform) => counter("onceover_transform_failures_total", { transform }))
   const gap = keep(counter("onceover_source_gap_records_total"))
   observe("onceover_blocked_partitions", () => live.blockedCount)
   observe("onceover_flow_running", () => live.state === "running" ? 1 : 0)
@@ -178,6 +180,10 @@ const build = (
     duplicatesPrevented: (records: number) => prevented.add(records),
     recordsSkipped: (reason: (typeof SKIP_REASONS)[number], records: number) => skipped.get(reason).add(records),
     deadLetters: (records: number) => deadLetters.add(records),
+    transformCall: (transform: string, seconds: number, hasFailed: boolean) => {
+      transformTimes.get(transform).observe(seconds, 1)
+      transformFailures.get(transform).add(hasFailed ? 1 : 0)
+    },
     sourceGap: (records: number) => gap.add(records),
     loopsPrevented: (records: number) => loops.add(records),
     schemasCopied: (versions: number) => schemas.add(versions),

@@ -113,6 +113,14 @@ export const INSTRUMENTS = {
     "Records that the flow left out on purpose. The reason label is filtered for a record that a transform dropped, that onceover skip named, or that would have looped. It is error for a failed record that errors.tolerance let the flow skip.",
     ["reason"]
   ),
+  onceover_transform_seconds: histogram(
+    "Duration of each call of a module, a provided transform or MaskJson, including failed calls.",
+    ["transform"]
+  ),
+  onceover_transform_failures_total: counter(
+    "Calls of a module, a provided transform or MaskJson that failed or timed out, including those that are retried.",
+    ["transform"]
+  ),
   onceover_dead_letters_total: counter("Records sent to the dead-letter topic."),
   onceover_source_gap_records_total: counter(
     "Records deleted from the source before they could be mirrored. If onceover cannot determine the exact number, it counts the highest possible number."

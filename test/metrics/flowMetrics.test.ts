@@ -30,6 +30,7 @@ const tellAll = (m: FlowMetrics): void => {
   m.duplicatesPrevented(5)
   m.recordsSkipped("error", 1)
   m.deadLetters(1)
+  m.transformCall("lookup", 0.01, true)
   m.sourceGap(9)
   m.guarantee({ wanted: "exactly-once", effective: "at-least-once", binding: "none" })
   m.partitionCount(4)

@@ -75,8 +75,8 @@ const connect = Effect.gen(function*() {
 })
 
 const buildRouting = Effect.gen(function*() {
-  const { config, flow } = yield* Flow
-  const makeLaneChain = yield* openLaneChains(flow.transforms)
+  const { config, flow, metrics } = yield* Flow
+  const makeLaneChain = yield* openLaneChains(flow.transforms, metrics.transformCall)
   return { naming: namingOf(config, flow, yield* Clusters), chain: makeLaneChain(), makeLaneChain }
 })
 

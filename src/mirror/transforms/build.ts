@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { isUserCode, readCallSettings } from "../../config/transforms.ts"
 import type { TransformSpec } from "../../config/types.ts"
 import { makeBuiltin } from "./builtin.ts"
-import { limitConcurrency, makeCaller } from "./calls.ts"
+import { limitConcurrency, makeCaller, measureCalls, type OnTransformCall } from "./calls.ts"
 import { makeChain, type TransformChain } from "./chain.ts"
 import { openModule } from "./module.ts"
 import { TransformError } from "./parameters.ts"
@@ -50,11 +50,12 @@ export const buildChain = (specs: Specs): Effect.Effect<TransformChain | null, T
   )
 
 /** Opens the transforms of a running flow. Each lane calls the result, because `concurrency` applies to one lane. */
-export const openLaneChains = Effect.fnUntraced(function*(specs: Specs) {
+export const openLaneChains = Effect.fnUntraced(function*(specs: Specs, onCall: OnTransformCall = () => {}) {
   const steps: Array<TransformStep> = []
   for (const spec of specs) {
     const step = yield* openStep(spec)
-    const apply = limitRetries(step.apply, readCallSettings(spec).maxRetries)
+    const measured = step.onEnvelope === undefined ? measureCalls(step, onCall) : step.apply
+    const apply = limitRetries(measured, readCallSettings(spec).maxRetries)
     steps.push(yield* addPredicate({ ...step, apply }, spec))
   }
   return () => toChain(steps)

@@ -2,7 +2,7 @@
 import { Predicate } from "effect"
 import type { CallSettings } from "../../config/transforms.ts"
 import type { Transform } from "./api.ts"
-import type { ApplyStep } from "./transform.ts"
+import type { ApplyStep, TransformStep } from "./transform.ts"
 import { fromUser, toUser } from "./userRecord.ts"
 
 class CallAborted extends Error {
@@ -98,4 +98,15 @@ export const limitConcurrency = (apply: ApplyStep, limit: number): ApplyStep => 
     running++
     return start(record)
   }
+}
+
+export type OnTransformCall = (transform: string, seconds: number, hasFailed: boolean) => void
+
+export const measureCalls = ({ apply, name }: TransformStep, onCall: OnTransformCall): ApplyStep => (record) => {
+  const startMs = performance.now()
+  const report = (hasFailed: boolean): void => onCall(name, (performance.now() - startMs) / 1_000, hasFailed)
+  return watchCall(() => apply(record), () => report(false), (thrown) => {
+    report(true)
+    return thrown
+  })
 }

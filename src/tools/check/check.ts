@@ -14,6 +14,7 @@ import { pluralize } from "../../util/plural.ts"
 import { checkControl } from "./checkControl.ts"
 import { checkTopics } from "./checkTopics.ts"
 import { checkDeadLetterContent } from "./checkTransforms.ts"
+import { type SampledRecord, sampleRecords } from "./sample.ts"
 import { stopsFlow } from "./checkAcls.ts"
 import { describeMissingAcl, type MissingAcl } from "../../mirror/sync/missingAcls.ts"
 import { checkOtherProcesses } from "../../mirror/control/otherProcesses.ts"
@@ -62,6 +63,8 @@ export interface CheckedFlow {
   readonly changes: ReadonlyArray<string>
   readonly problems: ReadonlyArray<string>
   readonly warnings: ReadonlyArray<string>
+  /** Present if a sample was requested, and the flow could be examined. */
+  readonly samples?: ReadonlyArray<SampledRecord>
   /** What `promote` would find. These do not keep the flow from running. Absent unless the flow could be examined. */
   readonly findingDetails?: ReadonlyArray<JudgedFinding>
 }
@@ -84,6 +87,8 @@ export interface CheckReport {
 export interface CheckOptions {
   /** Also check whether each flow could fail over. */
   readonly checksFailover?: boolean
+  /** How many records of each flow to pass through its transforms. */
+  readonly sample?: number | undefined
   /** Called after each flow, to show progress. */
   readonly onFlowChecked?: () => void
   /** For a MirrorMaker 2 file: where `run` would import offsets from. */
@@ -120,7 +125,7 @@ const previewGroupConfigs = Effect.fnUntraced(function*(source: Cluster, flow: R
 const examine = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   flow: ResolvedFlow,
-  store: OffsetStore | undefined,
+  { offsetStores = [], sample }: CheckOptions,
   warnings: Array<string>,
   problems: Array<string>
 ) {
@@ -164,6 +169,7 @@ const examine = Effect.fnUntraced(function*(
   add(yield* checkTopics({ flow, clusters, chain, topics, onSource, onTarget }))
   const gapStore = makePreviewStore(controlLog.cached())
   const findSourceGap = makeSourceGapFinder(flow, source, gapStore, (message) => warnings.push(message))
+  const store = offsetStores.find((one) => one.source === flow.source && one.target === flow.target)
   const isTakenOver = starts && store !== undefined
     ? yield* planImport(config, flow, store).pipe(Effect.match({
       onSuccess: (planned) => {
@@ -199,6 +205,7 @@ const examine = Effect.fnUntraced(function*(
   }
   add(yield* checkOffsetMode(connected, topics, choice.effective))
   return {
+    ...sample !== undefined && { samples: yield* sampleRecords({ ...connected, topics }, sample) },
     rights: control.missingAcls,
     changes: [...changes, ...control.changes],
     guarantee: { wanted: choice.wanted, effective: choice.effective, binding, reasons },
@@ -209,7 +216,7 @@ const examine = Effect.fnUntraced(function*(
 const checkFlow = (
   config: ResolvedConfig,
   flow: ResolvedFlow,
-  stores: ReadonlyArray<OffsetStore>
+  options: CheckOptions
 ): Effect.Effect<CheckedFlow> => {
   const warnings: Array<string> = []
   const problems: Array<string> = []
@@ -225,8 +232,7 @@ const checkFlow = (
     return Effect.succeed({ ...head, ...empty, problems, warnings: ["the flow is disabled (enabled: false)"] })
   }
   warnings.push(...checkClientSettings(config, flow), ...checkDeadLetterContent(flow))
-  const store = stores.find(({ source, target }) => source === flow.source && target === flow.target)
-  const examined = Effect.catch(examine(config, flow, store, warnings, problems), ({ message }) => {
+  const examined = Effect.catch(examine(config, flow, options, warnings, problems), ({ message }) => {
     problems.push(message)
     return Effect.succeed(empty)
   })
@@ -236,7 +242,7 @@ const checkFlow = (
 /** Checks everything that `run` would use. Never fails: errors are in the report. */
 export const checkService = Effect.fnUntraced(function*(
   config: ResolvedConfig,
-  { checksFailover = false, offsetStores = [], onFlowChecked = () => {} }: CheckOptions = {}
+  { checksFailover = false, onFlowChecked = () => {}, ...options }: CheckOptions = {}
 ): Effect.fn.Return<CheckReport> {
   const clusters = yield* Effect.forEach([...config.clusters.keys()], (alias) => checkCluster(config, alias), {
     concurrency: "unbounded"
@@ -251,7 +257,7 @@ export const checkService = Effect.fnUntraced(function*(
     { concurrency: 8 }
   )
   const checkOne = Effect.fnUntraced(function*(flow: ResolvedFlow) {
-    const checked = yield* checkFlow(config, flow, offsetStores)
+    const checked = yield* checkFlow(config, flow, options)
     const failover = checksFailover && checked.topics.length > 0
       ? { findingDetails: yield* readFindings(config, flow) }
       : {}

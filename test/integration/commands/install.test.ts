@@ -151,6 +151,18 @@ describe.each([["tarball", packTarball], ["git", commitWorkingTree]])(
       writeFileSync(join(folder, "example.mts"), libraryExample())
       const tsc = join(projectRoot, "node_modules/.bin/tsc")
       await exec(folder, tsc, "--strict", "--noEmit", "--module", "nodenext", "example.mts")
+      await exec(folder, "cp", "-r", "node_modules/onceover/examples", ".")
+      const moduleTest = "examples/lookup/addTier.test.mts"
+      await exec(
+        folder,
+        tsc,
+        "--strict",
+        "--noEmit",
+        "--module",
+        "nodenext",
+        "--allowImportingTsExtensions",
+        moduleTest
+      )
 
       const { config } = await fillTopic({})
       writeFileSync(join(folder, "onceover.yaml"), JSON.stringify({ ...config, http: { listen: false } }))

@@ -1,0 +1,25 @@
+# yaml-language-server: $schema=../onceover.schema.json
+# Masks the card number of each order, and adds the customer's tier from a lookup service.
+clusters:
+  east:
+    bootstrap.servers: east.example.com:9092
+  west:
+    bootstrap.servers: west.example.com:9092
+
+flows:
+  - source: east
+    target: west
+    topics: [orders]
+    transforms: [mask, tier]
+    transforms.mask.type: MaskJson
+    transforms.mask.fields: card
+    transforms.mask.replacement: "****"
+    transforms.tier.type: module
+    transforms.tier.path: ./lookup/addTier.mts
+    transforms.tier.params.url: http://127.0.0.1:8099
+    transforms.tier.concurrency: 16
+    transforms.tier.timeout.ms: 2000
+    # A customer's tier can change, so verify cannot repeat the lookup.
+    transforms.tier.deterministic: false
+    errors.deadletterqueue.topic.name: orders-dead-letters
+    errors.deadletterqueue.content: position
