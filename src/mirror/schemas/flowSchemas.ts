@@ -104,7 +104,8 @@ export const startFlowSchemas = Effect.fnUntraced(function*(
       const changed = copied
       copied = 0
       if (changed > 0) yield* Effect.logInfo(`copied ${pluralize(changed, "schema version")} to "${flow.target}"`)
-      return { changed, problems: limitMessages([...describeFailures(result), ...result.warnings]), notes: [] }
+      const problems = limitMessages([...describeFailures(result), ...result.warnings])
+      return { changed, problems, notes: [], isPartial: result.failures.length > 0 }
     })
   }
   options.state.task(task.name, { state: "elsewhere", reasons: [], atMs: null })

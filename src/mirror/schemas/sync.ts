@@ -6,7 +6,7 @@ import { Clock, Effect, Semaphore } from "effect"
 import { pluralize } from "../../util/plural.ts"
 import { MAX_CONCURRENT_REQUESTS, RequestDelay } from "./http.ts"
 import { catchPatternTimeout, type SchemaContext } from "./open.ts"
-import type { RegistryCall, RegistryError, SchemaVersion } from "./registry.ts"
+import { type RegistryCall, RegistryError, type SchemaVersion } from "./registry.ts"
 import type { SubjectRoute } from "./subjects.ts"
 import { makeWatcher } from "./watcher.ts"
 
@@ -41,6 +41,10 @@ const summarize = (versions: ReadonlyArray<SchemaVersion>): string =>
 
 const failureOf = (call: RegistryCall<unknown>): Effect.Effect<RegistryError | null> =>
   Effect.match(call, { onSuccess: () => null, onFailure: (error) => error })
+
+/** Passes run in background fibers, which a defect would end unnoticed. */
+const toInternalError = (defect: unknown): RegistryCall<never> =>
+  Effect.fail(new RegistryError({ kind: "unavailable", status: 0, what: `internal error: ${String(defect)}` }))
 
 export class SchemaSync {
   readonly #context: SchemaContext
@@ -91,7 +95,8 @@ export class SchemaSync {
       this.#lock.withPermit(Effect.suspend(() => {
         const { topics } = this
         if (topics.length === 0) return Effect.succeed({ failures: [], warnings: [] })
-        return Effect.catch(catchPatternTimeout(this.#pass(topics, isFinal)), (failure) => {
+        const pass = Effect.catchDefect(catchPatternTimeout(this.#pass(topics, isFinal)), toInternalError)
+        return Effect.catch(pass, (failure) => {
           for (const topic of topics) {
             if (this.#topics.get(topic)?.hasSubjects !== false) this.#topics.set(topic, { hasSubjects: true, failure })
           }

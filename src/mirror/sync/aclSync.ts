@@ -8,7 +8,7 @@ import { listTopics, pluralize } from "../../util/plural.ts"
 import { nowMs } from "../../wire/retry.ts"
 import { describeAcl } from "../access/acl.ts"
 import { type AclPlan, type AclStep, planAcls } from "../access/aclPlan.ts"
-import { type AclContext, readSourceAcls, readTargetAcls } from "../access/aclState.ts"
+import { type AclContext, copiesAll, readSourceAcls, readTargetAcls } from "../access/aclState.ts"
 import { applySteps } from "../access/applySteps.ts"
 import { countRestoration, listRecreated } from "../access/deletedCopies.ts"
 import { describeUnprotected } from "../access/openTarget.ts"
@@ -85,7 +85,7 @@ export const previewAclSync = Effect.fnUntraced(function*(context: AclContext) {
   return [...describeSteps(PREVIEW, plan.steps), ...listNotes(plan)]
 })
 
-const NO_CHANGES = { changed: 0, done: [], problems: [], notes: [] } as const
+const NO_CHANGES = { changed: 0, done: [], problems: [], notes: [], isPartial: false } as const
 
 const applyPlan = Effect.fnUntraced(function*({ clusters, controlLog, flow, onChange }: AclSyncOptions, plan: AclPlan) {
   if (flow.control.aclsDryRun) {
@@ -98,7 +98,9 @@ const applyPlan = Effect.fnUntraced(function*({ clusters, controlLog, flow, onCh
   const changes = describeSteps(DONE, done)
   for (const change of changes) onChange(change)
   if (problems.length === 0) yield* controlLog.write(plan.obsolete)
-  return { changed: changes.length, done, problems: limitProblems(problems), notes: listNotes(plan) }
+  // The default mode also runs where the mirror was never meant to change ACLs. Findings name the access that is lost there.
+  const isPartial = problems.length > 0 && copiesAll(flow)
+  return { changed: changes.length, done, problems: limitProblems(problems), notes: listNotes(plan), isPartial }
 })
 
 /** A broker may not list an ACL yet that this or another process has just created. */

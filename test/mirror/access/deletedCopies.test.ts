@@ -52,6 +52,15 @@ describe.concurrent("a flow is not ready", () => {
       assert.include((yield* force())[0]!.message, "keeps deleting")
     }))
 
+  it.live("while the target rejects a revocation, which makes each pass partial", () =>
+    Effect.gen(function*() {
+      const { east, sync, west } = yield* makeAccessWorld(ALL, READS)
+      assert.isFalse((yield* sync()).isPartial)
+      east.remove(READS)
+      west.reject = () => CLUSTER_AUTHORIZATION_FAILED
+      assert.isTrue((yield* sync()).isPartial)
+    }))
+
   it("until an hour has passed without a deletion", () => {
     const stored = [
       `["acls-restored"]`,
