@@ -260,6 +260,8 @@ const reload = Effect.fnUntraced(
       !isFlowUnchanged(config, next, (flow.reverses ?? flow).name)
     )
     const kept = new Map(flows.filter((one) => !outdated.includes(one)).map((one) => [one.handle.flow.name, one]))
+    // The service has started, so a flow whose first start failed must go on retrying even if it is the only one left.
+    for (const one of kept.values()) one.failedFirst = false
     yield* stop(outdated, config.shutdownTimeoutMs)
     // Uninterruptible, so that a shutdown finds every flow that was started.
     yield* Effect.uninterruptible(Effect.gen(function*() {

@@ -78,6 +78,15 @@ describe("a reload", () => {
       assert.deepStrictEqual(yield* reload([flow("a")]), ["a running"])
     }))
 
+  it.effect("keeps retrying a flow whose first start failed, after the other flows are removed", () =>
+    Effect.gen(function*() {
+      const failing = flow("b", { "tasks.max": 9 })
+      const { reload } = yield* start([flow("a"), failing])
+      yield* reload([failing])
+      yield* TestClock.adjust("10 seconds")
+      assert.deepStrictEqual(yield* reload([flow("b")]), ["b running"])
+    }))
+
   it.effect("changes nothing if no flow is enabled, and names the settings that need a restart", () =>
     Effect.gen(function*() {
       const { events, lines, reload } = yield* start([flow("a")])

@@ -236,7 +236,7 @@ export class EqualLane {
       const changed = this.#needsPadding.next
       const all = this.#owned.filter(needsPadding)
       const reasons = all.flatMap((at) => at.log === null ? [] : [describePadding(at, at.log)])
-      if (all.length > 0 || turn > 0) {
+      if (all.length > 0 || state.tasks.has(task)) {
         state.task(task, { state: all.length > 0 ? "problem" : "ok", reasons, atMs: null })
       }
       if (all.length === 0) return yield* changed

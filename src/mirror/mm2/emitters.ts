@@ -12,7 +12,7 @@ import { ProtocolError } from "../../wire/protocol/bytes.ts"
 import type { Runs } from "../offsets/runs.ts"
 import type { GroupOffset } from "../sync/groupOffset.ts"
 import { checkpointRecord, type KeyValue, type OffsetSync } from "./formats.ts"
-import { tryEnsureInternalTopic } from "../../admin/internalTopic.ts"
+import { findTopic, tryEnsureInternalTopic } from "../../admin/internalTopic.ts"
 import type { TaskReport } from "../control/tasks.ts"
 import type { TopicPartition } from "../../wire/partitionName.ts"
 
@@ -38,8 +38,13 @@ const report = (changed: number, problems: ReadonlyArray<string> = []): TaskRepo
 export const makeEmitter = (options: EmitterOptions, always = false): Emit => {
   const { admin, producer, replicas, topic } = options
   const sent = new Map<string, string>()
-  let topicExists = false
+  let topicId: string | undefined
   return Effect.fnUntraced(function*(records) {
+    // A topic that was deleted, or recreated, lacks what was sent.
+    if (topicId !== undefined && (yield* findTopic(admin, topic))?.id !== topicId) {
+      topicId = undefined
+      sent.clear()
+    }
     const changed = always
       ? records
       : records.filter(({ key, value }) => sent.get(key.toString("latin1")) !== value.toString("latin1"))
@@ -47,12 +52,12 @@ export const makeEmitter = (options: EmitterOptions, always = false): Emit => {
     const keys = new Set(records.map(({ key }) => key.toString("latin1")))
     for (const key of sent.keys()) if (!keys.has(key)) sent.delete(key)
     if (changed.length === 0) return report(0)
-    if (!topicExists) {
+    if (topicId === undefined) {
       const rejection = yield* tryEnsureInternalTopic(admin, topic, replicas, COMPACTED)
       if (rejection !== null) {
         return report(0, [`could not create ${topic} on "${options.cluster.name}": ${rejection}`])
       }
-      topicExists = true
+      topicId = (yield* findTopic(admin, topic))?.id
     }
     const timestamp = BigInt(yield* Clock.currentTimeMillis)
     for (let at = 0; at < changed.length; at += BATCH_RECORDS) {
@@ -66,7 +71,6 @@ export const makeEmitter = (options: EmitterOptions, always = false): Emit => {
       )
       const outcome = outcomes[0]
       if (outcome?.ok === false) {
-        topicExists = false
         return report(at, [`could not produce to ${topic} on "${options.cluster.name}": ${outcome.error.message}`])
       }
       for (const { key, value } of part) sent.set(key.toString("latin1"), value.toString("latin1"))
