@@ -13,6 +13,7 @@ import { readEndOffsets } from "../../admin/endOffsets.ts"
 import { toTopicLogs } from "../../admin/listOffsets.ts"
 import { offsetsTopicName } from "../offsets/offsetsTopic.ts"
 import { OpenTransactions } from "../progress/openTransactions.ts"
+import type { OnProblems } from "../status/lastingProblems.ts"
 import type { Log } from "../../util/log.ts"
 
 export interface HangingWatchOptions {
@@ -22,6 +23,7 @@ export interface HangingWatchOptions {
   /** The flow's target topics and their partition counts. The ledger and offset-map topics are always watched. */
   readonly written: () => ReadonlyMap<string, number>
   readonly log: Log
+  readonly onProblems?: OnProblems
 }
 
 const POLL_MS = 5_000
@@ -32,7 +34,7 @@ const POLL_MS = 5_000
 const STALL_TIMEOUT_MS = 15_000
 
 export const watchHangingTransactions = (options: HangingWatchOptions): Effect.Effect<never> => {
-  const { flow, ledger, log, target, written } = options
+  const { flow, ledger, log, onProblems = () => Effect.void, target, written } = options
   const watch = new OpenTransactions(STALL_TIMEOUT_MS)
   const purpose = `left-behind-${flow}`
   /** A transaction that cannot be ended is found by every poll, but logged only once. */
@@ -44,7 +46,7 @@ export const watchHangingTransactions = (options: HangingWatchOptions): Effect.E
     const stuck = new Map(
       watch.check(ends, yield* nowMs).map(({ end, partition }) => [partition, end])
     )
-    if (stuck.size === 0) return
+    if (stuck.size === 0) return []
     const stalledPartitions = [...logs].flatMap(([topic, count]) =>
       partitionIndexes(count).map((partition) => ({ topic, partition }))
     ).filter((at) => stuck.has(partitionName(at.topic, at.partition)))
@@ -57,11 +59,14 @@ export const watchHangingTransactions = (options: HangingWatchOptions): Effect.E
       isOrphaned: ({ partition, start, topic }) => start < (stuck.get(partitionName(topic, partition)) ?? 0),
       log: logOnce
     }, stalledPartitions)
+    return [...stuck.keys()].map((name) =>
+      `an open transaction keeps read_committed consumers of ${name} on "${target.name}" from reading on. Find it with kafka-transactions.sh describe-producers`
+    )
   })
   // The target is unreachable or an ACL is missing. The next poll tries again.
-  const pollOrLog = Effect.catch(
-    poll,
-    (error) => Effect.sync(() => log("debug", `could not check the target for hanging transactions: ${error.message}`))
+  const pollAndReport = poll.pipe(
+    Effect.catch(({ message }) => Effect.succeed([`could not check the target for hanging transactions: ${message}`])),
+    Effect.flatMap(onProblems)
   )
-  return Effect.ensuring(Effect.forever(Effect.andThen(Effect.sleep(POLL_MS), pollOrLog)), target.release(purpose))
+  return Effect.ensuring(Effect.forever(Effect.andThen(Effect.sleep(POLL_MS), pollAndReport)), target.release(purpose))
 }

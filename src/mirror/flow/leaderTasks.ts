@@ -3,6 +3,7 @@ import { Clock, Effect, Schedule } from "effect"
 import { type ControlTask, runTasks } from "../control/tasks.ts"
 import { watchHangingTransactions } from "./hangingTransactions.ts"
 import { listReroutedTopics } from "../transforms/routed.ts"
+import { showLastingProblems } from "../status/lastingProblems.ts"
 import { watchTombstones } from "../sync/tombstones.ts"
 import { makeControlTasks } from "./controlTasks.ts"
 import { watchReadiness } from "./readinessTask.ts"
@@ -29,7 +30,7 @@ export const runLeaderTasks = Effect.gen(function*() {
   const { controlLog, follower, leadership } = yield* Control
   const { topics } = yield* Topics
   const { tasks } = yield* OffsetMap
-  const { ledger } = yield* Ledger
+  const { ledger, repairs } = yield* Ledger
   const runAll = (all: ReadonlyArray<ControlTask>): Effect.Effect<never> =>
     runTasks(all, {
       state,
@@ -48,13 +49,25 @@ export const runLeaderTasks = Effect.gen(function*() {
   yield* Effect.all([
     syncTasks.length === 0 ? Effect.void : leadership.whileLeading(runAll(syncTasks)),
     tasks.length === 0 ? Effect.void : leadership.whileLeading(Effect.ensuring(runAll(tasks), clearGroupMetrics)),
-    leadership.whileLeading(watchTombstones({ ...run, clusters, controlLog }, () => topics.list)),
+    leadership.whileLeading(
+      showLastingProblems(
+        "tombstones",
+        run,
+        (onProblems) => watchTombstones({ ...run, clusters, controlLog }, () => topics.list, onProblems)
+      )
+    ),
     watchReadiness,
     reportControlTopic,
+    repairs === null ? Effect.void : showLastingProblems("repair", run, repairs.watchProblems),
     ledger === null
       ? Effect.void
       : leadership.whileLeading(
-        watchHangingTransactions({ target: clusters.target, flow: flow.name, ledger, written, log })
+        showLastingProblems(
+          "target-transactions",
+          run,
+          (onProblems) =>
+            watchHangingTransactions({ target: clusters.target, flow: flow.name, ledger, written, log, onProblems })
+        )
       )
   ], { concurrency: "unbounded", discard: true })
 })

@@ -22,6 +22,7 @@ import type { CopyUnit } from "../copy/copyUnit.ts"
 import type { Delivery, Ordering, AckSummary, OffsetAck, Source } from "../sources/delivery.ts"
 import type { LaneEvents } from "../lane/laneEvents.ts"
 import { fetchHole, isOverdue, isRepair } from "../sources/fetchHole.ts"
+import type { OnProblems } from "../status/lastingProblems.ts"
 import { findHoles } from "./holes.ts"
 
 /** The current state of a source partition in the share group and in the log. */
@@ -73,6 +74,9 @@ const FIRST_WAIT_MS = 500
 const WAIT_MS_PER_PARTITION = 20
 /** Partitions are checked concurrently, because one without a leader blocks for default.api.timeout.ms. */
 const CONCURRENCY = 8
+const REPORT_INTERVAL_MS = 5_000
+const PAUSED_BY_BYPASS =
+  "archived records are not mirrored while a process of the flow runs without the ledger. Give every process the same file"
 
 export class Repairs {
   readonly #line = new FetchSizeOnTimeout()
@@ -87,6 +91,8 @@ export class Repairs {
   readonly #inFlight = new Map<string, number>()
   /** Triggers an immediate check for a caller of `awaitNoHoles`. */
   readonly #wanted = new Signal()
+  /** What the last check could not do. */
+  #problems: ReadonlyArray<string> = []
   #waiting: ReadonlyArray<Waiter> = []
   #isPaused: (topic: string) => boolean = () => false
 
@@ -120,6 +126,10 @@ export class Repairs {
       this.#wanted.notify()
       return Deferred.await(found)
     })
+
+  /** Passes on what the last check could not do, every few seconds. */
+  readonly watchProblems = (onProblems: OnProblems): Effect.Effect<never> =>
+    Effect.forever(Effect.delay(Effect.suspend(() => onProblems(this.#problems)), REPORT_INTERVAL_MS))
 
   /** Records the result of a delivery. Its partition is checked again once all its offsets have a result. */
   readonly acknowledge = (delivery: Delivery, acks: ReadonlyArray<OffsetAck>): AckSummary => {
@@ -206,7 +216,7 @@ export class Repairs {
   }
 
   /** A partition that cannot be read, because it has no leader or was deleted, must not block the repair of the others. */
-  #checkOrLog(state: RepairPartitionState, known: LedgerView): Effect.Effect<boolean> {
+  #checkOrLog(state: RepairPartitionState, known: LedgerView, problems: Array<string>): Effect.Effect<boolean> {
     const name = partitionName(state.topic, state.partition)
     return Effect.match(this.#check(state, known), {
       onSuccess: (isClean) => {
@@ -214,7 +224,9 @@ export class Repairs {
         return isClean
       },
       onFailure: ({ message }) => {
-        this.#failures.report(name, "info", `${name}: could not check for archived records: ${message}`)
+        const problem = `${name}: could not check for archived records: ${message}`
+        this.#failures.report(name, "info", problem)
+        problems.push(problem)
         return false
       }
     })
@@ -226,7 +238,11 @@ export class Repairs {
       const waiting = this.#waiting
       const all = yield* this.#options.partitionStates
       const known = yield* this.#options.knowledge
-      const clean = yield* Effect.forEach(all, (one) => this.#checkOrLog(one, known), { concurrency: CONCURRENCY })
+      const problems = known.isBypassed() ? [PAUSED_BY_BYPASS] : []
+      const clean = yield* Effect.forEach(all, (one) => this.#checkOrLog(one, known, problems), {
+        concurrency: CONCURRENCY
+      })
+      this.#problems = problems
       const open = all.filter((_, n) => !clean[n]).map(partitionNameOf)
       const now = yield* nowMs
       for (const one of waiting) {
@@ -252,6 +268,7 @@ export class Repairs {
         else {
           const message = `Could not check the share group for archived records: ${result.failure.message}`
           this.#failures.report("group", "info", message)
+          this.#problems = [message]
         }
         if (this.#inFlight.size > 0 || this.#waiting.length > 0) waitMs = FIRST_WAIT_MS
         else if (result._tag === "Success" && result.success) {

@@ -11,6 +11,7 @@ import { partitionNames } from "../../wire/partitionName.ts"
 import { readCommands } from "../commands/flowCommands.ts"
 import { type ControlRecords, TombstoneCheckRecord } from "../control/records.ts"
 import type { FlowState } from "../status/flowState.ts"
+import type { OnProblems } from "../status/lastingProblems.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { CLEANUP_POLICY } from "../topics/topicLimits.ts"
@@ -105,7 +106,8 @@ const isMirrored = (state: FlowState, { ends, partitions, source }: CompactedTop
 /** Renews the checks while the flow keeps up. Only the leader runs this. */
 export const watchTombstones = (
   parts: KeyedFlow & Pick<ConnectedFlow, "controlLog"> & { readonly state: FlowState },
-  listTopics: () => ReadonlyArray<MirroredTopic>
+  listTopics: () => ReadonlyArray<MirroredTopic>,
+  onProblems: OnProblems
 ): Effect.Effect<never> => {
   const { controlLog, state } = parts
   /** By topic: the end offsets that the flow must pass next. */
@@ -129,7 +131,8 @@ export const watchTombstones = (
     }))
   })
   return pass.pipe(
-    Effect.catch(({ message }) => Effect.logDebug(`could not track the tombstones: ${message}`)),
+    Effect.match({ onSuccess: () => [], onFailure: ({ message }) => [`could not track the tombstones: ${message}`] }),
+    Effect.flatMap(onProblems),
     Effect.andThen(Effect.sleep(WATCH_INTERVAL)),
     Effect.forever
   )

@@ -4,6 +4,9 @@ import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { makeRepairs, type RepairPartitionState } from "../../../src/mirror/repair/repairs.ts"
+import { FlowState } from "../../../src/mirror/status/flowState.ts"
+import { showLastingProblems } from "../../../src/mirror/status/lastingProblems.ts"
+import { ProtocolError } from "../../../src/wire/protocol/bytes.ts"
 import type { PartitionLedgerState } from "../../../src/txn/ledger/positions.ts"
 
 it.effect("a check is repeated soon if it finds a hole, or offsets in another lane's open transaction", () =>
@@ -107,4 +110,39 @@ it.effect("a repair that the target rejects does not block forever, and is repor
     assert.isUndefined(clean.pollUnsafe())
     yield* TestClock.adjust("20 seconds")
     assert.deepStrictEqual(yield* Fiber.join(clean), ["t-0 is refused"])
+  })))
+
+it.effect("a check that keeps failing or is paused is shown after a minute, until it succeeds", () =>
+  Effect.scoped(Effect.gen(function*() {
+    const state = new FlowState({ name: "f", source: "e", target: "w", mode: "share", lanes: 1, wanted: "", nowMs: 0 })
+    const lines: Array<string> = []
+    let [isFailing, isBypassed, gauge] = [true, false, 0]
+    const repairs = yield* makeRepairs({
+      cluster: yield* (yield* makeEmbedded()).cluster("worker"),
+      purpose: "repair",
+      readCommitted: true,
+      firstOffset: () => 0,
+      maxBytes: 1_000,
+      intervalMs: 5_000,
+      partitions: () => 1,
+      partitionStates: Effect.suspend(() => isFailing ? new ProtocolError({ what: "broken" }) : Effect.succeed([])),
+      knowledge: Effect.succeed({ of: () => ({ done: [], undecided: [] }), isBypassed: () => isBypassed }),
+      controlLog: { cached: () => new Map<string, string>(), write: () => Effect.void },
+      onRepaired: () => {},
+      log: () => {}
+    })
+    yield* Effect.forkScoped(showLastingProblems("repair", {
+      state,
+      log: (_, line) => void lines.push(line),
+      metrics: { controlPass: (_task, _changed, problems) => void (gauge = problems) }
+    }, repairs.watchProblems))
+    const after = (ms: number) =>
+      Effect.map(TestClock.adjust(ms), () => [state.tasks.get("repair")?.state, gauge, lines.length])
+    yield* Effect.forkScoped(repairs.run)
+    assert.deepStrictEqual(yield* after(59_000), [undefined, 0, 0])
+    assert.deepStrictEqual(yield* after(30_000), ["problem", 1, 1])
+    isFailing = false
+    assert.deepStrictEqual(yield* after(10_000), ["ok", 0, 1])
+    isBypassed = true
+    assert.deepStrictEqual(yield* after(90_000), ["problem", 1, 2])
   })))

@@ -203,12 +203,14 @@ describe("an omitted marker", () => {
         flow: FLOW,
         ledger: worker,
         written: () => new Map([[OTHER, 1], [OUT, 1]]),
+        onProblems: (problems) => Effect.sync(() => void lines.push(...problems)),
         log: (_level, line) => void lines.push(line)
       }))
       for (let n = 0; n < 100 && typeof seen(target) === "string"; n++) yield* TestClock.adjust(500)
       assert.isTrue(moved.used && forbidden.used)
       assert.deepStrictEqual(seen(target), ["v1"], lines.join("\n"))
       assert.match(lines.join("\n"), /east.payments-0.*it was committed, but onceover could not write the marker/)
+      assert.match(lines.join("\n"), /an open transaction keeps read_committed consumers of east.payments-0/)
     })))
 
   it.effect("is not written for a lane that wrote it itself just before it was fenced", () =>
