@@ -34,6 +34,11 @@ export const login = (cluster: KafkaCluster, user: string) => ({
 const toProperties = (user: string): string =>
   `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=${SCRAM} required username="${user}" password="secret";\n`
 
+export const SCRAM_LISTENER = {
+  "listener.name.sasl.sasl.enabled.mechanisms": "SCRAM-SHA-512",
+  "listener.name.sasl.scram-sha-512.sasl.jaas.config": `${SCRAM} required;`
+}
+
 const startSecured = (name: string, version: string, isOpenByDefault: boolean) =>
   startCluster({
     name: `secured-${name}`,
@@ -43,8 +48,7 @@ const startSecured = (name: string, version: string, isOpenByDefault: boolean) =
       ...authorizer,
       "super.users": "User:ANONYMOUS;User:admin",
       "allow.everyone.if.no.acl.found": String(isOpenByDefault),
-      "listener.name.sasl.sasl.enabled.mechanisms": "SCRAM-SHA-512",
-      "listener.name.sasl.scram-sha-512.sasl.jaas.config": `${SCRAM} required;`
+      ...SCRAM_LISTENER
     }
   })
 
