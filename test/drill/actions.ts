@@ -9,14 +9,16 @@ import { changeTopic } from "./life/users.ts"
 import { type Interruption, runCommand } from "./operator.ts"
 import type { Oracle } from "./oracle/oracle.ts"
 import { KILLED } from "./process.ts"
-import { finishReversal, stopFaults, stopService } from "./recovery.ts"
+import { finishReversal, heal, stopFaults, stopService } from "./recovery.ts"
 import { rehearse } from "./rehearsals.ts"
 import { EDITS } from "./setup.ts"
+import { addLocalUser, changeConfig, replaceGrant } from "./standby/users.ts"
 import type { CommandStep, GroupChoice, Step, StepOf, TopicChoice } from "./steps.ts"
 import type { Log } from "./view.ts"
 import type { World } from "./world.ts"
 
 const START_TIMEOUT_MS = 90_000
+const WATCH_INTERVAL_MS = 4000
 
 /** A step on a topic that neither cluster has goes to the first one. */
 const findTopic = ({ oracles }: World, { topic = 0 }: TopicChoice): Oracle =>
@@ -196,6 +198,12 @@ const ACTIONS: { readonly [Kind in Step["do"]]: Action<Kind> } = {
   failOver,
   protect,
   probe: judgeProtection,
+
+  configure: (world, step) => changeConfig(world, findTopic(world, step)),
+  grant: (world, step) => replaceGrant(world, findTopic(world, step)),
+  addUser: addLocalUser,
+  watch: (world, { ms }) => world.until(() => false, ms, Math.min(ms, WATCH_INTERVAL_MS)),
+  heal,
 
   kill: signal,
   freeze: signal,

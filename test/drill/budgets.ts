@@ -23,13 +23,22 @@ const BUDGETS: Readonly<Record<string, Budget>> = {
   aclsPerRequest: ["mirror/access/aclRequests.ts", "ACLS_PER_REQUEST", [1, 2]],
   standbyRanges: ["mirror/failover/standbyWrites.ts", "REMEMBERED_RANGES", [1, 2]],
   scannedRanges: ["mirror/offsets/recordScanner.ts", "REMEMBERED_RANGES", [1, 2]],
+  compactionBytes: ["mirror/offsets/compaction.ts", "COMPACT_AFTER_BYTES", [1, 100, 500]],
+  compactionCheckMs: ["mirror/flow/offsetTasks.ts", "COMPACTION_CHECK_MS", [1000, 3000]],
+  runs: ["mirror/offsets/merging.ts", "MAX_RUNS", [1, 3, 8]],
+  maxRunsPerTarget: ["mirror/offsets/merging.ts", "MAX_RUNS_PER_TARGET", [1, 2, 4]],
+  minRunsPerTarget: ["mirror/offsets/merging.ts", "MIN_RUNS_PER_TARGET", [1]],
+  lagPerMergedOffset: ["mirror/offsets/merging.ts", "LAG_PER_MERGED_OFFSET", [0, 0, 1]],
+  minRunsPerMerge: ["mirror/offsets/merging.ts", "MIN_RUNS_PER_MERGE", [2]],
+  maxRunsPerMerge: ["mirror/offsets/merging.ts", "MAX_RUNS_PER_MERGE", [2, 4]],
+  historyCacheBytes: ["mirror/offsets/historyTopic.ts", "CACHE_BYTES", [0, 200]],
   endSamples: ["mirror/offsets/lowerBounds.ts", "MAX_SAMPLES", [4, 8]]
 }
 
 /** Most budgets are tiny together, because one threshold often lies behind another. */
 export const drawBudgets = (dice: Dice): Budgets =>
   Object.fromEntries(
-    Object.entries(BUDGETS).filter(() => dice.chance(0.8)).map(([name, [, , values]]) => [name, dice.pick(values)])
+    Object.entries(BUDGETS).filter(() => dice.chance(0.9)).map(([name, [, , values]]) => [name, dice.pick(values)])
   )
 
 export const BUDGET_PATCHES: ReadonlyArray<Patch> = Object.entries(BUDGETS).map(([name, [file, constant]]) => ({

@@ -11,6 +11,12 @@ export interface Canary extends Patch {
   readonly script: string
 }
 
+const EARLY_OFFSETS: Patch = {
+  file: "mirror/sync/groupSync.ts",
+  find: /\.\.\.request\.target, \.\.\.commit/,
+  replace: "$&, offset: Math.max(0, commit.offset - 2)"
+}
+
 export const CANARIES: Readonly<Record<string, Canary>> = {
   "passes-the-cut": {
     invariant: 1,
@@ -21,9 +27,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "commits-early-offsets": {
     invariant: 2,
-    file: "mirror/sync/groupSync.ts",
-    find: /\.\.\.request\.target, \.\.\.commit/,
-    replace: "$&, offset: Math.max(0, commit.offset - 2)",
+    ...EARLY_OFFSETS,
     script: "planned-promotion"
   },
   "finds-stranded-records-too-late": {
@@ -116,5 +120,38 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     find: /\[topic\], "leave"/,
     replace: `null, "leave"`,
     script: "stranded-in-two-topics"
+  },
+  "never-leads-again": {
+    invariant: 11,
+    file: "mirror/control/leader.ts",
+    find: /left <= 0\) this\.#setLeading\(false\)/,
+    replace: "left <= 0) this.#stepDown()",
+    script: "pause-between-lease-and-session"
+  },
+  "stays-ready-without-a-target": {
+    invariant: 12,
+    file: "mirror/readiness/readinessWatch.ts",
+    find: /\.\.\.judgeForFlow\(flow, findings\), /,
+    replace: "",
+    script: "ready-until-the-target-is-silent"
+  },
+  "reports-too-few-rereads": {
+    invariant: 12,
+    ...EARLY_OFFSETS,
+    script: "ready-until-the-target-is-silent"
+  },
+  "forgets-findings-in-an-outage": {
+    invariant: 13,
+    file: "mirror/readiness/verdict.ts",
+    find: /\.\.\.findings, \.\.\.kept/,
+    replace: "...findings",
+    script: "finding-outlives-leader-and-source"
+  },
+  "forces-without-the-findings": {
+    invariant: 13,
+    file: "tools/promote/serviceVerdict.ts",
+    find: /recallFindings\(verdict\)/,
+    replace: "[]",
+    script: "finding-outlives-leader-and-source"
   }
 }

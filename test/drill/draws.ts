@@ -5,6 +5,7 @@ import type { Side } from "./clusters.ts"
 import { LIVE_TOPICS } from "./life/life.ts"
 import { CHANGE_NAMES } from "./life/users.ts"
 import { EDIT_NAMES } from "./setup.ts"
+import { drawDisaster, drawStall, drawWholeFreeze, drawWholeStall } from "./standby/draws.ts"
 import { type CommandStep, type End, type GroupChoice, type LogChoice, simplifyStep, type Step } from "./steps.ts"
 
 type Draw = (dice: Dice) => Step | ReadonlyArray<Step>
@@ -38,7 +39,7 @@ const drawScope = (dice: Dice, topicChance: number) => ({
 })
 
 const STATE_COMMANDS = ["promote", "force", "pause", "resume"]
-const MEANWHILE = ["produce", "consume", "kill", "freeze", "wake", "down", "retention", "grow", "reload"]
+const MEANWHILE = ["produce", "consume", "kill", "freeze", "wake", "down", "stall", "retention", "grow", "reload"]
 
 /** A command that may be repeated, killed halfway, or overlap with another step. If `races`, it always meets a rival. */
 const command = (draw: (dice: Dice) => CommandLine, rivals: ReadonlyArray<string> = [], races = false) =>
@@ -133,6 +134,8 @@ export const DRAWS: Readonly<Record<string, Draw>> = {
   stop: (dice) => ({ do: "stop", host: dice.int(0, 1) }),
   start: (dice) => ({ do: "start", host: dice.int(0, 1) }),
   down: (dice) => ({ do: "down", side: dice.pick<Side>(["east", "east", "east", "west"]) }),
+  stall: drawStall,
+  heal: () => ({ do: "heal" }),
   wake: () => ({ do: "wake" })
 }
 
@@ -159,6 +162,30 @@ const THEMED_DRAWS: Readonly<Record<string, Draw>> = {
     stranded: dice.pick([undefined, "mirror", "mirror", "leave"]),
     accepts: dice.chance(0.3)
   }),
+  wholeStall: (dice) => drawWholeStall(dice, ["flood", "produce", "consume"].flatMap((kind) => drawSteps(dice, kind))),
+  wholeFreeze: drawWholeFreeze,
+  disaster: drawDisaster,
+  administer: (dice) => [{ do: "configure", topic: drawTopic(dice) }, { do: "grant", topic: drawTopic(dice) }],
+  /** The cause of a finding that no task can remove, and the time to find it. */
+  flaw: (dice) => [dice.pick<Step>([{ do: "addUser" }, { do: "grow", end: "target" }]), { do: "watch", ms: 36_000 }],
+  /** Retention overtakes a flow that cannot read the source. */
+  loss: (dice) => [
+    { do: "down", side: "east" },
+    { do: "produce", end: "source", count: dice.int(4, 12) },
+    { do: "retention", end: "source", fraction: dice.pick([0.9, 1]) },
+    { do: "wake" },
+    { do: "watch", ms: dice.pick([1000, 8000, 40_000]) }
+  ],
+  restart: (dice) => {
+    const host = dice.int(0, 1)
+    return [{ do: dice.pick(["kill", "stop"] as const), host }, { do: "start", host }, { do: "watch", ms: 20_000 }]
+  },
+  /** Many small transactions, each of which adds a run to the offset map and an entry to the ledger. */
+  trickle: (dice) =>
+    Array.from({ length: dice.int(4, 10) }).flatMap((): ReadonlyArray<Step> => [
+      { do: "flood", count: dice.int(1, 3) },
+      { do: "wait", ms: 400 }
+    ]),
   probe: () => ({ do: "probe" }),
   /** The operator does not interrupt this command, because the group's consumers must know where to start. */
   moveGroup: (dice) => ({

@@ -47,14 +47,18 @@ export const drawHistory = (seed: number, chosenTheme?: string): History => {
   const setup = drawSetup(dice, THEMES[theme]!)
   const own = THEMES[theme]!.steps?.split(" ") ??
     [...Object.keys(DRAWS).filter(() => dice.chance(1 / 3)), "wake", "start"]
-  const drawStep = () => dice.pick(dice.chance(0.62) ? own : COMMON).split("+").flatMap((kind) => drawSteps(dice, kind))
+  const drawFrom = (entries: ReadonlyArray<string>) =>
+    dice.pick(entries).split("+").flatMap((kind) => drawSteps(dice, kind))
+  const drawStep = () => drawFrom(dice.chance(0.62) ? own : COMMON)
+  const { endings } = THEMES[theme]!
   return {
     about: theme,
     seed,
     setup,
     steps: [
       ...drawPrologue(dice, setup),
-      ...Array.from({ length: dice.int(...THEMES[theme]!.length ?? [14, 30]) }, drawStep).flat()
+      ...Array.from({ length: dice.int(...THEMES[theme]!.length ?? [14, 30]) }, drawStep).flat(),
+      ...endings === undefined ? [] : drawFrom(endings.split(" "))
     ]
   }
 }

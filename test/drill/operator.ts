@@ -10,6 +10,7 @@ import { judgeLossClaim } from "./oracle/losses.ts"
 import type { Oracle } from "./oracle/oracle.ts"
 import { KILLED, Process } from "./process.ts"
 import { FILE } from "./setup.ts"
+import { watchCommand } from "./standby/monitor.ts"
 import type { RequestPoint } from "./steps.ts"
 import type { World } from "./world.ts"
 
@@ -59,6 +60,7 @@ export const runCommand = Effect.fnUntraced(function*(
   const command = new Invocation(args, (only === undefined ? world.oracles : [only]).map(({ route }) => route))
   const oracles = world.oracles.filter(({ route }) => command.routes.includes(route))
   const duty = findDuty(world, command, oracles)
+  const judgeAgainstStatus = yield* watchCommand(world, command)
   const wasDown = new Set(interruption === undefined && world.running.size === 0 ? world.unreachable : [])
   command.isUndisturbed = command.hasReachedTarget = world.running.size === 0
   world.running.add(command)
@@ -101,6 +103,7 @@ export const runCommand = Effect.fnUntraced(function*(
   for (const oracle of oracles) judgeWriteAccess(world, oracle, command)
   judgeReadOnly(world, command, process)
   judgeExit(world, command, duty, wasDown)
+  judgeAgainstStatus()
   yield* followReports(world)
   return { command, process }
 })

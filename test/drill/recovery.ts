@@ -7,6 +7,7 @@ import type { Oracle } from "./oracle/oracle.ts"
 import { closeReversal } from "./oracle/reversal.ts"
 import { isReportedOnStandby } from "./oracle/standbyTopics.ts"
 import { FILE } from "./setup.ts"
+import { judgeHealing } from "./standby/healing.ts"
 import type { World } from "./world.ts"
 
 /** Longer than the interval of group sync. */
@@ -25,6 +26,14 @@ export const stopFaults = (world: World): void => {
     process.signal("SIGCONT")
   }
 }
+
+/** Ends the faults in the middle of a history, and waits for the standby and its verdict. */
+export const heal = Effect.fnUntraced(function*(world: World) {
+  world.note("-- the faults stop, and the standby must converge")
+  stopFaults(world)
+  yield* endTransactions(world, true)
+  yield* judgeHealing(world, true)
+})
 
 export const stopService = Effect.fnUntraced(function*(world: World, host: string) {
   const process = world.services.get(host)
@@ -130,7 +139,7 @@ export const recover = Effect.fnUntraced(function*(world: World) {
   const startServices = Effect.forEach(hosts, (host) => world.startService(host))
   yield* startServices
   yield* Effect.sleep(QUIET_MS)
-  yield* world.observe
+  yield* judgeHealing(world, false)
   if (world.oracles.some(({ states }) => states.length > 1 && states.includes("mirroring"))) {
     yield* runCommand(world, ["resume"])
   }

@@ -1,5 +1,6 @@
 /** The flows and settings of a seed. Keeping topic names, with defaults for everything else, is the most likely draw. */
 import type { Dice } from "../simulation/dice.ts"
+import { drawBudgets } from "./budgets.ts"
 import type { Group } from "./client.ts"
 import type { Clusters, Side, StageOptions } from "./clusters.ts"
 import { LIVE_TOPICS } from "./life/life.ts"
@@ -16,7 +17,10 @@ const VARIATIONS: ReadonlyArray<readonly [chance: number, Settings]> = [
   [0.15, { "auto.offset.reset": "latest" }],
   [0.3, { "sync.topic.deletes": true }],
   [0.15, { "tasks.max": 2 }],
-  [0.1, { "transaction.max.records": 5 }]
+  [0.1, { "transaction.max.records": 5 }],
+  [0.1, { "on.source.gap": "continue" }],
+  [0.5, { "sync.topic.configs.interval.seconds": 5, "sync.topic.acls.interval.seconds": 5 }],
+  [0.15, { "ledger.patience.ms": 1000 }]
 ]
 
 export interface Setup extends Omit<StageOptions, "seed"> {
@@ -37,7 +41,9 @@ export const drawSetup = (dice: Dice, { chances = {}, settings: fixed }: Theme):
     layout: draw("two-way", 0.06) ? "two-way" : draw("two-flows", 0.2) ? "two-flows" : "one-flow",
     settings: Object.assign({}, ...variations.map(([, settings]) => settings), fixed) as Settings,
     processes: draw("processes", 0.25) ? 2 : 1,
-    partitions: dice.pick([1, 1, 2])
+    partitions: dice.pick([1, 1, 2]),
+    brokers: draw("brokers", 0.25) ? dice.int(2, 3) : 1,
+    budgets: draw("budgets", 0.4) ? drawBudgets(dice) : {}
   }
   // A file for recovery keeps the topic names, and its other settings rely on that.
   return { ...setup, usesInit: draw("init", 0.5) && keepsNames(setup) }

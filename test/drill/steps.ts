@@ -81,6 +81,10 @@ export type Step =
   | { readonly do: "failOver"; readonly isForced?: boolean; readonly accepts?: boolean }
   | { readonly do: "protect"; readonly stranded?: string | undefined; readonly accepts?: boolean }
   | { readonly do: "probe" }
+  // An unattended standby (standby/). `watch` waits and polls /status. `heal` stops the faults, and waits for convergence.
+  | { readonly do: "configure" | "grant" } & TopicChoice
+  | { readonly do: "addUser" | "heal" }
+  | { readonly do: "watch"; readonly ms: number }
   // Faults. `before` is the request that the process is about to send, after `passes` others of its kind.
   | {
     readonly do: "kill" | "freeze"

@@ -6,9 +6,11 @@ export interface Theme {
   readonly weight: number
   /** Keys of draws.ts; a repeated one is more likely, and `a+b` is one after the other. Absent: a random third of all kinds. */
   readonly steps?: string
+  /** The steps that follow those, joined by `+`. With several entries, one is drawn. */
+  readonly endings?: string
   /** The least and the most draws from `steps`. */
   readonly length?: readonly [number, number]
-  /** Chances that replace those in setup.ts, by the name of a setting or a layout, `init`, or `processes` for a second process. */
+  /** Chances that replace those in setup.ts, by the name of a setting or a layout, `init`, `brokers`, `budgets`, or `processes`. */
   readonly chances?: Readonly<Record<string, number>>
   /** Settings that every seed of the theme has. */
   readonly settings?: Readonly<Record<string, unknown>>
@@ -18,10 +20,13 @@ export const THEMES: Readonly<Record<string, Theme>> = {
   anything: { weight: 3 },
   failover: {
     weight: 2,
-    steps: "promote promote force resume pause reset straggle join translate retention",
+    steps: "promote heal+promote force resume pause reset straggle join translate retention",
     chances: { "two-flows": 0.35 }
   },
-  outage: { weight: 2, steps: "force force promote resume freeze freeze kill down straggle straggle wake wake start" },
+  outage: {
+    weight: 2,
+    steps: "force force promote resume freeze freeze kill down stall stall straggle straggle wake wake start"
+  },
   deletion: {
     weight: 1,
     steps: "promote force resume resume pause deleteSource deleteSource deleteTarget create grow",
@@ -44,7 +49,7 @@ export const THEMES: Readonly<Record<string, Theme>> = {
   reverse: {
     weight: 5,
     steps:
-      "reverse reverse reverse reverse promote force resume pause straggle reset grow retention kill freeze down wake start",
+      "reverse reverse reverse reverse promote force resume pause straggle reset grow retention kill freeze down stall heal wake start",
     chances: { "replication.policy": 0, "delivery.guarantee": 0, "two-way": 0, "group.protocol": 0.4 }
   },
   rewind: { weight: 1, length: [4, 10], steps: "promote+reset+wait force+reset+wait resume" },
@@ -62,7 +67,7 @@ export const THEMES: Readonly<Record<string, Theme>> = {
   equal: {
     weight: 4,
     steps:
-      "promote force resume pause reset straggle translate catchUp retention retention create grow deleteSource deleteTarget deleteTarget+replay replay skip kill freeze freeze stop start down wake wake",
+      "promote force resume pause reset straggle translate catchUp retention retention create grow deleteSource deleteTarget deleteTarget+replay replay skip kill freeze freeze stop start down stall heal wake wake",
     settings: { offsets: "equal", "group.protocol": "consumer" },
     chances: { "delivery.guarantee": 0, "topic.start": 0, "auto.offset.reset": 0, "two-way": 0, processes: 0.5 }
   },
@@ -90,9 +95,33 @@ export const THEMES: Readonly<Record<string, Theme>> = {
   access: {
     weight: 2,
     length: [8, 16],
-    steps: "promote promote force resume resume pause reverse reverse create kill freeze down wake wake start",
+    steps:
+      "promote promote force resume resume pause reverse reverse create kill freeze down stall administer+heal wake wake start",
     settings: { "sync.acls": "all", "standby.read.only": true },
     chances: { "replication.policy": 0, "delivery.guarantee": 0, "two-way": 0 }
+  },
+  standby: {
+    weight: 5,
+    length: [5, 10],
+    steps:
+      "wholeStall wholeStall wholeStall wholeStall+administer+heal wholeFreeze trickle trickle administer join restart",
+    endings: "disaster administer+heal+disaster administer+heal+promote reverse+wholeStall+administer+heal",
+    chances: {
+      init: 0.8,
+      processes: 0.6,
+      brokers: 0.7,
+      budgets: 0.7,
+      "replication.policy": 0,
+      "delivery.guarantee": 0,
+      "two-way": 0
+    }
+  },
+  memory: {
+    weight: 2,
+    length: [3, 6],
+    steps: "flaw flaw+restart flaw+wholeStall flaw+wholeFreeze loss loss+restart",
+    endings: "disaster",
+    chances: { init: 0.8, processes: 0.6, brokers: 0.5, "on.source.gap": 0.5, "two-way": 0 }
   },
   startAgain: {
     weight: 1,

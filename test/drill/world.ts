@@ -12,6 +12,9 @@ import { Oracle } from "./oracle/oracle.ts"
 import type { Violation } from "./oracle/violation.ts"
 import { type Machine, Process } from "./process.ts"
 import { FILE, listGroups, listRoutes, renderFile, type Settings, type Setup } from "./setup.ts"
+import { judgeStatements } from "./standby/monitor.ts"
+import { Standby } from "./standby/standby.ts"
+import { readStatements } from "./standby/status.ts"
 import { View } from "./view.ts"
 
 export interface Line {
@@ -31,6 +34,7 @@ export class World implements Machine {
   readonly view: View
   readonly oracles: ReadonlyArray<Oracle>
   readonly life: Life
+  readonly standby = new Standby()
   readonly files = new Map<string, string>()
   readonly down = new Set<Side>()
   readonly network: Network
@@ -181,13 +185,14 @@ export class World implements Machine {
     }
   }
 
-  /** Reads both clusters, and judges what onceover has changed. */
-  readonly observe: Effect.Effect<void> = Effect.suspend(() =>
-    Effect.map(this.view.refresh, (changes) => {
-      for (const oracle of this.oracles) judgeChanges(oracle, changes)
-      judgeAcls(this)
-    })
-  )
+  /** Reads /status and both clusters, and judges what onceover says and what it has changed. */
+  readonly observe: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
+    const statements = yield* readStatements(this)
+    const changes = yield* this.view.refresh
+    for (const oracle of this.oracles) judgeChanges(oracle, changes)
+    judgeAcls(this)
+    yield* judgeStatements(this, statements)
+  })
 
   /** Returns false if the condition does not hold within the time. */
   until(condition: () => boolean, timeoutMs: number, intervalMs = 1000): Effect.Effect<boolean> {

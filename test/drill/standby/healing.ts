@@ -1,0 +1,123 @@
+/** Invariant 11: once the faults have stopped, the standby converges without a command or a restart. */
+import { Effect } from "effect"
+import { consume, produce } from "../applications.ts"
+import { mayStopFlow } from "../oracle/losses.ts"
+import type { Oracle } from "../oracle/oracle.ts"
+import { isTangled } from "../oracle/promotion.ts"
+import { listValues, type Violation } from "../oracle/violation.ts"
+import type { World } from "../world.ts"
+import { listRereads, listSyncedGroups } from "./rereads.ts"
+import { describeVerdict, isMirrored, readStatements } from "./status.ts"
+import { CHANGED_CONFIG, isCurrent } from "./users.ts"
+
+/** It outlasts a request's timeout, a flow's longest backoff and the interval of a sync task, one after the other. */
+const HEALING_MS = 180_000
+const POLL_MS = 3000
+/** The findings that only a fault can cause in a sound flow. */
+const FAULT_CODES = new Set([
+  "control-topic-unusable",
+  "lag-unknown",
+  "leader-missing",
+  "not-checked",
+  "partition-stalled",
+  "step-failed",
+  "sync-stalled"
+])
+
+type Divergence = Omit<Violation, "invariant">
+
+/** The topic needs no operator. */
+const isSound = (world: World, oracle: Oracle): boolean =>
+  isMirrored(oracle) && !oracle.hasTrouble && !mayStopFlow(world, oracle.route.flow)
+
+const compareRecords = (oracle: Oracle): ReadonlyArray<Divergence> =>
+  oracle.missing.length === 0 ? [] : [{ rule: "records do not converge", detail: oracle.describeMissing() }]
+
+const compareGroup = (oracle: Oracle, group: string): ReadonlyArray<Divergence> => {
+  const unsynced = oracle.sources.find(({ committed, partition }) =>
+    committed.has(group) && !oracle.targets[partition]?.committed.has(group)
+  )
+  if (unsynced !== undefined) return [{ rule: "a group gets no offset", detail: `${group} in ${unsynced}` }]
+  // No offset is exact if the target has other records between the copies. Invariant 12 judges what is reported then.
+  const rereads = isTangled(oracle) ? [] : listRereads(oracle, group)
+  const detail = `${group} would reread ${listValues(rereads)}`
+  return rereads.length === 0 ? [] : [{ rule: "a group does not converge", detail }]
+}
+
+const compareConfig = Effect.fnUntraced(function*(world: World, oracle: Oracle) {
+  const change = world.standby.configs.get(oracle)
+  if (change === undefined || !isCurrent(oracle, change)) return []
+  const { target, targetTopic } = oracle.route
+  const value = (yield* world.clients[target].describeConfigs(targetTopic)).get(CHANGED_CONFIG)
+  const detail = `${CHANGED_CONFIG} of ${targetTopic} on ${target} is ${value}`
+  return value === change.value ? [] : [{ rule: "a config does not converge", detail }]
+})
+
+const compareAcls = (world: World, oracle: Oracle): ReadonlyArray<Divergence> => {
+  const grant = world.standby.grants.get(oracle)
+  if (grant === undefined || !isCurrent(oracle, grant)) return []
+  const { target, targetTopic } = oracle.route
+  // Otherwise copies are neither deleted nor made in the opposite direction.
+  const syncsAll = world.settings["sync.acls"] === "all"
+  if (!syncsAll && oracle.route.turns % 2 === 1) return []
+  const revoked = syncsAll ? grant.revoked : []
+  const mayRead = (user: string) => world.clusters.acls![target].allows(`${user} READ topic ${targetTopic}`)
+  return [
+    ...mayRead(grant.user) ? [] : [{ rule: "an ACL is not copied", detail: grant.user }],
+    ...revoked.filter(mayRead).map((user) => ({ rule: "an ACL is not revoked", detail: user }))
+  ]
+}
+
+/** Without this, a service that is never ready again would satisfy invariant 12. */
+const compareVerdicts = Effect.fnUntraced(function*(world: World, needsVerdict: boolean) {
+  if (!world.oracles.every((oracle) => isSound(world, oracle) || oracle.written.size === 0)) return []
+  return (yield* readStatements(world))
+    .filter(({ flow: { failover }, oracles }) =>
+      oracles.length > 0 && (failover?.findings.some(({ code }) => FAULT_CODES.has(code)) ?? needsVerdict)
+    )
+    .map((statement) => ({ rule: "the verdict does not recover", detail: describeVerdict(statement) }))
+})
+
+const listDivergences = Effect.fnUntraced(function*(world: World, needsVerdict: boolean) {
+  const found: Array<Divergence> = yield* compareVerdicts(world, needsVerdict)
+  for (const oracle of world.oracles.filter((one) => isSound(world, one))) {
+    found.push(
+      ...compareRecords(oracle),
+      ...listSyncedGroups(world, oracle).flatMap((group) => compareGroup(oracle, group)),
+      ...yield* compareConfig(world, oracle),
+      ...compareAcls(world, oracle)
+    )
+  }
+  return found
+})
+
+/** A process may exit if its flows cannot start, or need the operator. */
+const judgeExits = (world: World): void => {
+  if (world.oracles.some(({ hasTrouble }) => hasTrouble)) return
+  for (const { code, lines, name } of world.standby.started) {
+    if (code === 1) world.fail({ invariant: 11, rule: "a service exited", detail: `${name}: ${lines.at(-1)}` })
+  }
+}
+
+/** Call it when the faults have stopped. With `needsVerdict`, it also waits until every process has a verdict. */
+export const judgeHealing = Effect.fnUntraced(function*(world: World, needsVerdict: boolean) {
+  yield* world.observe
+  // A task that has died shows only when there is new work for it.
+  for (const oracle of world.oracles.filter((one) => isSound(world, one))) {
+    const log = oracle.sources[0]!
+    yield* produce(world, oracle, log, { count: 1 })
+    yield* world.observe
+    const synced = listSyncedGroups(world, oracle)
+    for (const group of world.groups) if (synced.includes(group.name)) yield* consume(world, oracle, log, group, 1)
+  }
+  let divergences: ReadonlyArray<Divergence> = []
+  for (let ms = 0; ms < HEALING_MS; ms += POLL_MS) {
+    if (world.liveServices.length === 0) yield* world.startService("p1")
+    yield* Effect.sleep(POLL_MS)
+    yield* world.observe
+    divergences = yield* listDivergences(world, needsVerdict)
+    if (divergences.length === 0) break
+  }
+  judgeExits(world)
+  for (const divergence of divergences) world.fail({ invariant: 11, ...divergence })
+})

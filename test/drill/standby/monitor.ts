@@ -1,0 +1,61 @@
+/** Holds the service to what /status says, each time the drill has read the clusters, and at each `promote --force`. */
+import { Clock, Effect } from "effect"
+import { listBrokers, type Side, SIDES } from "../clusters.ts"
+import type { Invocation } from "../invocation.ts"
+import type { World } from "../world.ts"
+import { expectRepetition, judgeMemory, rememberFindings } from "./memory.ts"
+import { judgeReady, judgeReadyPromotion } from "./readiness.ts"
+import { listRereads, listSyncedGroups } from "./rereads.ts"
+import { describeVerdict, isMirrored, readStatements, saysReady, type Statement } from "./status.ts"
+
+/** A process that thaws shows its old verdict until its timers have run. */
+const THAW_MS = 3000
+
+const isCutOff = ({ clusters, down, network }: World, side: Side): boolean =>
+  down.has(side) ||
+  listBrokers(clusters, side).every((broker) => network.stalls.some(({ addresses }) => addresses.includes(broker)))
+
+const updateOnsets = (world: World, nowMs: number): void => {
+  const { awake, backlog, outages, rereads } = world.standby
+  const mirrored = world.oracles.filter(isMirrored)
+  const pairs = mirrored.flatMap((oracle) =>
+    listSyncedGroups(world, oracle).flatMap((group) =>
+      listRereads(oracle, group).map(({ value }) => `${group} ${value}`)
+    )
+  )
+  awake.update(world.liveServices.filter(({ isFrozen }) => !isFrozen), nowMs)
+  outages.update(SIDES.filter((side) => isCutOff(world, side)), nowMs)
+  backlog.update(mirrored.flatMap(({ missing }) => missing.map(({ value }) => value)), nowMs)
+  rereads.update(pairs, nowMs)
+}
+
+const noteVerdicts = (world: World, statements: ReadonlyArray<Statement>): void => {
+  const verdicts = new Set(statements.filter(({ flow }) => flow.failover).map(describeVerdict))
+  for (const verdict of verdicts.difference(world.standby.verdicts)) world.note(verdict)
+  world.standby.verdicts = verdicts
+}
+
+/** Read the statements before the clusters, so that whatever they claim has happened by then. */
+export const judgeStatements = Effect.fnUntraced(function*(world: World, statements: ReadonlyArray<Statement>) {
+  const nowMs = yield* Clock.currentTimeMillis
+  updateOnsets(world, nowMs)
+  noteVerdicts(world, statements)
+  rememberFindings(world, statements, nowMs)
+  for (const statement of statements) {
+    if (statement.flow.state === "running") world.standby.started.add(statement.process)
+    if (nowMs - world.standby.awake.sinceMs(statement.process) < THAW_MS) continue
+    judgeMemory(world, statement, nowMs)
+    if (saysReady(statement)) judgeReady(world, statement, nowMs)
+  }
+})
+
+/** Call it before a command begins, and call the result when the command has ended. */
+export const watchCommand = Effect.fnUntraced(function*(world: World, command: Invocation) {
+  const ready = (yield* readStatements(world)).filter(saysReady)
+  const judgeRepetition = expectRepetition(world, command)
+  return (): void => {
+    if (command.name !== "promote" || !command.has("--force") || !command.hasReachedTarget) return
+    for (const statement of ready) judgeReadyPromotion(world, statement, command)
+    judgeRepetition()
+  }
+})

@@ -1,0 +1,59 @@
+/**
+ * Invariant 12: "ready" is true. `promote --force` leaves the groups where they are on the target, so what they would reread
+ * can be judged whenever a process says ready, and not only in the histories that fail over at that moment.
+ */
+import type { Invocation } from "../invocation.ts"
+import { hasSucceeded } from "../oracle/topicState.ts"
+import { listValues } from "../oracle/violation.ts"
+import type { World } from "../world.ts"
+import { listRereads, listSyncedGroups } from "./rereads.ts"
+import { describeVerdict, type Statement } from "./status.ts"
+
+/** How long the service may take to notice that it cannot reach a cluster. */
+const OUTAGE_MS = 60_000
+/** How long it may take to notice that records or offsets no longer arrive, and to pass that on to every process. */
+const DECAY_MS = 120_000
+
+const fail = (world: World, statement: Statement, rule: string, detail: string): void =>
+  world.fail({ invariant: 12, rule, detail: `${describeVerdict(statement)}: ${detail}` })
+
+/** Only the leader lists the groups. The other processes show its findings, and one time for all groups. */
+const readPromise = ({ flow: { failover, groups } }: Statement, group: string) => {
+  const listed = groups?.find((one) => one.group === group)
+  const finding = failover?.findings.find(({ code, subject }) => code === "group-rereads" && subject.name === group)
+  return {
+    records: finding?.records === null ? Infinity : listed?.behindRecords ?? finding?.records ?? 0,
+    syncedAtMs: Date.parse(listed?.syncedAt ?? failover?.groupsSyncedAt ?? "") || -Infinity
+  }
+}
+
+const judgeGroup = (world: World, statement: Statement, group: string, nowMs: number): void => {
+  const { records, syncedAtMs } = readPromise(statement, group)
+  const rereads = statement.oracles.filter((oracle) => listSyncedGroups(world, oracle).includes(group))
+    .flatMap((oracle) => listRereads(oracle, group))
+  const judgeBefore = (ms: number, rule: string): void => {
+    const old = rereads.filter(({ value }) => world.standby.rereads.sinceMs(`${group} ${value}`) < ms)
+    if (old.length > records) fail(world, statement, rule, `${group} rereads ${listValues(old)}, reported: ${records}`)
+  }
+  judgeBefore(syncedAtMs, "a group rereads more than was reported")
+  judgeBefore(nowMs - DECAY_MS, "ready although a group is no longer synced")
+}
+
+/** `statement` says ready. */
+export const judgeReady = (world: World, statement: Statement, nowMs: number): void => {
+  const { backlog, outages } = world.standby
+  for (const { missing, route } of statement.oracles) {
+    const lost = [route.source, route.target].find((side) => nowMs - outages.sinceMs(side) > OUTAGE_MS)
+    if (lost !== undefined) fail(world, statement, "ready although a cluster does not respond", lost)
+    const overdue = missing.filter(({ value }) => nowMs - backlog.sinceMs(value) > DECAY_MS)
+    if (overdue.length > 0) fail(world, statement, "ready although records do not arrive", listValues(overdue))
+  }
+  for (const { name } of world.groups) judgeGroup(world, statement, name, nowMs)
+}
+
+/** `statement` said ready just before this `promote --force`, which could reach the target. */
+export const judgeReadyPromotion = (world: World, statement: Statement, command: Invocation): void => {
+  if (statement.oracles.some(({ route }) => command.routes.includes(route) && !hasSucceeded(command, route))) {
+    fail(world, statement, "ready although promote --force fails", `${command}`)
+  }
+}

@@ -1,0 +1,50 @@
+/** What administrators change on the primary while the service runs unattended. */
+import { Effect } from "effect"
+import type { Oracle } from "../oracle/oracle.ts"
+import type { World } from "../world.ts"
+import type { SourceChange } from "./standby.ts"
+
+export const CHANGED_CONFIG = "max.message.bytes"
+/** Only east has this SCRAM user. onceover cannot copy a password. */
+export const LOCAL_USER = "analyst"
+
+/** Null unless the source topic exists and is mirrored. */
+const beginChange = (oracle: Oracle): SourceChange | null => {
+  const { route, sources: [log] } = oracle
+  return log === undefined || !oracle.is("mirroring") ? null : { route, topicId: log.topicId }
+}
+
+export const isCurrent = ({ route, sources }: Oracle, change: SourceChange): boolean =>
+  change.route === route && change.topicId === sources[0]?.topicId
+
+export const changeConfig = Effect.fnUntraced(function*(world: World, oracle: Oracle) {
+  const change = beginChange(oracle)
+  if (change === null) return
+  const { source, topic } = oracle.route
+  const value = `${2_000_000 + world.next()}`
+  world.note(`set ${CHANGED_CONFIG} of ${topic} on ${source} to ${value}`)
+  yield* world.clients[source].setConfig(topic, CHANGED_CONFIG, value)
+  world.standby.configs.set(oracle, { ...change, value })
+})
+
+/** Lets a new user read the topic, in place of the previous one. */
+export const replaceGrant = (world: World, oracle: Oracle): void => {
+  const { source, topic } = oracle.route
+  const [acls, change] = [world.clusters.acls?.[source], beginChange(oracle)]
+  if (acls === undefined || change === null) return
+  const before = world.standby.grants.get(oracle)
+  const revoked = before !== undefined && isCurrent(oracle, before) ? [...before.revoked, before.user] : []
+  const user = `reader${world.next()}`
+  acls.remove(...revoked.map((name) => `ALLOW ${name} READ topic ${topic}`))
+  acls.add(`ALLOW ${user} READ topic ${topic}`)
+  world.note([`allow ${user} to read ${topic} on ${source}`, ...revoked.slice(-1)].join(", and revoke "))
+  world.standby.grants.set(oracle, { ...change, user, revoked })
+}
+
+export const addLocalUser = (world: World): void => {
+  const acls = world.clusters.acls?.east
+  if (acls === undefined) return
+  world.note(`create the user ${LOCAL_USER} on east`)
+  acls.users.add(LOCAL_USER)
+  acls.add(`ALLOW ${LOCAL_USER} READ topic ${world.oracles[0]!.route.topic}`)
+}
