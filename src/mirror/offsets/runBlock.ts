@@ -17,6 +17,8 @@ export interface RunBlock {
   readonly end: number
   /** The lowest target offset of its records. */
   readonly lowest: OffsetBound
+  /** No record has a higher target offset. */
+  readonly high: number
   readonly bytes: Buffer
 }
 
@@ -33,6 +35,7 @@ const encodeBlock = (runs: ReadonlyArray<Run>): RunBlock => {
     size: runs.length,
     end: sourceEndOf(runs[runs.length - 1] as Run),
     lowest: lowest(runs, null) as OffsetBound,
+    high: Math.max(...runs.map(({ high }) => high)),
     bytes
   }
 }

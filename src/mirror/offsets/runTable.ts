@@ -88,9 +88,10 @@ export class RunTable {
     return runs
   }
 
-  /** The table must not change during iteration. */
-  *[Symbol.iterator](): Generator<Run> {
-    for (const [, piece] of this.#pieces(0)) yield* piece
+  /** Yields the runs in order, without the blocks that lie below a target offset. The table must not change meanwhile. */
+  *scanReaching(target: number): Generator<Run> {
+    for (const block of this.#blocks) if (block.high >= target) yield* decodeBlock(block)
+    yield* this.#newest.slice()
   }
 
   /** The lowest target offset in run `n` and all later runs; null if there are none. */

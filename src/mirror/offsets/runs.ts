@@ -241,11 +241,11 @@ export class Runs {
 
   /**
    * Counts the records that a consumer reads twice if it has consumed up to `source` and resumes at `target`.
-   * A loose run counts with as many as it can hold. Linear in the number of runs.
+   * A loose run counts with as many as it can hold.
    */
   countRereads(source: number, target: number): number {
     let records = 0
-    for (const run of this.#runs) {
+    for (const run of this.#runs.scanReaching(target)) {
       if (run.source >= source) break
       // Without a highest offset, a run that the consumer has passed would count forever.
       if (isOpen(run) && run.target < target && sourceEndOf(run) <= source) continue

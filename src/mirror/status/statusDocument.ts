@@ -35,17 +35,13 @@ const listThrottling = ({ rateLimitedUntilMs, target, throttling }: FlowState, n
 /** A partition that a share group has not begun has no offset to sync. */
 const READY_STATES: ReadonlySet<string> = new Set(["synced", "unbegun"])
 
-/** Group sync knows how far its commit lags. The failover check also counts the records that have another order on the target. */
-const countRereads = ({ failover }: FlowState, group: string): number =>
-  failover?.findings.find(({ code, subject }) => code === "group-rereads" && subject.name === group)?.records ?? 0
-
 const toGroupStatus = (state: FlowState, { behind, group, partitions }: GroupSyncState, nowMs: number) => {
   const age = state.taskAges.groups.get(group)
   const wasSynced = partitions.has("synced") && partitions.keys().every((one) => READY_STATES.has(one))
   return {
     group,
     ready: wasSynced && age?.isOverdue(nowMs) !== true,
-    behindRecords: behind + countRereads(state, group),
+    behindRecords: behind,
     partitions: Object.fromEntries(partitions),
     ...(age === undefined ? {} : { syncedAt: toIsoOrNull(age.succeededAtMs) })
   }

@@ -1,6 +1,7 @@
 /** What a pass of group sync found, and did, for one group in one partition. Pure. */
 import type { GroupKind } from "../../admin/groupOffsets.ts"
 import type { GroupSyncState } from "../../metrics/flowMetrics.ts"
+import { sum } from "../../util/sum.ts"
 import type { TopicPartition } from "../../wire/partitionName.ts"
 import type { SourceGroup } from "./selectGroups.ts"
 
@@ -57,6 +58,8 @@ export interface GroupOffset {
   readonly firstOffset: boolean
   /** The target offset is before records of the target's own producers that the group has not read. */
   readonly isHeld?: boolean
+  /** How many records the group reads again even when it is synced. Only the service's group sync counts them. */
+  readonly rereads?: number
   /** The principal may not read the group on the source, so the group is not meant to be synced. */
   readonly closed?: boolean
 }
@@ -87,17 +90,16 @@ export const toBlankOffset = (
   firstOffset: false
 })
 
+/** Offsets committed in this pass no longer lag. */
+const countUncommitted = ({ state, targetCurrent, targetPosition }: GroupOffset): number =>
+  state === "synced" || targetCurrent === null || targetPosition === null
+    ? 0
+    : Math.max(0, targetPosition - targetCurrent)
+
 /** One row per group, for the metrics. */
 export const summarizeGroups = (rows: ReadonlyArray<GroupOffset>): ReadonlyArray<GroupSyncState> =>
   [...Map.groupBy(rows, ({ group }) => group)].map(([group, of]) => ({
     group,
     partitions: new Map([...Map.groupBy(of, ({ state }) => state)].map(([state, list]) => [state, list.length])),
-    // Offsets committed in this pass no longer lag.
-    behind: of.reduce(
-      (sum, { state, targetCurrent, targetPosition }) =>
-        state === "synced" || targetCurrent === null || targetPosition === null
-          ? sum
-          : sum + Math.max(0, targetPosition - targetCurrent),
-      0
-    )
+    behind: sum(of.map((row) => countUncommitted(row) + (row.rereads ?? 0)))
   }))

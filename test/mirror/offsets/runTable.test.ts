@@ -65,7 +65,10 @@ describe("a run table", () => {
           assert.deepStrictEqual(table.slice(), list)
           assert.strictEqual(table.size, list.length)
         }
-        assert.deepStrictEqual([...table], list)
+        assert.deepStrictEqual([...table.scanReaching(0)], list)
+        const target = list[list.length >> 1]?.high ?? 0
+        const reaches = ({ high }: Run) => high >= target
+        assert.deepStrictEqual([...table.scanReaching(target)].filter(reaches), list.filter(reaches))
         assert.deepStrictEqual(table.slice(70, 300), list.slice(70, 300))
         assert.isUndefined(table.at(list.length))
         for (let n = 0; n < list.length; n += 1 + Math.floor(list.length / 20)) {
