@@ -3,6 +3,7 @@
  * can be judged whenever a process says ready, and not only in the histories that fail over at that moment.
  */
 import type { Invocation } from "../invocation.ts"
+import { isTangled } from "../oracle/promotion.ts"
 import { hasSucceeded } from "../oracle/topicState.ts"
 import { listValues } from "../oracle/violation.ts"
 import type { World } from "../world.ts"
@@ -17,19 +18,13 @@ const DECAY_MS = 120_000
 const fail = (world: World, statement: Statement, rule: string, detail: string): void =>
   world.fail({ invariant: 12, rule, detail: `${describeVerdict(statement)}: ${detail}` })
 
-/** Only the leader lists the groups. The other processes show its findings, and one time for all groups. */
-const readPromise = ({ flow: { failover, groups } }: Statement, group: string) => {
-  const listed = groups?.find((one) => one.group === group)
-  const finding = failover?.findings.find(({ code, subject }) => code === "group-rereads" && subject.name === group)
-  return {
-    records: finding?.records === null ? Infinity : listed?.behindRecords ?? finding?.records ?? 0,
-    syncedAtMs: Date.parse(listed?.syncedAt ?? failover?.groupsSyncedAt ?? "") || -Infinity
-  }
-}
-
 const judgeGroup = (world: World, statement: Statement, group: string, nowMs: number): void => {
-  const { records, syncedAtMs } = readPromise(statement, group)
-  const rereads = statement.oracles.filter((oracle) => listSyncedGroups(world, oracle).includes(group))
+  const listed = statement.flow.groups?.find((one) => one.group === group)
+  const records = listed?.behindRecords ?? 0
+  const syncedAtMs = Date.parse(listed?.syncedAt ?? statement.flow.failover?.groupsSyncedAt ?? "")
+  // Only the leader has counts. The other processes show one time, which must suffice wherever an exact offset exists.
+  const rereads = statement.oracles.filter((oracle) => listed !== undefined || !isTangled(oracle))
+    .filter((oracle) => listSyncedGroups(world, oracle).includes(group))
     .flatMap((oracle) => listRereads(oracle, group))
   const judgeBefore = (ms: number, rule: string): void => {
     const old = rereads.filter(({ value }) => world.standby.rereads.sinceMs(`${group} ${value}`) < ms)
