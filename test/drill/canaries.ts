@@ -147,6 +147,20 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     replace: "...findings",
     script: "finding-outlives-leader-and-source"
   },
+  "forces-without-the-gaps": {
+    invariant: 13,
+    file: "mirror/failover/gapFindings.ts",
+    find: /moving\.has\(topic\)/,
+    replace: "false",
+    script: "loss-outlives-restart-and-source"
+  },
+  "accepts-a-gap-at-a-restart": {
+    invariant: 13,
+    file: "mirror/progress/gapPolicy.ts",
+    find: /return this\.#decide\((gaps\.filter.*)\)/,
+    replace: "return this.#options.store.write($1.map((gap) => toGapRecord({ ...gap, isAccepted: true })))",
+    script: "loss-outlives-restart-and-source"
+  },
   "forces-without-the-findings": {
     invariant: 13,
     file: "tools/promote/serviceVerdict.ts",

@@ -114,7 +114,7 @@ const follow = Effect.fnUntraced(function*(world: World, message: string) {
   if (blocked !== undefined) return yield* startOver(world, message, blocked)
   const args = parseCommand(message)
   if (args !== null) return yield* followCommand(world, message, args)
-  if (!message.includes("on.source.gap") || "on.source.gap" in world.settings) return false
+  if (!message.includes("on.source.gap") || world.settings["on.source.gap"] === "continue") return false
   world.note(`advice: ${message}`)
   world.configure({ ...world.settings, "on.source.gap": "continue" })
   for (const host of world.services.keys()) yield* stopService(world, host)

@@ -18,7 +18,7 @@ const VARIATIONS: ReadonlyArray<readonly [chance: number, Settings]> = [
   [0.3, { "sync.topic.deletes": true }],
   [0.15, { "tasks.max": 2 }],
   [0.1, { "transaction.max.records": 5 }],
-  [0.1, { "on.source.gap": "continue" }],
+  [0.1, { "on.source.gap": "fail" }],
   [0.5, { "sync.topic.configs.interval.seconds": 5, "sync.topic.acls.interval.seconds": 5 }],
   [0.15, { "ledger.patience.ms": 1000 }]
 ]
@@ -29,6 +29,8 @@ export interface Setup extends Omit<StageOptions, "seed"> {
   readonly settings: Settings
   /** The file also has the settings that `onceover init` writes. */
   readonly usesInit?: boolean
+  /** The settings at the top of the file. */
+  readonly topSettings?: Settings
   readonly processes: number
   readonly partitions: number
 }
@@ -43,7 +45,8 @@ export const drawSetup = (dice: Dice, { chances = {}, settings: fixed }: Theme):
     processes: draw("processes", 0.25) ? 2 : 1,
     partitions: dice.pick([1, 1, 2]),
     brokers: draw("brokers", 0.25) ? dice.int(2, 3) : 1,
-    budgets: draw("budgets", 0.4) ? drawBudgets(dice) : {}
+    budgets: draw("budgets", 0.4) ? drawBudgets(dice) : {},
+    ...draw("metrics.level", 0.15) ? { topSettings: { "metrics.level": "topic" } } : {}
   }
   // A file for recovery keeps the topic names, and its other settings rely on that.
   return { ...setup, usesInit: draw("init", 0.5) && keepsNames(setup) }
@@ -142,6 +145,7 @@ export const FILE = "/etc/onceover/mirror.yaml"
 export const renderFile = (setup: Setup, settings: Settings, { acls, bootstrap, prefix }: Clusters): string =>
   JSON.stringify({
     clusters: { east: { "bootstrap.servers": bootstrap.east }, west: { "bootstrap.servers": bootstrap.west } },
+    ...setup.topSettings,
     flows: [...Map.groupBy(listRoutes(setup, prefix), ({ flow }) => flow)].map(([name, routes]) => ({
       name,
       source: routes[0]!.source,

@@ -12,6 +12,7 @@ const SPREAD_MS = 30_000
 /** By code: whether a mirrored topic still gives cause for the finding about this subject. */
 const CAUSES: Readonly<Record<string, (oracle: Oracle, subject: string, world: World) => boolean>> = {
   "user-missing": (oracle, subject, { oracles }) => oracle === oracles[0] && subject === `User:${LOCAL_USER}`,
+  "source-gap-passed": ({ route }, subject) => subject === route.topic,
   "partitions-differ": ({ route, sources, targets }, subject) =>
     subject === route.topic && targets.length > sources.length
 }

@@ -3,6 +3,7 @@ import { Clock, Effect } from "effect"
 import { listBrokers, type Side, SIDES } from "../clusters.ts"
 import type { Invocation } from "../invocation.ts"
 import type { World } from "../world.ts"
+import { expectGaps, judgeStoppedFlows } from "./gaps.ts"
 import { expectRepetition, judgeMemory, rememberFindings } from "./memory.ts"
 import { judgeReady, judgeReadyPromotion } from "./readiness.ts"
 import { listRereads, listSyncedGroups } from "./rereads.ts"
@@ -41,6 +42,7 @@ export const judgeStatements = Effect.fnUntraced(function*(world: World, stateme
   updateOnsets(world, nowMs)
   noteVerdicts(world, statements)
   rememberFindings(world, statements, nowMs)
+  judgeStoppedFlows(world)
   for (const statement of statements) {
     if (statement.flow.state === "running") world.standby.started.add(statement.process)
     if (nowMs - world.standby.awake.sinceMs(statement.process) < THAW_MS) continue
@@ -53,9 +55,11 @@ export const judgeStatements = Effect.fnUntraced(function*(world: World, stateme
 export const watchCommand = Effect.fnUntraced(function*(world: World, command: Invocation) {
   const ready = (yield* readStatements(world)).filter(saysReady)
   const judgeRepetition = expectRepetition(world, command)
+  const judgeGaps = expectGaps(world, command)
   return (): void => {
     if (command.name !== "promote" || !command.has("--force") || !command.hasReachedTarget) return
     for (const statement of ready) judgeReadyPromotion(world, statement, command)
     judgeRepetition()
+    judgeGaps()
   }
 })

@@ -46,6 +46,8 @@ export class Standby {
   readonly backlog = new Onsets<string>()
   /** "GROUP VALUE": the group has read the record on the source, and would read it again on the target. */
   readonly rereads = new Onsets<string>()
+  /** For a topic whose gap has stopped the service: how many records applications had written by then. */
+  readonly writtenAtStop = new Map<Oracle, number>()
   /** What the processes said last, as lines of the transcript. */
   verdicts: ReadonlySet<string> = new Set()
   findings: ReadonlyArray<ShownFinding> = []
