@@ -26,6 +26,8 @@ const judgeGroup = (world: World, statement: Statement, group: string, nowMs: nu
   const rereads = statement.oracles.filter((oracle) => listed !== undefined || !isTangled(oracle))
     .filter((oracle) => listSyncedGroups(world, oracle).includes(group))
     .flatMap((oracle) => listRereads(oracle, group))
+    // Every reader gets the duplicates of at-least-once delivery or of a replay, and the manual says that they are not counted.
+    .filter(({ copies }) => copies <= 1)
   const judgeBefore = (ms: number, rule: string): void => {
     const old = rereads.filter(({ value }) => world.standby.rereads.sinceMs(`${group} ${value}`) < ms)
     if (old.length > records) fail(world, statement, rule, `${group} rereads ${listValues(old)}, reported: ${records}`)
