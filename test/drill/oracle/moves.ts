@@ -35,7 +35,9 @@ export const judgeMove = (oracle: Oracle, move: Move): void => {
   for (const { value } of isRewindRequested(oracle, group) ? log.slice(to, from) : []) {
     oracle.readers.get(group)!.read.delete(value)
   }
-  if (to < from && from <= log.end && !mayRewind(oracle, move)) {
+  // The offsets before and after a transaction marker are the same position to a consumer.
+  const isSamePosition = to >= log.start && from <= log.next && log.slice(to, from).length === 0
+  if (to < from && from <= log.end && !isSamePosition && !mayRewind(oracle, move)) {
     oracle.fail(2, "moved a group backward", describeMove(move))
   }
   if (log.side === oracle.route.target && oracle.readers.get(group)!.hasMoved) {
