@@ -46,7 +46,7 @@ export const drawSetup = (dice: Dice, { chances = {}, settings: fixed }: Theme):
     partitions: dice.pick([1, 1, 2]),
     brokers: draw("brokers", 0.25) ? dice.int(2, 3) : 1,
     budgets: draw("budgets", 0.4) ? drawBudgets(dice) : {},
-    ...draw("metrics.level", 0.15) ? { topSettings: { "metrics.level": "topic" } } : {}
+    ...draw("metrics.level", 0) ? { topSettings: { "metrics.level": "topic" } } : {}
   }
   // A file for recovery keeps the topic names, and its other settings rely on that.
   return { ...setup, usesInit: draw("init", 0.5) && keepsNames(setup) }
