@@ -9,14 +9,14 @@ const formatOffset = (offset: number | null): string => offset === null ? "?" : 
 /** The topic is empty if the group's offsets could not be fetched. */
 const formatPartition = (topic: string, partition: number): string =>
   topic === "" ? "?" : partitionName(topic, partition)
-const formatRereads = (records: number): ReadonlyArray<string> =>
-  records === 0 ? [] : [`${pluralize(records, "record")} will be consumed again`]
+const formatRereads = (records: number, exact: boolean): ReadonlyArray<string> =>
+  records === 0 ? [] : [`${pluralize(records, "record")} ${exact ? "will" : "may"} be consumed again`]
 const formatState = ({ exact, readAgain, reason, state }: OffsetRow): string =>
   [
     // "behind" describes the committed offset, but in the table it would seem to describe the translated one.
     state === "" ? (exact ? "exact" : "not exact") : state === "behind" ? "not committed yet" : state,
     ...(reason === null ? [] : [reason]),
-    ...formatRereads(readAgain)
+    ...formatRereads(readAgain, exact)
   ].join(": ")
 
 const rateUrgency = ({ exact, readAgain, state }: OffsetRow): number => {

@@ -3,6 +3,8 @@ import { inVirtualTime } from "./virtualTime.ts"
 import { Effect } from "effect"
 import { assert, describe, it, vi } from "vitest"
 import type * as Compaction from "../../../src/mirror/offsets/compaction.ts"
+import { historyTopicName } from "../../../src/mirror/offsets/historyTopic.ts"
+import { unseen } from "../../mirror/unseen.ts"
 import { listCodes, makeRecoveryWorld } from "./recoveryWorld.ts"
 
 vi.mock("../../../src/mirror/offsets/compaction.ts", async (original) => {
@@ -19,17 +21,19 @@ type World = Effect.Success<ReturnType<typeof makeRecoveryWorld>>
 const findHistory = ({ west }: World) => [...west.state.topics.keys()].find((name) => name.includes("_history_"))
 
 /** Mirrors each record in its own transaction. The next start compacts the map. */
-const mirrorAndCompact = Effect.fnUntraced(function*(world: World, letters: string) {
-  const { east, start, until, west } = world
-  yield* Effect.scoped(Effect.gen(function*() {
-    yield* start
-    for (const letter of letters) {
-      east.write("orders", letter)
-      yield* until(() => west.read("orders").endsWith(letter))
-    }
-  }))
-  yield* Effect.scoped(Effect.andThen(start, until(() => findHistory(world) !== undefined)))
-})
+const mirrorAndCompact = Effect.fnUntraced(
+  function*(world: World, letters: string, isCompacted = () => findHistory(world) !== undefined) {
+    const { east, start, until, west } = world
+    yield* Effect.scoped(Effect.gen(function*() {
+      yield* start
+      for (const letter of letters) {
+        east.write("orders", letter)
+        yield* until(() => west.read("orders").endsWith(letter))
+      }
+    }))
+    yield* Effect.scoped(Effect.andThen(start, until(isCompacted)))
+  }
+)
 
 const makeOldWorld = Effect.tap(makeRecoveryWorld(), (world) => mirrorAndCompact(world, "defghijkl"))
 
@@ -52,7 +56,9 @@ describe("an offset in a merged range", () => {
       yield* east.consumeThrough("app", "orders", "f")
       east.expireBefore("orders", "e")
       west.expireBefore("orders", "f")
-      yield* run("verify")
+      yield* run("verify --incremental")
+      const { flows: [{ partitions: [verified] }] } = yield* run("verify --incremental")
+      assert.strictEqual(verified.earlier.records, "fghijkl".length)
       const codes = listCodes(yield* run("promote"))
       assert.isEmpty(codes.filter((code) => ["group-rereads", "unread-records"].includes(code)))
       assert.strictEqual(west.unread("app", "orders"), "ghijkl")
@@ -68,6 +74,19 @@ describe("an offset in a merged range", () => {
       assert.notInclude(listCodes(yield* run("promote --dry-run")), "group-rereads")
       yield* east.consumeThrough("slow", "orders", "g")
       assert.isAbove((yield* run("promote --dry-run", 1)).find("group-rereads", "slow").records ?? 0, 0)
+    })))
+
+  it("is reported as early if no ACL covers the history topic, and the commands still work", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* makeRecoveryWorld([], { name: "flow" })
+      const { log, run, west } = world
+      west.faults(unseen(west, historyTopicName("flow")))
+      yield* mirrorAndCompact(world, "defghijkl", () => log.some((line) => line.includes("history cannot be stored")))
+      const { json: [row] } = yield* run("offsets translate --topic orders --partition 0 --offset 6", 1)
+      assert.isAbove(row.readAgain, 0)
+      yield* run("promote")
+      assert.strictEqual(west.unread("app", "orders"), "defghijkl")
+      yield* run("retire --flow flow --yes")
     })))
 
   it("is translated back exactly, and retire deletes the history", () =>
