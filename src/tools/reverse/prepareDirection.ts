@@ -1,5 +1,6 @@
 /** Enters what a direction must not copy in its ledger and offset map. It runs before the direction opens, and can be repeated. */
 import { Effect } from "effect"
+import { writeStartOffsets } from "../../admin/startOffsets.ts"
 import { listCuts, makePassedRecord } from "../../mirror/commands/cuts.ts"
 import type { Direction } from "../../mirror/commands/directions.ts"
 import { CommandError } from "../../mirror/commands/sender.ts"
@@ -17,6 +18,7 @@ import { ensureOffsetsTopic, openOffsetsTopic } from "../../mirror/offsets/offse
 import { slotsOf, writeDone, writeEntries } from "../../txn/ledger/bypassPeriods.ts"
 import { openLedger } from "../../txn/ledger/sharedLedger.ts"
 import { makeProducer } from "../../txn/producer/producer.ts"
+import { firstUncovered } from "../../util/offsetRanges.ts"
 import type { ConnectedDirection } from "./reversal.ts"
 
 /** Makes the flow forget source topics, so that it does not take their successors for recreated ones. */
@@ -48,6 +50,28 @@ const planIdentities = (
 const fail = (problem: string | null) =>
   problem === null ? Effect.void : Effect.fail(new CommandError({ what: problem }))
 
+/**
+ * A consumer starts where the ledger continues, but a share group would deliver every copy that the other direction has written.
+ * If it cannot be moved, the ledger still makes the lanes discard those copies.
+ */
+const moveShareGroup = Effect.fnUntraced(function*(
+  { clusters: { source }, flow: { groupId, groupProtocol, name } }: ConnectedDirection,
+  directions: ReadonlyMap<string, Direction>
+) {
+  const positions = [...directions].flatMap(([topic, { partitions }]) =>
+    partitions.map(({ done }, partition) => ({ topic, partition, offset: firstUncovered(done, 0), metadata: "" }))
+  )
+  if (groupProtocol.value !== "share" || positions.length === 0) return
+  const result = yield* Effect.catch(
+    writeStartOffsets({ source, groupId, mode: "share" }, positions),
+    ({ message }) => Effect.succeed({ kind: "failed", message } as const)
+  )
+  if (result.kind === "set") return
+  yield* Effect.logInfo(
+    `flow ${name} first reads and discards the other direction's copies, because its group ${groupId} could not be moved past them: ${result.message}`
+  )
+})
+
 export const prepareDirection = Effect.fnUntraced(function*(
   direction: ConnectedDirection,
   directions: ReadonlyMap<string, Direction>
@@ -74,4 +98,5 @@ export const prepareDirection = Effect.fnUntraced(function*(
   }))
   const map = yield* openOffsetsTopic(clusters.target, flow.name, clusters.sourceId)
   if (sources.length > 0) yield* map.append([{ clusterId: clusters.sourceId, sources }])
+  yield* moveShareGroup(direction, directions)
 })
