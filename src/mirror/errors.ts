@@ -9,7 +9,7 @@ export class FlowStopped extends plainError("FlowStopped") {}
 /** The flow has stopped cleanly to switch to another binding, and restarts at once. */
 export class GuaranteeChanged extends plainError("GuaranteeChanged") {}
 
-/** The flow has stopped cleanly because an operator has requested a replay, and restarts at once. */
+/** The flow has stopped cleanly to start a replay or to open its offset map, and restarts at once. */
 export class ReplayRequested extends plainError("ReplayRequested") {}
 
 /** The source or the target cannot be used: it is unreachable, is not Kafka, or rejects the login. */

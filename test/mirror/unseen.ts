@@ -18,7 +18,7 @@ export const unseen = (cluster: Embedded, name: string): FaultHook => ({ apiKey,
     response: {
       throttleTimeMs: 0,
       brokers: brokersOf(cluster),
-      clusterId: "west-cluster-0000000000",
+      clusterId: cluster.state.clusterId,
       controllerId: 1,
       topics: [{ ...refused, topicAuthorizedOperations: -2147483648 }],
       clusterAuthorizedOperations: -2147483648,

@@ -113,10 +113,11 @@ const awaitCaughtUp = Effect.fnUntraced(function*(catchUp: CatchUp, progress: Pr
 const awaitForcedEnd = Effect.gen(function*() {
   const run = yield* Flow
   const change = watchGuarantee({ ...run, clusters: yield* Clusters, chosen: yield* Guarantee })
+  const { awaitRestart } = yield* OffsetMap
   yield* Effect.raceAllFirst([
     Deferred.await(run.gap),
     Deferred.await(run.rebind),
-    Effect.flatMap(change, (found) => Deferred.succeed(run.rebind, found))
+    Effect.flatMap(Effect.raceFirst(change, awaitRestart), (found) => Deferred.succeed(run.rebind, found))
   ])
   yield* Effect.sleep(run.flow.shutdownTimeoutMs)
 })

@@ -2,7 +2,7 @@
  * Wires up a flow's offset translation. Every lane writes map records. The leader also compacts the map, syncs group
  * offsets to the target, and emits the records that MirrorMaker 2's clients read.
  *
- * If the target rejects the offset-map topic at the start, the flow runs without a map, and its status has that problem. Lanes wait
+ * If the target rejects the offset-map topic at the start, the flow runs without a map until the target accepts it. Lanes wait
  * while the topic is only unavailable. If it starts to reject records, the flow restarts (binding.ts) and checks it here again.
  */
 import { Effect, type Scope } from "effect"
@@ -20,6 +20,7 @@ import { makeFlowTranslator, type TranslatedFlow } from "./flowTranslator.ts"
 import { type GroupSyncOptions, syncGroups } from "../sync/groupSync.ts"
 import { selectPermitted } from "../commands/flowCommands.ts"
 import type { CommandFollower } from "../commands/follower.ts"
+import { ReplayRequested } from "../errors.ts"
 import type { Leadership } from "../control/leader.ts"
 import type { ControlRecords } from "../control/records.ts"
 import { readGenerations } from "../offsets/generations.ts"
@@ -61,6 +62,8 @@ export interface FlowOffsets {
   /** These two are null if the flow has no offset map. They may be used while the tasks run. */
   readonly translator: Translator | null
   readonly passGroups: RunGroupPass | null
+  /** Completes if the flow started without its map, and a restart would open it. */
+  readonly awaitRestart: Effect.Effect<ReplayRequested>
   /** Run by the leader. */
   readonly tasks: ReadonlyArray<ControlTask>
   /** Syncs groups one last time before `--until-caught-up` exits, if this process is the leader. */
@@ -140,14 +143,29 @@ const isRejection = (error: WireError): boolean =>
   error._tag === "ProtocolError" ||
   (error._tag === "BrokerError" && (error.class === "authorization" || error.class === "fatal"))
 
-/** Logs the problem in this process, and returns a task that keeps it in the leader's status and metrics. */
-const reportMissingMap = ({ flow, log }: FlowOffsetsOptions, reason: string): ControlTask => {
+const syncsGroups = ({ flow: { offsets } }: FlowOffsetsOptions): boolean =>
+  offsets.syncGroups || offsets.checkpoints || offsets.offsetSyncs
+
+/** How often a process checks whether the target still rejects the offset map. */
+const MAP_RETRY_MS = 60_000
+
+/** Logs the problem in this process, and returns a failing task that keeps it in the leader's status and readiness. */
+const reportMissingMap = (options: FlowOffsetsOptions, reason: string): ControlTask => {
+  const { flow, log } = options
   log("warn", `running without an offset map: ${reason}`)
-  const problem =
-    `group offsets are not synced to "${flow.target}", because the flow runs without an offset map: ${reason}. Correct that and restart the service`
-  const pass = Effect.succeed({ changed: 0, problems: [problem], notes: [] })
-  return { name: "offset-map", intervalMs: COMPACTION_CHECK_MS, pass }
+  const message =
+    `group offsets are not synced to "${flow.target}", because the flow runs without an offset map: ${reason}. Once you correct that, the flow restarts by itself`
+  const name = syncsGroups(options) ? "groups" : "offset-map"
+  return { name, intervalMs: flow.offsets.syncGroupsIntervalMs, pass: Effect.fail({ message }) }
 }
+
+const awaitUsableMap = (open: ReturnType<typeof openMap>): Effect.Effect<ReplayRequested> =>
+  Effect.scoped(open).pipe(
+    Effect.match({ onSuccess: (opened) => typeof opened !== "string", onFailure: () => false }),
+    Effect.delay(MAP_RETRY_MS),
+    Effect.repeat({ until: (isUsable) => isUsable }),
+    Effect.as(new ReplayRequested({ what: "restarting the flow, because the target now accepts its offset map" }))
+  )
 
 const groupTask = (
   options: FlowOffsetsOptions,
@@ -256,6 +274,7 @@ const withoutMap: FlowOffsets = {
   newMapRecordBuilder: () => null,
   translator: null,
   passGroups: null,
+  awaitRestart: Effect.never,
   tasks: [],
   finalSync: () => Effect.void
 }
@@ -272,7 +291,8 @@ export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<Flow
     if (topic === null) {
       yield* beginUnmappedPeriod(options.controlLog, flow.groupProtocol.value)
       const reports = typeof opened === "string" ? [reportMissingMap(options, opened)] : []
-      return { ...withoutMap, tasks: [...reports, ...yield* mm2Tasks(options, null)] }
+      const awaitRestart = opened === null ? Effect.never : awaitUsableMap(openMap(options, endUnmapped))
+      return { ...withoutMap, awaitRestart, tasks: [...reports, ...yield* mm2Tasks(options, null)] }
     }
     const translator = yield* makeFlowTranslator(options, topic)
     const synced = new SyncedOffsets(options.controlLog)
@@ -283,7 +303,7 @@ export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<Flow
       options.onGroups(found)
     })
     const others = yield* mm2Tasks(options, { topic, translator, rows: () => rows })
-    const wanted = flow.offsets.syncGroups || flow.offsets.checkpoints || flow.offsets.offsetSyncs
+    const wanted = syncsGroups(options)
     const last = Effect.gen(function*() {
       yield* groups.pass
       for (const task of others) yield* task.pass
@@ -291,6 +311,7 @@ export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<Flow
     return {
       translator,
       passGroups: groups.passGroups,
+      awaitRestart: Effect.never,
       newMapRecordBuilder: () =>
         stored && makeMapRecordBuilder(stored.name, clusters.sourceId, readGenerations(options.recordsAtStart)),
       tasks: [
