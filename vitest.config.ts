@@ -20,6 +20,7 @@ const SLOW = [
   "test/mirror/mm2/{importOffsets,takeOver}.test.ts",
   "test/mirror/guards/{alreadyMirrored,targetRenamed}.test.ts",
   "test/mirror/topics/{illegalNames,recreatedSource}.test.ts",
+  "test/mirror/transforms/slowCalls.test.ts",
   "test/mirror/manyPartitions.test.ts",
   "test/tools/verify/{bounds,explained}.test.ts",
   "test/mirror/ledger/switch.test.ts",

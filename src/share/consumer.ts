@@ -217,7 +217,7 @@ const fetchAll = (core: ShareConsumerState, limits: PollLimits): Effect.Effect<v
 const takeArrivals = (core: ShareConsumerState, limits: PollLimits): ReadonlyArray<Hold> => {
   const arrived = core.arrivals.splice(0)
   for (const link of core.links.values()) {
-    if (link.buffered !== null && link.pacer.hasBacklog) link.prefetch = limits
+    if (link.buffered !== null && link.pacer.hasBacklog && limits.isStrict !== true) link.prefetch = limits
     link.buffered = null
     // Wake the broker's loop only after updating its fields, because it may resume synchronously.
     if (link.prefetch !== null) link.wake.openUnsafe()

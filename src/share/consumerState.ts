@@ -50,6 +50,8 @@ export interface PollLimits {
   readonly maxWaitMs: number
   readonly maxBytes: number
   readonly maxRecords: number
+  /** The member is slow: it acquires part of a batch rather than exceed `maxRecords` (KIP-1206), and does not prefetch. */
+  readonly isStrict?: boolean
 }
 
 /** The share session with one broker and its associated state. */

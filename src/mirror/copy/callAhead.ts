@@ -31,15 +31,16 @@ function* readRecords({ batches, partition, ranges }: Delivery, topic: string): 
 
 export class CallAhead implements TransformChain {
   readonly #chain: TransformChain
-  readonly #isOrdered: boolean
+  readonly #rules: CopyRules
   readonly #records: Generator<MirrorRecord, undefined>
   readonly #outcomes = new Map<number, Promise<TransformOutcome>>()
   #running = 0
+  #isLate = false
 
-  constructor(chain: TransformChain, delivery: Delivery, { ordered, targetTopic }: CopyRules) {
+  constructor(chain: TransformChain, delivery: Delivery, rules: CopyRules) {
     this.#chain = chain
-    this.#isOrdered = ordered
-    this.#records = readRecords(delivery, targetTopic)
+    this.#rules = rules
+    this.#records = readRecords(delivery, rules.targetTopic)
   }
 
   readonly apply: TransformChain["apply"] = (record) => {
@@ -48,6 +49,9 @@ export class CallAhead implements TransformChain {
     this.#outcomes.delete(record.offset)
     return outcome ?? this.#chain.apply(record)
   }
+
+  /** The copy step still takes the outcomes of the calls that have started, so that none is made twice. */
+  readonly isOutOfTime = (): boolean => this.#isLate && this.#outcomes.size === 0
 
   /** Starts no more calls, and waits for those in progress, because their records may point into the fetch buffer. */
   async finish(): Promise<void> {
@@ -58,6 +62,8 @@ export class CallAhead implements TransformChain {
   #startCalls(): void {
     const { apply, concurrency = 1 } = this.#chain
     while (this.#running < concurrency && this.#outcomes.size < OUTCOMES_PER_CALL * concurrency) {
+      this.#isLate ||= this.#rules.isOutOfTime?.() === true
+      if (this.#isLate) return
       const record = this.#records.next().value
       if (record === undefined) return
       this.#running++
@@ -68,7 +74,7 @@ export class CallAhead implements TransformChain {
   readonly #onOutcome = (outcome: TransformOutcome): TransformOutcome => {
     this.#running--
     // The copy stops at this record, so further outcomes would be discarded.
-    if (this.#isOrdered && outcome.kind === "failed" && outcome.retriable) this.#records.return(undefined)
+    if (this.#rules.ordered && outcome.kind === "failed" && outcome.retriable) this.#records.return(undefined)
     this.#startCalls()
     return outcome
   }

@@ -34,9 +34,16 @@ const copyBatches = async (delivery: Delivery, rules: CopyRules): Promise<Copied
   return { units: await Promise.all(units), failures, stoppedAt }
 }
 
+const exceptAtFirst = (check: () => boolean): () => boolean => {
+  let calls = 0
+  return () => calls++ > 0 && check()
+}
+
 /** Copies one delivery. Rejects with ProtocolError if a batch that must be decoded is corrupt, since none of its records can be trusted. */
 export const copyDelivery = (delivery: Delivery, rules: CopyRules): Promise<CopiedDelivery> => {
-  if (rules.chain === null || (rules.chain.concurrency ?? 1) === 1) return copyBatches(delivery, rules)
-  const chain = new CallAhead(rules.chain, delivery, rules)
-  return copyBatches(delivery, { ...rules, chain }).finally(() => chain.finish())
+  if (rules.chain === null) return copyBatches(delivery, rules)
+  const isOutOfTime = rules.isOutOfTime && exceptAtFirst(rules.isOutOfTime)
+  if ((rules.chain.concurrency ?? 1) === 1) return copyBatches(delivery, { ...rules, isOutOfTime })
+  const chain = new CallAhead(rules.chain, delivery, { ...rules, isOutOfTime })
+  return copyBatches(delivery, { ...rules, chain, isOutOfTime: chain.isOutOfTime }).finally(() => chain.finish())
 }

@@ -66,8 +66,8 @@ export interface CopiedDelivery {
   readonly units: ReadonlyArray<CopyUnit>
   readonly failures: ReadonlyArray<CopyFailure>
   /**
-   * In an ordered flow, the offset of the first record to retry. No record at or after it was copied. null if `units` and
-   * `failures` cover the whole delivery.
+   * The offset at which the copy ran out of time or, in an ordered flow, that of the first record to retry. No record at or
+   * after it was copied. null if `units` and `failures` cover the whole delivery.
    */
   readonly stoppedAt: number | null
 }
@@ -81,6 +81,8 @@ export interface CopyRules {
   readonly isLooping?: (headers: ReadonlyArray<Header>) => boolean
   /** True if partition order must be preserved. A retriable failure then stops the copy. */
   readonly ordered: boolean
+  /** If true, the copy stops before the next call of the chain. It always makes the first call. */
+  readonly isOutOfTime?: (() => boolean) | undefined
   /** The maximum size of a merged batch, in bytes. 0 disables merging. Default: `MAX_MERGED_BYTES`. */
   readonly mergeBytes?: number
   /** The milliseconds that sending one batch takes. The higher, the larger the batches that are merged. Default: unbounded. */

@@ -147,6 +147,10 @@ const decodePart = async (
       copyRelabelled(records, envelope, decoded)
       continue
     }
+    if (rules.isOutOfTime?.() === true) {
+      decoded.stoppedAt = offset
+      return
+    }
     const { headers, keyAndValue: { key, value }, time } = records
     const original = { topic: targetTopic, partition, offset, timestamp: BigInt(time), key, value, headers }
     const applied = (chain as TransformChain).apply(original)

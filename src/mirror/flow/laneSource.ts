@@ -36,6 +36,8 @@ export interface LaneSourceOptions {
   readonly metrics: FlowMetrics
   /** Share mode: limits what the lane acquires while the target is slow. */
   readonly budget?: TransactionBudget | undefined
+  /** Share mode: limits what the lane acquires while its transforms are slow. */
+  readonly recordLimit?: (() => number | null) | undefined
   /** Consumer mode: counts the partitions assigned to all lanes of the flow. */
   readonly assignments: Assignments
   readonly log: Log
@@ -123,6 +125,7 @@ const shareSource = (options: LaneSourceOptions, client: ClientConfig, maxBytes:
     maxWaitMs: MAX_WAIT_MS,
     maxBytes,
     maxRecords: options.flow.transactionMaxRecords,
+    recordLimit: options.recordLimit,
     deliveryLimit: options.deliveryLimit,
     onEvent: reportShareEvent(options)
   })

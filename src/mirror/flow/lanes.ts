@@ -11,6 +11,7 @@ import type { TargetLookup } from "../lane/laneContext.ts"
 import { RateLimit } from "../lane/rateLimit.ts"
 import { readTopicConfigs } from "../lane/rejectedRecord.ts"
 import { laneBufferBytes, makeTransactionLimits } from "../lane/transactionSizer.ts"
+import { makeWorkPace } from "../lane/workPace.ts"
 import { withStartFilter } from "../ledger/start/stored.ts"
 import { trackRedeliveries } from "../repair/redeliveries.ts"
 import { withRepairEvents, withRepairs } from "../repair/repairs.ts"
@@ -79,6 +80,7 @@ export const runLanes = Effect.fnUntraced(
       const name = `${flow.name}-${n}`
       const equal = yield* openEqualLane(name, n)
       const startAt = equal?.startAt ?? ledgerStartAt
+      const pace = yield* makeWorkPace(flow)
       const subscribed = currentTopics()
       const source = yield* makeLaneSource({
         cluster: clusters.source,
@@ -90,6 +92,7 @@ export const runLanes = Effect.fnUntraced(
         deliveryLimit,
         metrics,
         budget: limits.budget,
+        recordLimit: pace?.recordLimit,
         assignments,
         log,
         onStall,
@@ -131,6 +134,7 @@ export const runLanes = Effect.fnUntraced(
           : repaired,
         binding: beforeTriage(ledger === null ? binding : withGenerationCheck(binding, ledger), follower.afterFetch),
         limits,
+        pace,
         resolveTarget: makeTargetResolver(),
         ensureOutput,
         onTopicMissing: (topic) => outputs.onMissing(topic),

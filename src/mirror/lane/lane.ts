@@ -44,6 +44,7 @@ import {
   type LaneTransaction
 } from "./transaction.ts"
 import { TransactionSizer, type TransactionPart } from "./transactionSizer.ts"
+import { MAX_COPY_MS } from "./workPace.ts"
 
 export type LaneError = ProducerError | BindingStopped | WireError | FlowStopped
 
@@ -186,6 +187,15 @@ const gather = <E>({ options: { source } }: LaneContext<E>, waitMs: number): Eff
   waitMs === 0 ? Effect.void : source.gather?.(waitMs) ?? Effect.sleep(waitMs)
 
 /**
+ * True if the lane can probably write a waiting delivery soon. If it acquired and transformed more records now, it would
+ * miss its turn, and all members after it would wait.
+ */
+const isTurnNear = <E>({ options: { pace }, sequencer }: LaneContext<E>, now: number): boolean =>
+  pace?.expectsTurn(now) === true && sequencer?.hasAdvancedSince(now - MAX_COPY_MS) === true
+
+const TURN_CHECK_MS = 5
+
+/**
  * Polls the source. While deliveries wait for earlier offsets of their partition, the poll timeout is short, and an
  * idle lane first transforms one of those deliveries in advance.
  */
@@ -194,6 +204,9 @@ const poll = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, sizer: Transac
   const early = isIdle ? sequencer?.nextToCopy() ?? null : null
   if (early !== null) prefetcher.keep(early, yield* copyOne(lane, early))
   const timeoutMs = sequencer?.pollTimeoutMs(yield* nowMs) ?? null
+  if (timeoutMs !== null && isTurnNear(lane, yield* nowMs)) {
+    return yield* prefetcher.next(Effect.as(Effect.sleep(Math.min(timeoutMs, TURN_CHECK_MS)), []))
+  }
   if (!isIdle && timeoutMs === null && mayWait(lane)) yield* gather(lane, sizer.waitBeforePollMs(yield* nowMs))
   return yield* prefetcher.next(timeoutMs === null ? source.poll : source.pollWithin?.(timeoutMs) ?? source.poll)
 })

@@ -7,6 +7,7 @@ import { nowMs } from "../../wire/retry.ts"
 import { type CopyResult, Prefetcher } from "./prefetch.ts"
 import type { CopyRules, CopyUnit, Output } from "../copy/copyUnit.ts"
 import type { TransactionLimits } from "./transactionSizer.ts"
+import type { WorkPace } from "./workPace.ts"
 import type { Delivery, OffsetAck, Source } from "../sources/delivery.ts"
 import { compact, HELD_BYTES, heldBytes } from "./retryMemory.ts"
 import { PollBuffer } from "./pollBuffer.ts"
@@ -40,6 +41,8 @@ export interface LaneOptions<E> {
   readonly binding: Binding
   /** The size limits of a transaction. Without them, each poll is one transaction. */
   readonly limits?: TransactionLimits
+  /** Bounds the work between two commits by time. Absent if the size limits suffice. */
+  readonly pace?: WorkPace | undefined
   /** Ensures that the source partition has a target partition. */
   readonly resolveTarget: (topic: string, partition: number, topicId: string) => Effect.Effect<TargetLookup, WireError>
   /** Ensures that a target topic exists, by name. Returns null, or why it does not. */

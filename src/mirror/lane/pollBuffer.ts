@@ -11,7 +11,7 @@ import type { ByteLimit, TransactionBudget } from "./transactionBudget.ts"
 export const MAX_PARTITIONS = 500
 
 /** The delivery reduced to the offsets from `first` to `last`. */
-const slice = (delivery: Delivery, first: number, last: number): Delivery => ({
+export const sliceDelivery = (delivery: Delivery, first: number, last: number): Delivery => ({
   ...delivery,
   ranges: delivery.ranges.flatMap((range) =>
     intersect([range], [{ first, last }]).map((part) => ({ ...range, ...part }))
@@ -50,7 +50,7 @@ export const splitAtLimit = (
         continue
       }
       const at = isFirst ? first + Math.max(1, Math.floor(room / bytesPerOffset)) : first
-      const parts = (from: number, to: number) => from > to ? [] : [slice(delivery, from, to)]
+      const parts = (from: number, to: number) => from > to ? [] : [sliceDelivery(delivery, from, to)]
       return [[...all.slice(0, n), ...parts(start, at - 1)], [...parts(at, end), ...all.slice(n + 1)]]
     }
   }

@@ -15,6 +15,7 @@ import { deliveryWithin, RetryQueue } from "./retryQueue.ts"
 import { copyAround } from "./skips.ts"
 import { acknowledge } from "./transaction.ts"
 import { triageDelivery } from "./triage.ts"
+import { MAX_COPY_MS, ROUND_MS, splitUnfinished } from "./workPace.ts"
 
 export interface Work {
   readonly delivery: Delivery
@@ -48,7 +49,7 @@ const release = <E>(lane: LaneContext<E>, delivery: Delivery) =>
 const admit = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, polled: ReadonlyArray<Delivery>) {
   const accepted: Array<Delivery> = []
   for (const delivery of polled) {
-    lane.options.events.acquired(delivery)
+    if (delivery.isDeferred !== true) lane.options.events.acquired(delivery)
     if (shouldRedeliver(lane, delivery)) yield* release(lane, delivery)
     else accepted.push(delivery)
   }
@@ -86,9 +87,16 @@ export const tryReading = <A>(read: () => Promise<A>): Effect.Effect<Result.Resu
 const missingTarget = (reason: string): Effect.Effect<CopyResult> =>
   Effect.result(Effect.fail({ reason, isUnreadable: false }))
 
-/** Copies a delivery. A missing target topic or an unreadable batch is returned as a value: it blocks only its partition. */
+/**
+ * Copies a delivery. A missing target topic or an unreadable batch is returned as a value: it blocks only its partition.
+ * A lane with a `WorkPace` stops after `maxMs`, so pass the result to `splitUnfinished`.
+ */
 export const copyOne = Effect.fnUntraced(
-  function*<E>(lane: LaneContext<E>, delivery: Delivery): Effect.fn.Return<CopyResult, WireError> {
+  function*<E>(
+    lane: LaneContext<E>,
+    delivery: Delivery,
+    maxMs: number = MAX_COPY_MS
+  ): Effect.fn.Return<CopyResult, WireError> {
     const made = lane.prefetcher.take(delivery)
     const skips = lane.options.skips?.of(delivery) ?? EMPTY
     const skipped = skips.length === 0 ? skips : intersect(rangeSet(delivery.ranges), skips)
@@ -102,9 +110,12 @@ export const copyOne = Effect.fnUntraced(
     const mergeBytes = lane.mergeLimits.get(delivery.topic) ?? MAX_MERGED_BYTES
     const batchMs = lane.sendCost.batchMs(yield* nowMs)
     const copy = (chain: TransformChain | null) => {
+      const { pace } = lane.options
+      const isOutOfTime = pace?.startTimer(maxMs)
       const copyPart = (part: Delivery) =>
-        copyDelivery(part, { ...resolved.rules, chain, ordered: lane.ordered, mergeBytes, batchMs })
-      return tryReading(() => skipped.length === 0 ? copyPart(delivery) : copyAround(delivery, skipped, copyPart))
+        copyDelivery(part, { ...resolved.rules, chain, ordered: lane.ordered, mergeBytes, batchMs, isOutOfTime })
+      const copyAll = () => skipped.length === 0 ? copyPart(delivery) : copyAround(delivery, skipped, copyPart)
+      return tryReading(() => pace?.measure(copyAll) ?? copyAll())
     }
     const { chain } = resolved.rules
     const copied = yield* lane.options.interceptCopy?.({
@@ -128,9 +139,16 @@ export const copyOne = Effect.fnUntraced(
   }
 )
 
+/** Leaves deliveries for the next round. The partition that has just had its turn goes last. */
+const defer = <E>(lane: LaneContext<E>, deliveries: ReadonlyArray<Delivery>, servedKey: string): void => {
+  const isServed = (delivery: Delivery): boolean => RetryQueue.key(delivery) === servedKey
+  const queue = lane.sequencer ?? lane.prefetcher
+  queue.defer([...deliveries.filter((delivery) => !isServed(delivery)), ...deliveries.filter(isServed)])
+}
+
 /**
  * Decides which of the polled records to write now, and builds their outputs. The rest is acknowledged, queued for a
- * retry or released.
+ * retry, released, or left for the next round.
  */
 export const deduplicateAndCopy = Effect.fnUntraced(
   function*<E>(lane: LaneContext<E>, polled: ReadonlyArray<Delivery>) {
@@ -139,7 +157,8 @@ export const deduplicateAndCopy = Effect.fnUntraced(
     const holds: Array<Effect.Effect<void>> = []
     /** Partitions with records for the retry queue. If order is kept, their later records are not written. */
     const held = new Set<string>()
-    for (const given of deliveries) {
+    const isRoundOver = lane.options.pace?.startTimer(ROUND_MS)
+    for (const [n, given] of deliveries.entries()) {
       const key = RetryQueue.key(given)
       const before = holds.length
       const delivery = yield* deduplicate(lane, given, holds)
@@ -152,11 +171,17 @@ export const deduplicateAndCopy = Effect.fnUntraced(
         continue
       }
       const copied = yield* copyOne(lane, delivery)
-      if (copied._tag === "Success") work.push({ delivery, copied: copied.success })
-      else {
+      if (copied._tag === "Failure") {
         if (copied.failure.isUnreadable) lane.options.events.rejected(delivery)
         holds.push(hold(lane, { kind: "copy", delivery, reason: copied.failure.reason }))
         held.add(key)
+        continue
+      }
+      const part = splitUnfinished(delivery, copied.success)
+      work.push(part)
+      if (part.rest !== null || isRoundOver?.() === true) {
+        defer(lane, [...part.rest === null ? [] : [part.rest], ...deliveries.slice(n + 1)], key)
+        break
       }
     }
     return { work, holds } satisfies Prepared

@@ -7,6 +7,7 @@ import { nowMs } from "../../wire/retry.ts"
 import { rangeSet } from "../../util/offsetRanges.ts"
 import { copyOne } from "./prepare.ts"
 import type { FlowStopped } from "../errors.ts"
+import type { Delivery } from "../sources/delivery.ts"
 import {
   detachFromResponse,
   type LaneContext,
@@ -28,6 +29,7 @@ import { divertFirst, handleFatalFailure, narrow, describeRetry, writeRest } fro
 import { splitAtLimit } from "./pollBuffer.ts"
 import { triageDelivery } from "./triage.ts"
 import { transact, type LaneTransaction } from "./transaction.ts"
+import { splitUnfinished } from "./workPace.ts"
 
 /**
  * How long a retry transaction keeps adding records. It must end before transaction.timeout.ms, or it would be aborted and
@@ -82,33 +84,43 @@ interface FillLimit {
 const isOver = (fill: FillLimit): Effect.Effect<boolean> =>
   Effect.map(nowMs, (now) => fill.over ||= now >= fill.untilMs)
 
-/** The part of a queued delivery that fits one transaction. The rest stays in the retry queue for the next pass. */
-const withinBudget = <E>(lane: LaneContext<E>, held: PendingCopy, fill: FillLimit): PendingCopy => {
-  const limit = lane.options.limits?.budget?.limit()
-  const [[head], [rest]] = limit === undefined ? [[], []] : splitAtLimit([held.delivery], limit)
-  if (head === undefined || rest === undefined) return held
+/** Splits a queued delivery and returns the first part. The rest stays in the retry queue for the next pass. */
+const splitQueued = <E>(
+  lane: LaneContext<E>,
+  held: PendingCopy,
+  [head, rest]: readonly [Delivery, Delivery],
+  fill: FillLimit
+): PendingCopy => {
   const item = { ...held, delivery: head }
   lane.pending.replace(held, [item, { ...held, delivery: rest }])
   fill.over = true
   return item
 }
 
+/** The part of a queued delivery that fits one transaction. */
+const withinBudget = <E>(lane: LaneContext<E>, held: PendingCopy, fill: FillLimit): PendingCopy => {
+  const limit = lane.options.limits?.budget?.limit()
+  const [[head], [rest]] = limit === undefined ? [[], []] : splitAtLimit([held.delivery], limit)
+  return head === undefined || rest === undefined ? held : splitQueued(lane, held, [head, rest], fill)
+}
+
 const retryCopy = <E>(lane: LaneContext<E>, txn: LaneTransaction, held: PendingCopy, fill: FillLimit): RetryResult =>
   Effect.gen(function*() {
-    const item = withinBudget(lane, held, fill)
-    const { delivery } = item
-    const copied = yield* copyOne(lane, delivery)
-    if (copied._tag === "Failure") {
-      item.reason = copied.failure.reason
-      if (copied.failure.isUnreadable) lane.options.events.rejected(delivery)
-      return reportBlocked(lane, item)
+    const fitting = withinBudget(lane, held, fill)
+    const result = yield* copyOne(lane, fitting.delivery, MAX_FILL_MS)
+    if (result._tag === "Failure") {
+      fitting.reason = result.failure.reason
+      if (result.failure.isUnreadable) lane.options.events.rejected(fitting.delivery)
+      return reportBlocked(lane, fitting)
     }
-    const unwritten = yield* divertFirst(lane, txn, delivery, copied.success)
+    const { copied, delivery, rest } = splitUnfinished(fitting.delivery, result.success)
+    const item = rest === null ? fitting : splitQueued(lane, fitting, [delivery, rest], fill)
+    const unwritten = yield* divertFirst(lane, txn, delivery, copied)
     if (unwritten !== null) {
       lane.pending.replace(item, [unwritten])
       return reportBlocked(lane, unwritten)
     }
-    const units: ReadonlyArray<PendingUnit> = copied.success.units.map((unit) => ({
+    const units: ReadonlyArray<PendingUnit> = copied.units.map((unit) => ({
       kind: "write",
       delivery,
       unit,
@@ -117,7 +129,7 @@ const retryCopy = <E>(lane: LaneContext<E>, txn: LaneTransaction, held: PendingC
       reason: item.reason
     }))
     const later: Array<PendingCopy> = []
-    for (const failure of copied.success.failures) {
+    for (const failure of copied.failures) {
       const { offset } = failure.original
       const reason = failure.retriable
         ? describeRetry(lane, delivery, failure)

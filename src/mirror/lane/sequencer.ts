@@ -114,6 +114,17 @@ export class Sequencer {
     this.#activate(delivery).queue.takeBack(delivery)
   }
 
+  /** Requeues admitted deliveries that do not fit into this round. The next `admit` returns them again. */
+  defer(deliveries: ReadonlyArray<Delivery>): void {
+    for (const delivery of deliveries) this.takeBack(delivery)
+    this.#hasMore ||= deliveries.length > 0
+  }
+
+  /** Whether a delivery is ready, or waits in a partition that has advanced since this time. */
+  hasAdvancedSince(timeMs: number): boolean {
+    return this.#hasMore || this.#active.values().some(({ sinceMs }) => sinceMs >= timeMs)
+  }
+
   /**
    * Call when another member has committed records that this lane had given up waiting for and fetched itself. The lane
    * then waits longer, because writing the same records in parallel wastes the target's quota.
@@ -180,8 +191,8 @@ export class Sequencer {
       }
     }
     const [fitting, rest] = splitForTransaction(ready, budget)
-    for (const delivery of rest) this.takeBack(delivery)
-    this.#hasMore = rest.length > 0
+    this.#hasMore = false
+    this.defer(rest)
     return fitting
   })
 

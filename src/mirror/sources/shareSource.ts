@@ -21,6 +21,8 @@ export interface ShareSourceOptions {
   readonly maxWaitMs: number
   readonly maxBytes: number
   readonly maxRecords: number
+  /** A further limit, which also splits batches. */
+  readonly recordLimit?: (() => number | null) | undefined
   readonly deliveryLimit: number
   readonly onEvent: (event: ShareEvent) => void
 }
@@ -127,6 +129,10 @@ export const makeShareSource = Effect.fnUntraced(function*(
   const implicit = options.consumer.mode === "implicit"
   const consumer = yield* makeShareConsumer({ ...options.consumer, onEvent: options.onEvent })
   const { maxBytes, maxRecords } = options
+  const chooseLimits = (maxWaitMs: number) => {
+    const limit = options.recordLimit?.() ?? null
+    return { maxWaitMs, maxBytes, maxRecords: Math.min(maxRecords, limit ?? maxRecords), isStrict: limit !== null }
+  }
   /** Implicit mode: what the next poll will accept. */
   const done = new Map<Acquired, ReadonlyArray<OffsetAck>>()
   // Added after the consumer's finalizer, so it runs before the consumer closes.
@@ -134,11 +140,10 @@ export const makeShareSource = Effect.fnUntraced(function*(
   const pollWithin = (maxWaitMs: number) =>
     Effect.suspend(() => {
       done.clear()
-      return Effect.map(consumer.poll({ maxWaitMs, maxBytes, maxRecords }), (acquired) => acquired.map(toDelivery))
+      return Effect.map(consumer.poll(chooseLimits(maxWaitMs)), (acquired) => acquired.map(toDelivery))
     })
   // One fetch after the wait, because each fetched range costs a record lock and an acknowledgement.
-  const gather = (waitMs: number) =>
-    Effect.delay(consumer.fetchAll({ maxWaitMs: GATHER_TIMEOUT_MS, maxBytes, maxRecords }), waitMs)
+  const gather = (waitMs: number) => Effect.delay(consumer.fetchAll(chooseLimits(GATHER_TIMEOUT_MS)), waitMs)
   return {
     mode: "share",
     poll: pollWithin(options.maxWaitMs),

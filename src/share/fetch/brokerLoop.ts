@@ -57,6 +57,10 @@ export const readyPartitions = (
   return { ready, nextMs }
 }
 
+/** The acquire modes of ShareFetch. Brokers before Kafka 4.2 always acquire whole batches. */
+const BATCH_OPTIMIZED = 0
+const RECORD_LIMIT = 1
+
 /** The limits for the next fetch, or null if no poll is waiting or enough is already buffered. */
 const fetchLimitsFor = (
   core: ShareConsumerState,
@@ -214,6 +218,7 @@ const sendFetch = Effect.fnUntraced(
       maxBytes,
       maxRecords: demand.maxRecords - (link.buffered?.records ?? 0),
       batchSize: demand.maxRecords,
+      shareAcquireMode: demand.isStrict === true ? RECORD_LIMIT : BATCH_OPTIMIZED,
       topics: byTopic(named.values(), (p) => ({
         partitionIndex: p.partition,
         acknowledgementBatches: ackBatches(p.units.map((u) => u.part))

@@ -18,7 +18,7 @@ export const numbers = (count: number): ReadonlyArray<string> => Array.from({ le
 /** A flow in consumer mode, whose source has the topic `orders`. */
 export const makeOrdersWorld = (flow: Plain) =>
   Effect.tap(
-    makeFlowWorld({ "group.protocol": "consumer", ...flow }, {}, { kip848: true }),
+    makeFlowWorld({ "group.protocol": "consumer", ...flow }, { "shutdown.timeout.ms": 30_000 }, { kip848: true }),
     ({ east }) => Effect.sync(() => east.createTopic("orders"))
   )
 
@@ -30,8 +30,8 @@ export const verify = (world: FlowWorld, flow: Plain = {}) =>
     return { equal, flow: first, partition: first?.partitions[0] }
   })
 
-/** The records of a target topic's first partition, in order. */
-export const readTarget = ({ west }: FlowWorld, topic: string) =>
-  west.log(topic, 0).batches.flatMap(({ view }) => view.isControl ? [] : decodeRecords(view))
+/** The records of a target partition, in order. */
+export const readTarget = ({ west }: FlowWorld, topic: string, partition = 0) =>
+  west.log(topic, partition).batches.flatMap(({ view }) => view.isControl ? [] : decodeRecords(view))
 
 export const readValues = (world: FlowWorld) => readTarget(world, "east.orders").map(({ value }) => String(value))
