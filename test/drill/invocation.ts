@@ -14,6 +14,7 @@ export interface FlowReport {
   readonly groupMove?: { readonly earlier: ReadonlyArray<string> } | null
   readonly paused?: boolean
   readonly stranded?: ReadonlyArray<{ readonly topic: string }>
+  readonly started?: boolean
   readonly reversed?: boolean
   readonly partitions?: ReadonlyArray<
     { readonly partition: number; readonly from: number; readonly to: number; readonly repeated: boolean }

@@ -88,6 +88,7 @@ export const runCommand = Effect.fnUntraced(function*(
   yield* Fiber.interrupt(watchdog)
   command.finish(process.code ?? KILLED, process.out)
   world.running.delete(command)
+  world.ended.push(command)
   world.note(`  ${process.name} exits with ${command.code}`)
   for (const message of [...command.messages(), ...command.code === 0 ? [] : process.lines.slice(-1)]) {
     world.note(`    ${message}`)

@@ -46,6 +46,8 @@ export class World implements Machine {
   /** The commands that run a flow themselves, and whose requests the network holds. They are cut off like a frozen process. */
   readonly heldDrains = new Set<Process>()
   readonly running = new Set<Invocation>()
+  /** The commands that have ended, oldest first. */
+  readonly ended: Array<Invocation> = []
   /** The cluster that each topic's applications use. */
   readonly sides = new Map<Oracle, Side>()
   readonly members = new Map<Group, Member & { readonly side: Side }>()

@@ -51,7 +51,7 @@ const judgeHandOver = Effect.fnUntraced(function*(world: World, command: Invocat
   if (command.has("--force") && topic.wasRecreated) topic.hazards.add("stranded")
   topic.startOver(now?.configs)
   topic.deletedValues.clear()
-  topic.wasOwnTopic = old === null && now !== null
+  topic.wasOwnTopic = old === null && now !== null && standby === "west"
 })
 
 export const failOver = Effect.fnUntraced(function*(world: World, { accepts = false, isForced }: StepOf<"failOver">) {
@@ -93,6 +93,7 @@ export const judgeProtection = Effect.fnUntraced(function*(world: World) {
       const isNamed = hasCause &&
         report?.command.names(world.oracles[0]!.route, topic.name, ...listUnmirroredCodes(topic))
       const copies = toValues(listEntries(yield* readImage(world.clients[standby], topic.name)))
+      if (copies.has(value)) topic.wasOwnTopic = false
       if (isNamed || copies.has(value)) probes.delete(topic)
     }
   }

@@ -17,7 +17,7 @@ export class LiveTopic {
   readonly hazards = new Set<Hazard>()
   /** The configs that the primary must have, or null if it must not have the topic. */
   configs: Map<string, string | null> | null = null
-  /** Only the standby had the topic at a failover. */
+  /** Only the flow's target had the topic at a failover to it, and it was not mirrored since. */
   wasOwnTopic = false
 
   /** The records that were deleted with an earlier topic of this name, since the last failover. */

@@ -41,10 +41,10 @@ const promoteLate = Effect.fnUntraced(function*(world: World, name: string): Eff
   if (topic?.configs === null) topic.startOver((yield* readImage(world.clients[primary], name))?.configs)
 })
 
-/** Runs the finding's first onceover command, after the steps that its text asks for. Returns false if it has none. */
+/** Runs the finding's first onceover command, after the steps that its text asks for. Returns that run, or null if it has none. */
 const followRemedy = Effect.fnUntraced(function*(world: World, finding: JudgedFinding) {
   const { command: words, text = "" } = finding.remedies.find(({ command }) => command?.[0] === "onceover") ?? {}
-  if (words === undefined) return false
+  if (words === undefined) return null
   const { name } = finding.subject
   const run = (printed: ReadonlyArray<string>) => runCommand(world, printed.slice(1).filter((word) => word !== FILE))
   for (const step of text.split(". ")) {
@@ -56,7 +56,7 @@ const followRemedy = Effect.fnUntraced(function*(world: World, finding: JudgedFi
   judgeSideEffects(world, finding, command)
   judgeReplacement(world, command)
   if (text.includes("promote the topic")) yield* promoteLate(world, name)
-  return true
+  return command
 })
 
 /** Nothing may hold up a topic, or its group, that users have only written and read. */
@@ -73,6 +73,8 @@ const judgeObstacle = (world: World, { code, message, subject }: JudgedFinding):
  */
 export const insist = Effect.fnUntraced(function*(world: World, args: ReadonlyArray<string>, accepts: boolean) {
   const [allowed, tried] = [new Set<string>(), new Set<string>()]
+  /** The findings whose remedy has exited with 0. It gets no second try. */
+  const remedied = new Set<string>()
   let obstacles: ReadonlyArray<JudgedFinding> = []
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     const { command } = yield* runCommand(world, [...args, ...[...allowed].flatMap((code) => ["--allow", code])])
@@ -86,8 +88,10 @@ export const insist = Effect.fnUntraced(function*(world: World, args: ReadonlyAr
       // Another obstacle may have stopped the remedy, so it gets another try once it is the last, or more are allowed.
       const isLast = obstacles.every(({ code }) => code === finding.code)
       const key = `${finding.code} ${finding.subject.name} ${finding.allow === null ? [isLast, allowedBefore] : ""}`
-      const tries = !tried.has(key) && !(accepts && finding.allow !== null)
-      if (tries && (yield* followRemedy(world, finding))) tried.add(key)
+      const tries = !tried.has(key) && !remedied.has(finding.message) && !(accepts && finding.allow !== null)
+      const remedy = tries ? yield* followRemedy(world, finding) : null
+      if (remedy?.code === 0) remedied.add(finding.message)
+      if (remedy !== null) tried.add(key)
       else if (finding.allow !== null) allowed.add(finding.allow)
     }
     if (allowed.size + tried.size === progress) break

@@ -2,14 +2,20 @@
 import type { FindingCode } from "../../../src/mirror/findings/catalog.ts"
 import type { Finding } from "../../../src/mirror/findings/finding.ts"
 import type { Invocation } from "../invocation.ts"
+import { KILLED } from "../process.ts"
+import type { Route } from "../setup.ts"
 import type { Log } from "../view.ts"
 import type { World } from "../world.ts"
 import { mayStopFlow } from "./losses.ts"
 import type { Oracle } from "./oracle.ts"
 import { isTangled, predictOutlook } from "./promotion.ts"
+import { changesState } from "./topicState.ts"
 
 interface Claim {
   readonly world: World
+  readonly command: Invocation
+  /** The direction in whose report the finding is. */
+  readonly direction: Route
   /** The subject's name. */
   readonly name: string
   /** Null if the finding only says what may happen. */
@@ -45,6 +51,27 @@ const returnsToPassed = (oracle: Oracle, group: string): boolean => {
   return ahead.some(({ value }) => passed.has(value))
 }
 
+/** The topic was promoted to the source of this direction, which therefore does not mirror it yet. */
+export const awaitsReverse = ({ route, states }: Oracle, direction: Route): boolean =>
+  route.flow === direction.flow && route.target === direction.source && states.includes("promoted")
+
+/** The command takes a group back to the cluster that the producers of this topic, which the group reads, have left. */
+const holdsGroupBack = ({ route, sources, states, targets }: Oracle, { command, message }: Claim): boolean =>
+  message.includes(route.topic) && states.includes("promoted") && command.option("--to") === route.source &&
+  [...sources, ...targets].some(({ committed }) => committed.has(command.option("--group") ?? ""))
+
+const QUOTE = "found at the promotion: "
+
+/** A repeated command quotes the first one, which printed the finding unless it was killed. */
+const wasFoundEarlier = ({ command, direction, name, world }: Claim, code: FindingCode): boolean =>
+  world.ended.filter((one) => one !== command && one.name === "promote" && changesState(one)).some((earlier) =>
+    earlier.code === KILLED
+      ? earlier.routes.some(({ flow, target }) => flow === direction.flow && target === direction.target)
+      : earlier.findings(direction).some((one) =>
+        one.code === code && one.subject.name === name && !one.message.startsWith(QUOTE)
+      )
+  )
+
 /** Whether a topic bears a finding out. For a finding about a group or flow, one of its topics must. */
 const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => boolean>> = {
   "producers-active": ({ sources }) => sources.some(({ end, next }) => next < end),
@@ -53,7 +80,7 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "records-past-cut": ({ isSettled, states }) => states.includes("promoted") && !isSettled,
   "differences": (oracle, { message }) =>
     message.includes("a replay of the partition has not started")
-      ? oracle.had("replay")
+      ? oracle.mayAwaitReplay
       : (oracle.incidents.size > 0 || !oracle.isExactlyOnce) &&
         listContents(oracle.sources) !== listContents(oracle.targets),
   // The flow may have created the topic again while the command ran.
@@ -79,10 +106,10 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
     isAheadOfExpired(oracle, name) ||
     // onceover cannot distinguish a reset from a last sync that lagged, and must say so.
     (message.includes("before the failover") && mayPrecedeFailover(oracle, name)),
-  "topic-not-reversed": (oracle) => oracle.states.includes("promoted") || hasIncident(oracle),
-  "step-failed": (oracle, { message }) =>
-    hasIncident(oracle) ||
-    (message.includes(`${oracle.route.topic}, whose producers have moved`) && oracle.states.includes("promoted")),
+  "topic-not-reversed": (oracle, { direction }) =>
+    awaitsReverse(oracle, direction) || !oracle.isStarted || oracle.had("source-deleted", "target-deleted"),
+  "step-failed": (oracle, claim) =>
+    claim.message.includes(", whose producers have moved") ? holdsGroupBack(oracle, claim) : hasIncident(oracle),
   "group-rereads": (oracle, { message, name, records }) =>
     message.includes("a promoted topic") ?
       oracle.states.includes("promoted") && returnsToPassed(oracle, name) :
@@ -103,9 +130,11 @@ export const judgeClaims = (world: World, command: Invocation): void => {
       const topics = flow.filter((oracle) => isAbout(subject, oracle))
       const bearsOut = EVIDENCE[code] ?? hasIncident
       if (severity === "note" || topics.length === 0) continue
-      // A repeated command quotes the first one, whose findings were about the clusters as they were then.
-      if (message.startsWith("found at the promotion: ")) continue
-      if (topics.some((oracle) => bearsOut(oracle, { world, records, message, name: subject.name }))) continue
+      const claim = { world, command, direction: route, records, message, name: subject.name }
+      const isTrue = message.startsWith(QUOTE)
+        ? wasFoundEarlier(claim, code)
+        : topics.some((oracle) => bearsOut(oracle, claim))
+      if (isTrue) continue
       world.fail({
         invariant: code === "group-rereads" ? 2 : 5,
         rule: `promote reported ${code} without cause`,

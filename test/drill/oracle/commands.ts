@@ -48,6 +48,7 @@ export const beginCommand = (oracle: Oracle, command: Invocation): void => {
   const skipped = command.name === "skip" ? findSkipped(oracle, command) : undefined
   if (skipped?.skipped === "no") skipped.skipped = "maybe"
   if (command.name === "resume" && oracle.isTargetWritten) oracle.incidents.add("both-sides-written")
+  if (command.name === "pause") oracle.wasPaused = true
   if (command.has("--pass-over")) passOver(oracle, "maybe")
 }
 
@@ -57,6 +58,7 @@ const wasPromoted = ({ route, statesBefore }: Oracle, command: Invocation): bool
   (statesBefore.includes("promoted") && command.report(route)?.alreadyPromoted?.includes(route.topic) === true)
 
 const endRefused = (oracle: Oracle, command: Invocation): void => {
+  if (command.name === "replay" && !command.isUndisturbed) oracle.mayAwaitReplay = true
   if (!command.isUndisturbed) return
   for (const { replays } of oracle.written.values()) replays.delete(command)
   const isReportedPaused = command.report(oracle.route)?.paused === true && command.lists(oracle.route)
@@ -99,6 +101,7 @@ const endPromote = (oracle: Oracle, command: Invocation): void => {
 
 const endReplay = (oracle: Oracle, command: Invocation): void => {
   const before = oracle.commands.get(command)!
+  oracle.mayAwaitReplay = command.report(oracle.route)?.started !== true || oracle.commands.size > 1
   // A repetition replays only an emptied partition. Otherwise the report says what the target has deleted.
   const isReported = command.messages(oracle.route).some((message) => message.includes("has since deleted"))
   for (const { from, partition, repeated, to } of command.report(oracle.route)?.partitions ?? []) {
@@ -120,6 +123,7 @@ const AFTER_SUCCESS: Readonly<Record<string, (oracle: Oracle, command: Invocatio
   },
   resume: (oracle, command) => {
     if (command.has("--pass-over") && command.isUndisturbed) passOver(oracle, "yes")
+    if (oracle.is("mirroring")) oracle.wasPaused = false
     oracle.mayLeak = oracle.isSettled = false
   },
   skip: (oracle, command) => {
@@ -127,8 +131,9 @@ const AFTER_SUCCESS: Readonly<Record<string, (oracle: Oracle, command: Invocatio
     if (record !== undefined && command.isUndisturbed) record.skipped = "yes"
   },
   run: (oracle, command) => {
-    if (!oracle.is("mirroring") || !command.isUndisturbed || oracle.missing.length === 0) return
-    oracle.fail(5, "caught up without records", listValues(oracle.missing))
+    if (!oracle.is("mirroring") || !command.isUndisturbed) return
+    oracle.mayAwaitReplay = false
+    if (oracle.missing.length > 0) oracle.fail(5, "caught up without records", listValues(oracle.missing))
   }
 }
 

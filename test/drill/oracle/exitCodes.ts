@@ -3,6 +3,7 @@ import type { Finding } from "../../../src/mirror/findings/finding.ts"
 import type { Invocation } from "../invocation.ts"
 import { KILLED, type Process } from "../process.ts"
 import type { World } from "../world.ts"
+import { awaitsReverse } from "./claims.ts"
 import type { Oracle } from "./oracle.ts"
 import { changesState, hasSucceeded } from "./topicState.ts"
 
@@ -21,6 +22,14 @@ export const findDuty = (world: World, command: Invocation, oracles: ReadonlyArr
   return NO_FINDING
 }
 
+/** A strict promotion of a whole flow would leave behind a topic of that flow whose applications are on its source. */
+const leavesTopicBehind = (world: World, command: Invocation, { code, subject }: Finding): boolean => {
+  const isWholeFlow = command.isPlannedPromotion && !command.has("--topic")
+  if (code !== "topic-not-reversed" || !isWholeFlow || world.settings["failover.strict"] !== true) return false
+  const topic = world.oracles.find(({ route }) => route.topic === subject.name)
+  return topic !== undefined && command.routes.some((direction) => awaitsReverse(topic, direction))
+}
+
 export const judgeExit = (
   world: World,
   command: Invocation,
@@ -30,13 +39,7 @@ export const judgeExit = (
   if (duty === null || command.code === 0 || command.code === KILLED || command.code === EXIT_USAGE) return
   const stopping = command.findings().filter(({ outcome }) => outcome === "stops")
   if (duty === NO_FINDING && stopping.length > 0) return
-  // Another topic has failed back since the first command, and its applications could not follow.
-  const hasFailedBack = ({ code, subject }: Finding): boolean =>
-    code === "topic-not-reversed" &&
-    world.oracles.some(({ route, states }) =>
-      route.topic === subject.name && states.includes("promoted") && route.source === command.option("--to")
-    )
-  if (command.isPlannedPromotion && stopping.length > 0 && stopping.every(hasFailedBack)) return
+  if (stopping.length > 0 && stopping.every((finding) => leavesTopicBehind(world, command, finding))) return
   const name = `${command.name}${command.has("--force") ? " --force" : ""}`
   // To give the applications their write access back, `resume` needs the source.
   const needsSource = command.isPlannedPromotion ||

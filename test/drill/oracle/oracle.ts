@@ -52,6 +52,10 @@ export class Oracle {
   lackedTarget = false
   /** Nothing has happened on the source, or to a topic, since a planned promotion. */
   isSettled = false
+  /** A replay may be stored, and no command has shown that it has started. */
+  mayAwaitReplay = false
+  /** A `pause` has covered the topic since the last `resume`. */
+  wasPaused = false
   /** A `reverse` is running, or has ended without a known outcome. */
   isReversing = false
   /** The values of `--stranded` in the present reversal. */

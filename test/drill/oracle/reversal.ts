@@ -35,7 +35,9 @@ export const endReverse = (oracle: Oracle, command: Invocation): void => {
   // A flow that gets its direction back mirrors the topics that appear from then on, or those that the operator names.
   const isCovered = !command.has("--topic") || command.lists(oracle.route)
   const isReopened = command.report(oracle.route)?.reversed === true && isCovered
-  if (isReopened && !oracle.isStarted) oracle.states = oracle.statesBefore = ["mirroring", "paused"]
+  if (isReopened && !oracle.isStarted) {
+    oracle.states = oracle.statesBefore = oracle.wasPaused ? ["mirroring", "paused"] : ["mirroring"]
+  }
   if (command.report(opposite)?.reversed !== true || !command.lists(opposite)) return
   if (!oracle.isReversing) oracle.fail(5, "reversed a topic that was not promoted", `${command}`)
   const stranded = oracle.missing
