@@ -23,6 +23,7 @@ describe("the command line parser", () => {
     [["run", "f.yaml", "--until-caught-up"], { command: "run", file: "f.yaml", untilCaughtUp: true }],
     [["run", "--until-caught-up", "f.yaml"], { command: "run", file: "f.yaml", untilCaughtUp: true }],
     [["run", "--", "--strange"], { command: "run", file: "--strange", untilCaughtUp: false }],
+    [["check", "f.yaml", "--sample", "3"], { command: "check", file: "f.yaml", json: false, sample: 3 }],
     [["check", "f.yaml", "--json"], { command: "check", file: "f.yaml", json: true }],
     [["status"], { command: "status", url: new URL("http://127.0.0.1:8080"), json: false, watch: false }],
     [["status", "--url", "10.0.0.1:9"], {
@@ -96,6 +97,7 @@ describe("the command line parser", () => {
     [["run", "a", "--until-cought-up"], "run has no option --until-cought-up; did you mean \"--until-caught-up\"?"],
     [["run", "a", "--json"], "run has no option --json"],
     [["run", "a", "-x"], "run has no option -x"],
+    [["check", "a", "--sample", "1", "--print-acls"], "--sample cannot be combined with --print-acls"],
     [["check", "a", "--json=yes"], "--json takes no value"],
     [
       ["verify", "f", "--from", "soon"],

@@ -1,4 +1,5 @@
 /** Transforms in a running mirror: what arrives, what goes to the dead-letter topic, what stops the flow. */
+import { randomBytes } from "node:crypto"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -180,4 +181,27 @@ describe("the transforms that come with it", () => {
     assert.strictEqual(arrived.length, 10)
     assert.notInclude(ids(arrived), "tombstone")
   })
+})
+
+it("the dead-letter topic takes the records that the target topic rejects for their timestamp or size", async () => {
+  const [topic, letters] = [unique("rejected"), unique("letters")]
+  await createTopic(source, topic, {
+    configs: { "max.message.bytes": "5000000", "message.timestamp.after.max.ms": "86400000" }
+  })
+  await createTopic(target, `east.${topic}`, { configs: { "message.timestamp.after.max.ms": "3600000" } })
+  const records = [{ value: "early", timestamp: Date.now() + 3 * 3_600_000 }, { value: randomBytes(2_000_000) }, {
+    value: "next"
+  }]
+  await load(source, records.map((record) => ({ ...record, topic, partition: 0 })), {
+    properties: { "message.max.bytes": "5000000" }
+  })
+  await mirrorUntilCaughtUp(source, target, {
+    topics: [topic],
+    "group.id": topic,
+    "sync.topic.configs.enabled": false,
+    "on.record.refused": "deadletter",
+    "errors.deadletterqueue.topic.name": letters
+  })
+  const readSizes = async (name: string) => (await readTopics(target, [name])).map(({ value }) => value?.length)
+  assert.deepStrictEqual([await readSizes(letters), await readSizes(`east.${topic}`)], [[5, 2_000_000], [4]])
 })
