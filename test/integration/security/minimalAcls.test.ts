@@ -104,6 +104,7 @@ const withAll: Flow = (() => {
       "emit.checkpoints.enabled": true,
       "emit.checkpoints.interval.seconds": 1,
       "emit.offset-syncs.enabled": true,
+      "errors.deadletterqueue.content": "position",
       "errors.deadletterqueue.topic.name": letters,
       transforms: "pick",
       "transforms.pick.type": "module",
@@ -358,6 +359,8 @@ describe("the minimal ACLs", () => {
   })
 
   it("are each named by check where it is missing", async () => {
+    // Brokers list the allowed operations only of a topic that exists, and these flows are too small to need a history.
+    await createTopics(kafka, flows.map(({ name }) => ({ topic: `__onceover_history_${name}` })))
     assert.deepStrictEqual(await silentOn(lacking.filter((one) => !creates(one))), [])
   })
 
