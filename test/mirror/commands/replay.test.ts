@@ -11,6 +11,8 @@ import { ReplayRecord } from "../../../src/mirror/control/records.ts"
 import { operate } from "../../../src/tools/operate/operate.ts"
 import { verifyService } from "../../../src/tools/verify/verify.ts"
 import { encodeEntry } from "../../../src/txn/ledger/entry.ts"
+import { ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
+import { slotOf } from "../../../src/txn/ledger/rules.ts"
 import { decodeRecords } from "../../../src/wire/batch/records.ts"
 import { alterShareGroupOffsets } from "../../../src/wire/messages/alterShareGroupOffsets.ts"
 import { shareGroupDescribe } from "../../../src/wire/messages/shareGroupDescribe.ts"
@@ -366,6 +368,28 @@ describe.concurrent("replay", () => {
         yield* replay("--generation", "2")
         yield* catchUp(world)
         assert.deepStrictEqual([values(world), values(world, 1)], ["012333", "xyz!!"])
+      }),
+    LONG
+  )
+
+  it.live(
+    "is refused while the flow has mirrored past --from, but lacks an earlier record",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeMirrored({})
+        world.append("a", 0, "4", "5", "6")
+        const at = { topic: "a", topicId: world.east.state.topics.get("a")!.id, partition: 0 }
+        const slots = [{
+          slot: { ...slotOf(world.east.state.clusterId, at), generation: 1 },
+          done: [{ first: 0, last: 3 }, { first: 5, last: 6 }]
+        }]
+        // A REPLAY entry marks offsets as mirrored without a transaction.
+        world.west.append(ledgerTopicName("flow"), 0, [{ value: encodeEntry({ kind: "replay", slots }) }])
+        const { message } = yield* Effect.flip(command(world, "replay", ["--topic", "a", "--from", "6", "--yes"]))
+        assert.include(message, "use --partition 0 --from 4")
+        yield* command(world, "replay", ["--topic", "a", "--partition", "0", "--from", "4", "--yes"])
+        yield* catchUp(world)
+        assert.strictEqual(values(world), "0123456")
       }),
     LONG
   )
