@@ -101,7 +101,7 @@ export const openSession = async (
   const linkPorts = await takePorts(existing === undefined ? 2 : 0)
   const started = await startClusters(linkPorts.map((port, n) => ({
     ...brokerOptions(SIDES[n] ?? "", properties),
-    listeners: [{ name: FAR_LISTENER, protocol: "PLAINTEXT", advertised: port }]
+    listeners: [{ name: FAR_LISTENER, protocol: "PLAINTEXT", advertised: [port] }]
   })))
   const [source, target] = existing ?? started
   if (source === undefined || target === undefined) throw new Error("the benchmark needs a source and a target")

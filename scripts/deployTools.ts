@@ -43,21 +43,24 @@ const tool = (name: string, at: string, make: () => boolean): string | null => {
 }
 
 /** Of Debian's package prometheus, taken out of it: nothing is installed, so no server starts. */
-export const promtool = (): string | null => {
-  const at = join(folder, "promtool")
-  return tool("promtool", at, () => {
+const unpackPrometheus = (program: string): string | null => {
+  const at = join(folder, program)
+  return tool(program, at, () => {
     const work = mkdtempSync(join(folder, "prometheus-"))
     try {
       if (!quiet("apt-get", ["download", "prometheus"], { cwd: work })) return false
       const [name = ""] = readdirSync(work)
       if (!quiet("dpkg-deb", ["-x", name, "files"], { cwd: work })) return false
-      copyFileSync(join(work, "files/usr/bin/promtool"), at)
+      copyFileSync(join(work, "files/usr/bin", program), at)
       return true
     } finally {
       rmSync(work, { recursive: true, force: true })
     }
   })
 }
+
+export const promtool = (): string | null => unpackPrometheus("promtool")
+export const prometheus = (): string | null => unpackPrometheus("prometheus")
 
 /** Built from source by Go, which takes minutes the first time. */
 export const helm = (): string | null => {

@@ -38,7 +38,7 @@ interface ProxiedCluster extends KafkaCluster {
 
 const startProxiedCluster = async (name: string): Promise<ProxiedCluster> => {
   const [port] = await takePorts(1) as [number]
-  const listeners = [{ name: PROXIED, protocol: "PLAINTEXT", advertised: port }] as const
+  const listeners = [{ name: PROXIED, protocol: "PLAINTEXT", advertised: [port] }] as const
   const cluster = await startCluster({ name, listeners, timeoutMs: HANG_MS })
   const brokerPort = Number(cluster.listeners[PROXIED]?.split(":")[1])
   const sockets = new Set<Socket>()

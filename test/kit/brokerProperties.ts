@@ -5,8 +5,8 @@ export interface ListenerSpec {
   /** Kafka's listener name, upper case; unique in the cluster. */
   readonly name: string
   readonly protocol: "PLAINTEXT" | "SSL" | "SASL_PLAINTEXT" | "SASL_SSL"
-  /** The port that clients are told, where something stands in between. Of a cluster with one broker. */
-  readonly advertised?: number
+  /** The advertised port of each broker, if a proxy is in between. */
+  readonly advertised?: ReadonlyArray<number>
 }
 
 export interface NodeSpec {
@@ -28,7 +28,7 @@ const identity = (node: NodeSpec): Record<string, string> => {
   const controller = node.controllerPorts[node.nodeId - 1]
   const own = [...node.ports].map(([name, port]) => `${name}://127.0.0.1:${port}`)
   const told = [...node.ports].map(([name, port]) =>
-    `${name}://127.0.0.1:${node.listeners.find((one) => one.name === name)?.advertised ?? port}`
+    `${name}://127.0.0.1:${node.listeners.find((one) => one.name === name)?.advertised?.[node.nodeId - 1] ?? port}`
   )
   const protocols = node.listeners.map(({ name, protocol }) => `${name}:${protocol}`)
   const common = {

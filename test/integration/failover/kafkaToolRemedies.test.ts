@@ -20,7 +20,8 @@ import { makeWorkFolder, projectRoot } from "../../kit/paths.ts"
 import { sharedClusters, unique } from "../../kit/shared.ts"
 import { until } from "../../kit/until.ts"
 import { runWords, succeed } from "../../tools/lifecycle/operator.ts"
-import { asSuperUser, configureUser, login, setAcls, startSecuredPair } from "../security/securedPair.ts"
+import { configureUser, login } from "../../kit/scram.ts"
+import { asSuperUser, setAcls, startSecuredPair } from "../security/securedPair.ts"
 
 const [HOUR, YEAR] = ["3600000", "31536000000"]
 

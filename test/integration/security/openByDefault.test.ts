@@ -3,16 +3,8 @@ import { assert, expect, it, onTestFinished } from "vitest"
 import type { PromoteReport } from "../../../src/tools/promote/report.ts"
 import { createTopics } from "../../kit/admin.ts"
 import { parseAcl } from "../../kit/embedded/acls.ts"
-import {
-  asSuperUser,
-  configureUser,
-  consume,
-  onceover,
-  produce,
-  setAcls,
-  startSecuredPair,
-  writeFirstFile
-} from "./securedPair.ts"
+import { configureUser } from "../../kit/scram.ts"
+import { asSuperUser, consume, onceover, produce, setAcls, startSecuredPair, writeFirstFile } from "./securedPair.ts"
 
 const USERS = ["admin", "mirror", "billing", "outsider"]
 /** The copy of "cards" exists already, as an earlier release would have left it. */

@@ -13,7 +13,7 @@ import { load, makeRecords } from "../../kit/loader.ts"
 import { startOnceover } from "../../kit/onceover.ts"
 import { makeWorkFolder } from "../../kit/paths.ts"
 import { until } from "../../kit/until.ts"
-import { configureUser, login, SCRAM_LISTENER } from "./securedPair.ts"
+import { configureUser, login, requireScram } from "../../kit/scram.ts"
 
 const FLOWS = Object.entries({
   share: { "group.protocol": "share" },
@@ -36,7 +36,7 @@ it("reports the failed login, and resumes once the file has the new password", a
   const kafka = await startCluster({
     name: "rotation",
     listeners: [{ name: "SASL", protocol: "SASL_PLAINTEXT" }],
-    properties: { ...SCRAM_LISTENER, "connections.max.reauth.ms": "5000" }
+    properties: { ...requireScram("SASL"), "connections.max.reauth.ms": "5000" }
   })
   onTestFinished(() => kafka.stop())
   const file = join(makeWorkFolder("rotation"), "login.properties")

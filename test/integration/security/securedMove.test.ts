@@ -25,17 +25,8 @@ import { startCli } from "../../kit/cli.ts"
 import { parseAcl } from "../../kit/embedded/acls.ts"
 import type { KafkaCluster } from "../../kit/kafka.ts"
 import { load, openLoader } from "../../kit/loader.ts"
-import {
-  asSuperUser,
-  configureUser,
-  consume,
-  login,
-  onceover,
-  produce,
-  setAcls,
-  startSecuredPair,
-  writeFirstFile
-} from "./securedPair.ts"
+import { configureUser, login } from "../../kit/scram.ts"
+import { asSuperUser, consume, onceover, produce, setAcls, startSecuredPair, writeFirstFile } from "./securedPair.ts"
 import type { RetireReport } from "../../../src/tools/operate/retire.ts"
 import { until } from "../../kit/until.ts"
 

@@ -1,8 +1,6 @@
 /** Kafka 3.9 ("east") and the pinned Kafka ("west"), with SCRAM and an authorizer, and the clients that use them. */
-import { execFile } from "node:child_process"
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from "node:fs"
-import { dirname, join } from "node:path"
-import { promisify } from "node:util"
+import { join } from "node:path"
 import { Effect, type Scope } from "effect"
 import { assert } from "vitest"
 import { readGroupOperations } from "../../../src/admin/authorizedOperations.ts"
@@ -12,32 +10,13 @@ import type { CommandWords } from "../../../src/mirror/commands/commandText.ts"
 import { makeCluster } from "../../../src/wire/client/clusterClient.ts"
 import type { Cluster } from "../../../src/wire/cluster.ts"
 import { authorizer } from "../../kit/acls.ts"
-import { jdkCommand } from "../../kit/broker.ts"
 import { runCli } from "../../kit/cli.ts"
 import { type KafkaCluster, startCluster } from "../../kit/kafka.ts"
-import { clientsJar } from "../../kit/kafkaMessages.ts"
 import { type Bootstrap, load } from "../../kit/loader.ts"
-import { makeWorkFolder, projectRoot, versions } from "../../kit/paths.ts"
+import { makeWorkFolder, versions } from "../../kit/paths.ts"
 import { call, connect, disconnect, KafkaConsumer, type Message, TO_THE_END } from "../../kit/rdkafka.ts"
+import { login, requireScram, runKafkaTools, toProperties } from "../../kit/scram.ts"
 import { until } from "../../kit/until.ts"
-
-const SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
-
-export const login = (cluster: KafkaCluster, user: string) => ({
-  "bootstrap.servers": cluster.listeners["SASL"]!,
-  "security.protocol": "SASL_PLAINTEXT",
-  "sasl.mechanism": "SCRAM-SHA-512",
-  "sasl.username": user,
-  "sasl.password": "secret"
-})
-
-const toProperties = (user: string): string =>
-  `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=${SCRAM} required username="${user}" password="secret";\n`
-
-export const SCRAM_LISTENER = {
-  "listener.name.sasl.sasl.enabled.mechanisms": "SCRAM-SHA-512",
-  "listener.name.sasl.scram-sha-512.sasl.jaas.config": `${SCRAM} required;`
-}
 
 const startSecured = (name: string, version: string, isOpenByDefault: boolean) =>
   startCluster({
@@ -48,16 +27,9 @@ const startSecured = (name: string, version: string, isOpenByDefault: boolean) =
       ...authorizer,
       "super.users": "User:ANONYMOUS;User:admin",
       "allow.everyone.if.no.acl.found": String(isOpenByDefault),
-      ...SCRAM_LISTENER
+      ...requireScram("SASL")
     }
   })
-
-export const configureUser = (
-  { bootstrap }: Bootstrap,
-  user: string,
-  config = "SCRAM-SHA-512=[password=secret]"
-): CommandWords =>
-  `kafka-configs.sh --bootstrap-server ${bootstrap} --alter --user ${user} --add-config ${config}`.split(" ")
 
 export const startSecuredPair = async ({ isOpenByDefault = false } = {}) => {
   const [east, west] = await Promise.all([
@@ -70,13 +42,7 @@ export const startSecuredPair = async ({ isOpenByDefault = false } = {}) => {
   for (const alias of ["east", "west"]) writeFileSync(join(folder, `${alias}-admin.properties`), toProperties("admin"))
   writeFileSync(join(folder, "mirror.properties"), toProperties("mirror"))
   writeFileSync(join(folder, "scram.properties"), "SCRAM-SHA-512=password=secret\n")
-  /** Runs Kafka's own tools with these words. */
-  const runTools = async (commands: ReadonlyArray<CommandWords>): Promise<void> => {
-    const java = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", `${dirname(clientsJar())}/*`]
-    const args = [...java, join(projectRoot, "test/kit/java/Tools.java"), ...commands.map((words) => words.join("\t"))]
-    const { stdout } = await promisify(execFile)(jdkCommand("java"), args, { cwd: folder })
-    assert.include(stdout, "ran every command")
-  }
+  const runTools = (commands: ReadonlyArray<CommandWords>) => runKafkaTools(folder, commands)
   const stop = async (): Promise<void> => {
     await Promise.all([east.stop(), west.stop()])
     rmSync(folder, { recursive: true })

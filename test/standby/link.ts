@@ -1,0 +1,51 @@
+/** A TCP link on loopback between onceover and one broker. */
+import { once } from "node:events"
+import { connect, createServer, type Socket } from "node:net"
+
+const HOST = "127.0.0.1"
+
+export class Link {
+  readonly #sockets = new Set<Socket>()
+  readonly #server = createServer({ noDelay: true })
+  #isSilent = false
+
+  static async open(port: number, brokerPort: number): Promise<Link> {
+    const link = new Link()
+    link.#server.on("connection", (client) => {
+      const broker = connect({ host: HOST, port: brokerPort, noDelay: true })
+      link.#forward(client, broker)
+      link.#forward(broker, client)
+    })
+    await once(link.#server.listen(port, HOST), "listening")
+    return link
+  }
+
+  #forward(from: Socket, to: Socket): void {
+    this.#sockets.add(from)
+    from.on("data", (chunk) => to.write(chunk))
+    from.on("error", () => from.destroy())
+    from.on("close", () => {
+      this.#sockets.delete(from)
+      to.end()
+    })
+    if (this.#isSilent) from.pause()
+  }
+
+  /** A silent link accepts connections and keeps them open, but passes no bytes. They arrive late, once it is restored. */
+  setSilent(isSilent: boolean): void {
+    this.#isSilent = isSilent
+    for (const socket of this.#sockets) {
+      if (isSilent) socket.pause()
+      else socket.resume()
+    }
+  }
+
+  dropConnections(): void {
+    for (const socket of this.#sockets) socket.destroy()
+  }
+
+  close(): void {
+    this.#server.close()
+    this.dropConnections()
+  }
+}
