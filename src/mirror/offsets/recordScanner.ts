@@ -75,6 +75,8 @@ const scanRanges = Effect.fnUntraced(function*(
   return toResult()
 })
 
+const toKey = ({ partition, topic, topicId }: Partition): string => JSON.stringify([topic, topicId, partition])
+
 /** Remembers its scans, so that an offset is fetched once for all groups and passes. */
 export class RecordScanner {
   readonly #cluster: Cluster
@@ -82,6 +84,11 @@ export class RecordScanner {
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster
+  }
+
+  /** The offsets at which earlier scans have found no record. */
+  listEmpty(at: Partition): RangeSet {
+    return this.#scanned.get(toKey(at))?.clear ?? EMPTY
   }
 
   /** `select` narrows the offsets that are still in question. What it leaves out is left out of later scans too. */
@@ -92,7 +99,7 @@ export class RecordScanner {
     select: (offsets: RangeSet) => RangeSet = (all) => all
   ): Effect.Effect<ScanResult> {
     return Effect.gen({ self: this }, function*() {
-      const key = JSON.stringify([at.topic, at.topicId, at.partition])
+      const key = toKey(at)
       const recall = () => this.#scanned.get(key) ?? { clear: EMPTY, records: EMPTY }
       const open = subtract(offsets, recall().clear)
       if (open.length === 0) return { records: EMPTY, unread: EMPTY }

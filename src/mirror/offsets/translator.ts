@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import { type ProgressMap, readReachableProgress } from "../../admin/groupProgress.ts"
 import type { Partition } from "../../group/fetch/fetchPartition.ts"
-import { between, type RangeSet, size } from "../../util/offsetRanges.ts"
+import { between, type RangeSet, size, subtract } from "../../util/offsetRanges.ts"
 import type { TopicMetadata } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
@@ -111,6 +111,15 @@ export class Translator {
     if (this.#sourceRecords === null) return Effect.succeed(pending.length === 0)
     const scan = this.#sourceRecords.scan(toSourcePartition(request), pending, "first")
     return Effect.map(scan, ({ records, unread }) => records.length === 0 && unread.length === 0)
+  }
+
+  /**
+   * An upper bound of the records before the consumer's position that are yet to be mirrored. It sends no request, so markers
+   * and aborted records count until `hasMapped` has seen them.
+   */
+  countPending(snapshot: TranslationSnapshot, request: ResumeRequest): number {
+    const empty = this.#sourceRecords?.listEmpty(toSourcePartition(request)) ?? []
+    return size(subtract(listPendingOffsets(snapshot, request), empty))
   }
 
   /** Counts the records that the consumer reads twice if it resumes at the target offset `offset`. */

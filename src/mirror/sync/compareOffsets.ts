@@ -178,8 +178,10 @@ export const compareOffset = Effect.fnUntraced(function*(
   const translated = { offset: point.targetPosition, metadata: point.metadata }
   const { commit, state } = planCommit(policy, { ...row, translated, current, ahead })
   const reason = ahead === null ? point.reason : describeAhead(ahead)
+  // Records that the group has read may reach the target before the next pass moves the group past them.
   const rereads = policy === "background" && !row.firstOffset
-    ? yield* translator.countRereads(snapshot, request, Math.max(translated.offset, current?.offset ?? 0))
+    ? translator.countPending(snapshot, request) +
+      (yield* translator.countRereads(snapshot, request, Math.max(translated.offset, current?.offset ?? 0)))
     : 0
   const planned = amend(offset, { ...point, ...onTarget, state, ahead, reason, rereads }, commit)
   return state === "behind" ? yield* checkAdvance(context, planned, there, onTarget.targetCurrent) : planned

@@ -67,7 +67,7 @@ describe.each([
       }))
   )
 
-  it("is logged once, and reported after the source has died", () =>
+  it("is logged once, and reported by a later leader and after the source has died", () =>
     inVirtualTime(Effect.gen(function*() {
       const world = yield* makeRecoveryWorld([], { ...settings, "on.source.gap": "continue" })
       const { catchUp, east, log, run } = world
@@ -75,8 +75,12 @@ describe.each([
       loseRecords(world, 6)
       for (let start = 0; start < 2; start++) yield* catchUp
       assert.lengthOf(log.filter((line) => /offsets \d to 5/.test(line)), 1)
+      const { status } = yield* world.start
+      yield* Effect.sleep("45 seconds")
+      assert.include(listCodes((yield* status).flows[0]!.failover!), "source-gap-passed")
       east.freezeBroker(1)
-      assert.strictEqual((yield* run("promote --force")).find("source-gap-passed", "orders").records, 3)
+      const reported = (yield* run("promote --force")).findings.filter(({ code }) => code === "source-gap-passed")
+      assert.deepStrictEqual(reported.map(({ records }) => records), [3])
     })))
 })
 
