@@ -32,6 +32,13 @@ const BUDGETS: Readonly<Record<string, Budget>> = {
   minRunsPerMerge: ["mirror/offsets/merging.ts", "MIN_RUNS_PER_MERGE", [2]],
   maxRunsPerMerge: ["mirror/offsets/merging.ts", "MAX_RUNS_PER_MERGE", [2, 4]],
   historyCacheBytes: ["mirror/offsets/historyTopic.ts", "CACHE_BYTES", [0, 200]],
+  unencodedRuns: ["mirror/offsets/runTable.ts", "NEWEST", [1, 2]],
+  runsPerPiece: ["mirror/offsets/splitRecords.ts", "MAX_ITEMS", [1, 3]],
+  controlCache: ["mirror/control/recordKind.ts", "MAX_CACHED_CHARACTERS", [500]],
+  groupsPerBatch: ["mirror/sync/groupCommit.ts", "GROUPS_PER_BATCH", [1, 2]],
+  offsetRenewalMs: ["mirror/sync/offsetRenewal.ts", "MAX_INTERVAL_MS", [20_000, 60_000]],
+  internalGroupsMs: ["mirror/sync/internalGroups.ts", "REFRESH_MS", [20_000]],
+  writeProbeMs: ["mirror/readiness/readinessWatch.ts", "PROBE_INTERVAL_MS", [20_000]],
   endSamples: ["mirror/offsets/lowerBounds.ts", "MAX_SAMPLES", [4, 8]]
 }
 

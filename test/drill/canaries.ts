@@ -128,6 +128,14 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     replace: "left <= 0) this.#stepDown()",
     script: "pause-between-lease-and-session"
   },
+  // It also shows that the tiny budgets take effect.
+  "reads-no-history-block": {
+    invariant: 11,
+    file: "mirror/offsets/restoreSnapshot.ts",
+    find: /own\.linkedEnds\.source > 0/,
+    replace: "false",
+    script: "group-in-a-merged-range"
+  },
   "stays-ready-without-a-target": {
     invariant: 12,
     file: "mirror/readiness/readinessWatch.ts",

@@ -1,5 +1,5 @@
 /** The flows and settings of a seed. Keeping topic names, with defaults for everything else, is the most likely draw. */
-import type { Dice } from "../simulation/dice.ts"
+import { Dice } from "../simulation/dice.ts"
 import { drawBudgets } from "./budgets.ts"
 import type { Group } from "./client.ts"
 import type { Clusters, Side, StageOptions } from "./clusters.ts"
@@ -45,7 +45,8 @@ export const drawSetup = (dice: Dice, { chances = {}, settings: fixed }: Theme):
     processes: draw("processes", 0.25) ? 2 : 1,
     partitions: dice.pick([1, 1, 2]),
     brokers: draw("brokers", 0.25) ? dice.int(2, 3) : 1,
-    budgets: draw("budgets", 0.4) ? drawBudgets(dice) : {},
+    // With dice of their own, a new budget changes no history.
+    budgets: draw("budgets", 0.4) ? drawBudgets(new Dice(dice.int(1, 1e9), "budgets")) : {},
     ...draw("metrics.level", 0) ? { topSettings: { "metrics.level": "topic" } } : {}
   }
   // A file for recovery keeps the topic names, and its other settings rely on that.
