@@ -37,6 +37,19 @@ export const countRereads = (snapshot: TranslationSnapshot, request: ResumeReque
   return isMerged ? Math.max(1, records) : records
 }
 
+/**
+ * Counts the target offsets from `offset` to the copy of the consumer's next record. An approximate offset can precede copies
+ * that the map does not list as current, such as those from before a replay, and this is an upper bound of them.
+ */
+export const countOffsetsBeforeUnread = (
+  snapshot: TranslationSnapshot,
+  request: ResumeRequest,
+  offset: number
+): number => {
+  const end = snapshot.target.ends.get(partitionNameOf(request.target)) ?? offset
+  return Math.max(0, (findRuns(snapshot, request)?.from(request.position)?.offset ?? end) - offset)
+}
+
 /** Those of the target offsets at which the map has a record that the consumer has not read. */
 export const selectUnread = (snapshot: TranslationSnapshot, request: ResumeRequest, offsets: RangeSet): RangeSet => {
   const unread = listRuns(snapshot, request).flatMap((runs) => runs.listFrom(request.position))

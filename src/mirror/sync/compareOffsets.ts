@@ -9,6 +9,7 @@ import type { ResumeRequest } from "../offsets/bounds.ts"
 import { findResumePoint, listTargets, type ResumePoint } from "../offsets/resume.ts"
 import type { TranslationSnapshot } from "../offsets/snapshot.ts"
 import type { Translator } from "../offsets/translator.ts"
+import { countOffsetsBeforeUnread } from "../offsets/unreadRecords.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { translateMetadata } from "./applicationMetadata.ts"
 import { type CommitPlan, type CommitPolicy, planCommit } from "./groupCommit.ts"
@@ -155,6 +156,19 @@ const refineOffset = (context: PassContext, offset: PlannedOffset): Effect.Effec
   return Effect.map(found, (point) => amend(offset, describePoint(context, source, point)))
 }
 
+/** The most records that the group reads again if it resumes at the target offset `offset`. */
+const boundRereads = (
+  { snapshot, translator }: PassContext,
+  request: ResumeRequest,
+  offset: number,
+  isExact: boolean
+) =>
+  Effect.map(translator.countRereads(snapshot, request, offset), (listed) => {
+    const unlisted = isExact ? 0 : countOffsetsBeforeUnread(snapshot, request, offset)
+    // Records that the group has read may reach the target before the next pass moves the group past them.
+    return Math.max(listed, unlisted) + translator.countPending(snapshot, request)
+  })
+
 /** Gives a translated offset its state, and the commit that the policy asks for. */
 export const compareOffset = Effect.fnUntraced(function*(
   context: PassContext,
@@ -178,10 +192,8 @@ export const compareOffset = Effect.fnUntraced(function*(
   const translated = { offset: point.targetPosition, metadata: point.metadata }
   const { commit, state } = planCommit(policy, { ...row, translated, current, ahead })
   const reason = ahead === null ? point.reason : describeAhead(ahead)
-  // Records that the group has read may reach the target before the next pass moves the group past them.
   const rereads = policy === "background" && !row.firstOffset
-    ? translator.countPending(snapshot, request) +
-      (yield* translator.countRereads(snapshot, request, Math.max(translated.offset, current?.offset ?? 0)))
+    ? yield* boundRereads(context, request, Math.max(translated.offset, current?.offset ?? 0), point.exact)
     : 0
   const planned = amend(offset, { ...point, ...onTarget, state, ahead, reason, rereads }, commit)
   return state === "behind" ? yield* checkAdvance(context, planned, there, onTarget.targetCurrent) : planned
