@@ -2,6 +2,7 @@
 import { Clock, Effect } from "effect"
 import { listBrokers, type Side, SIDES } from "../clusters.ts"
 import type { Invocation } from "../invocation.ts"
+import type { Oracle } from "../oracle/oracle.ts"
 import type { World } from "../world.ts"
 import { expectGaps, judgeStoppedFlows } from "./gaps.ts"
 import { expectRepetition, judgeMemory, rememberFindings } from "./memory.ts"
@@ -17,17 +18,17 @@ const isCutOff = ({ clusters, down, network }: World, side: Side): boolean =>
   listBrokers(clusters, side).every((broker) => network.stalls.some(({ addresses }) => addresses.includes(broker)))
 
 const updateOnsets = (world: World, nowMs: number): void => {
-  const { awake, backlog, outages, rereads } = world.standby
+  const { awake, backlog, outages, reads, rereads } = world.standby
   const mirrored = world.oracles.filter(isMirrored)
-  const pairs = mirrored.flatMap((oracle) =>
-    listSyncedGroups(world, oracle).flatMap((group) =>
-      listRereads(oracle, group).map(({ value }) => `${group} ${value}`)
+  const listPairs = (listValues: (oracle: Oracle, group: string) => ReadonlyArray<string>) =>
+    mirrored.flatMap((oracle) =>
+      listSyncedGroups(world, oracle).flatMap((group) => listValues(oracle, group).map((value) => `${group} ${value}`))
     )
-  )
   awake.update(world.liveServices.filter(({ isFrozen }) => !isFrozen), nowMs)
   outages.update(SIDES.filter((side) => isCutOff(world, side)), nowMs)
   backlog.update(mirrored.flatMap(({ missing }) => missing.map(({ value }) => value)), nowMs)
-  rereads.update(pairs, nowMs)
+  reads.update(listPairs(({ readers }, group) => [...readers.get(group)!.read]), nowMs)
+  rereads.update(listPairs((oracle, group) => listRereads(oracle, group).map(({ value }) => value)), nowMs)
 }
 
 const noteVerdicts = (world: World, statements: ReadonlyArray<Statement>): void => {

@@ -8,6 +8,7 @@ import { hasSucceeded } from "../oracle/topicState.ts"
 import { listValues } from "../oracle/violation.ts"
 import type { World } from "../world.ts"
 import { listRereads, listSyncedGroups } from "./rereads.ts"
+import type { Onsets } from "./standby.ts"
 import { describeVerdict, type Statement } from "./status.ts"
 
 /** How long the service may take to notice that it cannot reach a cluster. */
@@ -28,12 +29,18 @@ const judgeGroup = (world: World, statement: Statement, group: string, nowMs: nu
     .flatMap((oracle) => listRereads(oracle, group))
     // Every reader gets the duplicates of at-least-once delivery or of a replay, and the manual says that they are not counted.
     .filter(({ copies }) => copies <= 1)
-  const judgeBefore = (ms: number, rule: string): void => {
-    const old = rereads.filter(({ value }) => world.standby.rereads.sinceMs(`${group} ${value}`) < ms)
+  const judgeBefore = (onsets: Onsets<string>, ms: number, rule: string): void => {
+    const old = rereads.filter(({ value }) => onsets.sinceMs(`${group} ${value}`) < ms)
     if (old.length > records) fail(world, statement, rule, `${group} rereads ${listValues(old)}, reported: ${records}`)
   }
-  judgeBefore(syncedAtMs, "a group rereads more than was reported")
-  judgeBefore(nowMs - DECAY_MS, "ready although a group is no longer synced")
+  const { standby } = world
+  // A count covers the records that the group had read ahead of the mirror. A time alone cannot.
+  judgeBefore(
+    listed === undefined ? standby.rereads : standby.reads,
+    syncedAtMs,
+    "a group rereads more than was reported"
+  )
+  judgeBefore(standby.rereads, nowMs - DECAY_MS, "ready although a group is no longer synced")
 }
 
 /** `statement` says ready. */

@@ -44,7 +44,9 @@ export class Standby {
   readonly outages = new Onsets<Side>()
   /** The values of the records that have yet to reach the target. */
   readonly backlog = new Onsets<string>()
-  /** "GROUP VALUE": the group has read the record on the source, and would read it again on the target. */
+  /** "GROUP VALUE": the group has read the record of a mirrored topic. */
+  readonly reads = new Onsets<string>()
+  /** The same, and the group would read the record again on the target. */
   readonly rereads = new Onsets<string>()
   /** For a topic whose gap has stopped the service: how many records applications had written by then. */
   readonly writtenAtStop = new Map<Oracle, number>()
