@@ -65,11 +65,11 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     replace: "false",
     script: "frozen-during-replay"
   },
-  "drains-silently": {
+  "passes-a-gap-silently": {
     invariant: 5,
-    file: "tools/promote/drain.ts",
-    find: /logLevel === "Warn"/,
-    replace: "false",
+    file: "mirror/progress/gapPolicy.ts",
+    find: /gaps\.length === 0/,
+    replace: "true",
     script: "loss-during-drain"
   },
   "promotes-despite-a-refusal": {
