@@ -1,17 +1,18 @@
 /**
- * Share mode: finds source gaps by comparing the ledger with the log start offsets. The broker moves the group past a gap at
- * the next fetch, and the process may die before it has stored anything.
+ * Finds source gaps by comparing the ledger with the log start offsets. The broker moves a share group past a gap at the next
+ * fetch, and the process may die before it has stored anything. A new group, as after a switch of mode, shows no gap either.
  */
 import { Effect } from "effect"
 import { readGroupProgress } from "../../admin/groupProgress.ts"
 import { startOf } from "../../config/flowStart.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { between, endOf, intersect, type RangeSet, size, subtract, union } from "../../util/offsetRanges.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionNameOf, partitionNames, type SourcePartition } from "../../wire/partitionName.ts"
 import { findReplay, mirroredBefore } from "../commands/replays.ts"
-import type { ControlRecord, ControlRecords } from "../control/records.ts"
+import { type ControlRecord, type ControlRecords, LogStartsRecord } from "../control/records.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
 import { firstOffsetToMirror } from "../topics/topicIds.ts"
 import { makeGapRules } from "./gapRules.ts"
@@ -20,23 +21,24 @@ import { type FoundGap, toFoundGap } from "./sourceGaps.ts"
 import { GapBaselineRecord } from "./storedGaps.ts"
 import type { GapContext, LogStarts } from "./unseenGaps.ts"
 
-const comparesLedger = ({ deliveryGuarantee, groupProtocol }: ResolvedFlow): boolean =>
-  groupProtocol.value === "share" && deliveryGuarantee === "exactly-once"
+const wantsLedger = (flow: ResolvedFlow): boolean =>
+  flow.deliveryGuarantee === "exactly-once" && !offsetModeOf(flow).resumesFromTarget
 
-/** A partition that was added later is covered from its first offset. */
+/** The first offset to compare: 0 in a partition that was added later, and never one that unseenGaps.ts has accounted for. */
 const readBaseline = (records: ControlRecords, { partition, topic, topicId }: SourcePartition): number | null => {
   const offsets = GapBaselineRecord.get(records, [topic, topicId])
-  return offsets === undefined || offsets[partition] === null ? null : offsets[partition] ?? 0
+  if (offsets === undefined || offsets[partition] === null) return null
+  return Math.max(offsets[partition] ?? 0, LogStartsRecord.get(records, [topic, topicId])?.[partition] ?? 0)
 }
 
-/** The records for the topics that lack a baseline. Write them only after the group's offsets were checked for gaps. */
+/** The records for the topics that lack a baseline. Write them only after a share group's offsets were checked for gaps. */
 export const planBaselines = (
   flow: ResolvedFlow,
   records: ControlRecords,
   topics: ReadonlyArray<MirroredTopic>,
   starts: LogStarts
 ): ReadonlyArray<ControlRecord> =>
-  !comparesLedger(flow) ? [] : topics.flatMap(({ partitions, source, sourceId }) => {
+  !wantsLedger(flow) ? [] : topics.flatMap(({ partitions, source, sourceId }) => {
     const stored = GapBaselineRecord.get(records, [source, sourceId])
     if (stored?.includes(null) === false) return []
     const offsets = partitionNames(source, partitions).map((name, n) => stored?.[n] ?? starts.get(name) ?? null)
@@ -67,14 +69,17 @@ export const findLedgerGaps = Effect.fnUntraced(function*(
   topics: ReadonlyArray<MirroredTopic>,
   starts: LogStarts
 ): Effect.fn.Return<ReadonlyArray<FoundGap>, WireError> {
-  if (!comparesLedger(flow)) return []
+  if (!wantsLedger(flow)) return []
+  const mode = flow.groupProtocol.value
   const { isWatched } = makeGapRules(() => records)
-  const progress = yield* Effect.cached(readGroupProgress("share", source, flow.groupId, topics))
+  const progress = yield* Effect.cached(readGroupProgress(mode, source, flow.groupId, topics))
   const gaps: Array<FoundGap> = []
   for (const at of topics.filter((topic) => isWatched(topic.source)).flatMap(listSourcePartitions)) {
     const logStart = starts.get(partitionNameOf(at)) ?? 0
     // A replay reports what has expired when it starts.
     if (logStart <= (readBaseline(records, at) ?? Infinity) || findReplay(records, at)?.start === null) continue
+    // A consumer finds the gap when it fetches.
+    if (mode === "consumer" && (yield* progress).has(partitionNameOf(at))) continue
     if (!(yield* isLedgerComplete)) return []
     const done = yield* doneIn(at)
     // unseenGaps.ts covers a partition that the flow has not read.

@@ -84,6 +84,18 @@ describe.each([
     })))
 })
 
+it.each([["consumer", "share"], ["share", "consumer"]])(
+  "finds a gap that opens during a switch from %s to %s mode",
+  (from, to) =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* makeRecoveryWorld([], { ...FAIL, "group.protocol": from })
+      yield* world.catchUp
+      loseRecords(world, 6)
+      yield* world.configure({ "group.protocol": to, "group.id": "switched" })
+      assert.match((yield* Effect.flip(world.catchUp)).message, REFUSAL)
+    }))
+)
+
 it("stops a process that does not own the partition", () =>
   inVirtualTime(Effect.gen(function*() {
     const world = yield* makeRecoveryWorld([], { ...FAIL, "group.protocol": "consumer" })
