@@ -215,6 +215,7 @@ export const resolveFile = ({ path, folder, source, root }: FileToResolve): Reso
     flows: resolved,
     http: http.listen === false ? null : parseListen(http.listen),
     log,
+    metricsLevel: top["metrics.level"] ?? "partition",
     instanceId: top["instance.id"] ?? null,
     shutdownTimeoutMs: Math.max(0, ...resolved.filter((flow) => flow.enabled).map((flow) => flow.shutdownTimeoutMs)),
     warnings: findings.warnings

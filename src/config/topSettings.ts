@@ -14,6 +14,9 @@ export const topSettings = {
   ).about(
     "Identifies this process among those that run the same flows. The id is part of the process's transactional ids, so each process needs its own id, and should keep it across restarts. The pod name in a StatefulSet is such an id. The default is the host name plus a number that no other process on the host is using."
   ),
+  "metrics.level": oneOf("partition", "topic").default("partition").about(
+    "The detail of the metrics. The shipped alert rules and dashboard work with both values.\n\n- `partition`: records, bytes and lag have a series for each partition, and the latency histograms one for each topic.\n- `topic`: records, bytes and lag are summed for each topic, and the histograms for each flow. Use this value with thousands of partitions. `/status` still lists each partition."
+  ),
   "shutdown.timeout.ms": shutdownSetting.default(SHUTDOWN_TIMEOUT_MS)
 }
 

@@ -148,6 +148,8 @@ export interface ResolvedConfig {
   readonly flows: ReadonlyArray<ResolvedFlow>
   /** null: no HTTP server. */
   readonly http: { readonly host: string; readonly port: number } | null
+  /** Default "partition". */
+  readonly metricsLevel?: "partition" | "topic"
   readonly log: { readonly level: LogLevel; readonly format: LogFormat }
   /** null: use the host name and a number that is free on the host. */
   readonly instanceId: string | null

@@ -12,6 +12,7 @@ import { BROKER_PROBLEM_CAUSES, type BrokerProblem } from "../wire/cluster.ts"
 import type { FailoverStatus } from "./failoverStatus.ts"
 import { INSTRUMENTS, type InstrumentName, type Mode, OUTCOMES, SKIP_REASONS } from "./instruments.ts"
 import { type Counter, type Gauge, type Histogram, type Labels, makeSeries, type Series, SeriesMap } from "./series.ts"
+import { makeTopicSeries, type MetricsLevel } from "./topicSeries.ts"
 
 /** `binding` is "kip-1289", "ledger", or "none". */
 export type GuaranteeLabels = Readonly<Record<"wanted" | "effective" | "binding", string>>
@@ -51,7 +52,8 @@ const build = (
   open: Array<Series>,
   flow: string,
   mode: Mode,
-  live: LiveFlowState
+  live: LiveFlowState,
+  level: MetricsLevel
 ) => {
   const creator =
     <S>(create: (name: string, help: string, labels: Labels) => S) => (name: InstrumentName, labels: Labels = {}) => {
@@ -107,23 +109,8 @@ const build = (
   const throttles = byKey((cluster) => counter("onceover_throttle_seconds_total", { cluster }))
   const controlChanges = byKey((task) => counter("onceover_control_changes_total", { task }))
   const controlProblems = byKey((task) => gauge("onceover_control_problems", { task }))
-  const times = byKey((topic) => {
-    const latency = histogram("onceover_replication_latency_seconds", { topic })
-    const age = histogram("onceover_record_age_seconds", { topic })
-    return { latency, age, remove: () => [latency, age].forEach((one) => one.remove()) }
-  })
+  const topics = keep(makeTopicSeries({ counter, gauge, histogram }, flow, level))
   const lagAges = byKey((topic) => gauge("onceover_lag_seconds", { topic }))
-  const mirrored = byKey((topic) =>
-    new SeriesMap((partition: number) => {
-      const labels = { flow, topic, partition: String(partition) }
-      const records = counter("onceover_records_mirrored_total", labels)
-      const bytes = counter("onceover_bytes_mirrored_total", labels)
-      return { labels, records, bytes, remove: () => [records, bytes].forEach((one) => one.remove()) }
-    })
-  )
-  const lags = byKey((topic) =>
-    new SeriesMap((partition: number) => gauge("onceover_lag_records", mirrored.get(topic).get(partition).labels))
-  )
   const setBrokerProblems = replacing("onceover_broker_problems")
   const setGuarantee = replacing("onceover_guarantee")
   const setTopicStates = replacing("onceover_topic_state")
@@ -152,7 +139,7 @@ const build = (
     acknowledgementsFailed: (records: number) => refused.add(records),
     /** Counts records that the target has acknowledged. `bytes` is their compressed size. */
     recordsMirrored: (topic: string, partition: number, records: number, bytes: number) => {
-      const counters = mirrored.get(topic).get(partition)
+      const counters = topics.getCounters(topic, partition)
       counters.records.add(records)
       counters.bytes.add(bytes)
       sums.recordsMirrored += records
@@ -161,12 +148,11 @@ const build = (
     bytesPassedThrough: (bytes: number) => passedThrough.add(bytes),
     /** Takes the ages, in seconds, of a batch's oldest and newest record when the target acknowledged it. Negative ages (clock skew) count as 0. */
     replicationLatency: (topic: string, oldest: number, newest: number, records: number) =>
-      observeBatch(times.get(topic).latency, oldest, newest, records),
+      observeBatch(topics.getHistograms(topic).latency, oldest, newest, records),
     /** Takes the same ages at the time the batch was fetched. */
     recordAge: (topic: string, oldest: number, newest: number, records: number) =>
-      observeBatch(times.get(topic).age, oldest, newest, records),
-    lag: (topic: string, partition: number, records: number) =>
-      lags.get(topic).get(partition).set(Math.max(0, records)),
+      observeBatch(topics.getHistograms(topic).age, oldest, newest, records),
+    lag: (topic: string, partition: number, records: number) => topics.setLag(topic, partition, Math.max(0, records)),
     /** Replaces the lag in seconds of all topics. */
     lagSeconds: (byTopic: ReadonlyMap<string, number>) => {
       lagAges.retain(byTopic)
@@ -174,7 +160,7 @@ const build = (
     },
     /** Removes the lag gauges of partitions that the source has not reported lately. */
     unknownLag: (partitions: ReadonlyArray<{ readonly targetTopic: string; readonly partition: number }>) => {
-      for (const { partition, targetTopic } of partitions) lags.get(targetTopic).delete(partition)
+      for (const { partition, targetTopic } of partitions) topics.setLag(targetTopic, partition, null)
     },
     transaction: (outcome: (typeof OUTCOMES)[number]) => outcomes.get(outcome).add(1),
     duplicatesPrevented: (records: number) => prevented.add(records),
@@ -229,11 +215,12 @@ const build = (
     offsetCommit: (seconds: number) => commit.observe(Math.max(0, seconds)),
     /** Removes the lag gauges when lag is no longer polled, because they would stay stale. Counters are kept. */
     removeLag: () => {
-      for (const byTopic of [lags, lagAges]) byTopic.remove()
+      topics.removeLags()
+      lagAges.remove()
       setAtRisk([])
     },
     /** Removes the series of a topic that this process no longer mirrors. */
-    forgetTopic: (topic: string) => [mirrored, lags, lagAges, times].forEach((byTopic) => byTopic.delete(topic)),
+    forgetTopic: (topic: string) => [topics, lagAges].forEach((byTopic) => byTopic.delete(topic)),
     /** Totals since the process started. */
     totals: () => ({
       ...sums,
@@ -262,9 +249,10 @@ const build = (
 export const makeFlowMetrics = Effect.fnUntraced(function*(
   flow: string,
   mode: Mode,
-  live: LiveFlowState = { state: "starting", blockedCount: 0 }
+  live: LiveFlowState = { state: "starting", blockedCount: 0 },
+  level: MetricsLevel = "partition"
 ): Effect.fn.Return<FlowMetrics, never, Scope.Scope> {
   const open: Array<Series> = []
   yield* Effect.addFinalizer(() => Effect.sync(() => open.forEach((series) => series.remove())))
-  return build(makeSeries(yield* Effect.context<never>()), open, flow, mode, live)
+  return build(makeSeries(yield* Effect.context<never>()), open, flow, mode, live, level)
 })

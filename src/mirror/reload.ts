@@ -44,6 +44,7 @@ const inputsOf = (config: ResolvedConfig, flow: ResolvedFlow) => ({
   flow: { ...flow, groupProtocol: flow.groupProtocol.value },
   clusters: [flow.source, flow.target].map((alias) => config.clusters.get(alias)),
   instanceId: config.instanceId,
+  metricsLevel: config.metricsLevel,
   neighbors: neighborsOf(config, flow)
 })
 

@@ -72,6 +72,7 @@ const describeCause = (cause: Cause.Cause<unknown>): string => {
 }
 
 const makeSupervised = Effect.fnUntraced(function*(
+  config: ResolvedConfig,
   flow: ResolvedFlow,
   options: ServiceOptions,
   startReverseFlow: Effect.Effect<void>
@@ -87,7 +88,7 @@ const makeSupervised = Effect.fnUntraced(function*(
     nowMs: yield* Clock.currentTimeMillis
   })
   const scope = yield* Scope.fork(yield* Effect.scope)
-  const metrics = yield* Scope.provide(makeFlowMetrics(flow.name, mode, state), scope)
+  const metrics = yield* Scope.provide(makeFlowMetrics(flow.name, mode, state, config.metricsLevel), scope)
   let stopping = false
   const handle: FlowHandle = {
     flow,
@@ -338,7 +339,7 @@ export const startService = Effect.fnUntraced(function*(
   const services = yield* Effect.context<never>()
   const prepare = (flow: ResolvedFlow): Effect.Effect<Supervised> =>
     Scope.provide(
-      makeSupervised(flow, options, Effect.suspend(() => startReverseFlow(flow))),
+      makeSupervised(running.config, flow, options, Effect.suspend(() => startReverseFlow(flow))),
       flowScope
     )
   const start: StartFlow = (flow) => Effect.flatMap(prepare(flow), (one) => launch({ ...one, failedFirst: false }))

@@ -218,6 +218,45 @@ describe("a histogram of batches", () => {
     }))))
 })
 
+describe("metrics.level: topic", () => {
+  const open = makeFlowMetrics("east-to-west-9feb55", "share", undefined, "topic")
+
+  it.effect("sums a topic's partitions, and has no lag while that of one is unknown", () =>
+    isolated(Effect.scoped(Effect.gen(function*() {
+      const metrics = yield* open
+      for (const partition of [0, 1, 1]) {
+        metrics.recordsMirrored("orders", partition, 10, 100)
+        metrics.lag("orders", partition, 3)
+      }
+      assert.match(yield* prometheusText, /^onceover_records_mirrored_total\{[^,]*,topic="orders"\} 30$/m)
+      assert.match(yield* prometheusText, /^onceover_lag_records\{[^,]*,topic="orders"\} 6$/m)
+      metrics.unknownLag([{ targetTopic: "orders", partition: 1 }])
+      metrics.lag("orders", 0, 0)
+      assert.notMatch(yield* prometheusText, /^onceover_lag_records/m)
+      metrics.lag("orders", 1, 5)
+      assert.match(yield* prometheusText, /^onceover_lag_records\{.*\} 5$/m)
+      metrics.forgetTopic("orders")
+      assert.notInclude(yield* prometheusText, "orders")
+    }))))
+
+  it.effect("keeps 5,000 busy partitions and 500 groups below 0.5 MB", () =>
+    isolated(Effect.scoped(Effect.gen(function*() {
+      const metrics = yield* open
+      const names = Array.from({ length: 500 }, (_, n) => `department.application.events-${n}`)
+      for (const topic of names) {
+        metrics.replicationLatency(topic, 1, 1, 1)
+        for (let partition = 0; partition < 10; partition++) {
+          metrics.recordsMirrored(topic, partition, 1e9, 1e12)
+          metrics.lag(topic, partition, 100)
+        }
+      }
+      metrics.lagSeconds(new Map(names.map((topic) => [topic, 0.125])))
+      metrics.topicStates(names.map((topic) => ({ topic, state: "mirroring" })))
+      metrics.groups(names.map((group) => ({ group, behind: 0, partitions: new Map([["synced", 10]]) })))
+      assert.isBelow((yield* prometheusText).length, 500_000)
+    }))))
+})
+
 describe("the process's metrics", () => {
   it.effect("report the version, memory, CPU time and event loop delay", () =>
     isolated(Effect.scoped(Effect.gen(function*() {
