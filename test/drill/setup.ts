@@ -47,7 +47,7 @@ export const drawSetup = (dice: Dice, { chances = {}, settings: fixed }: Theme):
     brokers: draw("brokers", 0.25) ? dice.int(2, 3) : 1,
     // With dice of their own, a new budget changes no history.
     budgets: draw("budgets", 0.4) ? drawBudgets(new Dice(dice.int(1, 1e9), "budgets")) : {},
-    ...draw("metrics.level", 0) ? { topSettings: { "metrics.level": "topic" } } : {}
+    ...draw("metrics.level", 0.15) ? { topSettings: { "metrics.level": "topic" } } : {}
   }
   // A file for recovery keeps the topic names, and its other settings rely on that.
   return { ...setup, usesInit: draw("init", 0.5) && keepsNames(setup) }
