@@ -32,6 +32,8 @@ interface Backlog {
   offset: number
   /** The timestamp of the oldest waiting record, or an estimate. Null if the remaining offsets hold no record. */
   timestampMs: number | null
+  /** When `offset` began to wait, at the latest. It bounds the age of a record whose timestamp is in the future. */
+  waitingSinceMs: number
   /** The offset to which `timestampMs` belongs; -1 for an estimate. */
   datedOffset: number
   fetchedAtMs: number
@@ -59,7 +61,8 @@ export class LagAges {
     const ages = new Map<string, number>()
     for (const at of state.partitions.values()) {
       if (at.lag === null) continue
-      const ageMs = now - (this.#backlogs.get(at)?.timestampMs ?? now)
+      const { timestampMs = null, waitingSinceMs = now } = this.#backlogs.get(at) ?? {}
+      const ageMs = timestampMs === null ? 0 : now - Math.min(timestampMs, waitingSinceMs)
       at.lagSeconds = Math.max(0, Math.round(ageMs)) / 1000
       ages.set(at.targetTopic, Math.max(at.lagSeconds, ages.get(at.targetTopic) ?? 0))
     }
@@ -79,10 +82,19 @@ export class LagAges {
       if (known === undefined || offset >= known.end || end < known.end) {
         // The records arrived since the previous poll, unless this is the first one. The next poll corrects that.
         const timestampMs = now - Math.min(this.#intervalMs, 1000 * (at.latencySeconds ?? Infinity))
-        backlogs.set(at, { end, mirrored, offset, timestampMs, datedOffset: -1, fetchedAtMs: 0 })
+        backlogs.set(at, {
+          end,
+          mirrored,
+          offset,
+          timestampMs,
+          waitingSinceMs: timestampMs,
+          datedOffset: -1,
+          fetchedAtMs: 0
+        })
         continue
       }
       backlogs.set(at, known)
+      if (offset > known.offset || known.timestampMs === null) known.waitingSinceMs = now - this.#intervalMs
       known.offset = Math.max(known.offset, offset)
       if (mirrored > known.mirrored && at.mirroredTimestampMs > 0) {
         known.timestampMs = at.mirroredTimestampMs

@@ -27,7 +27,7 @@ const makeWorld = Effect.gen(function*() {
     Object.assign(at, { position, end, lag: end - position })
     return Effect.map(ages.update(), (seconds) => seconds.get("east.orders") ?? NaN)
   }
-  return { at, poll, fetches: () => fetches }
+  return { at, east, poll, fetches: () => fetches }
 })
 
 describe("lag in seconds", () => {
@@ -39,6 +39,14 @@ describe("lag in seconds", () => {
       assert.strictEqual(fetches(), 1)
       assert.closeTo(yield* poll(2, 3), 3_600, 300)
       assert.strictEqual(yield* poll(3, 3), 0)
+    }))
+
+  it.live("grows while a record with a future timestamp waits", () =>
+    Effect.gen(function*() {
+      const { east, poll } = yield* makeWorld
+      east.append("orders", 0, [{ value: "a", timestampMs: Date.now() + HOUR_MS / 2 }])
+      yield* poll(3, 4)
+      assert.isAbove(yield* poll(3, 4), 0)
     }))
 
   it.live("needs no fetch while the flow keeps up or advances through a backlog", () =>
