@@ -85,9 +85,11 @@ export const insist = Effect.fnUntraced(function*(world: World, args: ReadonlyAr
     obstacles = command.findings().filter(({ outcome }) => outcome === "stops")
     for (const finding of obstacles) {
       judgeObstacle(world, finding)
-      // Another obstacle may have stopped the remedy, so it gets another try once it is the last, or more are allowed.
+      // Another obstacle may have stopped the remedy, so it gets another try once it is the last, or more are cleared.
       const isLast = obstacles.every(({ code }) => code === finding.code)
-      const key = `${finding.code} ${finding.subject.name} ${finding.allow === null ? [isLast, allowedBefore] : ""}`
+      const key = `${finding.code} ${finding.subject.name} ${
+        finding.allow === null ? [isLast, allowedBefore, remedied.size] : ""
+      }`
       const tries = !tried.has(key) && !remedied.has(finding.message) && !(accepts && finding.allow !== null)
       const remedy = tries ? yield* followRemedy(world, finding) : null
       if (remedy?.code === 0) remedied.add(finding.message)
