@@ -47,6 +47,12 @@ const REQUIRE_STABLE_VERSION = 7
 /** The first version that accepts several groups (KIP-709). */
 const BATCHED_VERSION = 8
 
+/**
+ * A broker can take half a minute to describe a share group's offsets in a topic that is being deleted. On the shared
+ * connection, every other request would wait for that response.
+ */
+const SHARE_OFFSETS = { purpose: "share-offsets" }
+
 export interface GroupOffsetsQuery {
   /** Default: every topic that the group knows. */
   readonly topics?: ReadonlyArray<TopicLogs>
@@ -119,7 +125,12 @@ export const readGroupOffsets = (
   const read = Effect.gen(function*() {
     if (kind === "share") {
       const topics = only?.map((t) => ({ topicName: t.source, partitions: partitionIndexes(t.partitions) })) ?? null
-      const response = yield* cluster.request(to, describeShareGroupOffsets, { groups: [{ groupId, topics }] })
+      const response = yield* cluster.request(
+        to,
+        describeShareGroupOffsets,
+        { groups: [{ groupId, topics }] },
+        SHARE_OFFSETS
+      )
       return parseShareOffsets(groupId, response.groups[0], isRequired)
     }
     const topics = only?.map((t) => ({ name: t.source, partitionIndexes: partitionIndexes(t.partitions) })) ?? null
@@ -179,7 +190,7 @@ const fetchBatch = Effect.fnUntraced(function*(
   const to = { kind: "broker", id: broker } as const
   const groups = ids.map((groupId) => ({ groupId, topics: null }))
   const results: ReadonlyArray<readonly [string, Positions | BrokerError]> = kind === "share"
-    ? (yield* cluster.request(to, describeShareGroupOffsets, { groups })).groups
+    ? (yield* cluster.request(to, describeShareGroupOffsets, { groups }, SHARE_OFFSETS)).groups
       .map((group) => [group.groupId, parseShareOffsets(group.groupId, group)])
     : (yield* cluster.request(to, offsetFetch, { groups, requireStable }, {
       maxVersion: LAST_NAMED_VERSION,
