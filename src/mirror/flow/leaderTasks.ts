@@ -58,7 +58,12 @@ export const runLeaderTasks = Effect.gen(function*() {
     ),
     watchReadiness,
     reportControlTopic,
-    repairs === null ? Effect.void : showLastingProblems("repair", run, repairs.watchProblems),
+    repairs === null ? Effect.void : showLastingProblems(
+      "repair",
+      run,
+      // A promoted topic is not repaired, and its source may stay down.
+      (onProblems) => repairs.watchProblems((problems) => onProblems(state.isPromoted ? [] : problems))
+    ),
     ledger === null
       ? Effect.void
       : leadership.whileLeading(
