@@ -130,7 +130,7 @@ const mirror = Effect.gen(function*() {
     refreshTopics(progress),
     followStoredGaps,
     runLeaderTasks,
-    watchAndStoreLag(progress, (yield* Control).controlLog, (yield* Flow).metrics),
+    watchAndStoreLag(progress, yield* Control, (yield* Flow).metrics),
     catchUp === null ? Effect.void : awaitCaughtUp(catchUp, progress),
     ledger.background
   ], { concurrency: "unbounded", discard: true })

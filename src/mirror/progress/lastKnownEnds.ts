@@ -7,6 +7,7 @@ import type { EndOffsets } from "../../admin/endOffsets.ts"
 import { partitionNames } from "../../wire/partitionName.ts"
 import { readCommands } from "../commands/flowCommands.ts"
 import type { ControlLog } from "../control/controlLog.ts"
+import type { Leadership } from "../control/leader.ts"
 import { type ControlRecord, SourceEndRecord } from "../control/records.ts"
 import type { ProgressTracker } from "./lag.ts"
 import { type LagMetrics, watchLag } from "./lagWatch.ts"
@@ -23,7 +24,7 @@ interface Sample {
 /** `watchLag`, which also stores what it last saw. */
 export const watchAndStoreLag = (
   progress: ProgressTracker,
-  controlLog: ControlLog,
+  { controlLog, leadership }: { readonly controlLog: ControlLog; readonly leadership: Leadership },
   metrics: LagMetrics
 ): Effect.Effect<never> => {
   const { log, state, topics } = progress
@@ -48,6 +49,8 @@ export const watchAndStoreLag = (
     const changes: Array<ControlRecord> = []
     for (const [topic, { atMs, ends }] of samples) {
       const stored = SourceEndRecord.get(records, [topic])
+      // Otherwise a slow process would keep writing what the others delete. A forced promotion may find no leader.
+      if (!leadership.leads() && (stored !== undefined || commands.may("records", topic))) continue
       const isStale = now - atMs > STALE_MS
       if (!isStale && commands.may("records", topic)) {
         if (stored !== undefined && stored.atMs < atMs) changes.push(SourceEndRecord.tombstone([topic]))

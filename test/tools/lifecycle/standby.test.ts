@@ -7,6 +7,8 @@ import { renderStatus } from "../../../src/cli/statusCommand.ts"
 import { StatusDocument } from "../../../src/metrics/status.ts"
 import { prometheusText } from "../../../src/metrics/text.ts"
 import { controlTopicName } from "../../../src/mirror/control/controlLog.ts"
+import { SourceEndRecord } from "../../../src/mirror/control/records.ts"
+import { decodeRecords } from "../../../src/wire/batch/records.ts"
 import { createTopics } from "../../../src/wire/messages/createTopics.ts"
 import { joinGroup } from "../../../src/wire/messages/joinGroup.ts"
 import { offsetCommit } from "../../../src/wire/messages/offsetCommit.ts"
@@ -219,6 +221,9 @@ describe("a standby", () => {
     const { leader, other, untilBoth, untilNamed } = yield* startStandby(world)
     world.east.stopBroker(1)
     yield* Effect.sleep("2 minutes")
+    const keys = world.west.log(controlTopicName(leader.flow().name), 0).batches
+      .flatMap(({ view }) => decodeRecords(view)).map(({ key }) => String(key))
+    assert.lengthOf(keys.filter(SourceEndRecord.isKey), 1, "only the leader stores the last known lag")
     yield* world.run("promote --force")
     yield* untilNamed("primary-unprotected")
     for (const wait of ["0 seconds", "2 minutes"]) {
@@ -228,7 +233,7 @@ describe("a standby", () => {
           text(),
           /^Flow \S+ has failed over: "west" is the primary, and it is unprotected.*run onceover reverse/
         )
-        assert.notMatch(text(), /needs attention|: problem|blocked/)
+        assert.notMatch(text(), /needs attention|: problem|blocked/, text())
       }
     }
     const advice = leader.find("primary-unprotected")
