@@ -116,7 +116,7 @@ class ShareGroupHistory {
     return this.#past.length > 1 && !this.#seen.has(id) ? before : undefined
   }
 
-  add(groups: ReadonlyArray<SourceGroup>, now: EndSnapshot): GroupSnapshot["since"] {
+  add(groups: ReadonlyArray<SourceGroup>, now: EndSnapshot, isComplete: boolean): GroupSnapshot["since"] {
     const shares = groups.filter(({ kind }) => kind === "share")
     this.#known = new Map(shares.flatMap((group) => {
       const snapshot = this.#snapshotFor(group, now)
@@ -124,7 +124,8 @@ class ShareGroupHistory {
     }))
     this.#active = new Set(shares.flatMap(({ empty, id }) => empty === true ? [] : [id]))
     for (const { id } of shares) this.#seen.add(id)
-    if (this.isDue(now.atMs)) this.#past = [...this.#past.slice(-1), now]
+    // Only a complete listing shows that a group which appears later did not exist yet.
+    if (isComplete && this.isDue(now.atMs)) this.#past = [...this.#past.slice(-1), now]
     return new Map([...this.#known].map(([id, { ends }]) => [id, ends]))
   }
 }
@@ -153,6 +154,6 @@ export const makeGroupRefresh = (
     shares = first.groups.some(({ kind }) => kind === "share")
     // The end offsets are valid only if they were fetched before the groups were listed.
     const { groups, snapshot, unreachable } = shares && !first.fetched ? yield* refresh(true) : first
-    return { groups, unreachable, ends: snapshot.ends, since: history.add(groups, snapshot) }
+    return { groups, unreachable, ends: snapshot.ends, since: history.add(groups, snapshot, unreachable.size === 0) }
   })
 }

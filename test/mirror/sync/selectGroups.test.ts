@@ -4,16 +4,23 @@ import { Effect } from "effect"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { makeGroupRefresh } from "../../../src/mirror/sync/selectGroups.ts"
 import { makeShareConsumer } from "../../../src/share/consumer.ts"
+import { ConnectionError } from "../../../src/wire/errors.ts"
 import { passing } from "../../kit/passing.ts"
 
 const TOPIC = { source: "orders", sourceId: "", target: "orders", partitions: 1 }
+const AVOIDED = new ConnectionError({ address: "b:1", kind: "timeout", outcome: "unsent", what: "", isAvoided: true })
 
 const world = Effect.gen(function*() {
   const east = yield* makeEmbedded()
   east.createTopic("orders")
   const cluster = yield* east.cluster("app")
-  const looks = makeGroupRefresh({ source: cluster, topics: () => [TOPIC], matches: () => true })
+  const coordinator = { isAvoided: false }
+  const request: typeof cluster.request = (to, api, ...rest) =>
+    coordinator.isAvoided && api.name === "ListGroups" ? Effect.fail(AVOIDED) : cluster.request(to, api, ...rest)
+  const selection = { source: { ...cluster, request }, topics: () => [TOPIC], matches: () => true }
+  const looks = makeGroupRefresh(selection, { isBackground: true })
   return {
+    coordinator,
     append: (count: number) => Array.from({ length: count }, () => east.append("orders", 0, [{ value: "x" }])),
     join: makeShareConsumer({ cluster, groupId: "app", topics: ["orders"], mode: "explicit" }),
     /** The lower bound of the group's start offset according to this refresh. */
@@ -50,6 +57,23 @@ describe("the start offset of a share group that has consumed nothing", () => {
       yield* join
       assert.strictEqual(yield* look, 3)
     }))))
+
+  it.effect.each([[0, null], [2, 3]] as const)(
+    "is not taken from a listing that lacks its coordinator (%#)",
+    ([completeListings, expected]) =>
+      passing(Effect.scoped(Effect.gen(function*() {
+        const { append, coordinator, join, look } = yield* world
+        const lookAndWait = Effect.andThen(look, Effect.sleep("61 seconds"))
+        append(3)
+        for (let n = 0; n < completeListings; n++) yield* lookAndWait
+        coordinator.isAvoided = true
+        yield* join
+        append(4)
+        for (let n = 0; n < 2; n++) yield* lookAndWait
+        coordinator.isAvoided = false
+        assert.strictEqual(yield* look, expected)
+      })))
+  )
 
   it.effect("is the end offset from before the group appeared, if it did not exist at first", () =>
     passing(Effect.scoped(Effect.gen(function*() {
