@@ -2,10 +2,9 @@
  * One pass of the ACL sync (access/aclPlan.ts has the rules). It changes only what differs, so it is safe to repeat. If the
  * source's ACLs cannot be read, no copy is deleted.
  */
-import { Effect } from "effect"
+import { Clock, Effect } from "effect"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { listTopics, pluralize } from "../../util/plural.ts"
-import { nowMs } from "../../wire/retry.ts"
 import { describeAcl } from "../access/acl.ts"
 import { type AclPlan, type AclStep, planAcls } from "../access/aclPlan.ts"
 import { type AclContext, copiesAll, readSourceAcls, readTargetAcls } from "../access/aclState.ts"
@@ -116,7 +115,8 @@ const attemptSync = Effect.fnUntraced(function*(options: AclSyncOptions, isConfi
     const plan = planAcls({ ...options, ...acls, records })
     if (!isConfirming && !flow.control.aclsDryRun && listRecreated(records, plan.steps).length > 0) return null
     const report = yield* applyPlan(options, plan)
-    yield* controlLog.write(countRestoration(records, listRecreated(records, report.done), yield* nowMs))
+    const atMs = yield* Clock.currentTimeMillis
+    yield* controlLog.write(countRestoration(records, listRecreated(records, report.done), atMs))
     return report
   })
   return yield* options.withCommands?.(() => change) ?? change

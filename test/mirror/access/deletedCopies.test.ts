@@ -1,6 +1,6 @@
 /** Another tool deletes the ACLs that the flow has copied. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Logger } from "effect"
+import { Clock, Effect, Logger } from "effect"
 import { isDeny } from "../../../src/mirror/access/acl.ts"
 import { countRestoration, RestoredAclsRecord } from "../../../src/mirror/access/deletedCopies.ts"
 import { promoteService } from "../../../src/tools/promote/promote.ts"
@@ -50,6 +50,19 @@ describe.concurrent("a flow is not ready", () => {
       yield* sync()
       assert.deepStrictEqual([listMissing(), yield* whyNotReady], [[], ["acl-copy-deleted"]])
       assert.include((yield* force())[0]!.message, "keeps deleting")
+    }))
+
+  it.live("for an hour by the time of day, which a leader on another machine knows too", () =>
+    Effect.gen(function*() {
+      const { sync, west, whyNotReady } = yield* makeWorld()
+      for (let deletion = 0; deletion < 2; deletion++) {
+        west.stored.clear()
+        yield* sync()
+      }
+      const clock = yield* Clock.Clock
+      const currentTimeMillis = Effect.map(clock.currentTimeMillis, (ms) => ms + 3_600_000)
+      yield* Effect.provideService(sync(), Clock.Clock, Object.assign(Object.create(clock), { currentTimeMillis }))
+      assert.isEmpty(yield* whyNotReady)
     }))
 
   it.live("while the target rejects a revocation, which makes each pass partial", () =>
