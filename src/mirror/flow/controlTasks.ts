@@ -1,5 +1,7 @@
 /** The flow's periodic tasks that sync topic configs, ACLs and deletions. Only the leader process runs them. */
 import { Effect } from "effect"
+import { isDenied } from "../../wire/denied.ts"
+import { copiesAll } from "../access/aclState.ts"
 import { needsAclSync, syncAcls } from "../sync/aclSync.ts"
 import { selectPermitted } from "../commands/flowCommands.ts"
 import type { CommandFollower } from "../commands/follower.ts"
@@ -55,7 +57,13 @@ export const makeControlTasks = (parts: ControlParts): ReadonlyArray<ControlTask
     tasks.push({
       name: "acls",
       intervalMs: control.syncAclsIntervalMs,
-      pass: onOwn("ACLs", (own) => syncAcls({ config, flow, clusters, controlLog, ...own, withCommands, onChange }))
+      pass: onOwn("ACLs", (own) =>
+        // The default mode also runs where the mirror may not list ACLs. That is no stall, and the finding not-checked names it.
+        Effect.catchIf(
+          syncAcls({ config, flow, clusters, controlLog, ...own, withCommands, onChange }),
+          (error) => error._tag === "BrokerError" && isDenied(error) && !copiesAll(flow),
+          ({ message }) => Effect.succeed({ changed: 0, problems: [message], notes: [] })
+        ))
     })
   }
   if (control.syncTopicDeletes) {

@@ -105,7 +105,7 @@ class ReadinessWatch {
       hasChecked.notify()
     })
     const judge = Effect.map(Clock.currentTimeMillis, (atMs): ReadinessVerdict | null => {
-      const stalls = findStalls(state, atMs)
+      const stalls = findStalls(flow, state, atMs)
       isWarm ||= checked !== null && hasFirstResults(state)
       const isStopped = stalls.length > 0 || checked?.findings.some(({ outcome }) => outcome === "stops") === true
       if (!isWarm && !isStopped) return null

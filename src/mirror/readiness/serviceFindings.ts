@@ -33,10 +33,11 @@ const findUnknownLag = (state: FlowState, nowMs: number): ReadonlyArray<Finding>
   return [makeFinding("lag-unknown", aboutFlow(state.name), message, { remedies: [{ text }] })]
 }
 
-/** The group's offsets show this for the lanes of every process. */
-const findStalledPartitions = (state: FlowState): ReadonlyArray<Finding> => {
+/** The group's offsets show this for the lanes of every process, but only as often as they are committed. */
+const findStalledPartitions = (flow: ResolvedFlow, state: FlowState): ReadonlyArray<Finding> => {
+  const maxIdleMs = Math.max(STALLED_PARTITION_MS, 2 * flow.offsetCommitIntervalMs)
   const stalled = state.partitions.values().filter(({ advancedAtMs, polledAtMs }) =>
-    (polledAtMs ?? 0) - (advancedAtMs ?? Infinity) > STALLED_PARTITION_MS
+    (polledAtMs ?? 0) - (advancedAtMs ?? Infinity) > maxIdleMs
   )
   return [...Map.groupBy(stalled, ({ topic }) => topic)].map(([topic, partitions]) => {
     const since = formatTime(partitions[0]?.advancedAtMs ?? null)
@@ -68,10 +69,10 @@ const findStalledGroups = ({ target, taskAges }: FlowState, nowMs: number): Read
 }
 
 /** What has stopped keeping the standby up to date. Only the leader knows all of it. */
-export const findStalls = (state: FlowState, nowMs: number): ReadonlyArray<Finding> =>
+export const findStalls = (flow: ResolvedFlow, state: FlowState, nowMs: number): ReadonlyArray<Finding> =>
   state.isPromoted ? [] : [
     ...findUnknownLag(state, nowMs),
-    ...findStalledPartitions(state),
+    ...findStalledPartitions(flow, state),
     ...state.topicStalls.map((reason) => makeFinding("sync-stalled", aboutFlow(state.name), reason)),
     ...findStalledTasks(state, nowMs),
     ...findStalledGroups(state, nowMs)
