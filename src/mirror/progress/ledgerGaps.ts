@@ -50,9 +50,10 @@ export const findGapAmong = (
   source: Cluster,
   records: ControlRecords,
   at: SourcePartition,
-  { logStart, missing }: { readonly missing: RangeSet; readonly logStart: number }
+  { logStart, missing }: { readonly missing: RangeSet; readonly logStart: number },
+  baseline = readBaseline(records, at)
 ): Effect.Effect<ReadonlyArray<FoundGap>, WireError> => {
-  const deleted = intersect(missing, between(readBaseline(records, at) ?? logStart, logStart))
+  const deleted = intersect(missing, between(baseline ?? logStart, logStart))
   const accounted = union(makeGapRules(() => records).listAccounted(at), mirroredBefore(findReplay(records, at)))
   const lost = subtract(deleted, accounted)
   if (lost[0] === undefined) return Effect.succeed([])
@@ -76,17 +77,21 @@ export const findLedgerGaps = Effect.fnUntraced(function*(
   const gaps: Array<FoundGap> = []
   for (const at of topics.filter((topic) => isWatched(topic.source)).flatMap(listSourcePartitions)) {
     const logStart = starts.get(partitionNameOf(at)) ?? 0
+    const baseline = readBaseline(records, at)
+    const accounted = baseline ?? LogStartsRecord.get(records, [at.topic, at.topicId])?.[at.partition] ?? Infinity
     // A replay reports what has expired when it starts.
-    if (logStart <= (readBaseline(records, at) ?? Infinity) || findReplay(records, at)?.start === null) continue
-    // A consumer finds the gap when it fetches.
-    if (mode === "consumer" && (yield* progress).has(partitionNameOf(at))) continue
+    if (logStart <= accounted || findReplay(records, at)?.start === null) continue
+    // A consumer finds the gap when it fetches. Without a baseline, the group may have passed it under an earlier release.
+    if ((mode === "consumer" || baseline === null) && (yield* progress).has(partitionNameOf(at))) continue
     if (!(yield* isLedgerComplete)) return []
     const done = yield* doneIn(at)
     // unseenGaps.ts covers a partition that the flow has not read.
     if (done.length === 0 && !(yield* progress).has(partitionNameOf(at))) continue
     const first = firstOffsetToMirror(records, startOf(flow, at.topic), at) ?? done[0]?.first ?? logStart
     const missing = subtract(between(first, logStart), done)
-    gaps.push(...yield* findGapAmong(source, records, at, { missing, logStart }))
+    // An earlier release has passed every gap that precedes a mirrored offset.
+    const from = baseline ?? Math.max(accounted, endOf(done))
+    gaps.push(...yield* findGapAmong(source, records, at, { missing, logStart }, from))
   }
   return gaps
 })

@@ -31,6 +31,13 @@ const loseWhileRunning = Effect.fnUntraced(function*(world: World, logStart: num
   yield* world.until(() => isLost)
 })
 
+/** Release 0.3.0 stored none. */
+const deleteBaselines = Effect.fnUntraced(function*(west: World["west"]) {
+  const controlLog = yield* makeControlLog({ target: yield* west.cluster("old"), flow: "standby", log: () => {} })
+  const baselines = GapBaselineRecord.list(yield* controlLog.read)
+  yield* controlLog.write(baselines.map(([key]) => GapBaselineRecord.tombstone(key)))
+})
+
 const assertRefusedUntilAccepted = Effect.fnUntraced(function*({ catchUp, configure, run }: World) {
   assert.match((yield* run("check", 1)).flows[0].problems.join(), REFUSAL)
   assert.match((yield* run("promote --dry-run", 1)).flows[0].problems.join(), REFUSAL)
@@ -84,12 +91,18 @@ describe.each([
     })))
 })
 
-it.each([["consumer", "share"], ["share", "consumer"]])(
-  "finds a gap that opens during a switch from %s to %s mode",
-  (from, to) =>
+it.each([
+  ["consumer", "share", false],
+  ["consumer", "share", true],
+  ["share", "consumer", false],
+  ["share", "consumer", true]
+])(
+  "finds a gap that opens during a switch from %s to %s mode (with an upgrade: %s)",
+  (from, to, isUpgrade) =>
     inVirtualTime(Effect.gen(function*() {
       const world = yield* makeRecoveryWorld([], { ...FAIL, "group.protocol": from })
       yield* world.catchUp
+      if (isUpgrade) yield* deleteBaselines(world.west)
       loseRecords(world, 6)
       yield* world.configure({ "group.protocol": to, "group.id": "switched" })
       assert.match((yield* Effect.flip(world.catchUp)).message, REFUSAL)
@@ -139,12 +152,13 @@ describe("a gap that the share group has passed, and that no process has stored"
 
   it("does not stop a flow that is upgraded from a release without stored gaps", () =>
     inVirtualTime(Effect.gen(function*() {
-      const { catchUp, west } = yield* passGap(5)
-      const controlLog = yield* makeControlLog({ target: yield* west.cluster("old"), flow: "standby", log: () => {} })
-      const baselines = GapBaselineRecord.list(yield* controlLog.read)
-      yield* controlLog.write(baselines.map(([key]) => GapBaselineRecord.tombstone(key)))
+      const { catchUp, configure, west } = yield* passGap(5)
+      yield* deleteBaselines(west)
       for (let start = 0; start < 2; start++) yield* catchUp
       assert.strictEqual(west.read("orders"), "abcf")
+      yield* deleteBaselines(west)
+      yield* configure({ "group.id": "switched" })
+      yield* catchUp
     })))
 })
 
