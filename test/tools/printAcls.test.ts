@@ -85,4 +85,10 @@ describe("the printed ACLs", () => {
       assert.include(script, "on \"west\". Replace User:PRINCIPAL")
       assert.notInclude(script, "hunter2")
     }))
+
+  it.effect("warn that a transform in code may write to other topics", () =>
+    Effect.gen(function*() {
+      const report = yield* plan({ topics: ["orders"], transforms: "route", "transforms.route.type": "provided" })
+      assert.include(renderGrants(report), "may write to other topics on \"west\"")
+    }))
 })

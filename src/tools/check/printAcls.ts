@@ -1,5 +1,6 @@
 /** `onceover check --print-acls`: the `kafka-acls.sh` commands that grant what a file's flows need. Pure. */
 import type { OffsetStore } from "../../config/mm2/offsetStores.ts"
+import { mayReroute } from "../../config/transforms.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { makeAdminCommand, toClusterAddress, toToolName } from "../../mirror/access/aclCommands.ts"
 import { UNKNOWN_PRINCIPAL } from "../../mirror/access/openTarget.ts"
@@ -60,9 +61,7 @@ const toCommand = (config: ResolvedConfig, grant: Omit<PrintedGrant, "command">)
 
 const listWarnings = ({ flows }: ResolvedConfig, grants: ReadonlyArray<PrintedGrant>): ReadonlyArray<string> => {
   const unnamed = new Set(grants.filter(({ principal }) => principal === null).map(({ cluster }) => cluster))
-  const routing = flows.filter(({ enabled, transforms }) =>
-    enabled && transforms.some(({ type }) => type === "RegexRouter" || type === "module")
-  )
+  const routing = flows.filter(({ enabled, transforms }) => enabled && transforms.some(mayReroute))
   return [
     "under allow.everyone.if.no.acl.found=true, the first ACL on a resource locks out every other principal, and * matches every resource. On such a cluster, grant only what onceover check reports as missing",
     ...unnamed.values().map((cluster) =>
