@@ -44,8 +44,8 @@ export type {
 } from "./mirror/transforms/api.ts"
 export { type ProvidedTransform, provideTransforms } from "./mirror/transforms/provided.ts"
 export { checkService } from "./tools/check/check.ts"
-/** Translates offsets between source and target, as `onceover offsets` does. */
 export { promote, type PromoteOptions, verify, type VerifySelection } from "./tools/library.ts"
+/** Translates offsets between source and target, as `onceover offsets` does. */
 export { type OffsetRow, type OffsetsQuestion, type OffsetsRequest, offsetsOf } from "./tools/offsets.ts"
 export type { PromoteReport } from "./tools/promote/report.ts"
 export type { VerifyReport } from "./tools/verify/report.ts"

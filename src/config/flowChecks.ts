@@ -50,8 +50,6 @@ const checkMapping = ({ partial, keys }: FlowFacts): void => {
   }
 }
 
-/** Transforms that can route a record to a topic other than the mapped one. */
-
 /** The mappings that certainly apply: the topic is mirrored, and no transform can reroute it. */
 const definiteMappings = (flow: ResolvedFlow): ReadonlyArray<readonly [from: string, to: string]> => {
   if (!flow.enabled || flow.transforms.some(mayReroute)) return []

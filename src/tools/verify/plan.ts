@@ -26,10 +26,10 @@ import type { Comparison, MapIds, SourceGroup, SourceRange, TargetRange } from "
 import { findOpenings } from "../../mirror/commands/directions.ts"
 import { findTopics } from "../../admin/findTopics.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
-
-type Offsets = ReadonlyMap<string, number>
 import { mayReroute } from "../../config/transforms.ts"
 import { comparesContents, listRepeatable } from "./repeatable.ts"
+
+type Offsets = ReadonlyMap<string, number>
 
 export interface PlanRequest extends Pick<ConnectedFlow, "config" | "flow" | "clusters" | "chain"> {
   readonly controlRecords: ControlRecords
@@ -42,7 +42,6 @@ export interface PlanRequest extends Pick<ConnectedFlow, "config" | "flow" | "cl
   readonly onWait: (what: string | null) => void
 }
 
-/** Transforms that can change a record's topic. */
 const isRouted = (flow: ResolvedFlow): boolean => listRepeatable(flow).some(mayReroute)
 
 /** Resolves `--from` or `--to` to an offset for each partition name. */
