@@ -7,7 +7,7 @@ import { isTangled } from "../oracle/promotion.ts"
 import { listValues, type Violation } from "../oracle/violation.ts"
 import type { World } from "../world.ts"
 import { listRereads, listSyncedGroups } from "./rereads.ts"
-import { describeVerdict, isMirrored, readStatements } from "./status.ts"
+import { describeVerdict, isMirrored, readStatements, type Statement } from "./status.ts"
 import { CHANGED_CONFIG, isCurrent } from "./users.ts"
 
 /** It outlasts a request's timeout, a flow's longest backoff and the interval of a sync task, one after the other. */
@@ -32,6 +32,15 @@ const isSound = (world: World, oracle: Oracle): boolean =>
 
 const compareRecords = (oracle: Oracle): ReadonlyArray<Divergence> =>
   oracle.missing.length === 0 ? [] : [{ rule: "records do not converge", detail: oracle.describeMissing() }]
+
+/** Moving the group would make it skip records that only the standby has, and the status says so. */
+const isHeld = (oracle: Oracle, group: string, statements: ReadonlyArray<Statement>): boolean =>
+  statements.some(({ flow: { failover }, oracles }) =>
+    oracles.includes(oracle) &&
+    failover?.findings.some(({ code, message, subject }) =>
+      code === "unread-before-start" && subject.name === group && message.includes(`${oracle.route.topic}-`)
+    )
+  )
 
 const compareGroup = (oracle: Oracle, group: string): ReadonlyArray<Divergence> => {
   const unsynced = oracle.sources.find(({ committed, partition }) =>
@@ -80,10 +89,12 @@ const compareVerdicts = Effect.fnUntraced(function*(world: World, needsVerdict: 
 
 const listDivergences = Effect.fnUntraced(function*(world: World, needsVerdict: boolean) {
   const found: Array<Divergence> = yield* compareVerdicts(world, needsVerdict)
+  const statements = yield* readStatements(world)
   for (const oracle of world.oracles.filter((one) => isSound(world, one))) {
+    const groups = listSyncedGroups(world, oracle).filter((group) => !isHeld(oracle, group, statements))
     found.push(
       ...compareRecords(oracle),
-      ...listSyncedGroups(world, oracle).flatMap((group) => compareGroup(oracle, group)),
+      ...groups.flatMap((group) => compareGroup(oracle, group)),
       ...yield* compareConfig(world, oracle),
       ...compareAcls(world, oracle)
     )
