@@ -10,7 +10,7 @@ export class FlowStopped extends plainError("FlowStopped") {}
 export class GuaranteeChanged extends plainError("GuaranteeChanged") {}
 
 /** The flow has stopped cleanly to start a replay or to open its offset map, and restarts at once. */
-export class ReplayRequested extends plainError("ReplayRequested") {}
+export class RestartRequested extends plainError("RestartRequested") {}
 
 /** The source or the target cannot be used: it is unreachable, is not Kafka, or rejects the login. */
 export class ClusterUnusable extends Schema.TaggedError<ClusterUnusable>()("ClusterUnusable", {

@@ -19,7 +19,7 @@ import { VERSION } from "../version.ts"
 import { PackageUnavailable } from "../util/lazyRequire.ts"
 import { pluralize } from "../util/plural.ts"
 import { CatchUp } from "./catchUp/catchUp.ts"
-import { FlowStopped, GuaranteeChanged, ReplayRequested, ServiceError } from "./errors.ts"
+import { FlowStopped, GuaranteeChanged, RestartRequested, ServiceError } from "./errors.ts"
 import { runFlow } from "./flow/flow.ts"
 import type { FlowHandle } from "./flow/flowHandle.ts"
 import { releaseIdleMemory } from "./idleMemory.ts"
@@ -147,7 +147,7 @@ const supervise = (
         yield* Effect.logWarning(`restarting the flow because its guarantee changes: ${reason}`)
         continue
       }
-      if (error instanceof ReplayRequested) {
+      if (error instanceof RestartRequested) {
         state.setState("starting", reason, now)
         yield* Effect.logInfo(reason)
         continue

@@ -6,7 +6,7 @@ import { readExpirationMs } from "../equal/append.ts"
 import { EqualLane } from "../equal/binding.ts"
 import { ensureProducerId } from "../equal/equalFlow.ts"
 import { describeLoop, describeShared } from "../equal/messages.ts"
-import { ReplayRequested } from "../errors.ts"
+import { RestartRequested } from "../errors.ts"
 import { loopsBack } from "../topics/topology.ts"
 import { Clusters, Control, Flow, Topics } from "./services.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
@@ -50,6 +50,6 @@ export const openEqualLane = Effect.fnUntraced(function*(name: string, n: number
         outputs.onMissing(name)
         return ensureOutput(name, topic, partition)
       }),
-    restart: (what) => Deferred.doneUnsafe(rebind, Effect.succeed(new ReplayRequested({ what })))
+    restart: (what) => Deferred.doneUnsafe(rebind, Effect.succeed(new RestartRequested({ what })))
   })
 })

@@ -12,7 +12,7 @@ import { assertGroup, assertMembership, connectFlow, describeSameCluster } from 
 import { makeControlLog } from "../control/controlLog.ts"
 import { makeLeadership } from "../control/leader.ts"
 import { makeSettingsExchange } from "../control/otherProcesses.ts"
-import { FlowStopped, type GuaranteeChanged, type ReplayRequested } from "../errors.ts"
+import { FlowStopped, type GuaranteeChanged, type RestartRequested } from "../errors.ts"
 import { FlowGuards } from "../guards/runner.ts"
 import { watchSourceGaps } from "../guards/sourceGap.ts"
 import { beginWithoutLedger, type LedgerLifecycleOptions, openLedgerLifecycle } from "../ledger/lifecycle.ts"
@@ -62,7 +62,7 @@ const makeFlow = Effect.fnUntraced(function*(config: ResolvedConfig, handle: Flo
     log: yield* makeLog,
     members: new Set(),
     gap: yield* Deferred.make<string>(),
-    rebind: yield* Deferred.make<GuaranteeChanged | ReplayRequested>()
+    rebind: yield* Deferred.make<GuaranteeChanged | RestartRequested>()
   })
 })
 

@@ -20,7 +20,7 @@ import { makeFlowTranslator, type TranslatedFlow } from "./flowTranslator.ts"
 import { type GroupSyncOptions, syncGroups } from "../sync/groupSync.ts"
 import { selectPermitted } from "../commands/flowCommands.ts"
 import type { CommandFollower } from "../commands/follower.ts"
-import { ReplayRequested } from "../errors.ts"
+import { RestartRequested } from "../errors.ts"
 import type { Leadership } from "../control/leader.ts"
 import type { ControlRecords } from "../control/records.ts"
 import { readGenerations } from "../offsets/generations.ts"
@@ -63,7 +63,7 @@ export interface FlowOffsets {
   readonly translator: Translator | null
   readonly passGroups: RunGroupPass | null
   /** Completes if the flow started without its map, and a restart would open it. */
-  readonly awaitRestart: Effect.Effect<ReplayRequested>
+  readonly awaitRestart: Effect.Effect<RestartRequested>
   /** Run by the leader. */
   readonly tasks: ReadonlyArray<ControlTask>
   /** Syncs groups one last time before `--until-caught-up` exits, if this process is the leader. */
@@ -159,12 +159,12 @@ const reportMissingMap = (options: FlowOffsetsOptions, reason: string): ControlT
   return { name, intervalMs: flow.offsets.syncGroupsIntervalMs, pass: Effect.fail({ message }) }
 }
 
-const awaitUsableMap = (open: ReturnType<typeof openMap>): Effect.Effect<ReplayRequested> =>
+const awaitUsableMap = (open: ReturnType<typeof openMap>): Effect.Effect<RestartRequested> =>
   Effect.scoped(open).pipe(
     Effect.match({ onSuccess: (opened) => typeof opened !== "string", onFailure: () => false }),
     Effect.delay(MAP_RETRY_MS),
     Effect.repeat({ until: (isUsable) => isUsable }),
-    Effect.as(new ReplayRequested({ what: "restarting the flow, because the target now accepts its offset map" }))
+    Effect.as(new RestartRequested({ what: "restarting the flow, because the target now accepts its offset map" }))
   )
 
 const groupTask = (

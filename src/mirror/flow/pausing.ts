@@ -4,7 +4,7 @@ import { listFirst } from "../../util/text.ts"
 import { readCommands, selectPermitted } from "../commands/flowCommands.ts"
 import { TOPIC_STATES, type TopicState } from "../../metrics/status.ts"
 import { findNewReplays } from "./startReplays.ts"
-import { ReplayRequested } from "../errors.ts"
+import { RestartRequested } from "../errors.ts"
 import { StuckPartitions } from "../progress/stuckPartitions.ts"
 import { runLanes } from "./lanes.ts"
 import type { LaneSourceError } from "./laneSource.ts"
@@ -46,7 +46,7 @@ export const assertNoNewReplay = Effect.gen(function*() {
   const replayed = [...new Set([...requested, ...resumed])]
   if (replayed.length === 0) return
   const what = `restarting the flow to replay ${listFirst(replayed, MAX_LOGGED_TOPICS, ", ")}`
-  return yield* new ReplayRequested({ what })
+  return yield* new RestartRequested({ what })
 })
 
 const STATE_TEXT: Readonly<Record<TopicState, string>> = {

@@ -7,7 +7,7 @@ import type { FlowClusters } from "../connect.ts"
 import type { PolledControlLog } from "../control/controlLog.ts"
 import type { Leadership } from "../control/leader.ts"
 import type { ControlRecords } from "../control/records.ts"
-import type { GuaranteeChanged, ReplayRequested } from "../errors.ts"
+import type { GuaranteeChanged, RestartRequested } from "../errors.ts"
 import type { FlowGuards } from "../guards/runner.ts"
 import type { LedgerLifecycle } from "../ledger/lifecycle.ts"
 import type { GapMonitor } from "../progress/sourceMonitor.ts"
@@ -33,8 +33,8 @@ export class Flow extends Context.Service<
     readonly members: Set<Source<LaneSourceError>>
     /** Completed with the reason when a source gap must stop the flow. */
     readonly gap: Deferred.Deferred<string>
-    /** Completed when the flow must restart: with another binding, or for a replay. */
-    readonly rebind: Deferred.Deferred<GuaranteeChanged | ReplayRequested>
+    /** Completed when the flow must restart: with another binding, for a replay, or to open its offset map. */
+    readonly rebind: Deferred.Deferred<GuaranteeChanged | RestartRequested>
   }
 >()("onceover/Flow") {}
 
