@@ -45,6 +45,8 @@ export const reportFailure = (pass: ControlTask["pass"]): Effect.Effect<TaskRepo
 
 /** The minimum pause between passes, since many topics may change in quick succession. */
 const MIN_PAUSE_MS = 500
+/** A failed pass does not wait for a longer interval. */
+const RETRY_MS = 60_000
 
 /** A regular expression that times out is a configuration problem, not a bug: it must not stop the flow. */
 const failOnPatternTimeout = (defect: unknown): Effect.Effect<never, PatternTimeout> =>
@@ -88,7 +90,8 @@ const runTask = (task: ControlTask, { changed, log, onPass, state }: TaskPorts):
       })
       onPass(task.name, report)
       yield* Effect.sleep(Math.min(MIN_PAUSE_MS, task.intervalMs))
-      yield* Effect.raceFirst(Effect.sleep(task.intervalMs), next)
+      const waitMs = age.failure === null ? task.intervalMs : Math.min(task.intervalMs, RETRY_MS)
+      yield* Effect.raceFirst(Effect.sleep(waitMs), next)
     }
   })
 

@@ -63,3 +63,16 @@ it.effect("a pass that hangs makes its task overdue, and is abandoned for a new 
       assert.strictEqual(state.taskAges.tasks.get("groups")?.isOverdue(atMs), isOverdue, `at ${atMs}`)
     }
   }))
+
+it.effect("a failed pass of an hourly task is retried after a minute", () =>
+  Effect.gen(function*() {
+    const state = new FlowState({ name: "f", source: "e", target: "w", mode: "share", lanes: 1, wanted: "", nowMs: 0 })
+    let passes = 0
+    const pass = Effect.suspend(() =>
+      ++passes === 1 ? Effect.fail({ message: "down" }) : Effect.succeed({ changed: 0, problems: [], notes: [] })
+    )
+    const ports = { state, log: () => undefined, changed: new Signal(), onPass: () => undefined }
+    yield* Effect.forkChild(runTasks([{ name: "acls", intervalMs: 3_600_000, pass }], ports))
+    yield* TestClock.adjust("5 minutes")
+    assert.deepStrictEqual([passes, state.tasks.get("acls")?.state], [2, "ok"])
+  }))
