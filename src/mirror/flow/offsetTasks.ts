@@ -149,14 +149,14 @@ const syncsGroups = ({ flow: { offsets } }: FlowOffsetsOptions): boolean =>
 /** How often a process checks whether the target still rejects the offset map. */
 const MAP_RETRY_MS = 60_000
 
-/** Logs the problem in this process, and returns a failing task that keeps it in the leader's status and readiness. */
-const reportMissingMap = (options: FlowOffsetsOptions, reason: string): ControlTask => {
+/** Logs the problem in this process, and returns failing tasks that keep it in the leader's status and readiness. */
+const reportMissingMap = (options: FlowOffsetsOptions, reason: string): ReadonlyArray<ControlTask> => {
   const { flow, log } = options
   log("warn", `running without an offset map: ${reason}`)
   const message =
     `group offsets are not synced to "${flow.target}", because the flow runs without an offset map: ${reason}. Once you correct that, the flow restarts by itself`
-  const name = syncsGroups(options) ? "groups" : "offset-map"
-  return { name, intervalMs: flow.offsets.syncGroupsIntervalMs, pass: Effect.fail({ message }) }
+  const names = syncsGroups(options) ? ["offset-map", "groups"] : ["offset-map"]
+  return names.map((name) => ({ name, intervalMs: flow.offsets.syncGroupsIntervalMs, pass: Effect.fail({ message }) }))
 }
 
 const awaitUsableMap = (open: ReturnType<typeof openMap>): Effect.Effect<RestartRequested> =>
@@ -290,7 +290,7 @@ export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<Flow
     const topic = isStored ? stored : openIdentityMap(clusters.target, clusters.sourceId, options.controlLog.read)
     if (topic === null) {
       yield* beginUnmappedPeriod(options.controlLog, flow.groupProtocol.value)
-      const reports = typeof opened === "string" ? [reportMissingMap(options, opened)] : []
+      const reports = typeof opened === "string" ? reportMissingMap(options, opened) : []
       const awaitRestart = opened === null ? Effect.never : awaitUsableMap(openMap(options, endUnmapped))
       return { ...withoutMap, awaitRestart, tasks: [...reports, ...yield* mm2Tasks(options, null)] }
     }
