@@ -6,3 +6,6 @@ export const listFirst = (items: ReadonlyArray<string>, limit = 3, separator: ",
   if (items.length <= limit) return first
   return `${first}${separator === ", " ? " " : separator}and ${items.length - limit} more`
 }
+
+/** A producer can set a timestamp that no Date can hold; `toJSON` then returns null. */
+export const formatTime = (ms: number | null): string | null => ms === null ? null : new Date(ms).toJSON()

@@ -1,4 +1,4 @@
-/** Finds the target's ALLOWs, whoever created them, that give access to a copy which the source does not give to the original. Pure. */
+/** Finds the target's ALLOWs, copied or not, that give access to a copy which the source does not give to the original. Pure. */
 import { type Acl, ANY_PRINCIPAL, isAllow, isDeny, toLiteral, TOPIC_RESOURCE } from "./acl.ts"
 import { AclIndex, coversOperation } from "./authorizer.ts"
 import { type ClusterAccess, toTargetPattern } from "./openTarget.ts"

@@ -1,13 +1,12 @@
 /** The findings that follow from the age of what a process knows. They need no request, so a silent cluster cannot delay them. Pure. */
 import { whyIrreversible } from "../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
-import { listFirst } from "../../util/text.ts"
+import { formatTime, listFirst } from "../../util/text.ts"
 import { partitionNameOf } from "../../wire/partitionName.ts"
 import { makeCommand } from "../commands/commandText.ts"
 import { aboutFlow, aboutGroup, aboutTopic, type Finding, makeFinding } from "../findings/finding.ts"
 import type { FlowState, PartitionState } from "../status/flowState.ts"
 import { GROUPS_TASK } from "../status/taskAges.ts"
-import { formatTime } from "./verdict.ts"
 
 const STALLED_PARTITION_MS = 60_000
 

@@ -1,5 +1,6 @@
 /** What a flow knows about its readiness to fail over, and what it keeps of that when a check cannot read the clusters. Pure. */
 import type { FailoverStatus } from "../../metrics/failoverStatus.ts"
+import { formatTime } from "../../util/text.ts"
 import type { ControlRecords } from "../control/recordKind.ts"
 import type { ClientLocations } from "../failover/locations.ts"
 import { SERVICE_FINDINGS } from "../findings/codes/service.ts"
@@ -63,8 +64,6 @@ export const applyCheck = (before: ReadinessVerdict, check: CheckResult, hasOuta
   const kept = recallFindings(before).filter((finding) => !found.has(identifyFinding(finding)))
   return { ...before, checkedAtMs, findings: [...findings, ...kept], locations: locations ?? before.locations }
 }
-
-export const formatTime = (ms: number | null): string | null => ms === null ? null : new Date(ms).toJSON()
 
 /** Puts the time of an earlier check's finding into its message. */
 export const dateFinding = ({ foundAtMs, ...finding }: VerdictFinding): VerdictFinding =>

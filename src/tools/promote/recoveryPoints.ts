@@ -6,7 +6,7 @@ import { findOpenings } from "../../mirror/commands/directions.ts"
 import { type ControlRecords, SourceEndRecord } from "../../mirror/control/records.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../mirror/findings/finding.ts"
 import { topicIdOf } from "../../mirror/offsets/laneRecords.ts"
-import { listFirst } from "../../util/text.ts"
+import { formatTime, listFirst } from "../../util/text.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { partitionIndexes, partitionName } from "../../wire/partitionName.ts"
@@ -35,9 +35,6 @@ const readLastTimestamp = (cluster: Cluster, range: PartitionRange): Effect.Effe
     }
     return null
   })
-
-/** A producer can set a timestamp that no Date can hold; `toJSON` then returns null. */
-const formatTime = (ms: number | null): string | null => ms === null ? null : new Date(ms).toJSON()
 
 export const readRecoveryPoints = (
   target: Cluster,

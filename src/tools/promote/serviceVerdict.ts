@@ -4,14 +4,9 @@ import { isInScope } from "../../mirror/failover/scope.ts"
 import type { TopicSnapshot } from "../../mirror/failover/snapshot.ts"
 import { FINDING_CODES } from "../../mirror/findings/catalog.ts"
 import { type Finding, makeFinding, type Remedy } from "../../mirror/findings/finding.ts"
-import {
-  dateFinding,
-  formatTime,
-  type ReadinessVerdict,
-  readVerdict,
-  recallFindings
-} from "../../mirror/readiness/verdict.ts"
+import { dateFinding, type ReadinessVerdict, readVerdict, recallFindings } from "../../mirror/readiness/verdict.ts"
 import { LeaderHeartbeatRecord, type VerdictFinding } from "../../mirror/readiness/verdictRecords.ts"
+import { formatTime } from "../../util/text.ts"
 import type { Stage } from "./promotion.ts"
 
 /** The findings about the service that say what the target lacks. Their messages have their own times. */
