@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import { setTimeout as sleep } from "node:timers/promises"
-import { alterGroupOffsets } from "../src/admin/groups.ts"
+import { alterGroupOffsets } from "../src/kafka/admin/groups.ts"
 import type { StatusInput } from "../src/metrics/status.ts"
 import { makeEmbedded } from "../test/kit/embedded/embedded.ts"
 import { serve } from "../test/kit/embedded/server.ts"

@@ -1,7 +1,7 @@
 /**
  * test.ts SUITE [VITEST ARGUMENTS]: runs a suite and ends with one line "N passed, N failed". Each static check counts as
  * one test, and a failed stage does not skip the next. Arguments replace the suite's choice of tests, as in
- * `npm test -- test/wire`.
+ * `npm test -- test/kafka/wire`.
  */
 import { close, type Count, minutes, run, tests } from "./stages.ts"
 

@@ -26,12 +26,13 @@ import type { ResolvedConfig } from "./config/types.ts"
 import type { ServiceError } from "./mirror/errors.ts"
 import { type RunningService, startService } from "./mirror/service.ts"
 
+export { checkService } from "./commands/check/check.ts"
+export { promote, type PromoteOptions, verify, type VerifySelection } from "./commands/library.ts"
 export { loadConfig, parseConfig } from "./config/load.ts"
 export { ConfigError } from "./config/problems.ts"
 export type { ResolvedConfig, ResolvedFlow } from "./config/types.ts"
 export { readiness, StatusDocument, type StatusInput } from "./metrics/status.ts"
 export { ServiceError } from "./mirror/errors.ts"
-export { runService, type RunningService, startService } from "./mirror/service.ts"
 export type {
   CreateTransform,
   Transform,
@@ -41,14 +42,13 @@ export type {
   TransformParams,
   TransformRecord,
   TransformResult
-} from "./mirror/transforms/api.ts"
-export { type ProvidedTransform, provideTransforms } from "./mirror/transforms/provided.ts"
-export { checkService } from "./tools/check/check.ts"
-export { promote, type PromoteOptions, verify, type VerifySelection } from "./tools/library.ts"
+} from "./mirror/records/transforms/api.ts"
+export { type ProvidedTransform, provideTransforms } from "./mirror/records/transforms/provided.ts"
+export { runService, type RunningService, startService } from "./mirror/service.ts"
 /** Translates offsets between source and target, as `onceover offsets` does. */
-export { type OffsetRow, type OffsetsQuestion, type OffsetsRequest, offsetsOf } from "./tools/offsets.ts"
-export type { PromoteReport } from "./tools/promote/report.ts"
-export type { VerifyReport } from "./tools/verify/report.ts"
+export { type OffsetRow, type OffsetsQuestion, type OffsetsRequest, offsetsOf } from "./commands/offsets.ts"
+export type { PromoteReport } from "./commands/promote/report.ts"
+export type { VerifyReport } from "./commands/verify/report.ts"
 export { VERSION } from "./version.ts"
 
 /** The running service. RunningService describes its members. */

@@ -1,6 +1,6 @@
 /** A micro benchmark is one operation on fixed, prepared data. */
-import type { Codec } from "../../src/wire/batch/recordBatch.ts"
-import type { Rec } from "../../src/wire/batch/records.ts"
+import type { Codec } from "../../src/kafka/wire/batch/recordBatch.ts"
+import type { Rec } from "../../src/kafka/wire/batch/records.ts"
 import { encodeBatch } from "../../test/kit/batches.ts"
 
 export interface MicroCase {

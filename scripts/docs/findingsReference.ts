@@ -1,9 +1,9 @@
 /** Generates docs/reference/findings.md from the catalog of finding codes. */
-import { CATALOG, FINDING_CODES, type FindingCode } from "../../src/mirror/findings/catalog.ts"
+import { CATALOG, FINDING_CODES, type FindingCode } from "../../src/mirror/state/findings/catalog.ts"
 
 const INTRODUCTION = `# Findings
 
-<!-- Generated from src/mirror/findings/codes by npm run docs. -->
+<!-- Generated from src/mirror/state/findings/codes by npm run docs. -->
 
 A finding is something that a failover would leave behind, or that onceover could not check. \`check\`, \`plan\`, \`promote\`, \`reverse\`,
 \`retire\`, \`status\` and the status page all apply the same checks. They print each finding with its code, such as \`[records-on-standby]\`,

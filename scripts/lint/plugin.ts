@@ -12,17 +12,17 @@ const projectRoot = resolve(import.meta.dirname, "../..")
 /** Folder of src -> folders it may import from. Itself and the files directly in src are always allowed. */
 export const below: ReadonlyMap<string, ReadonlyArray<string>> = new Map([
   // The library's entry point, which nothing in src imports.
-  ["", ["config", "tools", "mirror", "metrics"]],
-  ["cli", ["config", "tools", "mirror", "metrics", "wire", "util"]],
-  ["tools", ["config", "metrics", "mirror", "txn", "share", "group", "admin", "wire", "util"]],
-  ["mirror", ["config", "metrics", "txn", "share", "group", "admin", "wire", "util"]],
-  ["config", ["wire", "util"]],
-  ["metrics", ["wire", "util"]],
-  ["txn", ["admin", "wire", "util"]],
-  ["share", ["admin", "wire", "util"]],
-  ["group", ["admin", "wire", "util"]],
-  ["admin", ["wire", "util"]],
-  ["wire", ["util"]],
+  ["", ["config", "commands", "mirror", "metrics"]],
+  ["cli", ["config", "commands", "mirror", "metrics", "kafka/wire", "util"]],
+  ["commands", ["config", "metrics", "mirror", "txn", "share", "kafka/group", "kafka/admin", "kafka/wire", "util"]],
+  ["mirror", ["config", "metrics", "txn", "share", "kafka/group", "kafka/admin", "kafka/wire", "util"]],
+  ["config", ["kafka/wire", "util"]],
+  ["metrics", ["kafka/wire", "util"]],
+  ["txn", ["kafka/admin", "kafka/wire", "util"]],
+  ["share", ["kafka/admin", "kafka/wire", "util"]],
+  ["kafka/group", ["kafka/admin", "kafka/wire", "util"]],
+  ["kafka/admin", ["kafka/wire", "util"]],
+  ["kafka/wire", ["util"]],
   ["util", []]
 ])
 
@@ -33,31 +33,27 @@ export const below: ReadonlyMap<string, ReadonlyArray<string>> = new Map([
 export const mirrorOrder: ReadonlyArray<string> = [
   "service.ts",
   "flow/",
-  // Tasks and checks that run beside the lanes.
-  "readiness/",
-  "failover/",
-  "schemas/",
-  "mm2/",
-  "catchUp/",
-  "sync/",
-  "access/",
-  "guards/",
-  "equal/",
-  "offsets/",
-  // What a flow does for its binding: one folder for each binding that needs one.
-  "ledger/",
-  "repair/",
-  // The flow's topics and their state.
-  "progress/",
-  "topics/",
-  "findings/",
-  "commands/",
-  "control/",
-  // The record path.
-  "lane/",
-  "copy/",
-  "transforms/",
-  "sources/",
+  "tasks/readiness/",
+  "tasks/failover/",
+  "tasks/schemas/",
+  "tasks/mm2/",
+  "tasks/catchUp/",
+  "tasks/sync/",
+  "tasks/access/",
+  "tasks/guards/",
+  "guarantees/equal/",
+  "guarantees/offsets/",
+  "guarantees/ledgerLifecycle/",
+  "guarantees/repair/",
+  "state/progress/",
+  "state/topics/",
+  "state/findings/",
+  "state/commandRecords/",
+  "state/controlTopic/",
+  "records/lane/",
+  "records/copy/",
+  "records/transforms/",
+  "records/sources/",
   // Used by all of the above.
   "status/",
   "*.ts"
@@ -79,14 +75,14 @@ interface Context {
 const folderOf = (file: string): string | undefined => {
   const parts = relative(projectRoot, file).split(sep)
   if (parts[0] !== "src") return undefined
-  return parts.length > 2 ? parts[1] : ""
+  return parts.slice(1, -1).slice(0, parts[1] === "kafka" ? 2 : 1).join("/")
 }
 
 /** The entry of `mirrorOrder` that a file of src/mirror belongs to. */
 const mirrorEntryOf = (file: string): string => {
-  const [, , name = "", ...rest] = pathOf(file).split("/")
-  if (rest.length > 0) return `${name}/`
-  return mirrorOrder.includes(name) ? name : "*.ts"
+  const path = pathOf(file).slice("src/mirror/".length)
+  const listed = mirrorOrder.find((entry) => path.startsWith(entry))
+  return listed ?? (path.includes("/") ? `${dirname(path)}/` : "*.ts")
 }
 
 const upwardInMirror = (from: string, to: string): string | undefined => {
@@ -150,13 +146,13 @@ const bannedNames: ReadonlyMap<string, string> = new Map([
  * configured through the environment), and users' code.
  */
 const edgeFiles = new Set([
-  "src/wire/network/connection.ts",
-  "src/wire/security/oauth.ts",
-  "src/wire/security/jwtAssertion.ts",
-  "src/wire/security/kerberos.ts",
-  "src/wire/security/mskIam.ts",
-  "src/group/membership/librdkafkaSettings.ts",
-  "src/mirror/transforms/calls.ts"
+  "src/kafka/wire/network/connection.ts",
+  "src/kafka/wire/security/oauth.ts",
+  "src/kafka/wire/security/jwtAssertion.ts",
+  "src/kafka/wire/security/kerberos.ts",
+  "src/kafka/wire/security/mskIam.ts",
+  "src/kafka/group/membership/librdkafkaSettings.ts",
+  "src/mirror/records/transforms/calls.ts"
 ])
 
 const isEdge = (file: string): boolean => {

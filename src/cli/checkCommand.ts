@@ -1,6 +1,6 @@
 /** Renders the report of `onceover check` for a terminal. */
-import type { CheckReport } from "../tools/check/check.ts"
-import { describeMissingAcl } from "../mirror/sync/missingAcls.ts"
+import type { CheckReport } from "../commands/check/check.ts"
+import { describeMissingAcl } from "../mirror/tasks/sync/missingAcls.ts"
 import { pluralize } from "../util/plural.ts"
 import { type Detail, layOutReport, shortenLines, takeShown } from "./detail.ts"
 import { renderReadiness } from "./failoverLines.ts"

@@ -1,6 +1,6 @@
 /** What the readers of checkpoint formats share. They throw the reason why a file cannot be read. */
-import type { Position } from "../tools/offsets.ts"
-import { partitionNameOf } from "../wire/partitionName.ts"
+import type { Position } from "../commands/offsets.ts"
+import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 
 /** A part of a file. `render` returns its text with other offsets. */
 export interface Section {

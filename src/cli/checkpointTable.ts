@@ -1,5 +1,5 @@
 /** Reads offsets from rows: CSV, and what kafka-consumer-groups.sh prints for --describe and --export. Pure. */
-import type { Position } from "../tools/offsets.ts"
+import type { Position } from "../commands/offsets.ts"
 import { pluralize } from "../util/plural.ts"
 import { fail, FORMATS, keep, readPosition, type Section } from "./checkpointSection.ts"
 

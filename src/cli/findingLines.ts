@@ -1,5 +1,5 @@
 /** Renders findings for a terminal, the same way in every command. */
-import { describeJudged, type FindingUse, type JudgedFinding } from "../mirror/findings/verdict.ts"
+import { describeJudged, type FindingUse, type JudgedFinding } from "../mirror/state/findings/verdict.ts"
 import { describeRest, type Detail, takeShown } from "./detail.ts"
 
 /** The code is any string, because `status` may read a newer service's findings. */

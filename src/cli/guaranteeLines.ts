@@ -1,5 +1,5 @@
 /** Renders a flow's guarantee for `check` and `status`. */
-import type { GuaranteeSummary } from "../tools/check/check.ts"
+import type { GuaranteeSummary } from "../commands/check/check.ts"
 
 /**
  * `absent` is printed if there is no effective guarantee. The reasons are printed only if the effective guarantee differs from the

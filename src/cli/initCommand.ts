@@ -1,8 +1,8 @@
 /** The arguments of `onceover init`, and the writing of its file. */
 import { Effect } from "effect"
 import { lstatSync, writeFileSync } from "node:fs"
-import { PURPOSES } from "../tools/init/firstFile.ts"
-import type { InitReport, InitRequest } from "../tools/init/init.ts"
+import { PURPOSES } from "../commands/init/firstFile.ts"
+import type { InitReport, InitRequest } from "../commands/init/init.ts"
 import { pluralize } from "../util/plural.ts"
 import { type Options, reject } from "./arguments.ts"
 import type { Failure } from "./ports.ts"

@@ -11,7 +11,7 @@ import type { LogFormat, LogLevel } from "../config/types.ts"
 import { makeSeries } from "../metrics/series.ts"
 import { escapeControls, escapeStrings } from "../util/escapeControls.ts"
 import { pluralize } from "../util/plural.ts"
-import { isSecretSetting } from "../wire/settings.ts"
+import { isSecretSetting } from "../kafka/wire/settings.ts"
 import { serviceOutput } from "./logOutput.ts"
 
 const METHOD = { Fatal: "fatal", Error: "error", Warn: "warn", Info: "info", Debug: "debug", Trace: "trace" } as const

@@ -1,7 +1,7 @@
 /** Formats the result of `onceover offsets` for a terminal. */
-import type { OffsetRow } from "../tools/offsets.ts"
+import type { OffsetRow } from "../commands/offsets.ts"
 import { pluralize } from "../util/plural.ts"
-import { partitionName, partitionNameOf } from "../wire/partitionName.ts"
+import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import type { Section } from "./checkpointSection.ts"
 import { type Detail, renderTable } from "./detail.ts"
 

@@ -1,5 +1,5 @@
 /** Parses the arguments of `onceover offsets`. */
-import type { OffsetsQuestion, OffsetsRequest } from "../tools/offsets.ts"
+import type { OffsetsQuestion, OffsetsRequest } from "../commands/offsets.ts"
 import { type Options, reject } from "./arguments.ts"
 import type { SparkRequest } from "./sparkCommand.ts"
 

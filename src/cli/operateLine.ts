@@ -1,5 +1,5 @@
 /** Parses the options of the commands that change what a flow does. */
-import type { OperateRequest } from "../tools/operate/operate.ts"
+import type { OperateRequest } from "../commands/operate/operate.ts"
 import { BOUND_ALLOWED, parseBound } from "./verifyArguments.ts"
 import { type Options, reject } from "./arguments.ts"
 

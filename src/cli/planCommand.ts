@@ -1,6 +1,6 @@
 /** Renders the report of `onceover plan`. It starts with the progress, and ends with the next commands. */
-import { formatWords } from "../mirror/commands/commandText.ts"
-import type { PlannedFlow, PlannedGroup, PlannedTopic, PlanReport, PlanStep } from "../tools/plan/report.ts"
+import { formatWords } from "../mirror/state/commandRecords/commandText.ts"
+import type { PlannedFlow, PlannedGroup, PlannedTopic, PlanReport, PlanStep } from "../commands/plan/report.ts"
 import { pluralize } from "../util/plural.ts"
 import { type Detail, listNames, renderTable, shortenLines } from "./detail.ts"
 import { describeMoved } from "./failoverLines.ts"

@@ -11,14 +11,14 @@ export interface Failure {
 
 const importPipeline = async () => ({
   runService: (await import("../mirror/service.ts")).runService,
-  checkService: (await import("../tools/check/check.ts")).checkService,
-  planService: (await import("../tools/plan/plan.ts")).planService,
-  offsetsOf: (await import("../tools/offsets.ts")).offsetsOf,
-  importMm2Offsets: (await import("../mirror/mm2/importOffsets.ts")).importMm2Offsets,
-  verifyService: (await import("../tools/verify/verify.ts")).verifyService,
-  operate: (await import("../tools/operate/operate.ts")).operate,
-  reverseService: (await import("../tools/reverse/reverse.ts")).reverseService,
-  promoteService: (await import("../tools/promote/promote.ts")).promoteService
+  checkService: (await import("../commands/check/check.ts")).checkService,
+  planService: (await import("../commands/plan/plan.ts")).planService,
+  offsetsOf: (await import("../commands/offsets.ts")).offsetsOf,
+  importMm2Offsets: (await import("../mirror/tasks/mm2/importOffsets.ts")).importMm2Offsets,
+  verifyService: (await import("../commands/verify/verify.ts")).verifyService,
+  operate: (await import("../commands/operate/operate.ts")).operate,
+  reverseService: (await import("../commands/reverse/reverse.ts")).reverseService,
+  promoteService: (await import("../commands/promote/promote.ts")).promoteService
 })
 
 export type Pipeline = Awaited<ReturnType<typeof importPipeline>>

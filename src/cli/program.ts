@@ -41,7 +41,7 @@ import { fetchStatus, locateService, renderStatus } from "./statusCommand.ts"
 import { type Screen, watchStatus } from "./watchCommand.ts"
 import { renderVerify } from "./verifyCommand.ts"
 import { openScreen } from "./verifyScreen.ts"
-import type { OffsetImport } from "../mirror/mm2/importOffsets.ts"
+import type { OffsetImport } from "../mirror/tasks/mm2/importOffsets.ts"
 import { writeImport } from "./writeImport.ts"
 import { findFlow } from "../config/reverseFlow.ts"
 import { renderReverse } from "./reverseCommand.ts"
@@ -214,7 +214,7 @@ const check = Effect.fnUntraced(
 type LineOf<Command> = Extract<CommandLine, { readonly command: Command }>
 
 const printAcls = Effect.fnUntraced(function*({ file, json }: LineOf<"print-acls">, edges: ProcessIo) {
-  const { planGrants, renderGrants } = yield* Effect.promise(() => import("../tools/check/printAcls.ts"))
+  const { planGrants, renderGrants } = yield* Effect.promise(() => import("../commands/check/printAcls.ts"))
   const config = yield* load(file, edges)
   printResult(edges, json, planGrants(config, yield* readOffsetStores(file, config.flows)), renderGrants)
   return EXIT_OK
@@ -232,7 +232,7 @@ const status = Effect.fnUntraced(function*(line: LineOf<"status">, edges: Proces
 })
 
 const init = Effect.fnUntraced(function*({ json, request }: LineOf<"init">, edges: ProcessIo) {
-  const { composeFirstFile, InitArgumentError } = yield* Effect.promise(() => import("../tools/init/init.ts"))
+  const { composeFirstFile, InitArgumentError } = yield* Effect.promise(() => import("../commands/init/init.ts"))
   let isUsageError = false
   const work = Effect.gen(function*() {
     yield* createFile(request.out)

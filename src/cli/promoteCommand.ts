@@ -1,9 +1,9 @@
 /** Formats the report of `onceover promote` for a terminal. */
-import type { PromotedFlow, PromoteReport, RecoveryPoint } from "../tools/promote/report.ts"
-import type { VerifiedFlow } from "../tools/verify/report.ts"
+import type { PromotedFlow, PromoteReport, RecoveryPoint } from "../commands/promote/report.ts"
+import type { VerifiedFlow } from "../commands/verify/report.ts"
 import { pluralize } from "../util/plural.ts"
 import { listFirst } from "../util/text.ts"
-import { partitionName } from "../wire/partitionName.ts"
+import { partitionName } from "../kafka/wire/partitionName.ts"
 import { type Detail, layOutReport, listNames, renderTable } from "./detail.ts"
 import { countOpenFindings } from "./failoverLines.ts"
 import { pointToReference, renderFindings } from "./findingLines.ts"

@@ -1,7 +1,7 @@
 /** Parses the options of `onceover promote`. */
 import { parsePattern } from "../config/pattern.ts"
-import { ACCEPTABLE_CODES } from "../mirror/findings/catalog.ts"
-import type { PromoteRequest } from "../tools/promote/report.ts"
+import { ACCEPTABLE_CODES } from "../mirror/state/findings/catalog.ts"
+import type { PromoteRequest } from "../commands/promote/report.ts"
 import { type Options, reject } from "./arguments.ts"
 
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000 }

@@ -1,7 +1,7 @@
 /** Formats the report of `onceover reverse` for a terminal. */
-import { describeFinding } from "../mirror/findings/finding.ts"
-import type { ReversedFlow, ReverseReport } from "../tools/reverse/report.ts"
-import { partitionName } from "../wire/partitionName.ts"
+import { describeFinding } from "../mirror/state/findings/finding.ts"
+import type { ReversedFlow, ReverseReport } from "../commands/reverse/report.ts"
+import { partitionName } from "../kafka/wire/partitionName.ts"
 import { type Detail, layOutReport, listNames, shortenLines } from "./detail.ts"
 import { pointToReference, renderFindings } from "./findingLines.ts"
 import { indent, table } from "./table.ts"

@@ -11,7 +11,7 @@ import { countOpenFindings, describeMoved, renderReadiness } from "./failoverLin
 import { pointToReference } from "./findingLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { indent } from "./table.ts"
-import { partitionNameOf } from "../wire/partitionName.ts"
+import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { plainError } from "../util/plainError.ts"
 
 export class StatusError extends plainError("StatusError") {}

@@ -1,6 +1,6 @@
 /** Parses the options of `onceover verify`. */
 import { compilePatterns, parsePattern } from "../config/pattern.ts"
-import type { Bound, VerifyOptions } from "../tools/verify/options.ts"
+import type { Bound, VerifyOptions } from "../commands/verify/options.ts"
 import { type Options, reject } from "./arguments.ts"
 
 export const BOUND_ALLOWED = "a source offset, or a time such as 2026-01-31 or 2026-01-31T12:00:00Z"

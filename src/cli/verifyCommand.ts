@@ -1,5 +1,5 @@
 /** Formats the report of `onceover verify` for a terminal. */
-import type { Difference, VerifiedFlow, VerifiedPartition, VerifyReport } from "../tools/verify/report.ts"
+import type { Difference, VerifiedFlow, VerifiedPartition, VerifyReport } from "../commands/verify/report.ts"
 import { pluralize } from "../util/plural.ts"
 import { type Detail, layOutReport, renderTable, shortenLines } from "./detail.ts"
 import { indent } from "./table.ts"

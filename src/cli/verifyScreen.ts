@@ -2,7 +2,7 @@
  * Shows the progress of `onceover verify` on standard error: a bar with rate and time left on a terminal, otherwise a
  * line every few seconds. Standard output is reserved for the report.
  */
-import type { VerifyProgress } from "../tools/verify/options.ts"
+import type { VerifyProgress } from "../commands/verify/options.ts"
 import { pluralize } from "../util/plural.ts"
 
 export interface VerifyScreen {

@@ -4,7 +4,7 @@
  *
  * Every value keeps its original spelling. A secret value never appears in a problem.
  */
-import { isSecretSetting } from "../wire/settings.ts"
+import { isSecretSetting } from "../kafka/wire/settings.ts"
 import {
   FIXED,
   VALUE_FORMATS,

@@ -5,7 +5,7 @@
  */
 import { Effect, Schema } from "effect"
 import { escapeControls } from "../util/escapeControls.ts"
-import { holdsSecret } from "../wire/settings.ts"
+import { holdsSecret } from "../kafka/wire/settings.ts"
 
 export const ProblemSchema = Schema.Struct({
   /** "flows[0].topics"; "" for the file as a whole. */

@@ -9,7 +9,7 @@
  * - `$${` is a literal `${`. `${name}` without a colon is left alone, because RegexRouter uses it.
  * - Unlike in Kafka, an unresolved reference is an error and never becomes literal text.
  */
-import { isSecretSetting } from "../wire/settings.ts"
+import { isSecretSetting } from "../kafka/wire/settings.ts"
 import type { Problem } from "./problems.ts"
 import { problem } from "./problems.ts"
 import { type PropertiesFile, readLibrdkafkaFile } from "./properties.ts"

@@ -1,8 +1,8 @@
 /** A cluster's schema registry settings, under the names that Confluent's clients use. */
 import type { ConnectionOptions as TlsOptions } from "node:tls"
-import { cacheToken, tokenEndpoint, tokenFile } from "../wire/security/oauth.ts"
-import { parseSasl } from "../wire/security/saslSettings.ts"
-import { parseTls, stampTlsFiles } from "../wire/security/tlsSettings.ts"
+import { cacheToken, tokenEndpoint, tokenFile } from "../kafka/wire/security/oauth.ts"
+import { parseSasl } from "../kafka/wire/security/saslSettings.ts"
+import { parseTls, stampTlsFiles } from "../kafka/wire/security/tlsSettings.ts"
 import {
   hasStrayUserInfo,
   HIDDEN,
@@ -13,7 +13,7 @@ import {
   SettingsError,
   text,
   wrongSetting
-} from "../wire/settings.ts"
+} from "../kafka/wire/settings.ts"
 import type { ClientSettingValues } from "./types.ts"
 
 const NAMESPACE = "schema.registry."

@@ -9,7 +9,7 @@ import { Effect, Schema, SchemaGetter } from "effect"
 import { isStartPosition, START_ALLOWED } from "./flowStart.ts"
 import { parsePattern } from "./pattern.ts"
 import type { ValueShape } from "./valueShape.ts"
-import type { HostPort } from "../wire/settings.ts"
+import type { HostPort } from "../kafka/wire/settings.ts"
 
 export interface SettingInfo {
   /** For example "whole number", "boolean", "text" or "list of patterns". */

@@ -19,7 +19,7 @@ import {
   visit,
   type YAMLMap
 } from "yaml"
-import { isSecretSetting } from "../wire/settings.ts"
+import { isSecretSetting } from "../kafka/wire/settings.ts"
 import { type Problem, problem } from "./problems.ts"
 
 export type Tree = string | number | bigint | boolean | null | ReadonlyArray<Tree> | TreeMap

@@ -8,7 +8,7 @@
  * and decoding the records would cost more than mirroring them. Counts are therefore exact, and quantiles accurate to one batch.
  */
 import { Effect, type Scope } from "effect"
-import { BROKER_PROBLEM_CAUSES, type BrokerProblem } from "../wire/cluster.ts"
+import { BROKER_PROBLEM_CAUSES, type BrokerProblem } from "../kafka/wire/cluster.ts"
 import type { FailoverStatus } from "./failoverStatus.ts"
 import { INSTRUMENTS, type InstrumentName, type Mode, OUTCOMES, SKIP_REASONS } from "./instruments.ts"
 import { type Counter, type Gauge, type Histogram, type Labels, makeSeries, type Series, SeriesMap } from "./series.ts"

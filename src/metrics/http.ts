@@ -11,7 +11,7 @@ import type { HistoryDocument } from "./history.ts"
 import { PAGE_FILES, PAGE_POLICY, type PageFile } from "./page.ts"
 import { readiness, type StatusInput } from "./status.ts"
 import { PROMETHEUS_CONTENT_TYPE, prometheusText } from "./text.ts"
-import { showHostPort } from "../wire/settings.ts"
+import { showHostPort } from "../kafka/wire/settings.ts"
 
 export class HttpListenError extends Schema.TaggedError<HttpListenError>()("HttpListenError", {
   /** "host:port" */

@@ -14,7 +14,7 @@
 import { Config, ConfigProvider, Effect, Layer, type Scope } from "effect"
 import { FetchHttpClient } from "effect/http"
 import { OtlpMetrics, OtlpSerialization } from "effect/observability"
-import { hasStrayUserInfo, HIDDEN, holdsSecret } from "../wire/settings.ts"
+import { hasStrayUserInfo, HIDDEN, holdsSecret } from "../kafka/wire/settings.ts"
 import { plainError } from "../util/plainError.ts"
 
 export class OtlpSettingsError extends plainError("OtlpSettingsError") {}

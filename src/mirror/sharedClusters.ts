@@ -1,7 +1,7 @@
 /** Lets the flows of a short read-only command share connections and metadata. Running flows never share them. */
 import { Context, Effect, Scope } from "effect"
-import { makeCluster } from "../wire/client/clusterClient.ts"
-import type { Cluster } from "../wire/cluster.ts"
+import { makeCluster } from "../kafka/wire/client/clusterClient.ts"
+import type { Cluster } from "../kafka/wire/cluster.ts"
 
 /** How a flow gets a cluster client. By default it gets a new one, which closes with the flow's scope. */
 export const OpenCluster = Context.Reference<typeof makeCluster>("onceover/OpenCluster", {

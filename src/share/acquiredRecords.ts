@@ -10,7 +10,7 @@
 import type { Lease } from "../util/bufferPool.ts"
 import * as Ranges from "../util/offsetRanges.ts"
 import type { OffsetRange, RangeSet } from "../util/offsetRanges.ts"
-import type { SourcePartition } from "../wire/partitionName.ts"
+import type { SourcePartition } from "../kafka/wire/partitionName.ts"
 import type { AckPart, AckType } from "./ack/ackBatches.ts"
 import { partitionKey } from "./fetch/shareSession.ts"
 

@@ -13,11 +13,11 @@
  * may contain offsets outside `ranges`, which this member has not acquired.
  */
 import { Deferred, Effect, FiberSet, type Scope } from "effect"
-import type { Cluster } from "../wire/cluster.ts"
-import type { WireError } from "../wire/errors.ts"
-import { newMemberId } from "../wire/client/heartbeats.ts"
+import type { Cluster } from "../kafka/wire/cluster.ts"
+import type { WireError } from "../kafka/wire/errors.ts"
+import { newMemberId } from "../kafka/wire/client/heartbeats.ts"
 import { rangeSet, type OffsetRange } from "../util/offsetRanges.ts"
-import { nowMs } from "../wire/retry.ts"
+import { nowMs } from "../kafka/wire/retry.ts"
 import type { AckPart } from "./ack/ackBatches.ts"
 import { type AckResult, type AckTicket, makeTicket, completeTicketIfDone } from "./ack/ackQueue.ts"
 import { runLink } from "./fetch/brokerLoop.ts"
@@ -32,7 +32,7 @@ import { ShareError } from "./errors.ts"
 import { type Acquired, Hold } from "./acquiredRecords.ts"
 import { join, runHeartbeats, leave, newMembership, heartbeatPauseMs } from "./membership.ts"
 import { runRouting } from "./fetch/routing.ts"
-import { partitionName } from "../wire/partitionName.ts"
+import { partitionName } from "../kafka/wire/partitionName.ts"
 
 export type { AckPart, AckResult, Acquired, ShareEvent }
 

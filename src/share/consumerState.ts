@@ -3,12 +3,12 @@
  * suspension, so no locking is needed.
  */
 import { Deferred, Effect, Latch } from "effect"
-import { KEEP_OPEN_PREFIX } from "../wire/client/brokerPool.ts"
-import type { BrokerNode, Cluster } from "../wire/cluster.ts"
-import type { WireError } from "../wire/errors.ts"
+import { KEEP_OPEN_PREFIX } from "../kafka/wire/client/brokerPool.ts"
+import type { BrokerNode, Cluster } from "../kafka/wire/cluster.ts"
+import type { WireError } from "../kafka/wire/errors.ts"
 import type { OffsetRange } from "../util/offsetRanges.ts"
-import type { TopicPartition } from "../wire/partitionName.ts"
-import { backoffCeilingMs, MIN_BACKOFF_MS } from "../wire/retry.ts"
+import type { TopicPartition } from "../kafka/wire/partitionName.ts"
+import { backoffCeilingMs, MIN_BACKOFF_MS } from "../kafka/wire/retry.ts"
 import { AckQueue, type AckResult } from "./ack/ackQueue.ts"
 import type { ShareError } from "./errors.ts"
 import { type Hold, HoldTracker } from "./acquiredRecords.ts"

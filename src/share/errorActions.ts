@@ -2,7 +2,7 @@
  * Maps error codes to what a share consumer does next (Kafka 4.4.0: KafkaApis, SharePartitionManager, SharePartition).
  * The general error classes are not enough here: whether a retry helps depends on whether the acquisition lock survives.
  */
-import * as Code from "../wire/protocol/errorCodes.ts"
+import * as Code from "../kafka/wire/protocol/errorCodes.ts"
 
 export type ResponseAction =
   | "ok"

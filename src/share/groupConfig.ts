@@ -9,14 +9,14 @@
  * (BrokerMetadataPublisher), but applies changes in order. So the offset reset is set and awaited first, then the rest.
  */
 import { Effect, Result } from "effect"
-import { BROKER_RESOURCE, type ConfigValues, GROUP_RESOURCE, valuesOf } from "../admin/describeConfigs.ts"
-import type { Cluster, Destination } from "../wire/cluster.ts"
-import { brokerError, type WireError } from "../wire/errors.ts"
-import { explainDenial } from "../wire/denied.ts"
-import { describeConfigs } from "../wire/messages/describeConfigs.ts"
-import { incrementalAlterConfigs } from "../wire/messages/incrementalAlterConfigs.ts"
-import { nowMs, isRetriable } from "../wire/retry.ts"
-import * as Code from "../wire/protocol/errorCodes.ts"
+import { BROKER_RESOURCE, type ConfigValues, GROUP_RESOURCE, valuesOf } from "../kafka/admin/describeConfigs.ts"
+import type { Cluster, Destination } from "../kafka/wire/cluster.ts"
+import { brokerError, type WireError } from "../kafka/wire/errors.ts"
+import { explainDenial } from "../kafka/wire/denied.ts"
+import { describeConfigs } from "../kafka/wire/messages/describeConfigs.ts"
+import { incrementalAlterConfigs } from "../kafka/wire/messages/incrementalAlterConfigs.ts"
+import { nowMs, isRetriable } from "../kafka/wire/retry.ts"
+import * as Code from "../kafka/wire/protocol/errorCodes.ts"
 
 const OPERATION_SET = 0
 /** Kafka reads this config once, when it initializes a share partition. */

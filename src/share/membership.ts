@@ -6,21 +6,21 @@
  * member id and does not consult the coordinator.
  */
 import { Effect, Result } from "effect"
-import { BrokerError, isEncodingBug, type WireError } from "../wire/errors.ts"
+import { BrokerError, isEncodingBug, type WireError } from "../kafka/wire/errors.ts"
 import {
   ACL_PROPAGATION_MS,
   QUICK_HEARTBEATS,
   nextHeartbeatDelayMs,
   resubscribeDelayMs
-} from "../wire/client/heartbeats.ts"
+} from "../kafka/wire/client/heartbeats.ts"
 import { sameList } from "../util/sameList.ts"
-import { shareGroupHeartbeat } from "../wire/messages/shareGroupHeartbeat.ts"
-import type { ResponseOf } from "../wire/protocol/schema.ts"
-import { nowMs } from "../wire/retry.ts"
+import { shareGroupHeartbeat } from "../kafka/wire/messages/shareGroupHeartbeat.ts"
+import type { ResponseOf } from "../kafka/wire/protocol/schema.ts"
+import { nowMs } from "../kafka/wire/retry.ts"
 import { backoffMs, type ShareConsumerState } from "./consumerState.ts"
 import { NO_SHARE_GROUPS, ShareError } from "./errors.ts"
 import { type ShareHeartbeatAction, classifyShareHeartbeatError } from "./errorActions.ts"
-import * as Code from "../wire/protocol/errorCodes.ts"
+import * as Code from "../kafka/wire/protocol/errorCodes.ts"
 
 type Heartbeat = ResponseOf<typeof shareGroupHeartbeat>
 

@@ -6,14 +6,14 @@
  * offset and the lag: exact if the lag is zero or nothing past the start offset is processed, else a lower bound.
  */
 import { Effect } from "effect"
-import type { Cluster } from "../wire/cluster.ts"
-import { brokerError, type WireError } from "../wire/errors.ts"
-import { findCoordinator } from "../wire/messages/findCoordinator.ts"
-import { readShareGroupState } from "../wire/messages/readShareGroupState.ts"
-import { partitionName, type SourcePartition } from "../wire/partitionName.ts"
+import type { Cluster } from "../kafka/wire/cluster.ts"
+import { brokerError, type WireError } from "../kafka/wire/errors.ts"
+import { findCoordinator } from "../kafka/wire/messages/findCoordinator.ts"
+import { readShareGroupState } from "../kafka/wire/messages/readShareGroupState.ts"
+import { partitionName, type SourcePartition } from "../kafka/wire/partitionName.ts"
 import { type RangeSet, rangeSet } from "../util/offsetRanges.ts"
-import { nowMs, isRetriable } from "../wire/retry.ts"
-import { type ShareStartOffset, shareStartOffsets } from "../admin/groupOffsets.ts"
+import { nowMs, isRetriable } from "../kafka/wire/retry.ts"
+import { type ShareStartOffset, shareStartOffsets } from "../kafka/admin/groupOffsets.ts"
 
 export interface ProcessedOffsets extends SourcePartition {
   /** Never includes an unprocessed offset. */

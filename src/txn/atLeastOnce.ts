@@ -10,7 +10,7 @@ import {
   type BoundTransaction,
   findFatalRejection
 } from "./binding.ts"
-import type { Cluster } from "../wire/cluster.ts"
+import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { ProducerError } from "./producer/produceErrors.ts"
 import type { Outgoing } from "./producer/produceState.ts"
 import { makeProducer, type Producer, type ProducerOptions } from "./producer/producer.ts"

@@ -16,9 +16,9 @@
  * before `committed` or `done`.
  */
 import { Effect, type Scope } from "effect"
-import type { WireError } from "../wire/errors.ts"
-import type { TopicPartition } from "../wire/partitionName.ts"
-import { isRetriable } from "../wire/retry.ts"
+import type { WireError } from "../kafka/wire/errors.ts"
+import type { TopicPartition } from "../kafka/wire/partitionName.ts"
+import { isRetriable } from "../kafka/wire/retry.ts"
 import { type BindingName, BindingStopped, findFatalRejection } from "./bindingErrors.ts"
 import type { SharedLedger } from "./ledger/sharedLedger.ts"
 import type { ProducerError } from "./producer/produceErrors.ts"

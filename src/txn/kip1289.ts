@@ -1,6 +1,6 @@
 /**
  * The KIP-1289 binding: share group acknowledgements are part of the transaction that holds the output. Source and target must be
- * one cluster, because a transaction cannot span two. No released broker implements it (see src/wire/protocol/kip1289.ts).
+ * one cluster, because a transaction cannot span two. No released broker implements it (see src/kafka/wire/protocol/kip1289.ts).
  *
  * A transaction produces its output, sends TxnShareAcknowledge to each share partition's leader ("staging"), then EndTxn. The
  * broker owns staged records: a commit acknowledges them and an abort releases them. Nothing is acknowledged outside a
@@ -8,10 +8,10 @@
  * delivery attempt, and without a ledger nothing recovers records archived at the delivery limit.
  */
 import { Effect, type Scope } from "effect"
-import type { Cluster } from "../wire/cluster.ts"
-import { BrokerError, type WireError } from "../wire/errors.ts"
-import { ACKNOWLEDGE_TYPES, type Draft, SHARE_FEATURE, SHARE_VERSION } from "../wire/protocol/kip1289.ts"
-import { backoffCeilingMs, nowMs } from "../wire/retry.ts"
+import type { Cluster } from "../kafka/wire/cluster.ts"
+import { BrokerError, type WireError } from "../kafka/wire/errors.ts"
+import { ACKNOWLEDGE_TYPES, type Draft, SHARE_FEATURE, SHARE_VERSION } from "../kafka/wire/protocol/kip1289.ts"
+import { backoffCeilingMs, nowMs } from "../kafka/wire/retry.ts"
 import {
   type Binding,
   type BindingCandidate,
@@ -34,7 +34,7 @@ import { defaultProducerSettings } from "./producer/producerSettings.ts"
 import type { Outgoing, ProduceOutcome } from "./producer/produceState.ts"
 import type { ProducerIdentity } from "./producer/sequences.ts"
 import { makeTransactionalProducer, type TransactionalProducer } from "./producer/transactionalProducer.ts"
-import { partitionNameOf, type SourcePartition } from "../wire/partitionName.ts"
+import { partitionNameOf, type SourcePartition } from "../kafka/wire/partitionName.ts"
 
 export interface Kip1289Options extends Pick<ProducerOptions, "settings" | "onStall" | "onRecover"> {
   readonly source: Cluster

@@ -8,16 +8,16 @@
  * group, a transactional id and a topic that do not exist.
  */
 import { Effect } from "effect"
-import type { Cluster } from "../wire/cluster.ts"
-import type { WireError } from "../wire/errors.ts"
-import { kafkaError } from "../wire/protocol/kafkaErrors.ts"
+import type { Cluster } from "../kafka/wire/cluster.ts"
+import type { WireError } from "../kafka/wire/errors.ts"
+import { kafkaError } from "../kafka/wire/protocol/kafkaErrors.ts"
 import {
   type AcknowledgeRequest,
   type AcknowledgeResponse,
   ACKNOWLEDGE_TYPES,
   type Draft,
   DRAFTS
-} from "../wire/protocol/kip1289.ts"
+} from "../kafka/wire/protocol/kip1289.ts"
 
 /** 126 bytes of UTF-8, all above 0x7f: the longest such string whose length fits in one byte. */
 const UNUSED_ID = "ÿ".repeat(63)

@@ -1,5 +1,5 @@
 /** An inclusive range of offsets of a source partition. It may contain gaps. */
-import type { TopicPartition } from "../wire/partitionName.ts"
+import type { TopicPartition } from "../kafka/wire/partitionName.ts"
 
 export interface SourceRange extends TopicPartition {
   /** A recreated topic has a new id and counts as a different source. */

@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { renderCheck } from "../../src/cli/checkCommand.ts"
-import { type CheckReport, checkService } from "../../src/tools/check/check.ts"
+import { type CheckReport, checkService } from "../../src/commands/check/check.ts"
 import { load } from "../kit/configFile.ts"
 import { makeFlowWorld } from "../mirror/flowWorld.ts"
 

@@ -8,7 +8,7 @@ import { parse } from "yaml"
 import { renderVerify } from "../../src/cli/verifyCommand.ts"
 import { openScreen } from "../../src/cli/verifyScreen.ts"
 import { writeImport } from "../../src/cli/writeImport.ts"
-import { emptyReport, type VerifiedPartition } from "../../src/tools/verify/report.ts"
+import { emptyReport, type VerifiedPartition } from "../../src/commands/verify/report.ts"
 import { runCli } from "../kit/cli.ts"
 import { BASE } from "../kit/mm2File.ts"
 

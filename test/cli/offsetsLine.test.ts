@@ -5,7 +5,7 @@ import { UsageError } from "../../src/cli/arguments.ts"
 import { parseCommandLine } from "../../src/cli/commandLine.ts"
 import { parseCheckpoint } from "../../src/cli/checkpointFile.ts"
 import { describeCheckpoint, offsetsOk, renderCheckpoint, renderOffsets } from "../../src/cli/offsetsCommand.ts"
-import type { OffsetRow } from "../../src/tools/offsets.ts"
+import type { OffsetRow } from "../../src/commands/offsets.ts"
 
 const parsed = (...args: ReadonlyArray<string>) => {
   const line = parseCommandLine(["offsets", ...args])

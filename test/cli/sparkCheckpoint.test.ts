@@ -18,7 +18,7 @@ import { afterAll } from "vitest"
 import { readSparkCheckpoint, writeSparkCopy } from "../../src/cli/sparkFolder.ts"
 import { loadConfig } from "../../src/config/load.ts"
 import { runService } from "../../src/mirror/service.ts"
-import { decodeRecords } from "../../src/wire/batch/records.ts"
+import { decodeRecords } from "../../src/kafka/wire/batch/records.ts"
 import { makeFlowWorld } from "../mirror/flowWorld.ts"
 import { runCommand } from "./runCommand.ts"
 

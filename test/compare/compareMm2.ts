@@ -4,8 +4,8 @@
  * every entry of the table has to be seen. Takes a few minutes; not a part of npm test.
  */
 import { Effect } from "effect"
-import { makeCluster } from "../../src/wire/client/clusterClient.ts"
-import { incrementalAlterConfigs } from "../../src/wire/messages/incrementalAlterConfigs.ts"
+import { makeCluster } from "../../src/kafka/wire/client/clusterClient.ts"
+import { incrementalAlterConfigs } from "../../src/kafka/wire/messages/incrementalAlterConfigs.ts"
 import { allow, authorizer, deny } from "../kit/acls.ts"
 import { alterTopic, createTopics, growTopic, topicConfigs } from "../kit/admin.ts"
 import { startClusters } from "../kit/kafka.ts"

@@ -1,11 +1,11 @@
 /** The bytes that operator commands store, and a flow that continues from them. Never change the expected bytes. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { readCommands } from "../../src/mirror/commands/flowCommands.ts"
-import * as Kinds from "../../src/mirror/control/records.ts"
+import { readCommands } from "../../src/mirror/state/commandRecords/flowCommands.ts"
+import * as Kinds from "../../src/mirror/state/controlTopic/records.ts"
 import { removeTopic } from "../mirror/removeTopic.ts"
 import { hasRead } from "../mirror/worldGroups.ts"
-import { LONG, makeLifecycleWorld } from "../tools/lifecycle/world.ts"
+import { LONG, makeLifecycleWorld } from "../commands/lifecycle/world.ts"
 
 /** As written by commit 0c39e05. Its `promote` stored only the first. */
 const RELEASED = [

@@ -1,9 +1,9 @@
 /** Saves the logs and group offsets of an embedded cluster as JSON, and restores them. */
 import { Effect } from "effect"
-import { type GroupKind, type GroupPosition, readGroupOffsets } from "../../src/admin/groupOffsets.ts"
-import { alterGroupOffsets, listAllGroups } from "../../src/admin/groups.ts"
-import { BatchView } from "../../src/wire/batch/recordBatch.ts"
-import { decodeRecords } from "../../src/wire/batch/records.ts"
+import { type GroupKind, type GroupPosition, readGroupOffsets } from "../../src/kafka/admin/groupOffsets.ts"
+import { alterGroupOffsets, listAllGroups } from "../../src/kafka/admin/groups.ts"
+import { BatchView } from "../../src/kafka/wire/batch/recordBatch.ts"
+import { decodeRecords } from "../../src/kafka/wire/batch/records.ts"
 import type { Embedded } from "../kit/embedded/embedded.ts"
 import { appendBatch, appendMarker, type Log } from "../kit/embedded/model/partitionLog.ts"
 import { settingsOf } from "../kit/embedded/model/settings.ts"

@@ -12,9 +12,9 @@ import {
   whyUnsupported,
   ENUM_VALUES
 } from "../../src/config/kafkaSettings.ts"
-import { librdkafkaConf } from "../../src/group/membership/librdkafkaConf.ts"
-import { parseGroupSettings } from "../../src/group/settings.ts"
-import { isSecretSetting } from "../../src/wire/settings.ts"
+import { librdkafkaConf } from "../../src/kafka/group/membership/librdkafkaConf.ts"
+import { parseGroupSettings } from "../../src/kafka/group/settings.ts"
+import { isSecretSetting } from "../../src/kafka/wire/settings.ts"
 import { CLUSTERS, load, minimal } from "../kit/configFile.ts"
 import { clientsJar } from "../kit/kafkaMessages.ts"
 import { projectRoot } from "../kit/paths.ts"

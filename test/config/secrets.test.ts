@@ -5,7 +5,7 @@ import { generateKeyPairSync } from "node:crypto"
 import { parseCommandLine } from "../../src/cli/commandLine.ts"
 import { KAFKA_SETTINGS } from "../../src/config/kafkaSettings.ts"
 import { readProperties } from "../../src/config/properties.ts"
-import { parseSecurity } from "../../src/wire/security/security.ts"
+import { parseSecurity } from "../../src/kafka/wire/security/security.ts"
 import { CLUSTERS, load, loadText, minimal } from "../kit/configFile.ts"
 
 // Short enough that a message would show it untruncated.

@@ -5,7 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { type Embedded, makeEmbedded } from "../kit/embedded/embedded.ts"
-import { txnShareAcknowledgeA, txnShareAcknowledgeB } from "../../src/wire/protocol/kip1289.ts"
+import { txnShareAcknowledgeA, txnShareAcknowledgeB } from "../../src/kafka/wire/protocol/kip1289.ts"
 import { type Bench, type Identity, makeBench, nameOf } from "./bench.ts"
 import { ack, heartbeat, shareGroup, type ShareMember, shareMember } from "./shareBench.ts"
 

@@ -1,8 +1,8 @@
 /** What a partition takes and refuses, and what readers see of it. */
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
-import { deleteRecords } from "../../src/wire/messages/deleteRecords.ts"
-import { offsetForLeaderEpoch } from "../../src/wire/messages/offsetForLeaderEpoch.ts"
+import { deleteRecords } from "../../src/kafka/wire/messages/deleteRecords.ts"
+import { offsetForLeaderEpoch } from "../../src/kafka/wire/messages/offsetForLeaderEpoch.ts"
 import { type Bench, type Case, claim, COMMITTED, nameOf, type ProduceOptions } from "./bench.ts"
 
 const is = (actual: unknown, expected: unknown) => assert.deepStrictEqual(actual, expected)

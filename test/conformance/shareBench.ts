@@ -1,11 +1,11 @@
 /** A member of a share group as a conformance case needs it: its session by hand, one request at a time. */
 import { Effect } from "effect"
-import { splitBatches } from "../../src/wire/batch/recordBatch.ts"
-import { describeConfigs } from "../../src/wire/messages/describeConfigs.ts"
-import { describeShareGroupOffsets } from "../../src/wire/messages/describeShareGroupOffsets.ts"
-import { shareAcknowledge } from "../../src/wire/messages/shareAcknowledge.ts"
-import { shareFetch } from "../../src/wire/messages/shareFetch.ts"
-import { shareGroupHeartbeat } from "../../src/wire/messages/shareGroupHeartbeat.ts"
+import { splitBatches } from "../../src/kafka/wire/batch/recordBatch.ts"
+import { describeConfigs } from "../../src/kafka/wire/messages/describeConfigs.ts"
+import { describeShareGroupOffsets } from "../../src/kafka/wire/messages/describeShareGroupOffsets.ts"
+import { shareAcknowledge } from "../../src/kafka/wire/messages/shareAcknowledge.ts"
+import { shareFetch } from "../../src/kafka/wire/messages/shareFetch.ts"
+import { shareGroupHeartbeat } from "../../src/kafka/wire/messages/shareGroupHeartbeat.ts"
 import { type Bench, eventually, nameOf, valuesOf } from "./bench.ts"
 
 export const ack = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const

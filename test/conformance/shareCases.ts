@@ -1,9 +1,9 @@
 /** Share groups: what is acquired, for how long, and what an acknowledgement makes of it. */
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
-import { alterShareGroupOffsets } from "../../src/wire/messages/alterShareGroupOffsets.ts"
+import { alterShareGroupOffsets } from "../../src/kafka/wire/messages/alterShareGroupOffsets.ts"
 import { readProcessedOffsets } from "../../src/share/shareGroupState.ts"
-import { shareGroupDescribe } from "../../src/wire/messages/shareGroupDescribe.ts"
+import { shareGroupDescribe } from "../../src/kafka/wire/messages/shareGroupDescribe.ts"
 import { format } from "../../src/util/offsetRanges.ts"
 import { type Bench, type Case, claim, eventually, nameOf } from "./bench.ts"
 import { ack, heartbeat, position, shareGroup, type ShareMember, shareMember, SHORT_LOCK } from "./shareBench.ts"

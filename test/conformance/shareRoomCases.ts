@@ -1,7 +1,7 @@
 /** How a broker fills the answer to a share group's fetch of several partitions. */
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
-import { shareFetch } from "../../src/wire/messages/shareFetch.ts"
+import { shareFetch } from "../../src/kafka/wire/messages/shareFetch.ts"
 import { type Case, claim, eventually } from "./bench.ts"
 import { shareGroup, shareMember } from "./shareBench.ts"
 

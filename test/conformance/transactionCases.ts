@@ -1,9 +1,9 @@
 /** Transactions: who may write, what the end brings, and what readers see of it. */
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
-import { crc32c } from "../../src/wire/batch/crc32c.ts"
-import { describeTransactions } from "../../src/wire/messages/describeTransactions.ts"
-import { initProducerId as initMessage } from "../../src/wire/messages/initProducerId.ts"
+import { crc32c } from "../../src/kafka/wire/batch/crc32c.ts"
+import { describeTransactions } from "../../src/kafka/wire/messages/describeTransactions.ts"
+import { initProducerId as initMessage } from "../../src/kafka/wire/messages/initProducerId.ts"
 import { type Bench, type Case, claim, COMMITTED, eventually, type Identity, nameOf } from "./bench.ts"
 
 const is = (actual: unknown, expected: unknown) => assert.deepStrictEqual(actual, expected)

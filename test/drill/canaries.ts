@@ -12,7 +12,7 @@ export interface Canary extends Patch {
 }
 
 const EARLY_OFFSETS: Patch = {
-  file: "mirror/sync/groupSync.ts",
+  file: "mirror/tasks/sync/groupSync.ts",
   find: /\.\.\.request\.target, \.\.\.commit/,
   replace: "$&, offset: Math.max(0, commit.offset - 2)"
 }
@@ -20,7 +20,7 @@ const EARLY_OFFSETS: Patch = {
 export const CANARIES: Readonly<Record<string, Canary>> = {
   "passes-the-cut": {
     invariant: 1,
-    file: "mirror/offsets/searches.ts",
+    file: "mirror/guarantees/offsets/searches.ts",
     find: /cut === undefined \? Infinity/,
     replace: "true ? Infinity",
     script: "resume-after-writes"
@@ -32,98 +32,98 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "finds-stranded-records-too-late": {
     invariant: 5,
-    file: "tools/promote/account.ts",
+    file: "commands/promote/account.ts",
     find: /names\.size === 0/,
     replace: "true",
     script: "stranded-by-an-interrupted-promotion"
   },
   "syncs-promoted-groups": {
     invariant: 3,
-    file: "mirror/commands/topicStates.ts",
+    file: "mirror/state/commandRecords/topicStates.ts",
     find: /promoted: \[\]/,
     replace: `promoted: ["groups"]`,
     script: "planned-promotion"
   },
   "deletes-despite-a-cut": {
     invariant: 4,
-    file: "mirror/sync/deletions.ts",
+    file: "mirror/tasks/sync/deletions.ts",
     find: /const cuts = listCuts\(records\)/,
     replace: "const cuts = []",
     script: "source-deleted-after-cut"
   },
   "adopts-archived-records": {
     invariant: 6,
-    file: "mirror/ledger/prepare.ts",
+    file: "mirror/guarantees/ledgerLifecycle/prepare.ts",
     find: /rangeSet\(listRedelivered\(records, at\)\)/,
     replace: "[]",
     script: "guarantee-switch-with-archived-records"
   },
   "mirrors-on-after-a-freeze": {
     invariant: 6,
-    file: "mirror/commands/follower.ts",
+    file: "mirror/state/commandRecords/follower.ts",
     find: /endMs - this.#readAtMs >= STALE_MS/,
     replace: "false",
     script: "frozen-during-replay"
   },
   "passes-a-gap-silently": {
     invariant: 5,
-    file: "mirror/progress/gapPolicy.ts",
+    file: "mirror/state/progress/gapPolicy.ts",
     find: /gaps\.length === 0/,
     replace: "true",
     script: "loss-during-drain"
   },
   "promotes-despite-a-refusal": {
     invariant: 5,
-    file: "tools/promote/phases.ts",
+    file: "commands/promote/phases.ts",
     find: /isBlocked \|\| all\.some\(isStopped\)/,
     replace: "isBlocked",
     script: "planned-promotion"
   },
   "advises-the-wrong-skip": {
     invariant: 6,
-    file: "mirror/commands/commandText.ts",
+    file: "mirror/state/commandRecords/commandText.ts",
     find: /String\(value\)/,
     replace: `String(name === "offset" ? value - 1 : value)`,
     script: "rejected-record"
   },
   "follows-a-deleted-copy": {
     invariant: 1,
-    file: "mirror/offsets/bounds.ts",
+    file: "mirror/guarantees/offsets/bounds.ts",
     find: /anywhere\("recreated-target"\)/,
     replace: "[]",
     script: "recreated-target-first-records"
   },
   "overlooks-a-reset": {
     invariant: 7,
-    file: "mirror/sync/compareOffsets.ts",
+    file: "mirror/tasks/sync/compareOffsets.ts",
     find: /records === 0/,
     replace: "true",
     script: "reset-before-promotion"
   },
   "carries-no-config-back": {
     invariant: 8,
-    file: "mirror/sync/configPlan.ts",
+    file: "mirror/tasks/sync/configPlan.ts",
     find: /selectChanges\(wanted,/,
     replace: "selectChanges([],",
     script: "round-trip"
   },
   "adopts-no-topic": {
     invariant: 9,
-    file: "mirror/topics/adoption.ts",
+    file: "mirror/state/topics/adoption.ts",
     find: /reason === null \? \[topic\] : \[\]/,
     replace: "[]",
     script: "round-trip"
   },
   "advises-leaving-every-topic": {
     invariant: 10,
-    file: "tools/reverse/strandedFindings.ts",
+    file: "commands/reverse/strandedFindings.ts",
     find: /\[topic\], "leave"/,
     replace: `null, "leave"`,
     script: "stranded-in-two-topics"
   },
   "never-leads-again": {
     invariant: 11,
-    file: "mirror/control/leader.ts",
+    file: "mirror/state/controlTopic/leader.ts",
     find: /left <= 0\) this\.#setLeading\(false\)/,
     replace: "left <= 0) this.#stepDown()",
     script: "pause-between-lease-and-session"
@@ -131,14 +131,14 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   // It also shows that the tiny budgets take effect.
   "reads-no-history-block": {
     invariant: 11,
-    file: "mirror/offsets/restoreSnapshot.ts",
+    file: "mirror/guarantees/offsets/restoreSnapshot.ts",
     find: /own\.linkedEnds\.source > 0/,
     replace: "false",
     script: "group-in-a-merged-range"
   },
   "stays-ready-without-a-target": {
     invariant: 12,
-    file: "mirror/readiness/readinessWatch.ts",
+    file: "mirror/tasks/readiness/readinessWatch.ts",
     find: /\.\.\.judgeForFlow\(flow, findings\), /,
     replace: "",
     script: "ready-until-the-target-is-silent"
@@ -150,28 +150,28 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "forgets-findings-in-an-outage": {
     invariant: 13,
-    file: "mirror/readiness/verdict.ts",
+    file: "mirror/tasks/readiness/verdict.ts",
     find: /\.\.\.findings, \.\.\.kept/,
     replace: "...findings",
     script: "finding-outlives-leader-and-source"
   },
   "forces-without-the-gaps": {
     invariant: 13,
-    file: "mirror/failover/gapFindings.ts",
+    file: "mirror/tasks/failover/gapFindings.ts",
     find: /moving\.has\(topic\)/,
     replace: "false",
     script: "loss-outlives-restart-and-source"
   },
   "accepts-a-gap-at-a-restart": {
     invariant: 13,
-    file: "mirror/progress/gapPolicy.ts",
+    file: "mirror/state/progress/gapPolicy.ts",
     find: /return this\.#decide\((gaps\.filter.*)\)/,
     replace: "return this.#options.store.write($1.map((gap) => toGapRecord({ ...gap, isAccepted: true })))",
     script: "loss-outlives-restart-and-source"
   },
   "forces-without-the-findings": {
     invariant: 13,
-    file: "tools/promote/serviceVerdict.ts",
+    file: "commands/promote/serviceVerdict.ts",
     find: /recallFindings\(verdict\)/,
     replace: "[]",
     script: "finding-outlives-leader-and-source"

@@ -19,14 +19,14 @@ const HOST = new URL("./host.ts", import.meta.url).href
 const QUERY = "?drill"
 
 const REPLACED: Readonly<Record<string, string>> = {
-  "wire/client/brokerPool.ts": "makeBrokerPool",
+  "kafka/wire/client/brokerPool.ts": "makeBrokerPool",
   "config/readText.ts": "readText",
   "cli/initCommand.ts": "createFile",
   "cli/logging.ts": "makePino",
   "mirror/flow/instanceId.ts": "claimInstance",
   "metrics/http.ts": "serveHttp",
   "metrics/processMetrics.ts": "registerProcessMetrics",
-  "mirror/copy/yieldEventLoop.ts": "yieldIfDue"
+  "mirror/records/copy/yieldEventLoop.ts": "yieldIfDue"
 }
 
 /** Throws if a patch does not match. */

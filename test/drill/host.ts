@@ -3,7 +3,7 @@ import { Context, Effect, Fiber } from "effect"
 import { pino } from "pino"
 import type * as Logging from "../../src/cli/logging.ts"
 import type { HttpOptions } from "../../src/metrics/http.ts"
-import type * as Pool from "../../src/wire/client/brokerPool.ts"
+import type * as Pool from "../../src/kafka/wire/client/brokerPool.ts"
 
 export class Host extends Context.Service<Host, {
   readonly name: string

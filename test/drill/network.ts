@@ -1,7 +1,7 @@
 /** Stalls: for a time, no byte passes between onceover and one broker or a whole cluster, while the connections stay open. */
 import { Effect, Fiber, Latch } from "effect"
-import { ConnectionError, type WireError } from "../../src/wire/errors.ts"
-import type { ConnectionPort, RawRequest } from "../../src/wire/network/connection.ts"
+import { ConnectionError, type WireError } from "../../src/kafka/wire/errors.ts"
+import type { ConnectionPort, RawRequest } from "../../src/kafka/wire/network/connection.ts"
 import type { Side } from "./clusters.ts"
 
 export interface Stall {

@@ -1,10 +1,17 @@
 /** Encodes batches as brokers store them: with offsets, gaps, producer ids and log append time. A mirror writes none of these. */
-import { compress } from "../../src/wire/batch/compression.ts"
-import { crc32c } from "../../src/wire/batch/crc32c.ts"
-import { at, bit, type Codec, codecs, lengthOverhead, type TimestampType } from "../../src/wire/batch/recordBatch.ts"
-import type { Rec } from "../../src/wire/batch/records.ts"
-import { narrow, varintSize, varlongSize, writeVarint, writeVarlong } from "../../src/wire/batch/varint.ts"
-import { type ProducerId, ProtocolError } from "../../src/wire/protocol/bytes.ts"
+import { compress } from "../../src/kafka/wire/batch/compression.ts"
+import { crc32c } from "../../src/kafka/wire/batch/crc32c.ts"
+import {
+  at,
+  bit,
+  type Codec,
+  codecs,
+  lengthOverhead,
+  type TimestampType
+} from "../../src/kafka/wire/batch/recordBatch.ts"
+import type { Rec } from "../../src/kafka/wire/batch/records.ts"
+import { narrow, varintSize, varlongSize, writeVarint, writeVarlong } from "../../src/kafka/wire/batch/varint.ts"
+import { type ProducerId, ProtocolError } from "../../src/kafka/wire/protocol/bytes.ts"
 
 export interface BatchOptions {
   readonly codec: Codec

@@ -1,12 +1,12 @@
 /**
  * Says where a declaration of ours differs from Kafka's definition: one sentence a difference, none when they agree.
  *
- * Both are expanded to what one version of the message looks like, by code that shares nothing with src/wire, and
+ * Both are expanded to what one version of the message looks like, by code that shares nothing with src/kafka/wire, and
  * compared place by place: order, name, wire type, nullability, tag and default of what is there; whether what is not
  * there may be dropped silently ("ignorable"). Kafka's fields that live in no version of our range are not looked at;
  * ours would be words without a meaning, and are a difference.
  */
-import type { Api, Field, Fields, FieldType, VersionRange } from "../../src/wire/protocol/schema.ts"
+import type { Api, Field, Fields, FieldType, VersionRange } from "../../src/kafka/wire/protocol/schema.ts"
 import type { JsonField, JsonMessage } from "./kafkaMessages.ts"
 
 /** One field in one version; `inner` for structs and lists of structs. */

@@ -1,8 +1,8 @@
 /** A network that delays a client's WriteTxnMarkers requests past their timeout, in front of brokers older than Kafka 4.2. */
 import { Effect } from "effect"
-import type { Cluster } from "../../src/wire/cluster.ts"
-import { ConnectionError, type WireError } from "../../src/wire/errors.ts"
-import { writeTxnMarkers } from "../../src/wire/messages/writeTxnMarkers.ts"
+import type { Cluster } from "../../src/kafka/wire/cluster.ts"
+import { ConnectionError, type WireError } from "../../src/kafka/wire/errors.ts"
+import { writeTxnMarkers } from "../../src/kafka/wire/messages/writeTxnMarkers.ts"
 
 /**
  * `outcome` is what the client learns about a delayed request. "unsent" is a lie, for canaries: it hides the request from the rule

@@ -1,7 +1,7 @@
 /** Decides on the gaps of a group consumer that runs outside a flow. */
 import { Effect } from "effect"
-import type { ResolveGap } from "../../src/group/consumerState.ts"
-import type { GapError } from "../../src/group/errors.ts"
+import type { ResolveGap } from "../../src/kafka/group/consumerState.ts"
+import type { GapError } from "../../src/kafka/group/errors.ts"
 
 export interface GapChoices {
   readonly onSourceGap?: "fail" | "continue"

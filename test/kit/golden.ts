@@ -1,6 +1,6 @@
 /** For tests with bytes written by hand. */
 import { assert } from "@effect/vitest"
-import type { Encoded, Message } from "../../src/wire/protocol/schema.ts"
+import type { Encoded, Message } from "../../src/kafka/wire/protocol/schema.ts"
 
 /** Pieces of hexadecimal, each with a word on what it is. */
 export const written = (...pieces: ReadonlyArray<readonly [hex: string, what: string]>): string =>

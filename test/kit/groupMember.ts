@@ -5,18 +5,18 @@
 import RdKafka from "@confluentinc/kafka-javascript"
 import { assert } from "@effect/vitest"
 import { Effect, Exit, Fiber, Scope } from "effect"
-import type { GapError } from "../../src/group/errors.ts"
+import type { GapError } from "../../src/kafka/group/errors.ts"
 import { makeGapResolver } from "./gapResolver.ts"
 import {
   type GroupConsumer,
   type GroupConsumerOptions,
   makeGroupConsumer,
   type PartitionView
-} from "../../src/group/consumer.ts"
-import type { Fetched } from "../../src/group/consumerState.ts"
-import { decodeRecords } from "../../src/wire/batch/records.ts"
-import { makeCluster } from "../../src/wire/client/clusterClient.ts"
-import type { ClientSettings } from "../../src/wire/settings.ts"
+} from "../../src/kafka/group/consumer.ts"
+import type { Fetched } from "../../src/kafka/group/consumerState.ts"
+import { decodeRecords } from "../../src/kafka/wire/batch/records.ts"
+import { makeCluster } from "../../src/kafka/wire/client/clusterClient.ts"
+import type { ClientSettings } from "../../src/kafka/wire/settings.ts"
 import type { Bootstrap } from "./loader.ts"
 import { call, connect, disconnect, KafkaConsumer } from "./rdkafka.ts"
 import { until } from "./until.ts"

@@ -1,5 +1,5 @@
 import { Effect } from "effect"
-import type { Cluster } from "../../src/wire/cluster.ts"
+import type { Cluster } from "../../src/kafka/wire/cluster.ts"
 
 /** Wraps a client. `peak` is the most requests of one API that it has had in flight to one broker. */
 export const countInFlight = (cluster: Cluster, { key }: { readonly key: number }) => {

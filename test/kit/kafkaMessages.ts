@@ -1,6 +1,6 @@
 /**
  * Kafka's own definitions of its messages, read out of its client's jar (common/message/*.json), with names of shared
- * structs resolved. They are the truth that src/wire/messages is held against; none of them is in this repository.
+ * structs resolved. They are the truth that src/kafka/wire/messages is held against; none of them is in this repository.
  */
 import { existsSync } from "node:fs"
 import { homedir } from "node:os"

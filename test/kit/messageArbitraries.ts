@@ -3,7 +3,13 @@
  * sometimes left out), and what `decode` must then return.
  */
 import fc from "fast-check"
-import { type Field, type Fields, type FieldType, inRange, type Primitive } from "../../src/wire/protocol/schema.ts"
+import {
+  type Field,
+  type Fields,
+  type FieldType,
+  inRange,
+  type Primitive
+} from "../../src/kafka/wire/protocol/schema.ts"
 
 const uuid = fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => Buffer.from(bytes).toString("base64url"))
 // Some beyond 1024 bytes: those travel between the pieces that are written, not inside.

@@ -1,13 +1,13 @@
 /** Discovers the API declarations of the client and the in-memory broker, so that a new file is tested automatically. */
 import { readdirSync } from "node:fs"
 import { join } from "node:path"
-import type { Api, Fields } from "../../src/wire/protocol/schema.ts"
+import type { Api, Fields } from "../../src/kafka/wire/protocol/schema.ts"
 import { projectRoot } from "./paths.ts"
 
 export type AnyApi = Api<Fields, Fields>
 
 const paths = new Map(
-  ["src/wire/messages", "test/kit/embedded/messages"].flatMap((folder) =>
+  ["src/kafka/wire/messages", "test/kit/embedded/messages"].flatMap((folder) =>
     readdirSync(join(projectRoot, folder))
       .filter((file) => file.endsWith(".ts"))
       .map((file) => [file.slice(0, -3), join(projectRoot, folder, file)] as const)

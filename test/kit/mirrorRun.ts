@@ -1,8 +1,8 @@
 /** What the tests of running mirrors share: records that keep coming, sums of metrics, members of a group, waiting for an outcome. */
 import { Admin } from "@platformatic/kafka"
 import { Effect } from "effect"
-import { shareGroupDescribe } from "../../src/wire/messages/shareGroupDescribe.ts"
-import { makeCluster } from "../../src/wire/client/clusterClient.ts"
+import { shareGroupDescribe } from "../../src/kafka/wire/messages/shareGroupDescribe.ts"
+import { makeCluster } from "../../src/kafka/wire/client/clusterClient.ts"
 import { endOffsets } from "./admin.ts"
 import { readTopics } from "./auditor.ts"
 import { compare, type Comparison, describeComparison } from "./compare.ts"

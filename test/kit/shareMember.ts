@@ -9,8 +9,8 @@ import {
   type ShareEvent
 } from "../../src/share/consumer.ts"
 import { prepareGroup } from "../../src/share/groupConfig.ts"
-import type { Cluster } from "../../src/wire/cluster.ts"
-import { makeCluster } from "../../src/wire/client/clusterClient.ts"
+import type { Cluster } from "../../src/kafka/wire/cluster.ts"
+import { makeCluster } from "../../src/kafka/wire/client/clusterClient.ts"
 import { until } from "./until.ts"
 
 export const LIMITS = { maxWaitMs: 500, maxBytes: 10_000_000, maxRecords: 1000 } as const

@@ -1,8 +1,8 @@
 /** A flow against brokers that limit it: it makes progress, and the log names the limit. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import type { produce } from "../../src/wire/messages/produce.ts"
-import type { Decoded } from "../../src/wire/protocol/schema.ts"
+import type { produce } from "../../src/kafka/wire/messages/produce.ts"
+import type { Decoded } from "../../src/kafka/wire/protocol/schema.ts"
 import type { Passing } from "../kit/embedded/faults.ts"
 import { type FlowWorld, makeFlowWorld } from "./flowWorld.ts"
 

@@ -1,17 +1,17 @@
 /** Fakes for testing a lane without a broker. They supply deliveries, and record writes and the order of events. */
 import { Effect } from "effect"
-import type { Delivery, OffsetAck, Source } from "../../src/mirror/sources/delivery.ts"
-import type { LaneOptions } from "../../src/mirror/lane/laneContext.ts"
-import type { LaneEvents } from "../../src/mirror/lane/laneEvents.ts"
-import { makeChain, type TransformChain } from "../../src/mirror/transforms/chain.ts"
-import type { TransformStep } from "../../src/mirror/transforms/transform.ts"
+import type { Delivery, OffsetAck, Source } from "../../src/mirror/records/sources/delivery.ts"
+import type { LaneOptions } from "../../src/mirror/records/lane/laneContext.ts"
+import type { LaneEvents } from "../../src/mirror/records/lane/laneEvents.ts"
+import { makeChain, type TransformChain } from "../../src/mirror/records/transforms/chain.ts"
+import type { TransformStep } from "../../src/mirror/records/transforms/transform.ts"
 import { Hold } from "../../src/share/acquiredRecords.ts"
 import type { Binding, Outcome } from "../../src/txn/binding.ts"
 import { HeldBack, PartitionBlocked, type ProduceFailure, RecordRefused } from "../../src/txn/producer/produceErrors.ts"
 import type { Outgoing, ProduceOutcome } from "../../src/txn/producer/produceState.ts"
-import { splitBatches } from "../../src/wire/batch/recordBatch.ts"
-import { decodeRecords, encodeBatch, type Rec } from "../../src/wire/batch/records.ts"
-import { rewriteForProduce } from "../../src/wire/batch/rewrite.ts"
+import { splitBatches } from "../../src/kafka/wire/batch/recordBatch.ts"
+import { decodeRecords, encodeBatch, type Rec } from "../../src/kafka/wire/batch/records.ts"
+import { rewriteForProduce } from "../../src/kafka/wire/batch/rewrite.ts"
 
 type PlainBinding = Extract<Binding, { kind: "plain" }>
 

@@ -2,8 +2,8 @@
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import type { Embedded } from "../kit/embedded/embedded.ts"
-import { deleteTopics } from "../../src/wire/messages/deleteTopics.ts"
-import { ZERO_UUID } from "../../src/wire/protocol/schema.ts"
+import { deleteTopics } from "../../src/kafka/wire/messages/deleteTopics.ts"
+import { ZERO_UUID } from "../../src/kafka/wire/protocol/schema.ts"
 
 export const removeTopic = (embedded: Embedded, name: string) =>
   Effect.gen(function*() {

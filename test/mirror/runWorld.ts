@@ -1,7 +1,7 @@
 /** Runs a lane in virtual time. */
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
-import { runLane } from "../../src/mirror/lane/lane.ts"
+import { runLane } from "../../src/mirror/records/lane/lane.ts"
 import type { World } from "./fakes.ts"
 
 /** Runs the lane until it has processed all its deliveries, and then for `seconds` more. */

@@ -2,7 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { subscribe, unsubscribe } from "node:diagnostics_channel"
-import { checkService } from "../../src/tools/check/check.ts"
+import { checkService } from "../../src/commands/check/check.ts"
 import { makeFlowWorld } from "./flowWorld.ts"
 
 it.live("checks 40 flows over fewer connections than flows, and reports progress for each", () =>

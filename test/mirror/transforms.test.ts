@@ -4,8 +4,8 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, describe, it, vi } from "vitest"
 import type { TransformSpec } from "../../src/config/types.ts"
-import { openLaneChains } from "../../src/mirror/transforms/build.ts"
-import type { MirrorRecord, TransformOutcome } from "../../src/mirror/transforms/transform.ts"
+import { openLaneChains } from "../../src/mirror/records/transforms/build.ts"
+import type { MirrorRecord, TransformOutcome } from "../../src/mirror/records/transforms/transform.ts"
 
 const record = (changes: Partial<MirrorRecord> = {}): MirrorRecord => ({
   topic: "east.orders",

@@ -5,11 +5,11 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../../src/config/types.ts"
-import { namingOf } from "../../src/mirror/topics/naming.ts"
-import { needsProvenance, withProvenance } from "../../src/mirror/topics/provenance.ts"
-import { buildChain } from "../../src/mirror/transforms/build.ts"
-import { makeChain, type TransformChain } from "../../src/mirror/transforms/chain.ts"
-import type { MirrorRecord, TransformOutcome } from "../../src/mirror/transforms/transform.ts"
+import { namingOf } from "../../src/mirror/state/topics/naming.ts"
+import { needsProvenance, withProvenance } from "../../src/mirror/state/topics/provenance.ts"
+import { buildChain } from "../../src/mirror/records/transforms/build.ts"
+import { makeChain, type TransformChain } from "../../src/mirror/records/transforms/chain.ts"
+import type { MirrorRecord, TransformOutcome } from "../../src/mirror/records/transforms/transform.ts"
 import { load, type Plain } from "../kit/configFile.ts"
 
 /** More rounds than any record needs that does not loop. */

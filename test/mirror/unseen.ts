@@ -1,8 +1,8 @@
 /** Hides a topic from a principal. */
 import type { Embedded } from "../kit/embedded/embedded.ts"
 import type { FaultHook } from "../kit/embedded/faults.ts"
-import { metadata } from "../../src/wire/messages/metadata.ts"
-import { ZERO_UUID } from "../../src/wire/protocol/schema.ts"
+import { metadata } from "../../src/kafka/wire/messages/metadata.ts"
+import { ZERO_UUID } from "../../src/kafka/wire/protocol/schema.ts"
 import { brokersOf } from "./flowWorld.ts"
 
 const TOPIC_AUTHORIZATION_FAILED = 29

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import type { Embedded } from "../kit/embedded/embedded.ts"
 import { offsetKey } from "../kit/embedded/model/groupOffsets.ts"
-import { alterGroupOffsets } from "../../src/admin/groups.ts"
+import { alterGroupOffsets } from "../../src/kafka/admin/groups.ts"
 import type { FlowWorld } from "./flowWorld.ts"
 
 /** Commits the group's offset in partition 0 of a source topic. */

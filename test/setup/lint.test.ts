@@ -1,9 +1,9 @@
 /** The rules of the house are held by the linter: each must fail on what it bans, or it holds nothing. */
 import { assert, describe, it } from "@effect/vitest"
 import { spawnSync } from "node:child_process"
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
-import { join } from "node:path"
+import { basename, join } from "node:path"
 import { below, mirrorOrder } from "../../scripts/lint/plugin.ts"
 import { projectRoot } from "../kit/paths.ts"
 
@@ -31,23 +31,26 @@ const lint = (place: string, text: string): string => {
 describe("imports go downward only", () => {
   it("an import from a folder above fails", () => {
     assert.match(
-      lint("src/wire", `import { x } from "../../cli/main.ts"\nexport const y = x\n`),
-      /src\/wire may not import src\/cli/
+      lint("src/kafka/wire", `import { x } from "../../../cli/main.ts"\nexport const y = x\n`),
+      /src\/kafka\/wire may not import src\/cli/
     )
   })
 
   it("an import from a folder beside fails", () => {
     assert.match(
-      lint("src/share", `import { x } from "../../group/gap.ts"\nexport const y = x\n`),
-      /src\/share may not import src\/group/
+      lint("src/share", `import { x } from "../../kafka/group/gap.ts"\nexport const y = x\n`),
+      /src\/share may not import src\/kafka\/group/
     )
   })
 
   it("so do export-from, import() and a type", () => {
-    assert.match(lint("src/group", `export * from "../../mirror/lane.ts"\n`), /src\/group may not import src\/mirror/)
     assert.match(
-      lint("src/group", `export const y = () => import("../../mirror/lane.ts")\n`),
-      /src\/group may not import src\/mirror/
+      lint("src/kafka/group", `export * from "../../../mirror/lane.ts"\n`),
+      /src\/kafka\/group may not import src\/mirror/
+    )
+    assert.match(
+      lint("src/kafka/group", `export const y = () => import("../../../mirror/lane.ts")\n`),
+      /src\/kafka\/group may not import src\/mirror/
     )
     assert.match(
       lint("src/config", `export type { Lane } from "../../mirror/lane.ts"\n`),
@@ -56,32 +59,48 @@ describe("imports go downward only", () => {
   })
 
   it("each folder of src/mirror imports only those after it, types included", () => {
-    const imports = ["lane/lane.ts", "sync/acls.ts", "flow/flow.ts", "service.ts", "sources/delivery.ts", "errors.ts"]
-    const report = lint("src/mirror/lane", imports.map((file) => `export type * from "../../${file}"\n`).join(""))
-    const rejected = [...report.matchAll(/src\/mirror\/lane\/ may not import src\/mirror\/(\S+),/g)]
-    assert.sameMembers(rejected.map((match) => match[1]), ["sync/", "flow/", "service.ts"])
+    const imports = [
+      "records/lane/lane.ts",
+      "tasks/sync/acls.ts",
+      "flow/flow.ts",
+      "service.ts",
+      "records/sources/delivery.ts",
+      "errors.ts"
+    ]
+    const report = lint(
+      "src/mirror/records/lane",
+      imports.map((file) => `export type * from "../../../${file}"\n`).join("")
+    )
+    const rejected = [...report.matchAll(/src\/mirror\/records\/lane\/ may not import src\/mirror\/(\S+),/g)]
+    assert.sameMembers(rejected.map((match) => match[1]), ["tasks/sync/", "flow/", "service.ts"])
   })
 
   it("a new folder of src/mirror has to be added to the order", () => {
-    assert.include(lint("src/mirror/new", `export * from "../../errors.ts"\n`), "src/mirror/new/ is not in mirrorOrder")
+    assert.include(
+      lint("src/mirror/new", `export * from "../../errors.ts"\n`),
+      "src/mirror/new/probe/ is not in mirrorOrder"
+    )
   })
 
   it("src imports nothing from the tests", () => {
     assert.match(
-      lint("src/wire", `import { until } from "../../../test/kit/until.ts"\nexport const y = until\n`),
+      lint("src/kafka/wire", `import { until } from "../../../../test/kit/until.ts"\nexport const y = until\n`),
       /outside of it/
     )
   })
 
   it("an import from a folder below passes", () => {
-    assert.notMatch(lint("src/mirror", `import { x } from "../../wire/bytes.ts"\nexport const y = x\n`), /onceover/)
+    assert.notMatch(
+      lint("src/mirror", `import { x } from "../../kafka/wire/bytes.ts"\nexport const y = x\n`),
+      /onceover/
+    )
   })
 })
 
 describe("docs/design/architecture.md draws what the linter enforces", () => {
   const page = readFileSync(join(projectRoot, "docs/design/architecture.md"), "utf8")
   /** Each diagram's lines of the form `a-->b-->c`. */
-  const [layers = [], folders = []] = [...page.matchAll(/```mermaid\n([^`]+)/g)].map(([, diagram = ""]) =>
+  const [layers = []] = [...page.matchAll(/```mermaid\n([^`]+)/g)].map(([, diagram = ""]) =>
     diagram.split("\n").filter((line) => line.includes("-->")).map((line) => line.trim().split("-->"))
   )
 
@@ -90,14 +109,16 @@ describe("docs/design/architecture.md draws what the linter enforces", () => {
     const reaches = (from: string, to: string): boolean =>
       (below.get(from) ?? []).some((next) => next === to || reaches(next, to))
     const direct = [...below].filter(([from]) => from !== "").flatMap(([from, allowed]) =>
-      allowed.filter((to) => !allowed.some((other) => reaches(other, to))).map((to) => `${from} ${to}`)
+      allowed.filter((to) => !allowed.some((other) => reaches(other, to))).map((to) =>
+        `${basename(from)} ${basename(to)}`
+      )
     )
     assert.sameMembers(drawn, direct)
   })
 
   it("for the order within src/mirror", () => {
-    const exists = (name: string): boolean => existsSync(join(projectRoot, "src/mirror", name))
-    assert.deepStrictEqual(folders.flat().filter(exists), mirrorOrder.filter(exists).map((one) => one.replace("/", "")))
+    const rows = [...page.matchAll(/^\| `src\/mirror\/(\S+)` \|/gm)].map(([, entry]) => entry)
+    assert.deepStrictEqual(rows, mirrorOrder.slice(0, -1))
   })
 })
 
@@ -129,11 +150,11 @@ describe("time, chance, console and environment are for the edges", () => {
 describe("the other rules of the house", () => {
   for (
     const [rule, place, text] of [
-      ["no-explicit-any", "src/wire", "export const x: any = 1"],
-      ["no-default-export", "src/wire", "export default 1"],
-      ["no-focused-tests", "test/wire", `import { it } from "@effect/vitest"\nit.only("x", () => undefined)`],
-      ["no-disabled-tests", "test/wire", `import { it } from "@effect/vitest"\nit.skip("x", () => undefined)`],
-      ["max-lines", "src/wire", "export {}\n".repeat(601)]
+      ["no-explicit-any", "src/kafka/wire", "export const x: any = 1"],
+      ["no-default-export", "src/kafka/wire", "export default 1"],
+      ["no-focused-tests", "test/kafka/wire", `import { it } from "@effect/vitest"\nit.only("x", () => undefined)`],
+      ["no-disabled-tests", "test/kafka/wire", `import { it } from "@effect/vitest"\nit.skip("x", () => undefined)`],
+      ["max-lines", "src/kafka/wire", "export {}\n".repeat(601)]
     ] as const
   ) {
     it(`${rule} fails in ${place}`, () => assert.include(lint(place, `${text}\n`), rule))

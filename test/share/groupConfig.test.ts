@@ -6,7 +6,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { makeEmbedded } from "../kit/embedded/embedded.ts"
 import { prepareGroup } from "../../src/share/groupConfig.ts"
-import type { Cluster } from "../../src/wire/cluster.ts"
+import type { Cluster } from "../../src/kafka/wire/cluster.ts"
 
 /** Broker 2 reports the default configs for its first `times` requests. `sent` logs the requests in order. */
 const slowBroker = (base: Cluster, times: number) => {

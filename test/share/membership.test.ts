@@ -2,7 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Logger, Random } from "effect"
 import { TestClock } from "effect/testing"
 import { makeShareConsumer, type ShareEvent } from "../../src/share/consumer.ts"
-import { newMemberId } from "../../src/wire/client/heartbeats.ts"
+import { newMemberId } from "../../src/kafka/wire/client/heartbeats.ts"
 import { passing } from "../kit/passing.ts"
 import { makeSource, TOPIC } from "./source.ts"
 

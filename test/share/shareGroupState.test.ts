@@ -6,8 +6,8 @@ import type { Fault } from "../kit/embedded/faults.ts"
 import { shareGroupOf, sharePartitionKey } from "../kit/embedded/model/shareGroup.ts"
 import { newSharePartition } from "../kit/embedded/model/sharePartition.ts"
 import { readProcessedOffsets } from "../../src/share/shareGroupState.ts"
-import { describeShareGroupOffsets } from "../../src/wire/messages/describeShareGroupOffsets.ts"
-import { readShareGroupState } from "../../src/wire/messages/readShareGroupState.ts"
+import { describeShareGroupOffsets } from "../../src/kafka/wire/messages/describeShareGroupOffsets.ts"
+import { readShareGroupState } from "../../src/kafka/wire/messages/readShareGroupState.ts"
 import { passing } from "../kit/passing.ts"
 
 const CLUSTER_AUTHORIZATION_FAILED = 31

@@ -1,9 +1,9 @@
 /** Two embedded brokers for share consumer tests. They record the requests, and fail them as a test directs. */
 import { Effect } from "effect"
-import { shareAcknowledge } from "../../src/wire/messages/shareAcknowledge.ts"
-import { shareFetch } from "../../src/wire/messages/shareFetch.ts"
-import { shareGroupHeartbeat } from "../../src/wire/messages/shareGroupHeartbeat.ts"
-import type { RequestOf } from "../../src/wire/protocol/schema.ts"
+import { shareAcknowledge } from "../../src/kafka/wire/messages/shareAcknowledge.ts"
+import { shareFetch } from "../../src/kafka/wire/messages/shareFetch.ts"
+import { shareGroupHeartbeat } from "../../src/kafka/wire/messages/shareGroupHeartbeat.ts"
+import type { RequestOf } from "../../src/kafka/wire/protocol/schema.ts"
 import { makeEmbedded } from "../kit/embedded/embedded.ts"
 import type { Fault as NetworkFault } from "../kit/embedded/faults.ts"
 import { editResponses, intercept, mapResult } from "../kit/embedded/intercept.ts"

@@ -1,7 +1,7 @@
 /** Extracts the offsets that lanes accept from their share-group requests. */
 import type { Passing } from "../kit/embedded/faults.ts"
-import { shareAcknowledge } from "../../src/wire/messages/shareAcknowledge.ts"
-import { shareFetch } from "../../src/wire/messages/shareFetch.ts"
+import { shareAcknowledge } from "../../src/kafka/wire/messages/shareAcknowledge.ts"
+import { shareFetch } from "../../src/kafka/wire/messages/shareFetch.ts"
 import type { Checker } from "./checker.ts"
 
 const ACCEPT = 1

@@ -15,8 +15,8 @@
 import type { Embedded } from "../kit/embedded/embedded.ts"
 import { batchesBetween, lastStableOffset, type Log } from "../kit/embedded/model/partitionLog.ts"
 import { sharePartitionKey } from "../kit/embedded/model/shareGroup.ts"
-import { decodeRecords } from "../../src/wire/batch/records.ts"
-import type { ProducerId } from "../../src/wire/protocol/bytes.ts"
+import { decodeRecords } from "../../src/kafka/wire/batch/records.ts"
+import type { ProducerId } from "../../src/kafka/wire/protocol/bytes.ts"
 import type { EqualPlan } from "./plan.ts"
 
 export const FOREIGN = "foreign"

@@ -4,8 +4,12 @@
  * resumes, and until then acts as if it still owned its partitions.
  */
 import { Effect } from "effect"
-import { MembershipError } from "../../src/group/errors.ts"
-import type { CommittedPosition, MakeMembership, MembershipHandlers } from "../../src/group/membership/membership.ts"
+import { MembershipError } from "../../src/kafka/group/errors.ts"
+import type {
+  CommittedPosition,
+  MakeMembership,
+  MembershipHandlers
+} from "../../src/kafka/group/membership/membership.ts"
 import type { Dice } from "./dice.ts"
 import type { History } from "./history.ts"
 import type { Gate, Loop } from "./loop.ts"

@@ -3,8 +3,8 @@
  * compaction, which leave offsets without a record that lanes must still acknowledge.
  */
 import { appendBatch, appendMarker } from "../kit/embedded/model/partitionLog.ts"
-import { splitBatches } from "../../src/wire/batch/recordBatch.ts"
-import { rewriteForProduce } from "../../src/wire/batch/rewrite.ts"
+import { splitBatches } from "../../src/kafka/wire/batch/recordBatch.ts"
+import { rewriteForProduce } from "../../src/kafka/wire/batch/rewrite.ts"
 import { Dice } from "./dice.ts"
 import { START_MS } from "./loop.ts"
 import type { World } from "./simulation.ts"

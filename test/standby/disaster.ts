@@ -1,7 +1,7 @@
 /** The source dies under its applications, and they move to the standby after `promote --force`. */
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
-import type { PromoteReport } from "../../src/tools/promote/report.ts"
+import type { PromoteReport } from "../../src/commands/promote/report.ts"
 import { readTopics } from "../kit/auditor.ts"
 import { findEnds, PARTITIONS, startConsumer, startProducer } from "./applications.ts"
 import { expectAlert, expectNoticed, type Standby } from "./checks.ts"

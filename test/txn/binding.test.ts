@@ -7,7 +7,7 @@ import {
   unsupported,
   unsupportedAfter
 } from "../../src/txn/binding.ts"
-import { ConnectionError } from "../../src/wire/errors.ts"
+import { ConnectionError } from "../../src/kafka/wire/errors.ts"
 
 const candidate = (name: BindingName, reason: string | null, isPermanent = true): BindingCandidate => ({
   name,

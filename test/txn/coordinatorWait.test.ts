@@ -3,8 +3,8 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { makeTransactionalProducer } from "../../src/txn/producer/transactionalProducer.ts"
-import type { Cluster } from "../../src/wire/cluster.ts"
-import { ConnectionError } from "../../src/wire/errors.ts"
+import type { Cluster } from "../../src/kafka/wire/cluster.ts"
+import { ConnectionError } from "../../src/kafka/wire/errors.ts"
 
 /** A target whose coordinator of transactions may be away; nothing else is asked of it. */
 const world = () => {

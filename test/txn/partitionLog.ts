@@ -3,7 +3,7 @@
  * conformance suite compares with Kafka's. As in Kafka, an unknown producer may start with any sequence.
  */
 import { type Arriving, judgeSequence, noteBatch, type ProducerEntry } from "../kit/embedded/model/producerState.ts"
-import type { ProducerId } from "../../src/wire/protocol/bytes.ts"
+import type { ProducerId } from "../../src/kafka/wire/protocol/bytes.ts"
 
 interface Appended<T> extends Arriving {
   readonly item: T

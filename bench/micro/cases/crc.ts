@@ -1,5 +1,5 @@
 /** A batch's CRC: updated after a header change, and computed in full. */
-import { updateCrc32c, crc32c } from "../../../src/wire/batch/crc32c.ts"
+import { updateCrc32c, crc32c } from "../../../src/kafka/wire/batch/crc32c.ts"
 import { batchOf, type MicroCase } from "../microCase.ts"
 
 const KB = 1024

@@ -1,5 +1,5 @@
 /** Assembling a response of 1 MB from socket reads of 64 KB. */
-import { FrameReader } from "../../../src/wire/network/frames.ts"
+import { FrameReader } from "../../../src/kafka/wire/network/frames.ts"
 import type { MicroCase } from "../microCase.ts"
 
 const PIECE = 64 * 1024

@@ -4,7 +4,7 @@ import type { DoneEntry, Slot } from "../../../src/txn/ledger/entry.ts"
 import { claimsOf, classifyClaim } from "../../../src/txn/ledger/rules.ts"
 import { snapshotEntries } from "../../../src/txn/ledger/snapshots.ts"
 import { LedgerState } from "../../../src/txn/ledger/ledgerState.ts"
-import { type BatchView, splitBatches } from "../../../src/wire/batch/recordBatch.ts"
+import { type BatchView, splitBatches } from "../../../src/kafka/wire/batch/recordBatch.ts"
 import { add, type OffsetRange, overlaps, type RangeSet } from "../../../src/util/offsetRanges.ts"
 import type { MicroCase } from "../microCase.ts"
 

@@ -4,7 +4,7 @@ import { Partitions } from "../../../src/txn/producer/partitionState.ts"
 import { ProduceState } from "../../../src/txn/producer/produceState.ts"
 import { defaultProducerSettings } from "../../../src/txn/producer/producerSettings.ts"
 import { LeaderCache } from "../../../src/txn/producer/leaderCache.ts"
-import { produce } from "../../../src/wire/messages/produce.ts"
+import { produce } from "../../../src/kafka/wire/messages/produce.ts"
 import { batchOf, type MicroCase } from "../microCase.ts"
 
 const TOPIC_ID = "q2pvR0GnTWqVwkWkwPbN1Q"

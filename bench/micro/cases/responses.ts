@@ -1,6 +1,6 @@
 /** Decoding Fetch and ShareFetch responses. Records are views of the response, so their size does not matter. */
-import { fetch } from "../../../src/wire/messages/fetch.ts"
-import { shareFetch } from "../../../src/wire/messages/shareFetch.ts"
+import { fetch } from "../../../src/kafka/wire/messages/fetch.ts"
+import { shareFetch } from "../../../src/kafka/wire/messages/shareFetch.ts"
 import { batchOf, type MicroCase } from "../microCase.ts"
 
 const TOPIC = "q2pvR0GnTWqVwkWkwPbN1Q"

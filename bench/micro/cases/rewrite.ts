@@ -1,7 +1,7 @@
 /** Passing batches through: splitting a partition's fetched records, and rewriting batch headers. */
-import { passThroughVerdict } from "../../../src/wire/batch/passThrough.ts"
-import { type BatchView, splitBatches } from "../../../src/wire/batch/recordBatch.ts"
-import { rewriteForProduce } from "../../../src/wire/batch/rewrite.ts"
+import { passThroughVerdict } from "../../../src/kafka/wire/batch/passThrough.ts"
+import { type BatchView, splitBatches } from "../../../src/kafka/wire/batch/recordBatch.ts"
+import { rewriteForProduce } from "../../../src/kafka/wire/batch/rewrite.ts"
 import { batchOf, type MicroCase } from "../microCase.ts"
 
 const viewOf = (bytes: Buffer): BatchView => splitBatches(bytes)[0] as BatchView

@@ -1,9 +1,9 @@
 /** Decoding and encoding records, as a flow with transforms does. */
-import { BatchWriter } from "../../../src/wire/batch/batchWriter.ts"
-import { RawRecords } from "../../../src/wire/batch/rawRecords.ts"
-import { type BatchView, type Codec, splitBatches } from "../../../src/wire/batch/recordBatch.ts"
-import { decodeRecords, encodeBatch } from "../../../src/wire/batch/records.ts"
-import { Scratch } from "../../../src/wire/batch/scratch.ts"
+import { BatchWriter } from "../../../src/kafka/wire/batch/batchWriter.ts"
+import { RawRecords } from "../../../src/kafka/wire/batch/rawRecords.ts"
+import { type BatchView, type Codec, splitBatches } from "../../../src/kafka/wire/batch/recordBatch.ts"
+import { decodeRecords, encodeBatch } from "../../../src/kafka/wire/batch/records.ts"
+import { Scratch } from "../../../src/kafka/wire/batch/scratch.ts"
 import { batchOf, type MicroCase, recordsOf } from "../microCase.ts"
 
 const RECORDS = 100

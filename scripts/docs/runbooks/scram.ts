@@ -1,7 +1,7 @@
 /** Lets a client log in to an embedded cluster with SCRAM-SHA-512. The cluster does not check the client's proof. */
 import { createHmac, pbkdf2Sync } from "node:crypto"
-import { saslAuthenticate } from "../../../src/wire/messages/saslAuthenticate.ts"
-import { saslHandshake } from "../../../src/wire/messages/saslHandshake.ts"
+import { saslAuthenticate } from "../../../src/kafka/wire/messages/saslAuthenticate.ts"
+import { saslHandshake } from "../../../src/kafka/wire/messages/saslHandshake.ts"
 import type { Embedded } from "../../../test/kit/embedded/embedded.ts"
 import { handler } from "../../../test/kit/embedded/handlers/handler.ts"
 

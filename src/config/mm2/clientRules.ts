@@ -4,7 +4,7 @@
  * Whatever onceover's YAML accepts is accepted. Beyond that, a tuning setting that does not apply is ignored with a reason,
  * because it is valid in MirrorMaker. A setting that authentication or TLS depends on is rejected if it is unsupported.
  */
-import { isSecretSetting } from "../../wire/settings.ts"
+import { isSecretSetting } from "../../kafka/wire/settings.ts"
 import { checkClientSettings } from "../clientSettings.ts"
 import { FIXED, KAFKA_SETTINGS, LIBRDKAFKA, namesOf, RANGES, type Scope, whyUnsupported } from "../kafkaSettings.ts"
 import { REGISTRY_SETTINGS, registrySettingName } from "../registrySettings.ts"

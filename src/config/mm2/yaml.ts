@@ -3,7 +3,7 @@
  * text.
  */
 import { Document, type Scalar, YAMLMap, YAMLSeq } from "yaml"
-import { isSecretSetting } from "../../wire/settings.ts"
+import { isSecretSetting } from "../../kafka/wire/settings.ts"
 import { flowSettings } from "../flowSettings.ts"
 import { splitTopLevel } from "./toTree.ts"
 import { listDifferingDefaults, MM2_DEFAULT } from "./defaults.ts"

@@ -1,12 +1,12 @@
 /** Consumer mode: takes a position that the source no longer has to the gap policy. */
 import { Effect } from "effect"
-import type { GapError } from "../../group/errors.ts"
+import type { GapError } from "../../kafka/group/errors.ts"
 import { firstUncovered, type RangeSet } from "../../util/offsetRanges.ts"
-import type { WireError } from "../../wire/errors.ts"
-import { partitionNameOf, type SourcePartition } from "../../wire/partitionName.ts"
-import { describeNotReplayed } from "../commands/replays.ts"
-import { isPurged } from "../progress/purges.ts"
-import type { GapMonitor } from "../progress/sourceMonitor.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import { partitionNameOf, type SourcePartition } from "../../kafka/wire/partitionName.ts"
+import { describeNotReplayed } from "../state/commandRecords/replays.ts"
+import { isPurged } from "../state/progress/purges.ts"
+import type { GapMonitor } from "../state/progress/sourceMonitor.ts"
 
 /** Returns the offset after the first deleted offsets that need no report, or `gap.from` if there are none. */
 const skipHarmless = Effect.fnUntraced(function*(monitor: GapMonitor, at: SourcePartition, { from, to }: GapError) {

@@ -1,15 +1,15 @@
 /** Builds a flow's translator, for the running flow and for commands. */
 import { Effect } from "effect"
 import type { ResolvedConfig } from "../../config/types.ts"
-import type { FloorRule } from "../offsets/lowerBounds.ts"
-import type { OffsetMapReader } from "../offsets/offsetsTopic.ts"
-import { OtherDirection } from "../offsets/otherDirection.ts"
-import { Translator } from "../offsets/translator.ts"
-import type { ConnectedFlow } from "../topics/connectedFlow.ts"
-import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { watchOtherWriters } from "../topics/sharedTargets.ts"
-import { loopsBack } from "../topics/topology.ts"
-import { findTwoWayTopics } from "../topics/twoWayTopics.ts"
+import type { FloorRule } from "../guarantees/offsets/lowerBounds.ts"
+import type { OffsetMapReader } from "../guarantees/offsets/offsetsTopic.ts"
+import { OtherDirection } from "../guarantees/offsets/otherDirection.ts"
+import { Translator } from "../guarantees/offsets/translator.ts"
+import type { ConnectedFlow } from "../state/topics/connectedFlow.ts"
+import type { MirroredTopic } from "../state/topics/selectTopics.ts"
+import { watchOtherWriters } from "../state/topics/sharedTargets.ts"
+import { loopsBack } from "../state/topics/topology.ts"
+import { findTwoWayTopics } from "../state/topics/twoWayTopics.ts"
 
 export interface TranslatedFlow extends Pick<ConnectedFlow, "flow" | "clusters" | "controlLog"> {
   /** The effective guarantee. */

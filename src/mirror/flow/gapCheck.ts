@@ -1,12 +1,12 @@
 /** Checks each topic for source gaps before the lanes read it: at the start, and once it is new, resumed or reversed. */
 import { Deferred, Effect, Schedule, Semaphore } from "effect"
-import type { WireError } from "../../wire/errors.ts"
-import { isRetriable } from "../../wire/retry.ts"
-import { selectPermitted } from "../commands/flowCommands.ts"
-import { LogStartsRecord } from "../control/records.ts"
-import { toDoneLookup } from "../ledger/doneLookup.ts"
-import type { GapStore } from "../progress/gapPolicy.ts"
-import type { MirroredTopic } from "../topics/selectTopics.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import { isRetriable } from "../../kafka/wire/retry.ts"
+import { selectPermitted } from "../state/commandRecords/flowCommands.ts"
+import { LogStartsRecord } from "../state/controlTopic/records.ts"
+import { toDoneLookup } from "../guarantees/ledgerLifecycle/doneLookup.ts"
+import type { GapStore } from "../state/progress/gapPolicy.ts"
+import type { MirroredTopic } from "../state/topics/selectTopics.ts"
 import { Clusters, Control, Flow, Ledger, Monitor, Routing, Topics } from "./services.ts"
 
 /** An unavailable control topic must not keep the flow from its topics. */

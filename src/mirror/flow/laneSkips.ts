@@ -1,7 +1,7 @@
 /** Gives the lanes the skipped records, and the command that skips one. */
-import type { Skips } from "../lane/skips.ts"
-import { formatCommand } from "../commands/commandText.ts"
-import type { CommandFollower } from "../commands/follower.ts"
+import type { Skips } from "../records/lane/skips.ts"
+import { formatCommand } from "../state/commandRecords/commandText.ts"
+import type { CommandFollower } from "../state/commandRecords/follower.ts"
 
 export const makeSkips = (follower: CommandFollower, file: string, flow: string): Skips => ({
   count: () => follower.commands.skipCount,

@@ -2,25 +2,30 @@
 import { Effect, type Scope } from "effect"
 import { groupOffsetReset } from "../../config/flowStart.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
-import type { GapError } from "../../group/errors.ts"
-import type { GroupError } from "../../group/consumer.ts"
-import type { ResolveGap, StartAt } from "../../group/consumerState.ts"
+import type { GapError } from "../../kafka/group/errors.ts"
+import type { GroupError } from "../../kafka/group/consumer.ts"
+import type { ResolveGap, StartAt } from "../../kafka/group/consumerState.ts"
 import type { FlowMetrics } from "../../metrics/flowMetrics.ts"
 import type { ShareEvent } from "../../share/consumer.ts"
 import type { ShareError } from "../../share/errors.ts"
-import type { Cluster } from "../../wire/cluster.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { pluralize } from "../../util/plural.ts"
-import type { WireError } from "../../wire/errors.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
 import { format } from "../../util/offsetRanges.ts"
-import type { TopicPartition } from "../../wire/partitionName.ts"
-import { type ClientConfig, type ClientSettings, parseClientConfig, type SettingsError } from "../../wire/settings.ts"
-import type { Source } from "../sources/delivery.ts"
-import type { TransactionBudget } from "../lane/transactionBudget.ts"
-import { laneBufferBytes } from "../lane/transactionSizer.ts"
+import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
+import {
+  type ClientConfig,
+  type ClientSettings,
+  parseClientConfig,
+  type SettingsError
+} from "../../kafka/wire/settings.ts"
+import type { Source } from "../records/sources/delivery.ts"
+import type { TransactionBudget } from "../records/lane/transactionBudget.ts"
+import { laneBufferBytes } from "../records/lane/transactionSizer.ts"
 import type { Log } from "../../util/log.ts"
-import type { Assignments } from "../sources/assignments.ts"
-import { makeGroupSource } from "../sources/groupSource.ts"
-import { makeShareSource } from "../sources/shareSource.ts"
+import type { Assignments } from "../records/sources/assignments.ts"
+import { makeGroupSource } from "../records/sources/groupSource.ts"
+import { makeShareSource } from "../records/sources/shareSource.ts"
 import { membershipOf } from "../connect.ts"
 
 export type LaneSourceError = ShareError | GroupError | WireError | SettingsError

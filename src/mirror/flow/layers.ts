@@ -1,33 +1,37 @@
 /** Builds a flow's services in order: connect, choose the binding, run the guards, prepare the clusters, open the ledger. */
 import { type Context, Deferred, Effect, Layer } from "effect"
 import type { ResolvedConfig } from "../../config/types.ts"
-import { BlockedPartitions } from "../catchUp/blockedPartitions.ts"
-import { formatCommand } from "../commands/commandText.ts"
-import { readCommands, selectPermitted } from "../commands/flowCommands.ts"
-import { CommandFollower } from "../commands/follower.ts"
-import { makeRandomId } from "../commands/sender.ts"
+import { BlockedPartitions } from "../tasks/catchUp/blockedPartitions.ts"
+import { formatCommand } from "../state/commandRecords/commandText.ts"
+import { readCommands, selectPermitted } from "../state/commandRecords/flowCommands.ts"
+import { CommandFollower } from "../state/commandRecords/follower.ts"
+import { makeRandomId } from "../state/commandRecords/sender.ts"
 import { listTopicReplays, startReplays } from "./startReplays.ts"
-import { namingOf } from "../topics/naming.ts"
+import { namingOf } from "../state/topics/naming.ts"
 import { assertGroup, assertMembership, connectFlow, describeSameCluster } from "../connect.ts"
-import { makeControlLog } from "../control/controlLog.ts"
-import { makeLeadership } from "../control/leader.ts"
-import { makeSettingsExchange } from "../control/otherProcesses.ts"
+import { makeControlLog } from "../state/controlTopic/controlLog.ts"
+import { makeLeadership } from "../state/controlTopic/leader.ts"
+import { makeSettingsExchange } from "../state/controlTopic/otherProcesses.ts"
 import { FlowStopped, type GuaranteeChanged, type RestartRequested } from "../errors.ts"
-import { FlowGuards } from "../guards/runner.ts"
-import { watchSourceGaps } from "../guards/sourceGap.ts"
-import { beginWithoutLedger, type LedgerLifecycleOptions, openLedgerLifecycle } from "../ledger/lifecycle.ts"
-import { findGapAmong } from "../progress/ledgerGaps.ts"
-import { reportOpenTransactions } from "../progress/openTransactions.ts"
-import { makeSourceMonitor } from "../progress/sourceMonitor.ts"
-import { prepareShareGroup } from "../ledger/start/prepareShareGroup.ts"
+import { FlowGuards } from "../tasks/guards/runner.ts"
+import { watchSourceGaps } from "../tasks/guards/sourceGap.ts"
+import {
+  beginWithoutLedger,
+  type LedgerLifecycleOptions,
+  openLedgerLifecycle
+} from "../guarantees/ledgerLifecycle/lifecycle.ts"
+import { findGapAmong } from "../state/progress/ledgerGaps.ts"
+import { reportOpenTransactions } from "../state/progress/openTransactions.ts"
+import { makeSourceMonitor } from "../state/progress/sourceMonitor.ts"
+import { prepareShareGroup } from "../guarantees/ledgerLifecycle/start/prepareShareGroup.ts"
 import { reportLimits } from "../status/brokerLimits.ts"
 import { reportBrokerProblems } from "../status/brokerProblems.ts"
 import { makeLog } from "../../util/log.ts"
-import { summarizeGroups } from "../sync/groupOffset.ts"
-import { ownGroups } from "../sync/internalGroups.ts"
-import { FlowTopics } from "../topics/flowTopics.ts"
-import { OutputTopics } from "../topics/outputTopics.ts"
-import { openLaneChains } from "../transforms/build.ts"
+import { summarizeGroups } from "../tasks/sync/groupOffset.ts"
+import { ownGroups } from "../tasks/sync/internalGroups.ts"
+import { FlowTopics } from "../state/topics/flowTopics.ts"
+import { OutputTopics } from "../state/topics/outputTopics.ts"
+import { openLaneChains } from "../records/transforms/build.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import { openGuarantee } from "./guarantee.ts"
 import { openFlowOffsets } from "./offsetTasks.ts"
@@ -46,9 +50,9 @@ import {
   Schemas,
   Topics
 } from "./services.ts"
-import { hasSelection, listClosedTopics } from "../commands/directions.ts"
-import { blockNewTopics } from "../access/changeBlocks.ts"
-import { protectNewTopics } from "../access/newTopics.ts"
+import { hasSelection, listClosedTopics } from "../state/commandRecords/directions.ts"
+import { blockNewTopics } from "../tasks/access/changeBlocks.ts"
+import { protectNewTopics } from "../tasks/access/newTopics.ts"
 
 const makeFlow = Effect.fnUntraced(function*(config: ResolvedConfig, handle: FlowHandle) {
   const { groupId, groupProtocol, source } = handle.flow
@@ -224,7 +228,7 @@ const startSchemas = Effect.gen(function*() {
   const { blocked, topics } = yield* Topics
   const { controlLog, follower, leadership } = yield* Control
   yield* follower.refresh
-  const { startFlowSchemas } = yield* Effect.promise(() => import("../schemas/flowSchemas.ts"))
+  const { startFlowSchemas } = yield* Effect.promise(() => import("../tasks/schemas/flowSchemas.ts"))
   const schemas = yield* startFlowSchemas(config, flow, {
     controlLog,
     leadership,

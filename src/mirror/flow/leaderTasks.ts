@@ -1,10 +1,10 @@
 /** The work that one process does for the whole flow, while it is the leader. */
 import { Clock, Effect, Schedule } from "effect"
-import { type ControlTask, runTasks } from "../control/tasks.ts"
+import { type ControlTask, runTasks } from "../state/controlTopic/tasks.ts"
 import { watchHangingTransactions } from "./hangingTransactions.ts"
-import { listReroutedTopics } from "../transforms/routed.ts"
+import { listReroutedTopics } from "../records/transforms/routed.ts"
 import { showLastingProblems } from "../status/lastingProblems.ts"
-import { watchTombstones } from "../sync/tombstones.ts"
+import { watchTombstones } from "../tasks/sync/tombstones.ts"
 import { makeControlTasks } from "./controlTasks.ts"
 import { watchReadiness } from "./readinessTask.ts"
 import { Clusters, Control, Flow, Ledger, OffsetMap, Routing, Topics } from "./services.ts"

@@ -1,18 +1,18 @@
 /** Opens a flow's offset map from outside the flow, which need not be running. */
 import { Effect, type Scope } from "effect"
 import { offsetModeOf } from "../../config/offsetMode.ts"
-import { findTopic } from "../../admin/internalTopic.ts"
+import { findTopic } from "../../kafka/admin/internalTopic.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { connectFlow } from "../connect.ts"
-import { openIdentityMap } from "../equal/equalFlow.ts"
+import { openIdentityMap } from "../guarantees/equal/equalFlow.ts"
 import { FlowStopped } from "../errors.ts"
 import { chooseGuarantee, noopHooks, refusalOf } from "./bindings.ts"
 import { makeFlowTranslator, type TranslatedFlow } from "./flowTranslator.ts"
-import { SyncedOffsets } from "../sync/syncedOffsets.ts"
-import { groupsOfMirrors, ownGroups } from "../sync/internalGroups.ts"
-import { readTopicMapping } from "../topics/readMapping.ts"
-import { makeGroupPass, type OpenFlow, type RunGroupPass } from "../sync/groupPass.ts"
-import { offsetsTopicName, openOffsetsTopic } from "../offsets/offsetsTopic.ts"
+import { SyncedOffsets } from "../tasks/sync/syncedOffsets.ts"
+import { groupsOfMirrors, ownGroups } from "../tasks/sync/internalGroups.ts"
+import { readTopicMapping } from "../state/topics/readMapping.ts"
+import { makeGroupPass, type OpenFlow, type RunGroupPass } from "../tasks/sync/groupPass.ts"
+import { offsetsTopicName, openOffsetsTopic } from "../guarantees/offsets/offsetsTopic.ts"
 
 /** Reads the flow's guarantee, its control records, its topic mapping and onceover's own groups. */
 const readFlowState = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {

@@ -2,11 +2,11 @@
 import { Effect, Scope } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { connectFlow, connectTarget, type TargetClusters } from "../connect.ts"
-import { openReadOnlyControlLog } from "../control/controlLog.ts"
-import type { FlowReader } from "../failover/reader.ts"
-import { toKnown, toUnknown } from "../findings/observed.ts"
-import { groupsOfMirrors } from "../sync/internalGroups.ts"
-import { listStoredTopics } from "../topics/storedTopics.ts"
+import { openReadOnlyControlLog } from "../state/controlTopic/controlLog.ts"
+import type { FlowReader } from "../tasks/failover/reader.ts"
+import { toKnown, toUnknown } from "../state/findings/observed.ts"
+import { groupsOfMirrors } from "../tasks/sync/internalGroups.ts"
+import { listStoredTopics } from "../state/topics/storedTopics.ts"
 import { openGroupPass } from "./openFlow.ts"
 
 const makeReader = Effect.fnUntraced(function*(

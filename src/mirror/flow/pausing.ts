@@ -1,16 +1,16 @@
 /** Keeps a flow's lanes subscribed to exactly the topics in the state "mirroring", and ends them when the group must be moved. */
 import { Deferred, Effect, Fiber, FiberSet } from "effect"
 import { listFirst } from "../../util/text.ts"
-import { readCommands, selectPermitted } from "../commands/flowCommands.ts"
+import { readCommands, selectPermitted } from "../state/commandRecords/flowCommands.ts"
 import { TOPIC_STATES, type TopicState } from "../../metrics/status.ts"
 import { findNewReplays } from "./startReplays.ts"
 import { RestartRequested } from "../errors.ts"
-import { StuckPartitions } from "../progress/stuckPartitions.ts"
+import { StuckPartitions } from "../state/progress/stuckPartitions.ts"
 import { runLanes } from "./lanes.ts"
 import type { LaneSourceError } from "./laneSource.ts"
 import { Control, Flow, GapCheck, Guarantee, Ledger, Monitor, Topics } from "./services.ts"
-import { toTopicState } from "../commands/topicStates.ts"
-import { listPausedReplays } from "../commands/replays.ts"
+import { toTopicState } from "../state/commandRecords/topicStates.ts"
+import { listPausedReplays } from "../state/commandRecords/replays.ts"
 
 /** How often a flow without lanes checks whether it is stopping or has a topic again. */
 const IDLE_POLL_MS = 200

@@ -11,28 +11,34 @@
  * There is no lock. Any process may perform the steps, and repeat them after a crash: no lane runs before step 5.
  */
 import { Effect, Schema } from "effect"
-import { alterGroupOffsets, isGroupActiveError } from "../../admin/groups.ts"
-import { endOffsets, startOffsets, toPartitionCounts, toTopicLogs } from "../../admin/listOffsets.ts"
-import { hasActiveMembers } from "../../group/groupType.ts"
+import { alterGroupOffsets, isGroupActiveError } from "../../kafka/admin/groups.ts"
+import { endOffsets, startOffsets, toPartitionCounts, toTopicLogs } from "../../kafka/admin/listOffsets.ts"
+import { hasActiveMembers } from "../../kafka/group/groupType.ts"
 import type { BindingCandidate } from "../../txn/binding.ts"
 import { awaitEarlierGenerations, type NewGeneration, writeGenerations } from "../../txn/ledger/generations.ts"
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import { openLedger } from "../../txn/ledger/sharedLedger.ts"
 import { makeProducer } from "../../txn/producer/producer.ts"
 import { listTopics } from "../../util/plural.ts"
-import { partitionName, partitionNameOf } from "../../wire/partitionName.ts"
-import { type ControlRecords, ReplayClaimRecord, ReplayStartRecord } from "../control/records.ts"
-import { findLedger } from "../ledger/bypass.ts"
-import { topicIdOf } from "../offsets/laneRecords.ts"
+import { partitionName, partitionNameOf } from "../../kafka/wire/partitionName.ts"
+import { type ControlRecords, ReplayClaimRecord, ReplayStartRecord } from "../state/controlTopic/records.ts"
+import { findLedger } from "../guarantees/ledgerLifecycle/bypass.ts"
+import { topicIdOf } from "../guarantees/offsets/laneRecords.ts"
 import type { FlowState } from "../status/flowState.ts"
 import type { Log } from "../../util/log.ts"
-import type { ConnectedFlow } from "../topics/connectedFlow.ts"
-import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { predictTargetTopic } from "../transforms/routed.ts"
-import { formatCancelReplay } from "../commands/commandText.ts"
-import { describeExpired, isClaimed, listReplays, type Replay, replayStartKey } from "../commands/replays.ts"
-import { orderRecords } from "../commands/sender.ts"
-import { findTopics } from "../../admin/findTopics.ts"
+import type { ConnectedFlow } from "../state/topics/connectedFlow.ts"
+import type { MirroredTopic } from "../state/topics/selectTopics.ts"
+import { predictTargetTopic } from "../records/transforms/routed.ts"
+import { formatCancelReplay } from "../state/commandRecords/commandText.ts"
+import {
+  describeExpired,
+  isClaimed,
+  listReplays,
+  type Replay,
+  replayStartKey
+} from "../state/commandRecords/replays.ts"
+import { orderRecords } from "../state/commandRecords/sender.ts"
+import { findTopics } from "../../kafka/admin/findTopics.ts"
 
 export interface StartReplaysOptions extends Pick<ConnectedFlow, "flow" | "clusters" | "chain" | "controlLog"> {
   /** The configuration file, for messages. */

@@ -2,7 +2,7 @@
 import { Effect, type Scope } from "effect"
 import type { FlowMetrics } from "../../metrics/flowMetrics.ts"
 import type { Log } from "../../util/log.ts"
-import type { BrokerProblem, Cluster } from "../../wire/cluster.ts"
+import type { BrokerProblem, Cluster } from "../../kafka/wire/cluster.ts"
 import { OpenCluster } from "../sharedClusters.ts"
 
 const INTERVAL_MS = 1_000

@@ -5,9 +5,9 @@
 import type { FailoverStatus } from "../../metrics/failoverStatus.ts"
 import type { TopicState } from "../../metrics/status.ts"
 import { type RangeSet, union } from "../../util/offsetRanges.ts"
-import { PAUSE_MS, type ThrottlePeriod } from "../../wire/client/throttle.ts"
-import { partitionName, type TopicPartition } from "../../wire/partitionName.ts"
-import { wasRecreated } from "../../wire/topicId.ts"
+import { PAUSE_MS, type ThrottlePeriod } from "../../kafka/wire/client/throttle.ts"
+import { partitionName, type TopicPartition } from "../../kafka/wire/partitionName.ts"
+import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import { RecentRate } from "./recentRate.ts"
 import { TaskAges } from "./taskAges.ts"
 

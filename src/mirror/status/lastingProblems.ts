@@ -2,7 +2,7 @@
 import { Clock, Effect } from "effect"
 import type { FlowMetrics } from "../../metrics/flowMetrics.ts"
 import type { Log } from "../../util/log.ts"
-import { nowMs } from "../../wire/retry.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
 import type { FlowState } from "./flowState.ts"
 
 /** A check fails briefly whenever a partition gets another leader. */

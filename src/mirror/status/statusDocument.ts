@@ -3,9 +3,9 @@ import { listFirst } from "../../util/text.ts"
 import type { FlowMetrics, GroupSyncState } from "../../metrics/flowMetrics.ts"
 import type { FlowSample } from "../../metrics/history.ts"
 import type { ControlStatus, StatusInput } from "../../metrics/status.ts"
-import { PAUSE_MS, type ThrottlePeriod } from "../../wire/client/throttle.ts"
+import { PAUSE_MS, type ThrottlePeriod } from "../../kafka/wire/client/throttle.ts"
 import { type FlowState, isLagStale, type PartitionState, type TaskState } from "./flowState.ts"
-import { partitionNameOf } from "../../wire/partitionName.ts"
+import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 
 interface ReportedFlow {
   readonly state: FlowState

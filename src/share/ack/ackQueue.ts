@@ -5,13 +5,13 @@
  * group is therefore split in half and resent until each range has its own result, so a lost lock affects only its range.
  */
 import { Deferred, Effect } from "effect"
-import { BrokerError } from "../../wire/errors.ts"
+import { BrokerError } from "../../kafka/wire/errors.ts"
 import * as Ranges from "../../util/offsetRanges.ts"
 import type { AckPart } from "./ackBatches.ts"
 import { REDELIVERED, type Hold } from "../acquiredRecords.ts"
 import { partitionKey } from "../fetch/shareSession.ts"
 import { classifyAckError } from "../errorActions.ts"
-import { partitionNameOf } from "../../wire/partitionName.ts"
+import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 
 export interface AckResult extends AckPart {
   /**

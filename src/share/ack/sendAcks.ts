@@ -5,11 +5,11 @@
  * lost lock would also reject the acknowledgements.
  */
 import { Effect, Result } from "effect"
-import { kafkaError } from "../../wire/protocol/kafkaErrors.ts"
-import { shareAcknowledge } from "../../wire/messages/shareAcknowledge.ts"
+import { kafkaError } from "../../kafka/wire/protocol/kafkaErrors.ts"
+import { shareAcknowledge } from "../../kafka/wire/messages/shareAcknowledge.ts"
 import * as Ranges from "../../util/offsetRanges.ts"
-import type { ResponseOf } from "../../wire/protocol/schema.ts"
-import { nowMs } from "../../wire/retry.ts"
+import type { ResponseOf } from "../../kafka/wire/protocol/schema.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
 import { ackBatches, type WireAckType } from "./ackBatches.ts"
 import { type AckUnit, makeTicket } from "./ackQueue.ts"
 import { handleAckResult } from "../fetch/fetchResponse.ts"

@@ -15,8 +15,8 @@
  * also use one attempt, and could archive a record that was about to be acknowledged.
  */
 import { Effect, Fiber, Result } from "effect"
-import { shareFetch } from "../../wire/messages/shareFetch.ts"
-import { nowMs } from "../../wire/retry.ts"
+import { shareFetch } from "../../kafka/wire/messages/shareFetch.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
 import { applyFetch, summarizePartitions } from "./fetchResponse.ts"
 import { sendAcknowledge, sendClose } from "../ack/sendAcks.ts"
 import { type BrokerLink, type PollLimits, type ShareConsumerState } from "../consumerState.ts"
@@ -26,7 +26,7 @@ import { handleRequestFailure, byTopic } from "./sessionRequests.ts"
 import type { Hold } from "../acquiredRecords.ts"
 import type { PartitionSubset } from "./partitionRotation.ts"
 import { nextEpoch, partitionKey, type TopicIdPartition } from "./shareSession.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import { partitionName } from "../../kafka/wire/partitionName.ts"
 
 export type Step =
   | { readonly kind: "close" | "end" | "acknowledge" | "reopen" }

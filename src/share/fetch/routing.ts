@@ -3,8 +3,8 @@
  * whenever either changes. Partitions without a topic name or leader are retried indefinitely, with backoff.
  */
 import { Effect, Result } from "effect"
-import type { TopicMetadata } from "../../wire/cluster.ts"
-import type { WireError } from "../../wire/errors.ts"
+import type { TopicMetadata } from "../../kafka/wire/cluster.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
 import { backoffMs, BrokerLink, type ShareConsumerState } from "../consumerState.ts"
 import { partitionKey, type TopicIdPartition } from "./shareSession.ts"
 import { forgetUnassigned, reportUnrouted } from "./unreachable.ts"

@@ -1,16 +1,16 @@
 /** Logic shared by ShareFetch and ShareAcknowledge: partition lists, top-level errors and session loss. */
 import { Effect } from "effect"
-import { BrokerError, isEncodingBug, type WireError } from "../../wire/errors.ts"
-import { explainDenial } from "../../wire/denied.ts"
+import { BrokerError, isEncodingBug, type WireError } from "../../kafka/wire/errors.ts"
+import { explainDenial } from "../../kafka/wire/denied.ts"
 import { size } from "../../util/offsetRanges.ts"
-import { nowMs } from "../../wire/retry.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
 import type { AckUnit } from "../ack/ackQueue.ts"
 import { backoffMs, type BrokerLink, type ShareConsumerState } from "../consumerState.ts"
 import { NO_SHARE_GROUPS, ShareError } from "../errors.ts"
 import type { TopicIdPartition } from "./shareSession.ts"
 import { onBrokerResponse, onBrokerFailure } from "./unreachable.ts"
 import { classifyResponseError } from "../errorActions.ts"
-import * as Code from "../../wire/protocol/errorCodes.ts"
+import * as Code from "../../kafka/wire/protocol/errorCodes.ts"
 
 /** Partitions grouped by topic id, as requests list them. */
 export const byTopic = <P extends TopicIdPartition, V>(

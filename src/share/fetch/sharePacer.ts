@@ -2,7 +2,7 @@
  * Decides when a broker's share session fetches next, how much, and how long the broker may wait. brokerLoop.ts sends the
  * requests. Times are monotonic milliseconds. Pure.
  */
-import { FetchSizeByLatency } from "../../wire/client/fetchSizeByLatency.ts"
+import { FetchSizeByLatency } from "../../kafka/wire/client/fetchSizeByLatency.ts"
 import type { FetchSummary } from "./laggingPartitions.ts"
 import { PartitionRotation, type PartitionSubset } from "./partitionRotation.ts"
 import { SessionThrottle } from "./sessionThrottle.ts"

@@ -2,11 +2,11 @@
  * Reports partitions that cannot be read because their broker is down or rejects them, or they have no leader. Brief outages are
  * routine and not reported. A reported partition gets a recovery event once any broker serves it again.
  */
-import type { WireError } from "../../wire/errors.ts"
-import { kafkaError } from "../../wire/protocol/kafkaErrors.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import { kafkaError } from "../../kafka/wire/protocol/kafkaErrors.ts"
 import type { BrokerLink, ShareConsumerState } from "../consumerState.ts"
 import { partitionKey, type TopicIdPartition } from "./shareSession.ts"
-import { describeDenial } from "../../wire/denied.ts"
+import { describeDenial } from "../../kafka/wire/denied.ts"
 
 /** Consecutive failures tolerated before reporting: a few seconds with the default backoff. */
 const REPORT_AFTER = 5

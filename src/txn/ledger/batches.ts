@@ -1,8 +1,8 @@
 /** Converts between the ledger topic's record batches and ledger entries. */
-import { ProtocolError } from "../../wire/protocol/bytes.ts"
-import { ABORT, COMMIT, controlType } from "../../wire/batch/marker.ts"
-import type { BatchView } from "../../wire/batch/recordBatch.ts"
-import { decodeRecords, encodeBatch } from "../../wire/batch/records.ts"
+import { ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
+import { ABORT, COMMIT, controlType } from "../../kafka/wire/batch/marker.ts"
+import type { BatchView } from "../../kafka/wire/batch/recordBatch.ts"
+import { decodeRecords, encodeBatch } from "../../kafka/wire/batch/records.ts"
 import type { RangeSet } from "../../util/offsetRanges.ts"
 import { decodeEntry, encodeEntry, type LedgerEntry } from "./entry.ts"
 import type { DecodedBatch } from "./ledgerState.ts"

@@ -14,7 +14,7 @@
 import { Effect } from "effect"
 import { pluralize } from "../../util/plural.ts"
 import { EMPTY, type RangeSet, size, subtract } from "../../util/offsetRanges.ts"
-import type { SourcePartition } from "../../wire/partitionName.ts"
+import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
 import type { BindingStopped } from "../bindingErrors.ts"
 import type { Producer } from "../producer/producer.ts"
 import { ledgerBatches } from "./batches.ts"

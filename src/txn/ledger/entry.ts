@@ -18,8 +18,8 @@
  *
  * Only an entry that names a replayed slot has version 2, so older releases can read the ledger of a flow that never replays.
  */
-import type { TopicPartition } from "../../wire/partitionName.ts"
-import { ByteReader, ByteWriter, ProtocolError } from "../../wire/protocol/bytes.ts"
+import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
+import { ByteReader, ByteWriter, ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
 import type { OffsetRange, RangeSet } from "../../util/offsetRanges.ts"
 
 /** Identifies a source partition permanently. A recreated topic has a new id, and therefore new slots. */

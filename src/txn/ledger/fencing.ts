@@ -6,8 +6,8 @@
  * processes that keep fencing each other would never finish a transaction.
  */
 import { Effect, FiberMap, type Scope } from "effect"
-import type { Cluster } from "../../wire/cluster.ts"
-import { nowMs } from "../../wire/retry.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
 import { defaultProducerSettings } from "../producer/producerSettings.ts"
 import { acquireProducerId } from "../producer/initProducerId.ts"
 import { describeTransaction } from "./hanging.ts"

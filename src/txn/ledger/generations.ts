@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import { rangeSet } from "../../util/offsetRanges.ts"
-import type { SourcePartition } from "../../wire/partitionName.ts"
+import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
 import { type Binding, BindingStopped } from "../binding.ts"
 import type { Producer } from "../producer/producer.ts"
 import { writeEntries } from "./bypassPeriods.ts"

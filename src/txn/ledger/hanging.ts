@@ -10,14 +10,14 @@
  * Only `writeMarker` fails. The other functions report an unreachable broker in their result.
  */
 import { Effect } from "effect"
-import type { Cluster } from "../../wire/cluster.ts"
-import { LEADER_NOT_AVAILABLE, TRANSACTIONAL_ID_NOT_FOUND } from "../../wire/protocol/errorCodes.ts"
-import { BrokerError, type WireError } from "../../wire/errors.ts"
-import { describeProducers } from "../../wire/messages/describeProducers.ts"
-import { describeTransactions } from "../../wire/messages/describeTransactions.ts"
-import { writeTxnMarkers } from "../../wire/messages/writeTxnMarkers.ts"
-import { partitionNameOf, type TopicPartition } from "../../wire/partitionName.ts"
-import type { ResponseOf } from "../../wire/protocol/schema.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import { LEADER_NOT_AVAILABLE, TRANSACTIONAL_ID_NOT_FOUND } from "../../kafka/wire/protocol/errorCodes.ts"
+import { BrokerError, type WireError } from "../../kafka/wire/errors.ts"
+import { describeProducers } from "../../kafka/wire/messages/describeProducers.ts"
+import { describeTransactions } from "../../kafka/wire/messages/describeTransactions.ts"
+import { writeTxnMarkers } from "../../kafka/wire/messages/writeTxnMarkers.ts"
+import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
+import type { ResponseOf } from "../../kafka/wire/protocol/schema.ts"
 import { coordinatorOf } from "../producer/initProducerId.ts"
 import {
   type RequestContext,
@@ -28,7 +28,7 @@ import {
   TIMEOUT_MS,
   type UnreachablePartitions
 } from "./leaderRequests.ts"
-import type { ProducerId } from "../../wire/protocol/bytes.ts"
+import type { ProducerId } from "../../kafka/wire/protocol/bytes.ts"
 
 /** Markers are usually written within this time. */
 const MARKER_WAIT_MS = 20

@@ -4,11 +4,11 @@
  * open.
  */
 import { Effect } from "effect"
-import type { Cluster } from "../../wire/cluster.ts"
-import { BrokerError, type WireError } from "../../wire/errors.ts"
-import { describeTransactions } from "../../wire/messages/describeTransactions.ts"
-import { listAllTransactions } from "../../admin/topicWrites.ts"
-import type { ProducerId } from "../../wire/protocol/bytes.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import { BrokerError, type WireError } from "../../kafka/wire/errors.ts"
+import { describeTransactions } from "../../kafka/wire/messages/describeTransactions.ts"
+import { listAllTransactions } from "../../kafka/admin/topicWrites.ts"
+import type { ProducerId } from "../../kafka/wire/protocol/bytes.ts"
 import { acquireProducerId, coordinatorOf } from "../producer/initProducerId.ts"
 import type { ProducerRefused } from "../producer/produceErrors.ts"
 import { defaultProducerSettings } from "../producer/producerSettings.ts"

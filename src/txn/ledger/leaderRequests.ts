@@ -1,18 +1,18 @@
 /** Sends one request to each leader of some partitions, without retries. Never fails: the result lists unreachable partitions. */
 import { Effect } from "effect"
-import type { Cluster, Destination, RequestOptions } from "../../wire/cluster.ts"
-import { UNKNOWN_SERVER_ERROR } from "../../wire/protocol/errorCodes.ts"
-import type { ConnectionError, WireError } from "../../wire/errors.ts"
-import { kafkaError } from "../../wire/protocol/kafkaErrors.ts"
-import { queryLeader } from "../../admin/listOffsets.ts"
+import type { Cluster, Destination, RequestOptions } from "../../kafka/wire/cluster.ts"
+import { UNKNOWN_SERVER_ERROR } from "../../kafka/wire/protocol/errorCodes.ts"
+import type { ConnectionError, WireError } from "../../kafka/wire/errors.ts"
+import { kafkaError } from "../../kafka/wire/protocol/kafkaErrors.ts"
+import { queryLeader } from "../../kafka/admin/listOffsets.ts"
 import {
   type PartitionResponse,
   type PartitionsByTopic,
   type PartitionsResponse,
   sendToLeaders
-} from "../../admin/sendToLeaders.ts"
-import { LATEST } from "../../wire/messages/listOffsets.ts"
-import { partitionNameOf, type TopicPartition } from "../../wire/partitionName.ts"
+} from "../../kafka/admin/sendToLeaders.ts"
+import { LATEST } from "../../kafka/wire/messages/listOffsets.ts"
+import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 
 /** The default request timeout. Callers retry later. */
 export const TIMEOUT_MS = 3_000

@@ -10,7 +10,7 @@
  * 2. Done offsets are never removed. A snapshot is merged into them. Only a slot's newest generation is kept (R16).
  * 3. Every batch before `next` has been applied.
  */
-import { type ProducerId, ProtocolError } from "../../wire/protocol/bytes.ts"
+import { type ProducerId, ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
 import { MutableRangeSet } from "../../util/mutableRangeSet.ts"
 import { EMPTY, overlaps, type RangeSet } from "../../util/offsetRanges.ts"
 import { type DoneEntry, type LedgerEntry, type BypassEntry, type Slot, slotKey } from "./entry.ts"

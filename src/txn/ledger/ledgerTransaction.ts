@@ -28,7 +28,7 @@ import type { LedgerReader } from "./reader.ts"
 import { checkClaims, type Claim, claimsOf, type TransactionIdentity } from "./rules.ts"
 import type { UndecidedEntry } from "./ledgerState.ts"
 import type { SharedLedger } from "./sharedLedger.ts"
-import { partitionNameOf, partitionName } from "../../wire/partitionName.ts"
+import { partitionNameOf, partitionName } from "../../kafka/wire/partitionName.ts"
 
 /** The parts of a lane that a transaction uses. */
 export interface TransactionLane {

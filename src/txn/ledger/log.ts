@@ -6,12 +6,16 @@
  * until it knows its high watermark (KIP-207).
  */
 import { Effect } from "effect"
-import { awaitTopic, internalTopic } from "../../admin/internalTopic.ts"
-import type { BatchView } from "../../wire/batch/recordBatch.ts"
-import type { Cluster } from "../../wire/cluster.ts"
-import type { WireError } from "../../wire/errors.ts"
-import { INCONSISTENT_TOPIC_ID, UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from "../../wire/protocol/errorCodes.ts"
-import { wasRecreated } from "../../wire/topicId.ts"
+import { awaitTopic, internalTopic } from "../../kafka/admin/internalTopic.ts"
+import type { BatchView } from "../../kafka/wire/batch/recordBatch.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import {
+  INCONSISTENT_TOPIC_ID,
+  UNKNOWN_TOPIC_ID,
+  UNKNOWN_TOPIC_OR_PARTITION
+} from "../../kafka/wire/protocol/errorCodes.ts"
+import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import { plainError } from "../../util/plainError.ts"
 
 /** The only partition of the ledger topic that is used. Conflicts are detected by the order of its entries (R5). */

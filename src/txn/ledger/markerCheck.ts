@@ -8,11 +8,15 @@
  *   the leader has can be lost with the leader. A transaction that is still open then is hanging, and gets its outcome's marker.
  */
 import { Effect, Semaphore } from "effect"
-import type { Cluster } from "../../wire/cluster.ts"
-import { CONCURRENT_TRANSACTIONS, LEADER_NOT_AVAILABLE, NOT_ENOUGH_REPLICAS } from "../../wire/protocol/errorCodes.ts"
-import { ConnectionError } from "../../wire/errors.ts"
-import { partitionNameOf, type TopicPartition } from "../../wire/partitionName.ts"
-import { nowMs } from "../../wire/retry.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import {
+  CONCURRENT_TRANSACTIONS,
+  LEADER_NOT_AVAILABLE,
+  NOT_ENOUGH_REPLICAS
+} from "../../kafka/wire/protocol/errorCodes.ts"
+import { ConnectionError } from "../../kafka/wire/errors.ts"
+import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
 import { BindingStopped } from "../bindingErrors.ts"
 import type { PartitionGate } from "../producer/partitionGate.ts"
 import { TransactionMustAbort } from "../producer/produceErrors.ts"
@@ -38,7 +42,7 @@ import {
 } from "./leaderRequests.ts"
 import type { TransactionIdentity } from "./rules.ts"
 import type { RecordedOutcome } from "./ledgerState.ts"
-import type { ProducerId } from "../../wire/protocol/bytes.ts"
+import type { ProducerId } from "../../kafka/wire/protocol/bytes.ts"
 
 /** How often an unresponsive leader is retried for partitions that the lane is not writing to. */
 const RECHECK_MS = 10_000

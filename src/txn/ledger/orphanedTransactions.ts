@@ -6,10 +6,10 @@
  * marker cannot end a newer transaction, however late it arrives.
  */
 import { Effect } from "effect"
-import type { Cluster } from "../../wire/cluster.ts"
-import type { WireError } from "../../wire/errors.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
 import type { BindingStopped } from "../bindingErrors.ts"
-import type { TopicPartition } from "../../wire/partitionName.ts"
+import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { defaultProducerSettings } from "../producer/producerSettings.ts"
 import { acquireProducerId } from "../producer/initProducerId.ts"
 import {

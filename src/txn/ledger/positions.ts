@@ -5,7 +5,7 @@
  */
 import { Effect } from "effect"
 import { type RangeSet } from "../../util/offsetRanges.ts"
-import type { SourcePartition } from "../../wire/partitionName.ts"
+import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
 import type { BindingStopped } from "../bindingErrors.ts"
 import { slotKey } from "./entry.ts"
 import { slotOf } from "./rules.ts"

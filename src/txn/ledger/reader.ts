@@ -8,9 +8,9 @@
  * 3. So does a replay that begins after the first complete read (R16). A process therefore knows one generation of each slot.
  */
 import { Effect, type Scope } from "effect"
-import type { BatchView } from "../../wire/batch/recordBatch.ts"
-import { ProtocolError } from "../../wire/protocol/bytes.ts"
-import { isRetriable } from "../../wire/retry.ts"
+import type { BatchView } from "../../kafka/wire/batch/recordBatch.ts"
+import { ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
+import { isRetriable } from "../../kafka/wire/retry.ts"
 import { BindingStopped } from "../bindingErrors.ts"
 import { backOff } from "../producer/initProducerId.ts"
 import { readBatch } from "./batches.ts"

@@ -3,11 +3,11 @@
  * transaction may commit (R5). Waiting and fencing are left to the binding.
  */
 import { intersect, type RangeSet, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
-import { isTopicId } from "../../wire/topicId.ts"
+import { isTopicId } from "../../kafka/wire/topicId.ts"
 import type { SourceRange } from "../sourceRange.ts"
 import { type Slot, slotKey } from "./entry.ts"
 import type { LedgerState, UndecidedEntry } from "./ledgerState.ts"
-import type { ProducerId } from "../../wire/protocol/bytes.ts"
+import type { ProducerId } from "../../kafka/wire/protocol/bytes.ts"
 
 /** The offsets of one source partition that a transaction covers. */
 export interface Claim {

@@ -3,8 +3,8 @@
  * the fencer. The first lane opens it, and the last one closes it.
  */
 import { Effect, Exit, Scope, Semaphore } from "effect"
-import type { Cluster } from "../../wire/cluster.ts"
-import type { WireError } from "../../wire/errors.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
 import { BindingStopped } from "../bindingErrors.ts"
 import { makeProducer } from "../producer/producer.ts"
 import { type Fencer, makeFencer } from "./fencing.ts"
@@ -13,7 +13,7 @@ import { ensureLedgerTopic, type LedgerTopic } from "./ledgerTopic.ts"
 import { clusterLog, LEDGER_PARTITION } from "./log.ts"
 import { type LedgerReader, makeReader } from "./reader.ts"
 import { runSnapshots, SNAPSHOT_LIMITS, type SnapshotLimits } from "./snapshots.ts"
-import type { ProducerId } from "../../wire/protocol/bytes.ts"
+import type { ProducerId } from "../../kafka/wire/protocol/bytes.ts"
 
 export interface SharedLedger {
   readonly topic: LedgerTopic

@@ -18,7 +18,7 @@ import type { SnapshotEntry } from "./entry.ts"
 import { LEDGER_PARTITION } from "./log.ts"
 import type { LedgerReader } from "./reader.ts"
 import type { SnapshotContent, LedgerState, SlotDone } from "./ledgerState.ts"
-import type { ProducerId } from "../../wire/protocol/bytes.ts"
+import type { ProducerId } from "../../kafka/wire/protocol/bytes.ts"
 
 export interface SnapshotLimits {
   /** A snapshot is due once this many entries, or bytes of entries, follow the newest snapshot. */

@@ -5,13 +5,13 @@
  * transaction version 1, end the next transaction. The outcome is reported as unknown instead, and InitProducerId resolves it.
  */
 import { Clock, Effect } from "effect"
-import type { Cluster } from "../../wire/cluster.ts"
-import { UNKNOWN_TOPIC_OR_PARTITION } from "../../wire/protocol/errorCodes.ts"
-import { BrokerError, isEncodingBug, type WireError } from "../../wire/errors.ts"
-import { explainDenial } from "../../wire/denied.ts"
-import { addPartitionsToTxn } from "../../wire/messages/addPartitionsToTxn.ts"
-import { endTxn } from "../../wire/messages/endTxn.ts"
-import { nowMs } from "../../wire/retry.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import { UNKNOWN_TOPIC_OR_PARTITION } from "../../kafka/wire/protocol/errorCodes.ts"
+import { BrokerError, isEncodingBug, type WireError } from "../../kafka/wire/errors.ts"
+import { explainDenial } from "../../kafka/wire/denied.ts"
+import { addPartitionsToTxn } from "../../kafka/wire/messages/addPartitionsToTxn.ts"
+import { endTxn } from "../../kafka/wire/messages/endTxn.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
 import { ProducerRefused, TransactionMustAbort } from "./produceErrors.ts"
 import type { ProducerSettings } from "./producerSettings.ts"
 import type { ProducerIdentity } from "./sequences.ts"
@@ -22,7 +22,7 @@ import {
   type Outcome,
   type TransactionState
 } from "./transactionState.ts"
-import { partitionNameOf, partitionName, type TopicPartition } from "../../wire/partitionName.ts"
+import { partitionNameOf, partitionName, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 
 export interface Coordinator {
   readonly cluster: Cluster

@@ -4,7 +4,7 @@
  * Note: `maybeWritten` decides whether an abandoned batch is reported as "not written" or as "unknown", so it must be true
  * whenever the broker could have appended the batch.
  */
-import { CONCURRENT_TRANSACTIONS, NOT_ENOUGH_REPLICAS } from "../../wire/protocol/errorCodes.ts"
+import { CONCURRENT_TRANSACTIONS, NOT_ENOUGH_REPLICAS } from "../../kafka/wire/protocol/errorCodes.ts"
 
 export type ProduceAction =
   /** The batch is in the log. For a duplicate, the broker no longer knows its offset. */

@@ -6,12 +6,12 @@
  * an unknown outcome can be read from the target's log.
  */
 import { Duration, Effect, Random, Schedule } from "effect"
-import type { Cluster, Destination } from "../../wire/cluster.ts"
-import { CONCURRENT_TRANSACTIONS } from "../../wire/protocol/errorCodes.ts"
-import { BrokerError, type WireError } from "../../wire/errors.ts"
-import { explainDenial } from "../../wire/denied.ts"
-import { initProducerId } from "../../wire/messages/initProducerId.ts"
-import { backoffCeilingMs, isRetriable } from "../../wire/retry.ts"
+import type { Cluster, Destination } from "../../kafka/wire/cluster.ts"
+import { CONCURRENT_TRANSACTIONS } from "../../kafka/wire/protocol/errorCodes.ts"
+import { BrokerError, type WireError } from "../../kafka/wire/errors.ts"
+import { explainDenial } from "../../kafka/wire/denied.ts"
+import { initProducerId } from "../../kafka/wire/messages/initProducerId.ts"
+import { backoffCeilingMs, isRetriable } from "../../kafka/wire/retry.ts"
 import { ProducerRefused } from "./produceErrors.ts"
 import type { ProducerIdentity } from "./sequences.ts"
 

@@ -3,8 +3,8 @@
  *
  * An update with an older leader epoch never replaces a newer one. Without epochs (brokers before 2.4), the last update wins.
  */
-import type { TopicMetadata } from "../../wire/cluster.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import type { TopicMetadata } from "../../kafka/wire/cluster.ts"
+import { partitionName } from "../../kafka/wire/partitionName.ts"
 
 export interface PartitionLeader {
   readonly leader: number

@@ -1,7 +1,7 @@
 /** Delays adding a partition to a transaction until the producer's previous transaction has ended there (ledger rule R14). */
 import type { Effect } from "effect"
-import type { ConnectionError } from "../../wire/errors.ts"
-import type { TopicPartition } from "../../wire/partitionName.ts"
+import type { ConnectionError } from "../../kafka/wire/errors.ts"
+import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
 import type { ProducerError } from "./produceErrors.ts"
 import type { Withheld } from "./produceRequest.ts"
 

@@ -2,8 +2,8 @@
 import type { PendingBatch } from "./produceRequest.ts"
 import type { ProducerSettings } from "./producerSettings.ts"
 import { PartitionSequences } from "./sequences.ts"
-import { partitionName } from "../../wire/partitionName.ts"
-import { backoffCeilingMs } from "../../wire/retry.ts"
+import { partitionName } from "../../kafka/wire/partitionName.ts"
+import { backoffCeilingMs } from "../../kafka/wire/retry.ts"
 
 /** The first backoff for a condition that usually ends within milliseconds. */
 const BRIEF_BACKOFF_MS = 5

@@ -4,9 +4,9 @@
  * `written` is "no" if the batch is not in the target's log and cannot arrive later. It is "unknown" otherwise.
  */
 import { Schema } from "effect"
-import { kafkaError } from "../../wire/protocol/kafkaErrors.ts"
+import { kafkaError } from "../../kafka/wire/protocol/kafkaErrors.ts"
 import { classifyProduceError } from "./errorActions.ts"
-import { partitionNameOf } from "../../wire/partitionName.ts"
+import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { plainError } from "../../util/plainError.ts"
 
 export const Written = Schema.Literals(["no", "unknown"])

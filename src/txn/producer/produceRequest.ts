@@ -1,12 +1,12 @@
 /** Builds Produce requests and matches their responses to batches. No I/O. */
 import { formatBytes } from "../../util/byteSize.ts"
-import type { RequestSizeLimit } from "../../wire/client/requestSize.ts"
-import { RECORD_LIST_TOO_LARGE } from "../../wire/protocol/errorCodes.ts"
-import type { BatchView } from "../../wire/batch/recordBatch.ts"
-import type { produce } from "../../wire/messages/produce.ts"
-import { type RequestOf, type ResponseOf, ZERO_UUID } from "../../wire/protocol/schema.ts"
+import type { RequestSizeLimit } from "../../kafka/wire/client/requestSize.ts"
+import { RECORD_LIST_TOO_LARGE } from "../../kafka/wire/protocol/errorCodes.ts"
+import type { BatchView } from "../../kafka/wire/batch/recordBatch.ts"
+import type { produce } from "../../kafka/wire/messages/produce.ts"
+import { type RequestOf, type ResponseOf, ZERO_UUID } from "../../kafka/wire/protocol/schema.ts"
 import type { SequencedBatch } from "./sequences.ts"
-import { partitionName } from "../../wire/partitionName.ts"
+import { partitionName } from "../../kafka/wire/partitionName.ts"
 
 /** A pending batch. `index` is its position in the caller's list. */
 export interface PendingBatch {

@@ -6,20 +6,20 @@
  * batch gets exactly one outcome. After `abandon`, the partitions are ready for the next call: a new epoch fences the
  * batches that were in flight (sequences.ts).
  */
-import { isAvoidedBroker } from "../../wire/avoidedBrokers.ts"
-import { splitBatches } from "../../wire/batch/recordBatch.ts"
-import { passThroughVerdict } from "../../wire/batch/passThrough.ts"
-import { rewriteForProduce } from "../../wire/batch/rewrite.ts"
-import { type BrokerNode } from "../../wire/cluster.ts"
+import { isAvoidedBroker } from "../../kafka/wire/avoidedBrokers.ts"
+import { splitBatches } from "../../kafka/wire/batch/recordBatch.ts"
+import { passThroughVerdict } from "../../kafka/wire/batch/passThrough.ts"
+import { rewriteForProduce } from "../../kafka/wire/batch/rewrite.ts"
+import { type BrokerNode } from "../../kafka/wire/cluster.ts"
 import {
   CONCURRENT_TRANSACTIONS,
   INVALID_RECORD,
   LEADER_NOT_AVAILABLE,
   UNKNOWN_TOPIC_OR_PARTITION
-} from "../../wire/protocol/errorCodes.ts"
-import { BrokerError, isEncodingBug, type WireError } from "../../wire/errors.ts"
-import { type ClientIdentity, describeDenial } from "../../wire/denied.ts"
-import { type ProtocolError } from "../../wire/protocol/bytes.ts"
+} from "../../kafka/wire/protocol/errorCodes.ts"
+import { BrokerError, isEncodingBug, type WireError } from "../../kafka/wire/errors.ts"
+import { type ClientIdentity, describeDenial } from "../../kafka/wire/denied.ts"
+import { type ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
 import { type Partition, type Partitions } from "./partitionState.ts"
 import {
   failuresBeforeStall,
@@ -51,11 +51,11 @@ import {
   ENVELOPE_BYTES
 } from "./produceRequest.ts"
 import type { ProducerSettings } from "./producerSettings.ts"
-import type { produce } from "../../wire/messages/produce.ts"
-import type { ResponseOf } from "../../wire/protocol/schema.ts"
+import type { produce } from "../../kafka/wire/messages/produce.ts"
+import type { ResponseOf } from "../../kafka/wire/protocol/schema.ts"
 import type { LeaderCache } from "./leaderCache.ts"
 import type { ProducerIdentity, SequencedBatch, Step } from "./sequences.ts"
-import { partitionName, partitionNameOf } from "../../wire/partitionName.ts"
+import { partitionName, partitionNameOf } from "../../kafka/wire/partitionName.ts"
 
 /** One record batch for one partition of the target. */
 export interface Outgoing {

@@ -10,7 +10,7 @@
  * duplicate it. Use the transactional producer to prevent that.
  */
 import { Effect, type Scope, Semaphore } from "effect"
-import type { Cluster } from "../../wire/cluster.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { sendBatches } from "./sender.ts"
 import { type Partition, Partitions } from "./partitionState.ts"
 import type { ProducerError } from "./produceErrors.ts"

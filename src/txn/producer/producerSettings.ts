@@ -1,6 +1,13 @@
 /** Producer settings. They follow Kafka's names and defaults, except where a comment says otherwise. */
 import type { Effect } from "effect"
-import { type ClientSettings, integer, parsing, type SettingsError, text, invalidSetting } from "../../wire/settings.ts"
+import {
+  type ClientSettings,
+  integer,
+  parsing,
+  type SettingsError,
+  text,
+  invalidSetting
+} from "../../kafka/wire/settings.ts"
 import { MAX_IN_FLIGHT_PER_PARTITION } from "./sequences.ts"
 
 export interface ProducerSettings {

@@ -22,7 +22,7 @@
  *
  * A sequence counts offsets (lastOffsetDelta + 1 per batch) and wraps from 2^31 - 1 to 0.
  */
-import type { ProducerId } from "../../wire/protocol/bytes.ts"
+import type { ProducerId } from "../../kafka/wire/protocol/bytes.ts"
 
 /** Kafka's limits: a broker remembers the last five batches of a producer in a partition, to recognise duplicates. */
 export const MAX_IN_FLIGHT_PER_PARTITION = 5

@@ -23,12 +23,12 @@ import type { Outgoing, ProduceOutcome } from "./produceState.ts"
 import { defaultProducerSettings } from "./producerSettings.ts"
 import { LeaderCache } from "./leaderCache.ts"
 import type { ProducerIdentity } from "./sequences.ts"
-import type { ConnectionError } from "../../wire/errors.ts"
-import { type ClientIdentity, describeDenial } from "../../wire/denied.ts"
-import { nowMs } from "../../wire/retry.ts"
+import type { ConnectionError } from "../../kafka/wire/errors.ts"
+import { type ClientIdentity, describeDenial } from "../../kafka/wire/denied.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
 import { backOff, acquireProducerId } from "./initProducerId.ts"
 import { type Outcome, TransactionState } from "./transactionState.ts"
-import { partitionNameOf, type TopicPartition } from "../../wire/partitionName.ts"
+import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 
 export interface TransactionalOptions extends ProducerOptions {
   readonly gate?: PartitionGate

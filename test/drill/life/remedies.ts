@@ -1,6 +1,6 @@
 /** An operator who has to get a command through, and does what its findings say. */
 import { Effect } from "effect"
-import type { JudgedFinding } from "../../../src/mirror/findings/verdict.ts"
+import type { JudgedFinding } from "../../../src/mirror/state/findings/verdict.ts"
 import type { Invocation } from "../invocation.ts"
 import { runCommand } from "../operator.ts"
 import { FILE } from "../setup.ts"

@@ -2,7 +2,7 @@
 import { join } from "node:path"
 import { Effect } from "effect"
 import { afterAll, assert, describe, it } from "vitest"
-import type { PromoteReport } from "../../../src/tools/promote/report.ts"
+import type { PromoteReport } from "../../../src/commands/promote/report.ts"
 import { createTopic, endOffsets, listTopics, stableOffsets } from "../../kit/admin.ts"
 import { identityOf, readTopics } from "../../kit/auditor.ts"
 import { commitOffsets, readAsGroup } from "../../kit/groups.ts"

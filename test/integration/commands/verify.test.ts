@@ -4,9 +4,9 @@
  */
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
-import type { Bound, VerifyOptions } from "../../../src/tools/verify/options.ts"
-import type { Difference, VerifiedPartition, VerifyReport } from "../../../src/tools/verify/report.ts"
-import { verifyService } from "../../../src/tools/verify/verify.ts"
+import type { Bound, VerifyOptions } from "../../../src/commands/verify/options.ts"
+import type { Difference, VerifiedPartition, VerifyReport } from "../../../src/commands/verify/report.ts"
+import { verifyService } from "../../../src/commands/verify/verify.ts"
 import { createTopic, deleteRecords } from "../../kit/admin.ts"
 import { load as loadConfig } from "../../kit/configFile.ts"
 import { load, type LoadRecord } from "../../kit/loader.ts"

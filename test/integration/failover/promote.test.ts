@@ -1,6 +1,6 @@
 /** The runbook of docs/reference/failover.md with `promote`: two processes, real brokers, judged by librdkafka. */
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
-import type { PromotedFlow, PromoteReport } from "../../../src/tools/promote/report.ts"
+import type { PromotedFlow, PromoteReport } from "../../../src/commands/promote/report.ts"
 import { createTopic } from "../../kit/admin.ts"
 import { type AuditRecord, identityOf, readTopics } from "../../kit/auditor.ts"
 import { compare } from "../../kit/compare.ts"

@@ -1,9 +1,9 @@
 /** Consumer groups while brokers die, move leaders, or are old. Clusters of their own. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import type { MembershipError } from "../../../src/group/errors.ts"
-import { chooseProtocol } from "../../../src/group/membership/protocol.ts"
-import { makeCluster } from "../../../src/wire/client/clusterClient.ts"
+import type { MembershipError } from "../../../src/kafka/group/errors.ts"
+import { chooseProtocol } from "../../../src/kafka/group/membership/protocol.ts"
+import { makeCluster } from "../../../src/kafka/wire/client/clusterClient.ts"
 import { createTopic, deleteRecords } from "../../kit/admin.ts"
 import { type KafkaCluster, startCluster } from "../../kit/kafka.ts"
 import { load, makeRecords, openLoader } from "../../kit/loader.ts"

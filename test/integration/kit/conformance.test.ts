@@ -1,7 +1,7 @@
 /** The conformance cases on Kafka: what the embedded cluster is held to is what Kafka does. */
 import { describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { makeCluster } from "../../../src/wire/client/clusterClient.ts"
+import { makeCluster } from "../../../src/kafka/wire/client/clusterClient.ts"
 import { makeBench } from "../../conformance/bench.ts"
 import { allCases } from "../../conformance/cases.ts"
 import { sharedClusters } from "../../kit/shared.ts"

@@ -5,7 +5,7 @@ import {
   makeTransactionalProducer,
   type TransactionalOptions
 } from "../../../src/txn/producer/transactionalProducer.ts"
-import { makeCluster } from "../../../src/wire/client/clusterClient.ts"
+import { makeCluster } from "../../../src/kafka/wire/client/clusterClient.ts"
 import { createTopic } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
 import { type KafkaCluster, startCluster } from "../../kit/kafka.ts"

@@ -1,6 +1,6 @@
 /** A principal that lacks an ACL: the message names the error and the resource; where one topic is concerned, the others go on. */
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
-import type { GrantsReport } from "../../../src/tools/check/printAcls.ts"
+import type { GrantsReport } from "../../../src/commands/check/printAcls.ts"
 import { allow, authorizer, deny, type Permission, undeny } from "../../kit/acls.ts"
 import { createTopics, listTopics } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"

@@ -1,6 +1,6 @@
 /** Both clusters have allow.everyone.if.no.acl.found=true, and the mirror is no super user. */
 import { assert, expect, it, onTestFinished } from "vitest"
-import type { PromoteReport } from "../../../src/tools/promote/report.ts"
+import type { PromoteReport } from "../../../src/commands/promote/report.ts"
 import { createTopics } from "../../kit/admin.ts"
 import { parseAcl } from "../../kit/embedded/acls.ts"
 import { configureUser } from "../../kit/scram.ts"

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import fc from "fast-check"
 import { afterAll, assert, beforeAll, expect, it, onTestFinished } from "vitest"
-import { allows, readGroupOperations, readTopicOperations } from "../../../src/admin/authorizedOperations.ts"
+import { allows, readGroupOperations, readTopicOperations } from "../../../src/kafka/admin/authorizedOperations.ts"
 import {
   aclKey,
   dedupeAcls,
@@ -12,14 +12,14 @@ import {
   listOperations,
   TOPIC_RESOURCE,
   TRANSACTIONAL_ID_RESOURCE
-} from "../../../src/mirror/access/acl.ts"
-import { fetchAcls } from "../../../src/mirror/access/aclRequests.ts"
-import { AclIndex } from "../../../src/mirror/access/authorizer.ts"
-import type { GrantsReport } from "../../../src/tools/check/printAcls.ts"
-import type { PromoteReport } from "../../../src/tools/promote/report.ts"
-import type { ReverseReport } from "../../../src/tools/reverse/report.ts"
-import { makeCluster } from "../../../src/wire/client/clusterClient.ts"
-import type { Cluster } from "../../../src/wire/cluster.ts"
+} from "../../../src/mirror/tasks/access/acl.ts"
+import { fetchAcls } from "../../../src/mirror/tasks/access/aclRequests.ts"
+import { AclIndex } from "../../../src/mirror/tasks/access/authorizer.ts"
+import type { GrantsReport } from "../../../src/commands/check/printAcls.ts"
+import type { PromoteReport } from "../../../src/commands/promote/report.ts"
+import type { ReverseReport } from "../../../src/commands/reverse/report.ts"
+import { makeCluster } from "../../../src/kafka/wire/client/clusterClient.ts"
+import type { Cluster } from "../../../src/kafka/wire/cluster.ts"
 import { createTopics, deleteTopics, untilSettled } from "../../kit/admin.ts"
 import { startCli } from "../../kit/cli.ts"
 import { parseAcl } from "../../kit/embedded/acls.ts"
@@ -27,7 +27,7 @@ import type { KafkaCluster } from "../../kit/kafka.ts"
 import { load, openLoader } from "../../kit/loader.ts"
 import { configureUser, login } from "../../kit/scram.ts"
 import { asSuperUser, consume, onceover, produce, setAcls, startSecuredPair, writeFirstFile } from "./securedPair.ts"
-import type { RetireReport } from "../../../src/tools/operate/retire.ts"
+import type { RetireReport } from "../../../src/commands/operate/retire.ts"
 import { until } from "../../kit/until.ts"
 
 const USERS = ["shop", "billing", "payments", "streams", "analyst"]

@@ -1,9 +1,9 @@
 /** The share consumer against a real broker: who gets a record when, and whether the broker's response is reported unchanged. */
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Deferred, Effect, Fiber, Scope } from "effect"
-import { splitBatches } from "../../../src/wire/batch/recordBatch.ts"
-import { shareGroupHeartbeat } from "../../../src/wire/messages/shareGroupHeartbeat.ts"
-import { shareStartOffsets } from "../../../src/admin/groupOffsets.ts"
+import { splitBatches } from "../../../src/kafka/wire/batch/recordBatch.ts"
+import { shareGroupHeartbeat } from "../../../src/kafka/wire/messages/shareGroupHeartbeat.ts"
+import { shareStartOffsets } from "../../../src/kafka/admin/groupOffsets.ts"
 import { alterGroup, createTopic, growTopic } from "../../kit/admin.ts"
 import { load, makeRecords } from "../../kit/loader.ts"
 import { sharedClusters, unique } from "../../kit/shared.ts"

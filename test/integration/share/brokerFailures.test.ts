@@ -1,8 +1,8 @@
 /** A share consumer through what happens to brokers: leaders that move, brokers that die and come back. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import type { Cluster } from "../../../src/wire/cluster.ts"
-import { arr, defineApi, int16, int32, narr, nstr, str } from "../../../src/wire/protocol/schema.ts"
+import type { Cluster } from "../../../src/kafka/wire/cluster.ts"
+import { arr, defineApi, int16, int32, narr, nstr, str } from "../../../src/kafka/wire/protocol/schema.ts"
 import { createTopic } from "../../kit/admin.ts"
 import { cluster as kafka } from "../../kit/kafka.ts"
 import { load, makeRecords } from "../../kit/loader.ts"

@@ -17,9 +17,9 @@
  * All time is Effect's Clock: under TestClock nothing moves by itself, and a run with the same inputs is the same run.
  */
 import { Clock, Effect, type Fiber, type Scope } from "effect"
-import type { Cluster } from "../../../src/wire/cluster.ts"
-import { clusterOn } from "../../../src/wire/client/clusterClient.ts"
-import { type ClientSettings, parseClientConfig, type SettingsError } from "../../../src/wire/settings.ts"
+import type { Cluster } from "../../../src/kafka/wire/cluster.ts"
+import { clusterOn } from "../../../src/kafka/wire/client/clusterClient.ts"
+import { type ClientSettings, parseClientConfig, type SettingsError } from "../../../src/kafka/wire/settings.ts"
 import { Engine } from "./engine.ts"
 import type { Control, FaultHook } from "./faults.ts"
 import { type Driver, makeEmbeddedPool } from "./link.ts"

@@ -1,5 +1,5 @@
 /** Changes how one embedded cluster serves an API: errors for single partitions, altered responses, older versions. */
-import type { Api, Decoded, Encoded } from "../../../src/wire/protocol/schema.ts"
+import type { Api, Decoded, Encoded } from "../../../src/kafka/wire/protocol/schema.ts"
 import type { Embedded } from "./embedded.ts"
 import { type Call, type Handler, Waiting } from "./handlers/handler.ts"
 

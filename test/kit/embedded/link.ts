@@ -1,20 +1,20 @@
 /**
- * A client's connections to the cluster in this process: what src/wire's client asks of a socket, on the engine.
+ * A client's connections to the cluster in this process: what src/kafka/wire's client asks of a socket, on the engine.
  *
  * As with a real connection, a request that is not answered in time closes it, and with it everything else that is
  * under way there.
  */
 import { Effect, Scope } from "effect"
-import type { BrokerPool, PooledConnection } from "../../../src/wire/client/brokerPool.ts"
-import type { ConnectionPort } from "../../../src/wire/network/connection.ts"
-import type { RawRequest } from "../../../src/wire/network/connection.ts"
-import type { ProtocolError } from "../../../src/wire/protocol/bytes.ts"
-import { catchProtocolError } from "../../../src/wire/network/connection.ts"
-import { ConnectionError, type WireError } from "../../../src/wire/errors.ts"
-import type { BrokerVersions } from "../../../src/wire/client/apiVersions.ts"
+import type { BrokerPool, PooledConnection } from "../../../src/kafka/wire/client/brokerPool.ts"
+import type { ConnectionPort } from "../../../src/kafka/wire/network/connection.ts"
+import type { RawRequest } from "../../../src/kafka/wire/network/connection.ts"
+import type { ProtocolError } from "../../../src/kafka/wire/protocol/bytes.ts"
+import { catchProtocolError } from "../../../src/kafka/wire/network/connection.ts"
+import { ConnectionError, type WireError } from "../../../src/kafka/wire/errors.ts"
+import type { BrokerVersions } from "../../../src/kafka/wire/client/apiVersions.ts"
 import { bufferPool } from "../../../src/util/bufferPool.ts"
-import { type Api, type Decoded, type Encoded } from "../../../src/wire/protocol/schema.ts"
-import { type ClientConfig, type HostPort, showHostPort } from "../../../src/wire/settings.ts"
+import { type Api, type Decoded, type Encoded } from "../../../src/kafka/wire/protocol/schema.ts"
+import { type ClientConfig, type HostPort, showHostPort } from "../../../src/kafka/wire/settings.ts"
 import type { Engine, EngineConnection, Reply } from "./engine.ts"
 import type { Handler } from "./handlers/handler.ts"
 

@@ -2,8 +2,8 @@
  * What an operator, a failure or a test does to the cluster: topics, brokers that stop, freeze and come back, leaders
  * and coordinators that move, markers that are held back. All of it happens at once, at the clock's time.
  */
-import { encodeBatch, type Rec } from "../../../src/wire/batch/records.ts"
-import type { Codec } from "../../../src/wire/batch/recordBatch.ts"
+import { encodeBatch, type Rec } from "../../../src/kafka/wire/batch/records.ts"
+import type { Codec } from "../../../src/kafka/wire/batch/recordBatch.ts"
 import type { Driver } from "./link.ts"
 import { loseMarker, repeatMarker, tryMarker } from "./model/markers.ts"
 import { appendBatch, deleteBefore, type Log, punchHole } from "./model/partitionLog.ts"

@@ -1,4 +1,4 @@
-import { produce } from "../../../src/wire/messages/produce.ts"
+import { produce } from "../../../src/kafka/wire/messages/produce.ts"
 import type { Embedded } from "./embedded.ts"
 import { intercept, mapResult } from "./intercept.ts"
 

@@ -7,9 +7,9 @@
  */
 import { Effect, Schema, type Scope } from "effect"
 import { createServer, type Server, type Socket } from "node:net"
-import { ByteReader, ByteWriter, ProtocolError } from "../../../src/wire/protocol/bytes.ts"
-import { apiVersions } from "../../../src/wire/messages/apiVersions.ts"
-import { requestHeaderVersion, responseHeaderVersion } from "../../../src/wire/protocol/schema.ts"
+import { ByteReader, ByteWriter, ProtocolError } from "../../../src/kafka/wire/protocol/bytes.ts"
+import { apiVersions } from "../../../src/kafka/wire/messages/apiVersions.ts"
+import { requestHeaderVersion, responseHeaderVersion } from "../../../src/kafka/wire/protocol/schema.ts"
 import type { Embedded } from "./embedded.ts"
 import type { EngineConnection, Reply } from "./engine.ts"
 import type { Handler } from "./handlers/handler.ts"

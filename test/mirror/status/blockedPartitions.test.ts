@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { makeFetchErrorReporter } from "../../../src/mirror/lane/laneReporter.ts"
+import { makeFetchErrorReporter } from "../../../src/mirror/records/lane/laneReporter.ts"
 import { FlowState } from "../../../src/mirror/status/flowState.ts"
 import { visibleState } from "../../../src/mirror/status/statusDocument.ts"
 

@@ -4,7 +4,7 @@ import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { reportLimits } from "../../../src/mirror/status/brokerLimits.ts"
 import { FlowState } from "../../../src/mirror/status/flowState.ts"
-import { metadata } from "../../../src/wire/messages/metadata.ts"
+import { metadata } from "../../../src/kafka/wire/messages/metadata.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 
 it.effect("throttle time is counted as it passes, and its start and end are logged once", () =>

@@ -2,7 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import fc from "fast-check"
 import { AckQueue, type AckResult, makeTicket, completeTicketIfDone } from "../../../src/share/ack/ackQueue.ts"
 import { Hold } from "../../../src/share/acquiredRecords.ts"
-import * as Code from "../../../src/wire/protocol/errorCodes.ts"
+import * as Code from "../../../src/kafka/wire/protocol/errorCodes.ts"
 
 const hold = (partition = 0): Hold =>
   new Hold({

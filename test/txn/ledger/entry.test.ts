@@ -9,7 +9,7 @@ import {
   slotKey
 } from "../../../src/txn/ledger/entry.ts"
 import { ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
-import { ProtocolError } from "../../../src/wire/protocol/bytes.ts"
+import { ProtocolError } from "../../../src/kafka/wire/protocol/bytes.ts"
 import { rangeSet } from "../../../src/util/offsetRanges.ts"
 
 const offset = fc.oneof(fc.nat(1_000), fc.integer({ min: 0, max: 2 ** 52 }))

@@ -2,8 +2,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
-import { describeProducers } from "../../../src/wire/messages/describeProducers.ts"
-import { writeTxnMarkers } from "../../../src/wire/messages/writeTxnMarkers.ts"
+import { describeProducers } from "../../../src/kafka/wire/messages/describeProducers.ts"
+import { writeTxnMarkers } from "../../../src/kafka/wire/messages/writeTxnMarkers.ts"
 import { passing } from "../../kit/passing.ts"
 import {
   batch,

@@ -6,9 +6,9 @@ import type { Binding } from "../../../src/txn/binding.ts"
 import { ledger } from "../../../src/txn/ledger/ledgerBinding.ts"
 import { ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
 import type { LedgerMemory } from "../../../src/txn/ledger/sharedLedger.ts"
-import type { Cluster } from "../../../src/wire/cluster.ts"
-import { fetch } from "../../../src/wire/messages/fetch.ts"
-import { ZERO_UUID } from "../../../src/wire/protocol/schema.ts"
+import type { Cluster } from "../../../src/kafka/wire/cluster.ts"
+import { fetch } from "../../../src/kafka/wire/messages/fetch.ts"
+import { ZERO_UUID } from "../../../src/kafka/wire/protocol/schema.ts"
 import { passing } from "../../kit/passing.ts"
 
 const TOPIC = ledgerTopicName("f")

@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { classifyProduceError } from "../../../src/txn/producer/errorActions.ts"
-import { KAFKA_ERRORS } from "../../../src/wire/protocol/kafkaErrors.ts"
+import { KAFKA_ERRORS } from "../../../src/kafka/wire/protocol/kafkaErrors.ts"
 
 const byKind = (kind: string): ReadonlyArray<string> =>
   [...KAFKA_ERRORS.values()].filter(({ code }) => classifyProduceError(code).kind === kind).map(({ name }) => name)

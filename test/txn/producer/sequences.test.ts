@@ -7,7 +7,7 @@ import {
   type SequencedBatch
 } from "../../../src/txn/producer/sequences.ts"
 import { PartitionLog } from "../partitionLog.ts"
-import type { ProducerId } from "../../../src/wire/protocol/bytes.ts"
+import type { ProducerId } from "../../../src/kafka/wire/protocol/bytes.ts"
 
 const MAX = 0x7fff_ffff
 

@@ -1,8 +1,8 @@
 /** An embedded cluster for producer tests, with latency and seeded faults. */
 import { Effect, Random } from "effect"
-import { BatchView } from "../../../src/wire/batch/recordBatch.ts"
-import { decodeRecords } from "../../../src/wire/batch/records.ts"
-import { produce } from "../../../src/wire/messages/produce.ts"
+import { BatchView } from "../../../src/kafka/wire/batch/recordBatch.ts"
+import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
+import { produce } from "../../../src/kafka/wire/messages/produce.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { intercept } from "../../kit/embedded/intercept.ts"
 import { Dice } from "../../simulation/dice.ts"

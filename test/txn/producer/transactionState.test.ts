@@ -6,7 +6,7 @@ import {
   type Outcome,
   TransactionState
 } from "../../../src/txn/producer/transactionState.ts"
-import { KAFKA_ERRORS } from "../../../src/wire/protocol/kafkaErrors.ts"
+import { KAFKA_ERRORS } from "../../../src/kafka/wire/protocol/kafkaErrors.ts"
 
 const identity = { producerId: 1, epoch: 0 }
 const open = (): TransactionState => {

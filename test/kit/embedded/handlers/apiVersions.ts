@@ -1,5 +1,5 @@
 /** ApiVersions: what a broker here offers. */
-import { apiVersions } from "../../../../src/wire/messages/apiVersions.ts"
+import { apiVersions } from "../../../../src/kafka/wire/messages/apiVersions.ts"
 import { code } from "../model/codes.ts"
 import { type Handler, handler } from "./handler.ts"
 

@@ -1,7 +1,7 @@
 /** Settings of topics, brokers and groups, read and changed; the cluster described. */
-import { describeCluster } from "../../../../src/wire/messages/describeCluster.ts"
-import { describeConfigs } from "../../../../src/wire/messages/describeConfigs.ts"
-import { incrementalAlterConfigs } from "../../../../src/wire/messages/incrementalAlterConfigs.ts"
+import { describeCluster } from "../../../../src/kafka/wire/messages/describeCluster.ts"
+import { describeConfigs } from "../../../../src/kafka/wire/messages/describeConfigs.ts"
+import { incrementalAlterConfigs } from "../../../../src/kafka/wire/messages/incrementalAlterConfigs.ts"
 import { code } from "../model/codes.ts"
 import { inheritedBy, kindOf, type ResourceKind, rulesOf, settingsOf } from "../model/settings.ts"
 import { type ClusterState, controllerId, runningBrokers } from "../model/state.ts"

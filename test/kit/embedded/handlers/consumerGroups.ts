@@ -1,5 +1,5 @@
 /** The heartbeat of KIP-848. */
-import { consumerGroupHeartbeat } from "../../../../src/wire/messages/consumerGroupHeartbeat.ts"
+import { consumerGroupHeartbeat } from "../../../../src/kafka/wire/messages/consumerGroupHeartbeat.ts"
 import { code } from "../model/codes.ts"
 import { addConsumer, reconcile } from "../model/consumerGroup.ts"
 import { groupOf } from "../model/group.ts"

@@ -1,6 +1,6 @@
 /** Fetch, for consumers, with sessions (model/fetchSession.ts). */
-import { fetch } from "../../../../src/wire/messages/fetch.ts"
-import type { Decoded } from "../../../../src/wire/protocol/schema.ts"
+import { fetch } from "../../../../src/kafka/wire/messages/fetch.ts"
+import type { Decoded } from "../../../../src/kafka/wire/protocol/schema.ts"
 import { code } from "../model/codes.ts"
 import { abortedBetween, bytesOf, endOfEpoch, lastStableOffset, readBatches } from "../model/partitionLog.ts"
 import { type FetchSession, isNews, type SessionPartition, sessionOf, told } from "../model/fetchSession.ts"

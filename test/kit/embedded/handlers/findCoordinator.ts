@@ -1,5 +1,5 @@
 /** FindCoordinator, of groups, transactional ids and share partitions. */
-import { findCoordinator } from "../../../../src/wire/messages/findCoordinator.ts"
+import { findCoordinator } from "../../../../src/kafka/wire/messages/findCoordinator.ts"
 import { code } from "../model/codes.ts"
 import { type ClusterState, coordinatorOf } from "../model/state.ts"
 import { handler } from "./handler.ts"

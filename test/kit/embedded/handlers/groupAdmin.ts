@@ -1,7 +1,7 @@
 /** Groups of all kinds: listed, described, deleted. */
-import { deleteGroups } from "../../../../src/wire/messages/deleteGroups.ts"
-import { describeGroups } from "../../../../src/wire/messages/describeGroups.ts"
-import { listGroups } from "../../../../src/wire/messages/listGroups.ts"
+import { deleteGroups } from "../../../../src/kafka/wire/messages/deleteGroups.ts"
+import { describeGroups } from "../../../../src/kafka/wire/messages/describeGroups.ts"
+import { listGroups } from "../../../../src/kafka/wire/messages/listGroups.ts"
 import { code } from "../model/codes.ts"
 import { type Group, hasMembers } from "../model/group.ts"
 import { type ClusterState, coordinatorOf } from "../model/state.ts"

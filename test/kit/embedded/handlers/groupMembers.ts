@@ -1,9 +1,9 @@
 /** The classic consumer protocol: JoinGroup, SyncGroup, Heartbeat, LeaveGroup. */
-import { heartbeat } from "../../../../src/wire/messages/heartbeat.ts"
-import { joinGroup } from "../../../../src/wire/messages/joinGroup.ts"
-import { leaveGroup } from "../../../../src/wire/messages/leaveGroup.ts"
-import { syncGroup } from "../../../../src/wire/messages/syncGroup.ts"
-import type { Decoded } from "../../../../src/wire/protocol/schema.ts"
+import { heartbeat } from "../../../../src/kafka/wire/messages/heartbeat.ts"
+import { joinGroup } from "../../../../src/kafka/wire/messages/joinGroup.ts"
+import { leaveGroup } from "../../../../src/kafka/wire/messages/leaveGroup.ts"
+import { syncGroup } from "../../../../src/kafka/wire/messages/syncGroup.ts"
+import type { Decoded } from "../../../../src/kafka/wire/protocol/schema.ts"
 import { code } from "../model/codes.ts"
 import {
   type Group,

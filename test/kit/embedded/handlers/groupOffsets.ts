@@ -1,6 +1,6 @@
 /** Positions of consumer groups: committed, also in transactions, and fetched. */
-import { offsetCommit } from "../../../../src/wire/messages/offsetCommit.ts"
-import { offsetFetch } from "../../../../src/wire/messages/offsetFetch.ts"
+import { offsetCommit } from "../../../../src/kafka/wire/messages/offsetCommit.ts"
+import { offsetFetch } from "../../../../src/kafka/wire/messages/offsetFetch.ts"
 import { txnOffsetCommit } from "../messages/txnOffsetCommit.ts"
 import { code } from "../model/codes.ts"
 import { type Group, groupOf, hasMembers, memberError } from "../model/group.ts"

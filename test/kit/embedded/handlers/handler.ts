@@ -3,7 +3,7 @@
  *
  * The pairs of codec and handler are kept without their types here: `handler` is where they are checked.
  */
-import type { Api, Decoded, Encoded } from "../../../../src/wire/protocol/schema.ts"
+import type { Api, Decoded, Encoded } from "../../../../src/kafka/wire/protocol/schema.ts"
 import type { ClusterState } from "../model/state.ts"
 
 export interface ConnectionInfo {

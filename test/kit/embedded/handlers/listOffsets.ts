@@ -1,6 +1,6 @@
 /** ListOffsets and OffsetForLeaderEpoch: where a log begins, ends, and was at some time or epoch. */
-import { EARLIEST, LATEST, listOffsets } from "../../../../src/wire/messages/listOffsets.ts"
-import { offsetForLeaderEpoch } from "../../../../src/wire/messages/offsetForLeaderEpoch.ts"
+import { EARLIEST, LATEST, listOffsets } from "../../../../src/kafka/wire/messages/listOffsets.ts"
+import { offsetForLeaderEpoch } from "../../../../src/kafka/wire/messages/offsetForLeaderEpoch.ts"
 import { code } from "../model/codes.ts"
 import { endOfEpoch, firstAtTime, type Found, lastStableOffset, latestTimestamp } from "../model/partitionLog.ts"
 import type { Partition } from "../model/state.ts"

@@ -1,6 +1,6 @@
 /** Metadata, by name and by id. A topic may be created when it is asked for. */
-import { metadata } from "../../../../src/wire/messages/metadata.ts"
-import { ZERO_UUID } from "../../../../src/wire/protocol/schema.ts"
+import { metadata } from "../../../../src/kafka/wire/messages/metadata.ts"
+import { ZERO_UUID } from "../../../../src/kafka/wire/protocol/schema.ts"
 import { code } from "../model/codes.ts"
 import { type ClusterState, controllerId, runningBrokers, type Topic } from "../model/state.ts"
 import { numberOf } from "../model/settings.ts"

@@ -2,10 +2,10 @@
  * Produce. A transactional batch needs its partition in the transaction: from version 12 on it is added here
  * (KIP-890), below it must have been added before.
  */
-import type { BatchView } from "../../../../src/wire/batch/recordBatch.ts"
-import { decodeRecords } from "../../../../src/wire/batch/records.ts"
-import { produce } from "../../../../src/wire/messages/produce.ts"
-import type { Decoded } from "../../../../src/wire/protocol/schema.ts"
+import type { BatchView } from "../../../../src/kafka/wire/batch/recordBatch.ts"
+import { decodeRecords } from "../../../../src/kafka/wire/batch/records.ts"
+import { produce } from "../../../../src/kafka/wire/messages/produce.ts"
+import type { Decoded } from "../../../../src/kafka/wire/protocol/schema.ts"
 import { code } from "../model/codes.ts"
 import { appendBatch } from "../model/partitionLog.ts"
 import { checkBatch } from "../model/produceChecks.ts"
@@ -16,7 +16,7 @@ import { addParticipants, type ProducerClaim, verifyParticipant } from "../model
 import { ledPartition } from "../model/topics.ts"
 import { type Call, handler, SILENT } from "./handler.ts"
 import { endpointsOf } from "./leaders.ts"
-import { TRANSACTIONAL_ID_AUTHORIZATION_FAILED } from "../../../../src/wire/protocol/errorCodes.ts"
+import { TRANSACTIONAL_ID_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
 
 const IMPLICIT_ADD_FROM = 12
 const ABORTABLE_FROM = 11

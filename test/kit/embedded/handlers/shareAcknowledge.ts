@@ -1,5 +1,5 @@
 /** ShareAcknowledge: acknowledgements without a fetch, and the renewal of locks (KIP-1222). */
-import { shareAcknowledge } from "../../../../src/wire/messages/shareAcknowledge.ts"
+import { shareAcknowledge } from "../../../../src/kafka/wire/messages/shareAcknowledge.ts"
 import { code } from "../model/codes.ts"
 import { bumpSession, closeSession, sessionError, sessionOf } from "../model/shareSession.ts"
 import { handler } from "./handler.ts"

@@ -3,8 +3,8 @@
  *
  * As in Kafka, whether the member belongs to the group is not asked: the session is what counts.
  */
-import { shareFetch } from "../../../../src/wire/messages/shareFetch.ts"
-import type { Decoded } from "../../../../src/wire/protocol/schema.ts"
+import { shareFetch } from "../../../../src/kafka/wire/messages/shareFetch.ts"
+import type { Decoded } from "../../../../src/kafka/wire/protocol/schema.ts"
 import { code } from "../model/codes.ts"
 import {
   abortedBetween,

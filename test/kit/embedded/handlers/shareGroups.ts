@@ -1,6 +1,6 @@
 /** Share groups at their coordinator: heartbeats, and what they look like. */
-import { shareGroupDescribe } from "../../../../src/wire/messages/shareGroupDescribe.ts"
-import { shareGroupHeartbeat } from "../../../../src/wire/messages/shareGroupHeartbeat.ts"
+import { shareGroupDescribe } from "../../../../src/kafka/wire/messages/shareGroupDescribe.ts"
+import { shareGroupHeartbeat } from "../../../../src/kafka/wire/messages/shareGroupHeartbeat.ts"
 import { code } from "../model/codes.ts"
 import { numberOf } from "../model/settings.ts"
 import { removeShareMember, shareGroupOf, shareHeartbeat, type ShareMember } from "../model/shareGroup.ts"

@@ -1,8 +1,8 @@
 /** Where share groups are: described, moved, forgotten. */
-import { alterShareGroupOffsets } from "../../../../src/wire/messages/alterShareGroupOffsets.ts"
-import { deleteShareGroupOffsets } from "../../../../src/wire/messages/deleteShareGroupOffsets.ts"
-import { describeShareGroupOffsets } from "../../../../src/wire/messages/describeShareGroupOffsets.ts"
-import { ZERO_UUID } from "../../../../src/wire/protocol/schema.ts"
+import { alterShareGroupOffsets } from "../../../../src/kafka/wire/messages/alterShareGroupOffsets.ts"
+import { deleteShareGroupOffsets } from "../../../../src/kafka/wire/messages/deleteShareGroupOffsets.ts"
+import { describeShareGroupOffsets } from "../../../../src/kafka/wire/messages/describeShareGroupOffsets.ts"
+import { ZERO_UUID } from "../../../../src/kafka/wire/protocol/schema.ts"
 import { code } from "../model/codes.ts"
 import { type ShareGroup, shareGroupOf, sharePartitionKey } from "../model/shareGroup.ts"
 import { decidedSinceDurable, newSharePartition } from "../model/sharePartition.ts"

@@ -1,5 +1,5 @@
 /** ReadShareGroupState: what is written down of a share partition. All that is decided is. */
-import { readShareGroupState } from "../../../../src/wire/messages/readShareGroupState.ts"
+import { readShareGroupState } from "../../../../src/kafka/wire/messages/readShareGroupState.ts"
 import { code } from "../model/codes.ts"
 import { sharePartitionKey } from "../model/shareGroup.ts"
 import { recordStates, type SharePartition } from "../model/sharePartition.ts"

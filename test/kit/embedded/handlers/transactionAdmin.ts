@@ -1,8 +1,8 @@
 /** What transactions there are, and markers written by an operator (KIP-664). */
-import { describeProducers } from "../../../../src/wire/messages/describeProducers.ts"
-import { describeTransactions } from "../../../../src/wire/messages/describeTransactions.ts"
-import { listTransactions } from "../../../../src/wire/messages/listTransactions.ts"
-import { writeTxnMarkers } from "../../../../src/wire/messages/writeTxnMarkers.ts"
+import { describeProducers } from "../../../../src/kafka/wire/messages/describeProducers.ts"
+import { describeTransactions } from "../../../../src/kafka/wire/messages/describeTransactions.ts"
+import { listTransactions } from "../../../../src/kafka/wire/messages/listTransactions.ts"
+import { writeTxnMarkers } from "../../../../src/kafka/wire/messages/writeTxnMarkers.ts"
 import { code } from "../model/codes.ts"
 import { appendMarker } from "../model/partitionLog.ts"
 import { coordinatorOf } from "../model/state.ts"

@@ -1,15 +1,15 @@
 /** The requests to a transaction coordinator: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, EndTxn. */
 import { addOffsetsToTxn } from "../messages/addOffsetsToTxn.ts"
-import { addPartitionsToTxn } from "../../../../src/wire/messages/addPartitionsToTxn.ts"
-import { endTxn } from "../../../../src/wire/messages/endTxn.ts"
-import { initProducerId } from "../../../../src/wire/messages/initProducerId.ts"
+import { addPartitionsToTxn } from "../../../../src/kafka/wire/messages/addPartitionsToTxn.ts"
+import { endTxn } from "../../../../src/kafka/wire/messages/endTxn.ts"
+import { initProducerId } from "../../../../src/kafka/wire/messages/initProducerId.ts"
 import { code } from "../model/codes.ts"
 import { numberOf } from "../model/settings.ts"
 import { type ClusterState, coordinatorOf } from "../model/state.ts"
 import type { Participant } from "../model/transaction.ts"
 import { addParticipants, endTransaction, initProducer, newProducerId } from "../model/transactions.ts"
 import { handler } from "./handler.ts"
-import type { ProducerId } from "../../../../src/wire/protocol/bytes.ts"
+import type { ProducerId } from "../../../../src/kafka/wire/protocol/bytes.ts"
 
 /** PRODUCER_FENCED came with KIP-588; older clients know INVALID_PRODUCER_EPOCH. */
 const fenced = (errorCode: number, version: number, since: number): number =>

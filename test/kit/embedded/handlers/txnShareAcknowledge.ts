@@ -10,7 +10,7 @@ import {
   txnShareAcknowledgeA,
   txnShareAcknowledgeB,
   ACKNOWLEDGE_TYPES
-} from "../../../../src/wire/protocol/kip1289.ts"
+} from "../../../../src/kafka/wire/protocol/kip1289.ts"
 import { code } from "../model/codes.ts"
 import { sharePartitionKey } from "../model/shareGroup.ts"
 import { type AckBatch, stagePending } from "../model/sharePartition.ts"
@@ -18,7 +18,7 @@ import type { Participant } from "../model/transaction.ts"
 import { addParticipants } from "../model/transactions.ts"
 import { type Call, handler } from "./handler.ts"
 import { batchesError } from "./shareAcks.ts"
-import type { ProducerId } from "../../../../src/wire/protocol/bytes.ts"
+import type { ProducerId } from "../../../../src/kafka/wire/protocol/bytes.ts"
 
 const TRANSACTIONAL_ACKNOWLEDGE_TYPES: ReadonlySet<number> = new Set(Object.values(ACKNOWLEDGE_TYPES))
 

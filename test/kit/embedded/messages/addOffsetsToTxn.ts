@@ -1,5 +1,5 @@
 /** AddOffsetsToTxn (KIP-98; v2: PRODUCER_FENCED, KIP-588; v4: KIP-890). */
-import { defineApi, int16, int32, producerId, str } from "../../../../src/wire/protocol/schema.ts"
+import { defineApi, int16, int32, producerId, str } from "../../../../src/kafka/wire/protocol/schema.ts"
 
 export const addOffsetsToTxn = defineApi({
   key: 25,

@@ -16,7 +16,7 @@ import {
   str,
   uuid,
   ZERO_UUID
-} from "../../../../src/wire/protocol/schema.ts"
+} from "../../../../src/kafka/wire/protocol/schema.ts"
 
 export const txnOffsetCommit = defineApi({
   key: 28,

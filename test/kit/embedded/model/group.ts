@@ -7,7 +7,7 @@ import { code } from "./codes.ts"
 import type { ConsumerGroup } from "./consumerGroup.ts"
 import type { CommittedOffset } from "./groupOffsets.ts"
 import type { ClusterState } from "./state.ts"
-import type { ProducerId } from "../../../../src/wire/protocol/bytes.ts"
+import type { ProducerId } from "../../../../src/kafka/wire/protocol/bytes.ts"
 
 export type GroupPhase = "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Stable"
 

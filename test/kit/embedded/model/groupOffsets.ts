@@ -1,6 +1,6 @@
 /** Committed offsets of a consumer group, and those that wait for a transaction. */
 import type { Group } from "./group.ts"
-import type { ProducerId } from "../../../../src/wire/protocol/bytes.ts"
+import type { ProducerId } from "../../../../src/kafka/wire/protocol/bytes.ts"
 
 export interface CommittedOffset {
   readonly topic: string

@@ -5,11 +5,11 @@
  * Gotchas: there is one log a partition, not one a replica: a leader that moves finds everything that was
  * acknowledged, so the high watermark is the log's end. The bytes of a batch are never changed after the append.
  */
-import { crc32c } from "../../../../src/wire/batch/crc32c.ts"
-import { at, BatchView, bit } from "../../../../src/wire/batch/recordBatch.ts"
-import { decodeRecords } from "../../../../src/wire/batch/records.ts"
+import { crc32c } from "../../../../src/kafka/wire/batch/crc32c.ts"
+import { at, BatchView, bit } from "../../../../src/kafka/wire/batch/recordBatch.ts"
+import { decodeRecords } from "../../../../src/kafka/wire/batch/records.ts"
 import { type Arriving, markerIsFenced, noteBatch, noteMarker, type ProducerEntry } from "./producerState.ts"
-import type { ProducerId } from "../../../../src/wire/protocol/bytes.ts"
+import type { ProducerId } from "../../../../src/kafka/wire/protocol/bytes.ts"
 
 export interface StoredBatch {
   readonly base: number

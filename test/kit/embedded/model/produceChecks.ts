@@ -1,5 +1,5 @@
 /** What a broker refuses in a batch that a producer sends, before any state is looked at (Kafka's LogValidator). */
-import { at, BatchView, bit, codecs } from "../../../../src/wire/batch/recordBatch.ts"
+import { at, BatchView, bit, codecs } from "../../../../src/kafka/wire/batch/recordBatch.ts"
 import { code } from "./codes.ts"
 
 /** The one batch of a produce request, or the code and the words it is refused with. */

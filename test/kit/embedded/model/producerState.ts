@@ -6,7 +6,7 @@
  * the epoch; then the sequence.
  */
 import { code } from "./codes.ts"
-import type { ProducerId } from "../../../../src/wire/protocol/bytes.ts"
+import type { ProducerId } from "../../../../src/kafka/wire/protocol/bytes.ts"
 
 const KEPT_BATCHES = 5
 const MAX_SEQUENCE = 0x7fffffff

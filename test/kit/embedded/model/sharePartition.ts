@@ -11,7 +11,7 @@
  *    decides. That state is durable.
  */
 import { code } from "./codes.ts"
-import type { ProducerId } from "../../../../src/wire/protocol/bytes.ts"
+import type { ProducerId } from "../../../../src/kafka/wire/protocol/bytes.ts"
 
 export type RecordState = "available" | "acquired" | "acknowledged" | "archived" | "pending"
 

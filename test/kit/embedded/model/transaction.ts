@@ -5,7 +5,7 @@
  * -> Ongoing. EndTxn is answered when the decision (Prepare...) is known; the markers are in the logs only later, and
  * until the last one is, the id answers CONCURRENT_TRANSACTIONS.
  */
-import type { ProducerId } from "../../../../src/wire/protocol/bytes.ts"
+import type { ProducerId } from "../../../../src/kafka/wire/protocol/bytes.ts"
 export type TransactionPhase =
   | "Empty"
   | "Ongoing"

@@ -9,7 +9,7 @@ import { code } from "./codes.ts"
 import { scheduleMarkers } from "./markers.ts"
 import type { ClusterState } from "./state.ts"
 import { type Participant, participantKey, type Transaction } from "./transaction.ts"
-import type { ProducerId } from "../../../../src/wire/protocol/bytes.ts"
+import type { ProducerId } from "../../../../src/kafka/wire/protocol/bytes.ts"
 
 /** A producer may not use the last epoch: the coordinator needs it to fence. */
 const EXHAUSTED = 32_766

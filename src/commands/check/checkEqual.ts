@@ -1,0 +1,88 @@
+/** For `offsets: equal`: whether each topic qualifies, and what its padding would cost. */
+import { Clock, Effect } from "effect"
+import { describeTopicConfigs } from "../../kafka/admin/describeConfigs.ts"
+import { endOffsets, startOffsets } from "../../kafka/admin/listOffsets.ts"
+import { fetchPartition } from "../../kafka/group/fetch/fetchPartition.ts"
+import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
+import { readExpirationMs } from "../../mirror/guarantees/equal/append.ts"
+import { findObstacle } from "../../mirror/guarantees/equal/gaps.ts"
+import {
+  describeOldRecords,
+  describeOvertaken,
+  describeTruncatedSource,
+  findStartProblem
+} from "../../mirror/guarantees/equal/messages.ts"
+import { listCompacted } from "../../mirror/guarantees/equal/ownedPartitions.ts"
+import { estimatePadding } from "../../mirror/guarantees/equal/padding.ts"
+import { isUnbegun, listPartitions, MISSING, readTargetLogs } from "../../mirror/guarantees/equal/targetLogs.ts"
+import { deliveredBatches } from "../../mirror/records/sources/delivery.ts"
+import type { ConnectedFlow } from "../../mirror/state/topics/connectedFlow.ts"
+import { predictTargetConfigs } from "../../mirror/state/topics/predictConfigs.ts"
+import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
+import { formatBytes } from "../../util/byteSize.ts"
+import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSizeOnTimeout.ts"
+import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
+
+const SAMPLE_BYTES = 256 * 1024
+const CONCURRENCY = 8
+const COMPRESSION = "compression.type"
+
+const describeCost = (padding: number, compressionType = "producer"): string => {
+  const { bytes, isRecompressed, seconds } = estimatePadding(padding, compressionType)
+  const time = `${isRecompressed ? "at least" : "about"} ${seconds} s of broker CPU`
+  const cause = isRecompressed ? ` with ${COMPRESSION}=${compressionType}` : ""
+  return ` after ${padding} offsets of padding: ${time}, and ${formatBytes(bytes)} per replica${cause}`
+}
+
+export const checkEqualOffsets = Effect.fnUntraced(function*(
+  { clusters: { source, target, targetAdmin }, controlLog, flow }: ConnectedFlow,
+  all: ReadonlyArray<MirroredTopic>,
+  maxPadding: number
+) {
+  const { stateOf } = readCommands(controlLog.cached())
+  const topics = all.filter((topic) => stateOf(topic.source) !== "promoted")
+  const logs = yield* readTargetLogs(target, controlLog.read, listPartitions(topics))
+  const [starts, ends] = [yield* startOffsets(source, topics), yield* endOffsets(source, topics, false)]
+  const compacted = yield* listCompacted(source, topics.map((topic) => topic.source))
+  const fetching = { cluster: source, purpose: "check", readCommitted: false, maxBytes: SAMPLE_BYTES }
+
+  /** Samples the first records to mirror, and the last. */
+  const checkPartition = Effect.fnUntraced(function*([at, found]: typeof logs[number]) {
+    const [start = 0, end = 0] = [starts.get(partitionNameOf(at)), ends.get(partitionNameOf(at))]
+    const log = typeof found === "string" ? null : found
+    const isNew = log === null || isUnbegun(log)
+    const next = isNew ? start : log.end
+    let problem = log?.problem ?? findStartProblem(compacted.has(at.topic), isNew ? start : 0, maxPadding)
+    if (log === null && found !== MISSING) problem ??= `could not read its target: ${found}`
+    if (next < start) problem ??= describeOvertaken(at, next, start)
+    if (next > end) problem ??= describeTruncatedSource(at)
+    let oldestMs = Infinity
+    for (const first of problem === null && next < end ? [next, end - 1] : []) {
+      const sample = fetchPartition({ ...fetching, line: new FetchSizeOnTimeout() }, at, first)
+      const { batches, next: after } = yield* source.retrying(sample, { topic: at.topic })
+      const ranges = [{ first, last: after - 1, deliveryCount: 1 }]
+      problem ??= findObstacle({ batches: deliveredBatches(batches), ranges })?.reason ?? null
+      oldestMs = Math.min(oldestMs, Number(batches[0]?.maxTimestamp ?? Infinity))
+    }
+    return { at, problem, oldestMs, padding: isNew ? Math.max(0, start - (log?.end ?? 0)) : 0 }
+  })
+
+  const checked = yield* Effect.forEach(logs, checkPartition, { concurrency: CONCURRENCY })
+  const configs = yield* predictTargetConfigs(targetAdmin, flow, topics, {
+    source: yield* describeTopicConfigs(source, topics.map((topic) => topic.source), [COMPRESSION]),
+    target: yield* describeTopicConfigs(targetAdmin, [...new Set(topics.map((topic) => topic.target))], [COMPRESSION])
+  })
+  const [changes, problems]: [Array<string>, Array<string>] = [[], []]
+  for (const [topic, partitions] of Map.groupBy(checked, ({ at }) => at.topic)) {
+    const blocked = partitions.find(({ problem }) => problem !== null)
+    const padding = partitions.reduce((sum, one) => sum + one.padding, 0)
+    const cost = describeCost(padding, configs.get(partitions[0]?.at.target ?? "")?.get(COMPRESSION))
+    if (blocked === undefined) changes.push(`topic ${topic} qualifies for offsets: equal${padding > 0 ? cost : ""}`)
+    else problems.push(`${partitionNameOf(blocked.at)} does not qualify for offsets: equal: ${blocked.problem}`)
+  }
+  const [oldest] = checked.toSorted((a, b) => a.oldestMs - b.oldestMs)
+  const ageMs = (yield* Clock.currentTimeMillis) - (oldest?.oldestMs ?? Infinity)
+  const expirationMs = yield* readExpirationMs(targetAdmin)
+  const isOld = oldest !== undefined && ageMs >= expirationMs
+  return { changes, problems, warnings: isOld ? [describeOldRecords(oldest.at, ageMs, expirationMs)] : [] }
+})

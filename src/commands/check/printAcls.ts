@@ -1,0 +1,102 @@
+/** `onceover check --print-acls`: the `kafka-acls.sh` commands that grant what a file's flows need. Pure. */
+import type { OffsetStore } from "../../config/mm2/offsetStores.ts"
+import { mayReroute } from "../../config/transforms.ts"
+import type { ResolvedConfig } from "../../config/types.ts"
+import { makeAdminCommand, toClusterAddress, toToolName } from "../../mirror/tasks/access/aclCommands.ts"
+import { UNKNOWN_PRINCIPAL } from "../../mirror/tasks/access/openTarget.ts"
+import { type CommandWords, formatWords } from "../../mirror/state/commandRecords/commandText.ts"
+import { coversPattern } from "./aclPatterns.ts"
+import { listRequiredGrants, type MirrorGrant } from "./requiredAcls.ts"
+
+/** Allows each operation on each name. */
+export interface PrintedGrant extends Pick<MirrorGrant, "cluster" | "principal" | "resource"> {
+  readonly patternType: "LITERAL" | "PREFIXED"
+  readonly names: ReadonlyArray<string>
+  readonly operations: ReadonlyArray<string>
+  readonly command: CommandWords
+}
+
+export interface GrantsReport {
+  readonly grants: ReadonlyArray<PrintedGrant>
+  readonly warnings: ReadonlyArray<string>
+}
+
+const IMPLIED: Readonly<Record<string, string>> = {
+  READ: "DESCRIBE",
+  WRITE: "DESCRIBE",
+  DELETE: "DESCRIBE",
+  ALTER: "DESCRIBE",
+  ALTER_CONFIGS: "DESCRIBE_CONFIGS"
+}
+
+const groupByFields = <A>(items: ReadonlyArray<A>, select: (item: A) => ReadonlyArray<unknown>) =>
+  [...Map.groupBy(items, (item) => JSON.stringify(select(item))).values()] as Array<[A, ...Array<A>]>
+
+const implies = (wide: MirrorGrant, narrow: MirrorGrant): boolean =>
+  coversPattern(wide, narrow) && (wide.operation === narrow.operation || IMPLIED[wide.operation] === narrow.operation)
+
+/** The grants are for one cluster, principal and resource type. Returns the operations that each pattern still needs. */
+const dropImplied = (grants: ReadonlyArray<MirrorGrant>) => {
+  const distinct = groupByFields(grants, (one) => [one.name, one.isPrefix, one.operation]).map(([first]) => first)
+  const prefixed = distinct.filter(({ isPrefix }) => isPrefix)
+  return groupByFields(distinct, (one) => [one.name, one.isPrefix]).flatMap((same) => {
+    const needed = same.filter((one) => ![...same, ...prefixed].some((other) => other !== one && implies(other, one)))
+    const [{ isPrefix, name }] = same
+    return needed.length === 0 ? [] : [{
+      name: name === "" ? "*" : name,
+      patternType: isPrefix && name !== "" ? "PREFIXED" as const : "LITERAL" as const,
+      operations: needed.map(({ operation }) => operation).toSorted()
+    }]
+  })
+}
+
+const toCommand = (config: ResolvedConfig, grant: Omit<PrintedGrant, "command">): CommandWords =>
+  makeAdminCommand("kafka-acls.sh", toClusterAddress(config, grant.cluster), {
+    add: true,
+    "allow-principal": grant.principal ?? UNKNOWN_PRINCIPAL,
+    operation: grant.operations.map(toToolName),
+    [grant.resource.toLowerCase().replace("_", "-")]: grant.resource === "CLUSTER" ? true : grant.names,
+    "resource-pattern-type": grant.patternType === "PREFIXED" ? "prefixed" : null
+  })
+
+const listWarnings = ({ flows }: ResolvedConfig, grants: ReadonlyArray<PrintedGrant>): ReadonlyArray<string> => {
+  const unnamed = new Set(grants.filter(({ principal }) => principal === null).map(({ cluster }) => cluster))
+  const routing = flows.filter(({ enabled, transforms }) => enabled && transforms.some(mayReroute))
+  return [
+    "under allow.everyone.if.no.acl.found=true, the first ACL on a resource locks out every other principal, and * matches every resource. On such a cluster, grant only what onceover check reports as missing",
+    ...unnamed.values().map((cluster) =>
+      `the file does not show the mirror's principal on "${cluster}". Replace ${UNKNOWN_PRINCIPAL} with the name that the brokers derive from its certificate, token or ticket`
+    ),
+    ...routing.map(({ name, target }) =>
+      `the transforms of flow ${name} may write to other topics on "${target}". Grant on those what is granted on its target topics`
+    )
+  ]
+}
+
+export const planGrants = (config: ResolvedConfig, stores: ReadonlyArray<OffsetStore> = []): GrantsReport => {
+  const required = config.flows.flatMap((flow) => flow.enabled ? listRequiredGrants(config, flow, stores) : [])
+  const grants = groupByFields(required, (one) => [one.cluster, one.principal, one.resource]).flatMap((same) => {
+    const [{ cluster, principal, resource }] = same
+    return groupByFields(dropImplied(same), (one) => [one.patternType, one.operations]).map((alike) => {
+      const [{ operations, patternType }] = alike
+      const grant = { cluster, principal, resource, patternType, names: alike.map(({ name }) => name), operations }
+      return { ...grant, command: toCommand(config, grant) }
+    })
+  })
+  return { grants, warnings: listWarnings(config, grants) }
+}
+
+/** A shell script. */
+export const renderGrants = ({ grants, warnings }: GrantsReport): string =>
+  [
+    "# The ACLs that onceover needs for this file, from the first run to retire.",
+    ...warnings.map((warning) => `# Warning: ${warning}.`),
+    ...Map.groupBy(grants, ({ cluster }) => cluster).entries().flatMap(([cluster, own]) => [
+      "",
+      own.some(({ command }) => command.includes("--command-config"))
+        ? `# Cluster "${cluster}". Put an administrator's client settings in ${cluster}-admin.properties.`
+        : `# Cluster "${cluster}".`,
+      ...own.map(({ command }) => formatWords(command))
+    ]),
+    ""
+  ].join("\n")

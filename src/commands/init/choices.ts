@@ -1,0 +1,135 @@
+/** The settings of a first file that depend on what the clusters offer. */
+import { Effect } from "effect"
+import { SAFE_REPLICAS } from "../../kafka/admin/createTopics.ts"
+import { describeBrokerConfigs } from "../../kafka/admin/describeConfigs.ts"
+import { oppositeOf, whyIrreversible } from "../../config/reverseFlow.ts"
+import type { GroupProtocol, ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { fetchAcls } from "../../mirror/tasks/access/aclRequests.ts"
+import { listMirrorPrincipals } from "../../mirror/tasks/access/principals.ts"
+import type { FlowClusters } from "../../mirror/connect.ts"
+import { listFlowsWritingTo } from "../../mirror/guarantees/ledgerLifecycle/otherFlows.ts"
+import { shareGroupConfigs } from "../../mirror/guarantees/ledgerLifecycle/start/prepareShareGroup.ts"
+import { prepareGroup } from "../../share/groupConfig.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import { orIfDenied } from "../../kafka/wire/denied.ts"
+import { metadata } from "../../kafka/wire/messages/metadata.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
+import { type FilePart, type Line, NO_PART } from "./firstFile.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
+
+const ROUND_TRIP_SAMPLES = 8
+
+/** The fastest of several requests, since load and new connections only add time. */
+const measureRoundTripMs = Effect.fnUntraced(function*(cluster: Cluster) {
+  let fastestMs = Infinity
+  for (let sample = 0; sample < ROUND_TRIP_SAMPLES; sample++) {
+    const startedMs = yield* nowMs
+    yield* cluster.retrying(cluster.request({ kind: "any" }, metadata, { topics: [], allowAutoTopicCreation: false }))
+    fastestMs = Math.min(fastestMs, (yield* nowMs) - startedMs)
+  }
+  return Math.round(fastestMs)
+})
+
+/** The most record locks that brokers allow a partition by default. */
+const RECORD_LOCKS = 4_000
+/** If a partition's locks allow fewer records per second than this, they limit the flow before its CPU does. */
+const MIN_SHARE_RATE = 40_000
+
+/** A record stays locked for up to two round trips to the source and four to the target. Null if that is no limit. */
+const describeLockLimit = (sourceMs: number, targetMs: number): string | null => {
+  const rate = Math.round(RECORD_LOCKS * 1000 / (2 * sourceMs + 4 * targetMs))
+  return rate >= MIN_SHARE_RATE
+    ? null
+    : `A round trip takes ${sourceMs} ms to the source and ${targetMs} ms to the target, so in share mode ` +
+      `record locks would limit a partition to about ${rate} records per second.`
+}
+
+const whyNotShareMode = Effect.fnUntraced(function*({ source, target }: FlowClusters, flow: ResolvedFlow) {
+  if (offsetModeOf(flow).name === "equal") return "Equal offsets need consumer mode."
+  if (((yield* source.retrying(source.features)).get("share.version") ?? 0) === 0) {
+    return "The source has no share groups."
+  }
+  const [denied] = (yield* prepareGroup({ cluster: source, ...shareGroupConfigs(flow), mode: "validate" })).warnings
+  if (denied !== undefined) {
+    return `Share mode needs the group config ${denied.key}, which the source does not let onceover set.`
+  }
+  return describeLockLimit(yield* measureRoundTripMs(source), yield* measureRoundTripMs(target))
+})
+
+export const chooseMode = Effect.fnUntraced(function*(clusters: FlowClusters, flow: ResolvedFlow) {
+  const obstacle = yield* whyNotShareMode(clusters, flow)
+  const mode: GroupProtocol = obstacle === null ? "share" : "consumer"
+  return { mode, reason: obstacle ?? "The source has share groups, so workers can outnumber partitions." }
+})
+
+/** Empty if the target's default is safe. */
+export const chooseReplicas = Effect.fnUntraced(function*(target: Cluster) {
+  const key = "default.replication.factor"
+  const wanted = Math.min(SAFE_REPLICAS, (yield* target.retrying(target.brokers)).length)
+  const configs = yield* Effect.orElseSucceed(describeBrokerConfigs(target, [key]), () => null)
+  const line: Line = ["replication.factor", wanted, `The target's ${key} is lower, or could not be read.`]
+  return Number(configs?.get(key) ?? 1) < wanted ? { lines: [line], warnings: [] } : NO_PART
+})
+
+const HEADER = "provenance.header.enabled"
+
+/** `reverse` prevents loops with cuts. Only the header can stop a loop through another flow. */
+export const chooseHeader = Effect.fnUntraced(function*(
+  source: Cluster,
+  flow: ResolvedFlow,
+  topics: ReadonlyArray<string>
+): Effect.fn.Return<FilePart, { message: string }> {
+  if (whyIrreversible(flow) !== null) return NO_PART
+  const selected = new Set(topics)
+  const inbound = (yield* listFlowsWritingTo(source)).find(({ name, routes }) =>
+    name !== oppositeOf(flow).name && routes.some(({ target }) => selected.has(target))
+  )
+  if (inbound === undefined) {
+    const comment = "Records arrive unchanged, and onceover reverse needs no header. " +
+      "Turn it on before the first run if another flow will mirror these topics back, as in an active/active pair or a ring."
+    return { lines: [[HEADER, false, comment]], warnings: [] }
+  }
+  return {
+    lines: [[HEADER, true, `Flow ${inbound.name} mirrors into the source's topics, so records could loop.`]],
+    warnings: [
+      `flow ${inbound.name} mirrors into the source's topics. To fail back, run onceover reverse with that flow's file instead. ` +
+      `To mirror both ways at once, both flows need ${HEADER}: true`
+    ]
+  }
+})
+
+/** A denied request proves it too, and on the first day the mirror has no ACLs. */
+const hasAuthorizer = (cluster: Cluster) =>
+  orIfDenied(Effect.map(fetchAcls(cluster), (acls) => acls !== null), true).pipe(
+    // Hosted services without ACLs reject the request in their own ways.
+    Effect.catchTag("BrokerError", () => Effect.succeed(false))
+  )
+
+const ALL_ACLS: Line = [
+  "sync.acls",
+  "all",
+  "Copies the applications' ACLs on topics, groups and transactional ids, including WRITE, so that they work after promote. " +
+  "onceover check lists each ACL before run creates it."
+]
+
+const READ_ONLY: Line = [
+  "standby.read.only",
+  true,
+  "Denies applications WRITE on the standby's topics; a planned promote moves these ACLs to the old primary. " +
+  "A blocked producer gets TOPIC_AUTHORIZATION_FAILED, which is not retried: one that ignores errors drops its records."
+]
+
+const UNKNOWN_PRINCIPAL = "only the brokers know the mirror's principal, so a DENY could stop the mirror"
+
+export const chooseAccess = Effect.fnUntraced(function*(
+  config: ResolvedConfig,
+  flow: ResolvedFlow,
+  { source, target }: FlowClusters
+): Effect.fn.Return<FilePart, { message: string }> {
+  if (!flow.control.syncAcls || !(yield* hasAuthorizer(source)) || !(yield* hasAuthorizer(target))) return NO_PART
+  const isNamed = (["source", "target"] as const).every((side) => listMirrorPrincipals(config, flow, side) !== null)
+  return isNamed ? { lines: [ALL_ACLS, READ_ONLY], warnings: [] } : {
+    lines: [ALL_ACLS, ["standby.read.only", false, `Applications can write to the standby: ${UNKNOWN_PRINCIPAL}.`]],
+    warnings: [`applications will be able to write to the standby (standby.read.only): ${UNKNOWN_PRINCIPAL}`]
+  }
+})

@@ -1,0 +1,116 @@
+/** Chooses what a first file leaves out on clusters that are already in use. */
+import { Effect } from "effect"
+import { findTopics } from "../../kafka/admin/findTopics.ts"
+import { listAllGroups } from "../../kafka/admin/groups.ts"
+import { endOffsets, startOffsets, toPartitionCounts, toTopicLogs } from "../../kafka/admin/listOffsets.ts"
+import { compilePatterns } from "../../config/pattern.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
+import { listFlowsWritingTo } from "../../mirror/guarantees/ledgerLifecycle/otherFlows.ts"
+import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
+import { listTopics } from "../../util/plural.ts"
+import { listFirst } from "../../util/text.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import { orIfDenied } from "../../kafka/wire/denied.ts"
+import { partitionNames } from "../../kafka/wire/partitionName.ts"
+import { CommentedList, type FilePart, NO_PART, toPattern } from "./firstFile.ts"
+import { PLATFORM_GROUPS, PLATFORM_TOPICS, REGISTRY_TOPIC } from "./platform.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
+
+/** Source topics that a new flow should not mirror. */
+export interface TopicExclusion {
+  readonly patterns: ReadonlyArray<string>
+  /** Those that exist now. */
+  readonly topics: ReadonlyArray<string>
+  /** Follows "because", and ends with what to do. */
+  readonly reason: string
+}
+
+const selectMatching = (patterns: ReadonlyArray<string>, names: ReadonlyArray<string>): ReadonlyArray<string> => {
+  const matcher = compilePatterns(patterns)
+  return names.filter((name) => matcher?.test(name))
+}
+
+/** These apply even if nothing matches, because the principal may not be allowed to see the topics yet. */
+const listFixedExclusions = (names: ReadonlyArray<string>): ReadonlyArray<TopicExclusion> =>
+  [
+    { patterns: PLATFORM_TOPICS, reason: "the platform's metrics and monitoring belong to their own cluster" },
+    {
+      patterns: [REGISTRY_TOPIC],
+      reason: "some schema registries cannot read a copy of their log. To mirror schemas, set schemas.mode"
+    }
+  ].map((exclusion) => ({ ...exclusion, topics: selectMatching(exclusion.patterns, names) }))
+
+const HAS_RECORDS =
+  "the target has records there already. If they are from a test, delete the target topic and run init again. " +
+  "If another mirror wrote them, run onceover with that mirror's file instead"
+
+const describeOtherFlow = (name: string): string =>
+  `flow ${name} already mirrors into the target topic. Keep running that flow's file; for a single flow, widen topics there instead`
+
+/** The topics whose target topic another flow writes, or has records that this flow did not write. */
+const findOccupied = Effect.fnUntraced(
+  function*(target: Cluster, flow: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>) {
+    const counts = toPartitionCounts(yield* findTopics(target, topics.map((topic) => topic.target)))
+    const starts = yield* startOffsets(target, toTopicLogs(counts))
+    const ends = yield* endOffsets(target, toTopicLogs(counts), false)
+    const flows = yield* listFlowsWritingTo(target)
+    // Equal offsets need a log that has never had a record.
+    const isUsed = (at: string): boolean => ends.get(at) !== (offsetModeOf(flow).keepsOffsets ? 0 : starts.get(at))
+    const whyOccupied = ({ target: topic }: MirroredTopic): string | null => {
+      const writers = flows.filter(({ routes }) => routes.some((route) => route.target === topic))
+      if (!counts.has(topic) || writers.some(({ name }) => name === flow.name)) return null
+      if (writers[0] !== undefined) return describeOtherFlow(writers[0].name)
+      return partitionNames(topic, counts.get(topic) ?? 0).some(isUsed) ? HAS_RECORDS : null
+    }
+    return [...Map.groupBy(topics, whyOccupied)].flatMap(([reason, same]): ReadonlyArray<TopicExclusion> => {
+      const names = same.map(({ source }) => source).toSorted()
+      return reason === null ? [] : [{ patterns: names.map(toPattern), topics: names, reason }]
+    })
+  }
+)
+
+export const findExclusions = Effect.fnUntraced(
+  function*(target: Cluster, flow: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>) {
+    const fixed = listFixedExclusions(topics.map(({ source }) => source))
+    const rest = topics.filter(({ source }) => !fixed.some((exclusion) => exclusion.topics.includes(source)))
+    return [...fixed, ...yield* orIfDenied(findOccupied(target, flow, rest), [])]
+  }
+)
+
+const selectPresent = (exclusions: ReadonlyArray<TopicExclusion>) =>
+  exclusions.filter(({ topics }) => topics.length > 0)
+
+const DEFAULT = "The default."
+
+export const excludeTopics = (flow: ResolvedFlow, exclusions: ReadonlyArray<TopicExclusion>): FilePart => {
+  const sections = exclusions.map(({ patterns, reason }) => [`Left out because ${reason}.`, patterns] as const)
+  return {
+    lines: [["topics.exclude", new CommentedList([[DEFAULT, flow.topicsExclude], ...sections])]],
+    warnings: selectPresent(exclusions).map(({ reason, topics }) =>
+      `topics.exclude leaves out ${listTopics(topics)}, because ${reason}`
+    )
+  }
+}
+
+/** A topic that the user named stays in the file. */
+export const warnOfNamedTopics = (exclusions: ReadonlyArray<TopicExclusion>): FilePart => ({
+  lines: [],
+  warnings: selectPresent(exclusions).map(({ reason, topics }) =>
+    `--topic selects ${listTopics(topics)}, although ${reason}`
+  )
+})
+
+/** Only if the source has such groups: `promote` takes a groups.exclude in the file as consent to leave its groups behind. */
+export const excludeGroups = Effect.fnUntraced(
+  function*(source: Cluster, { offsets }: ResolvedFlow): Effect.fn.Return<FilePart, { message: string }> {
+    if (!offsets.syncGroups) return NO_PART
+    const ids = [...(yield* orIfDenied(listAllGroups(source), null))?.keys() ?? []].toSorted()
+    const patterns = PLATFORM_GROUPS.filter((pattern) => selectMatching([pattern], ids).length > 0)
+    if (patterns.length === 0) return NO_PART
+    const list = new CommentedList([[DEFAULT, offsets.groupsExclude], ["The platform's own groups.", patterns]])
+    return {
+      lines: [["groups.exclude", list]],
+      warnings: [`groups.exclude leaves out the platform's own groups: ${listFirst(selectMatching(patterns, ids))}`]
+    }
+  }
+)

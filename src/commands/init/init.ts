@@ -1,0 +1,204 @@
+/** `onceover init`: composes a first file that fits two clusters and a purpose. Changes nothing on the clusters. */
+import { Effect, Schema } from "effect"
+import { createHash } from "node:crypto"
+import { parseConfig } from "../../config/load.ts"
+import { renderProblem } from "../../config/problems.ts"
+import type { Environment } from "../../config/references.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { connectFlow, type FlowClusters } from "../../mirror/connect.ts"
+import { shareClusters } from "../../mirror/sharedClusters.ts"
+import { readTopicMapping } from "../../mirror/state/topics/readMapping.ts"
+import { listTopics } from "../../util/plural.ts"
+import { chooseAccess, chooseHeader, chooseMode, chooseReplicas } from "./choices.ts"
+import { referToClientFile } from "./clientFile.ts"
+import { excludeGroups, excludeTopics, findExclusions, warnOfNamedTopics } from "./exclusions.ts"
+import { type FilePart, type FirstFile, type Line, type Purpose, renderFirstFile, toPattern } from "./firstFile.ts"
+import { referToSchema } from "./schemaLine.ts"
+
+export interface InitRequest {
+  readonly purpose: Purpose
+  readonly out: string
+  readonly source: InitCluster
+  readonly target: InitCluster
+  /** null: every topic. */
+  readonly topics: ReadonlyArray<string> | null
+  /** Default: translated. */
+  readonly offsets?: "translated" | "equal" | undefined
+}
+
+interface InitCluster {
+  readonly address: string
+  /** null: a default that fits the purpose. */
+  readonly alias: string | null
+  /** The path of a client.properties. */
+  readonly properties: string | null
+}
+
+export interface InitReport {
+  readonly yaml: string
+  readonly mode: string
+  /** The source topics that the file mirrors now. */
+  readonly topics: ReadonlyArray<string>
+  readonly warnings: ReadonlyArray<string>
+}
+
+/** An argument or a client.properties is invalid. Exit code 2. */
+export class InitArgumentError extends Schema.TaggedError<InitArgumentError>()("InitArgumentError", {
+  message: Schema.String
+}) {}
+
+const SAME_NAMES: Line = [
+  "replication.policy",
+  "identity",
+  "Topics keep their names, so clients change only their address."
+]
+
+const STRICT: Line = [
+  "failover.strict",
+  true,
+  "promote and reverse stop for a risk too, until you fix it or accept it with --allow."
+]
+
+const EQUAL_OFFSETS: Line = [
+  "offsets",
+  "equal",
+  "Records keep their offsets, so stored offsets and checkpoints stay valid. onceover reverse cannot mirror such a flow back."
+]
+
+const PAST_GAPS: Line = [
+  "on.source.gap",
+  "continue",
+  "If retention deletes records before they are mirrored, as it may during the first copy, the flow reports that and keeps running."
+]
+
+const TEMPLATES = {
+  migration: {
+    aliases: ["old", "new"],
+    header:
+      "Moves applications to a new cluster. Once the mirror has caught up, stop the clients and run onceover promote.",
+    flow: [SAME_NAMES, STRICT]
+  },
+  recovery: {
+    aliases: ["primary", "standby"],
+    header:
+      "Keeps a standby cluster. If the source is lost, run onceover promote --force, so keep this file outside its site.",
+    flow: [SAME_NAMES, STRICT]
+  },
+  aggregation: {
+    aliases: ["site", "central"],
+    header:
+      "Collects topics on a central cluster as ALIAS.TOPIC. Give each source its own alias, before the first run.",
+    flow: [["sync.group.offsets.enabled", false, "The source's applications stay there."], [
+      "sync.topic.acls.enabled",
+      false
+    ]]
+  }
+} as const satisfies Record<Purpose, { aliases: unknown; header: string; flow: ReadonlyArray<Line> }>
+
+const shortHash = (text: string): string => createHash("sha256").update(text).digest("hex").slice(0, 6)
+
+const readCluster = Effect.fnUntraced(function*(request: InitRequest, end: "source" | "target") {
+  const { address, properties } = request[end]
+  const option = `--${end}-config ${properties}`
+  const { lines, unused } = properties === null ? { lines: [], unused: [] } : yield* Effect.mapError(
+    referToClientFile(properties, request.out),
+    (what) => new InitArgumentError({ message: `${option} ${what}` })
+  )
+  return {
+    lines: [["bootstrap.servers", address], ...lines],
+    warnings: unused.length === 0 ? [] : [`${option} has settings that are not used: ${unused.join("; ")}`]
+  } satisfies FilePart
+})
+
+/** Loads the file as `run` will. */
+const loadDraft = (file: FirstFile, { out }: InitRequest, env: Environment) =>
+  parseConfig(renderFirstFile(file), env, out).pipe(
+    Effect.map((config) => ({ config, flow: config.flows[0] as ResolvedFlow })),
+    Effect.mapError(({ problems }) => new InitArgumentError({ message: problems.map(renderProblem).join("\n") }))
+  )
+
+const warnOfAbsentTopics = (
+  named: InitRequest["topics"],
+  found: ReadonlyArray<string>,
+  principal: string
+): FilePart => {
+  const absent = named?.filter((topic) => !found.includes(topic)) ?? []
+  const hint =
+    `If ${principal} has no ACLs yet, grant those of onceover check --print-acls, delete this file and run init again`
+  return {
+    lines: [],
+    warnings: found.length > 0 && absent.length === 0
+      ? []
+      : [`the source has no ${named === null ? "topic" : `topic ${listTopics(absent)}`} to mirror now. ${hint}`]
+  }
+}
+
+/** Makes the decisions that depend on the clusters. */
+const fitToClusters = Effect.fnUntraced(
+  function*(config: ResolvedConfig, flow: ResolvedFlow, clusters: FlowClusters, named: InitRequest["topics"]) {
+    const { source, target } = clusters
+    const selected = (yield* readTopicMapping(config, flow, clusters)).topics
+    const names = selected.map((topic) => topic.source)
+    const exclusions = yield* findExclusions(target, flow, selected)
+    const excluded = new Set(named === null ? exclusions.flatMap((exclusion) => exclusion.topics) : [])
+    const { mode, reason } = yield* chooseMode(clusters, flow)
+    const parts: ReadonlyArray<FilePart> = [
+      named === null ? excludeTopics(flow, exclusions) : warnOfNamedTopics(exclusions),
+      warnOfAbsentTopics(named, names, source.principal),
+      yield* excludeGroups(source, flow),
+      { lines: [["group.protocol", mode, reason]], warnings: [] },
+      yield* chooseHeader(source, flow, names),
+      yield* chooseAccess(config, flow, clusters),
+      yield* chooseReplicas(target)
+    ]
+    return { mode, parts, topics: names.filter((name) => !excluded.has(name)) }
+  }
+)
+
+const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environment) {
+  const template = TEMPLATES[request.purpose]
+  const settings = [yield* readCluster(request, "source"), yield* readCluster(request, "target")] as const
+  const target = request.target.alias ?? template.aliases[1]
+  const isEqual = request.offsets === "equal"
+  const draft = (source: string, ...lines: ReadonlyArray<Line>): FirstFile => ({
+    header: template.header,
+    clusters: [[source, settings[0].lines], [target, settings[1].lines]],
+    flow: [["source", source], ["target", target], ...template.flow, isEqual ? EQUAL_OFFSETS : PAST_GAPS, ...lines]
+  })
+  const alias = request.source.alias ?? template.aliases[0]
+  if (alias === target) {
+    return yield* new InitArgumentError({ message: `both clusters have the alias "${alias}"; pass two different ones` })
+  }
+  const first = yield* loadDraft(draft(alias), request, env)
+  const clusters = yield* connectFlow(first.config, first.flow)
+  // Files for other clusters, topics or offsets must not get the same topic prefix, internal topics or group.
+  const source = request.purpose === "aggregation"
+    ? request.source.alias ?? `${alias}-${shortHash(clusters.sourceId)}`
+    : alias
+  const scope = [
+    clusters.sourceId,
+    clusters.targetId,
+    ...request.topics?.toSorted() ?? [],
+    ...isEqual ? ["offsets=equal"] : []
+  ]
+  const name = `${source}-to-${target}-${shortHash(scope.join(" "))}`
+  const identity: ReadonlyArray<Line> = [
+    ["name", name, "The flow's progress is stored under these two names: keep them once it has run."],
+    ["group.id", `onceover-${name}`],
+    ["topics", request.topics?.map(toPattern) ?? [".*"], "Regular expressions on the whole name."]
+  ]
+  const { config, flow } = yield* loadDraft(draft(source, ...identity), request, env)
+  const { mode, parts, topics } = yield* fitToClusters(config, flow, clusters, request.topics)
+  return {
+    yaml: referToSchema(request.out) +
+      renderFirstFile(draft(source, ...identity, ...parts.flatMap(({ lines }) => lines))),
+    mode,
+    topics,
+    warnings: [...settings, ...parts].flatMap(({ warnings }) => warnings)
+  } satisfies InitReport
+})
+
+export const composeFirstFile = (
+  request: InitRequest,
+  env: Environment
+): Effect.Effect<InitReport, { readonly message: string }> => shareClusters(Effect.scoped(compose(request, env)))

@@ -1,0 +1,83 @@
+/**
+ * `onceover offsets`: translates an offset, or a group's committed offsets, from source to target or back. It reads the
+ * offset map, so the flow need not be running. It writes only if the request asks for a commit.
+ */
+import { Effect } from "effect"
+import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
+import { findFlow } from "../config/reverseFlow.ts"
+import { FlowStopped } from "../mirror/errors.ts"
+import { openFlow } from "../mirror/flow/openFlow.ts"
+import type { OffsetRow } from "../mirror/tasks/sync/offsetRow.ts"
+import { translateGroups } from "./offsets/groups.ts"
+import { translateAllGroupsBack, translateGroupBack } from "./offsets/groupsBack.ts"
+import { translatePositions } from "./offsets/positions.ts"
+import { listPositions, type OffsetsQuestion, type OffsetsRequest, type Position } from "./offsets/request.ts"
+import { readTargetOnly } from "./offsets/targetOnly.ts"
+import { selectDirections, selectFlows } from "./operate/selection.ts"
+
+export type { OffsetRow, OffsetsQuestion, OffsetsRequest, Position }
+
+/** Without a name, selects the only flow or the only enabled flow. */
+const selectFlow = (config: ResolvedConfig, name: string | null): Effect.Effect<ResolvedFlow, FlowStopped> => {
+  const names = config.flows.map((flow) => flow.name)
+  const [only, another] = selectFlows(config, null)
+  const found = name === null ? (another === undefined ? only : undefined) : findFlow(config, name)
+  if (found !== undefined) return Effect.succeed(found)
+  const what = name === null
+    ? `the configuration has ${names.length} flows; name one with --flow: ${names.join(", ")}`
+    : `there is no flow "${name}"; allowed: ${names.join(", ")}`
+  return Effect.fail(new FlowStopped({ what }))
+}
+
+const translateInFlow = (config: ResolvedConfig, flow: ResolvedFlow, question: OffsetsQuestion) =>
+  Effect.scoped(Effect.gen(function*() {
+    const mayLackSource = listPositions(question).length > 0 && "reverse" in question && !question.reverse
+    const opened = yield* openFlow(config, flow, mayLackSource ? yield* readTargetOnly(config, flow) : null)
+    switch (question.kind) {
+      case "list":
+        return yield* translateGroups(opened, question.group, { commit: false })
+      case "group":
+        return question.reverse
+          ? yield* translateGroupBack(opened, question.group, question.commit)
+          : yield* translateGroups(opened, question.group, question)
+      case "all-groups":
+        return question.reverse
+          ? yield* translateAllGroupsBack(config, opened, question.commit)
+          : yield* translateGroups(opened, null, { commit: question.commit })
+      default:
+        return yield* translatePositions(opened, question)
+    }
+  }))
+
+/** Runs one request. Fails with a message for the operator. */
+export const offsetsOf = Effect.fnUntraced(function*(
+  config: ResolvedConfig,
+  { flow, question }: OffsetsRequest
+): Effect.fn.Return<ReadonlyArray<OffsetRow>, { readonly message: string }> {
+  if (question.kind === "group" && question.reverse && (question.as !== undefined || question.rewind === true)) {
+    return yield* new FlowStopped({ what: "--as and --rewind cannot be combined with --reverse" })
+  }
+  const enabled = config.flows.filter((one) => one.enabled).map(({ name }) => name)
+  const names = question.kind === "all-groups" && flow === null && enabled.length > 0
+    ? enabled
+    : [(yield* selectFlow(config, flow)).name]
+  const positions = listPositions(question)
+  const topics = positions.length === 0 ? undefined : positions.map(({ topic }) => topic)
+  const directions = (yield* Effect.forEach(names, (name) => selectDirections(config, name, topics))).flat()
+  const rows = (yield* Effect.forEach(directions, (direction) => translateInFlow(config, direction, question))).flat()
+  const [first] = directions
+  if (rows.length === 0 && question.kind === "group" && first !== undefined) {
+    // An empty result would let a failover continue as if the group had been moved.
+    return yield* new FlowStopped({
+      what: `group ${question.group} has no offsets on "${
+        question.reverse ? first.target : first.source
+      }" in the topics of flow ${first.name}: there is nothing to translate`
+    })
+  }
+  if (question.kind !== "all-groups" || rows.length > 0) return rows
+  return yield* new FlowStopped({
+    what: `no group has offsets in the mirrored topics on the ${
+      question.reverse ? "target" : "source"
+    }: there is nothing to translate (check groups and groups.exclude)`
+  })
+})

@@ -1,0 +1,197 @@
+/** `onceover pause` and `onceover resume`. They need the source only to look up a topic that the flow has not seen yet. */
+import { Effect } from "effect"
+import { oppositeOf } from "../../config/reverseFlow.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import type { TopicState } from "../../metrics/status.ts"
+import { formatCommand } from "../../mirror/state/commandRecords/commandText.ts"
+import { planStates, readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
+import { openSender, type SendResult } from "../../mirror/state/commandRecords/sender.ts"
+import { connectFlow, connectTarget } from "../../mirror/connect.ts"
+import { findVersion } from "../../mirror/state/controlTopic/orderedRecords.ts"
+import { type ControlRecords, SourceTopicRecord } from "../../mirror/state/controlTopic/records.ts"
+import { makeFileFilter } from "../../mirror/state/topics/naming.ts"
+import { readTopicMapping } from "../../mirror/state/topics/readMapping.ts"
+import { listTopics } from "../../util/plural.ts"
+import { planResumeCuts, type ResumeCuts } from "./resumeCuts.ts"
+import {
+  applyInFlows,
+  inFlow,
+  refuse,
+  type Selection,
+  selectDirections,
+  unknownTopicError,
+  type FlowPlan
+} from "./selection.ts"
+import { hasSelection, listClosedTopics } from "../../mirror/state/commandRecords/directions.ts"
+import { nextState, toTopicState } from "../../mirror/state/commandRecords/topicStates.ts"
+import { describeFinding } from "../../mirror/state/findings/finding.ts"
+import { blockResumed, unblockResumed } from "./standbyAccess.ts"
+
+export interface PauseResult extends SendResult {
+  readonly flow: string
+  /** The topics that the command named. Null: the whole flow. */
+  readonly topics: ReadonlyArray<string> | null
+  /** Every topic of the flow that is paused now. */
+  readonly pausedTopics: ReadonlyArray<string>
+  /** Those of them that are promoted. */
+  readonly promotedTopics: ReadonlyArray<string>
+  /** What the operator should know about the result. */
+  readonly notes: ReadonlyArray<string>
+}
+
+export interface PauseRequest extends Selection {
+  /** `resume` only: group sync may move groups past the records of the target's own producers. */
+  readonly passOver?: boolean
+}
+
+export interface PauseReport {
+  readonly command: "pause" | "resume"
+  readonly flows: ReadonlyArray<PauseResult>
+}
+
+type Command = Pick<PauseReport, "command"> & { readonly passOver: boolean }
+
+const listKnownTopics = (records: ControlRecords): ReadonlySet<string> =>
+  new Set([...SourceTopicRecord.list(records).map(([[topic]]) => topic), ...readCommands(records).namedTopics])
+    .difference(new Set(listClosedTopics(records)))
+
+const listSourceTopics = (config: ResolvedConfig, flow: ResolvedFlow) =>
+  connectFlow(config, flow).pipe(
+    Effect.flatMap((clusters) => readTopicMapping(config, flow, clusters)),
+    Effect.map(({ topics }) => topics.map(({ source }) => source)),
+    Effect.scoped
+  )
+
+const NO_CUTS: ResumeCuts = { before: [], after: [], withOwnRecords: [] }
+
+const listInState = (records: ControlRecords, states: ReadonlyArray<TopicState>): ReadonlyArray<string> => {
+  const { stateOf } = readCommands(records)
+  return [...listKnownTopics(records)].filter((topic) => states.includes(toTopicState(stateOf(topic)))).sort()
+}
+
+const describeEffects = (
+  { path }: ResolvedConfig,
+  { name, target }: ResolvedFlow,
+  { command, passOver }: Command,
+  promoted: ReadonlyArray<string>,
+  { withOwnRecords }: ResumeCuts
+): ReadonlyArray<string> => [
+  ...promoted.length === 0 ? [] : [
+    command === "pause"
+      ? `still promoted: ${listTopics(promoted)}`
+      : `no longer promoted, and mirrored again: ${listTopics(promoted)}. Stop the producers on "${target}"`
+  ],
+  ...passOver
+    ? [
+      `group sync may now move groups past the records that were produced on "${target}". They stay there, and reverse does not copy them`
+    ]
+    : withOwnRecords.length === 0
+    ? []
+    : [
+      `records were produced to ${
+        listTopics(withOwnRecords)
+      } on "${target}". A group that has not read them is not moved past them, unless you run ${
+        formatCommand("resume", path, { flow: name, topic: withOwnRecords })
+      } --pass-over`
+    ]
+]
+
+const openFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
+  const clusters = yield* connectTarget(config, flow)
+  const sender = yield* openSender(clusters, flow.name)
+  const known = new Set([...listKnownTopics(sender.records)].filter(makeFileFilter(config, flow)))
+  return { flow, sender, clusters, known }
+})
+
+/** `own`: the flow's topics that the command names. Null: the whole flow. */
+const planPause = Effect.fnUntraced(function*(
+  config: ResolvedConfig,
+  { clusters, flow, sender }: Effect.Success<ReturnType<typeof openFlow>>,
+  own: ReadonlyArray<string> | null,
+  { command, passOver }: Command
+) {
+  const isInFile = makeFileFilter(config, flow)
+  const isSelected = (topic: string): boolean => own?.includes(topic) ?? isInFile(topic)
+  const planCuts = (records: ControlRecords) =>
+    command === "pause"
+      ? Effect.succeed(NO_CUTS)
+      : planResumeCuts(clusters.target, flow, records, { isSelected, passOver })
+  yield* sender.assertSupported
+  let cuts: ResumeCuts = yield* planCuts(sender.records)
+  let promoted: ReadonlyArray<string> = []
+  const checkedAt = findVersion(sender.records).version
+  const apply = Effect.gen(function*() {
+    const direction = { config, flow, clusters, sender }
+    const findings = command === "resume" ? yield* blockResumed(direction, isSelected) : []
+    const changes = yield* sender.order(Effect.fnUntraced(function*(records, version) {
+      const { stateOf } = readCommands(records)
+      const refused = own?.find((topic) => nextState(stateOf(topic), command) === null)
+      if (refused !== undefined) return yield* refuse(`another command has reversed ${refused} meanwhile`)
+      if (version !== checkedAt + 1) cuts = yield* planCuts(records)
+      promoted = listInState(records, ["promoted"]).filter(isSelected)
+      yield* sender.write(cuts.before)
+      const unselected = own === null ? [...listKnownTopics(records)].filter((topic) => !isInFile(topic)) : []
+      return planStates(records, { command, topics: own ?? [], isWholeFlow: own === null, unselected }, version)
+    }))
+    const sent = yield* sender.send([...changes, ...cuts.after])
+    if (command === "resume") yield* unblockResumed(direction, isSelected)
+    return {
+      flow: flow.name,
+      topics: own,
+      ...sent,
+      pausedTopics: listInState(sender.records, ["paused", "promoted"]).filter(isInFile),
+      promotedTopics: listInState(sender.records, ["promoted"]).filter(isInFile),
+      notes: [...describeEffects(config, flow, { command, passOver }, promoted, cuts), ...findings.map(describeFinding)]
+    }
+  })
+  return { flow, apply }
+})
+
+/** New topics may belong to a direction that has no topic now. Its target may be down, so a failure is only a note. */
+const coverNewTopics = (config: ResolvedConfig, flow: ResolvedFlow, request: Command, result: PauseResult) =>
+  openFlow(config, oppositeOf(flow)).pipe(
+    Effect.flatMap((opened) => planPause(config, opened, null, request)),
+    Effect.flatMap(({ apply }) => apply),
+    Effect.match({
+      onSuccess: (other): ReadonlyArray<PauseResult> => [result, other],
+      onFailure: ({ message }) => {
+        const note = `the command does not cover new topics on "${flow.target}" yet: ${message}. Run it again later`
+        return [{ ...result, notes: [...result.notes, note] }]
+      }
+    })
+  )
+
+/** Checks every flow before it changes one. */
+export const setPaused = Effect.fnUntraced(function*(
+  config: ResolvedConfig,
+  command: PauseReport["command"],
+  { flow: name, passOver = false, topics }: PauseRequest
+) {
+  const flows = yield* selectDirections(config, name, topics ?? undefined)
+  const opened = yield* Effect.forEach(flows, (flow) => inFlow(flow, openFlow(config, flow)), {
+    concurrency: "unbounded"
+  })
+  const findUnknown = () => topics?.find((topic) => opened.every(({ known }) => !known.has(topic)))
+  if (findUnknown() !== undefined) {
+    for (const { flow, known } of opened) {
+      for (const topic of yield* inFlow(flow, listSourceTopics(config, flow))) known.add(topic)
+    }
+  }
+  const unknown = findUnknown()
+  if (unknown !== undefined) return yield* unknownTopicError(flows, unknown)
+  const plans: Array<FlowPlan<PauseResult>> = []
+  for (const one of opened) {
+    const own = topics?.filter((topic) => one.known.has(topic)) ?? null
+    if (own?.length !== 0) plans.push(yield* inFlow(one.flow, planPause(config, one, own, { command, passOver })))
+  }
+  const lacksNewTopics = ({ flow, sender }: typeof opened[number]): boolean =>
+    topics === null && !(flow.reverses !== undefined && flow.name === name) && !hasSelection(flow, sender.records) &&
+    flows.every((other) => other.name !== oppositeOf(flow).name)
+  const results = yield* Effect.forEach(yield* applyInFlows(plans), (result) => {
+    const one = opened.find((other) => other.flow.name === result.flow && lacksNewTopics(other))
+    return one === undefined
+      ? Effect.succeed([result])
+      : coverNewTopics(config, one.flow, { command, passOver }, result)
+  })
+  return { command, flows: results.flat() } satisfies PauseReport
+}, Effect.scoped)

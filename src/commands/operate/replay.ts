@@ -1,0 +1,423 @@
+/**
+ * `onceover replay`: requests that a topic is mirrored again. The request is the command's only write, and the flow's processes
+ * carry it out (mirror/flow/startReplays.ts), so an interrupted command has either no effect or its full effect.
+ *
+ * A partition whose latest replay had the same `--from` and the same target topic is not replayed again, unless the target
+ * partition was emptied since, or `--generation` names the next generation. So running any command line twice replays once.
+ */
+import { Effect } from "effect"
+import { findTopics } from "../../kafka/admin/findTopics.ts"
+import { readGroupProgress } from "../../kafka/admin/groupProgress.ts"
+import {
+  endOffsets,
+  offsetsAtTime,
+  startOffsets,
+  toPartitionCounts,
+  toTopicLogs
+} from "../../kafka/admin/listOffsets.ts"
+import { startOf } from "../../config/flowStart.ts"
+import type { ResolvedConfig } from "../../config/types.ts"
+import { listSubscriptions } from "../../kafka/group/subscriptions.ts"
+import { formatCancelReplay } from "../../mirror/state/commandRecords/commandText.ts"
+import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
+import {
+  findReplay,
+  isClaimed,
+  keptBelow,
+  mirroredBefore,
+  type Replay,
+  replayKey,
+  writesTo
+} from "../../mirror/state/commandRecords/replays.ts"
+import { CommandError, type CommandSender, type SendResult } from "../../mirror/state/commandRecords/sender.ts"
+import {
+  type ControlRecord,
+  type ControlRecords,
+  ReplayRecord,
+  ReplayStartRecord,
+  SourceTopicRecord,
+  TargetNamesRecord
+} from "../../mirror/state/controlTopic/records.ts"
+import { readFlowLedger } from "../../mirror/guarantees/ledgerLifecycle/otherFlows.ts"
+import { hasNoRecords } from "../../mirror/state/progress/emptyTail.ts"
+import { makeFileFilter } from "../../mirror/state/topics/naming.ts"
+import { listSourcePartitions, type MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
+import { listStoredRoutes, replacedBelow } from "../../mirror/state/topics/targetIds.ts"
+import { firstOffsetToMirror } from "../../mirror/state/topics/topicIds.ts"
+import { buildChain } from "../../mirror/records/transforms/build.ts"
+import { predictTargetTopic } from "../../mirror/records/transforms/routed.ts"
+import { LedgerState } from "../../txn/ledger/ledgerState.ts"
+import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
+import { ledgerViewOf, startPosition } from "../../txn/ledger/positions.ts"
+import { endOf, rangeSet, union } from "../../util/offsetRanges.ts"
+import { listTopics } from "../../util/plural.ts"
+import { partitionName, partitionNameOf, type SourcePartition } from "../../kafka/wire/partitionName.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
+import type { Bound } from "../verify/options.ts"
+import { applyInFlows, refuse, type TopicInFlow, assertPartition, planInFlows } from "./selection.ts"
+import { findOpenings } from "../../mirror/state/commandRecords/directions.ts"
+import { planEqualReplay } from "./replayEqual.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
+
+export interface ReplayRequest {
+  readonly command: "replay"
+  readonly flow: string | null
+  readonly topic: string
+  /** Null: every partition. */
+  readonly partition: number | null
+  readonly from: "earliest" | Bound
+  /** The number of this replay of the topic. Null: the next one, unless the request repeats the latest. */
+  readonly generation: number | null
+  /** False: only report what would be replayed. */
+  readonly yes: boolean
+}
+
+export interface ReplayedPartition {
+  readonly partition: number
+  readonly generation: number
+  /** The source offsets in [from, to) get another copy. */
+  readonly from: number
+  readonly to: number
+  /** An earlier command has requested this replay. */
+  readonly repeated: boolean
+}
+
+export interface ReplayResult extends SendResult {
+  readonly flow: string
+  readonly targetTopic: string
+  readonly partitions: ReadonlyArray<ReplayedPartition>
+  /** The `--generation` that replays the topic once more. */
+  readonly nextGeneration: number
+  /** A process has moved the group. */
+  readonly started: boolean
+  /** The flow has mirrored no selected partition up to `--from`, so no request is stored. */
+  readonly nothingToReplay?: boolean
+  /** What the operator should know about the result. */
+  readonly notes: ReadonlyArray<string>
+}
+
+export interface ReplayReport {
+  readonly command: "replay"
+  readonly topic: string
+  /** False without `--yes`. */
+  readonly requested: boolean
+  readonly flows: ReadonlyArray<ReplayResult>
+}
+
+const CONCURRENCY = 8
+const POLL_MS = 250
+/** A share group expires a frozen member after 45 seconds by default. */
+const START_TIMEOUT_MS = 120_000
+/** A process leaves the leader election group while it restarts the flow. If none is back after this time, none runs. */
+const RESTART_MS = 15_000
+
+const formatFrom = (from: ReplayRequest["from"]): string =>
+  from === "earliest" ? from : "offset" in from ? String(from.offset) : new Date(from.timeMs).toISOString()
+
+/** The source offsets that `--from` means, and the log start and end offsets. */
+const resolveFrom = Effect.fnUntraced(function*(
+  { clusters: { source }, mirrored }: TopicInFlow,
+  partitions: ReadonlyArray<SourcePartition>,
+  from: ReplayRequest["from"]
+) {
+  const starts = yield* startOffsets(source, [mirrored])
+  const ends = yield* endOffsets(source, [mirrored], false)
+  const atTime = from !== "earliest" && "timeMs" in from ? yield* offsetsAtTime(source, [mirrored], from.timeMs) : null
+  const offset = from !== "earliest" && "offset" in from ? from.offset : 0
+  if (partitions.every((at) => offset > (ends.get(partitionNameOf(at)) ?? 0))) {
+    const end = Math.max(...partitions.map((at) => ends.get(partitionNameOf(at)) ?? 0))
+    return yield* refuse(`--from ${offset} is past the end offset of ${mirrored.source}, ${end}`)
+  }
+  const offsetsOf = (name: string) => {
+    const logEnd = ends.get(name) ?? 0
+    // The broker returns -1 if every record is older.
+    const found = atTime?.get(name) ?? offset
+    return { logStart: starts.get(name) ?? 0, logEnd, wanted: found < 0 ? logEnd : found }
+  }
+  const isEmpty = partitions.map((at) => offsetsOf(partitionNameOf(at))).every(({ logEnd, wanted }) => wanted >= logEnd)
+  if (from === "earliest" || !isEmpty) return offsetsOf
+  return yield* refuse(`there is nothing to replay: ${mirrored.source} has no record from ${formatFrom(from)} on`)
+})
+
+/** How far each partition is mirrored: `next` is the first offset that is not, and `end` follows the last one that is. */
+const readProgress = Effect.fnUntraced(function*(
+  { clusters: { source, sourceId, target }, flow, mirrored }: TopicInFlow,
+  records: ControlRecords
+) {
+  const group = yield* readGroupProgress(flow.groupProtocol.value, source, flow.groupId, [mirrored])
+  const tail = yield* readFlowLedger(target, flow.name)
+  if (tail === null && flow.deliveryGuarantee === "exactly-once") {
+    return yield* refuse(`could not read ${ledgerTopicName(flow.name)}`)
+  }
+  const ledger = tail instanceof LedgerState ? ledgerViewOf(tail, sourceId) : null
+  return (at: SourcePartition, { logEnd, logStart }: { readonly logStart: number; readonly logEnd: number }) => {
+    const { done = [], generation = 0 } = ledger?.of(at) ?? {}
+    const { lag = null, position: committed = null } = group.get(partitionNameOf(at)) ?? {}
+    const firstOffset = firstOffsetToMirror(records, startOf(flow, at.topic), at)
+    const away = ledger?.isBypassed() ?? true
+    const next = startPosition({ done, generation, committed, logStart, away, firstOffset }) ?? committed ?? logStart
+    // A share group's start offset trails its progress, but its lag does not.
+    const processed = away && lag !== null ? logEnd - lag : 0
+    const end = Math.max(next, processed, endOf(done))
+    const mirrored = rangeSet([{ first: firstOffset ?? logStart, last: (away && lag === 0 ? end : next) - 1 }])
+    return { generation, next, end, mirrored }
+  }
+})
+
+/** The topic that gets the new copies, and whether it is still the one that got the earlier copies. */
+const readTarget = Effect.fnUntraced(function*(
+  { clusters: { target }, flow, mirrored: { sourceId, target: defaultName } }: TopicInFlow,
+  records: ControlRecords
+) {
+  const name = predictTargetTopic(yield* buildChain(flow.transforms), defaultName) ?? defaultName
+  const found = yield* findTopics(target, [name])
+  const logs = toTopicLogs(toPartitionCounts(found))
+  const [starts, ends] = [yield* startOffsets(target, logs), yield* endOffsets(target, logs, false)]
+  const id = found.get(name)?.id
+  const isEmpty = ({ partition }: { readonly partition: number }) => {
+    const [start = 0, end = 0] = [starts, ends].map((offsets) => offsets.get(partitionName(name, partition)))
+    if (start === 0 || start >= end) return Effect.succeed(start >= end)
+    // A deletion may leave only the marker of the last transaction.
+    const check = hasNoRecords(target, { topic: name, topicId: id ?? "", partition }, start, end, true)
+    return Effect.orElseSucceed(check, () => false)
+  }
+  const empty = yield* Effect.forEach(found.get(name)?.partitions ?? [], isEmpty, { concurrency: CONCURRENCY })
+  const stored = listStoredRoutes(records, ["target", "routed"]).find((route) =>
+    route.target === name && route.sourceId === sourceId
+  )
+  return {
+    name,
+    id,
+    hasRecords: (partition: number): boolean => empty[partition] === false,
+    wasEmptied: (partition: number): boolean =>
+      empty[partition] !== false && (starts.get(partitionName(name, partition)) ?? 0) > 0,
+    /** Whether the target has deleted the replay's first copies. */
+    hasDeleted: ({ from, partition, start, to }: Replay): boolean =>
+      start !== null && from < to && (starts.get(partitionName(name, partition)) ?? 0) > start.targetOffset,
+    isOriginal: (partition: number): boolean =>
+      id !== undefined && (stored?.targetId ?? id) === id &&
+      replacedBelow(records, { target: name, sourceId }, partition) === 0
+  }
+})
+
+const hasSeen = (records: ControlRecords, { source, sourceId }: MirroredTopic): boolean =>
+  (SourceTopicRecord.get(records, [source, sourceId]) ?? TargetNamesRecord.get(records, [source, sourceId])) !==
+    undefined
+
+/** Identifies the latest requests, so that those of another command can be detected. */
+const describeRequests = (records: ControlRecords, partitions: ReadonlyArray<SourcePartition>): string =>
+  partitions.map((at) => findReplay(records, at)).map((replay) => [replay?.generation, replay?.requested]).join()
+
+/** A replay stops the whole flow until its group is empty, and another deployment's members would never leave. */
+const assertGroupUnshared = Effect.fnUntraced(function*(config: ResolvedConfig, { clusters, flow }: TopicInFlow) {
+  const isSelected = makeFileFilter(config, flow)
+  // If the members are unknown, the flow reports them while it waits, and --cancel ends that wait.
+  const subscriptions = yield* Effect.orElseSucceed(listSubscriptions(clusters.source, flow.groupId), () => [])
+  const foreign = new Set(subscriptions.filter((topics) => !topics.some(isSelected)).flat())
+  if (foreign.size === 0) return
+  return yield* refuse(
+    `another flow or application reads ${
+      listTopics([...foreign])
+    } in group ${flow.groupId}. Kafka moves only an empty group, so this flow would stop until those members leave. Stop them, run this command again, and start them once the replay has started`
+  )
+})
+
+/**
+ * The partitions that the flow has not mirrored up to `--from`. They get no request: it would have to start at their present
+ * position, and so duplicate the earlier records that the flow mirrors until the replay starts.
+ */
+const findLagging = Effect.fnUntraced(function*(
+  { flow }: TopicInFlow,
+  partitions: ReadonlyArray<SourcePartition & { readonly wanted: number; readonly next: number; readonly end: number }>
+) {
+  const lagging = partitions.filter(({ next, wanted }) => next < wanted)
+  const unordered = lagging.find(({ end, wanted }) => end > wanted)
+  if (unordered !== undefined && flow.deliveryGuarantee === "exactly-once") {
+    const { next, partition } = unordered
+    const name = partitionNameOf(unordered)
+    return yield* refuse(
+      `the flow has mirrored records of ${name} after --from, but not yet offset ${next}, so a replay would also duplicate records before --from. Let the flow catch up and run this command again, or use --partition ${partition} --from ${next}`
+    )
+  }
+  return new Set(lagging.filter(({ end, wanted }) => end <= wanted).map(({ partition }) => partition))
+})
+
+const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: TopicInFlow, request: ReplayRequest) {
+  const { flow, mirrored, sender } = found
+  const { partition: only, topic, yes } = request
+  if (only !== null) yield* assertPartition(mirrored, only)
+  const records: ControlRecords = new Map(sender.records)
+  yield* sender.assertSupported
+  if (!hasSeen(records, mirrored)) {
+    return yield* refuse(`the flow has not mirrored ${topic} yet. topic.start sets where it begins`)
+  }
+  if (offsetModeOf(flow).resumesFromTarget) {
+    const isWhole = request.from === "earliest" && only === null && request.generation === null
+    const result: ReplayResult = yield* planEqualReplay(found, isWhole)
+    return { apply: Effect.succeed(result) }
+  }
+  const all = listSourcePartitions(mirrored)
+  const selected = all.filter(({ partition }) => only === null || partition === only)
+  const offsetsOf = yield* resolveFrom(found, selected, request.from)
+  const progressOf = yield* readProgress(found, records)
+  const target = yield* readTarget(found, records)
+
+  // The ledger counts too, in case the control topic was lost.
+  const generationOf = (at: SourcePartition): number =>
+    Math.max(findReplay(records, at)?.generation ?? 0, progressOf(at, offsetsOf(partitionNameOf(at))).generation)
+  const generation = Math.max(...all.map(generationOf)) + 1
+  const requested = formatFrom(request.from)
+  const isRepeat = (replay: Replay): boolean =>
+    replay.requested === requested &&
+    (request.generation === null
+      ? writesTo(replay, target.id) && (target.hasRecords(replay.partition) || !target.hasDeleted(replay))
+      : replay.generation === request.generation)
+  const omitting = all.map((at) => findReplay(records, at)).find((one) => one?.omitsPartitions && isRepeat(one))
+  /** The earlier request that this command repeats. It has no offsets in a partition that it left out. */
+  const findRepeated = (at: SourcePartition): Replay | null => {
+    const previous = findReplay(records, at)
+    if (previous !== null && isRepeat(previous)) return previous
+    if (!omitting || omitting.generation <= generationOf(at)) return null
+    const isEmptied = request.generation === null && target.wasEmptied(at.partition)
+    const { wanted } = offsetsOf(partitionNameOf(at))
+    return isEmptied ? null : { ...omitting, partition: at.partition, from: wanted, to: wanted }
+  }
+  // A replay that waits to start keeps the flow from mirroring the topic, so its partitions do not advance.
+  const advancing = selected.filter((at) => findRepeated(at) === null && findReplay(records, at)?.start !== null)
+  const lagging = yield* findLagging(
+    found,
+    advancing.map((at) => {
+      const offsets = offsetsOf(partitionNameOf(at))
+      return { ...at, ...offsets, ...progressOf(at, offsets) }
+    })
+  )
+  const omits = lagging.size > 0 ? { omitsPartitions: true as const } : {}
+  const { may, stateOf } = readCommands(records)
+  const changes: Array<ControlRecord> = []
+  const notes = new Set<string>()
+  const stillLacks = `${target.name} was deleted, and will still lack the records before --from`
+  const partitions = selected.map((at): ReplayedPartition => {
+    const { partition } = at
+    const earlier = findRepeated(at)
+    if (earlier !== null) {
+      if (target.hasDeleted(earlier)) notes.add(`${target.name} has since deleted records that this replay wrote`)
+      return { partition, generation: earlier.generation, from: earlier.from, to: earlier.to, repeated: true }
+    }
+    const { logEnd, logStart, wanted } = offsetsOf(partitionNameOf(at))
+    const { end, mirrored: copied, next } = progressOf(at, { logStart, logEnd })
+    const previous = findReplay(records, at)
+    const unmirrored = previous?.start === null ? Math.min(next, previous.from) : next
+    if (wanted > unmirrored) notes.add("a partition that is not mirrored up to --from continues at its position")
+    if (lagging.has(partition)) {
+      if (next > logStart && !target.isOriginal(partition)) notes.add(stillLacks)
+      return { partition, generation: generationOf(at), from: next, to: next, repeated: false }
+    }
+    // The other direction's copies must not be mirrored back.
+    const copiesEnd =
+      ((target.isOriginal(partition) ? findOpenings(records, mirrored, target.id) : null)?.[partition]?.done.at(-1)
+        ?.last ?? -1) + 1
+    if (copiesEnd > Math.max(wanted, logStart)) notes.add("the records from before the last reverse are not replayed")
+    const from = Math.min(Math.max(wanted, logStart, copiesEnd), unmirrored)
+    const to = Math.max(end, previous?.to ?? 0)
+    // The offset map learns that earlier copies are gone only from a replay that has written something.
+    const hasLostCopies = previous !== null && keptBelow(previous) < previous.from && unmirrored <= previous.from
+    const earlierTargetId = target.isOriginal(partition) && !hasLostCopies ? target.id ?? null : null
+    const kept = earlierTargetId !== null && target.hasRecords(partition) ? union(copied, mirroredBefore(previous)) : []
+    // `--cancel` returns to the last replay that took effect, so only the start record of the one before that can go.
+    const supersedes = previous !== null && isClaimed(records, previous)
+    const replaced = supersedes ? previous : previous === null ? null : previous.replaced
+    const stored = { generation, requested, from, to, earlierTargetId, mirrored: kept, ...omits }
+    changes.push(ReplayRecord.make(replayKey(at), replaced === undefined ? stored : { ...stored, replaced }))
+    if (supersedes && previous.replaced) {
+      changes.push(ReplayStartRecord.tombstone([...replayKey(at), String(previous.replaced.generation)]))
+    }
+    if (wanted > 0 && wanted < logStart) notes.add("the source has deleted the first records from --from on")
+    if (target.hasRecords(partition) && from < to) {
+      notes.add(`${target.name} keeps its records, so its consumers get the replayed ones a second time`)
+    }
+    if (from > logStart) {
+      notes.add(
+        earlierTargetId === null
+          ? stillLacks
+          : "verify and promote will no longer compare the records before --from"
+      )
+    }
+    return { partition, generation, from, to, repeated: false }
+  })
+  if (changes.length > 0 && request.generation !== null && request.generation !== generation) {
+    return yield* refuse(`--generation is ${request.generation}, but the next replay of ${topic} is ${generation}`)
+  }
+  if (changes.length > 0) yield* assertGroupUnshared(config, found)
+  if (!may("records", topic)) notes.add(`${topic} is ${stateOf(topic)}: nothing is written until resume`)
+  const result: ReplayResult = {
+    flow: flow.name,
+    targetTopic: target.name,
+    partitions,
+    nextGeneration: changes.length > 0 && yes ? generation + 1 : generation,
+    started: false,
+    notes: [...notes],
+    processes: [],
+    warnings: []
+  }
+  if (lagging.size === selected.length) return { apply: Effect.succeed({ ...result, nothingToReplay: true }) }
+  const awaited = selected.map((at) =>
+    lagging.has(at.partition) || findRepeated(at) !== null ? findReplay(records, at)?.generation ?? 0 : generation
+  )
+  const apply = Effect.gen(function*() {
+    if (!yes) return { ...result, started: changes.length === 0 && haveStarted(sender.records, selected) }
+    const wasRunning = (yield* sender.processes)?.length !== 0
+    const meanwhile =
+      `another command has requested a replay of ${topic} meanwhile. Run this one again if it is still needed`
+    yield* sender.order((now) =>
+      describeRequests(now, selected) === describeRequests(records, selected)
+        ? Effect.succeed(changes.filter(([key]) => ReplayRecord.isKey(key)))
+        : Effect.fail(refuse(meanwhile))
+    )
+    const sent = yield* sender.send(changes)
+    const started = wasRunning || sent.processes.length > 0
+      ? yield* awaitStart(sender, selected, awaited, formatCancelReplay(config.path, flow.name, topic))
+      : haveStarted(sender.records, selected)
+    return { ...result, ...sent, started }
+  })
+  return { apply }
+})
+
+const haveStarted = (records: ControlRecords, partitions: ReadonlyArray<SourcePartition>): boolean =>
+  partitions.every((at) => findReplay(records, at)?.start !== null)
+
+/** Returns false if no process runs, or the topic is promoted. */
+const awaitStart = Effect.fnUntraced(function*(
+  sender: CommandSender,
+  partitions: ReadonlyArray<SourcePartition>,
+  generations: ReadonlyArray<number>,
+  cancel: string
+) {
+  const beganMs = yield* nowMs
+  let seenMs = beganMs
+  while (true) {
+    const records = yield* sender.read
+    if (partitions.some((at, n) => (findReplay(records, at)?.generation ?? 0) < (generations[n] ?? 0))) {
+      return yield* new CommandError({ what: "another command has cancelled the replay" })
+    }
+    if (haveStarted(records, partitions)) return true
+    if (!readCommands(sender.records).may("replays", partitions[0]?.topic ?? "")) return false
+    const now = yield* nowMs
+    if (((yield* sender.processes)?.length ?? 0) > 0) seenMs = now
+    if (now - seenMs > RESTART_MS) return false
+    if (now - beganMs > START_TIMEOUT_MS) {
+      return yield* new CommandError({
+        what: `the replay is stored, but has not started within ${
+          START_TIMEOUT_MS / 1000
+        } s. The flow's log and status give the reason. Until it starts, the flow mirrors nothing. To withdraw it, run: ${cancel}`
+      })
+    }
+    yield* Effect.sleep(POLL_MS)
+  }
+})
+
+/** Checks every flow before it changes one. */
+export const replayTopic = Effect.fnUntraced(function*(config: ResolvedConfig, request: ReplayRequest) {
+  const { command, topic, yes } = request
+  const plans = yield* planInFlows(config, request, (found) => planReplay(config, found, request))
+  return { command, topic, requested: yes, flows: yield* applyInFlows(plans) } satisfies ReplayReport
+}, Effect.scoped)

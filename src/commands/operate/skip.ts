@@ -1,0 +1,85 @@
+/** `onceover skip`: leaves out one source record, in every selected flow that has yet to mirror it. */
+import { Effect } from "effect"
+import { readGroupProgress } from "../../kafka/admin/groupProgress.ts"
+import { endOffsets, logStartOffset } from "../../kafka/admin/listOffsets.ts"
+import type { ResolvedConfig } from "../../config/types.ts"
+import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
+import { findReplay } from "../../mirror/state/commandRecords/replays.ts"
+import type { SendResult } from "../../mirror/state/commandRecords/sender.ts"
+import { SkipRecord } from "../../mirror/state/controlTopic/records.ts"
+import { readFlowLedger } from "../../mirror/guarantees/ledgerLifecycle/otherFlows.ts"
+import { listRedelivered } from "../../mirror/guarantees/repair/redeliveries.ts"
+import { LedgerState } from "../../txn/ledger/ledgerState.ts"
+import { ledgerViewOf } from "../../txn/ledger/positions.ts"
+import { contains, rangeSet } from "../../util/offsetRanges.ts"
+import { partitionName, type TopicPartition } from "../../kafka/wire/partitionName.ts"
+import { applyInFlows, inFlow, refuse, type TopicInFlow, assertPartition, planInFlows } from "./selection.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
+
+export interface SkipRequest extends TopicPartition {
+  readonly command: "skip"
+  readonly flow: string | null
+  readonly offset: number
+}
+
+export interface SkipReport extends Omit<SkipRequest, "flow"> {
+  readonly flows: ReadonlyArray<SendResult & { readonly flow: string }>
+}
+
+const assertInLog = Effect.fnUntraced(
+  function*({ clusters: { source }, mirrored }: TopicInFlow, { offset, partition, topic }: SkipRequest) {
+    yield* assertPartition(mirrored, partition)
+    const name = partitionName(topic, partition)
+    const start = yield* logStartOffset(source, topic, partition)
+    const end = (yield* endOffsets(source, [{ ...mirrored, partitions: partition + 1 }], false)).get(name) ?? 0
+    // A blocked lane keeps its record even after retention has deleted it.
+    if (offset < end) return
+    return yield* refuse(
+      `${name} has no offset ${offset}: ${start < end ? `it holds ${start} to ${end - 1}` : "it is empty"}`
+    )
+  }
+)
+
+/** The ledger decides if there is one: a share group also moves past records that it archives. */
+const isProcessed = Effect.fnUntraced(function*(
+  { clusters: { source, sourceId, target }, flow: { groupId, groupProtocol, name }, mirrored }: TopicInFlow,
+  { offset, partition, topic }: SkipRequest
+) {
+  const tail = yield* readFlowLedger(target, name)
+  const ledger = tail instanceof LedgerState ? ledgerViewOf(tail, sourceId) : null
+  if (ledger !== null && !ledger.isBypassed()) {
+    return contains(ledger.of({ topic, topicId: mirrored.sourceId, partition }).done, offset)
+  }
+  const progress = yield* readGroupProgress(groupProtocol.value, source, groupId, [mirrored])
+  return offset < (progress.get(partitionName(topic, partition))?.position ?? 0)
+})
+
+const planSkip = Effect.fnUntraced(function*(found: TopicInFlow, request: SkipRequest) {
+  const { flow, mirrored: { sourceId: topicId }, sender } = found
+  const { offset, partition, topic } = request
+  const refusal = offsetModeOf(flow).refusals.skip
+  if (refusal !== undefined) return yield* refuse(refusal)
+  const at = { topic, topicId, partition }
+  const isRepeated = contains(readCommands(sender.records).skippedIn(at), offset)
+  yield* sender.assertSupported
+  const replay = findReplay(sender.records, at)
+  const willBeReplayed = replay?.start === null && offset >= replay.from
+  const awaitsRepair = contains(rangeSet(listRedelivered(sender.records, at)), offset)
+  const send = sender.send([SkipRecord.make([topic, topicId, String(partition), String(offset)], true)])
+  return {
+    check: isRepeated ? Effect.void : assertInLog(found, request),
+    isTooLate: !isRepeated && !willBeReplayed && !awaitsRepair && (yield* isProcessed(found, request)),
+    apply: Effect.map(send, (sent) => ({ flow: flow.name, ...sent }))
+  }
+})
+
+export const skipRecord = Effect.fnUntraced(function*(config: ResolvedConfig, request: SkipRequest) {
+  const { command, offset, partition, topic } = request
+  const plans = yield* planInFlows(config, request, (found) => planSkip(found, request))
+  for (const { check, flow } of plans) yield* inFlow(flow, check)
+  const pending = plans.filter(({ isTooLate }) => !isTooLate)
+  if (pending.length === 0) {
+    return yield* refuse(`offset ${offset} of ${partitionName(topic, partition)} has already been processed`)
+  }
+  return { command, topic, partition, offset, flows: yield* applyInFlows(pending) } satisfies SkipReport
+}, Effect.scoped)

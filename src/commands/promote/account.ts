@@ -1,0 +1,49 @@
+/** The stages that read the clusters for findings. They change nothing. */
+import { Effect } from "effect"
+import { listCurrentCuts } from "../../mirror/state/commandRecords/cuts.ts"
+import { findNewTopics } from "../../mirror/tasks/failover/activity.ts"
+import { readSnapshot, readUnequal, type TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import { findStrandedRecords, readStrandedTails } from "../../mirror/tasks/failover/stranded.ts"
+import { findUnequalOffsets } from "../../mirror/tasks/failover/topicFindings.ts"
+import { isComparable, toNames } from "../../mirror/tasks/failover/topicInventory.ts"
+import { requireKnown } from "../../mirror/state/findings/observed.ts"
+import { listStoredTopics } from "../../mirror/state/topics/storedTopics.ts"
+import { readMirroredTopics } from "../operate/mirroredTopics.ts"
+import type { Promotion, Stage } from "./promotion.ts"
+
+/** Every running process must follow commands, and no target partition may have padding. */
+export const checkTarget: Stage = Effect.fnUntraced(function*({ flow, reader, sender }, { topics }) {
+  yield* sender.assertSupported
+  const { padded } = yield* readUnequal(reader, topics)
+  return { findings: findUnequalOffsets({ flow, unequal: { padded, warnings: [] } }) }
+})
+
+export const takeSnapshot: Stage = Effect.fnUntraced(function*({ onStep, reader, request }, { topics }) {
+  onStep("accounting for topics and groups")
+  const snapshot = yield* readSnapshot(reader, topics.scope)
+  if (request.force) return { snapshot }
+  yield* requireKnown(snapshot.groups)
+  return { snapshot, topics: snapshot, findings: findNewTopics(topics, snapshot) }
+})
+
+/** The cuts that an interrupted command has yet to store. Their stranded records must stop this one before it acts. */
+const predictCuts = Effect.fnUntraced(
+  function*({ flow, reader, sender: { records } }: Promotion, { promoted }: TopicSnapshot) {
+    const names = new Set(toNames(promoted)).difference(new Set(listCurrentCuts(records).map(({ topic }) => topic)))
+    if (names.size === 0) return []
+    const uncut = listStoredTopics(flow, records).filter(({ source }) => names.has(source))
+    const { cutsOf } = yield* readMirroredTopics(reader.target, flow, uncut, records)
+    return uncut.flatMap((topic) => cutsOf(topic, 0))
+  }
+)
+
+/** After the cut, this finds the records of a producer that wrote just after the last check. */
+export const findStranded: Stage = Effect.fnUntraced(function*(promotion, { isRepeated, topics }) {
+  const { config, flow, reader, request, sender } = promotion
+  const { source } = yield* requireKnown(reader.clusters)
+  const inScope = [...topics.pending, ...topics.promoted].filter(isComparable)
+  // A repeated command first finishes the interrupted one, so that the flow is fenced and the target is writable.
+  const predicted = isRepeated === true && !request.dryRun ? [] : yield* predictCuts(promotion, topics)
+  const tails = yield* readStrandedTails(source, inScope, sender.records, predicted)
+  return { findings: findStrandedRecords(config.path, flow, tails) }
+})

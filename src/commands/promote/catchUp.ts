@@ -1,0 +1,98 @@
+/** The stage that mirrors the remaining records, and compares source and target. */
+import { Effect } from "effect"
+import { hasActiveMembers } from "../../kafka/group/groupType.ts"
+import { makeCommand } from "../../mirror/state/commandRecords/commandText.ts"
+import type { TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import { type FlowTopic, toNames } from "../../mirror/tasks/failover/topicInventory.ts"
+import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../../mirror/state/findings/finding.ts"
+import { requireKnown } from "../../mirror/state/findings/observed.ts"
+import { pluralize } from "../../util/plural.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
+import type { VerifiedFlow, VerifiedPartition } from "../verify/report.ts"
+import { drain, verifyTopics } from "./drain.ts"
+import type { Promotion, Stage } from "./promotion.ts"
+
+/** Every process of the flow reads what is stored, so a long `--wait` stores its comparisons rarely. */
+const STORE_EVERY_MS = 600_000
+
+const sumOf = (partitions: ReadonlyArray<VerifiedPartition>, count: (partition: VerifiedPartition) => number): number =>
+  partitions.reduce((sum, partition) => sum + count(partition), 0)
+
+const groupByTopic = (partitions: ReadonlyArray<VerifiedPartition>) => {
+  const byTopic = new Map<string, ReadonlyArray<VerifiedPartition>>()
+  for (const partition of partitions) {
+    for (const topic of partition.sourceTopics) byTopic.set(topic, [...byTopic.get(topic) ?? [], partition])
+  }
+  return byTopic
+}
+
+export const findDifferences = ({ flow }: TopicSnapshot, verified: VerifiedFlow | null): ReadonlyArray<Finding> => {
+  if (verified?.equal === true) return []
+  const remedies = [{ text: "verify lists the details, and replay adds lost records again" }]
+  const unequal = verified?.partitions.filter(({ equal, problem }) => !equal || problem !== null) ?? []
+  const findings = [...groupByTopic(unequal)].map(([topic, partitions]) => {
+    const records = sumOf(partitions, (one) => one.lost + one.doubled + one.altered + one.foreign + one.stale)
+    const problem = partitions.find((one) => one.problem !== null)?.problem ?? null
+    const message = problem === null
+      ? `the copy of ${topic} on "${flow.target}" differs from the source in ${pluralize(records, "record")}`
+      : `${topic} could not be compared: ${problem}`
+    return makeFinding("differences", aboutTopic(topic), message, {
+      records: problem === null ? records : null,
+      remedies
+    })
+  })
+  const problem = verified?.problem ?? (findings.length > 0 ? null : "the clusters could not be compared")
+  return problem === null ? findings : [...findings, makeFinding("differences", aboutFlow(flow.name), problem)]
+}
+
+export const findBacklog = (
+  { file, flow, pending }: TopicSnapshot,
+  verified: VerifiedFlow | null,
+  dryRun: boolean
+): ReadonlyArray<Finding> => {
+  const paused = new Set(toNames(pending.filter(({ state }) => state !== "mirroring")))
+  const lagging = verified?.partitions.filter(({ backlog }) => backlog > 0) ?? []
+  return [...groupByTopic(lagging)].map(([topic, partitions]) => {
+    const records = sumOf(partitions, ({ backlog }) => backlog)
+    const what = `${pluralize(records, "record is", "records are")} not mirrored`
+    const report = (message: string, remedy: Remedy): Finding =>
+      makeFinding("backlog", aboutTopic(topic), message, { records, remedies: [remedy] })
+    if (!flow.enabled) return report(`${what}, and ${topic} is in a disabled flow`, { text: "Enable the flow" })
+    if (paused.has(topic)) {
+      const command = makeCommand("resume", file, { flow: flow.name, topic })
+      return report(`${what}, and ${topic} is paused`, { text: "To mirror the rest", command })
+    }
+    if (!dryRun) return report(`${what} in ${topic}`, { text: "Run the flow, and fix what its status reports" })
+    const message = `${what} yet in ${topic}; promote mirrors the rest first`
+    return makeFinding("backlog-to-drain", aboutTopic(topic), message, { records })
+  })
+}
+
+const compare = Effect.fnUntraced(function*(promotion: Promotion, topics: ReadonlyArray<FlowTopic>, isFinal: boolean) {
+  const { comparisons, request } = promotion
+  const now = yield* nowMs
+  const stores = !request.dryRun && (isFinal || now - comparisons.storedAtMs > STORE_EVERY_MS)
+  if (stores) comparisons.storedAtMs = now
+  return yield* verifyTopics(promotion, new Set(toNames(topics)), { stores, unsaved: comparisons.unsaved })
+})
+
+/** A running flow creates the topic only at its next refresh, and an empty one has no backlog to show that. */
+const isUncreated = ({ isStored, onSource, state }: FlowTopic): boolean =>
+  !isStored && onSource === "present" && state === "mirroring"
+
+export const drainAndVerify: Stage = Effect.fnUntraced(function*(promotion, { baseline, topics: snapshot }) {
+  const { deadlineMs, flow, reader, request: { dryRun } } = promotion
+  const topics = snapshot.pending.filter(({ onSource }) => onSource !== "deleted")
+  if (topics.length === 0) return {}
+  const { source } = yield* requireKnown(reader.clusters)
+  const canDrain = flow.enabled && !dryRun && topics.some(({ state }) => state === "mirroring")
+  const verify = compare(promotion, topics, baseline !== undefined)
+  // `verify` waits for a running flow. Its members may belong to a killed process, though, and then a backlog remains.
+  const isLeftToFlow = !canDrain || (!topics.some(isUncreated) && (yield* hasActiveMembers(source, flow.groupId)))
+  const first = isLeftToFlow ? yield* verify : null
+  const drained = canDrain && (first === null || first.partitions.some(({ backlog }) => backlog > 0))
+  const errors = drained ? yield* drain(promotion, deadlineMs) : []
+  const verified = drained ? yield* verify : first
+  const findings = [...findDifferences(snapshot, verified), ...findBacklog(snapshot, verified, dryRun), ...errors]
+  return { drained, verified, findings }
+})

@@ -1,0 +1,50 @@
+/** The stages that check that the source's clients have stopped. */
+import { Duration, Effect } from "effect"
+import { type ClientActivity, findActiveClients } from "../../mirror/tasks/failover/activity.ts"
+import { listApplicationGroups } from "../../mirror/tasks/failover/groupInventory.ts"
+import { movesAnything, readTopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import { QUIET_PERIOD, readSourceEnds } from "../../mirror/tasks/failover/sourceEnds.ts"
+import { isComparable } from "../../mirror/tasks/failover/topicInventory.ts"
+import { requireKnown } from "../../mirror/state/findings/observed.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
+import type { Promotion, Stage } from "./promotion.ts"
+
+/** Lists the topics each time, because a producer may create a topic or a partition. */
+export const readActivity = Effect.fnUntraced(function*({ atStart, reader }: Promotion) {
+  const { source } = yield* requireKnown(reader.clusters)
+  const topics = yield* readTopicSnapshot(reader, atStart.scope)
+  const activity: ClientActivity = {
+    groups: yield* listApplicationGroups(reader, source),
+    ends: yield* readSourceEnds(source, topics.pending.filter(isComparable))
+  }
+  return { topics, activity }
+})
+
+export const recheckClients: Stage = Effect.fnUntraced(function*(promotion, { baseline }) {
+  if (baseline === undefined) return {}
+  const { activity, topics } = yield* readActivity(promotion)
+  return { findings: findActiveClients(topics, baseline, activity) }
+})
+
+/** Checks the clients again, once the quiet period that began with the first reading is over. */
+export const confirmQuiet: Stage = Effect.fnUntraced(function*(promotion, before) {
+  const remainingMs = (before.quietAtMs ?? 0) - (yield* nowMs)
+  if (remainingMs > 0) yield* Effect.sleep(remainingMs)
+  return yield* recheckClients(promotion, before)
+})
+
+/**
+ * Takes the first reading. If `--wait` has just seen the clients stop, the following stages run during the quiet period.
+ * Otherwise the clients probably still run, and the command finds that out before it compares the clusters.
+ */
+export const checkClients: Stage = Effect.fnUntraced(function*(promotion, before) {
+  if (!movesAnything(before.topics)) return {}
+  const { deadlineMs, flow, onStep, request } = promotion
+  onStep(`checking that the clients of "${flow.source}" have stopped`)
+  const { activity: baseline, topics } = yield* readActivity(promotion)
+  const now = yield* nowMs
+  const reading = { topics, baseline, quietAtMs: now + Duration.toMillis(QUIET_PERIOD) }
+  return request.waitMs !== undefined && now < deadlineMs
+    ? { ...reading, findings: findActiveClients(topics, baseline, baseline) }
+    : { ...reading, ...yield* confirmQuiet(promotion, { ...before, ...reading }) }
+})

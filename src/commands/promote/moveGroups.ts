@@ -1,0 +1,95 @@
+/** The stages that move groups to the target. */
+import { Effect } from "effect"
+import { hasActiveMembers } from "../../kafka/group/groupType.ts"
+import { makeMovedRecord } from "../../mirror/state/commandRecords/movedGroups.ts"
+import type { ControlRecord } from "../../mirror/state/controlTopic/records.ts"
+import { type ListedGroup, readGroupInventory } from "../../mirror/tasks/failover/groupInventory.ts"
+import { listMovingOffsets, movesAnything, type TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import { toNames } from "../../mirror/tasks/failover/topicInventory.ts"
+import { aboutFlow, makeFinding } from "../../mirror/state/findings/finding.ts"
+import { requireKnown, toKnown } from "../../mirror/state/findings/observed.ts"
+import { IN_FLIGHT } from "../../mirror/guarantees/offsets/bounds.ts"
+import { listFirst } from "../../util/text.ts"
+import { partitionIndexes, partitionNameOf } from "../../kafka/wire/partitionName.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
+import { drain, isStalled } from "./drain.ts"
+import type { Stage } from "./promotion.ts"
+
+const POLL_MS = 250
+
+/**
+ * Waits until the mirror has passed the offsets of the groups that `--group` names, and can translate them. The snapshot reports
+ * it if not.
+ */
+export const awaitMirror: Stage = Effect.fnUntraced(function*(promotion, { topics: { inventory, scope } }) {
+  const { deadlineMs, flow, onStep, onWait, reader, request } = promotion
+  if (scope.groups.size === 0 || !flow.enabled) return {}
+  onStep("waiting until the records that the groups have read are mirrored")
+  const { source } = yield* requireKnown(reader.clusters)
+  const topics = new Set(toNames(inventory.topics.filter(({ state }) => state === "mirroring")))
+  let progress = { positions: "", sinceMs: yield* nowMs }
+  while (true) {
+    const { offsets } = yield* reader.passGroups({ topics, groups: scope.groups, commit: false })
+    const waiting = offsets.filter(({ isMirrored, reason }) => !isMirrored || (reason === IN_FLIGHT && !request.dryRun))
+    if (waiting.length === 0) return {}
+    if (request.dryRun) {
+      const message = "the groups have read records that are not mirrored yet; promote waits for those first"
+      return { findings: [makeFinding("backlog-to-drain", aboutFlow(flow.name), message)] }
+    }
+    if (!(yield* hasActiveMembers(source, flow.groupId))) {
+      return { drained: true, findings: yield* drain(promotion, deadlineMs) }
+    }
+    const [positions, now] = [waiting.map(({ targetPosition }) => targetPosition).join(), yield* nowMs]
+    if (positions !== progress.positions) progress = { positions, sinceMs: now }
+    if (isStalled(progress.sinceMs, now, deadlineMs)) return {}
+    onWait(listFirst([...new Set(waiting.map(partitionNameOf))]))
+    yield* Effect.sleep(POLL_MS)
+  }
+})
+
+/** The result replaces the snapshot's groups, so the findings describe what was committed. */
+export const moveGroups: Stage = Effect.fnUntraced(function*({ onStep, reader }, { snapshot }) {
+  if (snapshot === undefined || !movesAnything(snapshot)) return {}
+  onStep("moving the groups")
+  const { source } = yield* requireKnown(reader.clusters)
+  const groups = yield* readGroupInventory(reader, source, listMovingOffsets(snapshot), true)
+  return { groupsMoved: true, snapshot: { ...snapshot, groups: toKnown(groups) } }
+})
+
+const makeMoveRecords = (
+  { inventory, records }: TopicSnapshot,
+  { id, positions }: ListedGroup
+): ReadonlyArray<ControlRecord> => {
+  const byTopic = Map.groupBy(positions ?? [], ({ topic }) => topic)
+  return inventory.topics.filter(({ source }) => byTopic.has(source)).map(({ partitions, source }) => {
+    const offsets = new Map(byTopic.get(source)?.map(({ offset, partition }) => [partition, offset]))
+    return makeMovedRecord(
+      records,
+      id,
+      source,
+      partitionIndexes(partitions).map((partition) => offsets.get(partition) ?? null)
+    )
+  })
+}
+
+/** Makes group sync leave the named groups alone. */
+export const storeMoves: Stage = Effect.fnUntraced(function*({ onStep, sender }, { snapshot }) {
+  if (snapshot === undefined || snapshot.scope.groups.size === 0) return {}
+  onStep("storing the move")
+  const named = (yield* requireKnown(snapshot.groups)).groups.filter(({ id }) => snapshot.scope.groups.has(id))
+  const { warnings } = yield* sender.send(named.flatMap((group) => makeMoveRecords(snapshot, group)))
+  return { findings: warnings.map((message) => makeFinding("not-fenced", aboutFlow(snapshot.flow.name), message)) }
+})
+
+/**
+ * Until the processes have confirmed a move or a promotion, one of them may still commit an offset that it read before the group
+ * stopped. It may also write records that the group has read and the source has since deleted, which no comparison waits for.
+ * Either would make the group read records again, so its offsets are translated once more.
+ */
+export const advanceGroups: Stage = Effect.fnUntraced(function*({ flow, reader }, { snapshot }) {
+  if (snapshot === undefined || !flow.offsets.map) return {}
+  const { groups, groupTopics, topics } = listMovingOffsets(snapshot)
+  if (topics.size > 0) yield* reader.passGroups({ topics, groups: null, commit: true, policy: "forward" })
+  if (groups.size > 0) yield* reader.passGroups({ topics: groupTopics, groups, commit: true, policy: "forward" })
+  return {}
+})

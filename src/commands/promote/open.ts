@@ -1,0 +1,155 @@
+/** Connects to the flows that a `promote` command selects, and determines its scope in each. Changes nothing. */
+import { Effect } from "effect"
+import { listDirections } from "../../config/reverseFlow.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { formatCommand } from "../../mirror/state/commandRecords/commandText.ts"
+import { CommandError, openSender } from "../../mirror/state/commandRecords/sender.ts"
+import { DirectionRecord } from "../../mirror/state/controlTopic/records.ts"
+import { isInScope } from "../../mirror/tasks/failover/scope.ts"
+import { listScopeTopics, type TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import { openReader, openTargetReader } from "../../mirror/flow/openReader.ts"
+import { makeFileFilter } from "../../mirror/state/topics/naming.ts"
+import { beginRun, type WatchedRun } from "../operate/commandRun.ts"
+import { refuse, selectFlows, unknownTopicError } from "../operate/selection.ts"
+import type { ComparisonCache, Promotion } from "./promotion.ts"
+import type { PromoteRequest } from "./report.ts"
+import { filterByPattern, namesGroups, resolveScope } from "./resolveScope.ts"
+
+export interface PromoteCommand extends Pick<Promotion, "config" | "deadlineMs" | "request"> {
+  readonly onProgress: (line: string) => void
+  /** By flow name. */
+  readonly comparisons: Map<string, ComparisonCache>
+}
+
+const connect = (config: ResolvedConfig, flow: ResolvedFlow, { force }: PromoteRequest) =>
+  force ? openTargetReader(config, flow, "--force does not contact it") : Effect.mapError(
+    openReader(config, flow),
+    (error) =>
+      error._tag === "ClusterUnusable" && error.end === "source"
+        ? new CommandError({ what: `${error.message}. If the source is down, use promote --force` })
+        : error
+  )
+
+/** The same command line, with `--to`. */
+const formatWithTarget = ({ config, request }: PromoteCommand, to: string): string =>
+  formatCommand("promote", config.path, {
+    flow: request.flow,
+    topic: request.topics,
+    topics: request.topicPattern ?? null,
+    group: request.groups ?? null,
+    groups: request.groupPattern ?? null,
+    to,
+    allow: request.allow ?? null,
+    wait: request.waitMs === undefined ? null : `${request.waitMs / 1000}s`,
+    force: request.force,
+    "dry-run": request.dryRun
+  })
+
+/** False if the flow mirrors none of the topics in this direction. Fails if the operator has to name the direction. */
+const isAffected = (command: PromoteCommand, snapshot: TopicSnapshot): Effect.Effect<boolean, CommandError> => {
+  const { flow, records, scope } = snapshot
+  const hasTopics = listScopeTopics(snapshot).length > 0
+  if (flow.reverses !== undefined) return Effect.succeed(hasTopics)
+  const isInFile = makeFileFilter(command.config, flow)
+  const reversed = DirectionRecord.list(records).find(([[topic]]) =>
+    isInFile(topic) && (namesGroups(command.request) || isInScope(flow, scope, topic))
+  )
+  if (reversed === undefined) return Effect.succeed(hasTopics || scope.topics === null)
+  if (command.request.to !== undefined) return Effect.succeed(hasTopics)
+  const [[topic], { isOpen }] = reversed
+  const to = isOpen ? flow.target : flow.source
+  const advice = `It is mirrored to "${to}" now: run ${formatWithTarget(command, to)}`
+  return Effect.fail(
+    new CommandError({ what: `${topic} was reversed, so name the cluster that takes the clients. ${advice}` })
+  )
+}
+
+const openPromotion = Effect.fnUntraced(function*(command: PromoteCommand, run: WatchedRun) {
+  const { config, deadlineMs, request } = command
+  const { flow, onWait } = run
+  const reader = yield* connect(config, flow, request)
+  const { atStart, groupMove } = yield* resolveScope(reader, request)
+  if (!(yield* isAffected(command, atStart)) && groupMove === null) return []
+  // A first start is the job of `run`, which may have to import MirrorMaker 2's offsets.
+  if (atStart.records.size === 0 || (request.force && atStart.pending.length === 0)) {
+    return yield* new CommandError({
+      what:
+        `"${flow.target}" has no readable control records of flow ${flow.name}: run the flow first. If it has run, check its name and the ACLs of its control topic`
+    })
+  }
+  const sender = yield* openSender(reader, flow.name, onWait)
+  const comparisons = command.comparisons.get(flow.name) ?? { unsaved: new Map(), storedAtMs: -Infinity }
+  command.comparisons.set(flow.name, comparisons)
+  const promotion: Promotion = { ...run, request, deadlineMs, reader, sender, comparisons, atStart, groupMove }
+  return [promotion]
+})
+
+const selectTargetFlows = ({ config, request }: PromoteCommand) => {
+  const { flow, to } = request
+  const named = selectFlows(config, flow)
+  if (to === undefined) return Effect.succeed(named)
+  const aliases = [...new Set(named.flatMap(({ source, target }) => [source, target]))]
+  // Groups may also return to the source of a flow.
+  const leadsThere = ({ source, target }: ResolvedFlow): boolean =>
+    target === to || (source === to && namesGroups(request))
+  return aliases.includes(to)
+    ? Effect.succeed(named.flatMap(listDirections).filter(leadsThere))
+    : Effect.fail(refuse(`--to names "${to}", but the flows' clusters have the aliases ${aliases.join(", ")}`))
+}
+
+/** Why the command cannot do all that it names, or null. */
+const findUnknown = (
+  request: PromoteRequest,
+  flows: ReadonlyArray<ResolvedFlow>,
+  promotions: ReadonlyArray<Promotion>
+): CommandError | null => {
+  const { groupPattern, to, topicPattern } = request
+  const describeDirection = (what: string): string =>
+    `${what} mirrored to "${to ?? flows[0]?.target}" now. To mirror promoted topics back, run reverse`
+  const topics = promotions.flatMap(({ atStart }) => listScopeTopics(atStart))
+  const groups = promotions.flatMap(({ groupMove }) =>
+    groupMove === null ? [] : [...groupMove.groups, ...groupMove.earlier]
+  )
+  const [topic] = new Set(request.topics).difference(new Set(topics))
+  if (topic !== undefined) {
+    return to === undefined
+      ? unknownTopicError(flows, topic)
+      : refuse(describeDirection(`${topic} is not`))
+  }
+  const [group] = new Set(request.groups).difference(new Set(groups))
+  if (group !== undefined) {
+    return refuse(
+      `no group "${group}" has offsets in a topic that is being mirrored. Check its id, that groups and groups.exclude select it, and that the principal may DESCRIBE it`
+    )
+  }
+  if (topicPattern !== undefined && filterByPattern(topicPattern, topics).length === 0) {
+    return refuse("--topics matches the whole name of no mirrored topic")
+  }
+  if (groupPattern !== undefined && filterByPattern(groupPattern, groups).length === 0) {
+    return refuse("--groups matches the whole id of no group that reads a mirrored topic")
+  }
+  if (promotions.length > 0) return null
+  const ifEmpty = `If you have done so and "${
+    flows[0]?.source
+  }" has no selected topic left, create one there, and let the flow mirror it first`
+  return refuse(`${describeDirection("no topic is")}. ${ifEmpty}`)
+}
+
+const CONCURRENCY = 4
+
+/** Fails if the command names something that no flow has. `failures`: the flows that could not be opened. */
+export const openPromotions = Effect.fnUntraced(function*(command: PromoteCommand) {
+  const { config, onProgress, request } = command
+  const flows = yield* selectTargetFlows(command)
+  const opened = yield* Effect.forEach(flows, (flow) => {
+    const run = beginRun(config, flow, onProgress)
+    return Effect.match(run.watch(openPromotion(command, run)), {
+      onSuccess: (promotions) => ({ promotions, failures: [] }),
+      onFailure: (error) => ({ promotions: [], failures: [{ flow, error }] })
+    })
+  }, { concurrency: CONCURRENCY })
+  const [promotions, failures] = [opened.flatMap((one) => one.promotions), opened.flatMap((one) => one.failures)]
+  // What seems unknown may belong to a flow that has failed.
+  const unknown = failures.length > 0 ? null : findUnknown(request, flows, promotions)
+  return unknown === null ? { promotions, failures } : yield* unknown
+})

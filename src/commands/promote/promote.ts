@@ -1,0 +1,97 @@
+/**
+ * `onceover promote`: fails flows over to their target. It reads both clusters, derives the findings, and acts only if none
+ * stops it. Every stage can be repeated, so an interrupted run is finished by running it again.
+ */
+import { Effect } from "effect"
+import type { ResolvedConfig } from "../../config/types.ts"
+import { isActiveClient } from "../../mirror/tasks/failover/activity.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
+import { blockSource, copyAcls, unblockSourceAtEnd, unblockTarget } from "./access.ts"
+import { checkTarget, findStranded, takeSnapshot } from "./account.ts"
+import { drainAndVerify } from "./catchUp.ts"
+import { checkClients, confirmQuiet, recheckClients } from "./clients.ts"
+import { findDeletedKeys, syncConfigs } from "./configs.ts"
+import { listOpenTransactions, readTarget, recallGroupsAhead, refusePadding } from "./forced.ts"
+import { checkGaps } from "./gaps.ts"
+import { advanceGroups, awaitMirror, moveGroups, storeMoves } from "./moveGroups.ts"
+import type { PromoteCommand } from "./open.ts"
+import { runPhases } from "./phases.ts"
+import { promoteTopics } from "./promoteTopics.ts"
+import type { Phase } from "./promotion.ts"
+import type { PromoteReport, PromoteRequest } from "./report.ts"
+import { restoreAcls } from "./restoreAcls.ts"
+import { checkReturning, forgetMoves, returnGroups } from "./returnGroups.ts"
+import { copySchemas, releaseSubjects } from "./schemas.ts"
+import { recallVerdict } from "./serviceVerdict.ts"
+import { awaitClients, findLasting } from "./wait.ts"
+
+/** Brings the target up to date, as the running flow would. A dry run only compares. */
+const CATCH_UP: Phase = [checkGaps, syncConfigs, copySchemas, copyAcls, drainAndVerify, findDeletedKeys]
+
+const CHECKS: ReadonlyArray<Phase> = [
+  [checkTarget, findStranded, checkReturning, checkClients],
+  [...CATCH_UP, awaitMirror, takeSnapshot, confirmQuiet]
+]
+
+const PLANNED: ReadonlyArray<Phase> = [
+  [unblockSourceAtEnd],
+  ...CHECKS,
+  [blockSource],
+  [moveGroups, returnGroups, recheckClients],
+  [storeMoves, forgetMoves, promoteTopics, unblockTarget, releaseSubjects, advanceGroups, findStranded]
+]
+
+/** No operator is asked to stop the clients while a flow has a finding that this would not clear. */
+const BEFORE_WAITING: Phase = [checkTarget, ...CATCH_UP, findLasting]
+
+/** No finding stops a forced promotion, so it acts first, and then reads what there is to report. */
+const FORCED: Phase = [
+  refusePadding,
+  recallGroupsAhead,
+  recallVerdict,
+  restoreAcls,
+  promoteTopics,
+  unblockTarget,
+  releaseSubjects,
+  takeSnapshot,
+  readTarget
+]
+
+const FORCED_DRY_RUN: Phase = [
+  refusePadding,
+  recallGroupsAhead,
+  recallVerdict,
+  restoreAcls,
+  listOpenTransactions,
+  takeSnapshot,
+  readTarget
+]
+
+/** Each attempt connects again, because topics and commands may have changed during the wait. */
+const promoteOnceStopped = Effect.fnUntraced(function*(command: PromoteCommand, phases: ReadonlyArray<Phase>) {
+  const { deadlineMs, onProgress, request } = command
+  for (let isFirst = true;; isFirst = false) {
+    const waited = yield* runPhases(command, [isFirst ? BEFORE_WAITING : [], [awaitClients]], { isWaiting: true })
+    if (!waited.ok) return waited
+    const report = yield* runPhases(command, phases)
+    const hasChanged = report.flows.some(({ groupsMoved }) => groupsMoved)
+    if (hasChanged || !report.flows.some(({ findingDetails }) => findingDetails.some(isActiveClient))) return report
+    if ((yield* nowMs) < deadlineMs) continue
+    onProgress(`the clients have not stopped within ${(request.waitMs ?? 0) / 1000} s`)
+    return report
+  }
+})
+
+/** Fails, before it changes anything, if no flow mirrors a requested topic. Other problems are in the report. */
+export const promoteService = Effect.fnUntraced(function*(
+  config: ResolvedConfig,
+  request: PromoteRequest,
+  onProgress: (line: string) => void = () => {}
+): Effect.fn.Return<PromoteReport, { readonly message: string }> {
+  const { dryRun, force, waitMs } = request
+  const deadlineMs = (yield* nowMs) + (waitMs ?? Infinity)
+  const command: PromoteCommand = { config, request, onProgress, deadlineMs, comparisons: new Map() }
+  if (force) return yield* runPhases(command, [dryRun ? FORCED_DRY_RUN : FORCED])
+  const phases = dryRun ? [CHECKS.flat()] : PLANNED
+  return yield* waitMs === undefined ? runPhases(command, phases) : promoteOnceStopped(command, phases)
+})

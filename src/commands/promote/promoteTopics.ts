@@ -1,0 +1,49 @@
+/** The stage that changes the topics' state. */
+import { Effect } from "effect"
+import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
+import { CommandError } from "../../mirror/state/commandRecords/sender.ts"
+import { type ControlRecords, ReplayRecord } from "../../mirror/state/controlTopic/records.ts"
+import { findOutage } from "../../mirror/tasks/failover/assess.ts"
+import { listScopeTopics, type TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import { toNames } from "../../mirror/tasks/failover/topicInventory.ts"
+import { topicIdOf } from "../../mirror/guarantees/offsets/laneRecords.ts"
+import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
+import { listTopics } from "../../util/plural.ts"
+import { makeFindingsRecords } from "./earlierFindings.ts"
+import { handOver } from "./handOver.ts"
+import type { Stage } from "./promotion.ts"
+import { collectFindings } from "./summary.ts"
+
+const describeReplays = (records: ControlRecords, topics: ReadonlyArray<MirroredTopic>): string => {
+  const ids = new Set(topics.map(({ source, sourceId }) => topicIdOf(source, sourceId)))
+  return ReplayRecord.list(records).filter(([[id]]) => ids.has(id)).map((one) => JSON.stringify(one)).sort().join()
+}
+
+/** What another command has done that invalidates the checks, or null. */
+const findInterference = ({ pending, promoted, records }: TopicSnapshot, now: ControlRecords): string | null => {
+  const { stateOf } = readCommands(now)
+  const resumed = promoted.filter(({ source, state }) => stateOf(source) !== "promoted" && stateOf(source) !== state)
+  if (resumed.length > 0) return `resumed ${listTopics(toNames(resumed))}`
+  return describeReplays(now, pending) === describeReplays(records, pending) ? null : "changed a replay"
+}
+
+export const promoteTopics: Stage = (promotion, before) => {
+  const { atStart, flow, reader: { clusters, target }, request, sender } = promotion
+  const { baseline, topics, verified } = before
+  const selection = { target, sender, topics: listScopeTopics(topics), isWholeFlow: topics.scope.topics === null }
+  if (selection.topics.length === 0 && !selection.isWholeFlow) return Effect.succeed({})
+  // A forced promotion has no snapshot yet.
+  const outage = findOutage({ flow, sourceOutage: clusters.isKnown ? null : clusters.reason })
+  const findings = [...outage, ...collectFindings(promotion, before)]
+  return handOver(promotion, {
+    ...selection,
+    // A comparison that failed may hide a backlog.
+    sourceEnds: verified?.equal === true && baseline !== undefined ? baseline.ends.high : new Map(),
+    beforeStoring: (records, version) => {
+      const what = request.force ? null : findInterference(atStart, records)
+      return what === null
+        ? sender.write(makeFindingsRecords(records, version, topics.pending.length === 0 ? [] : findings))
+        : Effect.fail(new CommandError({ what: `another command has ${what} meanwhile` }))
+    }
+  })
+}

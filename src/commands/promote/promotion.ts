@@ -1,0 +1,66 @@
+/** The promotion of one flow: what its stages are given, and what they return. */
+import type { Effect, Scope } from "effect"
+import type { CommandSender } from "../../mirror/state/commandRecords/sender.ts"
+import type { ClientActivity } from "../../mirror/tasks/failover/activity.ts"
+import type { FlowReader } from "../../mirror/tasks/failover/reader.ts"
+import type { FailoverSnapshot, TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import type { Finding } from "../../mirror/state/findings/finding.ts"
+import type { WatchedRun } from "../operate/commandRun.ts"
+import type { VerifiedFlow } from "../verify/report.ts"
+import type { GroupMove, PromotedFlow, PromoteRequest, RecoveryPoint } from "./report.ts"
+
+/** What the comparisons of one command share, also across the rounds of `--wait`. */
+export interface ComparisonCache {
+  /** The verified prefixes that are not stored yet. */
+  readonly unsaved: Map<string, string | null>
+  storedAtMs: number
+}
+
+export interface Promotion extends WatchedRun {
+  readonly request: PromoteRequest
+  /** When `--wait` ends. Infinity without it. */
+  readonly deadlineMs: number
+  readonly reader: FlowReader
+  readonly sender: CommandSender
+  readonly comparisons: ComparisonCache
+  /** The topics and control records when the command began. */
+  readonly atStart: TopicSnapshot
+  /** Null unless the command names a group of this flow. */
+  readonly groupMove: GroupMove | null
+}
+
+/** What the stages so far have read, found and done. */
+export interface PromotionOutcome {
+  /** The latest list of the topics. */
+  readonly topics: TopicSnapshot
+  /** The command moves nothing new in any flow, so it can only finish an earlier one. */
+  readonly isRepeated?: boolean
+  /** The first reading of the source's clients. Any later change means that one still runs. */
+  readonly baseline?: ClientActivity
+  /** When the quiet period after `baseline` ends. */
+  readonly quietAtMs?: number
+  /** The latest account of both clusters. Its findings add to those of the stages. */
+  readonly snapshot?: FailoverSnapshot
+  readonly findings: ReadonlyArray<Finding>
+  readonly drained?: boolean
+  readonly verified?: VerifiedFlow | null
+  readonly groupsMoved?: boolean
+  readonly endedTransactions?: ReadonlyArray<string>
+  /** The running processes that have confirmed the promotion. */
+  readonly processes?: ReadonlyArray<string>
+  /** With `--force`: what the target has. */
+  readonly partitions?: ReadonlyArray<RecoveryPoint>
+  readonly syncedGroups?: PromotedFlow["groups"]
+  /** With `--force`: the service's last findings. A finding of the command replaces one with the same code and subject. */
+  readonly recalled?: ReadonlyArray<Finding>
+  readonly lastReport?: PromotedFlow["lastReport"]
+}
+
+/** Returns what it has learned. Its findings are added to the earlier ones, and its other fields replace theirs. */
+export type Stage = (
+  promotion: Promotion,
+  before: PromotionOutcome
+) => Effect.Effect<Partial<PromotionOutcome>, { readonly message: string }, Scope.Scope>
+
+/** Stages that run one after the other, whatever they find, until one fails. */
+export type Phase = ReadonlyArray<Stage>

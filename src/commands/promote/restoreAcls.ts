@@ -1,0 +1,57 @@
+/** The stage of a forced promotion that restores or names the copied ACLs that the target has lost. It needs only the target. */
+import { Effect } from "effect"
+import { omitAcls } from "../../mirror/tasks/access/acl.ts"
+import { awaitAcls, fetchAcls } from "../../mirror/tasks/access/aclRequests.ts"
+import { copiesAll, listCopiedAcls } from "../../mirror/tasks/access/aclState.ts"
+import { applySteps, listChangedAcls } from "../../mirror/tasks/access/applySteps.ts"
+import { makeOpenFilter } from "../../mirror/tasks/access/openTarget.ts"
+import { listMirrorPrincipals } from "../../mirror/tasks/access/principals.ts"
+import { mayBeOpenByDefault } from "../../mirror/tasks/access/resources.ts"
+import { listDeletedCopies, planRestore } from "../../mirror/tasks/access/restorePlan.ts"
+import { findRepeatedDeletion, reportRestored, reportUnrestored } from "../../mirror/tasks/failover/copyFindings.ts"
+import { toUnchecked } from "../../mirror/tasks/failover/readiness.ts"
+import type { TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import { isPromoted } from "../../mirror/tasks/failover/topicInventory.ts"
+import { toAclLog } from "../operate/standbyAccess.ts"
+import type { Promotion, Stage } from "./promotion.ts"
+
+/** The failover must not wait long for this stage. */
+const TIMEOUT_MS = 15_000
+
+const restore = Effect.fnUntraced(function*(promotion: Promotion, { inventory, pending, promoted }: TopicSnapshot) {
+  const { config, flow, reader: { targetAdmin: cluster }, request, sender } = promotion
+  const acls = listCopiedAcls(sender.records).length === 0 ? null : yield* fetchAcls(cluster)
+  if (acls === null) return []
+  // After the listing, so that a copy that the service has revoked meanwhile is not taken for a lost one.
+  const records = yield* sender.read
+  const deleted = listDeletedCopies(records, acls, [...pending, ...promoted])
+  if (deleted.length === 0) return findRepeatedDeletion(flow, records)
+  const target = { acls, mayBeOpen: yield* mayBeOpenByDefault(cluster, acls) }
+  // The default mode keeps a copy's record when the source revokes the original.
+  const mayRestore = copiesAll(flow) && pending.length > 0 && !request.dryRun && !flow.control.aclsDryRun
+  const mirror = listMirrorPrincipals(config, flow, "target")
+  const steps = mayRestore
+    ? planRestore({ records, target, mirror, deleted, promoted: inventory.topics.filter(isPromoted) })
+    : []
+  // The copies have their records. One that the target rejects keeps its record, so that the next run names it too.
+  const controlLog = { ...toAclLog(sender), write: () => Effect.void }
+  const changed = listChangedAcls((yield* applySteps({ cluster, side: "target", controlLog }, steps)).done)
+  yield* awaitAcls(cluster, changed)
+  return [
+    ...reportRestored(flow, changed.created),
+    ...reportUnrestored(promotion, omitAcls(deleted, changed.created), makeOpenFilter(target))
+  ]
+})
+
+/** It precedes the promotion, because from then on a missing copy may be an administrator's revocation. It never fails. */
+export const restoreAcls: Stage = (promotion, { topics }) =>
+  restore(promotion, topics).pipe(
+    Effect.timeoutOrElse({
+      duration: TIMEOUT_MS,
+      orElse: () => Effect.fail({ message: `no response within ${TIMEOUT_MS / 1000} s` })
+    }),
+    Effect.match({
+      onSuccess: (findings) => ({ findings }),
+      onFailure: (error) => ({ findings: [toUnchecked(promotion.flow, "whether the copied ACLs still exist", error)] })
+    })
+  )

@@ -1,0 +1,111 @@
+/** The stages that move groups back to the flow's source, after `promote --group` has moved them to its target. */
+import { Effect } from "effect"
+import { formatCommand } from "../../mirror/state/commandRecords/commandText.ts"
+import { readMovedGroups } from "../../mirror/state/commandRecords/movedGroups.ts"
+import { CommandError } from "../../mirror/state/commandRecords/sender.ts"
+import { MovedGroupRecord } from "../../mirror/state/controlTopic/records.ts"
+import { findActiveGroups } from "../../mirror/tasks/failover/activity.ts"
+import { listApplicationGroups, type ListedGroup, listTopicsOf } from "../../mirror/tasks/failover/groupInventory.ts"
+import { listLateCommits } from "../../mirror/tasks/failover/groupMoves.ts"
+import { QUIET_PERIOD } from "../../mirror/tasks/failover/sourceEnds.ts"
+import { isPromoted, toNames } from "../../mirror/tasks/failover/topicInventory.ts"
+import { aboutGroup, type Finding, makeFinding } from "../../mirror/state/findings/finding.ts"
+import { requireKnown } from "../../mirror/state/findings/observed.ts"
+import { openFlow } from "../../mirror/flow/openFlow.ts"
+import { listTopics } from "../../util/plural.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
+import type { OffsetRow } from "../offsets.ts"
+import { translateGroupBack } from "../offsets/groupsBack.ts"
+import type { Promotion, Stage } from "./promotion.ts"
+
+const listReturning = ({ groupMove }: Promotion): ReadonlyArray<string> =>
+  groupMove?.isBack === true ? groupMove.groups : []
+
+const listOnTarget = ({ reader }: Promotion, ids: ReadonlyArray<string>) =>
+  Effect.map(listApplicationGroups(reader, reader.target), (all) => all.filter(({ id }) => ids.includes(id)))
+
+/** The source lacks the records that were produced to a promoted topic since. */
+const assertMirroring = ({ atStart: { inventory }, config, flow }: Promotion, group: ListedGroup) => {
+  const read = listTopicsOf(group)
+  const promoted = toNames(inventory.topics.filter((topic) => isPromoted(topic) && read.has(topic.source)))
+  if (promoted.length === 0) return Effect.void
+  const reverse = formatCommand("reverse", config.path, { flow: flow.name, topic: promoted })
+  const what = `group ${group.id} reads ${
+    listTopics(promoted)
+  }, whose producers have moved to "${flow.target}". To mirror their records back first, run ${reverse}`
+  return Effect.fail(new CommandError({ what }))
+}
+
+/** With `--wait`, this waits for the groups to stop. */
+const findActive = Effect.fnUntraced(function*(promotion: Promotion, ids: ReadonlyArray<string>) {
+  const { deadlineMs, flow, onStep, request } = promotion
+  onStep(`checking that the groups have stopped on "${flow.target}"`)
+  const read = listOnTarget(promotion, ids)
+  while (true) {
+    const before = yield* read
+    const active = findActiveGroups(flow.target, before, yield* Effect.delay(read, QUIET_PERIOD))
+    if (active.length === 0 || request.waitMs === undefined || (yield* nowMs) >= deadlineMs) return active
+  }
+})
+
+const assessReturn = (to: string, group: string, rows: ReadonlyArray<OffsetRow>): ReadonlyArray<Finding> => {
+  const stuck = rows.find(({ state }) => !["synced", "behind", "ahead"].includes(state))
+  if (stuck !== undefined) {
+    const message = `group ${group} cannot be moved to "${to}": ${stuck.reason ?? stuck.state}`
+    return [makeFinding("group-not-movable", aboutGroup(group), message)]
+  }
+  const early = rows.find(({ exact, readAgain }) => !exact || readAgain > 0)
+  if (early === undefined) return []
+  const message = `group ${group} may read some records of ${early.sourceTopic} again on "${to}"`
+  return [makeFinding("group-rereads", aboutGroup(group), message)]
+}
+
+/** The group has expired or was deleted there. Its move must still be able to end, or it would never be synced again. */
+const reportAbsent = ({ flow }: Promotion, group: string): Finding =>
+  makeFinding(
+    "not-checked",
+    aboutGroup(group),
+    `could not check what group ${group} has read on "${flow.target}", which no longer lists it. Its offsets on "${flow.source}" stay as they are`
+  )
+
+/** A reset on the target is carried back, unless the group has also gone on consuming on the source. */
+const translateBack = Effect.fnUntraced(function*(promotion: Promotion, commit: boolean) {
+  const { atStart, config, flow, reader } = promotion
+  const opened = yield* openFlow(config, flow)
+  const onSource = yield* listApplicationGroups(reader, (yield* requireKnown(reader.clusters)).source)
+  const moved = readMovedGroups(atStart.records)
+  const onTarget = yield* listOnTarget(promotion, listReturning(promotion))
+  const findings = yield* Effect.forEach(onTarget, ({ id }) => {
+    const atMove = moved.get(id) ?? new Map()
+    const rewind = !onSource.some((group) =>
+      group.id === id && listLateCommits(group, atMove, new Set(atMove.keys())).length > 0
+    )
+    return Effect.map(translateGroupBack(opened, id, commit, { rewind }), (rows) => assessReturn(flow.source, id, rows))
+  })
+  const absent = new Set(listReturning(promotion)).difference(new Set(onTarget.map(({ id }) => id)))
+  return [...findings.flat(), ...[...absent].map((id) => reportAbsent(promotion, id))]
+})
+
+export const checkReturning: Stage = Effect.fnUntraced(function*(promotion) {
+  if (promotion.groupMove?.isBack !== true) return {}
+  const { earlier, groups } = promotion.groupMove
+  // A group that has moved together with a topic has no record of its own, and so is among the earlier ones.
+  for (const group of yield* listOnTarget(promotion, [...groups, ...earlier])) yield* assertMirroring(promotion, group)
+  if (groups.length === 0) return {}
+  return { findings: [...yield* findActive(promotion, groups), ...yield* translateBack(promotion, false)] }
+})
+
+export const returnGroups: Stage = Effect.fnUntraced(function*(promotion) {
+  if (listReturning(promotion).length === 0) return {}
+  promotion.onStep(`moving the groups back to "${promotion.flow.source}"`)
+  return { findings: yield* translateBack(promotion, true), groupsMoved: true }
+})
+
+/** Group sync then follows the groups again. */
+export const forgetMoves: Stage = Effect.fnUntraced(function*(promotion) {
+  const { sender } = promotion
+  const groups = new Set(listReturning(promotion))
+  const moves = MovedGroupRecord.list(sender.records).filter(([[group]]) => groups.has(group))
+  if (moves.length > 0) yield* sender.send(moves.map(([key]) => MovedGroupRecord.tombstone(key)))
+  return {}
+})

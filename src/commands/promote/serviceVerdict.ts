@@ -1,0 +1,51 @@
+/** A forced promotion cannot read the source, so it repeats what the service knew while it could. */
+import { Clock, Effect } from "effect"
+import { isInScope } from "../../mirror/tasks/failover/scope.ts"
+import type { TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import { FINDING_CODES } from "../../mirror/state/findings/catalog.ts"
+import { type Finding, makeFinding, type Remedy } from "../../mirror/state/findings/finding.ts"
+import {
+  dateFinding,
+  type ReadinessVerdict,
+  readVerdict,
+  recallFindings
+} from "../../mirror/tasks/readiness/verdict.ts"
+import { LeaderHeartbeatRecord, type VerdictFinding } from "../../mirror/tasks/readiness/verdictRecords.ts"
+import { formatTime } from "../../util/text.ts"
+import type { Stage } from "./promotion.ts"
+
+/** The findings about the service that say what the target lacks. Their messages have their own times. */
+const STALL_CODES: ReadonlySet<string> = new Set(["lag-unknown", "partition-stalled", "sync-stalled"])
+
+/** The other remedies need the source, or a topic that is still mirrored. */
+const usesKafkaTool = ({ command }: Remedy): boolean => command !== undefined && command[0] !== "onceover"
+
+/** A code of a later release is reported as something that this one cannot check. */
+const toFinding = ({ code, message, records, remedies, subject }: VerdictFinding): Finding =>
+  makeFinding(FINDING_CODES.find((known) => known === code) ?? "not-checked", subject, message, {
+    records,
+    remedies: remedies.filter(usesKafkaTool)
+  })
+
+const listKnown = ({ flow, scope }: TopicSnapshot, verdict: ReadinessVerdict) => {
+  const topicsOf = new Map(verdict.locations.groups.map(({ group, topics }) => [group, topics]))
+  const isConcerned = ({ subject: { kind, name } }: VerdictFinding): boolean => {
+    const topics = kind === "topic" ? [name] : kind === "group" ? topicsOf.get(name) : undefined
+    return scope.topics === null || (topics?.some((topic) => isInScope(flow, scope, topic)) ?? true)
+  }
+  const stalls = verdict.findings.filter(({ code }) => STALL_CODES.has(code))
+  return [...stalls, ...recallFindings(verdict).map(dateFinding)].filter(isConcerned).map(toFinding)
+}
+
+export const recallVerdict: Stage = (_, { topics }) =>
+  Effect.map(Clock.currentTimeMillis, (nowMs) => {
+    const heartbeat = LeaderHeartbeatRecord.get(topics.records, [])
+    if (heartbeat === undefined) return {}
+    const verdict = readVerdict(topics.records)
+    const lastReport = {
+      at: new Date(heartbeat.atMs).toISOString(),
+      ageSeconds: nowMs < heartbeat.atMs ? null : Math.round((nowMs - heartbeat.atMs) / 1000),
+      groupsSyncedAt: formatTime(verdict.groupsSyncedAtMs)
+    }
+    return { recalled: listKnown(topics, verdict), lastReport }
+  })

@@ -1,0 +1,158 @@
+/** Turns the outcome of one flow's promotion into its report. */
+import type { ResolvedFlow } from "../../config/types.ts"
+import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
+import { readMovedGroups } from "../../mirror/state/commandRecords/movedGroups.ts"
+import { listFindings } from "../../mirror/tasks/failover/assess.ts"
+import { listLeftBehind } from "../../mirror/tasks/failover/groupFindings.ts"
+import { listHeartbeatTopics } from "../../mirror/tasks/failover/heartbeatTopics.ts"
+import { type FailoverSnapshot, listScopeTopics, type TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import { isPromoted, toNames } from "../../mirror/tasks/failover/topicInventory.ts"
+import { CATALOG } from "../../mirror/state/findings/catalog.ts"
+import type { Finding } from "../../mirror/state/findings/finding.ts"
+import { type FindingPolicy, reportFindings } from "../../mirror/state/findings/verdict.ts"
+import { identifyFinding } from "../../mirror/tasks/readiness/verdict.ts"
+import { toRow } from "../../mirror/tasks/sync/offsetRow.ts"
+import { toFailures } from "../operate/commandRun.ts"
+import { listChecklist } from "./checklist.ts"
+import { listEarlierFindings } from "./earlierFindings.ts"
+import type { Promotion, PromotionOutcome } from "./promotion.ts"
+import type { PromotedFlow } from "./report.ts"
+
+export const policyOf = ({ flow, request }: Pick<Promotion, "flow" | "request">): FindingPolicy => ({
+  isStrict: flow.control.isFailoverStrict,
+  allowed: request.allow ?? [],
+  isForced: request.force
+})
+
+/** A dry run does not drain the flow, so it can only note what may clear by that. */
+export const collectFindings = (
+  { request }: Promotion,
+  { findings, recalled = [], snapshot }: PromotionOutcome
+): ReadonlyArray<Finding> => {
+  const isUndrained = request.dryRun && findings.some(({ code }) => code === "backlog-to-drain")
+  const soften = (finding: Finding): Finding =>
+    isUndrained && CATALOG[finding.code].isTransient === true ? { ...finding, severity: "note" } : finding
+  const own = [...findings, ...snapshot === undefined ? [] : listFindings(snapshot).map(soften)]
+  // Two findings about the whole flow may have nothing but their code in common.
+  const replaced = new Set(own.filter(({ subject }) => subject.kind !== "flow").map(identifyFinding))
+  // A promotion either needs a killed attempt's write blocks, or removes them.
+  return [...own, ...recalled.filter((finding) => !replaced.has(identifyFinding(finding)))]
+    .filter(({ code }) => request.dryRun || code !== "primary-blocked")
+}
+
+const NOTHING = {
+  topics: [],
+  leftOut: [],
+  drained: false,
+  verified: null,
+  offsets: [],
+  groups: [],
+  leftBehind: [],
+  groupMove: null,
+  alreadyMoved: [],
+  groupsMoved: false,
+  paused: false,
+  promoted: false,
+  alreadyPromoted: [],
+  findings: [],
+  endedTransactions: [],
+  checklist: [],
+  partitions: [],
+  lastReport: null
+} satisfies Partial<PromotedFlow>
+
+/** The report of a flow that could not be opened. */
+export const summarizeFailure = (flow: ResolvedFlow, error: { readonly message: string }): PromotedFlow => ({
+  name: flow.name,
+  source: flow.source,
+  target: flow.target,
+  ...NOTHING,
+  ...reportFindings({ isStrict: false, allowed: [] }, toFailures(flow, error))
+})
+
+const summarizeFindings = (promotion: Promotion, outcome: PromotionOutcome) => {
+  const { findingDetails, problems, warnings } = reportFindings(
+    policyOf(promotion),
+    collectFindings(promotion, outcome)
+  )
+  const earlier = reportFindings(
+    { isStrict: false, allowed: [], isForced: true },
+    listEarlierFindings(promotion.atStart)
+  )
+  const accepting = findingDetails.filter(({ allow, outcome: result }) => allow !== null && result !== "reported")
+  return {
+    problems,
+    warnings: [...warnings, ...earlier.warnings],
+    findingDetails: [...findingDetails, ...earlier.findingDetails],
+    findings: [...new Set(accepting.map(({ code }) => CATALOG[code].acceptedBy ?? code))]
+  }
+}
+
+/** The states are those that the control topic has now, so they are true even if a stage has failed halfway. */
+const summarizeTopics = ({ atStart, sender }: Promotion, snapshot: TopicSnapshot) => {
+  const { may, stateOf } = readCommands(sender.records)
+  const topics = listScopeTopics(snapshot)
+  const leftOut = snapshot.inventory.others
+    .filter(({ kind, name }) => kind === "left-out" && snapshot.scope.topics?.has(name) !== false)
+  const heartbeats = listHeartbeatTopics(snapshot).map((topic) => ({
+    topic,
+    reason: "it is named like a heartbeat topic"
+  }))
+  return {
+    topics,
+    leftOut: [...leftOut.map(({ name, reason }) => ({ topic: name, reason })), ...heartbeats],
+    alreadyPromoted: toNames([...atStart.promoted, ...atStart.pending.filter(isPromoted)]),
+    paused: topics.length > 0 && topics.every((topic) => !may("records", topic)),
+    promoted: topics.length > 0 && topics.every((topic) => stateOf(topic) === "promoted")
+  }
+}
+
+const summarizeGroups = (snapshot: FailoverSnapshot | undefined): Partial<PromotedFlow> => {
+  if (snapshot?.groups.isKnown !== true) return {}
+  const { offsets } = snapshot.groups.value
+  const kinds = new Map(offsets.map(({ group, kind }) => [group, kind]))
+  return {
+    offsets: offsets.map((offset) => toRow(snapshot.flow.name, offset)),
+    groups: [...kinds].map(([id, kind]) => ({ id, kind })).sort((a, b) => a.id < b.id ? -1 : 1),
+    leftBehind: listLeftBehind(snapshot, snapshot.groups.value)
+  }
+}
+
+const summarizeMoves = ({ atStart, groupMove, sender }: Promotion) => {
+  const movedNow = readMovedGroups(sender.records)
+  const pending = new Set(toNames(atStart.pending))
+  const movedBefore = readMovedGroups(atStart.records)
+  // A group whose move has ended in one topic is still moved in the others.
+  const isMovedNow = (id: string): boolean => (movedNow.get(id)?.size ?? 0) > (movedBefore.get(id)?.size ?? 0)
+  const earlier = [...movedBefore].filter(([, topics]) => !pending.isDisjointFrom(topics))
+  return {
+    alreadyMoved: earlier.map(([id]) => id).sort(),
+    groupMove: groupMove &&
+      { ...groupMove, isDone: groupMove.groups.every((id) => groupMove.isBack ? !movedNow.has(id) : isMovedNow(id)) }
+  }
+}
+
+export const summarizePromotion = (promotion: Promotion, outcome: PromotionOutcome): PromotedFlow => {
+  const { flow, request } = promotion
+  const report: PromotedFlow = {
+    name: flow.name,
+    source: flow.source,
+    target: flow.target,
+    ...NOTHING,
+    drained: outcome.drained ?? false,
+    verified: outcome.verified ?? null,
+    groupsMoved: outcome.groupsMoved ?? false,
+    endedTransactions: outcome.endedTransactions ?? [],
+    partitions: outcome.partitions ?? [],
+    lastReport: outcome.lastReport ?? null,
+    groups: outcome.syncedGroups ?? [],
+    ...summarizeGroups(outcome.snapshot),
+    ...summarizeMoves(promotion),
+    ...summarizeTopics(promotion, outcome.topics),
+    ...summarizeFindings(promotion, outcome)
+  }
+  const listed = outcome.snapshot?.groups.isKnown === true ? outcome.snapshot.groups.value.groups : []
+  const streams = new Set(listed.filter(({ protocolType }) => protocolType === "streams").map(({ id }) => id))
+  const hasStreamsGroup = report.groups.some(({ id }) => streams.has(id))
+  return { ...report, checklist: listChecklist(flow, report, { force: request.force, hasStreamsGroup }) }
+}

@@ -1,0 +1,27 @@
+/** Runs the failover check once, for `check`, `plan` and `retire`. The flow need not be running. */
+import { Effect } from "effect"
+import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
+import type { FlowReader } from "../mirror/tasks/failover/reader.ts"
+import { judgeForFlow, makeReadinessCheck, passNoGroups, toUnchecked } from "../mirror/tasks/failover/readiness.ts"
+import { findIrreversible } from "../mirror/tasks/failover/reversibility.ts"
+import { observe } from "../mirror/state/findings/observed.ts"
+import type { JudgedFinding } from "../mirror/state/findings/verdict.ts"
+import { openFlow } from "../mirror/flow/openFlow.ts"
+import { openReader } from "../mirror/flow/openReader.ts"
+import { makeGroupPass } from "../mirror/tasks/sync/groupPass.ts"
+
+export const readReadiness = Effect.fnUntraced(function*(reader: FlowReader) {
+  const hasRun = (yield* reader.controlLog.read).size > 0
+  if (!hasRun) return yield* makeReadinessCheck({ ...reader, passGroups: passNoGroups }, null)
+  const opened = yield* observe(openFlow(reader.config, reader.flow))
+  return yield* opened.isKnown
+    ? makeReadinessCheck({ ...reader, passGroups: makeGroupPass(opened.value) }, opened.value.translator)
+    : makeReadinessCheck({ ...reader, passGroups: () => Effect.fail({ message: opened.reason }) }, null)
+})
+
+/** Also reports whether the flow could fail back. A failure is a finding too. */
+export const readFindings = (config: ResolvedConfig, flow: ResolvedFlow): Effect.Effect<ReadonlyArray<JudgedFinding>> =>
+  Effect.match(Effect.scoped(Effect.flatMap(openReader(config, flow), readReadiness)), {
+    onSuccess: ({ findings }) => [...findings, ...judgeForFlow(flow, findIrreversible(flow))],
+    onFailure: (error) => judgeForFlow(flow, [toUnchecked(flow, "whether the flow can fail over", error)])
+  })

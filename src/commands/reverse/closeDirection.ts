@@ -1,0 +1,146 @@
+/** Copies the stranded records, and closes the old direction. Its last records hold all that the opening needs. */
+import { Effect } from "effect"
+import { listCurrentCuts } from "../../mirror/state/commandRecords/cuts.ts"
+import type { Direction } from "../../mirror/state/commandRecords/directions.ts"
+import { planStates, readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
+import { CommandError } from "../../mirror/state/commandRecords/sender.ts"
+import { nextState, type StateCommand } from "../../mirror/state/commandRecords/topicStates.ts"
+import {
+  type ControlRecord,
+  type ControlRecords,
+  DirectionRecord,
+  OwnTopicsRecord,
+  PromotedRecord,
+  SelectionRecord
+} from "../../mirror/state/controlTopic/records.ts"
+import { countStranded } from "../../mirror/tasks/failover/stranded.ts"
+import { aboutFlow, makeFinding } from "../../mirror/state/findings/finding.ts"
+import { makeOwnTopicsRecord } from "../../mirror/state/topics/ownTopics.ts"
+import { listTopics } from "../../util/plural.ts"
+import { drain } from "../promote/drain.ts"
+import { handOver } from "../promote/handOver.ts"
+import { checkProducers } from "./checks.ts"
+import { readDirections } from "./openings.ts"
+import type { ReversalPlan } from "./plan.ts"
+import type { StrandedPartition } from "./report.ts"
+import type { Reversal } from "./reversal.ts"
+import type { CutTopic } from "./sortTopics.ts"
+import { getLastTurn, getSelectionTurn, getTurn } from "./turns.ts"
+
+const failIfAny = (changed: ReadonlyArray<string>): Effect.Effect<void, CommandError> =>
+  changed.length === 0
+    ? Effect.void
+    : Effect.fail(new CommandError({ what: `another command has changed ${listTopics(changed)} meanwhile` }))
+
+/** Returns a check that fails if another command has changed one of the topics since `before`. */
+const watchTopics = (before: ControlRecords, topics: ReadonlyArray<string>) => {
+  const describe = (records: ControlRecords): ReadonlyArray<string> => {
+    const { stateOf } = readCommands(records)
+    return topics.map((topic) => [stateOf(topic), PromotedRecord.get(records, [topic]), getTurn(records, topic)].join())
+  }
+  const expected = describe(before)
+  return (records: ControlRecords) => {
+    const found = describe(records)
+    return failIfAny(topics.filter((_, n) => found[n] !== expected[n]))
+  }
+}
+
+const planChange = (records: ControlRecords, command: StateCommand, topics: ReadonlyArray<string>, version: number) => {
+  const { stateOf } = readCommands(records)
+  return Effect.as(
+    failIfAny(topics.filter((topic) => nextState(stateOf(topic), command) === null)),
+    planStates(records, { command, topics, isWholeFlow: false }, version)
+  )
+}
+
+/** Mirrors the stranded records of `copied`, and then makes sure that every topic is fenced and has its last cut. */
+const finishCopying = Effect.fnUntraced(
+  function*(reversal: Reversal, plan: ReversalPlan, copied: ReadonlyArray<string>) {
+    const { clusters: { target }, sender } = reversal
+    const topics = plan.continued.map(({ source }) => source)
+    if (topics.length === 0) return []
+    const assertChecked = watchTopics(plan.inventory.records, topics)
+    const options = { target, sender, topics, isWholeFlow: false }
+    if (copied.length === 0) return (yield* handOver(reversal, { ...options, beforeStoring: assertChecked })).findings
+    const changes = yield* sender.order((records, version) =>
+      Effect.andThen(assertChecked(records), planChange(records, "copy stranded", copied, version))
+    )
+    const beforeStoring = watchTopics(sender.records, topics)
+    yield* sender.send(changes)
+    const missed = yield* drain(reversal)
+    return [...missed, ...(yield* handOver(reversal, { ...options, beforeStoring })).findings]
+  }
+)
+
+const checkCopied = Effect.fnUntraced(
+  function*({ clusters, flow, sender }: Reversal, topics: ReadonlyArray<CutTopic>) {
+    const left = (yield* countStranded(clusters.source, topics, sender.records)).filter(({ records }) => records > 0)
+    const names = [...new Set(left.map(({ topic }) => topic))]
+    const message = `could not copy all stranded records of ${listTopics(names)}`
+    return names.length === 0 ? [] : [makeFinding("step-failed", aboutFlow(flow.name), message)]
+  }
+)
+
+/** Closes the topics that have no cut to continue at, and the selection. Pure. */
+const planOtherClosings = (
+  { dropped, fresh, inventory, movesSelection }: ReversalPlan
+): ReadonlyArray<ControlRecord> => {
+  const close = (topic: string, fields: Pick<Direction, "isDropped" | "turn">) =>
+    DirectionRecord.make([topic], {
+      isOpen: false,
+      topicId: inventory.onTarget.get(topic)?.id ?? "",
+      targetId: "",
+      partitions: [],
+      ...fields
+    })
+  const turn = Math.max(getSelectionTurn(inventory.records), getSelectionTurn(inventory.oppositeRecords)) + 1
+  return [
+    ...fresh.map((topic) => close(topic, { turn: getLastTurn(inventory, topic) + 1 })),
+    ...dropped.map((topic) => close(topic, { turn: getLastTurn(inventory, topic), isDropped: true })),
+    ...movesSelection ? [SelectionRecord.make([], { turn, isOpen: false })] : []
+  ]
+}
+
+/** An earlier release did not store the target's own topics at the promotion, so all that it has now count. */
+const storeMissingOwnTopics = Effect.fnUntraced(function*({ clusters: { target }, flow, sender }: Reversal) {
+  if (flow.reverses !== undefined || OwnTopicsRecord.get(sender.records, []) !== undefined) return
+  yield* sender.write([makeOwnTopicsRecord(sender.records, yield* target.retrying(target.allTopics))])
+})
+
+/** The direction is closed unless a finding is a problem. */
+export const closeDirection = Effect.fnUntraced(function*(
+  reversal: Reversal,
+  plan: ReversalPlan,
+  stranded: ReadonlyArray<StrandedPartition>
+) {
+  const { flow, request, sender } = reversal
+  const names = plan.continued.map(({ source }) => source)
+  const copied = request.stranded === "mirror" ? [...new Set(stranded.map(({ topic }) => topic))] : []
+  const ofCopying = yield* finishCopying(reversal, plan, copied)
+  const assertCutsUnchanged = watchTopics(sender.records, names)
+  const cuts = new Map(listCurrentCuts(sender.records).map((cut) => [cut.topic, cut]))
+  const topics = plan.continued.map((topic) => ({ ...topic, cut: cuts.get(topic.source) ?? topic.cut }))
+  const directions = yield* readDirections(reversal, plan.inventory, topics)
+  const findings = [
+    ...ofCopying,
+    ...yield* checkCopied(reversal, topics.filter(({ source }) => copied.includes(source))),
+    ...yield* checkProducers(reversal, plan)
+  ]
+  if (findings.some(({ severity }) => severity === "problem")) return { findings, processes: [] }
+
+  reversal.onStep(`stopping the mirroring from "${flow.source}"`)
+  yield* storeMissingOwnTopics(reversal)
+  const assertOthersUnchanged = watchTopics(plan.inventory.records, [...plan.fresh, ...plan.dropped])
+  const changes = yield* sender.order(Effect.fnUntraced(function*(records, version) {
+    yield* assertCutsUnchanged(records)
+    yield* assertOthersUnchanged(records)
+    return [
+      ...yield* planChange(records, "close", names, version),
+      ...[...directions].map(([topic, direction]) => DirectionRecord.make([topic], direction)),
+      ...planOtherClosings(plan)
+    ]
+  }))
+  const { processes, warnings } = yield* sender.send(changes)
+  const unconfirmed = warnings.map((warning) => makeFinding("not-fenced", aboutFlow(flow.name), warning))
+  return { findings: [...findings, ...unconfirmed], processes }
+})

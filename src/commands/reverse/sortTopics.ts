@@ -1,0 +1,126 @@
+/** Sorts a direction's topics by what `reverse` can do with them. Pure. */
+import { oppositeOf } from "../../config/reverseFlow.ts"
+import { makeCommand } from "../../mirror/state/commandRecords/commandText.ts"
+import type { Cut } from "../../mirror/state/commandRecords/cuts.ts"
+import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
+import { isPromoted } from "../../mirror/state/commandRecords/topicStates.ts"
+import { DirectionRecord, TargetIdRecord } from "../../mirror/state/controlTopic/records.ts"
+import { aboutTopic, type Finding, makeFinding, type Remedy } from "../../mirror/state/findings/finding.ts"
+import { indexWriters } from "../../mirror/state/topics/adoption.ts"
+import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
+import { readIdentities } from "../../mirror/state/topics/topicIds.ts"
+import { adviseFreshCopy } from "../../mirror/state/topics/withheldTopics.ts"
+import { partitionName } from "../../kafka/wire/partitionName.ts"
+import { isTopicId } from "../../kafka/wire/topicId.ts"
+import type { StoredTopic } from "../../mirror/state/topics/storedTopics.ts"
+import type { ReversalInventory } from "./inventory.ts"
+import { SECOND_FLOW } from "./reversal.ts"
+
+/** A promoted topic as the old source has it, with its latest cut. */
+export interface CutTopic extends MirroredTopic {
+  readonly cut: Cut
+}
+
+type Prospect =
+  /** The opposite direction can continue at the cut. */
+  | { readonly kind: "reversible"; readonly topic: CutTopic }
+  /** A cluster no longer has the topic, or the old source has an empty one in its place. */
+  | { readonly kind: "deleted" }
+  /** "diverged": only a new copy can protect it. "irreversible": it stays promoted. */
+  | { readonly kind: "diverged" | "irreversible"; readonly finding: Finding }
+
+export type PromotedTopic = Prospect & { readonly name: string }
+
+export interface SortedTopics {
+  readonly promoted: ReadonlyArray<PromotedTopic>
+  /** Their clients still use the source. */
+  readonly live: ReadonlyArray<string>
+  /** The flow found them on the source only after all of it was promoted, and has mirrored nothing of them. */
+  readonly late: ReadonlyArray<string>
+  /** Not promoted, and deleted on the source. */
+  readonly gone: ReadonlyArray<string>
+}
+
+export const reportIrreversible = (
+  topic: string,
+  why: string,
+  remedy: Remedy = SECOND_FLOW,
+  code: Finding["code"] = "topic-irreversible"
+): Finding =>
+  makeFinding(code, aboutTopic(topic), `${topic} cannot be reversed, because ${why}`, { remedies: [remedy] })
+
+const describeTruncation = ({ ends, flow }: ReversalInventory, { sourceOffsets, topic }: Cut): string | undefined =>
+  sourceOffsets.flatMap((offset, partition) => {
+    const name = partitionName(topic, partition)
+    const end = ends.high.get(name) ?? offset
+    return end < offset
+      ? [`${name} on "${flow.source}" ends at offset ${end}, but was mirrored up to ${offset}: it has lost records`]
+      : []
+  })[0]
+
+const makeAssessor = (inventory: ReversalInventory) => {
+  const { cuts, file, flow, incomplete, onSource, onTarget, otherFlows, records } = inventory
+  const writers = indexWriters(otherFlows)
+  const identities = readIdentities(records)
+  /** Whether the target topic has all that this source topic retains of what was mirrored, and nothing of a deleted one. */
+  const isPair = ({ targetId, topic, topicId }: Cut): boolean =>
+    (TargetIdRecord.get(records, [topic, topicId]) ?? targetId) === targetId &&
+    !incomplete.has(topic) &&
+    [...identities.get(topic)?.keys() ?? []]
+      .every((id) => id === topicId || TargetIdRecord.get(records, [topic, id]) !== targetId)
+
+  return ({ source: name, sourceId, target }: StoredTopic): Prospect => {
+    const [cut, here, there] = [cuts.get(name), onSource.get(name), onTarget.get(target ?? name)]
+    const refuse = (why: string, remedy?: Remedy): Prospect => ({
+      kind: "irreversible",
+      finding: reportIrreversible(name, why, remedy)
+    })
+    const diverge = (code: Finding["code"], why: string): Prospect => ({
+      kind: "diverged",
+      finding: reportIrreversible(name, why, adviseFreshCopy(file, oppositeOf(flow), name), code)
+    })
+    if (here === undefined) return { kind: "deleted" }
+    if (there === undefined) {
+      const wasCreated = (cut ?? TargetIdRecord.get(records, [name, sourceId])) !== undefined
+      if (wasCreated || here.hasHadRecords === "never") return { kind: "deleted" }
+      return refuse(`it was promoted before the flow had created it on "${flow.target}"`, {
+        text: "To mirror it now, so that you can promote the topic again",
+        command: makeCommand("resume", file, { flow: flow.name, topic: name })
+      })
+    }
+    if ((target ?? name) !== name) return refuse("it has another name on the target")
+    if (!isTopicId(here.id) || !isTopicId(there.id)) return refuse("a cluster has no topic ids")
+    const writer = writers.get(here.id) ?? writers.get(there.id)
+    if (writer !== undefined) return refuse(`flow ${writer} also writes to it`)
+    if (cut?.topicId !== here.id || cut.targetId !== there.id || !isPair(cut)) {
+      return here.hasHadRecords === "never" ? { kind: "deleted" } : diverge("topic-recreated", "it was recreated")
+    }
+    const truncation = describeTruncation(inventory, cut)
+    if (truncation !== undefined) return diverge("topic-truncated", truncation)
+    return {
+      kind: "reversible",
+      topic: { source: name, sourceId: here.id, target: name, partitions: here.partitions, cut }
+    }
+  }
+}
+
+export const sortTopics = (inventory: ReversalInventory): SortedTopics => {
+  const { begun, current, onSource, records, stored } = inventory
+  const { defaultState, stateOf } = readCommands(records)
+  const assess = makeAssessor(inventory)
+  const promoted = stored.filter(({ source }) => isPromoted(stateOf(source)))
+  const others = current.filter((topic) => !isPromoted(stateOf(topic)))
+  // An earlier `reverse --topic` may have taken all the promoted topics.
+  const hasFailedOver = defaultState === "paused" &&
+    (promoted.length > 0 || DirectionRecord.list(records).some(([, { isOpen }]) => !isOpen))
+  const isLate = (topic: string): boolean => hasFailedOver && stateOf(topic) === "paused" && !begun.has(topic)
+  // sync.topic.deletes removes a deleted topic from the stored ones, but leaves its direction open.
+  const open = DirectionRecord.list(records).flatMap(([[topic], { isOpen }]) => isOpen ? [topic] : [])
+  const known = new Set([...stored.map(({ source }) => source), ...open])
+  return {
+    promoted: promoted.map((topic) => ({ name: topic.source, ...assess(topic) })),
+    live: others.filter((topic) => !isLate(topic)),
+    late: others.filter(isLate),
+    gone: [...known].filter((topic) => !isPromoted(stateOf(topic)) && !onSource.has(topic))
+  }
+}

@@ -1,0 +1,193 @@
+/**
+ * Takes the bounds of a comparison in an order that is safe while the flow runs: the source's end offsets, a wait until
+ * the flow has passed them, the target's end offsets, and the source's end offsets again. A source record below the first
+ * end offset must be on the target. One between the first and the second may be.
+ *
+ * If the flow stalls first, the comparison ends at its position. That comes from the ledger as well as the group, because
+ * a broker reports a share group's start offset one batch late, and a new group has no offsets.
+ */
+import { Effect } from "effect"
+import { hasActiveMembers } from "../../kafka/group/groupType.ts"
+import { startOf } from "../../config/flowStart.ts"
+import type { ConnectedFlow } from "../../mirror/state/topics/connectedFlow.ts"
+import { ledgerViewOf } from "../../txn/ledger/positions.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import { pluralize } from "../../util/plural.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import { partitionIndexes, partitionName, partitionNameOf } from "../../kafka/wire/partitionName.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
+import type { ControlRecords } from "../../mirror/state/controlTopic/records.ts"
+import { readEndOffsets, hasReachedLso } from "../../kafka/admin/endOffsets.ts"
+import { firstOffsetToMirror } from "../../mirror/state/topics/topicIds.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
+import { listBegun } from "../../mirror/guarantees/equal/equalFlow.ts"
+import { type EqualPartition, readTargetLogs } from "../../mirror/guarantees/equal/targetLogs.ts"
+import { findTopics } from "../../kafka/admin/findTopics.ts"
+import { endOffsets, startOffsets, toPartitionCounts, toTopicLogs } from "../../kafka/admin/listOffsets.ts"
+import { type ProgressMap, readGroupProgress } from "../../kafka/admin/groupProgress.ts"
+import { listSourcePartitions, type MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
+import { readFlowLedger } from "../../mirror/guarantees/ledgerLifecycle/otherFlows.ts"
+import type { VerifyOptions } from "./options.ts"
+import { findRequiredOffsets, type RequiredOffsets } from "./requiredOffsets.ts"
+import { readCommands, selectPermitted } from "../../mirror/state/commandRecords/flowCommands.ts"
+import { findReplay } from "../../mirror/state/commandRecords/replays.ts"
+
+type Offsets = ReadonlyMap<string, number>
+
+export interface SourceBounds {
+  /** By source `partitionName`. */
+  readonly required: ReadonlyMap<string, RequiredOffsets>
+  /** Neither the group nor a ledger shows the flow's progress, so every offset is required. */
+  readonly isProgressUnknown: boolean
+  /** The flow may have a ledger, but it could not be read. */
+  readonly isLedgerUnread: boolean
+}
+
+export interface BoundsRequest extends Pick<ConnectedFlow, "flow" | "clusters"> {
+  readonly controlRecords: ControlRecords
+  readonly committed: boolean
+  readonly options: Pick<VerifyOptions, "hasFlowRun">
+  readonly topics: ReadonlyArray<MirroredTopic>
+  readonly onWait: (what: string | null) => void
+}
+
+const POLL_MS = 500
+/** A flow that makes no progress for this long is stopped or blocked, so `verify` stops waiting. */
+const STALL_MS = 10_000
+
+/**
+ * With equal offsets, the target's logs are the flow's progress. The group is behind them until its next commit, and past them
+ * after the target topic was deleted.
+ */
+const correctByTarget = Effect.fnUntraced(function*(request: BoundsRequest, group: ProgressMap, ends: Offsets) {
+  const { clusters: { target }, controlRecords, topics } = request
+  const targetOf = new Map(topics.map((topic) => [topic.sourceId, topic.target]))
+  const begun = listBegun(controlRecords, topics).filter((at) => at.target === targetOf.get(at.topicId))
+  const onTarget = yield* findTopics(target, [...new Set(begun.map((at) => at.target))])
+  const targetEnds = yield* endOffsets(target, toTopicLogs(toPartitionCounts(onTarget)), false)
+  const committedOf = (at: EqualPartition): number =>
+    Math.min(group.get(partitionNameOf(at))?.position ?? 0, targetEnds.get(partitionName(at.target, at.partition)) ?? 0)
+  // Reading a log takes a Fetch request for each partition.
+  const behind = begun.filter((at) => committedOf(at) < (ends.get(partitionNameOf(at)) ?? 0))
+  const corrected = new Map(group)
+  for (const [at, log] of yield* readTargetLogs(target, Effect.succeed(controlRecords), behind)) {
+    const position = Math.max(committedOf(at), typeof log === "string" ? 0 : log.equalEnd)
+    corrected.set(partitionNameOf(at), { position, lag: null })
+  }
+  return corrected
+})
+
+/** The flow's position in each partition, capped at `ends`. Null if it shows no progress, and its group has no members. */
+const fetchPositions = (request: BoundsRequest, ends: Offsets): Effect.Effect<Offsets | null, WireError> =>
+  Effect.gen(function*() {
+    const { clusters: { source }, committed, flow: { groupId, groupProtocol: { value: mode } }, topics } = request
+    const before = mode === "share" ? yield* readEndOffsets(source, topics, committed) : null
+    const group = yield* readGroupProgress(mode, source, groupId, topics)
+    const after = mode === "share" ? yield* readEndOffsets(source, topics, committed) : null
+    const found = offsetModeOf(request.flow).resumesFromTarget ? yield* correctByTarget(request, group, ends) : group
+    // A group that has members but no offsets yet has just started, and is waited for.
+    if (found.size === 0 && !(yield* hasActiveMembers(source, groupId))) return null
+    const at = new Map<string, number>()
+    for (const [name, end] of ends) {
+      const known = found.get(name)
+      const hasLag = known === undefined || before === null || after === null ||
+        !hasReachedLso(name, known.lag, before, after)
+      at.set(name, known !== undefined && !hasLag ? end : Math.min(end, known?.position ?? 0))
+    }
+    return at
+  })
+
+const totalLag = (at: Offsets | null, ends: Offsets): number =>
+  at === null ? 0 : [...ends].reduce((sum, [name, end]) => sum + Math.max(0, end - (at.get(name) ?? 0)), 0)
+
+/**
+ * The end offsets that the flow is going to reach. A group may never get an offset in a partition that retention has emptied, or
+ * that has had no record since the flow started at its end.
+ */
+const selectAwaited = Effect.fnUntraced(function*(request: BoundsRequest, ends: Offsets) {
+  const { clusters: { source }, controlRecords, flow, topics } = request
+  const mirroring = selectPermitted(readCommands(controlRecords), "records", topics)
+  const logStarts = yield* startOffsets(source, mirroring)
+  const awaited = new Map<string, number>()
+  for (const at of mirroring.flatMap(listSourcePartitions)) {
+    const name = partitionNameOf(at)
+    const first = findReplay(controlRecords, at)?.from ??
+      firstOffsetToMirror(controlRecords, startOf(flow, at.topic), at)
+    const end = ends.get(name) ?? 0
+    if (end > Math.max(first ?? 0, logStarts.get(name) ?? 0)) awaited.set(name, end)
+  }
+  return awaited
+})
+
+/** Must run before the target's end offsets are read, so that every record that the ledger lists as mirrored is below them. */
+const readRequiredOffsets = (request: BoundsRequest, at: Offsets | null, ends: Offsets): Effect.Effect<SourceBounds> =>
+  Effect.gen(function*() {
+    const { clusters: { sourceId, target }, flow, controlRecords, topics } = request
+    const tail = yield* readFlowLedger(target, flow.name)
+    const ledger = tail === null || tail === "none" ? null : ledgerViewOf(tail, sourceId)
+    const isLedgerComplete = ledger !== null && !ledger.isBypassed()
+    const all = topics.flatMap(({ partitions, source: topic, sourceId: topicId }) =>
+      partitionIndexes(partitions).map((partition) => ({
+        name: partitionName(topic, partition),
+        done: ledger?.of({ topic, topicId, partition }).done ?? [],
+        storedStart: firstOffsetToMirror(controlRecords, startOf(flow, topic), { topicId, partition }),
+        earliest: startOf(flow, topic) === "earliest"
+      }))
+    )
+    // Without group offsets or ledger entries, another mirror may have written the target, so every offset is required.
+    const showsProgress = at !== null || (isLedgerComplete && all.some(({ done }) => done.length > 0))
+    const isProgressUnknown = !showsProgress && request.options.hasFlowRun !== true
+    const required = all.map(({ done, earliest, name, storedStart }) => {
+      const end = ends.get(name) ?? 0
+      const position = isProgressUnknown ? end : at?.get(name) ?? 0
+      return [name, findRequiredOffsets({ position, end, done, isLedgerComplete, storedStart, earliest })] as const
+    })
+    return { required: new Map(required), isProgressUnknown, isLedgerUnread: tail === null }
+  })
+
+/** Reads the source's end offsets and waits until the flow has passed them or stalls. */
+export const awaitSourceBounds = (request: BoundsRequest): Effect.Effect<SourceBounds, WireError> =>
+  Effect.gen(function*() {
+    const ends = yield* endOffsets(request.clusters.source, request.topics, request.committed)
+    let at = yield* fetchPositions(request, ends)
+    const awaited = totalLag(at, ends) === 0 ? ends : yield* selectAwaited(request, ends)
+    let left = totalLag(at, awaited)
+    let movedAt = yield* nowMs
+    while (left > 0 && (yield* nowMs) - movedAt < STALL_MS) {
+      request.onWait(`the mirror has ${pluralize(left, "offset")} to go`)
+      yield* Effect.sleep(POLL_MS)
+      at = yield* fetchPositions(request, ends)
+      const now = totalLag(at, awaited)
+      if (now < left) movedAt = yield* nowMs
+      left = now
+    }
+    request.onWait(null)
+    return yield* readRequiredOffsets(request, at, ends)
+  })
+
+const OPEN_TRANSACTION_WAIT_MS = 90_000
+
+/**
+ * Waits until the target's last stable offsets reach its current high watermarks, so that all committed records below
+ * them are visible. `open` lists the partitions where a transaction outlasted the wait; their end offset is the LSO.
+ */
+export const awaitStableEnds = Effect.fnUntraced(function*(
+  target: Cluster,
+  topics: ReadonlyArray<MirroredTopic>,
+  onWait: BoundsRequest["onWait"]
+): Effect.fn.Return<{ readonly ends: Offsets; readonly open: ReadonlySet<string> }, WireError> {
+  const high = yield* endOffsets(target, topics, false)
+  const deadline = (yield* nowMs) + OPEN_TRANSACTION_WAIT_MS
+  let stable = yield* endOffsets(target, topics, true)
+  const open = () => [...high].filter(([name, end]) => (stable.get(name) ?? 0) < end).map(([name]) => name)
+  while (open().length > 0 && (yield* nowMs) < deadline) {
+    onWait(`a transaction is open in ${open()[0]} on the target`)
+    yield* Effect.sleep(POLL_MS)
+    stable = yield* endOffsets(target, topics, true)
+  }
+  onWait(null)
+  return {
+    ends: new Map([...high].map(([name, end]) => [name, Math.min(end, stable.get(name) ?? end)])),
+    open: new Set(open())
+  }
+})

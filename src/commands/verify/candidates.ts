@@ -1,0 +1,140 @@
+/**
+ * Finds the records that make the source's and the target's hash sums differ (digest.ts). A second pass splits the differing
+ * hash buckets into smaller ones ("leaves"), and a third collects the records of the differing leaves. Only those are kept in
+ * memory.
+ */
+import { Effect } from "effect"
+import { lengthOf } from "../../kafka/group/fetch/rangeReader.ts"
+import type { Rec } from "../../kafka/wire/batch/records.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import { bucketOf, digestParts, Fingerprints, hashName, leafOf, LEAVES, RecordHasher, Sums } from "./digest.ts"
+import { isOptional, readActual, readExpected } from "./expected.ts"
+import { type Candidate, type MatchResult, matchRecords } from "./match.ts"
+import type { Comparison, RangePair, SourceRange } from "./ranges.ts"
+
+/** The source records that the target must have, those that it may have, or both. */
+type Selection = "required" | "optional" | "all"
+
+const boundsOf = ({ from, optionalTo, skipped, to, unprocessed }: SourceRange, selection: Selection) => ({
+  from: selection === "optional"
+    ? Math.max(from, Math.min(to, unprocessed[0]?.first ?? to, skipped?.[0]?.first ?? to))
+    : from,
+  to: selection === "required" ? to : optionalTo
+})
+
+/** How many offsets one read of the source and target ranges covers, for the progress bar. */
+const passLength = ({ sources, target }: RangePair): number =>
+  lengthOf([target, ...sources.map((source) => boundsOf(source, "all"))])
+
+type OnHashed = (record: Rec, hash: Uint32Array, topic: string, optional: boolean) => void
+
+const hashExpected = Effect.fnUntraced(function*(
+  comparison: Comparison,
+  { otherWriters, sources, target }: RangePair,
+  selection: Selection,
+  onHashed: OnHashed
+) {
+  const hasher = new RecordHasher(target.hashing)
+  for (const source of sources) {
+    yield* readExpected(comparison.source, { ...source, ...boundsOf(source, selection) }, {
+      keep: (topic, record, loopedBack) => {
+        const optional = isOptional(source, record.offset)
+        if (topic !== target.topic || selection === (optional ? "required" : "optional")) return
+        // This record came from the target, where `hashActual` skips it as another writer's. So it is skipped here too.
+        if (loopedBack && typeof otherWriters === "function") return
+        onHashed(record, hasher.hash(record), source.topic, loopedBack || optional)
+      }
+    })
+  }
+})
+
+const hashActual = (
+  comparison: Comparison,
+  { otherWriters, target }: RangePair,
+  onHashed: OnHashed
+): Effect.Effect<void, WireError> => {
+  const hasher = new RecordHasher(target.hashing)
+  return readActual(comparison.target, target, (record) => {
+    if (typeof otherWriters !== "function" || !otherWriters(record)) {
+      onHashed(record, hasher.hash(record), target.topic, false)
+    }
+  })
+}
+
+export interface CandidateBatch extends MatchResult {
+  /**
+   * True if some records were dropped at the memory limit. Batches are sized without the records that the target need not
+   * have.
+   */
+  readonly truncated: boolean
+}
+
+export interface Candidates {
+  /** Each batch reads both sides once and fits in memory. */
+  readonly batches: ReadonlyArray<Effect.Effect<CandidateBatch, WireError>>
+  /** True if the records of one differing hash bucket alone exceed the memory limit, so that they are not examined. */
+  readonly incomplete: boolean
+}
+
+const collect = Effect.fnUntraced(function*(
+  comparison: Comparison,
+  pair: RangePair,
+  isWanted: (hash: Uint32Array) => boolean
+): Effect.fn.Return<CandidateBatch, WireError> {
+  comparison.onMore(passLength(pair))
+  let truncated = false
+  const source: Array<Candidate> = []
+  const target: Array<Candidate> = []
+  const addTo = (list: Array<Candidate>): OnHashed => (record, hash, topic, optional) => {
+    if (!isWanted(hash)) return
+    if (list.length >= comparison.maxCandidates) {
+      truncated = true
+      return
+    }
+    const parts = digestParts(record, pair.target.hashing.timestamps)
+    list.push({ hash: hashName(hash), topic, offset: record.offset, parts, optional })
+  }
+  yield* hashExpected(comparison, pair, "all", addTo(source))
+  yield* hashActual(comparison, pair, addTo(target))
+  return { ...matchRecords(source, target), truncated }
+})
+
+/** Plans the reads that find the differing records. `buckets`: the hash buckets whose sums differed in the first pass. */
+export const findCandidates = Effect.fnUntraced(function*(
+  comparison: Comparison,
+  pair: RangePair,
+  buckets: ReadonlyArray<number>
+): Effect.fn.Return<Candidates, WireError> {
+  if (buckets.length === 0) return { batches: [], incomplete: false }
+  const wanted = new Set(buckets)
+  const isWanted = (hash: Uint32Array): boolean => wanted.has(bucketOf(hash))
+  comparison.onMore(passLength(pair))
+  const expected = new Sums(LEAVES)
+  const actual = new Sums(LEAVES)
+  // A running flow may have written more optional records than fit in memory. The first ones are mirrored first.
+  const optional = new Fingerprints()
+  yield* hashExpected(comparison, pair, "optional", (_, hash) => void (isWanted(hash) && optional.add(hash)))
+  yield* hashExpected(comparison, pair, "required", (_, hash) => {
+    if (isWanted(hash)) expected.add(leafOf(hash), hash)
+  })
+  yield* hashActual(comparison, pair, (_, hash) => {
+    if (isWanted(hash) && !optional.take(hash)) actual.add(leafOf(hash), hash)
+  })
+  // Batches are only half filled, to leave room for records that the target need not have: the bucket counts omit those.
+  const batchOfLeaf = new Int32Array(LEAVES).fill(-1)
+  let [count, room, incomplete] = [0, 0, false]
+  for (const leaf of expected.differing(actual)) {
+    const size = Math.max(expected.countOf(leaf), actual.countOf(leaf))
+    if (size > comparison.maxCandidates) incomplete = true
+    else {
+      if (size > room) [count, room] = [count + 1, comparison.maxCandidates / 2]
+      room -= size
+      batchOfLeaf[leaf] = count - 1
+    }
+  }
+  const batches = Array.from(
+    { length: count },
+    (_, batch) => collect(comparison, pair, (hash) => isWanted(hash) && batchOfLeaf[leafOf(hash)] === batch)
+  )
+  return { batches, incomplete }
+})

@@ -1,0 +1,414 @@
+/** Compares source partitions with their target partitions: side by side, then by sums, then the records that make those differ. */
+import { Effect } from "effect"
+import { lengthOf } from "../../kafka/group/fetch/rangeReader.ts"
+import { RetriesExhausted } from "../../mirror/records/transforms/retries.ts"
+import { predictTargetTopic } from "../../mirror/records/transforms/routed.ts"
+import { size } from "../../util/offsetRanges.ts"
+import type { Rec } from "../../kafka/wire/batch/records.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
+import { countBacklog, readBacklog } from "./backlog.ts"
+import { findCandidates } from "./candidates.ts"
+import {
+  bucketOf,
+  BUCKETS,
+  digestParts,
+  Fingerprints,
+  type HashOptions,
+  RecordHasher,
+  type RecordParts,
+  Sums
+} from "./digest.ts"
+import { isOptional, isUnprocessed, readActual, readExpected } from "./expected.ts"
+import { explain, type Explanation } from "./explain.ts"
+import { compareInOrder } from "./inOrder.ts"
+import { findStaleKeys } from "./lastValues.ts"
+import { alignRanges } from "./locate.ts"
+import type { MatchResult } from "./match.ts"
+import { dropOutOfOrder } from "./outOfOrder.ts"
+import {
+  type Comparison,
+  findReplayProblem,
+  type RangePair,
+  type Reach,
+  type SourceGroup,
+  type SourceRange,
+  type TargetRange,
+  trimToReplay
+} from "./ranges.ts"
+import { type Difference, type DivertedRecord, emptyReport, LISTED, type VerifiedPartition } from "./report.ts"
+
+/** The records of one source partition that transforms did not pass on, or that an operator skipped. */
+interface Skipped {
+  filtered: number
+  failed: number
+  /** The first failed records, up to the memory limit. */
+  readonly failures: Array<{ readonly offset: number; readonly parts: RecordParts }>
+  /** The first transform failure that would block the flow instead of being skipped or dead-lettered. */
+  fatal: string | null
+  /** The offset of the last record that was read, passed on or not. */
+  last: number
+}
+
+interface SourceSums {
+  /** By target topic: the sums of its records, and the source topics that they come from. */
+  readonly targets: Map<string, { readonly sums: Sums; readonly sourceTopics: Set<string> }>
+  /** By source topic. */
+  readonly skipped: Map<string, Skipped>
+}
+
+const addTarget = ({ targets }: SourceSums, targetTopic: string, sourceTopic: string): Sums => {
+  let target = targets.get(targetTopic)
+  if (target === undefined) targets.set(targetTopic, target = { sums: new Sums(BUCKETS), sourceTopics: new Set() })
+  target.sourceTopics.add(sourceTopic)
+  return target.sums
+}
+
+const sumSources = Effect.fnUntraced(function*(
+  comparison: Comparison,
+  sources: ReadonlyArray<SourceRange>,
+  hashing: HashOptions
+): Effect.fn.Return<SourceSums, WireError> {
+  comparison.onMore(lengthOf(sources))
+  const result: SourceSums = { targets: new Map(), skipped: new Map() }
+  const hasher = new RecordHasher(hashing)
+  const deadLetters = comparison.limitsRetries === true ? yield* comparison.deadLetters : null
+  for (const source of sources) {
+    const skipped: Skipped = { filtered: 0, failed: 0, failures: [], fatal: null, last: -1 }
+    result.skipped.set(source.topic, skipped)
+    const countSkipped = (record: Rec): void => {
+      if (++skipped.failed > comparison.maxCandidates / sources.length) return
+      skipped.failures.push({ offset: record.offset, parts: digestParts(record, true) })
+    }
+    /**
+     * Counts a record that the target need not have. If the flow has processed it, an operator skipped it (`onceover
+     * skip`).
+     */
+    const countOptional = (record: Rec): void => isUnprocessed(source, record.offset) ? undefined : countSkipped(record)
+    /** The flow never skips a record that has used up its retries. */
+    const isUnaccounted = (record: Rec, error: Error): boolean =>
+      error instanceof RetriesExhausted &&
+      deadLetters?.has({ ...source, offset: record.offset }, digestParts(record, true)) !== true
+    yield* readExpected(comparison.source, source, {
+      keep: (topic, record) => {
+        skipped.last = record.offset
+        if (isOptional(source, record.offset)) return countOptional(record)
+        const hash = hasher.hash(record)
+        addTarget(result, topic, source.topic).add(bucketOf(hash), hash)
+      },
+      skip: (record, outcome) => {
+        const offset = skipped.last = record.offset
+        if (isOptional(source, offset)) return countOptional(record)
+        if (outcome.kind === "drop") skipped.filtered++
+        else if (outcome.retriable || !comparison.toleratesFailures || isUnaccounted(record, outcome.error)) {
+          skipped.fatal ??= `transform "${outcome.transform}" failed on offset ${offset} of ${source.topic}, ` +
+            `so that record cannot be compared: ${outcome.error.message}`
+        } else countSkipped(record)
+      }
+    })
+  }
+  return result
+})
+
+/**
+ * Leaves out the copies of records that the flow had not processed when the comparison started. `end` is the offset of the
+ * first such copy, or null if they are mixed with the others.
+ */
+const sumTarget = Effect.fnUntraced(function*(comparison: Comparison, pair: RangePair) {
+  const { otherWriters, sources, target } = pair
+  const later = comparison.endsEarly
+    ? []
+    : sources.map((source) => ({ ...source, from: source.to, to: source.optionalTo }))
+  comparison.onMore(lengthOf([target, ...later]))
+  const [sums, hasher, optional] = [new Sums(BUCKETS), new RecordHasher(target.hashing), new Fingerprints()]
+  for (const range of later) {
+    yield* readExpected(comparison.source, range, {
+      keep: (topic, record, loopedBack) =>
+        void (topic === target.topic && !loopedBack && optional.add(hasher.hash(record)))
+    })
+  }
+  let [records, byOtherWriters, end, last] = [0, 0, target.to, -1]
+  yield* readActual(comparison.target, target, (record) => {
+    const [hash, isOthers] = [hasher.hash(record), typeof otherWriters === "function" && otherWriters(record)]
+    records++
+    if (isOthers) byOtherWriters++
+    else if (optional.take(hash)) return void (end = Math.min(end, record.offset))
+    else last = record.offset
+    sums.add(bucketOf(hash), hash)
+  })
+  const reach = last < end ? { end, last: last < 0 ? null : { offset: last } } : null
+  return { sums, records, byOtherWriters, optional, reach }
+})
+
+const listDifferences = ({ altered, doubled, foreign, lost }: MatchResult): ReadonlyArray<Difference> => {
+  const one = (kind: Difference["kind"], sourceOffset: number | null, targetOffset: number | null): Difference => ({
+    kind,
+    sourceOffset,
+    targetOffset,
+    parts: []
+  })
+  return [
+    ...lost.slice(0, LISTED).map(({ offset }) => one("lost", offset, null)),
+    ...doubled.slice(0, LISTED).map(({ offset }) => one("doubled", null, offset)),
+    ...altered.slice(0, LISTED).map(({ source, target, what }) => ({
+      ...one("altered", source.offset, target.offset),
+      parts: what
+    })),
+    ...foreign.slice(0, LISTED).map(({ offset }) => one("foreign", null, offset))
+  ]
+}
+
+const countDifferences = ({ altered, doubled, foreign, lost }: MatchResult): number =>
+  lost.length + doubled.length + altered.length + foreign.length
+
+const NO_DIFFERENCES: Explanation = {
+  lost: [],
+  doubled: [],
+  altered: [],
+  foreign: [],
+  deadLettered: [],
+  removedOnSource: 0,
+  removedOnTarget: 0,
+  otherWriters: 0
+}
+
+/**
+ * Examines batches of candidates until one has an unexplained difference. A compacted partition gets only one batch:
+ * superseded records can far outnumber the rest, and its last values are compared in full anyway.
+ */
+const findDifferences = (comparison: Comparison, pair: RangePair, buckets: ReadonlyArray<number>, compacted: boolean) =>
+  Effect.gen(function*() {
+    const { batches, incomplete } = yield* findCandidates(comparison, pair, buckets)
+    let found = NO_DIFFERENCES
+    let partial = incomplete
+    for (const [i, collect] of batches.entries()) {
+      const batch = yield* collect
+      const next = yield* explain(comparison, pair, yield* dropOutOfOrder(comparison, pair, batch))
+      found = {
+        ...next,
+        deadLettered: [...found.deadLettered, ...next.deadLettered],
+        removedOnSource: found.removedOnSource + next.removedOnSource,
+        removedOnTarget: found.removedOnTarget + next.removedOnTarget,
+        otherWriters: found.otherWriters + next.otherWriters
+      }
+      partial ||= batch.truncated
+      if (compacted || countDifferences(found) > 0) return { found, partial: partial || i < batches.length - 1 }
+    }
+    return { found, partial }
+  })
+
+/** Splits the failed records into dead-lettered and skipped ones, and adds those that the target rejected. */
+const listDiverted = Effect.fnUntraced(function*(
+  comparison: Comparison,
+  partition: number,
+  skipped: ReadonlyMap<string, Skipped>,
+  rejected: Explanation["deadLettered"]
+) {
+  const all = rejected.map(({ offset, topic }): DivertedRecord => ({
+    kind: "deadLettered",
+    sourceTopic: topic,
+    sourceOffset: offset
+  }))
+  for (const [topic, { failures }] of skipped) {
+    if (failures.length === 0) continue
+    const index = yield* comparison.deadLetters
+    for (const { offset, parts } of failures) {
+      const kind = index.claim({ topic, partition, offset }, parts) ? "deadLettered" : "skipped"
+      all.push({ kind, sourceTopic: topic, sourceOffset: offset })
+    }
+  }
+  const byKind = Map.groupBy(all.toSorted((a, b) => a.sourceOffset - b.sourceOffset), ({ kind }) => kind)
+  return {
+    deadLettered: byKind.get("deadLettered")?.length ?? 0,
+    listed: [...byKind.values()].flatMap((records) => records.slice(0, LISTED))
+  }
+})
+
+const sumOf = <T>(items: Iterable<T>, count: (item: T) => number): number =>
+  [...items].reduce((sum, item) => sum + count(item), 0)
+
+const PARTIAL = "too many records differ to examine them all: the counts cover only some of them"
+const SAMPLED = "compaction has removed too many records to examine them all: the last value of every key was " +
+  "compared, but only a sample of the older records"
+const UNMARKED = "the file has other writers to this partition and no header identifies their records, " +
+  "so foreign records cannot be detected"
+
+/** A stand-in for a partition that the target does not have. Every record expected there is lost. */
+const emptyTarget = (topic: string, partition: number): TargetRange => ({
+  topic,
+  topicId: "",
+  partition,
+  from: 0,
+  to: 0,
+  hashing: { timestamps: true },
+  compacted: false
+})
+
+interface TargetTask extends TopicPartition {
+  readonly sources: ReadonlyArray<SourceRange>
+  /** The hash sums of `sources`, including timestamps, if they were already computed to find the target topics. */
+  readonly known: SourceSums | null
+  /** Source topics whose filtered and failed records are already counted in another target topic's report. */
+  readonly reported: ReadonlySet<string>
+}
+
+export interface Compared {
+  readonly report: VerifiedPartition
+  readonly pair: RangePair
+  /** Where a later comparison can start, and the equal records before that. Null if no such pair of offsets is known. */
+  readonly reached: { readonly source: Reach; readonly target: Reach; readonly records: number } | null
+}
+
+/** Compares by hash sums, in any order, and explains what differs. Completes `report`. */
+const compareSums = (comparison: Comparison, task: TargetTask, pair: RangePair, report: VerifiedPartition) =>
+  Effect.gen(function*() {
+    const { known, partition, topic } = task
+    const { sources, target } = pair
+    const isReusable = known !== null && target.hashing.timestamps && target.hashing.ignoresContents !== true &&
+      sources.every(({ from }, i) => from === task.sources[i]?.from)
+    const [sourceSums, actual] = yield* Effect.all([
+      isReusable ? Effect.succeed(known) : sumSources(comparison, sources, target.hashing),
+      sumTarget(comparison, pair)
+    ], { concurrency: 2 })
+    const expected = sourceSums.targets.get(topic)?.sums ?? new Sums(BUCKETS)
+    const skipped = new Map(
+      [...sourceSums.skipped].filter(([name]) => !task.reported.has(name) && sources.some((one) => one.topic === name))
+    )
+
+    const compacted = target.compacted || sources.some((source) => source.compacted)
+    const buckets = expected.differing(actual.sums)
+    const { found, partial } = yield* findDifferences(comparison, pair, buckets, compacted)
+    const isIdentical = buckets.length === 0 && expected.hasSameOrder(actual.sums)
+    const stale = compacted && !isIdentical ? yield* findStaleKeys(comparison, pair) : { count: 0, listed: [] }
+    const diverted = yield* listDiverted(comparison, partition, skipped, found.deadLettered)
+    const caveat = found.lost.length === 0 ? null : (yield* comparison.deadLetters).caveat
+    const problem = report.problem ?? [...skipped.values()].find(({ fatal }) => fatal !== null)?.fatal ?? null
+    const differences = countDifferences(found)
+    const equal = differences + stale.count === 0 && (compacted || !partial) && problem === null
+    const [source] = sources
+    const last = sourceSums.skipped.get(source?.topic ?? "")?.last ?? -1
+    // A later record with the same content would make the target's offset ambiguous.
+    const reached =
+      equal && source?.unprocessed.length === 0 && actual.reach !== null && !actual.optional.has(expected.last)
+        ? {
+          source: { end: source.to, last: last < 0 ? null : { offset: last } },
+          target: actual.reach,
+          records: expected.total
+        }
+        : null
+    return {
+      pair,
+      reached,
+      report: {
+        ...report,
+        source: { ...report.source, records: expected.total },
+        target: { ...report.target, records: actual.records },
+        equal,
+        lost: found.lost.length,
+        doubled: found.doubled.length,
+        altered: found.altered.length,
+        foreign: found.foreign.length,
+        stale: stale.count,
+        explained: {
+          ...report.explained,
+          removedOnSource: found.removedOnSource,
+          removedOnTarget: found.removedOnTarget,
+          filtered: sumOf(skipped.values(), ({ filtered }) => filtered),
+          deadLettered: diverted.deadLettered,
+          skipped: sumOf(skipped.values(), ({ failed }) => failed) + found.deadLettered.length - diverted.deadLettered,
+          otherWriters: actual.byOtherWriters + found.otherWriters
+        },
+        differences: listDifferences(found),
+        staleKeys: stale.listed,
+        diverted: diverted.listed,
+        notes: [
+          ...report.notes,
+          ...(target.topicId === "" && expected.total > 0 ? ["the target has no such partition"] : []),
+          ...(found.otherWriters > 0 && pair.otherWriters === "unmarked" ? [UNMARKED] : []),
+          ...(caveat === null ? [] : [`${caveat}, so a lost record may have been dead-lettered`]),
+          ...(partial ? [compacted && differences === 0 ? SAMPLED : PARTIAL] : [])
+        ],
+        problem
+      }
+    }
+  })
+
+const compareTarget = (comparison: Comparison, task: TargetTask): Effect.Effect<Compared, WireError> =>
+  Effect.gen(function*() {
+    const { known, partition, topic } = task
+    const existing = yield* comparison.findTarget(topic, partition)
+    // If transforms chose this topic, its end offset was only just read. Reread the source's too, because the topic may hold
+    // newer records.
+    const ranges = known === null ? task.sources : yield* Effect.forEach(
+      task.sources,
+      (source) => Effect.map(comparison.sourceEnd(source), (end) => ({ ...source, optionalTo: end }))
+    )
+    const { beforeTargetStart, pair } = yield* alignRanges(
+      comparison,
+      ...trimToReplay(ranges, existing ?? emptyTarget(topic, partition))
+    )
+    const { sources, target } = pair
+    const empty = emptyReport(sources, topic, partition)
+    const pending = sumOf(sources, ({ optionalTo, to, unprocessed }) => optionalTo - to + size(unprocessed))
+    const report: VerifiedPartition = {
+      ...empty,
+      target: { from: target.from, to: target.to, records: 0 },
+      explained: { ...empty.explained, notYetMirrored: comparison.endsEarly ? 0 : pending, beforeTargetStart },
+      notes: [
+        ...new Set(sources.flatMap(({ notes }) => notes)),
+        ...(target.hashing.timestamps ? [] : ["the target topic uses LogAppendTime: timestamps are not compared"])
+      ],
+      problem: ranges.map(findReplayProblem).find((found) => found !== null) ?? null
+    }
+    const reached = report.problem === null ? yield* compareInOrder(comparison, pair) : null
+    const compared = reached === null ? yield* compareSums(comparison, task, pair, report) : {
+      pair,
+      reached,
+      report: {
+        ...report,
+        source: { ...report.source, records: reached.required },
+        target: { ...report.target, records: reached.records },
+        equal: true
+      }
+    }
+    return { ...compared, report: { ...compared.report, backlog: yield* countBacklog(comparison, pair) } }
+  })
+
+/** Transforms choose the target topics, so the source is read first to find them. */
+const compareRouted = Effect.fnUntraced(function*(
+  comparison: Comparison,
+  { partition, sources }: SourceGroup
+): Effect.fn.Return<ReadonlyArray<Compared>, WireError> {
+  const known = yield* sumSources(comparison, sources, { timestamps: true })
+  for (const source of sources) {
+    yield* readBacklog(comparison, source, { keep: (topic) => void addTarget(known, topic, source.topic) })
+    // A partition without records to mirror is compared too: its target may still hold older or foreign records.
+    const fixed = source.resumedIn ?? predictTargetTopic(source.chain, source.targetTopic)
+    const isRouted = known.targets.values().some(({ sourceTopics }) => sourceTopics.has(source.topic))
+    if (fixed !== null || !isRouted) addTarget(known, fixed ?? source.targetTopic, source.topic)
+  }
+  const reports: Array<Compared> = []
+  let reported = new Set<string>()
+  for (const [topic, { sourceTopics }] of known.targets) {
+    const feeding = sources.filter((source) => sourceTopics.has(source.topic))
+    reports.push(yield* compareTarget(comparison, { sources: feeding, topic, partition, known, reported }))
+    reported = reported.union(sourceTopics)
+  }
+  return reports
+})
+
+/** Returns one report for each target partition that these source partitions' records go to. */
+export const compareGroup = (
+  comparison: Comparison,
+  group: SourceGroup
+): Effect.Effect<ReadonlyArray<Compared>, WireError> =>
+  group.routed ?
+    compareRouted(comparison, group) :
+    Effect.forEach(group.sources, (source) =>
+      compareTarget(comparison, {
+        sources: [source],
+        topic: source.targetTopic,
+        partition: source.partition,
+        known: null,
+        reported: new Set()
+      }))

@@ -1,0 +1,102 @@
+/**
+ * Removes the differences that have a known cause: the dead-letter topic, retention (the record is so close to the start of a
+ * log that the other cluster may have deleted it), compaction (its key has a later record, or it is a tombstone) and other
+ * writers.
+ */
+import { Effect } from "effect"
+import { isProvenance } from "../../mirror/state/topics/provenance.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import { hashName, RecordHasher } from "./digest.ts"
+import { readActual } from "./expected.ts"
+import { isPending, isStale, type KeyState, scanKeys } from "./lastValues.ts"
+import { type Altered, type Candidate, type MatchResult, matchRecords } from "./match.ts"
+import type { Comparison, RangePair } from "./ranges.ts"
+
+export interface Explanation extends MatchResult {
+  readonly deadLettered: ReadonlyArray<Candidate>
+  readonly removedOnSource: number
+  readonly removedOnTarget: number
+  readonly otherWriters: number
+}
+
+/** True if the target's log cleaner may have removed this source record. */
+const isCompactedOnTarget = ({ offset, parts }: Candidate, state: KeyState): boolean =>
+  parts.value === null || state.overwritten || state.sources.length > 1 || offset < (state.sources[0]?.offset ?? -1)
+
+/**
+ * True if the source's log cleaner may have removed this target record's original. Also true if it is an outdated last value,
+ * which lastValues.ts reports.
+ */
+const isCompactedOnSource = ({ offset, parts }: Candidate, state: KeyState, pair: RangePair): boolean =>
+  parts.value === null || offset < state.targetOffset || state.dropped || isPending(state) ||
+  state.sources.length > 1 || (state.sources.length === 1 && isStale(state, pair))
+
+/** Drops the records that have a copy without the provenance header, as MirrorMaker writes it. It was taken for another writer's. */
+const dropUnmarkedCopies = Effect.fnUntraced(
+  function*(comparison: Comparison, { otherWriters, target }: RangePair, missing: ReadonlyArray<Candidate>) {
+    if (typeof otherWriters !== "function" || missing.length === 0) return missing
+    const [byHash, hasher] = [Map.groupBy(missing, ({ hash }) => hash), new RecordHasher(target.hashing)]
+    yield* readActual(comparison.target, target, (record) => {
+      if (!record.headers.some(isProvenance)) byHash.get(hashName(hasher.hash(record)))?.shift()
+    })
+    return [...byHash.values()].flat().toSorted((a, b) => a.offset - b.offset)
+  }
+)
+
+export const explain = Effect.fnUntraced(function*(
+  comparison: Comparison,
+  pair: RangePair,
+  found: MatchResult
+): Effect.fn.Return<Explanation, WireError> {
+  const { sources, target } = pair
+  // An "altered" pair is certainly one record only if key and timestamp match. Any other pair may be two versions of a key,
+  // each compacted away on one side, so its two records are explained separately.
+  const isSameRecord = ({ source, what }: Altered): boolean =>
+    target.hashing.timestamps && source.parts.key !== null && !what.includes("key") && !what.includes("timestamp")
+  const doubtful = found.altered.filter((altered) => !isSameRecord(altered))
+  const sourceOnly = [...found.lost, ...doubtful.map((altered) => altered.source)]
+  const allMissing = yield* dropUnmarkedCopies(comparison, pair, sourceOnly)
+  const allExtra = [...found.foreign, ...doubtful.map((altered) => altered.target)]
+
+  const index = allMissing.length === 0 ? null : yield* comparison.deadLetters
+  const deadLettered: Array<Candidate> = []
+  const undelivered = allMissing.filter((candidate) => {
+    const isDeadLettered = index?.claim({ ...candidate, partition: target.partition }, candidate.parts) === true
+    if (isDeadLettered) deadLettered.push(candidate)
+    return !isDeadLettered
+  })
+
+  const margins = new Map(sources.map(({ margin, topic }) => [topic, margin]))
+  let missing = undelivered.filter(({ offset, topic }) => offset >= (margins.get(topic) ?? 0))
+  const own = pair.otherWriters === "unmarked"
+    ? []
+    : allExtra.filter(({ offset }) => offset >= (target.passedOver ?? 0))
+  let extra = own.filter(({ offset }) => offset >= pair.targetMargin)
+
+  const sourceCompacted = sources.some(({ compacted }) => compacted)
+  const suspects = [...(target.compacted ? missing : []), ...(sourceCompacted ? extra : [])]
+  const keys = new Set(suspects.flatMap(({ parts }) => parts.key ?? []))
+  if (keys.size > 0) {
+    const states = yield* scanKeys(comparison, pair, (digest) => keys.has(digest))
+    const unless = (isCompacted: typeof isCompactedOnSource) => (candidate: Candidate): boolean => {
+      if (candidate.parts.key === null) return true
+      const state = states.get(candidate.parts.key)
+      // No state: the log cleaner has removed the key from both sides since the candidate was read.
+      return state !== undefined && !isCompacted(candidate, state, pair)
+    }
+    if (target.compacted) missing = missing.filter(unless(isCompactedOnTarget))
+    if (sourceCompacted) extra = extra.filter(unless(isCompactedOnSource))
+  }
+
+  const rest = matchRecords(missing, extra)
+  return {
+    ...rest,
+    doubled: found.doubled,
+    altered: [...found.altered.filter(isSameRecord), ...rest.altered]
+      .toSorted((a, b) => a.source.offset - b.source.offset),
+    deadLettered,
+    removedOnTarget: undelivered.length - missing.length,
+    removedOnSource: own.length - extra.length,
+    otherWriters: allExtra.length - own.length
+  }
+})

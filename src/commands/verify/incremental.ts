@@ -1,0 +1,199 @@
+/**
+ * Incremental comparison. A verified prefix states that a source partition below one offset equals its target partition below
+ * another. The next comparison starts there, unless anything that the statement rests on has changed. If it then finds a
+ * difference, it compares the whole partition, so that its findings are those of a complete comparison.
+ */
+import { Clock, Effect } from "effect"
+import { hash } from "node:crypto"
+import { readFile } from "node:fs/promises"
+import type { ResolvedFlow } from "../../config/types.ts"
+import { fetchPartition } from "../../kafka/group/fetch/fetchPartition.ts"
+import type { PartitionRange, RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
+import type { ControlLog } from "../../mirror/state/controlTopic/controlLog.ts"
+import { VerifiedPrefixRecord, type ControlRecords, DirectionRecord } from "../../mirror/state/controlTopic/records.ts"
+import { between, subtract } from "../../util/offsetRanges.ts"
+import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSizeOnTimeout.ts"
+import { isTopicId } from "../../kafka/wire/topicId.ts"
+import { compareGroup, type Compared } from "./compare.ts"
+import type { Comparison, LogRange, Reach, SourceGroup, SourceRange, TargetRange } from "./ranges.ts"
+import type { VerifiedPartition } from "./report.ts"
+
+type VerifiedPrefix = NonNullable<ReturnType<typeof VerifiedPrefixRecord.get>>
+type LogPosition = VerifiedPrefix["source"]
+
+/** A module transform counts with its file's content, but not with the files that it imports. */
+const describeSettings = async (flow: ResolvedFlow): Promise<string> => {
+  const modules = flow.transforms.flatMap(({ params, type }) => type === "module" ? [params.get("path") ?? ""] : [])
+  const code = await Promise.all(modules.map((path) => readFile(path, "utf8").catch(() => path)))
+  const { deadLetter, errorsTolerance, isolationLevel, schemas, transforms } = flow
+  return JSON.stringify(
+    [transforms, code, isolationLevel, schemas?.mode, schemas?.ids, errorsTolerance, deadLetter?.topic],
+    (_, value: unknown) => value instanceof Map || value instanceof Set ? [...value] : value
+  )
+}
+
+/** The checksum of the batch that holds this offset, or -1. */
+const fetchCrc = (reading: RangeReadOptions, range: PartitionRange, offset: number) => {
+  const options = { ...reading, readCommitted: reading.committed, maxBytes: 1, line: new FetchSizeOnTimeout() }
+  return Effect.map(
+    reading.cluster.retrying(fetchPartition(options, range, offset), range),
+    ({ batches: [batch] }) => batch !== undefined && batch.baseOffset <= offset ? batch.crc : -1
+  )
+}
+
+/**
+ * Returns the position to continue from, or null if the log no longer has the compared records. One leader only appends.
+ * After an election, or without topic ids, the log may have been cut and have grown again, which its last compared batch shows.
+ */
+const confirmPosition = Effect.fnUntraced(function*(reading: RangeReadOptions, range: LogRange, stored: LogPosition) {
+  const [end, last, crc, epoch] = stored
+  if (range.from > last || range.to <= last) return null
+  if (range.to >= end && epoch >= 0 && epoch === range.leaderEpoch && isTopicId(range.topicId)) return stored
+  return crc === (yield* fetchCrc(reading, range, last)) ? [last + 1, last, crc, epoch] as const : null
+})
+
+/** Returns null if no record was compared so far. */
+const makePosition = Effect.fnUntraced(
+  function*(reading: RangeReadOptions, range: LogRange, { end, last }: Reach, earlier: LogPosition | undefined) {
+    const [offset, crc] = last === null
+      ? [earlier?.[1] ?? -1, earlier?.[2] ?? -1]
+      : [last.offset, last.crc ?? (yield* fetchCrc(reading, range, last.offset))]
+    return crc < 0 ? null : [end, offset, crc, range.leaderEpoch ?? -1] as const
+  }
+)
+
+const resumeSource = (source: SourceRange, { source: [from], topic }: VerifiedPrefix): SourceRange => ({
+  ...source,
+  from,
+  logStart: from,
+  to: Math.max(from, source.to),
+  backlog: subtract(source.backlog, between(0, from)),
+  isAligned: true,
+  resumedIn: topic,
+  replay: null
+})
+
+/** Records that compaction has removed on one side can hide a stale key among the earlier ones. */
+const isConclusive = ({ pair: { sources, target }, report: { equal, explained } }: Compared): boolean =>
+  equal &&
+  (explained.removedOnSource + explained.removedOnTarget === 0 || ![...sources, target].some((one) => one.compacted))
+
+const addEarlier = (report: VerifiedPartition, earlier: VerifiedPrefix | undefined): VerifiedPartition => {
+  if (earlier === undefined) return report
+  const [records, deadLettered, skipped, beforeTargetStart] = earlier.counts
+  const { explained } = report
+  return {
+    ...report,
+    earlier: { records, since: new Date(earlier.sinceMs).toISOString(), until: new Date(earlier.atMs).toISOString() },
+    explained: {
+      ...explained,
+      deadLettered: explained.deadLettered + deadLettered,
+      skipped: explained.skipped + skipped,
+      beforeTargetStart: explained.beforeTargetStart + beforeTargetStart
+    }
+  }
+}
+
+/** The most offsets that count as few, so that many such partitions can be compared at once. */
+const FEW_OFFSETS = 5_000
+
+/** Runs a comparison when there is memory for it. */
+export type Schedule = <A, E>(isSmall: boolean, work: Effect.Effect<A, E>) => Effect.Effect<A, E>
+
+/** Call this before the end offsets are read. `changes` collects the control records to write. */
+export const openPrefixes = Effect.fnUntraced(
+  function*(flow: ResolvedFlow, stored: ControlRecords, unsaved: ReadonlyMap<string, string | null>) {
+    const records = new Map(stored)
+    for (const [key, value] of unsaved) records.set(key, value ?? "")
+    const atMs = yield* Clock.currentTimeMillis
+    const settings = yield* Effect.promise(() => describeSettings(flow))
+    const changes = new Map<string, string | null>()
+    const keyOf = ({ partition, topic }: SourceRange) => [topic, String(partition)] as const
+    const basisOf = (source: SourceRange, { compacted, hashing, topicId }: TargetRange): string => {
+      const ofSource = [source.topicId, source.targetTopic, source.compacted, source.acceptsMissingStart]
+      const history = [source.replay, source.flowStart, DirectionRecord.get(records, [source.topic])?.turn]
+      const text = JSON.stringify([settings, ofSource, history, source.targetClusterId, topicId, compacted, hashing])
+      return hash("sha256", text, "base64url").slice(0, 16)
+    }
+
+    const findValid = Effect.fnUntraced(function*(comparison: Comparison, source: SourceRange) {
+      const found = VerifiedPrefixRecord.get(records, keyOf(source))
+      const target = found === undefined ? null : yield* comparison.findTarget(found.topic, source.partition)
+      if (found === undefined || target === null || found.basis !== basisOf(source, target)) return undefined
+      // The log cleaner may have removed a tombstone that was never mirrored.
+      if (source.optionalTo > found.source[0] && atMs - found.atMs > (source.tombstoneMs ?? Infinity)) return undefined
+      const onSource = yield* confirmPosition(comparison.source, { ...source, to: source.optionalTo }, found.source)
+      const onTarget = onSource && (yield* confirmPosition(comparison.target, target, found.target))
+      return onSource === null || onTarget === null ? undefined : { ...found, source: onSource, target: onTarget }
+    })
+
+    const compare = Effect.fnUntraced(function*(comparison: Comparison, group: SourceGroup, schedule: Schedule) {
+      const valid = new Map<string, VerifiedPrefix>()
+      for (const source of group.sources) {
+        const found = yield* findValid(comparison, source)
+        if (found !== undefined) valid.set(source.topic, found)
+      }
+      const earlierIn = (topic: string) => valid.values().find((one) => one.topic === topic)
+      let results: ReadonlyArray<Compared> | null = null
+      if (valid.size > 0) {
+        const sources = group.sources.map((source) => {
+          const found = valid.get(source.topic)
+          return found === undefined ? source : resumeSource(source, found)
+        })
+        const findTarget: Comparison["findTarget"] = (topic, partition) =>
+          Effect.map(
+            comparison.findTarget(topic, partition),
+            (target) => target && { ...target, from: earlierIn(topic)?.target[0] ?? target.from }
+          )
+        const isSmall = sources.every(({ from, optionalTo }) => optionalTo - from <= FEW_OFFSETS)
+        results = yield* schedule(isSmall, compareGroup({ ...comparison, findTarget }, { ...group, sources }))
+      }
+      if (results?.every(isConclusive) !== true) {
+        valid.clear()
+        results = yield* schedule(false, compareGroup(comparison, group))
+      }
+      const reports = results.map(({ report }) => addEarlier(report, earlierIn(report.targetTopic)))
+      for (const source of group.sources) {
+        const earlier = valid.get(source.topic)
+        const [key] = VerifiedPrefixRecord.tombstone(keyOf(source))
+        if (earlier === undefined && records.has(key)) changes.set(key, null)
+        // A verified prefix covers one source partition and one target partition.
+        const [own, another] = results.filter(({ report }) => report.sourceTopics.includes(source.topic))
+        if (own === undefined || another !== undefined || own.pair.sources.length > 1 || own.reached === null) continue
+        const [{ target }, reached] = [own.pair, own.reached]
+        const onSource = yield* makePosition(comparison.source, source, reached.source, earlier?.source)
+        const onTarget = yield* makePosition(comparison.target, target, reached.target, earlier?.target)
+        const isUnchanged = String([onSource, onTarget]) === String([earlier?.source, earlier?.target])
+        if (onSource === null || onTarget === null || (isUnchanged && !source.compacted)) continue
+        const { beforeTargetStart, deadLettered, skipped } = addEarlier(own.report, earlier).explained
+        changes.set(...VerifiedPrefixRecord.make(keyOf(source), {
+          basis: basisOf(source, target),
+          topic: target.topic,
+          source: onSource,
+          target: onTarget,
+          counts: [(earlier?.counts[0] ?? 0) + reached.records, deadLettered, skipped, beforeTargetStart],
+          sinceMs: earlier?.sinceMs ?? atMs,
+          atMs
+        }))
+      }
+      return reports
+    })
+    return { compare, changes }
+  }
+)
+
+/** Writes and clears `unsaved`, and deletes the verified prefixes of topics that the source no longer has. Returns warnings. */
+export const storePrefixes = (log: ControlLog, unsaved: Map<string, string | null>, topics: ReadonlySet<string>) =>
+  Effect.gen(function*() {
+    // A control topic is evidence that the flow has run, so only the flow creates it.
+    if (log.cached().size === 0) return log.problem() ?? "the flow has not run yet"
+    const obsolete = VerifiedPrefixRecord.list(log.cached()).filter(([[topic]]) => !topics.has(topic))
+    yield* log.write([...unsaved, ...obsolete.map(([key]) => VerifiedPrefixRecord.tombstone(key))])
+    if (log.problem() === null) unsaved.clear()
+    return log.problem()
+  }).pipe(
+    Effect.catch(({ message }) => Effect.succeed(message)),
+    Effect.map((why) =>
+      why === null ? [] : [`the progress was not stored, so the next comparison repeats this one: ${why}`]
+    )
+  )

@@ -1,0 +1,27 @@
+/** Reads the flow's offset map on first use. A comparison also works without one. */
+import { Effect, Scope } from "effect"
+import { findTopic } from "../../kafka/admin/internalTopic.ts"
+import type { FlowClusters } from "../../mirror/connect.ts"
+import { topicIdOf } from "../../mirror/guarantees/offsets/laneRecords.ts"
+import { targetMapOf } from "../../mirror/guarantees/offsets/offsetMap.ts"
+import { offsetsTopicName, openOffsetsTopic } from "../../mirror/guarantees/offsets/offsetsTopic.ts"
+import { restoreRuns } from "../../mirror/guarantees/offsets/restoreRuns.ts"
+import type { SourceRange, TargetRange } from "./ranges.ts"
+
+export const openRuns = Effect.fnUntraced(function*({ sourceId, target }: FlowClusters, flow: string) {
+  const read = Effect.gen(function*() {
+    if ((yield* findTopic(target, offsetsTopicName(flow))) === undefined) return null
+    const topic = yield* openOffsetsTopic(target, flow, sourceId)
+    yield* topic.read
+    return topic
+  })
+  const opened = yield* Effect.cached(Scope.provide(Effect.orElseSucceed(read, () => null), yield* Effect.scope))
+  return Effect.fnUntraced(function*(from: SourceRange, to: TargetRange) {
+    const topic = yield* opened
+    const entry = topic?.map.sourcePartition(topicIdOf(from.topic, from.topicId), from.partition) ?? null
+    const runs = targetMapOf(entry, to.topic, to.partition)?.runs
+    if (topic === null || runs === undefined) return null
+    const starts = [{ side: "source", position: from.from }, { side: "target", position: to.from }] as const
+    return (yield* restoreRuns(topic.history, runs, starts))(runs)
+  })
+})

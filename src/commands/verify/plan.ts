@@ -1,0 +1,319 @@
+/** Decides which partitions of a flow are compared, and between which offsets. */
+import { Effect, Random, type Scope } from "effect"
+import type { ResolvedFlow } from "../../config/types.ts"
+import type { ConnectedFlow } from "../../mirror/state/topics/connectedFlow.ts"
+import type { Cluster, TopicMetadata } from "../../kafka/wire/cluster.ts"
+import { ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import { between, firstUncovered, intersect, size, union } from "../../util/offsetRanges.ts"
+import {
+  findPassedOver,
+  isCutIn,
+  listCurrentCuts,
+  listCutsWithRecords
+} from "../../mirror/state/commandRecords/cuts.ts"
+import { type FlowCommands, readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
+import { findReplay } from "../../mirror/state/commandRecords/replays.ts"
+import { type ControlRecords, PromotedRecord } from "../../mirror/state/controlTopic/records.ts"
+import { describeTopicConfigs } from "../../kafka/admin/describeConfigs.ts"
+import { endOffsets, offsetsAtTime, startOffsets } from "../../kafka/admin/listOffsets.ts"
+import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
+import { findDeletedOrigins } from "../../mirror/tasks/guards/deletedOrigin.ts"
+import { readProvenance, needsProvenance, withProvenance } from "../../mirror/state/topics/provenance.ts"
+import { partitionIndexes, partitionName } from "../../kafka/wire/partitionName.ts"
+import { watchOtherWriters } from "../../mirror/state/topics/sharedTargets.ts"
+import { readIdentities } from "../../mirror/state/topics/topicIds.ts"
+import { loopsBack } from "../../mirror/state/topics/topology.ts"
+import { predictTargetTopic } from "../../mirror/records/transforms/routed.ts"
+import { awaitSourceBounds, awaitStableEnds, type SourceBounds } from "./bounds.ts"
+import type { Bound, VerifyOptions } from "./options.ts"
+import type { Comparison, MapIds, SourceGroup, SourceRange, TargetRange } from "./ranges.ts"
+import { findOpenings } from "../../mirror/state/commandRecords/directions.ts"
+import { findTopics } from "../../kafka/admin/findTopics.ts"
+import { offsetModeOf } from "../../config/offsetMode.ts"
+import { mayReroute } from "../../config/transforms.ts"
+import { comparesContents, listRepeatable } from "./repeatable.ts"
+
+type Offsets = ReadonlyMap<string, number>
+
+export interface PlanRequest extends Pick<ConnectedFlow, "config" | "flow" | "clusters" | "chain"> {
+  readonly controlRecords: ControlRecords
+  /** The selected topics. */
+  readonly topics: ReadonlyArray<MirroredTopic>
+  /** All of the flow's topics, including those that `--topics` leaves out. */
+  readonly allTopics: ReadonlyArray<MirroredTopic>
+  readonly mapIds?: MapIds | undefined
+  readonly options: VerifyOptions
+  readonly onWait: (what: string | null) => void
+}
+
+const isRouted = (flow: ResolvedFlow): boolean => listRepeatable(flow).some(mayReroute)
+
+/** Resolves `--from` or `--to` to an offset for each partition name. */
+const resolveBound = (
+  source: Cluster,
+  topics: ReadonlyArray<MirroredTopic>,
+  bound: Bound | null
+): Effect.Effect<(name: string) => number | null, WireError> => {
+  if (bound === null) return Effect.succeed(() => null)
+  if ("offset" in bound) return Effect.succeed(() => bound.offset)
+  return Effect.map(offsetsAtTime(source, topics, bound.timeMs), (found) => (name) => {
+    const offset = found.get(name)
+    // The broker returns -1 if every record is older.
+    return offset === undefined ? null : offset < 0 ? Infinity : offset
+  })
+}
+
+const samplePartitions = (count: number, sample: number | null): Effect.Effect<ReadonlyArray<number>> => {
+  const all = partitionIndexes(count)
+  if (sample === null || sample >= count) return Effect.succeed(all)
+  return Effect.map(Random.shuffle(all), (shuffled) => shuffled.slice(0, sample).toSorted((a, b) => a - b))
+}
+
+/** The topic configs that affect a comparison. Topics whose configs cannot be read are added to `unreadable`. */
+const describeConfigs = (cluster: Cluster, topics: ReadonlyArray<string>, unreadable: Set<string>) =>
+  Effect.map(describeTopicConfigs(cluster, topics), (all) => (topic: string) => {
+    const described = all.get(topic)
+    if (described?.ok !== true) unreadable.add(topic)
+    const value = (key: string) =>
+      described?.ok === true ? described.settings.find(({ name }) => name === key)?.value : null
+    const compacted = (value("cleanup.policy") ?? "").includes("compact")
+    return {
+      compacted,
+      tombstoneMs: compacted ? Number(value("delete.retention.ms") ?? 0) : undefined,
+      hashing: { timestamps: value("message.timestamp.type") !== "LogAppendTime" }
+    }
+  })
+
+interface SourceFacts {
+  readonly bounds: SourceBounds
+  readonly starts: Offsets
+  /** The source's end offsets, read again after the target's. Records below them may be on the target. */
+  readonly laterEnds: Offsets
+  readonly from: (name: string) => number | null
+  readonly to: (name: string) => number | null
+  readonly configsOf: Effect.Success<ReturnType<typeof describeConfigs>>
+  readonly metadata: ReadonlyMap<string, TopicMetadata>
+  readonly skippedIn: FlowCommands["skippedIn"]
+  readonly isRecreated: (topic: MirroredTopic) => boolean
+  /** Topics whose records came from the target, which has lost them. All are required, whatever their provenance header. */
+  readonly deletedOrigins: ReadonlySet<MirroredTopic>
+}
+
+const planSource = (request: PlanRequest, topic: MirroredTopic, partition: number, facts: SourceFacts): SourceRange => {
+  const { chain, clusters, config, flow } = request
+  const name = partitionName(topic.source, partition)
+  const copies = findOpenings(request.controlRecords, topic)?.[partition]?.done ?? []
+  const logStart = facts.starts.get(name) ?? 0
+  const start = firstUncovered(copies, logStart)
+  const required = facts.bounds.required.get(name) ?? { flowStart: 0, to: start, unprocessed: [], backlog: [] }
+  const requiredTo = Math.max(start, required.to)
+  const [selectedFrom, selectedTo] = [Math.max(start, facts.from(name) ?? start), facts.to(name) ?? Infinity]
+  const from = Math.min(selectedFrom, requiredTo)
+  const to = Math.max(from, Math.min(requiredTo, selectedTo))
+  const setsProvenance = needsProvenance(config, flow, clusters, topic.source) && !facts.deletedOrigins.has(topic)
+  const recreated = facts.isRecreated(topic)
+  const at = { topic: topic.source, topicId: topic.sourceId, partition }
+  return {
+    ...at,
+    from,
+    to,
+    optionalTo: Math.max(to, facts.laterEnds.get(name) ?? start),
+    unprocessed: intersect(required.unprocessed, between(from, to)),
+    skipped: union(copies, facts.skippedIn(at)),
+    backlog: intersect(required.backlog, between(selectedFrom, selectedTo)),
+    logStart: start,
+    flowStart: required.flowStart,
+    acceptsMissingStart: !facts.bounds.isProgressUnknown &&
+      (flow.onTargetRecreated === "continue" || flow.onTargetRenamed === "continue"),
+    recreated,
+    replay: findReplay(request.controlRecords, at),
+    ...facts.configsOf(topic.source),
+    leaderEpoch: facts.metadata.get(topic.source)?.partitions[partition]?.leaderEpoch,
+    isVerbatim: chain === null && request.mapIds === undefined && comparesContents(flow),
+    targetTopic: topic.target,
+    chain: setsProvenance ? withProvenance(chain, clusters) : chain,
+    mapIds: request.mapIds,
+    targetClusterId: setsProvenance ? clusters.targetId : null,
+    notes: [
+      ...(start > logStart
+        ? [`compared from offset ${start}, where this direction began`]
+        : start > 0
+        ? [`the source's log starts at offset ${start}: deleted records are not compared`]
+        : []),
+      ...(recreated ? [`${topic.source} was recreated on the source: records of the old topic are not compared`] : [])
+    ]
+  }
+}
+
+/**
+ * Tells whether a source topic replaced a deleted one and kept its target topic: the control topic then lists another topic
+ * id with the same target name suffix.
+ */
+const findRecreated = (controlRecords: ControlRecords): SourceFacts["isRecreated"] => {
+  const identities = readIdentities(controlRecords)
+  return ({ source, sourceId }) => {
+    const ids = identities.get(source)
+    const own = ids?.get(sourceId)
+    return own !== undefined && [...ids ?? []].some(([id, { suffix }]) => id !== sourceId && suffix === own.suffix)
+  }
+}
+
+const groupSources = (sources: ReadonlyArray<SourceRange>, routed: boolean): ReadonlyArray<SourceGroup> =>
+  routed
+    ? [...Map.groupBy(sources, (one) => one.partition)].map(([partition, sources]) => ({ sources, partition, routed }))
+    : sources.map((source) => ({ sources: [source], partition: source.partition, routed }))
+
+/** Records after an open transaction are invisible to read_committed consumers, so nothing can be concluded. */
+const failOpenTransaction = (name: string) =>
+  Effect.fail(
+    new ProtocolError({
+      what: `a transaction in ${name} on the target is still open and hides later records, so the partition is not ` +
+        "compared; run verify again after it has ended"
+    })
+  )
+
+/** Reads the start and end offsets of these target topics. An open transaction fails only its own partition. */
+const planTargets = Effect.fnUntraced(function*(
+  { clusters: { target }, controlRecords, flow, onWait, topics: mirrored }: PlanRequest,
+  names: ReadonlyArray<string>,
+  unreadable: Set<string>
+) {
+  const metadata = yield* findTopics(target, names)
+  const topics = [...metadata.values()].map(({ id, name, partitions }): MirroredTopic => (
+    { source: name, sourceId: id, target: name, partitions: partitions.length }
+  ))
+  const { ends, open } = yield* awaitStableEnds(target, topics, onWait)
+  const starts = yield* startOffsets(target, topics)
+  const configsOf = yield* describeConfigs(target, topics.map(({ source }) => source), unreadable)
+  const sources = new Map(mirrored.map((topic) => [topic.target, topic]))
+  const cuts = Map.groupBy(listCurrentCuts(controlRecords), (cut) => cut.target)
+  const ranges = new Map<string, Effect.Effect<TargetRange, WireError>>()
+  for (const { partitions, source: topic, sourceId: topicId } of topics) {
+    const configs = configsOf(topic)
+    const source = sources.get(topic)
+    const openings = source === undefined ? null : findOpenings(controlRecords, source, topicId)
+    const passedOver = findPassedOver(controlRecords, { name: topic, id: topicId })
+    const cut = cuts.get(topic)?.find((one) => isCutIn(one, { name: topic, id: topicId }))
+    for (const partition of partitionIndexes(partitions)) {
+      const name = partitionName(topic, partition)
+      const from = Math.max(starts.get(name) ?? 0, openings?.[partition]?.targetOffset ?? 0)
+      // The records after a promoted topic's cut, and their open transactions, are the clients'.
+      const end = cut === undefined ? Infinity : cut.targetOffsets[partition] ?? 0
+      const range = {
+        topic,
+        topicId,
+        partition,
+        from,
+        to: Math.max(from, Math.min(ends.get(name) ?? 0, end)),
+        leaderEpoch: metadata.get(topic)?.partitions[partition]?.leaderEpoch,
+        passedOver: passedOver[partition],
+        ...configs,
+        hashing: {
+          ...configs.hashing,
+          ...offsetModeOf(flow).keepsOffsets && { offsets: true as const },
+          ...!comparesContents(flow) && { ignoresContents: true as const }
+        }
+      }
+      ranges.set(name, open.has(name) && range.to < end ? failOpenTransaction(name) : Effect.succeed(range))
+    }
+  }
+  return { metadata, ranges }
+})
+
+/** Finds what else writes to a target partition. `isShared`: another flow in the config file writes to the target topic. */
+const findOtherWriters = (
+  { allTopics, chain, clusters, config, controlRecords, flow }: PlanRequest,
+  selected: ReadonlyArray<SourceRange>,
+  isShared: (targetTopic: string, sourceId: string) => boolean
+): Comparison["otherWriters"] => {
+  const names = new Set(selected.map(({ partition, topic }) => partitionName(topic, partition)))
+  const hasInboundFlow = config.flows.some(({ enabled, target }) => enabled && target === flow.source)
+  const cuts = listCutsWithRecords(controlRecords).filter(({ topic, version }) =>
+    version !== PromotedRecord.get(controlRecords, [topic])
+  )
+  return ({ partition, topic: targetTopic, topicId: id }, sources) => {
+    // The target's own records may lie between the flow's.
+    if (cuts.some((cut) => isCutIn(cut, { name: targetTopic, id }))) return "unmarked"
+    // --topics or --sample left out a source partition that transforms may route here.
+    const isMerged = isRouted(flow) &&
+      allTopics.some((topic) =>
+        partition < topic.partitions && !names.has(partitionName(topic.source, partition)) &&
+        [null, targetTopic].includes(predictTargetTopic(chain, topic.target))
+      )
+    if (isMerged) return "unmarked"
+    const isHub = sources.some(({ topicId }) => isShared(targetTopic, topicId))
+    if (sources.some(({ targetClusterId }) => targetClusterId === null)) return isHub ? "unmarked" : null
+    const isTwoWay = hasInboundFlow && sources.some(({ topic }) => loopsBack(config, flow, topic))
+    return isHub || isTwoWay ? ({ headers }) => readProvenance(headers).at(-1) !== clusters.sourceId : null
+  }
+}
+
+export interface Plan
+  extends
+    Pick<Comparison, "findTarget" | "otherWriters" | "sourceEnd">,
+    Pick<SourceBounds, "isLedgerUnread" | "isProgressUnknown">
+{
+  readonly groups: ReadonlyArray<SourceGroup>
+  /** Source offsets that are not compared because the flow has not processed them, and their topics. */
+  readonly leftOut: number
+  readonly leftOutTopics: ReadonlyArray<string>
+  /** The highest end offset of the selected topics. */
+  readonly highestEnd: number
+  /** Topics whose configs could not be read. Grows as `findTarget` meets more topics. */
+  readonly unreadableConfigs: ReadonlySet<string>
+}
+
+export const planComparison = (request: PlanRequest): Effect.Effect<Plan, WireError, Scope.Scope> =>
+  Effect.gen(function*() {
+    const { clusters: { source, target }, config, flow, options, topics } = request
+    const committed = flow.isolationLevel === "read_committed"
+    const unreadableConfigs = new Set<string>()
+    const bounds = yield* awaitSourceBounds({ ...request, committed })
+    const targetNames = new Set(topics.map((topic) => topic.target))
+    const targets = yield* planTargets(request, [...targetNames], unreadableConfigs)
+    const isShared = yield* Effect.flatMap(watchOtherWriters(config, flow, target), (find) => find(targets.metadata))
+    const laterEnds = yield* endOffsets(source, topics, committed)
+    const starts = yield* startOffsets(source, topics)
+    const names = topics.map((topic) => topic.source)
+    const facts: SourceFacts = {
+      bounds,
+      starts,
+      laterEnds,
+      from: yield* resolveBound(source, topics, options.from),
+      to: yield* resolveBound(source, topics, options.to),
+      configsOf: yield* describeConfigs(source, names, unreadableConfigs),
+      metadata: yield* findTopics(source, names),
+      skippedIn: readCommands(request.controlRecords).skippedIn,
+      isRecreated: findRecreated(request.controlRecords),
+      deletedOrigins: new Set(yield* findDeletedOrigins(request))
+    }
+    const sources: Array<SourceRange> = []
+    for (const topic of topics) {
+      for (const partition of yield* samplePartitions(topic.partitions, options.sample)) {
+        sources.push(planSource(request, topic, partition, facts))
+      }
+    }
+    const lagging = sources.filter(({ backlog }) => backlog.length > 0)
+    return {
+      groups: groupSources(sources, isRouted(flow)),
+      leftOut: lagging.reduce((sum, { backlog }) => sum + size(backlog), 0),
+      leftOutTopics: [...new Set(lagging.map(({ topic }) => topic))],
+      highestEnd: laterEnds.values().reduce((highest, end) => Math.max(highest, end), 0),
+      isProgressUnknown: bounds.isProgressUnknown,
+      isLedgerUnread: bounds.isLedgerUnread,
+      unreadableConfigs,
+      otherWriters: findOtherWriters(request, sources, isShared),
+      findTarget: (topic, partition) => {
+        const pick = ({ ranges }: typeof targets) => ranges.get(partitionName(topic, partition)) ?? Effect.succeed(null)
+        return targetNames.has(topic)
+          ? pick(targets)
+          : Effect.flatMap(planTargets(request, [topic], unreadableConfigs), pick)
+      },
+      sourceEnd: ({ optionalTo, partition, topic }) =>
+        Effect.map(
+          endOffsets(source, [{ source: topic, partitions: partition + 1 }], committed),
+          (ends) => Math.max(optionalTo, ends.get(partitionName(topic, partition)) ?? 0)
+        )
+    }
+  })

@@ -1,0 +1,181 @@
+/** The offset ranges that `verify` compares, and the context of one flow's comparison. */
+import type { Effect } from "effect"
+import type { PartitionRange, RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
+import { keptBelow, type Replay } from "../../mirror/state/commandRecords/replays.ts"
+import type { Runs } from "../../mirror/guarantees/offsets/runs.ts"
+import type { TransformChain } from "../../mirror/records/transforms/chain.ts"
+import type { TransformOutcome } from "../../mirror/records/transforms/transform.ts"
+import type { RangeSet } from "../../util/offsetRanges.ts"
+import type { Rec } from "../../kafka/wire/batch/records.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import type { DeadLetterIndex } from "./deadLetterIndex.ts"
+import type { HashOptions } from "./digest.ts"
+
+/**
+ * Returns the records with the ids that their schemas have on the target.  It reports a
+ * schema that the target lacks if `isRequired` holds for the record's offset.
+ */
+export type MapIds = (
+  topic: string,
+  records: ReadonlyArray<Rec>,
+  isRequired: (offset: number) => boolean
+) => Promise<MappedRecords>
+
+export interface MappedRecords {
+  readonly records: ReadonlyArray<Rec>
+  /** The records with an unknown id, which are unchanged, and the failure that a lane would handle. */
+  readonly failures?: ReadonlyMap<Rec, TransformOutcome>
+}
+
+export interface LogRange extends PartitionRange {
+  /** The partition's leader epoch when the comparison started. */
+  readonly leaderEpoch?: number | undefined
+}
+
+/** The end of what was found equal on one side, and the last record before it, with its batch's checksum if that is known. */
+export interface Reach {
+  readonly end: number
+  readonly last: { readonly offset: number; readonly crc?: number } | null
+}
+
+/** One source partition. Records in [from, to) must be on the target; those in [to, optionalTo) may be. */
+export interface SourceRange extends LogRange {
+  readonly optionalTo: number
+  /** Offsets below `to` that the flow has not processed yet. The target need not have them. */
+  readonly unprocessed: RangeSet
+  /** Offsets named by `onceover skip`. The target need not have them, but may: the flow may have mirrored one just before. */
+  readonly skipped?: RangeSet
+  /** Selected offsets that existed when `verify` started, and that a stalled flow has not processed. */
+  readonly backlog: RangeSet
+  /** The log start offset, at or below `from`. */
+  readonly logStart: number
+  /** The flow's first offset (auto.offset.reset). If null, it is inferred from the target's first records. */
+  readonly flowStart: number | null
+  /** True if the config accepts a target that lacks the oldest records (on.target.recreated or on.target.renamed). */
+  readonly acceptsMissingStart: boolean
+  /** The target topic also holds records of a deleted source topic with this name (on.topic.recreated). */
+  readonly recreated: boolean
+  /** The partition's latest replay. */
+  readonly replay?: Replay | null
+  /** `from` and the start of the target range are known to correspond. */
+  readonly isAligned?: boolean
+  /** The target topic of the verified prefix that the range follows. */
+  readonly resumedIn?: string
+  /** The flow changes nothing in a record but its provenance header. */
+  readonly isVerbatim?: boolean
+  readonly compacted: boolean
+  /** delete.retention.ms, if the topic is compacted. */
+  readonly tombstoneMs?: number | undefined
+  /** The target topic before transforms are applied. */
+  readonly targetTopic: string
+  readonly chain: TransformChain | null
+  /** Absent unless the flow mirrors schemas. */
+  readonly mapIds?: MapIds | undefined
+  /** The target's cluster id if the flow sets the provenance header, otherwise null. */
+  readonly targetClusterId: string | null
+  /** Why the range does not cover the whole log. */
+  readonly notes: ReadonlyArray<string>
+}
+
+/** Drops the offsets before the flow's first offset. */
+export const trimToFlowStart = (range: SourceRange): SourceRange => {
+  if (range.flowStart === null || range.flowStart <= range.from) return range
+  const note =
+    `the flow started at source offset ${range.flowStart} (auto.offset.reset): earlier records are not compared`
+  return { ...range, from: Math.min(range.flowStart, range.to), notes: [...range.notes, note] }
+}
+
+/** One target partition, with the bounds that it had when the comparison started. */
+export interface TargetRange extends LogRange {
+  /** `resume --pass-over` has accepted the foreign records below this offset. */
+  readonly passedOver?: number | undefined
+  readonly hashing: HashOptions
+  readonly compacted: boolean
+}
+
+/** Why the target partition is incomplete even if it equals the source from the latest replay on. */
+export const findReplayProblem = ({ acceptsMissingStart, from, replay = null }: SourceRange): string | null => {
+  if (replay === null) return null
+  if (replay.start === null) return "a replay of the partition has not started yet: run the flow, and verify again"
+  return acceptsMissingStart || Math.max(from, keptBelow(replay)) >= replay.from
+    ? null
+    : `the target topic was deleted, and the replay left out the records before offset ${replay.from}: replay it from earliest, or set on.target.recreated: continue`
+}
+
+/** Limits both sides to the copies that the latest replay has written. That needs a target partition with a single source. */
+export const trimToReplay = (
+  sources: ReadonlyArray<SourceRange>,
+  target: TargetRange
+): readonly [ReadonlyArray<SourceRange>, TargetRange] => {
+  const [source] = sources
+  const start = source?.replay?.start
+  if (source === undefined || sources.length > 1 || start?.targetId !== target.topicId) return [sources, target]
+  const first = source.replay?.from ?? 0
+  const note =
+    `replayed from source offset ${first} to target offset ${start.targetOffset}: earlier records are not compared`
+  return [[{
+    ...source,
+    from: Math.min(Math.max(source.from, first), source.to),
+    logStart: Math.min(Math.max(source.logStart, first), source.to),
+    flowStart: first,
+    recreated: false,
+    isAligned: source.from <= first && target.from <= start.targetOffset,
+    notes: first === 0 && start.targetOffset === 0 ? source.notes : [...source.notes, note]
+  }], { ...target, from: Math.min(Math.max(target.from, start.targetOffset), target.to) }]
+}
+
+/**
+ * Other known writers of a target partition, such as other flows: a function that recognizes their records, "unmarked" if no
+ * provenance header distinguishes them, or null if there are none.
+ */
+export type OtherWriters = ((record: Rec) => boolean) | "unmarked" | null
+
+export interface Comparison {
+  readonly source: RangeReadOptions
+  readonly target: RangeReadOptions
+  /** Returns null if the target has no such partition. */
+  readonly findTarget: (topic: string, partition: number) => Effect.Effect<TargetRange | null, WireError>
+  /** The current end offset of a source partition, which may have grown since the comparison started. */
+  readonly sourceEnd: (range: SourceRange) => Effect.Effect<number, WireError>
+  readonly otherWriters: (target: TargetRange, sources: ReadonlyArray<SourceRange>) => OtherWriters
+  /** The offset map between two partitions, if it can be read. It tells equal records apart when ranges are aligned. */
+  readonly findRuns?: (source: SourceRange, target: TargetRange) => Effect.Effect<Runs | null>
+  /** Loaded on first use. */
+  readonly deadLetters: Effect.Effect<DeadLetterIndex>
+  /** The flow moves past a record on which a transform fails permanently. */
+  readonly toleratesFailures: boolean
+  /** A transform has `max.retries`. */
+  readonly limitsRetries?: boolean
+  /** The flow keeps partition order. */
+  readonly ordered: boolean
+  /** `--to` was given, so the target may hold records from past the end of the range. */
+  readonly endsEarly: boolean
+  /** The most records, or keys, of one partition that are held in memory. */
+  readonly maxCandidates: number
+  /** Adds offsets to the total of the progress bar. */
+  readonly onMore: (offsets: number) => void
+}
+
+/** Source partitions that are compared together: one, or all with the same number if transforms choose the topic. */
+export interface SourceGroup {
+  readonly sources: ReadonlyArray<SourceRange>
+  readonly partition: number
+  /** Transforms choose the target topics, so only reading the source reveals them. */
+  readonly routed: boolean
+}
+
+/** A target partition and the source partitions that feed it, trimmed to the records that both should hold. */
+export interface RangePair {
+  readonly sources: ReadonlyArray<PairedSource>
+  readonly target: TargetRange
+  /** The target partition before it was trimmed. */
+  readonly wholeTarget: TargetRange
+  /** A target record below this offset that the source lacks counts as deleted from the source. */
+  readonly targetMargin: number
+  readonly otherWriters: OtherWriters
+}
+
+export interface PairedSource extends SourceRange {
+  /** A source record below this offset that the target lacks counts as deleted from the target. */
+  readonly margin: number
+}

@@ -1,0 +1,273 @@
+/**
+ * `onceover verify`: checks by content that the target holds the source's records. It reads both clusters as a consumer
+ * would and writes nothing. It never fails: whatever could not be compared is in the report.
+ */
+import { Effect, type Scope, Semaphore } from "effect"
+import { readCallSettings } from "../../config/transforms.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { pluralize, listTopics } from "../../util/plural.ts"
+import { startOffsets } from "../../kafka/admin/listOffsets.ts"
+import type { PartitionRange, RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
+import { between, subtract } from "../../util/offsetRanges.ts"
+import { isOutOfRange, type WireError } from "../../kafka/wire/errors.ts"
+import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
+import { connectFlow } from "../../mirror/connect.ts"
+import { readTopicMapping } from "../../mirror/state/topics/readMapping.ts"
+import { loopsBack } from "../../mirror/state/topics/topology.ts"
+import { openCommandChain } from "../../mirror/records/transforms/build.ts"
+import { findUnknownTopics } from "../../mirror/tasks/guards/unknownTopics.ts"
+import { openPrefixes, type Schedule, storePrefixes } from "./incremental.ts"
+import { compareGroup } from "./compare.ts"
+import { loadDeadLetters } from "./loadDeadLetters.ts"
+import { openRuns } from "./openRuns.ts"
+import type { VerifyOptions, VerifyProgress } from "./options.ts"
+import { type Plan, planComparison } from "./plan.ts"
+import { comparesContents, listRepeatable } from "./repeatable.ts"
+import type { Comparison, SourceGroup } from "./ranges.ts"
+import { emptyReport, type VerifiedFlow, type VerifiedPartition, type VerifyReport } from "./report.ts"
+import { findDirections, selectFlows } from "../operate/selection.ts"
+import { findUnequal } from "../../mirror/guarantees/equal/equalFlow.ts"
+import { listPartitions } from "../../mirror/guarantees/equal/targetLogs.ts"
+
+/** Partitions that are compared at the same time. One that has more than a few offsets to read counts as `LARGE` of them. */
+const CONCURRENCY = 32
+const LARGE = 8
+const MAX_CANDIDATES = 200_000
+const FETCH_BYTES = 4 * 1024 * 1024
+
+/** How often a partition is compared again because retention has overtaken the comparison. */
+const MAX_RESTARTS = 3
+
+const loadSchemaIds = Effect.promise(() => import("./schemaIds.ts"))
+
+const trackProgress = (listener: (progress: VerifyProgress) => void) => {
+  let now: VerifyProgress = { done: 0, total: 0, waiting: null }
+  return {
+    addDone: (offsets: number) => listener(now = { ...now, done: now.done + offsets }),
+    addTotal: (offsets: number) => listener(now = { ...now, total: now.total + offsets }),
+    setWaiting: (waiting: string | null) => listener(now = { ...now, waiting })
+  }
+}
+
+/** Moves a range's start up to the current log start offset. */
+const trimToLogStart = <Range extends PartitionRange>({ cluster }: RangeReadOptions, range: Range) =>
+  Effect.map(startOffsets(cluster, [{ source: range.topic, partitions: range.partition + 1 }]), (starts) => {
+    const logStart = starts.get(partitionNameOf(range)) ?? 0
+    return { ...range, logStart, from: Math.max(range.from, logStart), to: Math.max(range.to, logStart) }
+  })
+
+/** Retention or DeleteRecords may remove the start of a range before it is read. */
+const restartIfOvertaken = <A>(
+  compare: (comparison: Comparison, group: SourceGroup) => Effect.Effect<A, WireError>,
+  comparison: Comparison,
+  group: SourceGroup
+): Effect.Effect<A, WireError> => {
+  const findTarget: Comparison["findTarget"] = (topic, partition) =>
+    Effect.flatMap(
+      comparison.findTarget(topic, partition),
+      (range) => range === null ? Effect.succeed(null) : trimToLogStart(comparison.target, range)
+    )
+  const again = Effect.forEach(
+    group.sources,
+    (source) =>
+      Effect.map(trimToLogStart(comparison.source, source), (trimmed) => ({
+        ...trimmed,
+        logStart: Math.max(source.logStart, trimmed.logStart),
+        optionalTo: Math.max(source.optionalTo, trimmed.to),
+        backlog: subtract(source.backlog, between(0, trimmed.from))
+      }))
+  ).pipe(Effect.flatMap((sources) => compare({ ...comparison, findTarget }, { ...group, sources })))
+  const restart = Effect.retry(again, { while: isOutOfRange, times: MAX_RESTARTS - 1 })
+  return Effect.catchIf(compare(comparison, group), isOutOfRange, () => restart)
+}
+
+const failGroup = ({ sources }: SourceGroup, problem: string): ReadonlyArray<VerifiedPartition> =>
+  sources.map((source) => ({ ...emptyReport([source], source.targetTopic, source.partition), problem }))
+
+const failFlow = ({ name, source, target }: ResolvedFlow, problem: string): VerifiedFlow => ({
+  name,
+  source,
+  target,
+  equal: false,
+  partitions: [],
+  leftOut: 0,
+  warnings: [],
+  notes: [],
+  problem
+})
+
+const describeLimits = (flow: ResolvedFlow, options: VerifyOptions, plan: Plan): ReadonlyArray<string> => {
+  const notes: Array<string> = []
+  if (plan.isLedgerUnread) {
+    notes.push(
+      `the flow's ledger, if it has one, cannot be read: the offsets of group ${flow.groupId} are used instead`
+    )
+  }
+  if (plan.isProgressUnknown) {
+    notes.push(
+      `group ${flow.groupId} has no offsets and no ledger shows progress: what is not mirrored yet counts as lost`
+    )
+  }
+  if (plan.leftOut > 0) {
+    notes.push(
+      `the flow is stopped or stalled ${pluralize(plan.leftOut, "offset")} before the end of the source ` +
+        `(${listTopics(plan.leftOutTopics)}): those offsets are not compared`
+    )
+  }
+  if (plan.unreadableConfigs.size > 0) {
+    notes.push(
+      `the topic configs of ${listTopics([...plan.unreadableConfigs])} could not be read, so compaction and ` +
+        "LogAppendTime are not taken into account; grant DESCRIBE_CONFIGS"
+    )
+  }
+  if (!comparesContents(flow)) {
+    notes.push(
+      "a transform with deterministic: false was not called, so records are matched by key and timestamp; " +
+        "a record that it drops, or whose key, timestamp or topic it changes, counts as a difference"
+    )
+  }
+  const applied = listRepeatable(flow)
+  if (applied.length > 0) {
+    const names = applied.map(({ name }) => name).join(", ")
+    notes.push(`transforms (${names}) were applied to the source's records before the comparison`)
+  }
+  if (options.sample !== null) notes.push(`a sample: ${pluralize(options.sample, "random partition")} of each topic`)
+  if (flow.isolationLevel === "read_uncommitted") {
+    notes.push("the source is read with read_uncommitted, as the flow reads it: aborted records are included")
+  }
+  return notes
+}
+
+const verifyFlow = Effect.fnUntraced(function*(
+  config: ResolvedConfig,
+  flow: ResolvedFlow,
+  options: VerifyOptions,
+  progress: ReturnType<typeof trackProgress>
+): Effect.fn.Return<VerifiedFlow, { readonly message: string }, Scope.Scope> {
+  const clusters = yield* connectFlow(config, flow)
+  const { source, target } = clusters
+  const chain = yield* openCommandChain(listRepeatable(flow))
+  const { all, found: matched, controlLog, topics: allTopics } = yield* readTopicMapping(config, flow, clusters)
+  const isSelected = (topic: string): boolean => options.topics === null || options.topics.test(topic)
+  const topics = allTopics.filter((topic) => isSelected(topic.source))
+  const names = new Set(all.map(({ name }) => name))
+  const findings = yield* findUnknownTopics(target, { flow, onSource: names, matching: matched.length })
+  const unknown = findings.flatMap(({ message, severity }) => severity === "warn" ? [] : [message])
+  const warnings = findings.flatMap(({ message, severity }) => severity === "warn" ? [message] : [])
+  const paused = matched.flatMap(({ resolution, topic }) =>
+    resolution.kind === "paused" && isSelected(topic.source) ? [resolution.reason] : []
+  )
+  if (topics.length === 0) {
+    return { ...failFlow(flow, [...paused, ...unknown].join("; ") || "no source topic matches"), warnings }
+  }
+  const schemas = flow.schemas === null
+    ? null
+    : yield* (yield* loadSchemaIds).openSchemaCheck(config, flow, { topics: () => allTopics, chain, clusters })
+  const { incremental } = options
+  const unsaved = incremental?.unsaved ?? new Map<string, string | null>()
+  const prefixes = incremental === undefined ? null : yield* openPrefixes(flow, controlLog.cached(), unsaved)
+  const plan = yield* planComparison({
+    config,
+    flow,
+    clusters,
+    controlRecords: controlLog.cached(),
+    topics,
+    allTopics,
+    chain,
+    mapIds: schemas?.mapIds,
+    options,
+    onWait: progress.setWaiting
+  })
+  if (options.from !== null && "offset" in options.from && options.from.offset > plan.highestEnd) {
+    return failFlow(flow, `--from ${options.from.offset} is past the end offset of every source partition`)
+  }
+  const makeReading = (cluster: typeof source, committed: boolean, side: string) => ({
+    cluster,
+    committed,
+    purpose: `verify-${side}-${flow.name}`,
+    maxBytes: FETCH_BYTES,
+    onProgress: progress.addDone
+  })
+  const readers = {
+    source: makeReading(source, flow.isolationLevel === "read_committed", "source"),
+    target: makeReading(target, true, "target"),
+    findTarget: plan.findTarget,
+    onMore: progress.addTotal
+  }
+  const sourceIds = new Map(allTopics.map((topic) => [topic.source, topic.sourceId]))
+  const comparison: Comparison = {
+    ...readers,
+    sourceEnd: plan.sourceEnd,
+    findRuns: yield* openRuns(clusters, flow.name),
+    otherWriters: plan.otherWriters,
+    deadLetters: yield* Effect.cached(loadDeadLetters(flow, readers, sourceIds)),
+    toleratesFailures: flow.deadLetter !== null || flow.errorsTolerance === "all",
+    limitsRetries: flow.transforms.some((spec) => readCallSettings(spec).maxRetries !== null),
+    // Order is assumed only in consumer mode, because a share group may have run with `ordering: none`. It is not assumed
+    // for a topic that is mirrored both ways, whose records interleave differently on each cluster.
+    ordered: flow.groupProtocol.value === "consumer" &&
+      !topics.some((topic) => loopsBack(config, flow, topic.source)),
+    endsEarly: options.to !== null,
+    maxCandidates: MAX_CANDIDATES
+  }
+  const permits = Semaphore.makeUnsafe(CONCURRENCY)
+  const schedule: Schedule = (isSmall, work) => permits.withPermits(isSmall ? 1 : LARGE)(work)
+  const compare = (comparison: Comparison, group: SourceGroup) =>
+    prefixes?.compare(comparison, group, schedule) ??
+      Effect.map(schedule(false, compareGroup(comparison, group)), (all) => all.map(({ report }) => report))
+  const compareOrFail = (group: SourceGroup) =>
+    Effect.catch(
+      restartIfOvertaken(compare, comparison, group),
+      (error) => Effect.succeed(failGroup(group, error.message))
+    )
+  const compareAll = Effect.forEach(plan.groups, compareOrFail, { concurrency: CONCURRENCY })
+  const partitions = (yield* Effect.raceFirst(compareAll, schemas?.awaitFailure ?? Effect.never)).flat()
+  const ids = schemas === null ? null : yield* schemas.report
+  // A later comparison would not see the records whose schemas are missing.
+  const verified = (ids?.problems.length ?? 0) === 0 ? prefixes?.changes : undefined
+  for (const change of verified ?? []) unsaved.set(...change)
+  if (incremental?.stores === true) warnings.push(...yield* storePrefixes(controlLog, unsaved, names))
+  // With --topics, a missing topic that was not selected is not a problem.
+  const unequal = yield* findUnequal(flow, target, controlLog.read, listPartitions(topics))
+  const missing = [...unequal.problems, ...paused, ...options.topics === null ? unknown : [], ...ids?.problems ?? []]
+  return {
+    name: flow.name,
+    source: flow.source,
+    target: flow.target,
+    equal: missing.length === 0 && partitions.every(({ equal }) => equal),
+    partitions,
+    leftOut: plan.leftOut,
+    ...!comparesContents(flow) && { contentsCompared: false },
+    warnings: [...warnings, ...ids?.warnings ?? []],
+    notes: [...describeLimits(flow, options, plan), ...ids?.notes ?? []],
+    problem: missing.length > 0 ? missing.join("; ") : null
+  }
+})
+
+/** Compares the selected flows. `onProgress` is called very often, so the caller must throttle its output. */
+export const verifyService = Effect.fnUntraced(function*(
+  config: ResolvedConfig,
+  options: VerifyOptions,
+  onProgress: (progress: VerifyProgress) => void
+): Effect.fn.Return<VerifyReport> {
+  const progress = trackProgress(onProgress)
+  const selected = options.flow === null
+    ? config.flows.filter(({ enabled }) => enabled)
+    : selectFlows(config, options.flow)
+  const directions = yield* Effect.forEach(selected, (flow) =>
+    options.isDirectionFixed === true
+      ? Effect.succeed([flow])
+      : Effect.orElseSucceed(findDirections(config, flow), () => [flow]))
+  const flows = yield* Effect.forEach(directions.flat(), (flow) => {
+    const verify = Effect.scoped(verifyFlow(config, flow, options, progress))
+    return Effect.catch(verify, ({ message }) => Effect.succeed(failFlow(flow, message)))
+  })
+  const isComplete = ({ equal, partitions }: VerifiedFlow): boolean =>
+    equal && partitions.every(({ backlog }) => backlog === 0)
+  const limits = (["topics", "from", "to", "sample"] as const).filter((name) => options[name] !== null)
+  return {
+    equal: flows.length > 0 && flows.every(isComplete),
+    limitedBy: limits.map((name) => `--${name}`),
+    flows
+  }
+})

@@ -1,0 +1,76 @@
+/**
+ * Requests a broker's API versions and finalized features. This happens on every new connection, because the broker may
+ * have been upgraded.
+ *
+ * A broker that does not support this client's ApiVersions version returns UNSUPPORTED_VERSION in a version 0 response
+ * (KIP-511). The request is then repeated with the version that the broker lists, or with version 0.
+ */
+import { Effect } from "effect"
+import { catchProtocolError, type ConnectionPort } from "../network/connection.ts"
+import { UNSUPPORTED_VERSION } from "../protocol/errorCodes.ts"
+import { UnsupportedError, type WireError, brokerError } from "../errors.ts"
+import { apiVersions } from "../messages/apiVersions.ts"
+import type { ApiHead, VersionRange } from "../protocol/schema.ts"
+import { VERSION } from "../../../version.ts"
+
+export interface Features {
+  /** -1 if the broker does not know the finalized features yet. */
+  readonly epoch: number
+  /** Name -> finalized maximum version level. */
+  readonly levels: ReadonlyMap<string, number>
+}
+
+export interface BrokerVersions {
+  readonly apis: ReadonlyMap<number, VersionRange>
+  readonly features: Features
+}
+
+/** Identifies this client in the brokers' metrics (ApiVersions version 3 and later). */
+export const SOFTWARE = { clientSoftwareName: "onceover", clientSoftwareVersion: VERSION }
+
+const send = Effect.fnUntraced(function*(link: ConnectionPort, version: number, timeoutMs: number) {
+  const { flexibleFrom, key, name, request, response } = apiVersions
+  const body = yield* catchProtocolError(() => request.encode(version, version >= 3 ? SOFTWARE : {}))
+  const bytes = yield* link.sendRaw({ key, name, version, flexible: version >= flexibleFrom, body, timeoutMs })
+  const isRejected = bytes.length >= 2 && bytes.readInt16BE(0) === UNSUPPORTED_VERSION
+  return yield* catchProtocolError(() => response.decode(isRejected ? 0 : version, bytes))
+}, (sending, link) => Effect.tapError(sending, (error) => Effect.sync(() => link.fail(error))))
+
+/** Sends ApiVersions, falling back to an older version if necessary. */
+export const requestApiVersions = (link: ConnectionPort, timeoutMs: number): Effect.Effect<BrokerVersions, WireError> =>
+  Effect.gen(function*() {
+    const newest = apiVersions.versions.max
+    let response = yield* send(link, newest, timeoutMs)
+    if (response.errorCode === UNSUPPORTED_VERSION) {
+      const own = response.apiKeys.find((offer) => offer.apiKey === apiVersions.key)
+      response = yield* send(link, own === undefined ? 0 : Math.max(0, Math.min(newest - 1, own.maxVersion)), timeoutMs)
+    }
+    if (response.errorCode !== 0) return yield* brokerError(apiVersions.name, response.errorCode, link.address)
+    return {
+      apis: new Map(response.apiKeys.map((offer) => [offer.apiKey, { min: offer.minVersion, max: offer.maxVersion }])),
+      features: {
+        epoch: response.finalizedFeaturesEpoch,
+        levels: new Map(response.finalizedFeatures.map((feature) => [feature.name, feature.maxVersionLevel]))
+      }
+    }
+  })
+
+/** The highest version that both sides and the caller allow. */
+export const negotiateVersion = (
+  address: string,
+  offers: BrokerVersions,
+  api: ApiHead,
+  limits: { readonly minVersion?: number; readonly maxVersion?: number } = {}
+): Effect.Effect<number, UnsupportedError> => {
+  const offer = offers.apis.get(api.key)
+  const unsupported = (what: string) =>
+    Effect.fail(new UnsupportedError({ api: api.name, what: `the broker ${address} ${what}` }))
+  if (offer === undefined) return unsupported(`does not support ${api.name} (API ${api.key})`)
+  const min = Math.max(api.versions.min, limits.minVersion ?? 0)
+  const max = Math.min(api.versions.max, limits.maxVersion ?? Infinity)
+  const version = Math.min(max, offer.max)
+  if (version >= Math.max(min, offer.min)) return Effect.succeed(version)
+  return unsupported(
+    `supports ${api.name} versions ${offer.min} to ${offer.max}, but this client needs ${min} to ${max}`
+  )
+}

@@ -1,0 +1,137 @@
+/** Implements `Cluster` from its parts: request routing, metadata and coordinators. */
+import { Effect, type Scope } from "effect"
+import { isDeepStrictEqual } from "node:util"
+import type { PackageUnavailable } from "../../../util/lazyRequire.ts"
+import { isAvoidedBroker, SkipsAvoidedBrokers } from "../avoidedBrokers.ts"
+import type { BrokerNode, Cluster } from "../cluster.ts"
+import { explainDenial } from "../denied.ts"
+import type { WireError } from "../errors.ts"
+import { isRetriable, nowMs, retryWithin } from "../retry.ts"
+import { describePrincipal, UNNAMED_PRINCIPAL } from "../security/principal.ts"
+import { parseSecurity, requireLoginPackage } from "../security/security.ts"
+import {
+  type ClientConfig,
+  type ClientSettings,
+  parseClientConfig,
+  type SettingsError,
+  showHostPort
+} from "../settings.ts"
+import { negotiateVersion, requestApiVersions } from "./apiVersions.ts"
+import { BrokerHealth } from "./brokerHealth.ts"
+import { listBrokerAddresses, monitorBrokers, observePool } from "./brokerMonitor.ts"
+import { type BrokerPool, makeBrokerPool } from "./brokerPool.ts"
+import { type ClientState, makeClientState } from "./clientState.ts"
+import { CONTROL, purposeOf } from "./connectionKeys.ts"
+import { invalidateCoordinator } from "./coordinators.ts"
+import {
+  fetchAllTopics,
+  fetchTopics,
+  findLeader,
+  findLeaders,
+  findTopicById,
+  readBrokers,
+  readClusterId
+} from "./metadataRequests.ts"
+import { RequestSize } from "./requestSize.ts"
+import { connect, makeRequest } from "./routeRequest.ts"
+
+/** Caches the features for as long as metadata. */
+const makeFeatureReader = (client: ClientState): Cluster["features"] => {
+  let known: { readonly levels: ReadonlyMap<string, number>; readonly atMs: number } | null = null
+  return Effect.gen(function*() {
+    if (known !== null && known.atMs >= (yield* client.oldestFreshMs)) return known.levels
+    const { link } = yield* connect(client, { kind: "any" }, CONTROL)
+    const { features } = yield* requestApiVersions(link, client.config.requestTimeoutMs)
+    // A broker that has just started does not know the features yet, so its response is not cached.
+    if (features.epoch >= 0) known = { levels: features.levels, atMs: yield* nowMs }
+    return features.levels
+  })
+}
+
+const makeRetrying =
+  (client: ClientState): Cluster["retrying"] =>
+  (effect, { destination, timeoutMs = client.config.apiTimeoutMs, topic } = {}) => {
+    const beforeRetry = Effect.fnUntraced(function*(error: WireError) {
+      const isStale = error._tag === "ConnectionError" || (error._tag === "BrokerError" && error.class === "refresh")
+      const hasMoved = isStale || (error._tag === "BrokerError" && error.class === "coordinator")
+      if (destination !== undefined && hasMoved) yield* invalidateCoordinator(client, destination)
+      if (topic !== undefined && isStale) client.cache.expire(topic)
+    })
+    const retried = SkipsAvoidedBrokers.use((skips) => {
+      const shouldRetry = (error: WireError) => isRetriable(error) && !(skips && isAvoidedBroker(error))
+      return retryWithin(effect, { ...client.backoff, timeoutMs, beforeRetry, shouldRetry })
+    })
+    // The next call must notice if another broker has taken over.
+    const refreshed = Effect.tapError(retried, (error) => isAvoidedBroker(error) ? beforeRetry(error) : Effect.void)
+    return Effect.mapError(refreshed, (error) => explainDenial(client, error))
+  }
+
+const makeClient = (name: string, config: ClientConfig, connections: BrokerPool, principal: string): ClientState => {
+  const health = new BrokerHealth(config.requestTimeoutMs)
+  const pool = observePool(connections, health)
+  const client = makeClientState({ name, principal, config, health, pool, request: (...args) => request(...args) })
+  const request: Cluster["request"] = makeRequest(client)
+  return client
+}
+
+const toCluster = (client: ClientState): Cluster => {
+  const { cache, health, name, pool, principal, quotas, request } = client
+  const rank = (node: BrokerNode) => Number(health.isSuspect(showHostPort(node)))
+  return {
+    name,
+    principal,
+    quotas,
+    requestSize: new RequestSize(),
+    problems: () => health.listProblems(listBrokerAddresses(client).map(showHostPort)),
+    request,
+    retrying: makeRetrying(client),
+    negotiate: (to, api, options = {}) =>
+      Effect.flatMap(
+        connect(client, to, purposeOf(api, options), options.timeoutMs),
+        ({ link, versions }) => negotiateVersion(link.address, versions, api, options)
+      ),
+    release: (purpose) => pool.release(purpose),
+    features: makeFeatureReader(client),
+    clusterId: readClusterId(client),
+    brokers: Effect.map(readBrokers(client), (brokers) => [...brokers.values()].sort((a, b) => rank(a) - rank(b))),
+    allTopics: fetchAllTopics(client),
+    topics: (names) => fetchTopics(client, names),
+    topicById: (id) => findTopicById(client, id),
+    leader: (topic, partition) => findLeader(client, topic, partition),
+    leaders: (names) => findLeaders(client, names),
+    learnLeader: (topic, partition, leader, endpoint) =>
+      Effect.sync(() => {
+        if (endpoint !== undefined) cache.addBroker(endpoint)
+        cache.learnLeader(topic, partition, leader)
+      }),
+    invalidate: (topic) => Effect.sync(() => cache.expire(topic)),
+    invalidateCoordinator: (to) => invalidateCoordinator(client, to)
+  }
+}
+
+/** Creates a client on any connection pool, such as the in-memory broker of the tests. It neither probes nor avoids brokers. */
+export const clusterOn = (name: string, config: ClientConfig, pool: BrokerPool): Cluster =>
+  toCluster(makeClient(name, config, pool, UNNAMED_PRINCIPAL))
+
+/**
+ * Creates a client from Kafka client settings. Connections open at first use and close with the scope. An invalid
+ * setting fails with a SettingsError that names the key. `rereadSettings` runs after a failed login, to find rotated secrets.
+ */
+export const makeCluster = Effect.fnUntraced(function*(
+  name: string,
+  settings: ClientSettings,
+  rereadSettings: Effect.Effect<ClientSettings> = Effect.succeed(settings)
+): Effect.fn.Return<Cluster, SettingsError | PackageUnavailable | WireError, Scope.Scope> {
+  const config = yield* parseClientConfig(settings)
+  yield* requireLoginPackage(settings)
+  let current = settings
+  const refreshSecrets = Effect.map(rereadSettings, (latest) => {
+    const hasChanged = !isDeepStrictEqual(latest, current)
+    current = latest
+    return hasChanged
+  })
+  const pool = yield* makeBrokerPool(config, Effect.suspend(() => parseSecurity(current)), refreshSecrets)
+  const client = makeClient(name, config, pool, describePrincipal(settings))
+  yield* Effect.forkScoped(monitorBrokers(client))
+  return toCluster(client)
+})

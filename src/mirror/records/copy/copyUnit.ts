@@ -1,0 +1,90 @@
+/**
+ * The result of copying a delivery: `CopyUnit`s (source offsets that are acknowledged together) and their output
+ * batches.
+ */
+import type { OffsetRange } from "../../../util/offsetRanges.ts"
+import type { SourcePartition, TopicPartition } from "../../../kafka/wire/partitionName.ts"
+import type { Header, MirrorRecord } from "../transforms/transform.ts"
+import type { TransformChain } from "../transforms/chain.ts"
+
+/** One record batch for one target partition. */
+export interface Output extends TopicPartition {
+  /** Set for mirrored records, whose offsets can be translated. Absent for dead-letter records. */
+  readonly source?: SourcePartition
+  readonly bytes: Buffer
+  /** The buffer was allocated for this output alone, so it is freed after the commit. */
+  readonly ownsBuffer?: true
+  readonly recordCount: number
+  /** The source offsets of the records, in order. A number is the first of consecutive offsets. */
+  readonly offsets: number | ReadonlyArray<number>
+}
+
+/** The source offset of the n-th record of an output. */
+export const sourceOffset = (output: Output, n: number): number =>
+  typeof output.offsets === "number" ? output.offsets + n : output.offsets[n] ?? -1
+
+/** Converts ascending, disjoint ranges to the form of `Output.offsets`. */
+export const toOutputOffsets = (ranges: ReadonlyArray<OffsetRange>): Output["offsets"] => {
+  const [only] = ranges
+  if (ranges.length === 1 && only !== undefined) return only.first
+  const offsets: Array<number> = []
+  for (const { first, last } of ranges) for (let offset = first; offset <= last; offset++) offsets.push(offset)
+  return offsets
+}
+
+/** Source offsets that are acknowledged together, and only after all their outputs are written. */
+export interface CopyUnit {
+  /** Offsets to accept once the target has acknowledged every output. Ascending and disjoint. */
+  readonly accept: ReadonlyArray<OffsetRange>
+  /** Offsets that hold no record. */
+  readonly gaps: ReadonlyArray<OffsetRange>
+  readonly outputs: ReadonlyArray<Output>
+  /** Records that a transform dropped. */
+  readonly filtered: number
+  /** How many of those were dropped to prevent a loop. */
+  readonly looping?: number
+  /** The total records and compressed bytes of all outputs. */
+  readonly records: number
+  readonly bytes: number
+  /** The only output is a source batch that was not decoded. */
+  readonly passesThrough?: true
+  /** The oldest and newest record timestamps, in milliseconds since the epoch; 0 without outputs. */
+  readonly oldestTimestamp: bigint
+  readonly newestTimestamp: bigint
+}
+
+/** A record on which a transform failed. */
+export interface CopyFailure {
+  readonly original: MirrorRecord
+  readonly deliveryCount: number
+  readonly transform: string
+  readonly retriable: boolean
+  readonly error: Error
+}
+
+export interface CopiedDelivery {
+  readonly units: ReadonlyArray<CopyUnit>
+  readonly failures: ReadonlyArray<CopyFailure>
+  /**
+   * The offset at which the copy ran out of time or, in an ordered flow, that of the first record to retry. No record at or
+   * after it was copied. null if `units` and `failures` cover the whole delivery.
+   */
+  readonly stoppedAt: number | null
+}
+
+export interface CopyRules {
+  /** The target topic of the delivery's topic, before transforms. */
+  readonly targetTopic: string
+  /** null if the flow has no transforms. */
+  readonly chain: TransformChain | null
+  /** Whether the chain drops a record to prevent a loop. */
+  readonly isLooping?: (headers: ReadonlyArray<Header>) => boolean
+  /** True if partition order must be preserved. A retriable failure then stops the copy. */
+  readonly ordered: boolean
+  /** If true, the copy stops before the next call of the chain. It always makes the first call. */
+  readonly isOutOfTime?: (() => boolean) | undefined
+  /** The maximum size of a merged batch, in bytes. 0 disables merging. Default: `MAX_MERGED_BYTES`. */
+  readonly mergeBytes?: number
+  /** The milliseconds that sending one batch takes. The higher, the larger the batches that are merged. Default: unbounded. */
+  readonly batchMs?: number
+}

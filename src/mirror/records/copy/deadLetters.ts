@@ -1,0 +1,99 @@
+/**
+ * Builds dead-letter records. They contain the original record if a transform failed, and the transformed record if the
+ * target rejected it, or else only its position. The context headers are Kafka Connect's, so that tools for its dead-letter queue work.
+ */
+import type { DeadLetterSettings } from "../../../config/types.ts"
+import { encodeBatch, type Rec } from "../../../kafka/wire/batch/records.ts"
+import type { Output } from "./copyUnit.ts"
+import type { Header, MirrorRecord } from "../transforms/transform.ts"
+
+/** A record for the dead-letter topic, with the cause. */
+export interface DeadLetter {
+  readonly record: MirrorRecord
+  readonly sourceTopic: string
+  /** Kafka Connect's stage names: a transform failed, or the target rejected the record. */
+  readonly stage: "TRANSFORMATION" | "TASK_PUT"
+  /** The transform's or the error's name. */
+  readonly executor: string
+  readonly error: Error
+  readonly atMs: number
+}
+
+export interface DeadLetterContext extends DeadLetterSettings {
+  readonly flow: string
+  readonly lane: number
+  readonly sourceTopicId: string
+  /** `verify` cannot reproduce the flow's failures, so each dead-letter record has to name its position. */
+  readonly needsPosition: boolean
+  /** The dead-letter topic's partition count. */
+  readonly partitions: number
+}
+
+const PREFIX = "__connect.errors."
+/** The last header of a dead-letter record that `verify` recognizes by its position alone. A recreated topic reuses offsets. */
+const TOPIC_ID = "__onceover.errors.topic.id"
+
+/** A larger dead-letter record is compressed, because the record may have fit its source topic only in that form. */
+const MAX_UNCOMPRESSED_BYTES = 64 * 1024
+
+const textHeader = (key: string, value: string): Header => ({ key: Buffer.from(key), value: Buffer.from(value) })
+const header = (key: string, value: string): Header => textHeader(PREFIX + key, value)
+
+/** Those of Connect's context headers (DeadLetterQueueReporter) that cannot quote the record, in Connect's order. */
+const positionHeaders = (letter: DeadLetter, { flow, lane }: DeadLetterContext): ReadonlyArray<Header> => [
+  header("topic", letter.sourceTopic),
+  header("partition", String(letter.record.partition)),
+  header("offset", String(letter.record.offset)),
+  header("connector.name", flow),
+  header("task.id", String(lane)),
+  header("stage", letter.stage),
+  header("class.name", letter.executor),
+  header("exception.class.name", letter.error.name)
+]
+
+const messageHeaders = ({ message, stack = "" }: Error): ReadonlyArray<Header> => [
+  header("exception.message", message),
+  header("exception.stacktrace", stack)
+]
+
+/** Reads the flow and source offset from the context headers. Returns null if the record has none. */
+export const readOrigin = (headers: ReadonlyArray<Header>) => {
+  // The last header counts, because the source record may have had context headers of its own.
+  const read = (key: string) => headers.findLast((one) => one.key.toString() === PREFIX + key)?.value?.toString()
+  const [flow, topic] = [read("connector.name"), read("topic")]
+  if (flow === undefined || topic === undefined) return null
+  const last = headers.at(-1)
+  const topicId = last?.key.toString() === TOPIC_ID ? String(last.value) : null
+  return { flow, topic, topicId, partition: Number(read("partition")), offset: Number(read("offset")) }
+}
+
+/** It has a key, a value and the current time, so that a topic with any configs accepts and keeps it. */
+const buildPosition = (letter: DeadLetter, context: DeadLetterContext): Rec => ({
+  offset: 0,
+  timestamp: BigInt(Math.floor(letter.atMs)),
+  key: Buffer.from(`${letter.sourceTopic}-${letter.record.partition}@${letter.record.offset}`),
+  value: Buffer.alloc(0),
+  headers: [...positionHeaders(letter, context), textHeader(TOPIC_ID, context.sourceTopicId)]
+})
+
+const buildCopy = (letter: DeadLetter, context: DeadLetterContext): Rec => {
+  const headers = [...letter.record.headers]
+  if (context.contextHeaders || context.needsPosition) headers.push(...positionHeaders(letter, context))
+  if (context.contextHeaders) headers.push(...messageHeaders(letter.error))
+  if (context.needsPosition) headers.push(textHeader(TOPIC_ID, context.sourceTopicId))
+  return { ...letter.record, offset: 0, headers }
+}
+
+/** Encodes one record as a batch for the dead-letter topic. */
+export const encodeDeadLetter = (letter: DeadLetter, context: DeadLetterContext): Output => {
+  const record = context.content === "position" ? buildPosition(letter, context) : buildCopy(letter, context)
+  const plain = encodeBatch([record], { codec: "none" })
+  const compressed = plain.length > MAX_UNCOMPRESSED_BYTES ? encodeBatch([record], { codec: "gzip" }) : plain
+  return {
+    topic: context.topic,
+    partition: letter.record.partition % context.partitions,
+    bytes: compressed.length < plain.length ? compressed : plain,
+    recordCount: 1,
+    offsets: letter.record.offset
+  }
+}

@@ -1,0 +1,54 @@
+/** Leaves out the records that `onceover skip` names. They are acknowledged in order, like records that a transform drops. */
+import { type RangeSet, size } from "../../../util/offsetRanges.ts"
+import type { CopiedDelivery, CopyFailure, CopyUnit } from "../copy/copyUnit.ts"
+import type { Delivery } from "../sources/delivery.ts"
+import { deliveryFrom, deliveryWithin } from "./retryQueue.ts"
+
+export interface Skips {
+  /** The number of skipped records in all partitions. When it changes, the lane's retry queue is retried at once. */
+  readonly count: () => number
+  /** The skipped offsets of the delivery's partition. */
+  readonly of: (delivery: Delivery) => RangeSet
+  /** The command line that skips this record. */
+  readonly commandFor: (delivery: Delivery, offset: number) => string
+}
+
+/** Appends the command that skips a record to the reason why it cannot be mirrored. */
+export const suggestSkip = (
+  skips: Skips | null | undefined,
+  reason: string,
+  delivery: Delivery,
+  offset: number
+): string => skips ? `${reason}. To leave the record out, run: ${skips.commandFor(delivery, offset)}` : reason
+
+const unitWithoutOutput = (accept: RangeSet): CopyUnit => ({
+  accept,
+  gaps: [],
+  outputs: [],
+  filtered: size(accept),
+  records: 0,
+  bytes: 0,
+  oldestTimestamp: 0n,
+  newestTimestamp: 0n
+})
+
+/** Copies the parts of a delivery around `skipped`, which must be a subset of its offsets. */
+export const copyAround = async (
+  delivery: Delivery,
+  skipped: RangeSet,
+  copy: (part: Delivery) => Promise<CopiedDelivery>
+): Promise<CopiedDelivery> => {
+  const units: Array<CopyUnit> = []
+  const failures: Array<CopyFailure> = []
+  let rest = delivery
+  for (const range of skipped) {
+    const before = await copy(deliveryWithin(rest, range.first === 0 ? [] : [{ first: 0, last: range.first - 1 }]))
+    units.push(...before.units)
+    failures.push(...before.failures)
+    if (before.stoppedAt !== null) return { units, failures, stoppedAt: before.stoppedAt }
+    units.push(unitWithoutOutput([range]))
+    rest = deliveryFrom(rest, range.last + 1)
+  }
+  const last = await copy(rest)
+  return { units: [...units, ...last.units], failures: [...failures, ...last.failures], stoppedAt: last.stoppedAt }
+}

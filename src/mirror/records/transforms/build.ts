@@ -1,0 +1,74 @@
+/** Builds a flow's transform chain from its configuration. A chain is null without transforms, so that batches pass through. */
+import { Effect } from "effect"
+import { isUserCode, readCallSettings } from "../../../config/transforms.ts"
+import type { TransformSpec } from "../../../config/types.ts"
+import { makeBuiltin } from "./builtin.ts"
+import { limitConcurrency, makeCaller, measureCalls, type OnTransformCall } from "./calls.ts"
+import { makeChain, type TransformChain } from "./chain.ts"
+import { openModule } from "./module.ts"
+import { TransformError } from "./parameters.ts"
+import { makePredicate, withPredicate } from "./predicates.ts"
+import { findProvided } from "./provided.ts"
+import { limitRetries, retryInPlace } from "./retries.ts"
+import type { ApplyStep, TransformStep } from "./transform.ts"
+
+type Specs = ReadonlyArray<TransformSpec>
+
+const tryBuilding = <A>(build: () => A): Effect.Effect<A, TransformError> =>
+  Effect.catchDefect(Effect.sync(build), (error) => error instanceof TransformError ? error : Effect.die(error))
+
+const addPredicate = (step: TransformStep, { negate, predicate }: TransformSpec) =>
+  tryBuilding(() => predicate === null ? step : withPredicate(step, makePredicate(predicate), negate))
+
+const failUnopened: ApplyStep = () => {
+  throw new Error("the transform was not opened")
+}
+
+const buildStep = (spec: TransformSpec): Effect.Effect<TransformStep, TransformError> =>
+  tryBuilding(() => isUserCode(spec) ? { name: spec.name, apply: failUnopened } : makeBuiltin(spec))
+
+const openStep = Effect.fnUntraced(function*(spec: TransformSpec) {
+  if (!isUserCode(spec)) return yield* buildStep(spec)
+  const settings = readCallSettings(spec)
+  const transform = spec.type === "module" ? yield* openModule(spec) : yield* findProvided(spec.name)
+  const { apply, close } = makeCaller(transform, settings)
+  yield* Effect.addFinalizer(() => Effect.sync(close))
+  return { name: spec.name, apply, concurrency: settings.concurrency }
+})
+
+const limitStep = (step: TransformStep): TransformStep =>
+  step.concurrency === undefined ? step : { ...step, apply: limitConcurrency(step.apply, step.concurrency) }
+
+const toChain = (steps: ReadonlyArray<TransformStep>): TransformChain | null =>
+  steps.length === 0 ? null : makeChain(steps.map(limitStep))
+
+/** A chain that predicts target topics (routed.ts). It loads none of the user's code, and fails a record that needs it. */
+export const buildChain = (specs: Specs): Effect.Effect<TransformChain | null, TransformError> =>
+  Effect.map(
+    Effect.forEach(specs, (spec) => Effect.flatMap(buildStep(spec), (step) => addPredicate(step, spec))),
+    toChain
+  )
+
+/** Opens the transforms of a running flow. Each lane calls the result, because `concurrency` applies to one lane. */
+export const openLaneChains = Effect.fnUntraced(function*(specs: Specs, onCall: OnTransformCall = () => {}) {
+  const steps: Array<TransformStep> = []
+  for (const spec of specs) {
+    const step = yield* openStep(spec)
+    const measured = step.onEnvelope === undefined ? measureCalls(step, onCall) : step.apply
+    const apply = limitRetries(measured, readCallSettings(spec).maxRetries)
+    steps.push(yield* addPredicate({ ...step, apply }, spec))
+  }
+  return () => toChain(steps)
+})
+
+/** Opens the transforms for a command such as `verify`, which has no retry queue. */
+export const openCommandChain = Effect.fnUntraced(function*(specs: Specs) {
+  const signal = yield* Effect.abortSignal
+  const steps: Array<TransformStep> = []
+  for (const spec of specs) {
+    const step = yield* openStep(spec)
+    const apply = isUserCode(spec) ? retryInPlace(step.apply, readCallSettings(spec).maxRetries, signal) : step.apply
+    steps.push(yield* addPredicate({ ...step, apply }, spec))
+  }
+  return toChain(steps)
+})

@@ -1,0 +1,112 @@
+/** Calls a user's transform within its `timeout.ms` and its `concurrency`. A synchronous call allocates no promise. */
+import { Predicate } from "effect"
+import type { CallSettings } from "../../../config/transforms.ts"
+import type { Transform } from "./api.ts"
+import type { ApplyStep, TransformStep } from "./transform.ts"
+import { fromUser, toUser } from "./userRecord.ts"
+
+class CallAborted extends Error {
+  override readonly name = "CallAborted"
+  readonly retriable = true
+}
+
+const FLOW_ENDED = "the flow has ended"
+
+/** `close` aborts the calls in progress and fails later ones, so that none uses the resources of a closed module. */
+export const makeCaller = (transform: Transform, { params, timeoutMs }: CallSettings) => {
+  const inProgress = new Set<(why: string) => void>()
+  let isClosed = false
+
+  const awaitResult = (result: PromiseLike<unknown>, controller: AbortController): Promise<unknown> => {
+    const aborted = Promise.withResolvers<never>()
+    const abort = (why: string): void => {
+      const error = new CallAborted(why)
+      // This comes first, because the error with which the transform reacts to the signal is not retriable.
+      aborted.reject(error)
+      controller.abort(error)
+    }
+    const timer = setTimeout(abort, timeoutMs, `did not complete within ${timeoutMs / 1_000} s (timeout.ms)`)
+    inProgress.add(abort)
+    return Promise.race([aborted.promise, result]).finally(() => {
+      clearTimeout(timer)
+      inProgress.delete(abort)
+    })
+  }
+
+  const apply: ApplyStep = (record) => {
+    if (isClosed) throw new CallAborted(FLOW_ENDED)
+    const view = toUser(record)
+    // The user may mutate the record, so a copy is kept for comparison.
+    const before = { ...view }
+    const controller = new AbortController()
+    const result = transform(view, {
+      params,
+      // Node creates a controller's signal on first use, which costs more than a simple transform.
+      get signal() {
+        return controller.signal
+      }
+    })
+    return Predicate.isPromiseLike(result)
+      ? awaitResult(result, controller).then((settled) => fromUser(settled, record, before))
+      : fromUser(result, record, before)
+  }
+
+  const close = (): void => {
+    isClosed = true
+    for (const abort of inProgress) abort(FLOW_ENDED)
+  }
+  return { apply, close }
+}
+
+/** Reports the end of each call. The call fails with what `onFailure` returns. */
+export const watchCall = (
+  call: () => ReturnType<ApplyStep>,
+  onSuccess: () => void,
+  onFailure: (thrown: unknown) => unknown
+): ReturnType<ApplyStep> => {
+  const succeed = <A>(result: A): A => {
+    onSuccess()
+    return result
+  }
+  const fail = (thrown: unknown): never => {
+    throw onFailure(thrown)
+  }
+  try {
+    const result = call()
+    return result instanceof Promise ? result.then(succeed, fail) : succeed(result)
+  } catch (thrown) {
+    return fail(thrown)
+  }
+}
+
+/** Calls above the limit wait, and start in the order in which they were made. */
+export const limitConcurrency = (apply: ApplyStep, limit: number): ApplyStep => {
+  const waiting: Array<() => void> = []
+  let running = 0
+  const release = (): void => {
+    const next = waiting.shift()
+    if (next === undefined) running--
+    else next()
+  }
+  const start: ApplyStep = (record) =>
+    watchCall(() => apply(record), release, (thrown) => {
+      release()
+      return thrown
+    })
+  return (record) => {
+    if (running === limit) return new Promise<void>((resume) => waiting.push(resume)).then(() => start(record))
+    running++
+    return start(record)
+  }
+}
+
+export type OnTransformCall = (transform: string, seconds: number, hasFailed: boolean) => void
+
+export const measureCalls = ({ apply, name }: TransformStep, onCall: OnTransformCall): ApplyStep => (record) => {
+  const startMs = performance.now()
+  const report = (hasFailed: boolean): void => onCall(name, (performance.now() - startMs) / 1_000, hasFailed)
+  return watchCall(() => apply(record), () => report(false), (thrown) => {
+    report(true)
+    return thrown
+  })
+}

@@ -1,0 +1,66 @@
+/** Polls the lag, and keeps its gauges true: a partition that the source has not reported lately has no lag gauge. */
+import { Clock, Effect, Schedule } from "effect"
+import type { FlowMetrics } from "../../../metrics/flowMetrics.ts"
+import { skipAvoidedBrokers } from "../../../kafka/wire/avoidedBrokers.ts"
+import { partitionIndexes } from "../../../kafka/wire/partitionName.ts"
+import { observeLag, type ProgressTracker } from "./lag.ts"
+import { LagAges } from "./lagAge.ts"
+
+export type LagMetrics = Pick<FlowMetrics, "forgetTopic" | "lagSeconds" | "secondsAtRisk" | "unknownLag">
+
+const LAG_INTERVAL_MS = 5_000
+
+/** A partition whose leader never responds must grow stale too. One that is not being mirrored is not stalled. */
+const trackPartitions = ({ state, topics }: ProgressTracker, nowMs: number): void => {
+  for (const { partitions, source, target } of topics()) {
+    for (const partition of partitionIndexes(partitions)) {
+      const at = state.partition(source, partition, target)
+      at.polledAtMs ??= nowMs
+      if (state.topicStates.get(source) !== "mirroring" || at.lagSeconds === 0) at.advancedAtMs = nowMs
+    }
+  }
+}
+
+/** A lane that finishes its last records of a removed topic brings back the topic's state and series. */
+const forgetRemovedTopics = ({ state, topics }: ProgressTracker, metrics: LagMetrics): void => {
+  const kept = new Set([...topics().map(({ source }) => source), ...state.blocked.map(({ topic }) => topic)])
+  for (const { targetTopic, topic } of state.partitions.values()) {
+    if (kept.has(topic)) continue
+    state.forgetTopic(topic)
+    metrics.forgetTopic(targetTopic)
+  }
+}
+
+export const watchLag = (parts: ProgressTracker, metrics: LagMetrics): Effect.Effect<never> => {
+  const { state } = parts
+  const ages = new LagAges(parts, LAG_INTERVAL_MS)
+  let seconds: ReadonlyMap<string, number> = new Map()
+
+  const publish = Effect.map(Clock.currentTimeMillis, (nowMs) => {
+    trackPartitions(parts, nowMs)
+    forgetRemovedTopics(parts, metrics)
+    const stale = state.listStale(nowMs)
+    const current = new Set(parts.topics().map(({ target }) => target))
+    const known = current.difference(new Set(stale.map(({ targetTopic }) => targetTopic)))
+    metrics.unknownLag(stale)
+    metrics.lagSeconds(new Map(seconds.entries().filter(([topic]) => known.has(topic))))
+    metrics.secondsAtRisk(state.secondsAtRisk(nowMs))
+  })
+
+  const poll = Effect.gen(function*() {
+    state.lagFailure = yield* Effect.match(skipAvoidedBrokers(observeLag(parts)), {
+      onSuccess: () => parts.cluster.problems()[0]?.message ?? null,
+      onFailure: ({ message }) => message
+    })
+    // Also after a failure: the records that were waiting keep getting older.
+    seconds = yield* ages.update()
+  })
+
+  // A silent broker holds a poll for much longer than the last result is valid.
+  const publishMeanwhile = Effect.schedule(publish, Schedule.spaced(LAG_INTERVAL_MS))
+  return Effect.raceFirst(poll, publishMeanwhile).pipe(
+    Effect.andThen(publish),
+    Effect.andThen(Effect.sleep(LAG_INTERVAL_MS)),
+    Effect.forever
+  )
+}

@@ -1,0 +1,78 @@
+/**
+ * An open transaction on the source stops every read_committed consumer at its first record. After a minute this reports
+ * it, with the offset that `kafka-transactions.sh abort --start-offset` needs.
+ */
+import { Clock, Effect } from "effect"
+import { LogOnChange } from "../../../util/logOnChange.ts"
+import { pluralize } from "../../../util/plural.ts"
+import { nowMs } from "../../../kafka/wire/retry.ts"
+import type { EndOffsets } from "../../../kafka/admin/endOffsets.ts"
+import type { Log } from "../../../util/log.ts"
+import type { FlowState } from "../../status/flowState.ts"
+
+/** Longer than most applications keep a transaction open. */
+const STALL_TIMEOUT_MS = 60_000
+
+export interface StalledPartition {
+  /** "orders-0" */
+  readonly partition: string
+  /** The first record of the oldest open transaction: the last stable offset. */
+  readonly offset: number
+  /** The number of offsets between the last stable offset and the high watermark. */
+  readonly behind: number
+  /** The high watermark when the stall began. Any open transaction that starts below it is at least as old as the stall. */
+  readonly end: number
+}
+
+/** Detects last stable offsets that do not advance. */
+export class OpenTransactions {
+  readonly #since = new Map<string, { readonly offset: number; readonly end: number; readonly atMs: number }>()
+  readonly #stallTimeoutMs: number
+
+  constructor(stallTimeoutMs = STALL_TIMEOUT_MS) {
+    this.#stallTimeoutMs = stallTimeoutMs
+  }
+
+  /** Returns the partitions whose last stable offset has stayed below the high watermark for the whole timeout. */
+  check({ high, stable }: EndOffsets, now: number): ReadonlyArray<StalledPartition> {
+    const held: Array<StalledPartition> = []
+    for (const [partition, offset] of stable) {
+      const end = high.get(partition) ?? offset
+      const behind = end - offset
+      const before = this.#since.get(partition)
+      if (behind <= 0) this.#since.delete(partition)
+      else if (before?.offset !== offset) this.#since.set(partition, { offset, end, atMs: now })
+      else if (now - before.atMs >= this.#stallTimeoutMs) held.push({ partition, offset, behind, end: before.end })
+    }
+    // Forget deleted topics.
+    for (const partition of this.#since.keys()) if (!stable.has(partition)) this.#since.delete(partition)
+    return held
+  }
+}
+
+const describeOpenTransaction = ({ behind, offset, partition }: StalledPartition): string =>
+  `${partition}: a source transaction that starts at offset ${offset} has been open for over a minute and holds back ${
+    pluralize(behind, "offset")
+  }, for this flow and every read_committed consumer. Check its producer, or abort it with kafka-transactions.sh`
+
+const TASK = "transactions"
+
+/** Reports open transactions in /status, in the metrics and, once each, in the log. */
+export const reportOpenTransactions = (
+  state: FlowState,
+  log: Log,
+  onCount: (task: string, held: number) => void
+): (ends: EndOffsets) => Effect.Effect<void> => {
+  const watch = new OpenTransactions()
+  const changes = new LogOnChange(log)
+  return (ends) =>
+    Effect.map(Effect.all([Clock.currentTimeMillis, nowMs]), ([atMs, sinceStartMs]) => {
+      const held = watch.check(ends, sinceStartMs)
+      // If an earlier run of the flow left this task in /status, it is cleared below.
+      if (held.length === 0 && !state.tasks.has(TASK)) return
+      const found = held.map((one) => ({ id: `${one.partition} ${one.offset}`, message: describeOpenTransaction(one) }))
+      changes.replaceAll(found.map((one) => ({ ...one, level: "warn" })))
+      state.task(TASK, { state: held.length === 0 ? "ok" : "problem", reasons: found.map((one) => one.message), atMs })
+      onCount(TASK, held.length)
+    })
+}

@@ -1,0 +1,33 @@
+/** The topics that a flow has stored in its control topic. Pure. */
+import type { ResolvedFlow } from "../../../config/types.ts"
+import { makeDirectionFilter } from "../commandRecords/directions.ts"
+import { type ControlRecords, TargetNamesRecord } from "../controlTopic/records.ts"
+import { listStoredRoutes } from "./targetIds.ts"
+import { readIdentities } from "./topicIds.ts"
+
+/** A source topic as the control topic knows it. */
+export interface StoredTopic {
+  readonly source: string
+  readonly sourceId: string
+  /** The source cluster's id. Null if the source has no topic ids. */
+  readonly clusterId: string | null
+  readonly target: string | null
+}
+
+/** The topics of this direction. Of a recreated topic, only the newest is listed. */
+export const listStoredTopics = (flow: ResolvedFlow, records: ControlRecords): ReadonlyArray<StoredTopic> => {
+  const routes = new Map(listStoredRoutes(records).map(({ sourceId, target }) => [sourceId, target]))
+  const topics = new Map<string, StoredTopic>()
+  for (const [[source, sourceId], history] of TargetNamesRecord.list(records)) {
+    topics.set(source, { source, sourceId, clusterId: null, target: history.at(-1)?.target ?? null })
+  }
+  for (const [source, ids] of readIdentities(records)) {
+    for (const [sourceId, { cluster }] of ids) {
+      const history = TargetNamesRecord.get(records, [source, sourceId])
+      const target = history?.at(-1)?.target ?? routes.get(sourceId) ?? null
+      topics.set(source, { source, sourceId, clusterId: cluster, target })
+    }
+  }
+  const isOpen = makeDirectionFilter(flow, records)
+  return [...topics.values()].filter(({ source }) => isOpen(source)).sort((a, b) => a.source < b.source ? -1 : 1)
+}

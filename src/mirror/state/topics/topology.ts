@@ -1,0 +1,135 @@
+/**
+ * The flows of one configuration as a graph: a node is a topic on a cluster, an edge is a flow that mirrors it.
+ * The graph is computed from names alone. It knows neither the flows of other files nor names that transforms set.
+ */
+import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
+import { type Naming, namingOf } from "./naming.ts"
+
+interface TopicNode {
+  readonly cluster: string
+  readonly topic: string
+}
+
+/** Names can grow with every hop, so the graph can be infinite. */
+const MAX_HOPS = 16
+const MAX_NODES = 10_000
+/** The suffix that on.topic.recreated: new-topic appends. */
+const GENERATION = /\.\d+$/
+
+const memoize = <K, V>(
+  cache: { get(key: K): V | undefined; set(key: K, value: V): unknown },
+  key: K,
+  make: () => V
+): V => {
+  const value = cache.get(key) ?? make()
+  cache.set(key, value)
+  return value
+}
+
+interface Edge {
+  readonly naming: Naming
+  /** The entries of topic.mapping, by target name. */
+  readonly mappedFrom: ReadonlyMap<string, ReadonlyArray<readonly [source: string, target: string]>>
+  /** Results of queries about this flow. They cannot change while the configuration lives. */
+  readonly results: Map<string, boolean>
+}
+
+const edges = new WeakMap<ResolvedFlow, Edge>()
+
+const getEdge = (config: ResolvedConfig, flow: ResolvedFlow): Edge =>
+  memoize(edges, flow, () => ({
+    // Aliases stand in for cluster ids, which are unknown without a connection.
+    naming: namingOf(config, flow, { sourceId: flow.source, targetId: flow.target }),
+    mappedFrom: Map.groupBy(flow.topicMapping, ([, target]) => target),
+    results: new Map()
+  }))
+
+/** Null if the flow does not mirror the topic. */
+const targetName = (config: ResolvedConfig, flow: ResolvedFlow, topic: string): string | null => {
+  const verdict = getEdge(config, flow).naming.verdict(topic)
+  return verdict.mirrored ? verdict.target : null
+}
+
+/** The source topics that the flow would mirror to `target`, if they existed. */
+const sourceNames = (config: ResolvedConfig, flow: ResolvedFlow, target: string): ReadonlyArray<string> => {
+  const prefix = `${flow.sourceAlias}${flow.replicationPolicySeparator}`
+  const names = new Set([
+    target,
+    ...(target.startsWith(prefix) ? [target.slice(prefix.length)] : []),
+    ...(getEdge(config, flow).mappedFrom.get(target) ?? []).map(([source]) => source)
+  ])
+  return [...names].filter((name) => targetName(config, flow, name) === target)
+}
+
+type Neighbors = (node: TopicNode) => ReadonlyArray<TopicNode>
+
+const downstream = (config: ResolvedConfig, flows: ReadonlyArray<ResolvedFlow>): Neighbors => (node) =>
+  flows.flatMap((flow) => {
+    const topic = flow.source === node.cluster ? targetName(config, flow, node.topic) : null
+    return topic === null ? [] : [{ cluster: flow.target, topic }]
+  })
+
+const upstream = (config: ResolvedConfig, flows: ReadonlyArray<ResolvedFlow>): Neighbors => (node) =>
+  flows.filter((flow) => flow.target === node.cluster).flatMap((flow) =>
+    sourceNames(config, flow, node.topic).map((topic) => ({ cluster: flow.source, topic }))
+  )
+
+/** Yields the start nodes and every node reachable from them, nearest first. */
+function* walk(start: Iterable<TopicNode>, neighbors: Neighbors): Generator<TopicNode, void> {
+  const seen = new Set<string>()
+  let level = [...start]
+  for (let hop = 0; hop <= MAX_HOPS && level.length > 0; hop++) {
+    const next: Array<TopicNode> = []
+    for (const node of level) {
+      const key = JSON.stringify([node.cluster, node.topic])
+      if (seen.has(key)) continue
+      if (seen.add(key).size > MAX_NODES) return
+      yield node
+      next.push(...neighbors(node))
+    }
+    level = next
+  }
+}
+
+/**
+ * Whether the records of a source topic return to the flow's source under a name that the flow mirrors again. Such
+ * records need the provenance header. By default a disabled flow counts, because another process may run it.
+ */
+export const loopsBack = (
+  config: ResolvedConfig,
+  flow: ResolvedFlow,
+  topic: string,
+  through: "all flows" | "enabled flows" = "all flows"
+): boolean =>
+  memoize(getEdge(config, flow).results, `${through} ${topic}`, () => {
+    const first = targetName(config, flow, topic)
+    const flows = config.flows.filter(({ enabled }) => enabled || through === "all flows")
+    return first !== null && flow.reverses === undefined &&
+      walk([{ cluster: flow.target, topic: first }], downstream(config, flows)).some((node) =>
+        node.cluster === flow.source && targetName(config, flow, node.topic) !== null
+      )
+  })
+
+/**
+ * Another cluster from which the records of a source topic reach the same target topic, or null. Flows with transforms
+ * are ignored, because a transform may drop the duplicates.
+ */
+export const findDuplicateRoute = (config: ResolvedConfig, flow: ResolvedFlow, topic: string): string | null => {
+  const target = flow.transforms.length > 0 ? null : targetName(config, flow, topic)
+  const flows = config.flows.filter(({ enabled, transforms }) => enabled && transforms.length === 0)
+  const inbound = flows.filter((other) => other.target === flow.target && other.source !== flow.source)
+  if (target === null || inbound.length === 0) return null
+  const between = flows.filter((other) => other.source !== flow.target && other.target !== flow.target)
+  const origins = walk([{ cluster: flow.source, topic }], upstream(config, between))
+  const deliver = downstream(config, inbound)
+  return walk(origins, downstream(config, between))
+    .find((node) => deliver(node).some((copy) => copy.topic === target))?.cluster ?? null
+}
+
+/** Whether the flow would write to a target topic, if its source had a matching topic. */
+export const mayWriteTo = (config: ResolvedConfig, flow: ResolvedFlow, target: string): boolean =>
+  memoize(
+    getEdge(config, flow).results,
+    `writes ${target}`,
+    () => [target, target.replace(GENERATION, "")].some((name) => sourceNames(config, flow, name).length > 0)
+  )

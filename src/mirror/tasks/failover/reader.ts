@@ -1,0 +1,12 @@
+/** The connections from which snapshots of one flow are read. A command opens its own, and the service has the flow's. */
+import type { Effect } from "effect"
+import type { ControlLog } from "../../state/controlTopic/controlLog.ts"
+import type { GroupPassRequest, GroupPassResult } from "../sync/groupPass.ts"
+import type { SnapshotContext } from "./context.ts"
+
+export interface FlowReader extends Omit<SnapshotContext, "records" | "topics"> {
+  readonly controlLog: ControlLog
+  readonly passGroups: (request: GroupPassRequest) => Effect.Effect<GroupPassResult, { readonly message: string }>
+  /** The groups of other files' mirrors on the source. */
+  readonly mirrorGroups?: Effect.Effect<ReadonlySet<string>, { readonly message: string }>
+}

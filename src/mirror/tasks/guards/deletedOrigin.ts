@@ -1,0 +1,68 @@
+/**
+ * Refuses a flow that is to restore a deleted topic from its copy. The provenance header would drop every record as having
+ * come from the target, although the target no longer has it.
+ */
+import { Effect } from "effect"
+import { fetchStartedOffsets } from "../../../kafka/admin/groupOffsets.ts"
+import { startOf } from "../../../config/flowStart.ts"
+import { listTopics } from "../../../util/plural.ts"
+import { wasRecreated } from "../../../kafka/wire/topicId.ts"
+import { listFlowsWritingTo } from "../../guarantees/ledgerLifecycle/otherFlows.ts"
+import { needsProvenance, PROVENANCE_HEADER, readProvenance } from "../../state/topics/provenance.ts"
+import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
+import { findCopy, openLogs, readFrom, SEARCH_CONCURRENCY } from "./copies.ts"
+import type { Facts } from "./facts.ts"
+import { type Guard, NO_FINDINGS } from "./guard.ts"
+
+/** Returns the topics whose oldest records came from an earlier target topic of the same name. */
+export const findDeletedOrigins = Effect.fnUntraced(
+  function*({ clusters, config, flow, topics }: Pick<Facts, "clusters" | "config" | "flow" | "topics">) {
+    const filtered = topics.filter(({ source, target }) =>
+      source === target && needsProvenance(config, flow, clusters, source)
+    )
+    if (filtered.length === 0 || flow.onTargetRecreated === "continue") return []
+    const names = filtered.map(({ source }) => source)
+    const sources = yield* openLogs(clusters.source, names, { sampling: true })
+    const targets = yield* openLogs(clusters.target, names, { sampling: true })
+    const routes = Map.groupBy(
+      (yield* listFlowsWritingTo(clusters.source)).flatMap((other) => other.routes),
+      ({ target }) => target
+    )
+    const isDeleted = Effect.fnUntraced(function*({ source: name }: MirroredTopic) {
+      const logs = targets.get(name) ?? []
+      const isUnused = logs.every(({ end }) => end === 0)
+      if (!isUnused && !routes.get(name)?.some(({ sourceId }) => wasRecreated(sourceId, logs[0]?.topicId ?? ""))) {
+        return false
+      }
+      const source = sources.get(name)?.find(({ stable, start }) => stable > start)
+      if (source === undefined) return false
+      const copy = (yield* readFrom(source, 0)).findLast(({ headers }) =>
+        readProvenance(headers).includes(clusters.targetId)
+      )
+      const target = logs[source.partition]
+      if (copy === undefined || target === undefined) return copy !== undefined
+      const original = yield* findCopy(target, copy)
+      return original === "none" || original === "older"
+    })
+    return yield* Effect.filter(filtered, isDeleted, { concurrency: SEARCH_CONCURRENCY })
+  },
+  Effect.scoped
+)
+
+export const deletedOrigin: Guard = {
+  task: "deleted origin",
+  subject: "whether the target has the records that came from it",
+  when: "start",
+  run: Effect.fnUntraced(function*(facts) {
+    const { clusters, flow } = facts
+    const positions = yield* fetchStartedOffsets(clusters.source, flow.groupId, flow.groupProtocol.value)
+    const started = new Set(positions.values().map(({ topic }) => topic))
+    const topics = facts.topics.filter(({ source }) => !started.has(source) && startOf(flow, source) !== "latest")
+    const found = yield* findDeletedOrigins({ ...facts, topics })
+    if (found.length === 0) return NO_FINDINGS
+    const message = `"${flow.target}" no longer has the records of ${
+      listTopics(found.map(({ source }) => source))
+    } that "${flow.source}" got from it, but their ${PROVENANCE_HEADER} header would keep this flow from restoring them. To restore them, stop the flow from "${flow.target}" and set provenance.header.enabled: false on this one. Afterwards, set on.topic.recreated: new-topic on the stopped flow, or it will duplicate them. To leave them out, set on.target.recreated: continue`
+    return { findings: [{ severity: "refuse", message }] }
+  })
+}

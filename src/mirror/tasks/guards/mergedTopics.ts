@@ -1,0 +1,30 @@
+/** Warns where several source topics go to one target topic, which can follow only the configs that they agree on. */
+import { Effect } from "effect"
+import { mergeConfigs, makeConfigRules } from "../../state/topics/configs.ts"
+import { sourcesByTarget } from "../../state/topics/destinations.ts"
+import { ADVISORY, type Guard, warnings } from "./guard.ts"
+
+const MAX_NAMES = 5
+
+export const mergedTopics: Guard = {
+  ...ADVISORY,
+  task: "merged-topics",
+  subject: "target topics with several source topics",
+  run: Effect.fnUntraced(function*({ chain, flow, sourceConfigs, topics }) {
+    const merged = [...sourcesByTarget(chain, topics)].filter(([, sources]) => sources.length > 1)
+    if (merged.length === 0) return warnings([])
+    const described = yield* sourceConfigs
+    const { copies } = makeConfigRules(flow.control)
+    return warnings(merged.map(([target, sources]) => {
+      const configs = sources.map((source) => described.get(source)).flatMap((one) =>
+        one?.ok === true ? [one.settings] : []
+      )
+      const conflicting = mergeConfigs(configs).conflicting.filter((name) => copies(target, name)).toSorted()
+      const names = sources.toSorted().slice(0, MAX_NAMES).join(", ") + (sources.length > MAX_NAMES ? ", ..." : "")
+      return `topic ${target} on "${flow.target}" receives ${sources.length} source topics (${names}) and gets only the configs that they agree on, and at least their longest retention` +
+        (conflicting.length === 0
+          ? ""
+          : `. They differ in ${conflicting.join(", ")}: set these on ${target} and list them in topic.settings.pinned`)
+    }))
+  })
+}

@@ -1,0 +1,36 @@
+/** Runs commands as an operator types them, or as a finding prints them. */
+import { assert } from "@effect/vitest"
+import { Effect, Logger } from "effect"
+import { parseCommandLine } from "../../../src/cli/commandLine.ts"
+import { renderPromote } from "../../../src/cli/promoteCommand.ts"
+import { offsetsOf } from "../../../src/commands/offsets.ts"
+import { operate } from "../../../src/commands/operate/operate.ts"
+import { promoteService } from "../../../src/commands/promote/promote.ts"
+import { reverseService } from "../../../src/commands/reverse/reverse.ts"
+
+const promote = (config, request) =>
+  Effect.map(promoteService(config, request), (report) => ({ ...report, text: renderPromote(report) }))
+
+const TOOLS = { offsets: offsetsOf, operate, promote, reverse: reverseService }
+
+const runWords = (world, words) => {
+  const line = parseCommandLine(words)
+  assert.property(TOOLS, line.command ?? "", line.message)
+  return Effect.provide(TOOLS[line.command](world.loaded, line.request), Logger.layer([]))
+}
+
+/** `line` has neither the program's name nor the file. */
+export const runLine = (world, line: string) => runWords(world, [...line.split(" "), "onceover.yaml"])
+
+export const runRemedy = (world, { remedies }) =>
+  runWords(world, remedies.find(({ command }) => command).command.slice(1))
+
+/** Asserts which findings have stopped the command, each as "code subject", and returns them. */
+export const assertStoppedBy = (report, ...expected: ReadonlyArray<string>) => {
+  const stops = report.flows.flatMap(({ findingDetails }) => findingDetails).filter(({ outcome }) =>
+    outcome === "stops"
+  )
+  const found = stops.map(({ code, subject }) => `${code} ${subject.name}`)
+  assert.deepStrictEqual(found, expected, stops.map(({ message }) => message).join("\n"))
+  return stops
+}

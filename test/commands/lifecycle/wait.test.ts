@@ -1,0 +1,94 @@
+/** `promote --wait`, and what `promote` reuses of earlier comparisons. */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect, Fiber, Logger } from "effect"
+import { promoteService } from "../../../src/commands/promote/promote.ts"
+import { reverseService } from "../../../src/commands/reverse/reverse.ts"
+import { verifyService } from "../../../src/commands/verify/verify.ts"
+import { valuesOf } from "../../mirror/flowWorld.ts"
+import { LONG, makeLifecycleWorld } from "./world.ts"
+
+const SELECTION = { flow: null, topics: null }
+const INCREMENTAL = { ...SELECTION, from: null, to: null, sample: null, incremental: { stores: true } }
+
+const makeWorld = Effect.gen(function*() {
+  const world = yield* makeLifecycleWorld()
+  yield* world.run
+  yield* world.until("the first records", () => world.values("orders").length === 3)
+  let count = 0
+  const producer = yield* Effect.forkScoped(
+    Effect.forever(Effect.delay(Effect.sync(() => world.append("orders", 0, `n${count++}`)), 200))
+  )
+  return { ...world, stopProducer: Fiber.interrupt(producer), countProduced: () => count + 3 }
+})
+
+describe.concurrent("promote --wait", () => {
+  it.live("compares while the producer runs, and promotes once it has stopped", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld
+      const lines: Array<string> = []
+      const request = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }
+      const running = yield* Effect.forkScoped(promoteService(world.loaded, request, (line) => void lines.push(line)))
+      yield* world.until("the wait", () => lines.some((line) => /still waiting.*being written to orders/.test(line)))
+      yield* world.stopProducer
+      const [flow] = (yield* Fiber.join(running)).flows
+      assert.deepInclude(flow, { problems: [], promoted: true })
+      const { earlier, source } = flow!.verified!.partitions[0]!
+      assert.isAtLeast(earlier!.records, 3)
+      assert.strictEqual(earlier!.records + source.records, world.countProduced())
+      assert.lengthOf(world.unread("app"), world.countProduced() - 3)
+    }), LONG)
+
+  it.live(
+    "moves no group if a producer writes in the quiet period, after the comparison",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld
+        yield* world.stopProducer
+        const steps: Array<string> = []
+        const request = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }
+        const { ok } = yield* promoteService(world.loaded, request, (line) => {
+          const [step] = /accounting|moving the groups/.exec(line) ?? []
+          if (step !== undefined && steps.push(step) === 1) world.append("orders", 0, "late")
+        })
+        assert.isTrue(ok)
+        assert.deepStrictEqual(steps, ["accounting", "accounting", "moving the groups"])
+        assert.strictEqual(world.unread("app").at(-1), "late")
+      }),
+    LONG
+  )
+
+  it.live("names the running clients at its deadline, and a difference at once", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld
+      const late = yield* world.promote({ waitMs: 1_000 })
+      assert.match(late.text, /still being written to orders[^]*NOT promoted/)
+      world.produceOnTarget("foreign")
+      assert.match((yield* world.promote({ waitMs: 3_600_000 })).text, /1 foreign[^]*NOT promoted/)
+    }), LONG)
+})
+
+it.live(
+  "promote continues from the last comparison in either direction, and a dry run stores nothing",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeLifecycleWorld()
+      const verify = verifyService(world.loaded, INCREMENTAL, () => {})
+      const countRead = ({ flows }: Effect.Success<ReturnType<typeof world.promote>>) =>
+        flows[0]?.verified?.partitions.map(({ earlier, source }) => [earlier?.records, source.records])
+      yield* world.run
+      yield* world.until("the first records", () => world.values("orders").length === 3)
+      yield* verify
+      world.append("orders", 0, "d")
+      assert.deepStrictEqual(countRead(yield* world.promote({ dryRun: true })), [[3, 1]])
+      assert.deepStrictEqual(countRead(yield* world.promote()), [[3, 1]])
+      world.produceOnTarget("e", "f")
+      yield* reverseService(world.loaded, { ...SELECTION, stranded: null, dryRun: false })
+      yield* world.until("the records on east", () => valuesOf(world.east, "orders").length === 6)
+      assert.isTrue((yield* verify).equal)
+      world.produceOnTarget("g")
+      const back = yield* world.promote({ to: "east" })
+      assert.isTrue(back.ok, back.text)
+      assert.deepStrictEqual(countRead(back), [[2, 1]])
+    }).pipe(Effect.provide(Logger.layer([]))),
+  LONG
+)

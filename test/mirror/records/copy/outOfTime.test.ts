@@ -1,0 +1,63 @@
+import { assert, it } from "vitest"
+import { copyDelivery } from "../../../../src/mirror/records/copy/copy.ts"
+import { sourceOffset } from "../../../../src/mirror/records/copy/copyUnit.ts"
+import { splitUnfinished } from "../../../../src/mirror/records/lane/workPace.ts"
+import type { Delivery } from "../../../../src/mirror/records/sources/delivery.ts"
+import { makeChain } from "../../../../src/mirror/records/transforms/chain.ts"
+import type { ApplyStep } from "../../../../src/mirror/records/transforms/transform.ts"
+import { rangeSet, size } from "../../../../src/util/offsetRanges.ts"
+import { splitBatches } from "../../../../src/kafka/wire/batch/recordBatch.ts"
+import { encodeBatch } from "../../../../src/kafka/wire/batch/records.ts"
+
+const FOUR = [0, 1, 2, 3].map((offset) => ({ offset, timestamp: 1n, key: null, value: null, headers: [] }))
+
+/** It starts inside a batch, lacks offset 7, and has gaps between and after its batches. */
+const DELIVERY: Delivery = {
+  topic: "orders",
+  topicId: "id",
+  partition: 0,
+  acquiredAtMs: 0,
+  token: null,
+  ranges: [{ first: 1, last: 6, deliveryCount: 1 }, { first: 8, last: 17, deliveryCount: 1 }],
+  batches: ([[0, "none"], [6, "none"], [12, "gzip"]] as const).flatMap(([baseOffset, codec]) =>
+    splitBatches(encodeBatch(FOUR, { codec })).map((view) => ({ view, baseOffset }))
+  )
+}
+const RECORDS = [1, 2, 3, 6, 8, 9, 12, 13, 14, 15]
+const FAILING = 8
+
+it.each([1, 3])(
+  "copies that run out of time cover every offset once, with one call each (concurrency %i)",
+  async (concurrency) => {
+    for (let callsInTime = 0; callsInTime < RECORDS.length; callsInTime++) {
+      const called: Array<number> = []
+      const written: Array<number> = []
+      const apply: ApplyStep = (record) => {
+        called.push(record.offset)
+        return record.offset === FAILING ? Promise.reject(new Error("bad")) : Promise.resolve(record)
+      }
+      const rules = { targetTopic: "copy", ordered: true, chain: makeChain([{ name: "t", apply, concurrency }]) }
+      const parts: Array<Delivery> = []
+      for (let next: Delivery | null = DELIVERY; next !== null;) {
+        const limit = called.length + callsInTime
+        const { copied, delivery, rest } = splitUnfinished(
+          next,
+          await copyDelivery(next, { ...rules, isOutOfTime: () => called.length >= limit })
+        )
+        const covered = [
+          ...copied.units.flatMap(({ accept, gaps }) => [...accept, ...gaps]),
+          ...copied.failures.map(({ original: { offset } }) => ({ first: offset, last: offset }))
+        ]
+        assert.deepStrictEqual(rangeSet(covered), rangeSet(delivery.ranges))
+        for (const output of copied.units.flatMap(({ outputs }) => outputs)) {
+          for (let n = 0; n < output.recordCount; n++) written.push(sourceOffset(output, n))
+        }
+        parts.push(delivery)
+        next = rest
+      }
+      assert.isAbove(parts.length, 1)
+      assert.strictEqual(size(parts.flatMap(({ ranges }) => ranges)), size(DELIVERY.ranges))
+      assert.deepStrictEqual([called, written], [RECORDS, RECORDS.filter((offset) => offset !== FAILING)])
+    }
+  }
+)

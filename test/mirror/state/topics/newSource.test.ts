@@ -1,0 +1,34 @@
+/** A lost source cluster is replaced by an empty one under the same alias. The target must keep the old topics. */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { makeEmbedded } from "../../../kit/embedded/embedded.ts"
+import { serve } from "../../../kit/embedded/server.ts"
+import type { Plain } from "../../../kit/configFile.ts"
+import { makeFlowWorld } from "../../flowWorld.ts"
+import { removeTopic } from "../../removeTopic.ts"
+
+const LONG = { timeout: 60_000 }
+
+describe("an empty cluster that replaces a lost source", () => {
+  it.live(
+    "makes sync.topic.deletes delete only target topics that came from the new cluster",
+    () =>
+      Effect.gen(function*() {
+        const clusters: Record<string, Plain> = {}
+        const world = yield* makeFlowWorld({ "sync.topic.deletes": true }, { clusters })
+        for (const topic of ["orders", "payments"]) world.east.createTopic(topic)
+        world.append("orders", 0, "a", "b")
+        yield* world.runAs({}, { untilCaughtUp: true })
+        const recreated = yield* makeEmbedded({ clusterId: "other-cluster-000000000", seed: 2 })
+        clusters["east"] = { "bootstrap.servers": (yield* Effect.orDie(serve(recreated))).bootstrap }
+        for (const topic of ["payments", "short"]) recreated.createTopic(topic)
+        yield* world.run
+        yield* world.until("its topics are mirrored", () => world.west.state.topics.has("east.short"))
+        yield* removeTopic(recreated, "short")
+        // orders has been absent for longer.
+        yield* world.until("what was its own is gone", () => !world.west.state.topics.has("east.short"))
+        assert.deepStrictEqual(world.values("east.orders"), ["a", "b"])
+      }),
+    LONG
+  )
+})
