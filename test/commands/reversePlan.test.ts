@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { oppositeOf } from "../../src/config/reverseFlow.ts"
-import * as Kinds from "../../src/mirror/state/controlTopic/records.ts"
+import * as Kinds from "../kit/controlRecords.ts"
 import type { Finding } from "../../src/mirror/state/findings/finding.ts"
 import { findWaitingReplays } from "../../src/commands/reverse/checks.ts"
 import type { ReversalInventory } from "../../src/commands/reverse/inventory.ts"

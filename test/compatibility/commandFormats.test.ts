@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { readCommands } from "../../src/mirror/state/commandRecords/flowCommands.ts"
-import * as Kinds from "../../src/mirror/state/controlTopic/records.ts"
+import * as Kinds from "../kit/controlRecords.ts"
 import { removeTopic } from "../mirror/removeTopic.ts"
 import { hasRead } from "../mirror/worldGroups.ts"
 import { LONG, makeLifecycleWorld } from "../commands/lifecycle/world.ts"

@@ -1,6 +1,6 @@
 /** The bytes that a replay stores, and what readers make of them. Never change the expected bytes. */
 import { assert, describe, it } from "@effect/vitest"
-import { ReplayRecord, ReplayStartRecord } from "../../src/mirror/state/controlTopic/records.ts"
+import { ReplayRecord, ReplayStartRecord } from "../../src/mirror/state/commandRecords/controlRecords.ts"
 import { OffsetMap, targetMapOf } from "../../src/mirror/guarantees/offsets/offsetMap.ts"
 import {
   decodeMapRecord,

@@ -7,11 +7,9 @@ import type { Partition } from "../../kafka/group/fetch/fetchPartition.ts"
 import { type OnRecords, readRange } from "../../kafka/group/fetch/rangeReader.ts"
 import { listCuts } from "../../mirror/state/commandRecords/cuts.ts"
 import { findOpenings } from "../../mirror/state/commandRecords/directions.ts"
-import {
-  type ControlRecords,
-  StartPositionRecord,
-  TombstoneCheckRecord
-} from "../../mirror/state/controlTopic/records.ts"
+import type { ControlRecords } from "../../mirror/state/controlTopic/recordKind.ts"
+import { StartPositionRecord } from "../../mirror/state/topics/controlRecords.ts"
+import { TombstoneCheckRecord } from "../../mirror/tasks/sync/controlRecords.ts"
 import { needsKeyComparison, reportDeletedKeys } from "../../mirror/tasks/failover/keyFindings.ts"
 import { aboutTopic, makeFinding } from "../../mirror/state/findings/finding.ts"
 import { listFlowsWritingTo } from "../../mirror/guarantees/ledgerLifecycle/otherFlows.ts"

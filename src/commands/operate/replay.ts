@@ -30,14 +30,10 @@ import {
   writesTo
 } from "../../mirror/state/commandRecords/replays.ts"
 import { CommandError, type CommandSender, type SendResult } from "../../mirror/state/commandRecords/sender.ts"
-import {
-  type ControlRecord,
-  type ControlRecords,
-  ReplayRecord,
-  ReplayStartRecord,
-  SourceTopicRecord,
-  TargetNamesRecord
-} from "../../mirror/state/controlTopic/records.ts"
+import type { ControlRecord, ControlRecords } from "../../mirror/state/controlTopic/recordKind.ts"
+import { ReplayRecord, ReplayStartRecord } from "../../mirror/state/commandRecords/controlRecords.ts"
+import { SourceTopicRecord } from "../../mirror/state/controlTopic/controlRecords.ts"
+import { TargetNamesRecord } from "../../mirror/state/topics/controlRecords.ts"
 import { readFlowLedger } from "../../mirror/guarantees/ledgerLifecycle/otherFlows.ts"
 import { hasNoRecords } from "../../mirror/state/progress/emptyTail.ts"
 import { makeFileFilter } from "../../mirror/state/topics/naming.ts"

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { endOffsets, startOffsets, toPartitionCounts, toTopicLogs } from "../../kafka/admin/listOffsets.ts"
-import { EqualStartRecord } from "../../mirror/state/controlTopic/records.ts"
+import { EqualStartRecord } from "../../mirror/guarantees/equal/controlRecords.ts"
 import { partitionIndexes, partitionName, partitionNames } from "../../kafka/wire/partitionName.ts"
 import { refuse, type TopicInFlow } from "./selection.ts"
 

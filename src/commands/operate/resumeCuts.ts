@@ -13,13 +13,8 @@ import {
 } from "../../mirror/state/commandRecords/cuts.ts"
 import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
 import { findVersion } from "../../mirror/state/controlTopic/orderedRecords.ts"
-import {
-  type ControlRecord,
-  type ControlRecords,
-  PassedCutRecord,
-  PassedOverRecord,
-  PromotedRecord
-} from "../../mirror/state/controlTopic/records.ts"
+import type { ControlRecord, ControlRecords } from "../../mirror/state/controlTopic/recordKind.ts"
+import { PassedCutRecord, PassedOverRecord, PromotedRecord } from "../../mirror/state/commandRecords/controlRecords.ts"
 import { listPartitions, readTargetLogs } from "../../mirror/guarantees/equal/targetLogs.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { partitionName, partitionNames } from "../../kafka/wire/partitionName.ts"

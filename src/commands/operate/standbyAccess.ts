@@ -10,7 +10,7 @@ import { blocksWrites, forgetBlock, listBlocks, recordBlock } from "../../mirror
 import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
 import { CommandError, type CommandSender } from "../../mirror/state/commandRecords/sender.ts"
 import { connectFlow, type TargetClusters } from "../../mirror/connect.ts"
-import { WritableTopicRecord } from "../../mirror/state/controlTopic/records.ts"
+import { WritableTopicRecord } from "../../mirror/tasks/access/controlRecords.ts"
 import { reportWrittenStandby } from "../../mirror/tasks/failover/blockFindings.ts"
 import { findActiveProducers, QUIET_PERIOD, readSourceEnds } from "../../mirror/tasks/failover/sourceEnds.ts"
 import { listStoredTopics } from "../../mirror/state/topics/storedTopics.ts"

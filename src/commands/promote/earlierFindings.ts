@@ -2,12 +2,9 @@
  * Keeps the findings of a promotion, so that a repeated command prints them again. They cannot be derived later,
  * because the clients have then changed the target. Pure.
  */
-import {
-  type ControlRecord,
-  type ControlRecords,
-  PromotedRecord,
-  PromotionFindingRecord
-} from "../../mirror/state/controlTopic/records.ts"
+import type { ControlRecord, ControlRecords } from "../../mirror/state/controlTopic/recordKind.ts"
+import { PromotedRecord } from "../../mirror/state/commandRecords/controlRecords.ts"
+import { PromotionFindingRecord } from "./controlRecords.ts"
 import type { TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import { FINDING_CODES } from "../../mirror/state/findings/catalog.ts"
 import { type Finding, makeFinding } from "../../mirror/state/findings/finding.ts"

@@ -1,7 +1,7 @@
 /** The stages that only a forced promotion has. They send no request to the source. */
 import { Effect, Schedule } from "effect"
 import { CommandError, type CommandSender } from "../../mirror/state/commandRecords/sender.ts"
-import { SourceEndRecord } from "../../mirror/state/controlTopic/records.ts"
+import { SourceEndRecord } from "../../mirror/state/progress/controlRecords.ts"
 import { type ListedGroup, listApplicationGroups, listTopicsOf } from "../../mirror/tasks/failover/groupInventory.ts"
 import { findLastKnownAhead } from "../../mirror/tasks/failover/offsetFindings.ts"
 import { listScopeTopics, readUnequal } from "../../mirror/tasks/failover/snapshot.ts"

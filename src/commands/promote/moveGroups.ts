@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { hasActiveMembers } from "../../kafka/group/groupType.ts"
 import { makeMovedRecord } from "../../mirror/state/commandRecords/movedGroups.ts"
-import type { ControlRecord } from "../../mirror/state/controlTopic/records.ts"
+import type { ControlRecord } from "../../mirror/state/controlTopic/recordKind.ts"
 import { type ListedGroup, readGroupInventory } from "../../mirror/tasks/failover/groupInventory.ts"
 import { listMovingOffsets, movesAnything, type TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import { toNames } from "../../mirror/tasks/failover/topicInventory.ts"

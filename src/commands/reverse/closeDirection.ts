@@ -5,14 +5,9 @@ import type { Direction } from "../../mirror/state/commandRecords/directions.ts"
 import { planStates, readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
 import { CommandError } from "../../mirror/state/commandRecords/sender.ts"
 import { nextState, type StateCommand } from "../../mirror/state/commandRecords/topicStates.ts"
-import {
-  type ControlRecord,
-  type ControlRecords,
-  DirectionRecord,
-  OwnTopicsRecord,
-  PromotedRecord,
-  SelectionRecord
-} from "../../mirror/state/controlTopic/records.ts"
+import type { ControlRecord, ControlRecords } from "../../mirror/state/controlTopic/recordKind.ts"
+import { DirectionRecord, PromotedRecord, SelectionRecord } from "../../mirror/state/commandRecords/controlRecords.ts"
+import { OwnTopicsRecord } from "../../mirror/state/topics/controlRecords.ts"
 import { countStranded } from "../../mirror/tasks/failover/stranded.ts"
 import { aboutFlow, makeFinding } from "../../mirror/state/findings/finding.ts"
 import { makeOwnTopicsRecord } from "../../mirror/state/topics/ownTopics.ts"

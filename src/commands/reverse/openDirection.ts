@@ -2,17 +2,16 @@
 import { Effect } from "effect"
 import { type Direction, hasSelection } from "../../mirror/state/commandRecords/directions.ts"
 import { planStates, readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
+import type { ControlRecord, ControlRecords } from "../../mirror/state/controlTopic/recordKind.ts"
 import {
-  type ControlRecord,
-  type ControlRecords,
   DirectionRecord,
   PauseRecord,
   PromotedRecord,
   SelectionRecord,
-  SourceTopicRecord,
-  StrandedRecord,
-  TargetIdRecord
-} from "../../mirror/state/controlTopic/records.ts"
+  StrandedRecord
+} from "../../mirror/state/commandRecords/controlRecords.ts"
+import { SourceTopicRecord } from "../../mirror/state/controlTopic/controlRecords.ts"
+import { TargetIdRecord } from "../../mirror/state/topics/controlRecords.ts"
 import { isApplicationTopic } from "../../mirror/state/topics/adoption.ts"
 import { listStoredTopics } from "../../mirror/state/topics/storedTopics.ts"
 import { setPaused } from "../operate/pause.ts"

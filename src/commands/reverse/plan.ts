@@ -1,7 +1,7 @@
 /** Decides what `reverse` does with each topic of one direction, and with the selection. Pure. */
 import { oppositeOf } from "../../config/reverseFlow.ts"
 import { hasSelection, hasSelectionMoved, isAdopted } from "../../mirror/state/commandRecords/directions.ts"
-import { PromotedRecord } from "../../mirror/state/controlTopic/records.ts"
+import { PromotedRecord } from "../../mirror/state/commandRecords/controlRecords.ts"
 import type { Finding } from "../../mirror/state/findings/finding.ts"
 import { indexWriters, makeAdoptionRule } from "../../mirror/state/topics/adoption.ts"
 import { adviseFreshCopy, describeWithheld } from "../../mirror/state/topics/withheldTopics.ts"

@@ -4,15 +4,10 @@ import { writeStartOffsets } from "../../kafka/admin/startOffsets.ts"
 import { listCuts, makePassedRecord } from "../../mirror/state/commandRecords/cuts.ts"
 import type { Direction } from "../../mirror/state/commandRecords/directions.ts"
 import { CommandError } from "../../mirror/state/commandRecords/sender.ts"
-import {
-  type ControlRecord,
-  type ControlRecords,
-  LedgerGroupRecord,
-  SourceTopicRecord,
-  StartPositionRecord,
-  TargetIdRecord,
-  TargetNamesRecord
-} from "../../mirror/state/controlTopic/records.ts"
+import type { ControlRecord, ControlRecords } from "../../mirror/state/controlTopic/recordKind.ts"
+import { LedgerGroupRecord } from "../../mirror/guarantees/ledgerLifecycle/controlRecords.ts"
+import { SourceTopicRecord } from "../../mirror/state/controlTopic/controlRecords.ts"
+import { StartPositionRecord, TargetIdRecord, TargetNamesRecord } from "../../mirror/state/topics/controlRecords.ts"
 import { readGenerations } from "../../mirror/guarantees/offsets/generations.ts"
 import { ensureOffsetsTopic, openOffsetsTopic } from "../../mirror/guarantees/offsets/offsetsTopic.ts"
 import { slotsOf, writeDone, writeEntries } from "../../txn/ledger/bypassPeriods.ts"

@@ -1,7 +1,7 @@
 /** What has changed in the new primary's topics besides their records: configs, partitions and deleted keys. */
 import { Effect } from "effect"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
-import type { ControlRecord } from "../../mirror/state/controlTopic/records.ts"
+import type { ControlRecord } from "../../mirror/state/controlTopic/recordKind.ts"
 import { findConfigDifferences } from "../../mirror/tasks/failover/configFindings.ts"
 import { applyPendingConfigs, readConfigs } from "../../mirror/tasks/failover/configs.ts"
 import { compareDoubtfulKeys } from "../keys/compareKeys.ts"

@@ -1,7 +1,8 @@
 /** Compares what the two directions have stored. A change closes one of them first, so that one has the higher turn. Pure. */
 import type { Direction } from "../../mirror/state/commandRecords/directions.ts"
 import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
-import { type ControlRecords, DirectionRecord, SelectionRecord } from "../../mirror/state/controlTopic/records.ts"
+import type { ControlRecords } from "../../mirror/state/controlTopic/recordKind.ts"
+import { DirectionRecord, SelectionRecord } from "../../mirror/state/commandRecords/controlRecords.ts"
 
 export interface BothDirections {
   /** Of the direction that closes. */

@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { isOperateOk, renderOperate } from "../../../src/cli/operateCommand.ts"
-import { ConfigBaselineRecord } from "../../../src/mirror/state/controlTopic/records.ts"
+import { ConfigBaselineRecord } from "../../../src/mirror/state/topics/controlRecords.ts"
 import { listFindings } from "../../../src/mirror/tasks/failover/assess.ts"
 import { WHOLE_FLOW } from "../../../src/mirror/tasks/failover/scope.ts"
 import { readSnapshot } from "../../../src/mirror/tasks/failover/snapshot.ts"

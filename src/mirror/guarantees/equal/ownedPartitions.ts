@@ -9,7 +9,8 @@ import type { WireError } from "../../../kafka/wire/errors.ts"
 import { partitionName, partitionNameOf } from "../../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../../kafka/wire/retry.ts"
 import type { ControlLog } from "../../state/controlTopic/controlLog.ts"
-import { type ControlRecords, DivergedRecord, EqualStartRecord } from "../../state/controlTopic/records.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { DivergedRecord, EqualStartRecord } from "./controlRecords.ts"
 import {
   describeLateStart,
   describeOvertaken,

@@ -11,12 +11,8 @@ import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { partitionIndexes, partitionName, type SourcePartition } from "../../../kafka/wire/partitionName.ts"
 import { ProtocolError, type ProducerId } from "../../../kafka/wire/protocol/bytes.ts"
-import {
-  type ControlRecords,
-  DivergedRecord,
-  EqualProducerRecord,
-  EqualStartRecord
-} from "../../state/controlTopic/records.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { DivergedRecord, EqualProducerRecord, EqualStartRecord } from "./controlRecords.ts"
 import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 import { describeForeign, describeRecreatedSource, describeShared, describeShift } from "./messages.ts"
 

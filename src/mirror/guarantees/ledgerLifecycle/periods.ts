@@ -8,13 +8,8 @@
 import type { GroupProtocol, ResolvedFlow } from "../../../config/types.ts"
 import type { LedgerState } from "../../../txn/ledger/ledgerState.ts"
 import { isTopicId } from "../../../kafka/wire/topicId.ts"
-import {
-  type ControlRecords,
-  UnmappedEndRecord,
-  UnmappedModeRecord,
-  UnorderedEndRecord,
-  UnorderedPeriodRecord
-} from "../../state/controlTopic/records.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { UnmappedEndRecord, UnmappedModeRecord, UnorderedEndRecord, UnorderedPeriodRecord } from "./controlRecords.ts"
 import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 
 /** The source offset at which each kind of period ended in a partition. 0: there was none. Infinity: it continues. */

@@ -10,7 +10,7 @@ import type { BindingName } from "../../../txn/binding.ts"
 import type { SharedLedger } from "../../../txn/ledger/sharedLedger.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { partitionNames } from "../../../kafka/wire/partitionName.ts"
-import { UnorderedEndRecord, UnorderedPeriodRecord } from "../../state/controlTopic/records.ts"
+import { UnorderedEndRecord, UnorderedPeriodRecord } from "./controlRecords.ts"
 import { readPeriods } from "./periods.ts"
 import type { FlowGroup } from "./groupState.ts"
 

@@ -3,12 +3,9 @@ import type { Partition } from "../../../kafka/group/fetch/fetchPartition.ts"
 import { intersect, type OffsetRange, type RangeSet, rangeSet, subtract, union } from "../../../util/offsetRanges.ts"
 import { partitionNameOf } from "../../../kafka/wire/partitionName.ts"
 import { wasRecreated } from "../../../kafka/wire/topicId.ts"
-import {
-  type ControlRecords,
-  ReplayRecord,
-  ReplayStartRecord,
-  TargetIdRecord
-} from "../../state/controlTopic/records.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { ReplayRecord, ReplayStartRecord } from "../../state/commandRecords/controlRecords.ts"
+import { TargetIdRecord } from "../../state/topics/controlRecords.ts"
 import { replacedBelow } from "../../state/topics/targetIds.ts"
 import { generationOf, type OffsetMap, type SourcePartitionMap } from "./offsetMap.ts"
 import { type BlockReader, type FindRestored, NO_HISTORY, UNRESTORED } from "./restoreRuns.ts"

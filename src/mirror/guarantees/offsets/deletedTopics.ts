@@ -1,6 +1,7 @@
 /** Finds the records that a target topic retains of a deleted source topic, whose successor is appended to it. Pure. */
 import { partitionNameOf, type TopicPartition } from "../../../kafka/wire/partitionName.ts"
-import { DirectionRecord, TargetIdRecord } from "../../state/controlTopic/records.ts"
+import { DirectionRecord } from "../../state/commandRecords/controlRecords.ts"
+import { TargetIdRecord } from "../../state/topics/controlRecords.ts"
 import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 import { readIdentities } from "../../state/topics/topicIds.ts"
 import type { TranslationSnapshot } from "./snapshot.ts"

@@ -1,6 +1,6 @@
 /** Connects the offset map to a flow's replays. The map keeps only the newest copy of a replayed record. Pure. */
 import { keptBelow, listReplays } from "../../state/commandRecords/replays.ts"
-import type { ControlRecords } from "../../state/controlTopic/records.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
 import type { OffsetMap } from "./offsetMap.ts"
 import type { SourceEntry } from "./record.ts"
 

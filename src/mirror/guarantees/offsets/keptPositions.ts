@@ -1,6 +1,7 @@
 /** The source offsets of a flow's groups, which a compaction keeps exact. Pure. */
 import type { TopicPartition } from "../../../kafka/wire/partitionName.ts"
-import { type ControlRecords, SyncedOffsetsRecord } from "../../state/controlTopic/records.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { SyncedOffsetsRecord } from "./controlRecords.ts"
 import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 import type { ArchiveOptions } from "./archiving.ts"
 import { topicIdOf } from "./laneRecords.ts"

@@ -2,7 +2,7 @@
 import { between, EMPTY, intersect, type RangeSet, subtract, union } from "../../../util/offsetRanges.ts"
 import { partitionNameOf, type TopicPartition } from "../../../kafka/wire/partitionName.ts"
 import { findPassedOver, otherFlowCutKey } from "../../state/commandRecords/cuts.ts"
-import { PassedCutRecord } from "../../state/controlTopic/records.ts"
+import { PassedCutRecord } from "../../state/commandRecords/controlRecords.ts"
 import type { BoundName, ResumeRequest } from "./bounds.ts"
 import { listCopies, selectArchived } from "./copyIndex.ts"
 import { startAfter } from "./otherDirection.ts"

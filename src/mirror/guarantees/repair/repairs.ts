@@ -17,7 +17,7 @@ import { format, intersect, rangeSet, type RangeSet, size, subtract } from "../.
 import { FetchSizeOnTimeout } from "../../../kafka/wire/client/fetchSizeOnTimeout.ts"
 import { findReplay, mirroredBefore } from "../../state/commandRecords/replays.ts"
 import type { ControlLog } from "../../state/controlTopic/controlLog.ts"
-import { UnreadOffsetsRecord } from "../../state/controlTopic/records.ts"
+import { UnreadOffsetsRecord } from "./controlRecords.ts"
 import type { CopyUnit } from "../../records/copy/copyUnit.ts"
 import type { Delivery, Ordering, AckSummary, OffsetAck, Source } from "../../records/sources/delivery.ts"
 import type { LaneEvents } from "../../records/lane/laneEvents.ts"

@@ -3,14 +3,8 @@
  * later, belong to the target's own producers. Cuts outlive `resume`. Pure.
  */
 import { wasRecreated } from "../../../kafka/wire/topicId.ts"
-import {
-  type ControlRecord,
-  type ControlRecords,
-  CutRecord,
-  PassedCutRecord,
-  PassedOverRecord,
-  PromotedRecord
-} from "../controlTopic/records.ts"
+import type { ControlRecord, ControlRecords } from "../controlTopic/recordKind.ts"
+import { CutRecord, PassedCutRecord, PassedOverRecord, PromotedRecord } from "./controlRecords.ts"
 
 /** The cut of one source topic in one of its target topics. */
 export interface Cut {

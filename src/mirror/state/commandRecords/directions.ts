@@ -6,7 +6,9 @@
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { type RangeSet } from "../../../util/offsetRanges.ts"
 import { wasRecreated } from "../../../kafka/wire/topicId.ts"
-import { type ControlRecords, DirectionRecord, SelectionRecord, SourceTopicRecord } from "../controlTopic/records.ts"
+import type { ControlRecords } from "../controlTopic/recordKind.ts"
+import { DirectionRecord, SelectionRecord } from "./controlRecords.ts"
+import { SourceTopicRecord } from "../controlTopic/controlRecords.ts"
 
 export type Direction = NonNullable<ReturnType<typeof DirectionRecord.get>>
 

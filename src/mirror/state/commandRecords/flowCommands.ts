@@ -2,18 +2,16 @@
 import { EMPTY, type RangeSet, rangeSet } from "../../../util/offsetRanges.ts"
 import type { SourcePartition } from "../../../kafka/wire/partitionName.ts"
 import { wasRecreated } from "../../../kafka/wire/topicId.ts"
+import type { ControlRecord, ControlRecords, RecordKind } from "../controlTopic/recordKind.ts"
 import {
-  type ControlRecord,
-  type ControlRecords,
   PauseRecord,
   PromotedRecord,
   DirectionRecord,
-  type RecordKind,
   ReplayRecord,
   SelectionRecord,
   SkipRecord,
   StrandedRecord
-} from "../controlTopic/records.ts"
+} from "./controlRecords.ts"
 import { type LifecycleState, nextState, permits, type StateCommand, type TopicAction } from "./topicStates.ts"
 import { listClosedTopics } from "./directions.ts"
 import { readMovedGroups } from "./movedGroups.ts"

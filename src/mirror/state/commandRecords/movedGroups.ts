@@ -1,5 +1,6 @@
 /** The groups that `promote --group` has moved ahead of their topics. A move ends when the topic is reversed. Pure. */
-import { type ControlRecord, type ControlRecords, DirectionRecord, MovedGroupRecord } from "../controlTopic/records.ts"
+import type { ControlRecord, ControlRecords } from "../controlTopic/recordKind.ts"
+import { DirectionRecord, MovedGroupRecord } from "./controlRecords.ts"
 
 /** By partition: the group's last offset on the source, or null if it had none. */
 export type LastOffsets = ReadonlyArray<number | null>

@@ -6,7 +6,8 @@ import { partitionIndexes, type SourcePartition } from "../../../kafka/wire/part
 import { between, intersect, type RangeSet, size, subtract, union } from "../../../util/offsetRanges.ts"
 import { pluralize } from "../../../util/plural.ts"
 import { isTopicId } from "../../../kafka/wire/topicId.ts"
-import { type ControlRecords, ReplayClaimRecord, ReplayRecord, ReplayStartRecord } from "../controlTopic/records.ts"
+import type { ControlRecords } from "../controlTopic/recordKind.ts"
+import { ReplayClaimRecord, ReplayRecord, ReplayStartRecord } from "./controlRecords.ts"
 import { readCommands } from "./flowCommands.ts"
 
 type ValueOf<Kind extends { readonly get: (...args: never) => unknown }> = NonNullable<ReturnType<Kind["get"]>>

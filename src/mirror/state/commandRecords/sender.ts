@@ -17,12 +17,8 @@ import { type ControlLog, makeControlLog } from "../controlTopic/controlLog.ts"
 import { leaderGroupId } from "../controlTopic/leader.ts"
 import { findVersion, listObsoleteVersions, proposeVersion } from "../controlTopic/orderedRecords.ts"
 import { type FlowProcess, listProcesses } from "../controlTopic/otherProcesses.ts"
-import {
-  ConfirmationRecord,
-  type ControlRecord,
-  type ControlRecords,
-  PendingCommandRecord
-} from "../controlTopic/records.ts"
+import { ConfirmationRecord, PendingCommandRecord } from "./controlRecords.ts"
+import type { ControlRecord, ControlRecords } from "../controlTopic/recordKind.ts"
 import { plainError } from "../../../util/plainError.ts"
 
 /** A command was refused, or could not be completed. */

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { flowOfControlTopic, openReadOnlyControlLog } from "./controlLog.ts"
-import type { ControlRecords } from "./records.ts"
+import type { ControlRecords } from "./recordKind.ts"
 
 export interface FlowRecords {
   readonly name: string

@@ -29,7 +29,8 @@ import { isRetriable, nowMs } from "../../../kafka/wire/retry.ts"
 import { wasRecreated } from "../../../kafka/wire/topicId.ts"
 import type { Log } from "../../../util/log.ts"
 import { ControlCache } from "./orderedRecords.ts"
-import { type ControlRecord, type ControlRecords, VersionRecord } from "./records.ts"
+import type { ControlRecord, ControlRecords } from "./recordKind.ts"
+import { VersionRecord } from "./controlRecords.ts"
 
 export interface ControlLog {
   /** The cached records; sends no request. */

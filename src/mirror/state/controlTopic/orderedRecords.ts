@@ -6,7 +6,8 @@
  * A version holds every record that any command has ordered, so older versions can be deleted. Its records override plain
  * ones with the same key, which commands also write because earlier releases read only those. Pure.
  */
-import { type ControlRecord, type ControlRecords, VersionRecord } from "./records.ts"
+import type { ControlRecord, ControlRecords } from "./recordKind.ts"
+import { VersionRecord } from "./controlRecords.ts"
 
 /** How many commands a version names, so that one can tell that it won even if others have followed. */
 const KEPT_COMMANDS = 16

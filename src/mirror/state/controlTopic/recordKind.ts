@@ -1,4 +1,8 @@
-/** Defines a kind of control record: how its key and its value are encoded. */
+/**
+ * Defines a kind of control record. A key is a JSON array of strings: the kind, then what the record is about. Each folder
+ * defines the kinds that it owns, usually in its controlRecords.ts. They are stored formats: add kinds and optional fields,
+ * and never change one (test/compatibility has their bytes).
+ */
 import { Option, Schema } from "effect"
 
 /** A null value is a tombstone. */

@@ -2,7 +2,8 @@
 import { between, type RangeSet, union } from "../../../util/offsetRanges.ts"
 import type { SourcePartition } from "../../../kafka/wire/partitionName.ts"
 import { findOpenings } from "../commandRecords/directions.ts"
-import { type ControlRecords, PromotedRecord, StrandedRecord } from "../controlTopic/records.ts"
+import type { ControlRecords } from "../controlTopic/recordKind.ts"
+import { PromotedRecord, StrandedRecord } from "../commandRecords/controlRecords.ts"
 import { findStoredGap } from "./storedGaps.ts"
 
 export interface GapRules {

@@ -2,7 +2,8 @@
 import { Schema } from "effect"
 import type { SourcePartition } from "../../../kafka/wire/partitionName.ts"
 import { defineKind } from "../controlTopic/recordKind.ts"
-import { type ControlRecord, type ControlRecords, DirectionRecord } from "../controlTopic/records.ts"
+import type { ControlRecord, ControlRecords } from "../controlTopic/recordKind.ts"
+import { DirectionRecord } from "../commandRecords/controlRecords.ts"
 
 const { fromJsonString: json, String: Text } = Schema
 

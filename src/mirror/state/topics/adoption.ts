@@ -12,13 +12,10 @@ import { isTopicId } from "../../../kafka/wire/topicId.ts"
 import { hasSelection, makeDirectionFilter } from "../commandRecords/directions.ts"
 import type { FlowClusters } from "../../connect.ts"
 import { controlTopicName, openReadOnlyControlLog } from "../controlTopic/controlLog.ts"
-import {
-  type ControlRecords,
-  DirectionRecord,
-  OwnTopicsRecord,
-  PromotedRecord,
-  SourceTopicRecord
-} from "../controlTopic/records.ts"
+import type { ControlRecords } from "../controlTopic/recordKind.ts"
+import { DirectionRecord, PromotedRecord } from "../commandRecords/controlRecords.ts"
+import { OwnTopicsRecord } from "./controlRecords.ts"
+import { SourceTopicRecord } from "../controlTopic/controlRecords.ts"
 import { checkHasHadRecords, type HasHadRecords } from "../../../kafka/admin/hasHadRecords.ts"
 import { type FlowRecords, readAllControlLogs } from "../controlTopic/allControlLogs.ts"
 import { isHeartbeatTopic } from "./naming.ts"

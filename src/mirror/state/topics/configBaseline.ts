@@ -4,7 +4,7 @@
  */
 import { MIN_ISR, UNCLEAN_ELECTION } from "../../../kafka/admin/createTopics.ts"
 import type { ConfigValues, DescribedConfig } from "../../../kafka/admin/describeConfigs.ts"
-import type { ConfigBaselineRecord } from "../controlTopic/records.ts"
+import type { ConfigBaselineRecord } from "./controlRecords.ts"
 import { type ConfigChange, isOverride } from "./configs.ts"
 import { isStricter, TOPIC_LIMITS } from "./topicLimits.ts"
 

@@ -7,15 +7,14 @@
  * - An id's target topic is stored in the control topic before any of its records is mirrored.
  */
 import { findTopicStart } from "../../../config/flowStart.ts"
+import type { ControlRecords, ControlRecord } from "../controlTopic/recordKind.ts"
 import {
-  type ControlRecords,
-  type ControlRecord,
   CreatedTopicRecord,
   LogStartsRecord,
   RemoteTopicRecord,
   SkipToStartRecord,
   StartPositionRecord
-} from "../controlTopic/records.ts"
+} from "./controlRecords.ts"
 import { Effect } from "effect"
 import type { TopicMetadata } from "../../../kafka/wire/cluster.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"

@@ -1,7 +1,8 @@
 /** The topics that a flow has stored in its control topic. Pure. */
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { makeDirectionFilter } from "../commandRecords/directions.ts"
-import { type ControlRecords, TargetNamesRecord } from "../controlTopic/records.ts"
+import type { ControlRecords } from "../controlTopic/recordKind.ts"
+import { TargetNamesRecord } from "./controlRecords.ts"
 import { listStoredRoutes } from "./targetIds.ts"
 import { readIdentities } from "./topicIds.ts"
 

@@ -6,13 +6,8 @@
  * well, it is mirrored from its beginning and nothing is missing.
  */
 import type { TopicMetadata } from "../../../kafka/wire/cluster.ts"
-import {
-  type ControlRecords,
-  type ControlRecord,
-  RoutedTargetIdRecord,
-  TargetIdRecord,
-  TargetRecreatedRecord
-} from "../controlTopic/records.ts"
+import type { ControlRecords, ControlRecord } from "../controlTopic/recordKind.ts"
+import { RoutedTargetIdRecord, TargetIdRecord, TargetRecreatedRecord } from "./controlRecords.ts"
 import { ZERO_UUID } from "../../../kafka/wire/protocol/schema.ts"
 
 /** A source topic and the target topic that it is written to. */

@@ -10,18 +10,16 @@ import type { ControlSettings } from "../../../config/controlSettings.ts"
 import { ZERO_UUID } from "../../../kafka/wire/protocol/schema.ts"
 import { wasRecreated, isTopicId } from "../../../kafka/wire/topicId.ts"
 import { findReplay } from "../commandRecords/replays.ts"
+import type { ControlRecords, ControlRecord, RecordKind } from "../controlTopic/recordKind.ts"
 import {
-  type ControlRecords,
-  type ControlRecord,
   CreatedTopicRecord,
   RoutedTargetIdRecord,
-  SourceTopicRecord,
   StartPositionRecord,
   TargetIdRecord,
   TargetNamesRecord,
-  TargetRecreatedRecord,
-  type RecordKind
-} from "../controlTopic/records.ts"
+  TargetRecreatedRecord
+} from "./controlRecords.ts"
+import { SourceTopicRecord } from "../controlTopic/controlRecords.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 
 /** Whether this flow created the current target topic of this name. */

@@ -6,7 +6,7 @@ import { sum } from "../../../util/sum.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionNameOf } from "../../../kafka/wire/partitionName.ts"
 import { listCuts } from "../commandRecords/cuts.ts"
-import type { ControlRecords } from "../controlTopic/records.ts"
+import type { ControlRecords } from "../controlTopic/recordKind.ts"
 import { listSourcePartitions, type MirroredTopic } from "./selectTopics.ts"
 
 type BothRecords = Readonly<Record<"oppositeRecords" | "records", ControlRecords>>

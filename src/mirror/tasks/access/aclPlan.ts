@@ -1,13 +1,8 @@
 /** Plans every change to the target's ACLs: the copies and the write blocks. Pure. */
 import { type FlowCommands, readCommands } from "../../state/commandRecords/flowCommands.ts"
-import {
-  type ControlRecord,
-  type ControlRecords,
-  CopiedAclRecord,
-  RevokedAclRecord,
-  TargetNamesRecord,
-  WritableTopicRecord
-} from "../../state/controlTopic/records.ts"
+import type { ControlRecord, ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { CopiedAclRecord, RevokedAclRecord, WritableTopicRecord } from "./controlRecords.ts"
+import { TargetNamesRecord } from "../../state/topics/controlRecords.ts"
 import { type Acl, aclKey, aclOfKey, isAllow, isDeny, isOnTopics, omitAcls, toLiteral, TOPIC_RESOURCE } from "./acl.ts"
 import { type AclContext, copiesAll, listCopiedAcls, type SourceAcls, type TargetAcls } from "./aclState.ts"
 import type { CopyInputs } from "./copyInputs.ts"

@@ -12,7 +12,8 @@ import {
   flowOfControlTopic,
   openReadOnlyControlLog
 } from "../../state/controlTopic/controlLog.ts"
-import { type ControlRecord, type ControlRecords, CopiedAclRecord } from "../../state/controlTopic/records.ts"
+import type { ControlRecord, ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { CopiedAclRecord } from "./controlRecords.ts"
 import type { Naming } from "../../state/topics/naming.ts"
 import { type Acl, aclOfKey, omitAcls, type ResourcePattern } from "./acl.ts"
 import { AclError, fetchAcls } from "./aclRequests.ts"

@@ -1,5 +1,6 @@
 /** Decides from the control records alone which of its deleted copies a forced promotion creates again. Pure. */
-import { type ControlRecords, RevokedAclRecord } from "../../state/controlTopic/records.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { RevokedAclRecord } from "./controlRecords.ts"
 import { type Acl, aclKey, isAllow, isDeny, isOneName, isOnTopics, omitAcls } from "./acl.ts"
 import type { AclStep } from "./aclPlan.ts"
 import { listCopiedAcls } from "./aclState.ts"

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { orIfDenied } from "../../../kafka/wire/denied.ts"
-import { RevokedAclRecord } from "../../state/controlTopic/records.ts"
+import { RevokedAclRecord } from "./controlRecords.ts"
 import { type Acl, aclKey, isAllow, omitAcls } from "./acl.ts"
 import { fetchAcls } from "./aclRequests.ts"
 import { type AclLog, copiesAll, listCopiedAcls } from "./aclState.ts"

@@ -3,7 +3,8 @@
  * record distinguishes it from a DENY of the user's. Pure.
  */
 import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
-import { type ControlRecord, type ControlRecords, WriteBlockRecord } from "../../state/controlTopic/records.ts"
+import type { ControlRecord, ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { WriteBlockRecord } from "./controlRecords.ts"
 import { loopsBack } from "../../state/topics/topology.ts"
 import { type Acl, aclKey, ANY_PRINCIPAL, DENY, isAllow, toLiteral, TOPIC_RESOURCE, WILDCARD, WRITE } from "./acl.ts"
 import { AclIndex, coversOperation } from "./authorizer.ts"

@@ -3,7 +3,7 @@ import { listTopics } from "../../../util/plural.ts"
 import type { FlowSide } from "../access/principals.ts"
 import { blocksWrites, listBlocks, planBlocks, type UnblockableTopic } from "../access/writeBlocks.ts"
 import { makeCommand } from "../../state/commandRecords/commandText.ts"
-import { WritableTopicRecord } from "../../state/controlTopic/records.ts"
+import { WritableTopicRecord } from "../access/controlRecords.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../state/findings/finding.ts"
 import type { AccessSnapshot, ComparedAcls } from "./access.ts"
 

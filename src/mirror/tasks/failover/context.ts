@@ -2,7 +2,7 @@
 import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import type { FlowClusters } from "../../connect.ts"
-import type { ControlRecords } from "../../state/controlTopic/records.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
 import type { Observed } from "../../state/findings/observed.ts"
 import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 

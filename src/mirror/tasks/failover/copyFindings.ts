@@ -3,7 +3,7 @@ import type { ResolvedFlow } from "../../../config/types.ts"
 import { listFirst } from "../../../util/text.ts"
 import { type Acl, describeAcl } from "../access/acl.ts"
 import { RestoredAclsRecord } from "../access/deletedCopies.ts"
-import type { ControlRecords } from "../../state/controlTopic/records.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../state/findings/finding.ts"
 import { type RemedyContext, toClosingSteps, toCommands } from "./aclRemedies.ts"
 

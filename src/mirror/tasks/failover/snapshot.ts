@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
-import type { ControlRecords } from "../../state/controlTopic/records.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
 import { findUnequal, listBegun } from "../../guarantees/equal/equalFlow.ts"
 import { knownOr, type Observed, observeFrom } from "../../state/findings/observed.ts"
 import { type CompactedTopic, readCompactedTopics } from "../sync/tombstones.ts"

@@ -14,7 +14,7 @@ import { wasRecreated } from "../../../kafka/wire/topicId.ts"
 import { makeCommand } from "../../state/commandRecords/commandText.ts"
 import { type Cut, listCurrentCuts } from "../../state/commandRecords/cuts.ts"
 import { findOpenings } from "../../state/commandRecords/directions.ts"
-import type { ControlRecords } from "../../state/controlTopic/records.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
 import { aboutTopic, type Finding, makeFinding, type Remedy } from "../../state/findings/finding.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../state/topics/selectTopics.ts"
 

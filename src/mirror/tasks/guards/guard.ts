@@ -1,7 +1,7 @@
 /** A guard detects one way in which a flow would lose, duplicate or alter records. It only reads from the clusters. */
 import type { Effect } from "effect"
 import type { WireError } from "../../../kafka/wire/errors.ts"
-import type { ControlRecord } from "../../state/controlTopic/records.ts"
+import type { ControlRecord } from "../../state/controlTopic/recordKind.ts"
 import type { Facts } from "./facts.ts"
 
 /**

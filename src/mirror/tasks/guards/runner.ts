@@ -2,7 +2,7 @@
 import { Clock, Effect } from "effect"
 import { pluralize } from "../../../util/plural.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
-import type { ControlRecord } from "../../state/controlTopic/records.ts"
+import type { ControlRecord } from "../../state/controlTopic/recordKind.ts"
 import { FlowStopped } from "../../errors.ts"
 import type { FlowState } from "../../status/flowState.ts"
 import type { Log } from "../../../util/log.ts"

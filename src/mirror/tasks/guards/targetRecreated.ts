@@ -13,13 +13,9 @@ import type { WireError } from "../../../kafka/wire/errors.ts"
 import { partitionName, partitionNames } from "../../../kafka/wire/partitionName.ts"
 import { formatFullReplay } from "../../state/commandRecords/commandText.ts"
 import { findReplay, listPausedReplays, replayStartKey, writesTo } from "../../state/commandRecords/replays.ts"
-import {
-  type ControlRecord,
-  type ControlRecords,
-  DirectionRecord,
-  ReplayStartRecord,
-  TargetRecreatedRecord
-} from "../../state/controlTopic/records.ts"
+import type { ControlRecord, ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { DirectionRecord, ReplayStartRecord } from "../../state/commandRecords/controlRecords.ts"
+import { TargetRecreatedRecord } from "../../state/topics/controlRecords.ts"
 import { isHeartbeatTopic } from "../../state/topics/naming.ts"
 import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 import { hasStoredId, compareTargetIds, type TopicRoute } from "../../state/topics/targetIds.ts"

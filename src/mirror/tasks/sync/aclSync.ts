@@ -14,7 +14,7 @@ import { describeUnprotected } from "../access/openTarget.ts"
 import { mayBeOpenByDefault } from "../access/resources.ts"
 import { listBlocks } from "../access/writeBlocks.ts"
 import type { WithCommands } from "../../state/commandRecords/follower.ts"
-import type { ControlRecords } from "../../state/controlTopic/records.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
 
 export interface AclSyncOptions extends AclContext {
   /** Keeps commands from changing a topic's state while its ACLs are changed. */

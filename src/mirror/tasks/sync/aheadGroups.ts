@@ -1,6 +1,7 @@
 /** Remembers the groups that are ahead on the target, because `promote --force` cannot compare them with the source. Pure. */
 import { partitionName } from "../../../kafka/wire/partitionName.ts"
-import { AheadGroupRecord, type ControlRecord, type ControlRecords } from "../../state/controlTopic/records.ts"
+import { AheadGroupRecord } from "./controlRecords.ts"
+import type { ControlRecord, ControlRecords } from "../../state/controlTopic/recordKind.ts"
 import type { GroupOffset } from "./groupOffset.ts"
 
 const toKey = ({ group, topic }: GroupOffset) => [group, topic] as const

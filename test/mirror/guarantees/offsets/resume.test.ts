@@ -1,12 +1,11 @@
 /** Where a consumer resumes, and whose record an offset holds, from plain data. */
 import { assert, describe, it } from "vitest"
+import { ReplayRecord, ReplayStartRecord } from "../../../../src/mirror/state/commandRecords/controlRecords.ts"
+import { TargetIdRecord } from "../../../../src/mirror/state/topics/controlRecords.ts"
 import {
-  ReplayRecord,
-  ReplayStartRecord,
-  TargetIdRecord,
   UnmappedEndRecord,
   UnmappedModeRecord
-} from "../../../../src/mirror/state/controlTopic/records.ts"
+} from "../../../../src/mirror/guarantees/ledgerLifecycle/controlRecords.ts"
 import { classifyOffsets } from "../../../../src/mirror/guarantees/offsets/classifier.ts"
 import { findEndOfCopies, indexCopies, listCopies } from "../../../../src/mirror/guarantees/offsets/copyIndex.ts"
 import { applyReplays } from "../../../../src/mirror/guarantees/offsets/generations.ts"

@@ -7,7 +7,7 @@ import { isOperateOk, renderOperate } from "../../../../src/cli/operateCommand.t
 import { offsetsOf } from "../../../../src/index.ts"
 import { connectTarget } from "../../../../src/mirror/connect.ts"
 import { makeLeadership } from "../../../../src/mirror/state/controlTopic/leader.ts"
-import { ReplayRecord } from "../../../../src/mirror/state/controlTopic/records.ts"
+import { ReplayRecord } from "../../../../src/mirror/state/commandRecords/controlRecords.ts"
 import { operate } from "../../../../src/commands/operate/operate.ts"
 import { verifyService } from "../../../../src/commands/verify/verify.ts"
 import { encodeEntry } from "../../../../src/txn/ledger/entry.ts"

@@ -8,7 +8,8 @@ import {
   listObsoleteVersions,
   proposeVersion
 } from "../../../../src/mirror/state/controlTopic/orderedRecords.ts"
-import { type ControlRecord, PauseRecord } from "../../../../src/mirror/state/controlTopic/records.ts"
+import type { ControlRecord } from "../../../../src/mirror/state/controlTopic/recordKind.ts"
+import { PauseRecord } from "../../../../src/mirror/state/commandRecords/controlRecords.ts"
 
 type Step = readonly [command: StateCommand, topics?: ReadonlyArray<string>]
 

@@ -1,6 +1,7 @@
 /** Resolves target topics by topic id under each on.topic.recreated policy, without a broker. */
 import { assert, describe, it } from "@effect/vitest"
-import { RemoteTopicRecord, SourceTopicRecord } from "../../../../src/mirror/state/controlTopic/records.ts"
+import { RemoteTopicRecord } from "../../../../src/mirror/state/topics/controlRecords.ts"
+import { SourceTopicRecord } from "../../../../src/mirror/state/controlTopic/controlRecords.ts"
 import {
   readIdentities,
   migrateZeroIdRecords,

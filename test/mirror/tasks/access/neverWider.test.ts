@@ -15,7 +15,7 @@ import {
 import { type AclFacts, type AclStep, planAcls } from "../../../../src/mirror/tasks/access/aclPlan.ts"
 import { AclIndex } from "../../../../src/mirror/tasks/access/authorizer.ts"
 import { recordBlock } from "../../../../src/mirror/tasks/access/writeBlocks.ts"
-import { CopiedAclRecord } from "../../../../src/mirror/state/controlTopic/records.ts"
+import { CopiedAclRecord } from "../../../../src/mirror/tasks/access/controlRecords.ts"
 import { namingOf } from "../../../../src/mirror/state/topics/naming.ts"
 import { load, type Plain } from "../../../kit/configFile.ts"
 import { parseAcl } from "../../../kit/embedded/acls.ts"

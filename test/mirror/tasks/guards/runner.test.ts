@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
-import type { ControlRecord } from "../../../../src/mirror/state/controlTopic/records.ts"
+import type { ControlRecord } from "../../../../src/mirror/state/controlTopic/recordKind.ts"
 import type { GuardContext } from "../../../../src/mirror/tasks/guards/facts.ts"
 import { ADVISORY, type Guard, NO_FINDINGS, warnings } from "../../../../src/mirror/tasks/guards/guard.ts"
 import { FlowGuards } from "../../../../src/mirror/tasks/guards/runner.ts"

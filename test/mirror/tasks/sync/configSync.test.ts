@@ -1,6 +1,7 @@
 /** Topic config sync and topic delete sync, on in-memory clusters. */
 import { assert, describe, it } from "@effect/vitest"
-import { CreatedTopicRecord, SourceTopicRecord } from "../../../../src/mirror/state/controlTopic/records.ts"
+import { CreatedTopicRecord } from "../../../../src/mirror/state/topics/controlRecords.ts"
+import { SourceTopicRecord } from "../../../../src/mirror/state/controlTopic/controlRecords.ts"
 import { Effect } from "effect"
 import { type Embedded, makeEmbedded } from "../../../kit/embedded/embedded.ts"
 import { controlTopicName, makeControlLog } from "../../../../src/mirror/state/controlTopic/controlLog.ts"

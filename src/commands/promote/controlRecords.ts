@@ -1,0 +1,16 @@
+/** The control records that a repeated `promote` reads. */
+import { Schema } from "effect"
+import { json, Text, TwoParts } from "../../mirror/state/controlTopic/fields.ts"
+import { defineKind } from "../../mirror/state/controlTopic/recordKind.ts"
+
+/** [version of the command, index]: a finding despite which a planned promotion went on. */
+export const PromotionFindingRecord = defineKind(
+  "promotion-finding",
+  TwoParts,
+  json(Schema.Struct({
+    code: Text,
+    subject: Schema.Struct({ kind: Schema.Literals(["flow", "topic", "group", "principal"]), name: Text }),
+    message: Text,
+    records: Schema.NullOr(Schema.Number)
+  }))
+)

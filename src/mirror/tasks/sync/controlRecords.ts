@@ -1,0 +1,21 @@
+/** The control records that the sync tasks keep between passes. */
+import { Schema } from "effect"
+import { json, OnePart, TwoParts, Offsets } from "../../state/controlTopic/fields.ts"
+import { defineKind } from "../../state/controlTopic/recordKind.ts"
+
+/** [group id, source topic]: the target partitions in which the group would skip records, each with an offset that skips none. */
+export const AheadGroupRecord = defineKind(
+  "ahead",
+  TwoParts,
+  json(Schema.Array(Schema.Tuple([Schema.String, Schema.Number])))
+)
+
+/**
+ * [compacted source topic]: every tombstone that was written before `atMs` has been mirrored, except those of `deletedKeys`
+ * keys (sync/tombstones.ts). `ends`: the source's end offsets at that time, or empty if they are unknown.
+ */
+export const TombstoneCheckRecord = defineKind(
+  "tombstones",
+  OnePart,
+  json(Schema.Struct({ turn: Schema.Number, atMs: Schema.Number, ends: Offsets, deletedKeys: Schema.Number }))
+)
