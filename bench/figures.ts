@@ -13,6 +13,19 @@ export interface Latency {
   readonly p99Ms: number
   readonly cores: number
   readonly peakMb: number
+  /** Absent if the benchmark did not start the brokers. */
+  readonly brokers?: BrokerCost
+}
+
+/** Bytes and markers are per mirrored record. */
+export interface BrokerCost {
+  /** Both clusters, including their work for the benchmark's own producer and consumer. */
+  readonly cores: number
+  readonly markers: number
+  /** The target topic, including its markers. */
+  readonly targetBytes: number
+  /** The mirror's and Kafka's internal topics, on both clusters. */
+  readonly internalBytes: number
 }
 
 export type Figures = Throughput | Latency

@@ -6,7 +6,8 @@ import { Producer } from "@platformatic/kafka"
 import { setTimeout as delay } from "node:timers/promises"
 import { connect, KafkaConsumer } from "../test/kit/rdkafka.ts"
 import { until } from "../test/kit/until.ts"
-import { type Latency, percentile } from "./figures.ts"
+import { type LocalCluster, sampleBrokers, sumAppended } from "./brokerUsage.ts"
+import { type BrokerCost, type Latency, percentile } from "./figures.ts"
 import { cpuSeconds, peakMb } from "./proc.ts"
 import { makeValues } from "./records.ts"
 import type { Codec } from "./shapes.ts"
@@ -22,6 +23,8 @@ export interface ProbeRequest {
   readonly warmUpSeconds: number
   readonly seconds: number
   readonly mirrorPid: number
+  /** The source and the target, or none. */
+  readonly localClusters: ReadonlyArray<LocalCluster>
 }
 
 const KEY_PREFIX = "order-"
@@ -51,9 +54,13 @@ const start = performance.now()
 const dueAt = (n: number) => start + n * 1000 / request.recordsPerSecond
 let sent = 0
 const latencies = new Map<number, number>()
+const nextOffsets = new Map<number, number>()
+let markers = 0
 
 consumer.setDefaultConsumeLoopTimeoutDelay(1)
-consumer.on("data", ({ key, value }) => {
+consumer.on("data", ({ key, offset, partition, value }) => {
+  markers += offset - (nextOffsets.get(partition) ?? 0)
+  nextOffsets.set(partition, offset + 1)
   const n = Number(String(key).slice(KEY_PREFIX.length))
   if (latencies.has(n)) throw new Error(`record ${n} is duplicated on the target`)
   if (value?.equals(valueOf(n)) !== true) throw new Error(`record ${n} has a different value on the target`)
@@ -86,17 +93,42 @@ const awaitSent = async (): Promise<void> => {
 await until(() => latencies.size > 0, { what: "the first record to reach the target", timeoutMs: 60_000 })
 await awaitSent()
 await delay(request.warmUpSeconds * 1000)
-const sample = () => ({ sent, at: performance.now(), cpu: cpuSeconds(request.mirrorPid) })
+const sample = () => ({
+  sent,
+  markers,
+  clusters: request.localClusters.map(sampleBrokers),
+  at: performance.now(),
+  cpu: cpuSeconds(request.mirrorPid)
+})
 const first = sample()
 await delay(request.seconds * 1000)
 const last = sample()
 await awaitSent()
 
-const measured = Array.from({ length: last.sent - first.sent }, (_, n) => latencies.get(first.sent + n) as number)
+const seconds = (last.at - first.at) / 1000
+const records = last.sent - first.sent
+
+const computeBrokerCost = (): { readonly brokers?: BrokerCost } => {
+  const [sourceBefore, targetBefore, source, target] = [...first.clusters, ...last.clusters]
+  if (!sourceBefore || !targetBefore || !source || !target) return {}
+  const internalBytes = sumAppended(sourceBefore, source, (topic) => topic !== request.sourceTopic) +
+    sumAppended(targetBefore, target, (topic) => topic !== request.targetTopic)
+  return {
+    brokers: {
+      cores: (source.cpuSeconds - sourceBefore.cpuSeconds + target.cpuSeconds - targetBefore.cpuSeconds) / seconds,
+      markers: (last.markers - first.markers) / records,
+      targetBytes: sumAppended(targetBefore, target, (topic) => topic === request.targetTopic) / records,
+      internalBytes: internalBytes / records
+    }
+  }
+}
+
+const measured = Array.from({ length: records }, (_, n) => latencies.get(first.sent + n) as number)
 const result: Latency = {
   medianMs: percentile(measured, 0.5),
   p99Ms: percentile(measured, 0.99),
-  cores: (last.cpu - first.cpu) / ((last.at - first.at) / 1000),
-  peakMb: peakMb(request.mirrorPid)
+  cores: (last.cpu - first.cpu) / seconds,
+  peakMb: peakMb(request.mirrorPid),
+  ...computeBrokerCost()
 }
 process.stdout.write(`latency ${JSON.stringify(result)}\n`)

@@ -5,7 +5,7 @@ import { dirname, join } from "node:path"
 import { projectRoot } from "../test/kit/paths.ts"
 import { measureShapes } from "./measure.ts"
 import { HELP, type Options, parseOptions } from "./options.ts"
-import { formatFigures, formatTable, formatTables, replaceGenerated } from "./report.ts"
+import { formatBrokerCost, formatFigures, formatTable, formatTables, replaceGenerated } from "./report.ts"
 import { type Column, describeConditions, readResults, type Results } from "./results.ts"
 import { openSession } from "./session.ts"
 import { SHAPES } from "./shapes.ts"
@@ -30,8 +30,10 @@ const measure = async (options: Options, args: ReadonlyArray<string>): Promise<R
     progress: log,
     measured: (measurement) => {
       const { column, figures, shape } = measurement
-      const window = "seconds" in figures ? `, over ${figures.seconds.toFixed(1)} s` : ""
-      log(`${shape} ${column}: ${formatFigures([figures])}${window}`)
+      const detail = "seconds" in figures
+        ? `over ${figures.seconds.toFixed(1)} s`
+        : `brokers: ${formatBrokerCost([figures])}`
+      log(`${shape} ${column}: ${formatFigures([figures])}; ${detail}`)
       results.measurements.push(measurement)
       save()
     },

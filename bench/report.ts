@@ -1,14 +1,14 @@
 /** The results as Markdown tables. */
-import { type Figures, percentile } from "./figures.ts"
+import { type BrokerCost, type Figures, percentile } from "./figures.ts"
 import type { Column, Results } from "./results.ts"
 import { type Peer, PEERS, type Shape } from "./shapes.ts"
 
 const round = (value: number): string => value >= 10 ? value.toFixed(0) : value.toPrecision(2)
+const median = (values: ReadonlyArray<number>): number => percentile(values, 0.5)
 
 /** The median of each figure over the rounds, the range of the main one, and the highest memory. */
 export const formatFigures = (rounds: ReadonlyArray<Figures>): string => {
   if (rounds.length === 0) return "-"
-  const median = (values: ReadonlyArray<number>) => percentile(values, 0.5)
   const withRange = (values: ReadonlyArray<number>, unit: string) => {
     const range = values.length === 1 ? "" : ` (${round(Math.min(...values))}–${round(Math.max(...values))})`
     return `${round(median(values))} ${unit}${range}`
@@ -28,6 +28,15 @@ export const formatFigures = (rounds: ReadonlyArray<Figures>): string => {
   return [...figures, `${round(Math.max(...rounds.map(({ peakMb }) => peakMb)))} MB`].join(", ")
 }
 
+/** The medians of what a steady load cost the brokers. */
+export const formatBrokerCost = (rounds: ReadonlyArray<Figures>): string => {
+  const costs = rounds.flatMap((one) => "brokers" in one ? [one.brokers] : [])
+  if (costs.length === 0) return "-"
+  const of = (figure: keyof BrokerCost): number => median(costs.map((cost) => cost[figure]))
+  const bytes = `${round(of("targetBytes"))} + ${round(of("internalBytes"))} bytes`
+  return `${of("cores").toFixed(2)} cores, ${of("markers").toFixed(2)} markers, ${bytes}`
+}
+
 const TITLES: Readonly<Record<Peer, string>> = {
   share: "share mode",
   consumer: "consumer mode",
@@ -42,23 +51,33 @@ const COLUMNS = PEERS.flatMap((peer): ReadonlyArray<{ readonly column: Column; r
 ])
 
 /** A table of these shapes, without the rows and columns that have no measurement. */
-export const formatTable = ({ measurements }: Pick<Results, "measurements">, shapes: ReadonlyArray<Shape>): string => {
+export const formatTable = (
+  { measurements }: Pick<Results, "measurements">,
+  shapes: ReadonlyArray<Shape>,
+  formatCell = formatFigures
+): string => {
   const rows = shapes.map(({ name, title }) => ({ title, runs: measurements.filter(({ shape }) => shape === name) }))
     .filter(({ runs }) => runs.length > 0)
   const columns = COLUMNS.filter(({ column }) => rows.some(({ runs }) => runs.some((run) => run.column === column)))
   const header = ["", ...columns.map(({ title }) => title)]
   const body = rows.map(({ runs, title }) => [
     title,
-    ...columns.map(({ column }) => formatFigures(runs.filter((run) => run.column === column).map((run) => run.figures)))
+    ...columns.map(({ column }) => formatCell(runs.filter((run) => run.column === column).map((run) => run.figures)))
   ])
   return [header, header.map(() => "---"), ...body].map((cells) => `| ${cells.join(" | ")} |`).join("\n")
 }
 
-/** One table for backlogs and one for steady load, if they were measured. */
+/** One table each for backlogs, steady load and its cost to the brokers, if they were measured. */
 export const formatTables = (results: Results, shapes: ReadonlyArray<Shape>): string => {
   const measured = shapes.filter(({ name }) => results.measurements.some(({ shape }) => shape === name))
   const byLoad = Map.groupBy(measured, ({ workload }) => workload.load.kind)
-  return Array.from(byLoad.values(), (some) => formatTable(results, some)).join("\n\n")
+  const tables = Array.from(byLoad.values(), (some) => formatTable(results, some))
+  const measurements = results.measurements.filter(({ figures }) => "brokers" in figures)
+  if (measurements.length > 0) {
+    const rows = shapes.map((shape) => ({ ...shape, title: `brokers under ${shape.title}` }))
+    tables.push(formatTable({ measurements }, rows, formatBrokerCost))
+  }
+  return tables.join("\n\n")
 }
 
 const [BEGIN, END] = [

@@ -117,7 +117,8 @@ export const measureSteady = async (run: Run, { recordsPerSecond, seconds }: Ste
       recordsPerSecond,
       warmUpSeconds: Math.min(seconds, STEADY_WARM_UP_SECONDS),
       seconds,
-      mirrorPid: mirror.pid
+      mirrorPid: mirror.pid,
+      localClusters: session.localClusters
     }
     return runScript<Latency>(session, "latencyProbe.ts", request, "latency ")
   })

@@ -10,6 +10,7 @@ import { makeWorkFolder } from "../test/kit/paths.ts"
 import { portLock, releasePorts, takePorts } from "../test/kit/ports.ts"
 import { startReaper } from "../test/kit/reaper.ts"
 import { until } from "../test/kit/until.ts"
+import type { LocalCluster } from "./brokerUsage.ts"
 import type { LinkRequest } from "./longLink.ts"
 import { ROUND_TRIP_MS } from "./shapes.ts"
 import { deleteNamed } from "./topics.ts"
@@ -28,6 +29,8 @@ export interface Child {
 export interface Session {
   readonly source: Bootstrap
   readonly target: Bootstrap
+  /** The source and the target, if the session started them. */
+  readonly localClusters: ReadonlyArray<LocalCluster>
   /** The addresses for a mirror that reaches one of the clusters over a long link. */
   readonly withFar: (far: "source" | "target") => Pick<Session, "source" | "target">
   /** Starts a target of three brokers, whose topics have three replicas and `min.insync.replicas=2`. */
@@ -127,6 +130,7 @@ export const openSession = async (
   return {
     source,
     target,
+    localClusters: started.map(({ logDir, pids }) => ({ folder: logDir, pids: pids?.() ?? [] })),
     withFar: (far) => {
       const port = linkPorts[SIDES.indexOf(far)]
       if (port === undefined) throw new Error(`a far ${far} needs the benchmark's own brokers`)

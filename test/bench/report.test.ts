@@ -40,6 +40,15 @@ describe("the benchmark's tables", () => {
     )
   })
 
+  it("have the brokers' cost only where it was measured", () => {
+    const { figures, ...run } = steady("share", 20, 0.2)
+    const brokers = { cores: 0.5, markers: 0.7, targetBytes: 450, internalBytes: 90 }
+    assert.deepStrictEqual(linesOf({ ...run, figures: { ...figures, brokers } }, steady("mm2", 9, 0.1)).slice(-2), [
+      "|  | share mode |",
+      "| brokers under steady load | 0.50 cores, 0.70 markers, 450 + 90 bytes |"
+    ])
+  })
+
   it("have steady load in a table of its own, and a baseline next to its mode", () => {
     const latencies = [steady("equal", 20, 0.2), steady("equal", 30, 0.4)]
     assert.deepStrictEqual(linesOf(...latencies, backlog("baseline share", 100, 4), backlog("share", 110, 2)), [

@@ -31,6 +31,8 @@ export interface KafkaCluster {
   readonly brokerIds: ReadonlyArray<number>
   /** Where broker N has its log (broker-N.log) and data (data-N). */
   readonly logDir: string
+  /** The running brokers' process ids. Absent for containers. */
+  readonly pids?: () => ReadonlyArray<number>
   /** Signals one broker (by id) or all. SIGKILL and SIGTERM answer when the process has ended; SIGSTOP freezes it, SIGCONT thaws it. */
   readonly kill: (signal?: "SIGKILL" | "SIGTERM" | "SIGSTOP" | "SIGCONT", brokerId?: number) => Promise<void>
   /** Starts the dead ones again (or the one with this id), on the same ports and data, and waits until all are alive. */

@@ -115,7 +115,10 @@ const startProcesses = async (options: ClusterOptions): Promise<KafkaCluster> =>
     reaper.end()
   }
   const { folder: logDir, nodes } = laid
-  const cluster = makeHandle({ options, clusterId, version, logDir, nodes, brokers, release })
+  const cluster = {
+    ...makeHandle({ options, clusterId, version, logDir, nodes, brokers, release }),
+    pids: () => brokers.flatMap((broker) => broker.pid() ?? [])
+  }
   try {
     zooKeeper?.start()
     await cluster.restart()
