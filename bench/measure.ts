@@ -90,6 +90,7 @@ export const measureShapes = async (session: Session, options: Options, reporter
     })
   }
 
+  const warmedForSteady = new Set<Contender>()
   const measureShape = async (shape: Shape, clusters: Session): Promise<void> => {
     const { name, workload, workload: { load } } = shape
     const contenders = new Set(shape.peers.flatMap(contendersOf))
@@ -98,6 +99,14 @@ export const measureShapes = async (session: Session, options: Options, reporter
       : backlogs.get(workload.name) ?? await writeBacklog(workload, load)
     if (load.kind === "backlog") {
       for (const one of contenders) await warmUpFor(one, () => makeRun(clusters, shape, one, sourcePrefix), shape, load)
+    } else if (options.warmUpFactor > 0) {
+      // Small requests take other paths than a backlog does, and compiling those would count as the brokers' CPU time.
+      for (const one of contenders.difference(warmedForSteady)) {
+        warmedForSteady.add(one)
+        reporter.progress(`warming up with ${one.column}`)
+        const run = makeRun(clusters, shape, one, sourcePrefix)
+        await attempt(`warm-up with ${one.column}`, async () => void await measureSteady(run, load))
+      }
     }
     for (let round = 0; round < shape.rounds; round++) {
       for (const one of contenders) {
