@@ -11,7 +11,7 @@ metadata:
   labels:
     app.kubernetes.io/name: onceover
     app.kubernetes.io/instance: onceover
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   maxUnavailable: 1
   # A pod that is not ready mirrors nothing: a drain of its node need not wait for it.
@@ -28,7 +28,7 @@ metadata:
   labels:
     app.kubernetes.io/name: onceover
     app.kubernetes.io/instance: onceover
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 data:
   onceover.yaml: |
     clusters:
@@ -57,7 +57,7 @@ metadata:
   labels:
     app.kubernetes.io/name: onceover
     app.kubernetes.io/instance: onceover
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   clusterIP: None
   # The page says why a pod is not ready: it must be reachable then too.
@@ -75,7 +75,7 @@ metadata:
   labels:
     app.kubernetes.io/name: onceover
     app.kubernetes.io/instance: onceover
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   scaleTargetRef: { apiVersion: apps/v1, kind: StatefulSet, name: onceover }
   minReplicas: 2
@@ -101,7 +101,7 @@ metadata:
   labels:
     app.kubernetes.io/name: onceover
     app.kubernetes.io/instance: onceover
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   serviceName: onceover
   # A pod that is not ready (its target is down, say) must not keep the others from starting.
@@ -115,7 +115,7 @@ spec:
       labels:
         app.kubernetes.io/name: onceover
         app.kubernetes.io/instance: onceover
-        app.kubernetes.io/version: "0.3.0"
+        app.kubernetes.io/version: "0.4.0"
       annotations:
         checksum/config: b19377ce92fd490c2d2fc386ce6007f21830cc0e46242c5b527d179f6dc180b0
         prometheus.io/path: /metrics
@@ -134,7 +134,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: onceover
-          image: "registry.example.org/onceover:0.3.0"
+          image: "registry.example.org/onceover:0.4.0"
           imagePullPolicy: IfNotPresent
           args: ["run", "/etc/onceover/onceover.yaml"]
           securityContext:
