@@ -5,7 +5,7 @@ import { PURPOSES } from "../commands/init/firstFile.ts"
 import type { InitReport, InitRequest } from "../commands/init/init.ts"
 import { pluralize } from "../util/plural.ts"
 import { type Options, reject } from "./arguments.ts"
-import type { Failure } from "./ports.ts"
+import { OutputError } from "./errors.ts"
 
 export const parseInit = ({ choices, has, text, topics }: Options): InitRequest => {
   for (const option of ["source", "target"]) if (!has(option)) reject(`init needs --${option}`)
@@ -23,18 +23,20 @@ export const parseInit = ({ choices, has, text, topics }: Options): InitRequest 
 }
 
 /** Without `yaml`, only checks that nothing is at the path. */
-export const createFile = (path: string, yaml?: string): Effect.Effect<void, Failure> =>
+export const createFile = (path: string, yaml?: string): Effect.Effect<void, OutputError> =>
   Effect.suspend(() => {
     try {
       if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) {
-        return Effect.fail({ message: `${path} already exists; choose another name with --out` })
+        return Effect.fail(new OutputError({ what: `${path} already exists; choose another name with --out` }))
       }
       if (yaml !== undefined) writeFileSync(path, yaml, { flag: "wx" })
       return Effect.void
     } catch (error) {
-      return Effect.fail({
-        message: `${path} cannot be written: ${error instanceof Error ? error.message : String(error)}`
-      })
+      return Effect.fail(
+        new OutputError({
+          what: `${path} cannot be written: ${error instanceof Error ? error.message : String(error)}`
+        })
+      )
     }
   })
 

@@ -4,11 +4,6 @@
  */
 import { Effect } from "effect"
 
-/** A pipeline error. Each line of `message` is a separate problem. */
-export interface Failure {
-  readonly message: string
-}
-
 const importPipeline = async () => ({
   runService: (await import("../mirror/service.ts")).runService,
   checkService: (await import("../commands/check/check.ts")).checkService,

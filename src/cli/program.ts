@@ -35,7 +35,7 @@ import { describeCheckpoint, offsetsOk, renderCheckpoint, renderOffsets } from "
 import type { OffsetsLine } from "./offsetsLine.ts"
 import { isOperateOk, renderOperate } from "./operateCommand.ts"
 import { renderPlan } from "./planCommand.ts"
-import type { Failure, Pipeline } from "./ports.ts"
+import type { Pipeline } from "./ports.ts"
 import { renderPromote } from "./promoteCommand.ts"
 import { fetchStatus, locateService, renderStatus } from "./statusCommand.ts"
 import { type Screen, watchStatus } from "./watchCommand.ts"
@@ -45,6 +45,8 @@ import type { OffsetImport } from "../mirror/tasks/mm2/importOffsets.ts"
 import { writeImport } from "./writeImport.ts"
 import { findFlow } from "../config/reverseFlow.ts"
 import { renderReverse } from "./reverseCommand.ts"
+import { type FlowStopped, Unavailable } from "../mirror/errors.ts"
+import type { Failure } from "./errors.ts"
 
 /** The process's inputs and outputs, which tests replace. */
 export interface ProcessIo {
@@ -152,7 +154,7 @@ const takeOver = (
   config: ResolvedConfig,
   stores: ReadonlyArray<OffsetStore>,
   report: (line: string) => void
-): Effect.Effect<OffsetImport["deferred"], Failure> =>
+): Effect.Effect<OffsetImport["deferred"], FlowStopped> =>
   stores.length === 0
     ? Effect.succeed([])
     : Effect.map(pipeline.importMm2Offsets(config, stores), ({ deferred, imported }) => {
@@ -274,7 +276,7 @@ const importMm2 = Effect.fnUntraced(function*({ file, out, ...line }: LineOf<"im
   const work = Effect.gen(function*() {
     const [deferred] = yield* takeOver(yield* edges.pipeline, config, stores, (step) => printError(edges, step))
     return deferred === undefined ||
-      (yield* Effect.fail({ message: `flow ${deferred.flow}: ${deferred.error.message}` }))
+      (yield* new Unavailable({ what: `flow ${deferred.flow}: ${deferred.error.message}` }))
   })
   return yield* execute(work, edges, { ...config.log, level: "warn" })
 })

@@ -5,7 +5,12 @@ import { readOffsetStores } from "../config/mm2/offsetStores.ts"
 import type { Environment } from "../config/references.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { isFlowUnchanged } from "../mirror/reload.ts"
-import type { Failure, Pipeline } from "./ports.ts"
+import type { Pipeline } from "./ports.ts"
+import { plainError } from "../util/plainError.ts"
+import type { FlowStopped } from "../mirror/errors.ts"
+
+/** The changed file cannot be applied, so the running configuration stays. */
+class ReloadRefused extends plainError("ReloadRefused") {}
 
 export interface ReloadOptions {
   readonly env: Environment
@@ -16,12 +21,16 @@ export interface ReloadOptions {
 
 /** As at startup, a new or changed flow of a MirrorMaker 2 file must resume where MirrorMaker 2 stopped. */
 const importOffsetsOfChangedFlows = Effect.fnUntraced(
-  function*(pipeline: Pipeline, before: ResolvedConfig, next: ResolvedConfig): Effect.fn.Return<void, Failure> {
+  function*(
+    pipeline: Pipeline,
+    before: ResolvedConfig,
+    next: ResolvedConfig
+  ): Effect.fn.Return<void, FlowStopped | ReloadRefused> {
     const flows = next.flows.filter(({ enabled, name }) => enabled && !isFlowUnchanged(before, next, name))
     const stores = flows.length === 0 ? [] : yield* readOffsetStores(next.path, next.flows)
     if (stores.length === 0) return
     const { deferred: [failed] } = yield* pipeline.importMm2Offsets({ ...next, flows }, stores)
-    if (failed !== undefined) return yield* Effect.fail({ message: `flow ${failed.flow}: ${failed.error.message}` })
+    if (failed !== undefined) return yield* new ReloadRefused({ what: `flow ${failed.flow}: ${failed.error.message}` })
   }
 )
 
@@ -30,7 +39,10 @@ export const withReload = (pipeline: Pipeline, { env, onLoaded, requested }: Rel
   runService: (initial, options) => {
     let current = initial
     const load = Effect.gen(function*() {
-      const next = yield* Effect.mapError(loadConfig(initial.path, env), ({ lines }) => ({ message: lines.join("\n") }))
+      const next = yield* Effect.mapError(
+        loadConfig(initial.path, env),
+        ({ lines }) => new ReloadRefused({ what: lines.join("\n") })
+      )
       yield* importOffsetsOfChangedFlows(pipeline, current, next)
       for (const warning of next.warnings) yield* Effect.logWarning(warning)
       onLoaded(current = next)

@@ -7,7 +7,7 @@ import type { OffsetRow } from "../commands/offsets.ts"
 import { UsageError } from "./arguments.ts"
 import { listPositions } from "./checkpointSection.ts"
 import { describeCheckpoint, renderCheckpoint } from "./offsetsCommand.ts"
-import type { Failure, Pipeline } from "./ports.ts"
+import type { Pipeline } from "./ports.ts"
 import {
   checkCopyPath,
   CLUSTER_FILE,
@@ -15,6 +15,7 @@ import {
   type SparkCheckpoint,
   writeSparkCopy
 } from "./sparkFolder.ts"
+import { type Failure, OutputError } from "./errors.ts"
 
 export interface SparkRequest {
   readonly folder: string
@@ -63,8 +64,8 @@ export const translateSparkCheckpoint = Effect.fnUntraced(function*(
   const offsets = yield* offsetsOf(config, { flow, question: { kind: "checkpoint", positions, reverse } })
   const direction = findFlow(config, offsets[0]?.flow ?? "")
   if (direction === undefined || offsets.length !== positions.length) {
-    return yield* Effect.fail({
-      message:
+    return yield* new OutputError({
+      what:
         "nothing was written: the flow does not mirror each partition of the checkpoint to exactly one partition. " +
         "Use offsets translate --from-file to see where they are"
     })
@@ -77,7 +78,7 @@ export const translateSparkCheckpoint = Effect.fnUntraced(function*(
     )
     yield* Effect.mapError(
       writeSparkCopy(checkpoint, out, new Map(logs).set(CLUSTER_FILE, `${to}\n`)),
-      (why) => ({ message: `${out} was not written: ${why}` })
+      (why) => new OutputError({ what: `${out} was not written: ${why}` })
     )
   }
   return { ok: problems.length === 0, out, from, to, batches: batches.map(({ id }) => id), offsets, problems }

@@ -6,6 +6,7 @@ import type { PromoteReport, PromoteRequest } from "./promote/report.ts"
 import type { VerifyOptions } from "./verify/options.ts"
 import type { VerifyReport } from "./verify/report.ts"
 import { verifyService } from "./verify/verify.ts"
+import type { CommandError } from "../mirror/state/commandRecords/sender.ts"
 
 export type VerifySelection = Partial<Pick<VerifyOptions, "flow" | "topics" | "from" | "to" | "sample">>
 
@@ -19,5 +20,5 @@ export type PromoteOptions = Partial<PromoteRequest>
 export const promote = (
   config: ResolvedConfig,
   options: PromoteOptions = {}
-): Effect.Effect<PromoteReport, { readonly message: string }> =>
+): Effect.Effect<PromoteReport, CommandError> =>
   promoteService(config, { flow: null, topics: null, force: false, dryRun: false, ...options })

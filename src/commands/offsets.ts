@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { findFlow } from "../config/reverseFlow.ts"
-import { FlowStopped } from "../mirror/errors.ts"
+import { FlowStopped, type OpenError } from "../mirror/errors.ts"
 import { openFlow } from "../mirror/flow/openFlow.ts"
 import type { OffsetRow } from "../mirror/tasks/sync/offsetRow.ts"
 import { translateGroups } from "./offsets/groups.ts"
@@ -14,6 +14,7 @@ import { translatePositions } from "./offsets/positions.ts"
 import { listPositions, type OffsetsQuestion, type OffsetsRequest, type Position } from "./offsets/request.ts"
 import { readTargetOnly } from "./offsets/targetOnly.ts"
 import { selectDirections, selectFlows } from "./operate/selection.ts"
+import type { CommandError } from "../mirror/state/commandRecords/sender.ts"
 
 export type { OffsetRow, OffsetsQuestion, OffsetsRequest, Position }
 
@@ -53,7 +54,7 @@ const translateInFlow = (config: ResolvedConfig, flow: ResolvedFlow, question: O
 export const offsetsOf = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   { flow, question }: OffsetsRequest
-): Effect.fn.Return<ReadonlyArray<OffsetRow>, { readonly message: string }> {
+): Effect.fn.Return<ReadonlyArray<OffsetRow>, OpenError | CommandError> {
   if (question.kind === "group" && question.reverse && (question.as !== undefined || question.rewind === true)) {
     return yield* new FlowStopped({ what: "--as and --rewind cannot be combined with --reverse" })
   }

@@ -9,6 +9,7 @@ import type { JudgedFinding } from "../mirror/state/findings/verdict.ts"
 import { openFlow } from "../mirror/flow/openFlow.ts"
 import { openReader } from "../mirror/flow/openReader.ts"
 import { makeGroupPass } from "../mirror/tasks/sync/groupPass.ts"
+import { Unavailable } from "../mirror/errors.ts"
 
 export const readReadiness = Effect.fnUntraced(function*(reader: FlowReader) {
   const hasRun = (yield* reader.controlLog.read).size > 0
@@ -16,7 +17,7 @@ export const readReadiness = Effect.fnUntraced(function*(reader: FlowReader) {
   const opened = yield* observe(openFlow(reader.config, reader.flow))
   return yield* opened.isKnown
     ? makeReadinessCheck({ ...reader, passGroups: makeGroupPass(opened.value) }, opened.value.translator)
-    : makeReadinessCheck({ ...reader, passGroups: () => Effect.fail({ message: opened.reason }) }, null)
+    : makeReadinessCheck({ ...reader, passGroups: () => Effect.fail(new Unavailable({ what: opened.reason })) }, null)
 })
 
 /** Also reports whether the flow could fail back. A failure is a finding too. */

@@ -2,6 +2,9 @@
 import { Schema } from "effect"
 import { escapeControls } from "../util/escapeControls.ts"
 import { plainError } from "../util/plainError.ts"
+import type { WireError } from "../kafka/wire/errors.ts"
+import type { PackageUnavailable } from "../util/lazyRequire.ts"
+import type { SettingsError } from "../kafka/wire/settings.ts"
 
 /** The flow needs an operator and is not restarted, for example after a source gap with on.source.gap: fail. */
 export class FlowStopped extends plainError("FlowStopped") {}
@@ -23,6 +26,12 @@ export class ClusterUnusable extends Schema.TaggedError<ClusterUnusable>()("Clus
     return `the ${this.end} "${this.alias}" cannot be used: ${this.what}`
   }
 }
+
+/** Why a flow's clusters and internal topics could not be opened. */
+export type OpenError = WireError | ClusterUnusable | FlowStopped | SettingsError | PackageUnavailable
+
+/** A step needs something that is missing or could not be read, such as the offset map or a part of a snapshot. */
+export class Unavailable extends plainError("Unavailable") {}
 
 /** The failure of the whole service, with one line per reason. */
 export class ServiceError

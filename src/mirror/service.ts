@@ -19,7 +19,7 @@ import { VERSION } from "../version.ts"
 import { PackageUnavailable } from "../util/lazyRequire.ts"
 import { pluralize } from "../util/plural.ts"
 import { CatchUp } from "./tasks/catchUp/catchUp.ts"
-import { FlowStopped, GuaranteeChanged, RestartRequested, ServiceError } from "./errors.ts"
+import { FlowStopped, GuaranteeChanged, type OpenError, RestartRequested, ServiceError } from "./errors.ts"
 import { runFlow } from "./flow/flow.ts"
 import type { FlowHandle } from "./flow/flowHandle.ts"
 import { releaseIdleMemory } from "./idleMemory.ts"
@@ -27,12 +27,13 @@ import { findStartupOnlyChanges, isFlowUnchanged } from "./reload.ts"
 import { FlowState } from "./status/flowState.ts"
 import { sampleFlows, buildStatusDocument } from "./status/statusDocument.ts"
 import { listDirections } from "../config/reverseFlow.ts"
+import type { FlowError } from "./flow/errors.ts"
 
 export interface ServiceOptions {
   /** Exit once every record that the source had at the start is mirrored and acknowledged. */
   readonly untilCaughtUp: boolean
   /** Runs before each start of a flow. A failure is retried like a failure of the flow. */
-  readonly before?: (flow: string) => Effect.Effect<void, { readonly message: string }>
+  readonly before?: (flow: string) => Effect.Effect<void, OpenError>
   /** Runs only the given flows, also if topics were reversed. */
   readonly withoutReverseFlows?: boolean
   /** Waits for the next configuration, which then replaces the running one. Ignored under `untilCaughtUp`. */
@@ -43,7 +44,7 @@ export interface ServiceOptions {
 export type RunFlow = (
   config: ResolvedConfig,
   handle: FlowHandle
-) => Effect.Effect<void, { readonly message: string }, Scope.Scope>
+) => Effect.Effect<void, FlowError, Scope.Scope>
 
 interface Supervised {
   readonly handle: FlowHandle

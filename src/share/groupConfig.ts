@@ -15,7 +15,8 @@ import { brokerError, type WireError } from "../kafka/wire/errors.ts"
 import { explainDenial } from "../kafka/wire/denied.ts"
 import { describeConfigs } from "../kafka/wire/messages/describeConfigs.ts"
 import { incrementalAlterConfigs } from "../kafka/wire/messages/incrementalAlterConfigs.ts"
-import { nowMs, isRetriable } from "../kafka/wire/retry.ts"
+import { isRetriable } from "../kafka/wire/retry.ts"
+import { poll } from "../kafka/wire/poll.ts"
 import * as Code from "../kafka/wire/protocol/errorCodes.ts"
 
 const OPERATION_SET = 0
@@ -283,17 +284,16 @@ const awaitPropagation = Effect.fnUntraced(
     danger: string
   ): Effect.fn.Return<ReadonlyArray<GroupConfigWarning>, WireError> {
     if (changes.length === 0 || mode === "validate") return []
-    const until = (yield* nowMs) + timeoutMs
     const waiting = new Set((yield* cluster.brokers).map((b) => b.id))
-    while (waiting.size > 0 && (yield* nowMs) < until) {
+    const checkBrokers = Effect.gen(function*() {
       for (const id of waiting) {
         const described = yield* Effect.result(describe(cluster, { kind: "broker", id }, groupId))
         // A broker that is down loads the new configs when it starts.
         const values = Result.isSuccess(described) && described.success.ok ? described.success.values : null
         if (values === null || changes.every((c) => values.get(c.key) === c.to)) waiting.delete(id)
       }
-      if (waiting.size > 0) yield* Effect.sleep(POLL_INTERVAL_MS)
-    }
+    })
+    yield* poll(checkBrokers, { intervalMs: POLL_INTERVAL_MS, timeoutMs, until: () => waiting.size === 0 })
     const why = `it was set, but broker ${[...waiting].join(", ")} does not report it after ${timeoutMs} ms`
     return waiting.size === 0
       ? []

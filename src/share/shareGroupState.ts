@@ -12,8 +12,9 @@ import { findCoordinator } from "../kafka/wire/messages/findCoordinator.ts"
 import { readShareGroupState } from "../kafka/wire/messages/readShareGroupState.ts"
 import { partitionName, type SourcePartition } from "../kafka/wire/partitionName.ts"
 import { type RangeSet, rangeSet } from "../util/offsetRanges.ts"
-import { nowMs, isRetriable } from "../kafka/wire/retry.ts"
+import { isRetriable } from "../kafka/wire/retry.ts"
 import { type ShareStartOffset, shareStartOffsets } from "../kafka/admin/groupOffsets.ts"
+import { poll } from "../kafka/wire/poll.ts"
 
 export interface ProcessedOffsets extends SourcePartition {
   /** Never includes an unprocessed offset. */
@@ -113,17 +114,18 @@ export const retryUntilConfirmed = Effect.fnUntraced(function*<A>(
   request: Effect.Effect<A, WireError>,
   of: (found: A) => ReadonlyArray<ShareStartOffset>
 ): Effect.fn.Return<A, WireError> {
-  const untilMs = (yield* nowMs) + FAILOVER_MS
-  for (;;) {
-    const found = yield* request
-    const states = yield* Effect.forEach(
+  const confirm = (found: A) =>
+    Effect.forEach(
       of(found).filter(mayBeUnavailable),
       (at) => readCoordinatorState(cluster, groupId, at),
       { concurrency: CONCURRENCY }
-    )
-    if (states.every((ranges) => ranges?.length === 0) || (yield* nowMs) >= untilMs) return found
-    yield* Effect.sleep(POLL_INTERVAL_MS)
-  }
+    ).pipe(Effect.map((states) => ({ found, states })))
+  const last = yield* poll(Effect.flatMap(request, confirm), {
+    intervalMs: POLL_INTERVAL_MS,
+    timeoutMs: FAILOVER_MS,
+    until: ({ states }) => states.every((ranges) => ranges?.length === 0)
+  })
+  return last.found
 })
 
 /**

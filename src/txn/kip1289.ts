@@ -297,7 +297,7 @@ const makeTransaction = (producer: TransactionalProducer, context: StagingContex
   const produce: BoundTransaction["produce"] = (batches) =>
     Effect.suspend(() => {
       if (abortReason !== null) return Effect.succeed(heldBack(batches))
-      const markAbortOnly = (error: { readonly message: string }) =>
+      const markAbortOnly = (error: Error) =>
         Effect.sync(() => {
           abortReason = error.message
           return heldBack(batches)
@@ -362,7 +362,7 @@ const makeBinding = Effect.fnUntraced(function*(
    * backs off.
    */
   let aborts = 0
-  const orStop = Effect.mapError((error: { readonly message: string }) => stopped(error.message))
+  const orStop = Effect.mapError((error: Error) => stopped(error.message))
   return {
     name: "kip-1289",
     guarantee: "exactly-once",

@@ -7,6 +7,7 @@ import { prometheusText } from "../../src/metrics/text.ts"
 import { isFlowUnchanged } from "../../src/mirror/reload.ts"
 import { type RunFlow, startService } from "../../src/mirror/service.ts"
 import { CLUSTERS, load, type Plain } from "../kit/configFile.ts"
+import { ProducerRefused } from "../../src/txn/producer/produceErrors.ts"
 
 const flow = (name: string, more: Plain = {}): Plain => ({
   name,
@@ -29,7 +30,7 @@ const start = Effect.fnUntraced(function*(flows: ReadonlyArray<Plain>) {
   const lines: Array<string> = []
   const run: RunFlow = (_, { flow: { name, tasksMax }, started, state, stopping }) =>
     Effect.gen(function*() {
-      if (tasksMax === 9) return yield* Effect.fail({ message: "no route" })
+      if (tasksMax === 9) return yield* new ProducerRefused({ what: "no route" })
       events.push(`start ${name}`)
       state.setState("running", null, 0)
       yield* Deferred.succeed(started, undefined)

@@ -8,9 +8,10 @@ import { previewSchemas } from "../../mirror/tasks/schemas/preview.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
 import { openSchemaCheck } from "../verify/schemaIds.ts"
 import type { CheckContext } from "./checkContext.ts"
+import { failAfter } from "../../util/timeout.ts"
 
 const SAMPLE_OFFSETS = 100
-const SAMPLE_TIMEOUT = "15 seconds"
+const SAMPLE_TIMEOUT_MS = 15_000
 
 export const checkSchemas = Effect.fnUntraced(function*(
   config: ResolvedConfig,
@@ -37,7 +38,7 @@ export const checkSchemas = Effect.fnUntraced(function*(
         const { problems, warnings } = yield* Effect.andThen(Effect.raceFirst(read, awaitFailure), listUnchecked)
         return [...problems, ...warnings]
       }).pipe(
-        Effect.timeoutOrElse({ duration: SAMPLE_TIMEOUT, orElse: () => Effect.fail({ message: "timed out" }) }),
+        failAfter(SAMPLE_TIMEOUT_MS, "timed out"),
         Effect.catch(({ message }) => Effect.succeed([`could not check the schema ids in ${topic}: ${message}`])),
         Effect.scoped
       ),

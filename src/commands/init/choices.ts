@@ -16,6 +16,7 @@ import { metadata } from "../../kafka/wire/messages/metadata.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { type FilePart, type Line, NO_PART } from "./firstFile.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
 
 const ROUND_TRIP_SAMPLES = 8
 
@@ -78,7 +79,7 @@ export const chooseHeader = Effect.fnUntraced(function*(
   source: Cluster,
   flow: ResolvedFlow,
   topics: ReadonlyArray<string>
-): Effect.fn.Return<FilePart, { message: string }> {
+): Effect.fn.Return<FilePart, WireError> {
   if (whyIrreversible(flow) !== null) return NO_PART
   const selected = new Set(topics)
   const inbound = (yield* listFlowsWritingTo(source)).find(({ name, routes }) =>
@@ -125,7 +126,7 @@ export const chooseAccess = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   flow: ResolvedFlow,
   { source, target }: FlowClusters
-): Effect.fn.Return<FilePart, { message: string }> {
+): Effect.fn.Return<FilePart, WireError> {
   if (!flow.control.syncAcls || !(yield* hasAuthorizer(source)) || !(yield* hasAuthorizer(target))) return NO_PART
   const isNamed = (["source", "target"] as const).every((side) => listMirrorPrincipals(config, flow, side) !== null)
   return isNamed ? { lines: [ALL_ACLS, READ_ONLY], warnings: [] } : {

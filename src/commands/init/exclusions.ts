@@ -15,6 +15,7 @@ import { partitionNames } from "../../kafka/wire/partitionName.ts"
 import { CommentedList, type FilePart, NO_PART, toPattern } from "./firstFile.ts"
 import { PLATFORM_GROUPS, PLATFORM_TOPICS, REGISTRY_TOPIC } from "./platform.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
 
 /** Source topics that a new flow should not mirror. */
 export interface TopicExclusion {
@@ -102,7 +103,7 @@ export const warnOfNamedTopics = (exclusions: ReadonlyArray<TopicExclusion>): Fi
 
 /** Only if the source has such groups: `promote` takes a groups.exclude in the file as consent to leave its groups behind. */
 export const excludeGroups = Effect.fnUntraced(
-  function*(source: Cluster, { offsets }: ResolvedFlow): Effect.fn.Return<FilePart, { message: string }> {
+  function*(source: Cluster, { offsets }: ResolvedFlow): Effect.fn.Return<FilePart, WireError> {
     if (!offsets.syncGroups) return NO_PART
     const ids = [...(yield* orIfDenied(listAllGroups(source), null))?.keys() ?? []].toSorted()
     const patterns = PLATFORM_GROUPS.filter((pattern) => selectMatching([pattern], ids).length > 0)

@@ -14,6 +14,7 @@ import { referToClientFile } from "./clientFile.ts"
 import { excludeGroups, excludeTopics, findExclusions, warnOfNamedTopics } from "./exclusions.ts"
 import { type FilePart, type FirstFile, type Line, type Purpose, renderFirstFile, toPattern } from "./firstFile.ts"
 import { referToSchema } from "./schemaLine.ts"
+import type { OpenError } from "../../mirror/errors.ts"
 
 export interface InitRequest {
   readonly purpose: Purpose
@@ -201,4 +202,4 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
 export const composeFirstFile = (
   request: InitRequest,
   env: Environment
-): Effect.Effect<InitReport, { readonly message: string }> => shareClusters(Effect.scoped(compose(request, env)))
+): Effect.Effect<InitReport, OpenError | InitArgumentError> => shareClusters(Effect.scoped(compose(request, env)))

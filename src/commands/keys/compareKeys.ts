@@ -20,6 +20,7 @@ import type { Rec } from "../../kafka/wire/batch/records.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { partitionIndexes } from "../../kafka/wire/partitionName.ts"
 import { comparePartition } from "./comparePartition.ts"
+import { CommandError } from "../../mirror/state/commandRecords/sender.ts"
 
 const FETCH_BYTES = 4 * 1024 * 1024
 const MAX_KEYS = 500_000
@@ -124,7 +125,7 @@ const comparePartitions = Effect.fnUntraced(
 const assertOnlyWriter = Effect.fnUntraced(function*({ flow, listWriters }: KeyContext, { target }: MirroredTopic) {
   const other = (yield* listWriters)
     .find(({ name, routes }) => name !== flow.name && routes.some((route) => route.target === target))
-  if (other !== undefined) return yield* Effect.fail({ message: `flow ${other.name} also writes to ${target}` })
+  if (other !== undefined) return yield* new CommandError({ what: `flow ${other.name} also writes to ${target}` })
 })
 
 /** `deleted`: by partition. `check`: the result, to be stored. */

@@ -10,6 +10,7 @@ import { makeProducer, produceWithin } from "../../txn/producer/producer.ts"
 import { encodeBatch } from "../../kafka/wire/batch/records.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
+import { CommandError } from "../../mirror/state/commandRecords/sender.ts"
 
 const QUIET_PERIOD = "2 seconds"
 const WRITE_TIMEOUT_MS = 30_000
@@ -31,7 +32,7 @@ export const writeTombstones = Effect.fnUntraced(
     if ((yield* findGrown(source, topic, ends)) >= 0) {
       const message = `nothing was changed: ${topic.source} has new records or an open transaction. ` +
         "Stop its producers, and run the command again"
-      return yield* Effect.fail({ message })
+      return yield* new CommandError({ what: message })
     }
     const timestamp = BigInt(yield* Clock.currentTimeMillis)
     const batches = keys.flatMap((all, partition) =>
@@ -45,8 +46,8 @@ export const writeTombstones = Effect.fnUntraced(
       const batch = { topic: topic.source, partition, bytes: encodeBatch(records, { codec: "none" }) }
       const [outcome] = yield* produceWithin(producer, [batch], WRITE_TIMEOUT_MS)
       if (outcome?.ok === false) {
-        return yield* Effect.fail({
-          message: `could not write tombstones to ${topic.source}: ${outcome.error.message}`
+        return yield* new CommandError({
+          what: `could not write tombstones to ${topic.source}: ${outcome.error.message}`
         })
       }
       const first = ends[partition] ?? 0
@@ -54,7 +55,7 @@ export const writeTombstones = Effect.fnUntraced(
       if ((yield* findGrown(source, topic, ends)) < 0) continue
       const message = `a producer has written to ${topic.source} during this command. Check that no tombstone in ` +
         `partition ${partition}, from offset ${first} on, follows a new value of its key. Then stop the producer, and run the command again`
-      return yield* Effect.fail({ message })
+      return yield* new CommandError({ what: message })
     }
   },
   Effect.scoped

@@ -52,5 +52,5 @@ export const beginRun = (
 }
 
 /** One finding for each line of a step's error. */
-export const toFailures = ({ name }: ResolvedFlow, { message }: { readonly message: string }): ReadonlyArray<Finding> =>
+export const toFailures = ({ name }: ResolvedFlow, { message }: Error): ReadonlyArray<Finding> =>
   message.split("\n").map((line) => makeFinding("step-failed", aboutFlow(name), line))

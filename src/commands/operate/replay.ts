@@ -54,6 +54,7 @@ import { applyInFlows, refuse, type TopicInFlow, assertPartition, planInFlows } 
 import { findOpenings } from "../../mirror/state/commandRecords/directions.ts"
 import { planEqualReplay } from "./replayEqual.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
+import { pollForResult } from "../../kafka/wire/poll.ts"
 
 export interface ReplayRequest {
   readonly command: "replay"
@@ -390,7 +391,7 @@ const awaitStart = Effect.fnUntraced(function*(
 ) {
   const beganMs = yield* nowMs
   let seenMs = beganMs
-  while (true) {
+  const check = Effect.gen(function*() {
     const records = yield* sender.read
     if (partitions.some((at, n) => (findReplay(records, at)?.generation ?? 0) < (generations[n] ?? 0))) {
       return yield* new CommandError({ what: "another command has cancelled the replay" })
@@ -407,8 +408,9 @@ const awaitStart = Effect.fnUntraced(function*(
         } s. The flow's log and status give the reason. Until it starts, the flow mirrors nothing. To withdraw it, run: ${cancel}`
       })
     }
-    yield* Effect.sleep(POLL_MS)
-  }
+    return null
+  })
+  return yield* pollForResult(check, POLL_MS)
 })
 
 /** Checks every flow before it changes one. */

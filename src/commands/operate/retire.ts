@@ -26,6 +26,7 @@ import { judgeForRetire, readRetireFindings, toUncheckedRecords } from "./retire
 import { readRemainingBlocks, type RemainingBlocks } from "./remainingBlocks.ts"
 import { inFlow, refuse, selectFlows } from "./selection.ts"
 import { listDirections, oppositeOf } from "../../config/reverseFlow.ts"
+import type { CommandFailure } from "../errors.ts"
 
 export interface RetireRequest {
   readonly command: "retire"
@@ -57,7 +58,7 @@ export interface RetireReport {
 }
 
 interface Deletion extends RetiredResource {
-  readonly run: Effect.Effect<void, { readonly message: string }>
+  readonly run: Effect.Effect<void, CommandFailure>
 }
 
 const stillRunning = (how: string): CommandError =>

@@ -25,7 +25,7 @@ const findUnpromoted = ({ file, flow, pending }: TopicSnapshot): ReadonlyArray<F
   return [makeFinding("retired-unpromoted", aboutFlow(flow.name), message, { remedies })]
 }
 
-export const toUncheckedRecords = (flow: ResolvedFlow, error: { readonly message: string }): Finding =>
+export const toUncheckedRecords = (flow: ResolvedFlow, error: Error): Finding =>
   toUnchecked(flow, `whether "${flow.source}" has records that were not mirrored`, error)
 
 export const readRetireFindings = (config: ResolvedConfig, flow: ResolvedFlow): Effect.Effect<ReadonlyArray<Finding>> =>

@@ -11,6 +11,8 @@ import { makeFileFilter } from "../../mirror/state/topics/naming.ts"
 import { readTopicMapping } from "../../mirror/state/topics/readMapping.ts"
 import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
 import { pluralize } from "../../util/plural.ts"
+import type { OpenError } from "../../mirror/errors.ts"
+import type { CommandFailure } from "../errors.ts"
 
 export interface Selection {
   /** Null: every enabled flow, or every flow if none is enabled. */
@@ -35,7 +37,7 @@ export const findDirections = (
   config: ResolvedConfig,
   flow: ResolvedFlow,
   topics?: ReadonlyArray<string>
-): Effect.Effect<ReadonlyArray<ResolvedFlow>, { readonly message: string }> => {
+): Effect.Effect<ReadonlyArray<ResolvedFlow>, OpenError> => {
   const [, reverse] = listDirections(flow)
   if (reverse === undefined) return Effect.succeed([flow])
   const fromTarget = Effect.map(readControlRecords(config, flow), (records) => {
@@ -91,14 +93,14 @@ export const unknownTopicError = (flows: ReadonlyArray<ResolvedFlow>, topic: str
 /** Names the flow in an error. */
 export const inFlow = <A, R>(
   { name }: ResolvedFlow,
-  work: Effect.Effect<A, { readonly message: string }, R>
+  work: Effect.Effect<A, CommandFailure, R>
 ): Effect.Effect<A, CommandError, R> =>
   Effect.mapError(work, ({ message }) => new CommandError({ what: `flow ${name}: ${message}` }))
 
 /** A checked command for one flow. */
 export interface FlowPlan<A> {
   readonly flow: ResolvedFlow
-  readonly apply: Effect.Effect<A, { readonly message: string }>
+  readonly apply: Effect.Effect<A, CommandFailure>
 }
 
 /** Applies the plans. If one fails, the error also names the flows that were changed. */
@@ -125,7 +127,7 @@ export interface TopicInFlow {
 export const planInFlows = Effect.fnUntraced(function*<A>(
   config: ResolvedConfig,
   { flow: name, topic }: { readonly flow: string | null; readonly topic: string },
-  plan: (found: TopicInFlow) => Effect.Effect<A, { readonly message: string }, Scope.Scope>
+  plan: (found: TopicInFlow) => Effect.Effect<A, CommandFailure, Scope.Scope>
 ) {
   const planIn = Effect.fnUntraced(function*(flow: ResolvedFlow) {
     const clusters = yield* connectFlow(config, flow)

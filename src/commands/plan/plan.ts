@@ -18,6 +18,7 @@ import { readReadiness } from "../readiness.ts"
 import { readMembers, readProducers } from "./clients.ts"
 import type { PlannedFlow, PlanReport, PlanStep } from "./report.ts"
 import { listNextCommands, type NextCommand } from "./steps.ts"
+import type { CommandError } from "../../mirror/state/commandRecords/sender.ts"
 
 /** Returns the codes of the findings about any of some subjects. */
 const indexCodes = (findings: ReadonlyArray<JudgedFinding>) => {
@@ -114,7 +115,7 @@ const CONCURRENCY = 4
 export const planService = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   { flow: name, topics }: Selection
-): Effect.fn.Return<PlanReport, { readonly message: string }> {
+): Effect.fn.Return<PlanReport, CommandError> {
   const flows = yield* selectDirections(config, name)
   const plans = yield* shareClusters(
     Effect.forEach(flows, (flow) => inFlow(flow, planFlow(config, flow)), { concurrency: CONCURRENCY })

@@ -19,6 +19,7 @@ import { toFailures } from "../operate/commandRun.ts"
 import { toAclLog } from "../operate/standbyAccess.ts"
 import { recheckClients } from "./clients.ts"
 import type { Promotion, Stage } from "./promotion.ts"
+import { CommandError } from "../../mirror/state/commandRecords/sender.ts"
 
 /** Returns the problems. A missing authorizer or grant is none here, because the snapshot reports what follows from it. */
 const syncOnce = Effect.fnUntraced(function*({ onStep, reader, sender }: Promotion) {
@@ -64,7 +65,7 @@ const unblockUnpromoted = Effect.fnUntraced(function*(promotion: Promotion) {
 export const unblockSourceAtEnd: Stage = (promotion) => {
   const { config, flow, onStep, request } = promotion
   if (request.dryRun) return Effect.succeed({})
-  const report = ({ message }: { readonly message: string }) => {
+  const report = ({ message }: Error) => {
     const resume = formatCommand("resume", config.path, { flow: flow.name, topic: toNames(promotion.atStart.pending) })
     return Effect.sync(() =>
       onStep(`writes on "${flow.source}" may still be blocked: ${message}. To allow them, run ${resume}`)
@@ -103,7 +104,7 @@ export const unblockTarget: Stage = Effect.fnUntraced(function*(promotion, { top
   const findings = yield* Effect.match(removeBlocks(site, isSelected), {
     onSuccess: () => [],
     onFailure: ({ message }) =>
-      toFailures(flow, { message: `writes on "${flow.target}" may still be blocked: ${message}` })
+      toFailures(flow, new CommandError({ what: `writes on "${flow.target}" may still be blocked: ${message}` }))
   })
   return { findings }
 })

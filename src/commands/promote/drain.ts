@@ -9,6 +9,8 @@ import type { VerifyOptions } from "../verify/options.ts"
 import { verifyService } from "../verify/verify.ts"
 import type { CommandRun } from "../operate/commandRun.ts"
 import { STALL_MS } from "../../mirror/tasks/catchUp/goal.ts"
+import { pollForResult } from "../../kafka/wire/poll.ts"
+import { TimedOut } from "../../util/timeout.ts"
 
 const POLL_MS = 1_000
 /** Past the deadline of `--wait`, a drain goes on only while it makes progress. */
@@ -20,8 +22,7 @@ export const isStalled = (movedAtMs: number, atMs: number, deadlineMs: number): 
 /** Fails once the flow is stalled. */
 const watchProgress = Effect.fnUntraced(function*({ onWait }: CommandRun, service: RunningService, deadlineMs: number) {
   let [processed, movedAtMs] = [0, yield* nowMs]
-  while (true) {
-    yield* Effect.sleep(POLL_MS)
+  const check = Effect.gen(function*() {
     const [status] = (yield* service.status).flows
     const { recordsAcknowledged = 0, recordsMirrored = 0 } = status?.totals ?? {}
     const reason = status?.reason ?? null
@@ -30,13 +31,14 @@ const watchProgress = Effect.fnUntraced(function*({ onWait }: CommandRun, servic
     if (recordsAcknowledged + recordsMirrored > processed) {
       ;[processed, movedAtMs] = [recordsAcknowledged + recordsMirrored, now]
     }
-    if (!isStalled(movedAtMs, now, deadlineMs)) continue
-    return yield* Effect.fail({
-      message: `no record was mirrored for ${Math.floor((now - movedAtMs) / 1000)} s: ${
+    if (!isStalled(movedAtMs, now, deadlineMs)) return null
+    return yield* new TimedOut({
+      what: `no record was mirrored for ${Math.floor((now - movedAtMs) / 1000)} s: ${
         reason ?? "the flow's group has delivered none to this process"
       }`
     })
-  }
+  })
+  return yield* Effect.delay(pollForResult<never, TimedOut, never>(check, POLL_MS), POLL_MS)
 })
 
 /** Runs the flow in this process until it has caught up. Its errors are notes, since they may concern other topics. */

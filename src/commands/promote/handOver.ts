@@ -19,11 +19,12 @@ import { ledgerViewOf } from "../../txn/ledger/positions.ts"
 import { listTopics } from "../../util/plural.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { partitionIndexes } from "../../kafka/wire/partitionName.ts"
-import { nowMs } from "../../kafka/wire/retry.ts"
 import { listStoredTopics, type StoredTopic } from "../../mirror/state/topics/storedTopics.ts"
 import { type MirroredTopics, readMirroredTopics } from "../operate/mirroredTopics.ts"
 import { type CommandRun, toFailures } from "../operate/commandRun.ts"
 import { fenceProducers } from "./fence.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import { poll } from "../../kafka/wire/poll.ts"
 
 const DECISION_TIMEOUT_MS = 90_000
 const POLL_MS = 200
@@ -47,20 +48,18 @@ const awaitDecisions = Effect.fnUntraced(
     topics: ReadonlyArray<StoredTopic>,
     records: ControlRecords
   ) {
-    const deadline = (yield* nowMs) + DECISION_TIMEOUT_MS
-    while (true) {
-      const mirrored = yield* readMirroredTopics(target, flow, topics, records)
-      if (isDecided(mirrored, topics)) return mirrored
-      if ((yield* nowMs) > deadline) {
-        return yield* new CommandError({
-          what: `a transaction of the flow is still open on "${flow.target}" after ${
-            DECISION_TIMEOUT_MS / 1000
-          } s. Start the flow, which ends its hanging transactions`
-        })
-      }
-      onWait("waiting for the flow's last transaction to end")
-      yield* Effect.sleep(POLL_MS)
-    }
+    const mirrored = yield* poll(readMirroredTopics(target, flow, topics, records), {
+      intervalMs: POLL_MS,
+      timeoutMs: DECISION_TIMEOUT_MS,
+      until: (found) => isDecided(found, topics),
+      onWait: () => onWait("waiting for the flow's last transaction to end")
+    })
+    if (isDecided(mirrored, topics)) return mirrored
+    return yield* new CommandError({
+      what: `a transaction of the flow is still open on "${flow.target}" after ${
+        DECISION_TIMEOUT_MS / 1000
+      } s. Start the flow, which ends its hanging transactions`
+    })
   }
 )
 
@@ -75,7 +74,7 @@ export interface HandOverOptions {
   readonly beforeStoring?: (
     records: ControlRecords,
     version: number
-  ) => Effect.Effect<void, { readonly message: string }>
+  ) => Effect.Effect<void, WireError | CommandError>
   /** By partition name: the source offsets below which everything was found on the target. */
   readonly sourceEnds?: ReadonlyMap<string, number>
 }

@@ -14,6 +14,7 @@ import { partitionIndexes, partitionNameOf } from "../../kafka/wire/partitionNam
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { drain, isStalled } from "./drain.ts"
 import type { Stage } from "./promotion.ts"
+import { pollForResult } from "../../kafka/wire/poll.ts"
 
 const POLL_MS = 250
 
@@ -28,7 +29,7 @@ export const awaitMirror: Stage = Effect.fnUntraced(function*(promotion, { topic
   const { source } = yield* requireKnown(reader.clusters)
   const topics = new Set(toNames(inventory.topics.filter(({ state }) => state === "mirroring")))
   let progress = { positions: "", sinceMs: yield* nowMs }
-  while (true) {
+  const check = Effect.gen(function*() {
     const { offsets } = yield* reader.passGroups({ topics, groups: scope.groups, commit: false })
     const waiting = offsets.filter(({ isMirrored, reason }) => !isMirrored || (reason === IN_FLIGHT && !request.dryRun))
     if (waiting.length === 0) return {}
@@ -43,8 +44,9 @@ export const awaitMirror: Stage = Effect.fnUntraced(function*(promotion, { topic
     if (positions !== progress.positions) progress = { positions, sinceMs: now }
     if (isStalled(progress.sinceMs, now, deadlineMs)) return {}
     onWait(listFirst([...new Set(waiting.map(partitionNameOf))]))
-    yield* Effect.sleep(POLL_MS)
-  }
+    return null
+  })
+  return yield* pollForResult(check, POLL_MS)
 })
 
 /** The result replaces the snapshot's groups, so the findings describe what was committed. */

@@ -24,6 +24,7 @@ import { checkReturning, forgetMoves, returnGroups } from "./returnGroups.ts"
 import { copySchemas, releaseSubjects } from "./schemas.ts"
 import { recallVerdict } from "./serviceVerdict.ts"
 import { awaitClients, findLasting } from "./wait.ts"
+import type { CommandError } from "../../mirror/state/commandRecords/sender.ts"
 
 /** Brings the target up to date, as the running flow would. A dry run only compares. */
 const CATCH_UP: Phase = [checkGaps, syncConfigs, copySchemas, copyAcls, drainAndVerify, findDeletedKeys]
@@ -87,7 +88,7 @@ export const promoteService = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   request: PromoteRequest,
   onProgress: (line: string) => void = () => {}
-): Effect.fn.Return<PromoteReport, { readonly message: string }> {
+): Effect.fn.Return<PromoteReport, CommandError> {
   const { dryRun, force, waitMs } = request
   const deadlineMs = (yield* nowMs) + (waitMs ?? Infinity)
   const command: PromoteCommand = { config, request, onProgress, deadlineMs, comparisons: new Map() }

@@ -8,6 +8,7 @@ import type { Finding } from "../../mirror/state/findings/finding.ts"
 import type { WatchedRun } from "../operate/commandRun.ts"
 import type { VerifiedFlow } from "../verify/report.ts"
 import type { GroupMove, PromotedFlow, PromoteRequest, RecoveryPoint } from "./report.ts"
+import type { CommandFailure } from "../errors.ts"
 
 /** What the comparisons of one command share, also across the rounds of `--wait`. */
 export interface ComparisonCache {
@@ -60,7 +61,7 @@ export interface PromotionOutcome {
 export type Stage = (
   promotion: Promotion,
   before: PromotionOutcome
-) => Effect.Effect<Partial<PromotionOutcome>, { readonly message: string }, Scope.Scope>
+) => Effect.Effect<Partial<PromotionOutcome>, CommandFailure, Scope.Scope>
 
 /** Stages that run one after the other, whatever they find, until one fails. */
 export type Phase = ReadonlyArray<Stage>

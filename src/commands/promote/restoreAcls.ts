@@ -14,6 +14,7 @@ import type { TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import { isPromoted } from "../../mirror/tasks/failover/topicInventory.ts"
 import { toAclLog } from "../operate/standbyAccess.ts"
 import type { Promotion, Stage } from "./promotion.ts"
+import { failAfter } from "../../util/timeout.ts"
 
 /** The failover must not wait long for this stage. */
 const TIMEOUT_MS = 15_000
@@ -46,10 +47,7 @@ const restore = Effect.fnUntraced(function*(promotion: Promotion, { inventory, p
 /** It precedes the promotion, because from then on a missing copy may be an administrator's revocation. It never fails. */
 export const restoreAcls: Stage = (promotion, { topics }) =>
   restore(promotion, topics).pipe(
-    Effect.timeoutOrElse({
-      duration: TIMEOUT_MS,
-      orElse: () => Effect.fail({ message: `no response within ${TIMEOUT_MS / 1000} s` })
-    }),
+    failAfter(TIMEOUT_MS, `no response within ${TIMEOUT_MS / 1000} s`),
     Effect.match({
       onSuccess: (findings) => ({ findings }),
       onFailure: (error) => ({ findings: [toUnchecked(promotion.flow, "whether the copied ACLs still exist", error)] })

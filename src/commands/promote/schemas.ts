@@ -6,6 +6,7 @@ import { requireKnown } from "../../mirror/state/findings/observed.ts"
 import { buildChain } from "../../mirror/records/transforms/build.ts"
 import { toFailures } from "../operate/commandRun.ts"
 import type { Stage } from "./promotion.ts"
+import { CommandError } from "../../mirror/state/commandRecords/sender.ts"
 
 const loadSteps = Effect.promise(() => import("../../mirror/tasks/schemas/failover.ts"))
 
@@ -19,7 +20,7 @@ export const copySchemas: Stage = Effect.fnUntraced(function*({ config, flow, on
   const options = { clusters, chain: yield* buildChain(flow.transforms), topics: () => all }
   const { copyRemainingSchemas } = yield* loadSteps
   const problems = yield* copyRemainingSchemas(config, flow, options, (topic) => copied.has(topic))
-  return problems.length === 0 ? {} : yield* Effect.fail({ message: problems.join("\n") })
+  return problems.length === 0 ? {} : yield* new CommandError({ what: problems.join("\n") })
 })
 
 /** Must follow the change of state, after which no process puts the subjects into IMPORT mode again. */
@@ -30,5 +31,5 @@ export const releaseSubjects: Stage = Effect.fnUntraced(function*({ config, flow
   const options = { chain: yield* buildChain(flow.transforms), topics: () => promoted }
   const { makeSubjectsWritable } = yield* loadSteps
   const problems = yield* makeSubjectsWritable(config, flow, options)
-  return { findings: problems.flatMap((message) => toFailures(flow, { message })) }
+  return { findings: problems.flatMap((what) => toFailures(flow, new CommandError({ what }))) }
 })

@@ -62,7 +62,7 @@ const NOTHING = {
 } satisfies Partial<PromotedFlow>
 
 /** The report of a flow that could not be opened. */
-export const summarizeFailure = (flow: ResolvedFlow, error: { readonly message: string }): PromotedFlow => ({
+export const summarizeFailure = (flow: ResolvedFlow, error: Error): PromotedFlow => ({
   name: flow.name,
   source: flow.source,
   target: flow.target,

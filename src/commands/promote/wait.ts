@@ -12,6 +12,7 @@ import { nowMs } from "../../kafka/wire/retry.ts"
 import { drainAndVerify } from "./catchUp.ts"
 import { readActivity } from "./clients.ts"
 import type { Stage } from "./promotion.ts"
+import { poll } from "../../kafka/wire/poll.ts"
 
 const POLL_MS = 500
 /** How long the topics must not grow. The promotion's own checks add to it. */
@@ -40,8 +41,7 @@ export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before
   let last = (yield* readActivity(promotion)).activity
   let grownAtMs = yield* nowMs
   let comparedAtMs = grownAtMs - 1
-  while ((yield* nowMs) < deadlineMs) {
-    yield* Effect.sleep(POLL_MS)
+  const haveStopped = Effect.gen(function*() {
     const { activity, topics } = yield* readActivity(promotion)
     const active = findActiveClients(topics, last, activity)
     const now = yield* nowMs
@@ -51,13 +51,17 @@ export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before
       const secondsLeft = Math.max(0, Math.ceil((deadlineMs - now) / 1000))
       onWait(`${listFirst(active.map(({ message }) => message), 3, "; ")} (${secondsLeft} s left)`)
     } else if (topics.pending.length === 0 || now - grownAtMs >= QUIET_MS) {
-      return yield* Effect.as(FiberSet.awaitEmpty(comparing), {})
+      return yield* Effect.as(FiberSet.awaitEmpty(comparing), true)
     }
     const isDue = now - comparedAtMs > COMPARE_EVERY_MS || now - grownAtMs >= QUIET_MS / 3
     if (grownAtMs > comparedAtMs && isDue && (yield* FiberSet.size(comparing)) === 0) {
       comparedAtMs = now
       yield* FiberSet.run(comparing, compare)
     }
-  }
+    return false
+  })
+  const timeoutMs = deadlineMs - (yield* nowMs)
+  const wait = poll(haveStopped, { intervalMs: POLL_MS, timeoutMs: timeoutMs - POLL_MS, until: (isQuiet) => isQuiet })
+  if (timeoutMs > 0) yield* Effect.delay(wait, POLL_MS)
   return {}
 })

@@ -22,6 +22,7 @@ import { hasChanges, listOpening, planReversal, type ReversalPlan } from "./plan
 import type { ReversedFlow, ReverseReport, ReverseRequest } from "./report.ts"
 import { connectReversal, type Reversal, SECOND_FLOW, type StageResult } from "./reversal.ts"
 import { carryChangesBack } from "./topicChanges.ts"
+import type { CommandFailure } from "../errors.ts"
 
 interface PlannedReversal {
   readonly reversal: Reversal
@@ -84,7 +85,7 @@ const selectPlans = Effect.fnUntraced(
 /** Adds a stage's result to the outcome. An error becomes a finding. */
 const runStage = (
   before: ReversalOutcome,
-  stage: Effect.Effect<Partial<ReversalOutcome>, { readonly message: string }, Scope.Scope>
+  stage: Effect.Effect<Partial<ReversalOutcome>, CommandFailure, Scope.Scope>
 ): Effect.Effect<ReversalOutcome, never, Scope.Scope> =>
   Effect.match(before.reversal.watch(stage), {
     onFailure: (error) => ({ ...before, findings: [...before.findings, ...toFailures(before.reversal.flow, error)] }),
@@ -142,7 +143,7 @@ export const reverseService = (
   config: ResolvedConfig,
   request: ReverseRequest,
   onProgress: (line: string) => void = () => {}
-): Effect.Effect<ReverseReport, { readonly message: string }> =>
+): Effect.Effect<ReverseReport, CommandFailure> =>
   Effect.scoped(Effect.gen(function*() {
     const { dryRun, stranded, topics } = request
     const named = selectFlows(config, request.flow).map((flow) => flow.reverses ?? flow)

@@ -6,7 +6,7 @@
  * If the flow stalls first, the comparison ends at its position. That comes from the ledger as well as the group, because
  * a broker reports a share group's start offset one batch late, and a new group has no offsets.
  */
-import { Effect } from "effect"
+import { Effect, Schedule } from "effect"
 import { hasActiveMembers } from "../../kafka/group/groupType.ts"
 import { startOf } from "../../config/flowStart.ts"
 import type { ConnectedFlow } from "../../mirror/state/topics/connectedFlow.ts"
@@ -31,6 +31,7 @@ import type { VerifyOptions } from "./options.ts"
 import { findRequiredOffsets, type RequiredOffsets } from "./requiredOffsets.ts"
 import { readCommands, selectPermitted } from "../../mirror/state/commandRecords/flowCommands.ts"
 import { findReplay } from "../../mirror/state/commandRecords/replays.ts"
+import { poll } from "../../kafka/wire/poll.ts"
 
 type Offsets = ReadonlyMap<string, number>
 
@@ -153,14 +154,17 @@ export const awaitSourceBounds = (request: BoundsRequest): Effect.Effect<SourceB
     const awaited = totalLag(at, ends) === 0 ? ends : yield* selectAwaited(request, ends)
     let left = totalLag(at, awaited)
     let movedAt = yield* nowMs
-    while (left > 0 && (yield* nowMs) - movedAt < STALL_MS) {
-      request.onWait(`the mirror has ${pluralize(left, "offset")} to go`)
-      yield* Effect.sleep(POLL_MS)
+    const whileMoving = Schedule.spaced(POLL_MS).pipe(
+      Schedule.while(() => Effect.map(nowMs, (now) => left > 0 && now - movedAt < STALL_MS)),
+      Schedule.tap(() => Effect.sync(() => request.onWait(`the mirror has ${pluralize(left, "offset")} to go`)))
+    )
+    const measureLag = Effect.gen(function*() {
       at = yield* fetchPositions(request, ends)
       const now = totalLag(at, awaited)
       if (now < left) movedAt = yield* nowMs
       left = now
-    }
+    })
+    yield* Effect.schedule(measureLag, whileMoving)
     request.onWait(null)
     return yield* readRequiredOffsets(request, at, ends)
   })
@@ -177,17 +181,17 @@ export const awaitStableEnds = Effect.fnUntraced(function*(
   onWait: BoundsRequest["onWait"]
 ): Effect.fn.Return<{ readonly ends: Offsets; readonly open: ReadonlySet<string> }, WireError> {
   const high = yield* endOffsets(target, topics, false)
-  const deadline = (yield* nowMs) + OPEN_TRANSACTION_WAIT_MS
-  let stable = yield* endOffsets(target, topics, true)
-  const open = () => [...high].filter(([name, end]) => (stable.get(name) ?? 0) < end).map(([name]) => name)
-  while (open().length > 0 && (yield* nowMs) < deadline) {
-    onWait(`a transaction is open in ${open()[0]} on the target`)
-    yield* Effect.sleep(POLL_MS)
-    stable = yield* endOffsets(target, topics, true)
-  }
+  const listOpen = (stable: Offsets) =>
+    [...high].filter(([name, end]) => (stable.get(name) ?? 0) < end).map(([name]) => name)
+  const stable = yield* poll(endOffsets(target, topics, true), {
+    intervalMs: POLL_MS,
+    timeoutMs: OPEN_TRANSACTION_WAIT_MS,
+    until: (found) => listOpen(found).length === 0,
+    onWait: (found) => onWait(`a transaction is open in ${listOpen(found)[0]} on the target`)
+  })
   onWait(null)
   return {
     ends: new Map([...high].map(([name, end]) => [name, Math.min(end, stable.get(name) ?? end)])),
-    open: new Set(open())
+    open: new Set(listOpen(stable))
   }
 })

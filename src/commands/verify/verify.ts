@@ -28,6 +28,7 @@ import { emptyReport, type VerifiedFlow, type VerifiedPartition, type VerifyRepo
 import { findDirections, selectFlows } from "../operate/selection.ts"
 import { findUnequal } from "../../mirror/guarantees/equal/equalFlow.ts"
 import { listPartitions } from "../../mirror/guarantees/equal/targetLogs.ts"
+import type { CommandFailure } from "../errors.ts"
 
 /** Partitions that are compared at the same time. One that has more than a few offsets to read counts as `LARGE` of them. */
 const CONCURRENCY = 32
@@ -143,7 +144,7 @@ const verifyFlow = Effect.fnUntraced(function*(
   flow: ResolvedFlow,
   options: VerifyOptions,
   progress: ReturnType<typeof trackProgress>
-): Effect.fn.Return<VerifiedFlow, { readonly message: string }, Scope.Scope> {
+): Effect.fn.Return<VerifiedFlow, CommandFailure, Scope.Scope> {
   const clusters = yield* connectFlow(config, flow)
   const { source, target } = clusters
   const chain = yield* openCommandChain(listRepeatable(flow))

@@ -2,7 +2,7 @@
  * A topic that onceover writes for itself (ledger, offset map, control topic) or for MirrorMaker 2's clients: creates
  * it, and reads and trims one partition of it. Decoding is left to the caller.
  */
-import { Effect } from "effect"
+import { Effect, Schedule } from "effect"
 import { type BatchView, splitBatches } from "../wire/batch/recordBatch.ts"
 import { fetchOnePartition } from "../wire/client/sendFetch.ts"
 import type { Cluster, TopicMetadata } from "../wire/cluster.ts"
@@ -31,14 +31,16 @@ export const findTopic = (cluster: Cluster, name: string): Effect.Effect<TopicMe
   })
 
 /** Polls for a topic that should exist: brokers learn of a new topic one by one. */
-export const awaitTopic = Effect.fnUntraced(function*(cluster: Cluster, name: string, intervalMs = 100) {
-  for (let poll = 0; poll < METADATA_POLLS; poll++) {
-    const topic = yield* findTopic(cluster, name)
-    if (topic !== undefined) return topic
-    yield* Effect.sleep(intervalMs)
-  }
-  return undefined
-})
+export const awaitTopic = (
+  cluster: Cluster,
+  name: string,
+  intervalMs = 100
+): Effect.Effect<TopicMetadata | undefined, WireError> =>
+  Effect.repeat(Effect.suspend(() => findTopic(cluster, name)), {
+    schedule: Schedule.spaced(intervalMs),
+    times: METADATA_POLLS,
+    until: (topic) => topic !== undefined
+  })
 
 /** Waits for a topic whose creation the controller has confirmed. A timeout is a retriable error. */
 export const awaitCreatedTopic = Effect.fnUntraced(function*(cluster: Cluster, name: string) {

@@ -22,6 +22,7 @@ import { runLeaderTasks } from "./leaderTasks.ts"
 import { Clusters, Control, Flow, Guarantee, Ledger, Monitor, OffsetMap, Schemas, Topics } from "./services.ts"
 import { awaitEqualEnds } from "../guarantees/equal/equalFlow.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
+import type { FlowError } from "./errors.ts"
 
 /** The refresh interval while a target topic could not be created: a quota or a missing ACL may pass. */
 const RETRY_MISSING_MS = 10_000
@@ -157,5 +158,5 @@ const run = Effect.gen(function*() {
 export const runFlow = (
   config: ResolvedConfig,
   handle: FlowHandle
-): Effect.Effect<void, { readonly message: string }> =>
+): Effect.Effect<void, FlowError> =>
   run.pipe(Effect.provide(startLayer(config, handle), { local: true }), Effect.mapError(stopIfFatal))

@@ -20,7 +20,7 @@ import { makeFlowTranslator, type TranslatedFlow } from "./flowTranslator.ts"
 import { type GroupSyncOptions, syncGroups } from "../tasks/sync/groupSync.ts"
 import { selectPermitted } from "../state/commandRecords/flowCommands.ts"
 import type { CommandFollower } from "../state/commandRecords/follower.ts"
-import { RestartRequested } from "../errors.ts"
+import { RestartRequested, Unavailable } from "../errors.ts"
 import type { Leadership } from "../state/controlTopic/leader.ts"
 import type { ControlRecords } from "../state/controlTopic/recordKind.ts"
 import { readGenerations } from "../guarantees/offsets/generations.ts"
@@ -156,7 +156,11 @@ const reportMissingMap = (options: FlowOffsetsOptions, reason: string): Readonly
   const message =
     `group offsets are not synced to "${flow.target}", because the flow runs without an offset map: ${reason}. Once you correct that, the flow restarts by itself`
   const names = syncsGroups(options) ? ["offset-map", "groups"] : ["offset-map"]
-  return names.map((name) => ({ name, intervalMs: flow.offsets.syncGroupsIntervalMs, pass: Effect.fail({ message }) }))
+  return names.map((name) => ({
+    name,
+    intervalMs: flow.offsets.syncGroupsIntervalMs,
+    pass: Effect.fail(new Unavailable({ what: message }))
+  }))
 }
 
 const awaitUsableMap = (open: ReturnType<typeof openMap>): Effect.Effect<RestartRequested> =>

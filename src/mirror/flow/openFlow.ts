@@ -5,7 +5,7 @@ import { findTopic } from "../../kafka/admin/internalTopic.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { connectFlow } from "../connect.ts"
 import { openIdentityMap } from "../guarantees/equal/equalFlow.ts"
-import { FlowStopped } from "../errors.ts"
+import { FlowStopped, type OpenError } from "../errors.ts"
 import { chooseGuarantee, noopHooks, refusalOf } from "./bindings.ts"
 import { makeFlowTranslator, type TranslatedFlow } from "./flowTranslator.ts"
 import { SyncedOffsets } from "../tasks/sync/syncedOffsets.ts"
@@ -52,5 +52,4 @@ export const openFlow = (config: ResolvedConfig, flow: ResolvedFlow, known: Stor
 export const openGroupPass = (
   config: ResolvedConfig,
   flow: ResolvedFlow
-): Effect.Effect<RunGroupPass, { readonly message: string }, Scope.Scope> =>
-  Effect.map(openFlow(config, flow), makeGroupPass)
+): Effect.Effect<RunGroupPass, OpenError, Scope.Scope> => Effect.map(openFlow(config, flow), makeGroupPass)

@@ -11,6 +11,7 @@ import type { LaneSourceError } from "./laneSource.ts"
 import { Control, Flow, GapCheck, Guarantee, Ledger, Monitor, Topics } from "./services.ts"
 import { toTopicState } from "../state/commandRecords/topicStates.ts"
 import { listPausedReplays } from "../state/commandRecords/replays.ts"
+import { poll } from "../../kafka/wire/poll.ts"
 
 /** How often a flow without lanes checks whether it is stopping or has a topic again. */
 const IDLE_POLL_MS = 200
@@ -111,16 +112,17 @@ const restartOnPause = Effect.gen(function*() {
   const isEnding = (): boolean => stopping() || Deferred.isDoneUnsafe(gap) || Deferred.isDoneUnsafe(rebind)
   const stuck = yield* watchStuckPartitions
   const isResetDue = (): boolean => stuck?.isDue === true
+  const awaitUnpausedTopic = poll(Effect.sync(() => currentTopics().length > 0), {
+    intervalMs: IDLE_POLL_MS,
+    until: (hasTopics) => hasTopics || isEnding()
+  })
   yield* follower.refresh
   // A quick check lets the lanes start without waiting for the poll below.
   yield* Effect.timeoutOption(Effect.flatMap(Effect.forkChild(checkGaps), Fiber.join), IDLE_POLL_MS)
   while (true) {
     yield* assertNoNewReplay
     yield* repairs?.reset((topic) => !follower.commands.may("records", topic)) ?? Effect.void
-    while (currentTopics().length === 0) {
-      if (isEnding()) return
-      yield* Effect.sleep(IDLE_POLL_MS)
-    }
+    if (!(yield* awaitUnpausedTopic)) return
     const isPaused = yield* follower.untilPause((isOutdated) =>
       runLanes(currentTopics, () => isEnding() || isOutdated() || isResetDue())
     )

@@ -11,6 +11,8 @@ import type { JudgedFinding } from "../state/findings/verdict.ts"
 import { unknownTopics } from "../tasks/guards/unknownTopics.ts"
 import { runReadinessWatch } from "../tasks/readiness/readinessWatch.ts"
 import { Clusters, Control, Flow, OffsetMap, Topics } from "./services.ts"
+import { failAfter } from "../../util/timeout.ts"
+import { Unavailable } from "../errors.ts"
 
 const TIMEOUT_MS = 60_000
 
@@ -25,7 +27,7 @@ const makeCheck = Effect.gen(function*() {
     target: clusters.target,
     targetAdmin: clusters.targetAdmin,
     controlLog: (yield* Control).controlLog,
-    passGroups: passGroups ?? (() => Effect.fail({ message: "the flow runs without an offset map" }))
+    passGroups: passGroups ?? (() => Effect.fail(new Unavailable({ what: "the flow runs without an offset map" })))
   }
   const { guards } = yield* Topics
   // The check compares no records, but the guards know of target topics that lack some.
@@ -38,12 +40,9 @@ const makeCheck = Effect.gen(function*() {
       findings: [...snapshot.pending.length === 0 ? [] : findIncomplete(), ...findings],
       locations: locateClients(snapshot)
     })),
-    Effect.timeoutOrElse({
-      duration: TIMEOUT_MS,
-      orElse: () => Effect.fail({ message: `the clusters did not respond within ${TIMEOUT_MS / 1000} s` })
-    }),
+    failAfter(TIMEOUT_MS, `the clusters did not respond within ${TIMEOUT_MS / 1000} s`),
     // The check only reports, so not even a bug in it may stop the mirror.
-    Effect.catchDefect((defect) => Effect.fail({ message: String(defect) })),
+    Effect.catchDefect((defect) => Effect.fail(new Unavailable({ what: String(defect) }))),
     Effect.catch(({ message }) => {
       const failure = makeFinding("step-failed", aboutFlow(flow.name), `the failover check failed: ${message}`)
       return Effect.succeed({ findings: judgeForFlow(flow, [failure]), locations: null })

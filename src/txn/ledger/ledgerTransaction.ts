@@ -48,8 +48,7 @@ const ledgerTruncated = (name: string, entryOffset: number, next: number): Bindi
       `${name} appended an entry at offset ${entryOffset}, but had already been read up to ${next}: the topic was recreated or truncated, so it no longer shows which records are mirrored`,
     isPermanent: true
   })
-const offsetMapProblem = ({ message }: { readonly message: string }): string =>
-  `its offset-map record could not be written: ${message}`
+const offsetMapProblem = ({ message }: Error): string => `its offset-map record could not be written: ${message}`
 
 /** Stops the binding if a ledger entry or an offset-map record was rejected with an error that a retry would repeat. */
 const failIfRejectedPermanently = (
@@ -168,7 +167,7 @@ export class LedgerTransaction {
     return Effect.suspend(() => {
       if (this.#abortReason !== null) return Effect.succeed(heldBack())
       this.#produced = true
-      const requireAbort = (error: { readonly message: string }) =>
+      const requireAbort = (error: Error) =>
         Effect.sync(() => {
           this.#abortReason = error.message
           return heldBack()

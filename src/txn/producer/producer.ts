@@ -18,6 +18,7 @@ import type { Outgoing, ProduceOutcome } from "./produceState.ts"
 import { defaultProducerSettings, type ProducerSettings } from "./producerSettings.ts"
 import { LeaderCache } from "./leaderCache.ts"
 import type { ProducerIdentity } from "./sequences.ts"
+import { TimedOut } from "../../util/timeout.ts"
 
 /** A stalled partition, with a reason for the operator. */
 export interface Stall {
@@ -90,13 +91,13 @@ export const produceWithin = (
   producer: Producer,
   batches: ReadonlyArray<Outgoing>,
   timeoutMs: number
-): Effect.Effect<ReadonlyArray<ProduceOutcome>, { readonly message: string }> =>
+): Effect.Effect<ReadonlyArray<ProduceOutcome>, ProducerError | TimedOut> =>
   // A race instead of a timeout, because the stall reason must be read before interrupting `produce` clears it.
   Effect.raceFirst(
     producer.produce(batches),
     Effect.flatMap(
       Effect.delay(producer.stalls, timeoutMs),
-      ([stall]) => Effect.fail({ message: stall?.reason ?? `no acknowledgement within ${timeoutMs} ms` })
+      ([stall]) => Effect.fail(new TimedOut({ what: stall?.reason ?? `no acknowledgement within ${timeoutMs} ms` }))
     )
   )
 

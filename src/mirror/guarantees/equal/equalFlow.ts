@@ -24,6 +24,7 @@ import { describePadding, nameTarget } from "./messages.ts"
 import type { EqualPartition, TargetLog } from "./targetLogs.ts"
 import { hasPadding, listPartitions, MISSING, readProducerId, readTargetLogs } from "./targetLogs.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
+import { poll } from "../../../kafka/wire/poll.ts"
 
 type Ends = { readonly source: Cluster; readonly target: Cluster }
 type ReadRecords = Effect.Effect<ControlRecords, WireError>
@@ -155,7 +156,8 @@ export const awaitEqualEnds = Effect.fnUntraced(function*(
 ) {
   const progress = yield* readGroupProgress("consumer", source, groupId, topics)
   const reasons: Array<string> = []
-  for (let open = listPartitions(topics); open.length > 0;) {
+  let open = listPartitions(topics)
+  const check = Effect.gen(function*() {
     const logs = yield* readTargetLogs(target, read, open)
     const now = yield* nowMs
     open = logs.flatMap(([at, log]) => {
@@ -166,7 +168,7 @@ export const awaitEqualEnds = Effect.fnUntraced(function*(
       if (reason !== null) reasons.push(reason)
       return isDone || reason !== null ? [] : [at]
     })
-    if (open.length > 0) yield* Effect.sleep(POLL_MS)
-  }
+  })
+  if (open.length > 0) yield* poll(check, { intervalMs: POLL_MS, until: () => open.length === 0 })
   return reasons
 }, Effect.catch(({ message }) => Effect.succeed([`could not read the target's end offsets: ${message}`])))

@@ -23,6 +23,7 @@ import { isLedgerUnused } from "./checkLedger.ts"
 import { toUpperBound, readGroupProgress, type FlowGroup, type ProcessedOffsets } from "./groupState.ts"
 import { followLedger } from "./readLedger.ts"
 import { beginUnorderedPeriod, isUnordered } from "./unorderedPeriods.ts"
+import { pollForResult } from "../../../kafka/wire/poll.ts"
 
 interface BypassOptions extends FlowGroup {
   /** The source cluster's id. */
@@ -107,13 +108,13 @@ const openBypass = Effect.fnUntraced(function*(
 })
 
 /** Polls until the flow has a ledger. Errors are retried at the next poll. */
-const awaitLedger = Effect.fnUntraced(function*({ flow, target }: BypassOptions): Effect.fn.Return<TopicMetadata> {
-  while (true) {
-    yield* Effect.sleep(POLL_MS)
-    const topic = yield* Effect.catch(findLedger(target, ledgerTopicName(flow)), () => Effect.succeed(null))
-    if (topic !== null && topic !== "none") return topic
-  }
-})
+const awaitLedger = ({ flow, target }: BypassOptions): Effect.Effect<TopicMetadata> => {
+  const check = Effect.match(Effect.suspend(() => findLedger(target, ledgerTopicName(flow))), {
+    onSuccess: (topic) => topic === "none" ? null : topic,
+    onFailure: () => null
+  })
+  return Effect.delay(pollForResult(check, POLL_MS), POLL_MS)
+}
 
 /** Call before the flow's first lane starts. Returns an effect that runs alongside the lanes, and ends only by failing. */
 export const bypassLedger = Effect.fnUntraced(function*(options: BypassOptions) {

@@ -18,6 +18,8 @@ import { BlockCache } from "./blockCache.ts"
 import { checksumOf } from "./historyBlock.ts"
 import type { BlockReader } from "./restoreRuns.ts"
 import { type HistoryLink, keyOfLink } from "./run.ts"
+import { failAfter } from "../../../util/timeout.ts"
+import { Unavailable } from "../../errors.ts"
 
 export const historyTopicName = (flow: string): string => flowTopicName("__onceover_history_", flow)
 
@@ -103,10 +105,7 @@ export class HistoryReader implements BlockReader {
       if (cached !== undefined) return Effect.succeed(cached)
       if (this.#failure !== null && now - this.#failure.atMs < BACKOFF_MS) return Effect.succeed(null)
       return this.#fetchBatch(link).pipe(
-        Effect.timeoutOrElse({
-          duration: FETCH_TIMEOUT_MS,
-          orElse: () => Effect.fail({ message: `no response within ${FETCH_TIMEOUT_MS} ms` })
-        }),
+        failAfter(FETCH_TIMEOUT_MS, `no response within ${FETCH_TIMEOUT_MS} ms`),
         Effect.catch(({ message }) => Effect.as(this.#backOff(message), null))
       )
     }))
@@ -114,7 +113,7 @@ export class HistoryReader implements BlockReader {
 
   readonly #fetchBatch = Effect.fnUntraced({ self: this }, function*(this: HistoryReader, link: HistoryLink) {
     this.#topicId ??= (yield* findTopic(this.#cluster, this.#name))?.id
-    if (this.#topicId === undefined) return yield* Effect.fail({ message: "the topic does not exist" })
+    if (this.#topicId === undefined) return yield* new Unavailable({ what: "the topic does not exist" })
     const fetched = yield* openLog(this.#cluster, this.#name).read(this.#topicId, link.offset)
     this.#failure = null
     // A new leader's high watermark may not have reached the block yet.

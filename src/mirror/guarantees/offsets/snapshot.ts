@@ -14,6 +14,7 @@ import type { FloorRule, Floors } from "./lowerBounds.ts"
 import type { OffsetMap, SourcePartitionMap, TargetPartitionMap } from "./offsetMap.ts"
 import type { FindCopiedBack } from "./otherDirection.ts"
 import type { FindRestored } from "./restoreRuns.ts"
+import type { WireError } from "../../../kafka/wire/errors.ts"
 
 /** By partition name. */
 export type PartitionOffsets = ReadonlyMap<string, number>
@@ -36,7 +37,7 @@ export interface TargetBounds {
   /** Fetched before the map was read. Under exactly-once, they are last stable offsets. */
   readonly ends: PartitionOffsets
   /** The partitions whose end offset could not be fetched. */
-  readonly unreachable: ReadonlyMap<string, { readonly message: string }>
+  readonly unreachable: ReadonlyMap<string, WireError>
 }
 
 /** The offset map, with the log bounds and control records that were read with it. */

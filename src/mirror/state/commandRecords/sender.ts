@@ -20,6 +20,7 @@ import { type FlowProcess, listProcesses } from "../controlTopic/otherProcesses.
 import { ConfirmationRecord, PendingCommandRecord } from "./controlRecords.ts"
 import type { ControlRecord, ControlRecords } from "../controlTopic/recordKind.ts"
 import { plainError } from "../../../util/plainError.ts"
+import { pollForResult } from "../../../kafka/wire/poll.ts"
 
 /** A command was refused, or could not be completed. */
 export class CommandError extends plainError("CommandError") {}
@@ -116,7 +117,7 @@ export const openSender = Effect.fnUntraced(function*(
 
   const awaitConfirmations = Effect.fnUntraced(function*(id: string) {
     const deadline = (yield* nowMs) + CONFIRM_TIMEOUT_MS
-    while (true) {
+    const check = Effect.gen(function*() {
       const running = yield* listSupported("the command is stored, but not in effect")
       if (running === null) {
         yield* Effect.sleep(UNCONFIRMED_WAIT_MS)
@@ -137,8 +138,9 @@ export const openSender = Effect.fnUntraced(function*(
         })
       }
       onWait(`waiting for ${nameProcesses(waiting)} to confirm`)
-      yield* Effect.sleep(POLL_MS)
-    }
+      return null
+    })
+    return yield* pollForResult(check, POLL_MS)
   })
 
   const write = (records: ReadonlyArray<ControlRecord>) =>

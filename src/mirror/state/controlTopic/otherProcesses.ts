@@ -8,7 +8,7 @@
  *
  * Operator commands use the same metadata to find the processes that must confirm them.
  */
-import { Clock, Effect, Option, Schema } from "effect"
+import { Clock, Effect, Option, Schedule, Schema } from "effect"
 import { listFirst } from "../../../util/text.ts"
 import { LogOnChange } from "../../../util/logOnChange.ts"
 import { hostname } from "node:os"
@@ -167,18 +167,19 @@ export const listProcesses = (
   flow: string
 ): Effect.Effect<ReadonlyArray<FlowProcess> | null, WireError> =>
   Effect.gen(function*() {
-    for (let poll = 0; poll < REBALANCE_POLLS; poll++) {
-      const { isStable, members } = yield* retryOnCoordinator(target, flow, describeLeaderGroup(target, flow))
-      // The coordinator returns no member metadata during a rebalance.
-      if (isStable || members.length === 0) {
-        return members.map(({ clientHost, memberMetadata }): FlowProcess => {
-          const [member] = decode(memberMetadata)
-          return { who: member?.who ?? clientHost, id: member?.id ?? null, hasStates: member?.hasStates ?? false }
-        })
-      }
-      yield* Effect.sleep(REBALANCE_POLL_MS)
+    const group = yield* Effect.repeat(retryOnCoordinator(target, flow, describeLeaderGroup(target, flow)), {
+      schedule: Schedule.spaced(REBALANCE_POLL_MS),
+      times: REBALANCE_POLLS,
+      until: ({ isStable, members }) => isStable || members.length === 0
+    })
+    // The coordinator returns no member metadata during a rebalance.
+    if (!group.isStable && group.members.length > 0) {
+      return yield* brokerError("DescribeGroups", REBALANCE_IN_PROGRESS, `group ${leaderGroupId(flow)}`)
     }
-    return yield* brokerError("DescribeGroups", REBALANCE_IN_PROGRESS, `group ${leaderGroupId(flow)}`)
+    return group.members.map(({ clientHost, memberMetadata }): FlowProcess => {
+      const [member] = decode(memberMetadata)
+      return { who: member?.who ?? clientHost, id: member?.id ?? null, hasStates: member?.hasStates ?? false }
+    })
   }).pipe((list) => orIfDenied(list, null))
 
 /** Compares the settings without joining the group, for `check`. Returns nothing if the group cannot be described. */

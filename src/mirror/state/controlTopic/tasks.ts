@@ -10,6 +10,9 @@ import { listFirst } from "../../../util/text.ts"
 import type { Log } from "../../../util/log.ts"
 import type { FlowState } from "../../status/flowState.ts"
 import type { TaskAge } from "../../status/taskAges.ts"
+import type { WireError } from "../../../kafka/wire/errors.ts"
+import { failAfter, type TimedOut } from "../../../util/timeout.ts"
+import type { Unavailable } from "../../errors.ts"
 
 export interface TaskReport {
   /** Changes made on the target. */
@@ -26,8 +29,10 @@ export interface ControlTask {
   /** The name in /status and in the metrics, such as "settings", "acls" or "deletes". */
   readonly name: string
   readonly intervalMs: number
-  readonly pass: Effect.Effect<TaskReport, { readonly message: string }>
+  readonly pass: Effect.Effect<TaskReport, TaskError>
 }
+
+type TaskError = WireError | Unavailable | TimedOut | PatternTimeout
 
 export interface TaskPorts {
   readonly state: FlowState
@@ -60,11 +65,7 @@ const runPass = Effect.fnUntraced(function*(task: ControlTask, age: TaskAge) {
   age.passStartedAtMs = yield* Clock.currentTimeMillis
   const report = yield* task.pass.pipe(
     Effect.catchDefect(failOnPatternTimeout),
-    Effect.timeoutOrElse({
-      duration: timeoutMs,
-      orElse: () =>
-        Effect.fail({ message: `a pass of the task "${task.name}" did not end within ${timeoutMs / 1000} s` })
-    }),
+    failAfter(timeoutMs, `a pass of the task "${task.name}" did not end within ${timeoutMs / 1000} s`),
     Effect.tapError(({ message }) => Effect.sync(() => void (age.failure = message)))
   )
   age.failure = report.isPartial === true ? listFirst(report.problems, 1, "; ") : null

@@ -20,6 +20,9 @@ import { partitionNameOf, type SourcePartition, topicIn } from "../../../kafka/w
 import type { PartitionState } from "../../status/flowState.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { SourceMonitor } from "./lag.ts"
+import { poll } from "../../../kafka/wire/poll.ts"
+import { failAfter } from "../../../util/timeout.ts"
+import { plainError } from "../../../util/plainError.ts"
 
 export interface StuckPartitionsOptions extends Pick<SourceMonitor, "cluster" | "groupId" | "log" | "state"> {
   /** The topics that lanes read. */
@@ -45,6 +48,8 @@ const LEAVE_TIMEOUT_MS = 60_000
 /** A failed reset is retried at the next multiple of this time, so that all processes retry together. */
 const RETRY_MS = 600_000
 const STALL = "share group"
+
+class ResetRejected extends plainError("ResetRejected") {}
 
 export class StuckPartitions {
   readonly #options: StuckPartitionsOptions
@@ -153,7 +158,7 @@ export class StuckPartitions {
   }
 
   /** Returns false while the group has members. */
-  get #tryReset(): Effect.Effect<boolean, { readonly message: string }> {
+  get #tryReset(): Effect.Effect<boolean, WireError | ResetRejected> {
     return Effect.gen({ self: this }, function*() {
       const { cluster, groupId, log } = this.#options
       const isActive = yield* hasActiveMembers(cluster, groupId)
@@ -163,7 +168,7 @@ export class StuckPartitions {
       if (isActive) return false
       const result = yield* writeStartOffsets({ source: cluster, groupId, mode: "share" }, stuck)
       if (result.kind === "active") return false
-      if (result.kind === "failed") return yield* Effect.fail(result)
+      if (result.kind === "failed") return yield* new ResetRejected({ what: result.message })
       for (const at of stuck) {
         const moved = `moved share group ${groupId} from offset ${at.from} to ${at.offset}`
         log(
@@ -177,12 +182,11 @@ export class StuckPartitions {
 
   /** Call while this process runs no lane. */
   reset(isEnding: () => boolean): Effect.Effect<void> {
-    const resetOnceEmpty = Effect.gen({ self: this }, function*() {
-      while (!isEnding() && !(yield* this.#tryReset)) yield* Effect.sleep(POLL_MS)
-    })
+    const attempt = Effect.suspend(() => isEnding() ? Effect.succeed(true) : this.#tryReset)
+    const resetOnceEmpty = poll(attempt, { intervalMs: POLL_MS, until: (isDone) => isDone })
     const message = "the group still has members. Stop every process that uses it, and start this flow first"
     return resetOnceEmpty.pipe(
-      Effect.timeoutOrElse({ duration: LEAVE_TIMEOUT_MS, orElse: () => Effect.fail({ message }) }),
+      failAfter(LEAVE_TIMEOUT_MS, message),
       Effect.catch((error) =>
         Effect.map(Clock.currentTimeMillis, (atMs) => {
           this.#retryAtMs = (Math.floor(atMs / RETRY_MS) + 1) * RETRY_MS

@@ -11,8 +11,8 @@ import { deleteAcls } from "../../../kafka/wire/messages/deleteAcls.ts"
 import { describeAcls } from "../../../kafka/wire/messages/describeAcls.ts"
 import { describeCluster } from "../../../kafka/wire/messages/describeCluster.ts"
 import { NONE, SECURITY_DISABLED, UNKNOWN_SERVER_ERROR } from "../../../kafka/wire/protocol/errorCodes.ts"
-import { nowMs } from "../../../kafka/wire/retry.ts"
 import { type Acl, aclKey, describeAcl, toOperation } from "./acl.ts"
+import { poll } from "../../../kafka/wire/poll.ts"
 
 /** A change of ACLs failed, or did not take effect in time. */
 export class AclError extends plainError("AclError") {}
@@ -114,15 +114,13 @@ export const awaitAcls = Effect.fnUntraced(function*(cluster: Cluster, { created
     cluster.brokers,
     (all) => Effect.filter(all, isBehind, { concurrency: "unbounded" })
   )
-  const deadline = (yield* nowMs) + PROPAGATION_TIMEOUT_MS
-  while (true) {
-    const [behind] = yield* cluster.retrying(listBehind)
-    if (behind === undefined) return
-    if ((yield* nowMs) > deadline) {
-      const what =
-        `broker ${behind.id} of "${cluster.name}" has not applied the changed ACLs. Check that broker, and run the command again`
-      return yield* new AclError({ what })
-    }
-    yield* Effect.sleep(POLL_MS)
-  }
+  const [behind] = yield* poll(cluster.retrying(listBehind), {
+    intervalMs: POLL_MS,
+    timeoutMs: PROPAGATION_TIMEOUT_MS,
+    until: (brokers) => brokers.length === 0
+  })
+  if (behind === undefined) return
+  const what =
+    `broker ${behind.id} of "${cluster.name}" has not applied the changed ACLs. Check that broker, and run the command again`
+  return yield* new AclError({ what })
 })

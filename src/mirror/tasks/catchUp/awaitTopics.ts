@@ -2,7 +2,7 @@
  * `--until-caught-up` must not exit with 0 while a topic is left out. It waits briefly for target topics that could not
  * be created and for source topics that do not exist. After that it mirrors the other topics and fails.
  */
-import { Effect } from "effect"
+import { Effect, Schedule } from "effect"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import type { TopicProblem } from "../../state/topics/selectTopics.ts"
 
@@ -29,10 +29,7 @@ export const awaitTopics = Effect.fnUntraced(function*(
   const waits = (ms: number): boolean =>
     !stopping() &&
     ((ms < ABANDON_AFTER_MS && withoutTarget().length > 0) || (ms < NEW_TOPIC_WAIT_MS && missing.length > 0))
-  for (let ms = 0; waits(ms); ms += POLL_MS) {
-    yield* Effect.sleep(POLL_MS)
-    yield* refresh
-    missing = yield* unknown
-  }
+  const check = Effect.map(Effect.andThen(refresh, unknown), (found) => void (missing = found))
+  yield* Effect.schedule(check, Schedule.while(Schedule.spaced(POLL_MS), ({ output: polls }) => waits(polls * POLL_MS)))
   return [...withoutTarget().map(({ reason, topic }) => `topic ${topic} is not mirrored: ${reason}`), ...missing]
 })

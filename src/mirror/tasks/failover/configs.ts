@@ -23,6 +23,8 @@ import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 import { buildChain } from "../../records/transforms/build.ts"
 import { isRerouted } from "../../records/transforms/routed.ts"
 import type { SnapshotContext } from "./context.ts"
+import type { WireError } from "../../../kafka/wire/errors.ts"
+import type { CommandError } from "../../state/commandRecords/sender.ts"
 
 type ConfigContext = Pick<SnapshotContext, "config" | "flow" | "records" | "topics">
 
@@ -105,7 +107,7 @@ export const readConfigs = Effect.fnUntraced(function*(context: ConfigContext, c
 export const applyPendingConfigs = Effect.fnUntraced(function*(
   context: ConfigContext,
   clusters: FlowClusters,
-  actions: Pick<ConfigSyncOptions, "onChange" | "store">
+  actions: Pick<ConfigSyncOptions<WireError | CommandError>, "onChange" | "store">
 ) {
   const { options, topics } = yield* prepareSync(context, clusters)
   const small = listTooSmall(topics)

@@ -3,10 +3,12 @@ import type { Effect } from "effect"
 import type { ControlLog } from "../../state/controlTopic/controlLog.ts"
 import type { GroupPassRequest, GroupPassResult } from "../sync/groupPass.ts"
 import type { SnapshotContext } from "./context.ts"
+import type { WireError } from "../../../kafka/wire/errors.ts"
+import type { OpenError, Unavailable } from "../../errors.ts"
 
 export interface FlowReader extends Omit<SnapshotContext, "records" | "topics"> {
   readonly controlLog: ControlLog
-  readonly passGroups: (request: GroupPassRequest) => Effect.Effect<GroupPassResult, { readonly message: string }>
+  readonly passGroups: (request: GroupPassRequest) => Effect.Effect<GroupPassResult, OpenError | Unavailable>
   /** The groups of other files' mirrors on the source. */
-  readonly mirrorGroups?: Effect.Effect<ReadonlySet<string>, { readonly message: string }>
+  readonly mirrorGroups?: Effect.Effect<ReadonlySet<string>, WireError>
 }

@@ -15,6 +15,7 @@ import { WHOLE_FLOW } from "./scope.ts"
 import { type FailoverSnapshot, readSnapshot } from "./snapshot.ts"
 import { findStandbyWrites, StandbyWatch } from "./standbyWrites.ts"
 import { isComparable } from "./topicInventory.ts"
+import type { WireError } from "../../../kafka/wire/errors.ts"
 
 export interface FlowReadiness {
   readonly snapshot: FailoverSnapshot
@@ -31,7 +32,7 @@ export const judgeForFlow = (
   findings: ReadonlyArray<Finding>
 ): ReadonlyArray<JudgedFinding> => judgeFindings({ isStrict: control.isFailoverStrict, allowed: [] }, findings)
 
-export const toUnchecked = ({ name }: ResolvedFlow, what: string, { message }: { readonly message: string }): Finding =>
+export const toUnchecked = ({ name }: ResolvedFlow, what: string, { message }: Error): Finding =>
   makeFinding("not-checked", aboutFlow(name), `could not check ${what}: ${message}`)
 
 /** Leaves out what may pass when the clients stop and the flow drains. A stopped group that the mirror has passed stays as it is. */
@@ -50,7 +51,7 @@ export const listLastingFindings = (snapshot: FailoverSnapshot): ReadonlyArray<F
 export const makeReadinessCheck = (
   reader: FlowReader,
   translator: Translator | null
-): Effect.Effect<FlowReadiness, { readonly message: string }> => {
+): Effect.Effect<FlowReadiness, WireError> => {
   const standby = new StandbyWatch(reader.target)
   const checkStandby = Effect.fnUntraced(function*(snapshot: FailoverSnapshot, earlier: Translator["latest"]) {
     const topics = snapshot.pending.filter(isComparable)

@@ -23,7 +23,7 @@ import { partitionName, partitionNameOf, partitionNames } from "../../../kafka/w
 import { ProtocolError } from "../../../kafka/wire/protocol/bytes.ts"
 import { findReplay } from "../../state/commandRecords/replays.ts"
 import { connectFlow, type FlowClusters } from "../../connect.ts"
-import { FlowStopped } from "../../errors.ts"
+import { FlowStopped, type OpenError } from "../../errors.ts"
 import { checkAlreadyMirrored } from "../guards/alreadyMirrored.ts"
 import { findOffsetSince, openLogs, SEARCH_CONCURRENCY } from "../guards/copies.ts"
 import { mirroredEndOffset, readFlowLedger } from "../../guarantees/ledgerLifecycle/otherFlows.ts"
@@ -50,7 +50,7 @@ export interface ImportedFlow {
 /** A flow whose import must be retried, such as when a cluster is unreachable. It must not start until then. */
 export interface DeferredFlow {
   readonly flow: string
-  readonly error: { readonly message: string }
+  readonly error: OpenError
 }
 
 export interface OffsetImport {
@@ -324,7 +324,7 @@ export const importMm2Offsets = (
   Effect.scoped(Effect.gen(function*() {
     const deferred: Array<DeferredFlow> = []
     // An unreachable cluster defers only its flow. An error that needs the operator fails all flows.
-    const orDefer = <A, R>(flow: string, step: Effect.Effect<A, { readonly message: string }, R>) =>
+    const orDefer = <A, R>(flow: string, step: Effect.Effect<A, OpenError, R>) =>
       Effect.catch(Effect.map(step, (result) => [result]), (error) => {
         if (error instanceof FlowStopped) return Effect.fail(error)
         deferred.push({ flow, error })

@@ -17,12 +17,13 @@ import { advanceBaseline, type ConfigHistory } from "../../state/topics/configBa
 import { type ConfigChange, describeConfigChange } from "../../state/topics/configs.ts"
 import { CLEANUP_POLICY, TOPIC_LIMITS } from "../../state/topics/topicLimits.ts"
 import { type ConfigPlan, type ConfigPlanOptions, describeHeldChanges, planConfigs } from "./configPlan.ts"
+import type { WireError } from "../../../kafka/wire/errors.ts"
 
-export interface ConfigSyncOptions extends ConfigPlanOptions {
+export interface ConfigSyncOptions<E = WireError> extends ConfigPlanOptions {
   /** Limits the changes to the topics whose state permits them. Default: all do. */
   readonly withCommands?: WithCommands
   /** Stores the baselines of `histories`. */
-  readonly store?: (records: ReadonlyArray<ControlRecord>) => Effect.Effect<void, { readonly message: string }>
+  readonly store?: (records: ReadonlyArray<ControlRecord>) => Effect.Effect<void, E>
   readonly onChange: (message: string) => void
 }
 
@@ -93,10 +94,10 @@ const makeBaselineRecords = (
   return isDeepStrictEqual(baseline, history.baseline) ? [] : [ConfigBaselineRecord.make([topic], baseline)]
 }
 
-const applyPlans = Effect.fnUntraced(function*(
-  { histories, onChange, store, targetAdmin }: ConfigSyncOptions,
+const applyPlans = Effect.fnUntraced(function*<E>(
+  { histories, onChange, store, targetAdmin }: ConfigSyncOptions<E>,
   all: ReadonlyArray<ConfigPlan>
-): Effect.fn.Return<TaskReport, { readonly message: string }> {
+): Effect.fn.Return<TaskReport, WireError | E> {
   const { deleted, rejections } = yield* sendConfigChanges(targetAdmin, all)
   // A topic that was deleted after it was described is left to the next topic refresh.
   const plans = all.filter(({ topic }) => !deleted.has(topic))
@@ -111,7 +112,7 @@ const applyPlans = Effect.fnUntraced(function*(
   return { changed: messages.length, problems, notes: [] }
 })
 
-export const syncTopicConfigs = Effect.fn("syncSettings")(function*(options: ConfigSyncOptions) {
+export const syncTopicConfigs = Effect.fn("syncSettings")(function*<E = never>(options: ConfigSyncOptions<E>) {
   const { plans, unreadable } = yield* planConfigs(options)
   const report = yield* options.withCommands?.(({ may }) => {
     const kept = new Set(options.topics().flatMap(({ source, target }) => may("configs", source) ? [] : [target]))

@@ -6,6 +6,7 @@ import { runTasks } from "../../../../src/mirror/state/controlTopic/tasks.ts"
 import { FlowState } from "../../../../src/mirror/status/flowState.ts"
 import { PatternTimeout } from "../../../../src/util/boundedRegex.ts"
 import { Signal } from "../../../../src/util/signal.ts"
+import { Unavailable } from "../../../../src/mirror/errors.ts"
 
 describe("a control task that another process takes over", () => {
   it.effect("no longer reports problems in this process", () =>
@@ -69,7 +70,9 @@ it.effect("a failed pass of an hourly task is retried after a minute", () =>
     const state = new FlowState({ name: "f", source: "e", target: "w", mode: "share", lanes: 1, wanted: "", nowMs: 0 })
     let passes = 0
     const pass = Effect.suspend(() =>
-      ++passes === 1 ? Effect.fail({ message: "down" }) : Effect.succeed({ changed: 0, problems: [], notes: [] })
+      ++passes === 1
+        ? Effect.fail(new Unavailable({ what: "down" }))
+        : Effect.succeed({ changed: 0, problems: [], notes: [] })
     )
     const ports = { state, log: () => undefined, changed: new Signal(), onPass: () => undefined }
     yield* Effect.forkChild(runTasks([{ name: "acls", intervalMs: 3_600_000, pass }], ports))
