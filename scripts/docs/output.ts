@@ -12,11 +12,13 @@ import { WALKTHROUGHS } from "./runbooks/walkthroughs.ts"
 
 const nameOf = ({ page }: Walkthrough): string => basename(page, ".md")
 
-const refresh = async ({ page, run }: Walkthrough): Promise<void> => {
+const refresh = async ({ page, run, setUpPage }: Walkthrough): Promise<void> => {
   try {
     const outputs = await Effect.runPromise(Effect.scoped(run))
-    writeFileSync(join(projectRoot, page), replaceOutputs(readPage(page), outputs))
-    console.log(`Refreshed ${page}.`)
+    for (const path of setUpPage === undefined ? [page] : [setUpPage, page]) {
+      writeFileSync(join(projectRoot, path), replaceOutputs(readPage(path), outputs))
+      console.log(`Refreshed ${path}.`)
+    }
   } catch (error) {
     console.error(`${page} was not refreshed:`, error instanceof Error ? error.message : error)
     process.exitCode = 1

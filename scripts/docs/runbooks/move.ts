@@ -16,14 +16,14 @@ const run = Effect.gen(function*() {
   yield* billing.poll(40)
 
   yield* reader.init()
-  yield* reader.run("check", { shownAs: "check" })
+  yield* reader.run("check")
   yield* reader.start("run")
   yield* reader.waitForCopies("orders", east, west)
   // The first sync may precede the copies, and then commits the start of each partition.
   const listSynced = () => [...west.state.groups.get("billing")?.offsets.values() ?? []].map(({ offset }) => offset)
   yield* reader.waitFor("the group to be synced", Effect.sync(() => listSynced().join() === "1160,1160"))
   yield* reader.run("verify", { shownAs: "verify" })
-  yield* reader.run("offsets list", { prints: "billing", shownAs: "offsets" })
+  yield* reader.run("offsets list", { prints: "billing" })
 
   const promote = yield* reader.startWaiting("promote --wait")
   orders.push(...produce(east, "orders", 50))
@@ -35,7 +35,7 @@ const run = Effect.gen(function*() {
   yield* billing.start(west)
   orders.push(...produce(west, "orders", 300))
   yield* billing.poll(10)
-  yield* reader.run("reverse", { prints: "Reversed.", shownAs: "reverse" })
+  yield* reader.run("reverse", { prints: "Reversed." })
   yield* billing.stop()
   yield* reader.run("promote --to east")
 

@@ -27,20 +27,20 @@ const run = Effect.gen(function*() {
   yield* reader.run("plan", { prints: "--group mailer --to west --wait", shownAs: "plan" })
 
   yield* mailer.stop()
-  yield* reader.run("promote --group mailer", { prints: "Moved.", shownAs: "group" })
+  yield* reader.run("promote --group mailer", { prints: "Moved." })
   yield* mailer.start(west)
   invoices.push(...produce(east, "invoices", 50))
   yield* mailer.poll()
 
   yield* billing.stop()
-  yield* reader.run("promote --group billing --topic invoices", { prints: "Promoted.", shownAs: "group-and-topic" })
+  yield* reader.run("promote --group billing --topic invoices", { prints: "Promoted." })
   yield* billing.start(west)
   invoices.push(...produce(west, "invoices", 50))
   orders.push(...produce(east, "orders", 50))
 
   yield* reader.run("promote --topic orders", { prints: "Promoted." })
   orders.push(...produce(west, "orders", 50))
-  yield* reader.run("plan", { prints: "2 of 2 topics", shownAs: "finished" })
+  yield* reader.run("plan", { prints: "2 of 2 topics" })
 
   yield* billing.poll()
   yield* mailer.poll()

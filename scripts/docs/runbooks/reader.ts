@@ -139,17 +139,19 @@ export class Reader {
   }
 }
 
-export const openReader = Effect.fnUntraced(function*(page: string, sites: Sites) {
+export const openReader = Effect.fnUntraced(function*(pages: string | ReadonlyArray<string>, sites: Sites) {
   const [httpPort] = yield* Effect.acquireRelease(
     Effect.promise(() => takePorts(1)),
     (ports) => Effect.sync(() => releasePorts(ports))
   )
-  return new Reader(readPage(page), sites, yield* openShell, httpPort!)
+  return new Reader([pages].flat().map(readPage).join("\n"), sites, yield* openShell, httpPort!)
 })
 
 /** A page, and what its reader and the applications do between its commands. */
 export interface Walkthrough {
   readonly page: string
+  /** A page that the reader follows first. */
+  readonly setUpPage?: string
   /** What a successful run proves. */
   readonly claim: string
   readonly run: Effect.Effect<ReadonlyMap<string, string>, never, Scope.Scope>

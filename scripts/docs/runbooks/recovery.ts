@@ -12,6 +12,7 @@ import { openReader, type Reader, readPage, type Walkthrough } from "./reader.ts
 import { installScram } from "./scram.ts"
 import { produce, readPartition, readTopic, type Site, startSite, startSites } from "./site.ts"
 
+const setUpPage = "docs/guides/standby.md"
 const page = "docs/guides/recovery.md"
 
 interface SecuredSite extends Site {
@@ -29,7 +30,7 @@ interface Scene {
 
 /** Uses the page's client file, without TLS. */
 const secure = (site: Site, reader: Reader): SecuredSite => {
-  const [, clientFile = ""] = /^```properties\n([^]*?)^```/m.exec(readPage(page)) ?? []
+  const [, clientFile = ""] = /^```properties\n([^]*?)^```/m.exec(readPage(setUpPage)) ?? []
   const [, password = ""] = /password="(.+)"/.exec(clientFile) ?? []
   writeFileSync(reader.pathOf(`${site.name}.properties`), clientFile.replace("SASL_SSL", "SASL_PLAINTEXT"))
   installScram(site, password)
@@ -93,7 +94,7 @@ const failOver = Effect.fnUntraced(function*(scene: Scene) {
   orders.push(...produce(east, "orders", 12))
 
   yield* reader.run("promote --force --dry-run", { prints: "nothing was changed", shownAs: "dry-run" })
-  yield* reader.run("promote --force", { prints: "Promoted by force", shownAs: "forced" })
+  yield* reader.run("promote --force", { prints: "Promoted by force" })
   assertWritable(scene, "east", "west")
   assert(west.acls.allows("billing READ topic orders") && west.acls.allows("billing READ group billing"))
 
@@ -112,7 +113,7 @@ const failBack = Effect.fnUntraced(function*(scene: Scene) {
   const { billing, east, orders, reader, west } = scene
   east.startBroker(1)
   yield* reader.run("reverse --dry-run", { exitCode: 1, prints: "--stranded mirror", shownAs: "stranded" })
-  yield* reader.run("reverse --stranded mirror", { prints: "Reversed.", shownAs: "reversed" })
+  yield* reader.run("reverse --stranded mirror", { prints: "Reversed." })
   assertWritable(scene, "west")
   yield* reader.waitForCopies("orders", east, west)
   yield* billing.poll()
@@ -121,7 +122,7 @@ const failBack = Effect.fnUntraced(function*(scene: Scene) {
   orders.push(...produce(west, "orders", 50))
   yield* billing.poll(10)
   yield* billing.stop()
-  yield* reader.finish(promote, { prints: "Promoted.", shownAs: "failback" })
+  yield* reader.finish(promote, { prints: "Promoted." })
   assertWritable(scene, "east")
 
   yield* billing.start(east)
@@ -144,7 +145,7 @@ const refill = Effect.fnUntraced(function*(west: Site) {
 
 const run = Effect.gen(function*() {
   const sites = yield* startSites("orders")
-  const reader = yield* openReader(page, sites)
+  const reader = yield* openReader([setUpPage, page], sites)
   const east = secure(sites.east, reader)
   const west = secure(sites.west, reader)
   const scene: Scene = { east, west, reader, billing: new Consumer("billing", "orders"), orders: [] }
@@ -165,6 +166,7 @@ const run = Effect.gen(function*() {
 
 export const recovery: Walkthrough = {
   page,
+  setUpPage,
   claim: "fail a secured cluster over and back, lose or repeat no record, and refill an empty cluster",
   run
 }

@@ -20,7 +20,7 @@ const run = Effect.gen(function*() {
   yield* reader.start("run")
   yield* reader.waitForCopies("orders", east, west)
 
-  yield* reader.run("offsets translate --as billing-rehearsal", { shownAs: "copy" })
+  yield* reader.run("offsets translate --as billing-rehearsal")
   const copy = new Consumer("billing-rehearsal", "orders")
   yield* copy.start(west)
   yield* copy.poll()
@@ -41,7 +41,7 @@ const run = Effect.gen(function*() {
   assert.deepEqual(billing.processed, orders.toSorted())
 
   produce(west, "orders", 3)
-  yield* reader.run("resume --topic orders --pass-over", { shownAs: "pass-over" })
+  yield* reader.run("resume --topic orders --pass-over")
 
   const careless = yield* reader.shell.start("bin/onceover promote onceover.yaml --to west --force")
   yield* reader.finish(careless)
