@@ -228,7 +228,7 @@ export const COMMANDS = {
     argument: "FILE",
     text: "delete a flow's internal topics and groups",
     options: {
-      flow: { ...FLOW_OPTION, text: "the flow (required)" },
+      flow: { ...FLOW_OPTION, text: "the flow (required if the file has several)" },
       yes: { value: null, text: "delete; without it, only list what would be deleted" },
       force: { value: null, text: "delete although records are stranded (failover.strict)" },
       all: ALL_OPTION,

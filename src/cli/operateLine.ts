@@ -30,7 +30,7 @@ export const parseOperate = (command: OperateRequest["command"], options: Option
     case "retire":
       return {
         command,
-        flow: flow ?? reject("retire needs --flow NAME"),
+        flow,
         yes: has("yes"),
         ...has("force") ? { force: true } : {}
       }

@@ -123,6 +123,8 @@ interface Tool<Report> {
   readonly usesLogLevel?: true
   /** The command may run the flow, which needs shutdown.timeout.ms to stop after a signal. */
   readonly mayRunFlow?: true
+  /** The command needs `--flow` unless the file has only one flow. */
+  readonly takesOneFlow?: boolean
   readonly run: (pipeline: Pipeline, config: ResolvedConfig) => Effect.Effect<Report, Failure>
   readonly render: (report: Report, detail: Detail) => string
   readonly isOk: (report: Report) => boolean
@@ -136,6 +138,10 @@ const runTool = Effect.fnUntraced(
     tool: Tool<Report>
   ) {
     const config = yield* load(line.file, edges, tool.flow)
+    if (tool.takesOneFlow === true && tool.flow === null && config.flows.length > 1) {
+      const names = config.flows.map(({ name }) => name).join(", ")
+      return yield* new UsageError({ what: `the file has several flows. Add --flow with one of: ${names}` })
+    }
     const work = Effect.gen(function*() {
       const pipeline = yield* edges.pipeline
       if (tool.mayRunFlow === true) edges.setShutdownTimeout(config.shutdownTimeoutMs)
@@ -379,6 +385,7 @@ const dispatch = (line: CommandLine, edges: ProcessIo): Effect.Effect<number, Co
     case "operate":
       return runTool(line, edges, {
         flow: line.request.flow,
+        takesOneFlow: line.request.command === "retire",
         run: (pipeline, config) => pipeline.operate(config, line.request),
         render: renderOperate,
         isOk: isOperateOk

@@ -141,7 +141,6 @@ describe("the command line parser", () => {
       ["replay", "f", "--topic", "a", "--from", "0", "--partition", "x"],
       "--partition is \"x\"; allowed: a whole number from 0"
     ],
-    [["retire", "f", "--yes"], "retire needs --flow NAME"],
     [["import-mm2"], "import-mm2 needs the path of a configuration file: onceover import-mm2 FILE"],
     [["status", "localhost:8080"], "status takes either one file or an address with --url"],
     [["status", "a.yaml", "--url", "localhost:8080"], "status takes either one file or an address with --url"],

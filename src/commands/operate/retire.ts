@@ -30,7 +30,8 @@ import type { CommandFailure } from "../errors.ts"
 
 export interface RetireRequest {
   readonly command: "retire"
-  readonly flow: string
+  /** Null: the only flow of the file. */
+  readonly flow: string | null
   /** False: only list what would be deleted. */
   readonly yes: boolean
   /** Delete although records are stranded. */
@@ -171,8 +172,8 @@ export const retireFlow = (
   config: ResolvedConfig,
   request: RetireRequest
 ): Effect.Effect<RetireReport, CommandError> => {
-  const [flow] = selectFlows(config, request.flow)
-  return flow === undefined
-    ? Effect.fail(new CommandError({ what: `there is no flow "${request.flow}"` }))
+  const [flow, another] = request.flow === null ? config.flows : selectFlows(config, request.flow)
+  return flow === undefined || another !== undefined
+    ? Effect.fail(refuse("name one of the file's flows with --flow"))
     : Effect.scoped(inFlow(flow, retire(config, flow, request)))
 }
