@@ -10,8 +10,9 @@ import {
   makeFinding,
   type Remedy
 } from "../../mirror/state/findings/finding.ts"
-import type { Observed } from "../../mirror/state/findings/observed.ts"
+import { knownOr, type Observed } from "../../mirror/state/findings/observed.ts"
 import { listTopics, pluralize } from "../../util/plural.ts"
+import { listFirst } from "../../util/text.ts"
 import type { ReverseRequest } from "./report.ts"
 import type { StoppedReader, StrandedReader } from "./strandedReaders.ts"
 
@@ -37,6 +38,28 @@ const adviseLeaving = (facts: StrandedFacts, topic: string): Remedy => ({
   command: repeatWith(facts, [topic], "leave")
 })
 
+/** The groups that have processed stranded records of other topics, and may have written their results to this one. */
+const listPossibleWriters = ({ compacted, oldReaders }: StrandedFacts, output: string): ReadonlyArray<StrandedReader> =>
+  knownOr(oldReaders, []).filter(({ read, topic }) => read > 0 && topic !== output && !compacted.includes(topic))
+
+/** Kafka does not record which application wrote a record, so only the operator knows whether this is a pipeline. */
+const reportPossibleOutput = (facts: StrandedFacts, topic: string, records: number): ReadonlyArray<Finding> => {
+  const writers = listPossibleWriters(facts, topic)
+  if (writers.length === 0 || facts.request.stranded === "leave" || facts.compacted.includes(topic)) return []
+  const who = listFirst(writers.map((one) => `${one.group} (${one.topic})`))
+  const message =
+    `the stranded records of ${topic} may be the output of a group that has read stranded records: ${who}. If its input is copied, the group produces that output again on "${facts.flow.target}", so copying ${topic} too duplicates it`
+  const text = `If ${topic} has only such output, then before you copy the input`
+  const remedies = [{ text, command: repeatWith(facts, [topic], "leave") }]
+  return [makeFinding("stranded-output", aboutTopic(topic), message, { records, remedies })]
+}
+
+/** Whether copying the stranded records of all topics could do harm. */
+const needsChoicePerTopic = ({ compacted, counts, oldReaders }: StrandedFacts, topic: string): boolean => {
+  const hasOthers = counts.some((one) => one.topic !== topic && one.records > 0)
+  return compacted.length > 0 || (hasOthers && (!oldReaders.isKnown || oldReaders.value.some(({ read }) => read > 0)))
+}
+
 const reportStranded = (facts: StrandedFacts, topic: string, records: number): ReadonlyArray<Finding> => {
   const { compacted, flow: { source, target }, request } = facts
   const what = `${topic} on "${source}" has ${pluralize(records, "stranded record")}, which never reached "${target}"`
@@ -49,7 +72,7 @@ const reportStranded = (facts: StrandedFacts, topic: string, records: number): R
     return report("stranded-in-compacted", `${what}. ${why}`, adviseLeaving(facts, topic))
   }
   if (request.stranded === "mirror") return []
-  const command = repeatWith(facts, compacted.length > 0 ? [topic] : request.topics, "mirror")
+  const command = repeatWith(facts, needsChoicePerTopic(facts, topic) ? [topic] : request.topics, "mirror")
   const copy = { text: "To copy them there, after the newer records", command }
   return report("stranded-records", what, copy, adviseLeaving(facts, topic))
 }
@@ -122,6 +145,7 @@ export const judgeStranded = (facts: StrandedFacts): ReadonlyArray<Finding> => [
     const expired = partitions.reduce((sum, one) => sum + one.expired, 0)
     return [
       ...records > 0 ? reportStranded(facts, topic, records) : [],
+      ...records > 0 ? reportPossibleOutput(facts, topic, records) : [],
       ...expired > 0 ? [reportExpired(facts, topic, expired)] : []
     ]
   }),

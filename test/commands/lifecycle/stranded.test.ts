@@ -84,6 +84,22 @@ describe("reverse", () => {
       assert.notInclude(refused.progress, "waiting for the clients")
     })))
 
+  it("helps to copy a pipeline's input and to leave its output", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, follow, run, west } = yield* makeRecoveryWorld(["invoices"])
+      yield* catchUp
+      east.write("orders", "stu")
+      yield* east.consumeThrough("app", "orders", "t")
+      east.write("invoices", "ST")
+      yield* run("promote --force")
+      const refused = yield* run("reverse", 1)
+      assert.lengthOf(refused.findings.filter(({ code }) => code === "stranded-output"), 1)
+      yield* follow(refused.find("stranded-records", "orders"))
+      yield* follow(refused.find("stranded-output", "invoices"))
+      yield* run("reverse")
+      assert.deepStrictEqual([west.unread("app", "orders"), west.read("invoices")], ["stu", "abc"])
+    })))
+
   it("tells what each choice costs a group that has read some stranded records", () =>
     inVirtualTime(Effect.gen(function*() {
       const { catchUp, east, run } = yield* makeRecoveryWorld()

@@ -110,6 +110,12 @@ export const REVERSAL_FINDINGS = {
     about:
       "A group read stranded records on the old primary before the failover. `--stranded mirror` copies them to the new primary, where the group processes them a second time. The count comes from the group's committed offsets."
   },
+  "stranded-output": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "Several topics have stranded records, and a group read some of them before the failover. If that application writes its results to this topic, copying both topics duplicates the results, because the application processes the copied input again. Choose for each topic: first run `reverse --topic OUTPUT --stranded leave` for each topic that holds only such results, and then `reverse --stranded mirror` for the rest."
+  },
   "stranded-unread": {
     severity: "note",
     isAcceptable: false,
