@@ -3,32 +3,45 @@
  * clients have stopped. The planned promotion then repeats every check.
  */
 import { Effect, FiberSet } from "effect"
-import { findActiveClients } from "../../mirror/tasks/failover/activity.ts"
-import { listLastingFindings } from "../../mirror/tasks/failover/readiness.ts"
-import { movesAnything, readSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
-import { CATALOG } from "../../mirror/state/findings/catalog.ts"
+import { findActiveClients, findActiveGroups } from "../../mirror/tasks/failover/activity.ts"
+import { type FailoverSnapshot, movesAnything, readSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import { listFirst } from "../../util/text.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { drainAndVerify } from "./catchUp.ts"
 import { readActivity } from "./clients.ts"
-import type { Stage } from "./promotion.ts"
+import type { Promotion, Stage } from "./promotion.ts"
 import { poll } from "../../kafka/wire/poll.ts"
+import type { Finding } from "../../mirror/state/findings/finding.ts"
+import { requireKnown } from "../../mirror/state/findings/observed.ts"
+import { mustStop } from "../../mirror/state/findings/verdict.ts"
+import { forecastFindings } from "../../mirror/tasks/failover/forecast.ts"
+import { policyOf } from "./summary.ts"
 
 const POLL_MS = 500
 /** How long the topics must not grow. The promotion's own checks add to it. */
 const QUIET_MS = 3_000
 const COMPARE_EVERY_MS = 10_000
 
-/**
- * The findings that will remain once the clients have stopped. A running consumer may yet read its unread records, but a stopped
- * one does not catch up.
- */
-export const findLasting: Stage = ({ reader }, { topics }) =>
-  Effect.map(readSnapshot(reader, topics.scope), (snapshot) => ({
-    findings: listLastingFindings(snapshot).filter(({ code }) =>
-      CATALOG[code].isTransient === true ? code === "group-rereads" : code !== "unread-records"
-    )
-  }))
+/** Longer than the default of auto.commit.interval.ms. */
+const COMMIT_PERIOD = "6 seconds"
+
+const listCommitting = Effect.fnUntraced(function*(promotion: Promotion, snapshot: FailoverSnapshot) {
+  const before = yield* requireKnown(snapshot.groups)
+  const { activity } = yield* Effect.delay(readActivity(promotion), COMMIT_PERIOD)
+  return findActiveGroups(snapshot.flow.source, before.groups, activity.groups).map(({ subject }) => subject.name)
+})
+
+/** Returns the findings that will remain once the clients have stopped, and warns of those that may. */
+export const findLasting: Stage = Effect.fnUntraced(function*(promotion, { topics }) {
+  const snapshot = yield* readSnapshot(promotion.reader, topics.scope)
+  const stops = (finding: Finding): boolean => mustStop(policyOf(promotion), [finding])
+  const refusesGroup = forecastFindings(snapshot).lasting.some((one) => one.subject.kind === "group" && stops(one))
+  const { lasting, likely } = forecastFindings(snapshot, refusesGroup ? yield* listCommitting(promotion, snapshot) : [])
+  for (const { code, message } of likely.filter(stops)) {
+    promotion.onWarning(`[${code}] ${message}. If that still holds when the group has stopped, promote refuses`)
+  }
+  return { findings: lasting }
+})
 
 /** Ends when the clients seem to have stopped, or at the deadline. */
 export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before) {

@@ -1,6 +1,6 @@
 /** Copies the stranded records, and closes the old direction. Its last records hold all that the opening needs. */
 import { Effect } from "effect"
-import { listCurrentCuts } from "../../mirror/state/commandRecords/cuts.ts"
+import { listCurrentCuts, makeCutRecord } from "../../mirror/state/commandRecords/cuts.ts"
 import type { Direction } from "../../mirror/state/commandRecords/directions.ts"
 import { planStates, readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
 import { CommandError } from "../../mirror/state/commandRecords/sender.ts"
@@ -12,6 +12,7 @@ import { countStranded } from "../../mirror/tasks/failover/stranded.ts"
 import { aboutFlow, makeFinding } from "../../mirror/state/findings/finding.ts"
 import { makeOwnTopicsRecord } from "../../mirror/state/topics/ownTopics.ts"
 import { listTopics } from "../../util/plural.ts"
+import { readMirroredTopics } from "../operate/mirroredTopics.ts"
 import { drain } from "../promote/drain.ts"
 import { handOver } from "../promote/handOver.ts"
 import { checkProducers } from "./checks.ts"
@@ -102,6 +103,18 @@ const storeMissingOwnTopics = Effect.fnUntraced(function*({ clusters: { target }
   yield* sender.write([makeOwnTopicsRecord(sender.records, yield* target.retrying(target.allTopics))])
 })
 
+/** `promote --topic` leaves a deleted topic without a cut. The flow's copies of it would then pass for records of clients. */
+const cutDeletedTopics = Effect.fnUntraced(
+  function*(reversal: Reversal, { dropped, inventory }: ReversalPlan, version: number) {
+    const { clusters, flow, sender } = reversal
+    const { cuts, onSource, stored } = inventory
+    const uncut = stored.filter(({ source }) => !onSource.has(source) && !cuts.has(source) && dropped.includes(source))
+    if (uncut.length === 0) return
+    const { cutsOf } = yield* readMirroredTopics(clusters.target, flow, uncut, sender.records)
+    yield* sender.write(uncut.flatMap((topic) => cutsOf(topic, version)).map(makeCutRecord))
+  }
+)
+
 /** The direction is closed unless a finding is a problem. */
 export const closeDirection = Effect.fnUntraced(function*(
   reversal: Reversal,
@@ -129,6 +142,7 @@ export const closeDirection = Effect.fnUntraced(function*(
   const changes = yield* sender.order(Effect.fnUntraced(function*(records, version) {
     yield* assertCutsUnchanged(records)
     yield* assertOthersUnchanged(records)
+    yield* cutDeletedTopics(reversal, plan, version)
     return [
       ...yield* planChange(records, "close", names, version),
       ...[...directions].map(([topic, direction]) => DirectionRecord.make([topic], direction)),

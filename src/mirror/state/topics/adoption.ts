@@ -177,23 +177,24 @@ export const readAdoption = Effect.fnUntraced(function*(
   }
   const { oppositeRecords, problem } = yield* readOppositeRecords(flow, clusters)
   const isOpposite = makeOppositeFilter(flow, records, oppositeRecords)
-  const free = candidates.filter(({ source }) => !isOpposite(source))
-  const rule = yield* readAdoptionRule(flow, clusters, { records, oppositeRecords }, free)
-  const orphans = free.filter((topic) => rule(topic)?.kind === "partner deleted")
+  const unmirrored = candidates
+    .filter(({ source }) => !isOpposite(source) || PromotedRecord.get(oppositeRecords, [source]) !== undefined)
+  const rule = yield* readAdoptionRule(flow, clusters, { records, oppositeRecords }, unmirrored)
+  const orphans = unmirrored.filter((topic) => rule(topic)?.kind === "partner deleted")
   const written = yield* findWrittenTopics(clusters.source, { records, oppositeRecords }, orphans)
   const explain = (topic: MirroredTopic): WithheldReason | null => {
     if (problem !== null) return { kind: "unknown", why: problem }
+    if (rule(topic)?.kind === "partner deleted") {
+      return { kind: "partner deleted", isWritten: written.has(topic.source) }
+    }
     if (isOpposite(topic.source)) return { kind: "not reversed" }
-    if (written.has(topic.source)) return { kind: "partner deleted", isWritten: true }
     // `records` may be a live cache, in which `reverse` has closed the selection during the reads above.
     if (hasSelection(flow, records)) return rule(topic)
     // While both clusters have clients, either topic of a name may be the one in use, so none is advised to be deleted.
     const reason = rule(topic)
     return reason === null || reason.kind === "both sides" ? { kind: "not reversed" } : reason
   }
-  const judged = candidates
-    .filter(({ source }) => !isOpposite(source) || PromotedRecord.get(oppositeRecords, [source]) !== undefined)
-    .map((topic) => ({ topic: topic.source, reason: explain(topic) }))
+  const judged = unmirrored.map((topic) => ({ topic: topic.source, reason: explain(topic) }))
   return {
     adopted: judged.flatMap(({ reason, topic }) => reason === null ? [topic] : []),
     withheld: judged.flatMap(({ reason, topic }) => reason === null ? [] : [{ topic, reason }])

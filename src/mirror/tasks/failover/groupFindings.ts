@@ -73,13 +73,31 @@ const whyUnmoved = (
   return exclusion === null ? null : `${reason}, but leaves the group out (${exclusion})`
 }
 
+/** The leftover copies of topics that the target deleted while it was the primary. No client has written to them since. */
+const listDeletedOnTarget = ({ inventory: { withheld = [] } }: TopicSnapshot): ReadonlySet<string> =>
+  new Set(
+    withheld.filter(({ reason }) => reason.kind === "partner deleted" && !reason.isWritten).map(({ topic }) => topic)
+  )
+
+const findLeftoverOffsets = (snapshot: TopicSnapshot, moving: ReadonlyArray<ListedGroup>): ReadonlyArray<Finding> => {
+  const deleted = listDeletedOnTarget(snapshot)
+  return moving.flatMap((group) => {
+    const topics = [...listTopicsOf(group).intersection(deleted)].sort()
+    const message = `group ${group.id} also has offsets in ${
+      listFirst(topics)
+    }, which "${snapshot.flow.target}" has deleted. They do not move`
+    return topics.length === 0 ? [] : [makeFinding("deleted-topic-kept", aboutGroup(group.id), message)]
+  })
+}
+
 /** Groups that also read topics in which their offsets do not move. */
 const findSplitGroups = (snapshot: TopicSnapshot, moving: ReadonlyArray<ListedGroup>): ReadonlyArray<Finding> => {
   const { file, flow, inventory, scope } = snapshot
   const staying = new Set(
     toNames(inventory.topics.filter((topic) => !isPromoted(topic) && scope.topics?.has(topic.source) === false))
   )
-  const others = new Map(inventory.others.map((other) => [other.name, other]))
+  const deleted = listDeletedOnTarget(snapshot)
+  const others = new Map(inventory.others.filter(({ name }) => !deleted.has(name)).map((other) => [other.name, other]))
   return moving.flatMap((group) => {
     const { id } = group
     const isNamed = scope.groups.has(id)
@@ -122,11 +140,13 @@ export const findUnsyncedGroups = ({ flow, pending, sourceOutage }: FailoverSnap
 export const assessGroups = (snapshot: TopicSnapshot, inventory: GroupInventory): ReadonlyArray<Finding> => {
   const affected = listAffectedGroups(snapshot, inventory.groups)
   const offsets = Map.groupBy(inventory.offsets, ({ group }) => group)
+  const moving = affected.filter(({ id }) => offsets.has(id))
   return [
     ...affected.flatMap(findExcluded),
     ...assessGroupMoves(snapshot, inventory),
     ...findHidden(snapshot, inventory),
-    ...findSplitGroups(snapshot, affected.filter(({ id }) => offsets.has(id))),
+    ...findSplitGroups(snapshot, moving),
+    ...findLeftoverOffsets(snapshot, moving),
     ...[...offsets].flatMap(([group, ofGroup]) => assessOffsets(snapshot, group, ofGroup))
   ]
 }

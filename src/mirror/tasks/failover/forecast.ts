@@ -1,0 +1,41 @@
+/** Which findings a promotion will still have once the source's clients have stopped and the flow has caught up. Pure. */
+import { IN_FLIGHT } from "../../guarantees/offsets/bounds.ts"
+import { CATALOG, type FindingCode } from "../../state/findings/catalog.ts"
+import type { Finding } from "../../state/findings/finding.ts"
+import { knownOr } from "../../state/findings/observed.ts"
+import type { AssessedOffset } from "../sync/groupPass.ts"
+import { listFindings } from "./assess.ts"
+import type { FailoverSnapshot } from "./snapshot.ts"
+
+export interface FindingForecast {
+  /** Stopping the clients does not clear these. */
+  readonly lasting: ReadonlyArray<Finding>
+  /** These remain unless their group makes progress before it stops. */
+  readonly likely: ReadonlyArray<Finding>
+}
+
+/** The findings that only the group's own progress clears. */
+const CLEARED_BY_GROUP: ReadonlySet<FindingCode> = new Set(["commit-metadata", "unread-records"])
+
+/** `committing`: the groups that consume without being members, as a consumer that assigns its own partitions does. */
+export const forecastFindings = (
+  snapshot: FailoverSnapshot,
+  committing: ReadonlyArray<string> = []
+): FindingForecast => {
+  const { groups, offsets } = knownOr(snapshot.groups, { groups: [], offsets: [] })
+  const listGroups = (test: (offset: AssessedOffset) => boolean) =>
+    new Set(offsets.filter(test).map(({ group }) => group))
+  const running = new Set([...committing, ...groups.filter(({ empty }) => empty !== true).map(({ id }) => id)])
+  const aheadOfFlow = listGroups(({ isMirrored, reason }) => !isMirrored || reason === IN_FLIGHT)
+  const activeOnTarget = listGroups(({ state }) => state === "active")
+
+  const predict = ({ code, subject: { kind, name } }: Finding): keyof FindingForecast | "passing" => {
+    const ofGroup = running.has(name) ? "likely" : "lasting"
+    if (CLEARED_BY_GROUP.has(code)) return ofGroup
+    if (CATALOG[code].isTransient !== true) return "lasting"
+    if (code === "group-not-movable" && activeOnTarget.has(name)) return "lasting"
+    return kind !== "group" || aheadOfFlow.has(name) ? "passing" : ofGroup
+  }
+  const { lasting = [], likely = [] } = Object.groupBy(listFindings(snapshot), predict)
+  return { lasting, likely }
+}
