@@ -1,11 +1,12 @@
 /** Generates docs/reference/findings.md from the catalog of finding codes. */
-import { CATALOG, FINDING_CODES, type FindingCode } from "../../src/mirror/state/findings/catalog.ts"
+import { CATALOG, FINDING_CODES, type FindingCode, RUN_FINDINGS } from "../../src/mirror/state/findings/catalog.ts"
 
 const INTRODUCTION = `# Findings
 
 <!-- Generated from src/mirror/state/findings/codes by npm run docs. -->
 
-A finding is something that a failover would leave behind, or that onceover could not check. \`check\`, \`plan\`, \`promote\`, \`reverse\`,
+A finding is something that endangers a flow, that a failover would leave behind, or that onceover could not check.
+\`check\`, \`plan\`, \`promote\`, \`reverse\`,
 \`retire\`, \`status\` and the status page all apply the same checks. They print each finding with its code, such as \`[records-on-standby]\`,
 and this page has a section for each code.
 
@@ -22,13 +23,18 @@ and the other cluster is the *old primary*. A *stranded* record is one that the 
 To make a command go on despite a finding, pass \`--allow CODE\`. That accepts all findings with the code, and the report still lists them.
 \`promote --force\` goes on despite every finding, except \`step-failed\`.
 
-With \`--json\`, each entry of \`findingDetails\` has the \`code\`, the \`severity\`, the \`subject\` (a flow, topic, group or principal), the
+The remedies follow the message. Each command has a line of its own, which you can paste into a shell. If there are numbered options, choose one,
+and run its commands in their order.
+
+With \`--json\`, each entry of \`findingDetails\`, and of \`runFindings\` in \`check\`, has the \`code\`, the \`severity\`, the \`subject\` (a flow, topic, group or principal), the
 \`message\`, the number of affected \`records\` or null, and the \`remedies\`. A remedy that is a command has its arguments in \`command\`.
+Remedies are alternatives, except that one with \`continues: true\` is the next step of the one before it.
 On a cluster with TLS or SASL, a remedy that runs one of Kafka's tools expects an administrator's client settings in \`ALIAS-admin.properties\`.
 `
 
 const describeCode = (code: FindingCode): string => {
   const { about, acceptedBy, isAcceptable, severity } = CATALOG[code]
+  if (code in RUN_FINDINGS) return `## ${code}\n\n${about}\n\nThis is a ${severity} for \`run\` and \`check\`.\n`
   const flags = [code, acceptedBy ?? []].flat().map((one) => `\`--allow ${one}\``).join(" or ")
   const override = severity === "note"
     ? ""

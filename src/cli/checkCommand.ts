@@ -4,7 +4,7 @@ import { describeMissingAcl } from "../mirror/tasks/sync/missingAcls.ts"
 import { pluralize } from "../util/plural.ts"
 import { type Detail, layOutReport, shortenLines, takeShown } from "./detail.ts"
 import { renderReadiness } from "./failoverLines.ts"
-import { pointToReference } from "./findingLines.ts"
+import { pointToReference, renderFindings } from "./findingLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { renderSamples } from "./sampleLines.ts"
 import { indent, table } from "./table.ts"
@@ -44,8 +44,7 @@ const renderFlow = (flow: Flow, detail: Detail): string => {
   const lines = [
     `group      ${flow.groupId} (${flow.mode})`,
     ...guaranteeLines(flow.guarantee, "none"),
-    ...labelLines("problem", flow.problems),
-    ...labelLines("warning", flow.warnings),
+    ...renderFindings(flow.runFindings, detail, "own"),
     ...labelLines("ACL", flow.rights.map(describeMissingAcl)),
     ...labelLines("ACL", lacksAcls(flow) ? ["to get every grant at once, run this command with --print-acls"] : []),
     ...labelLines("change", flow.changes),
@@ -70,6 +69,8 @@ const summarize = ({ flows, ok }: CheckReport, detail: Detail): string => {
 export const renderCheck = (report: CheckReport, detail: Detail = "full"): string => {
   const clusters = table(["cluster", "id", "brokers", "features"], report.clusters.map(clusterRow), new Set([2]))
   const flows = report.flows.map((flow) => renderFlow(flow, detail))
-  const hint = pointToReference(report.flows.flatMap(({ findingDetails = [] }) => findingDetails))
+  const hint = pointToReference(
+    report.flows.flatMap(({ findingDetails = [], runFindings }) => [...runFindings, ...findingDetails])
+  )
   return layOutReport(summarize(report, detail), [clusters, ...flows, ...hint], detail)
 }

@@ -1,9 +1,8 @@
 /** Formats the report of `onceover reverse` for a terminal. */
-import { describeFinding } from "../mirror/state/findings/finding.ts"
 import type { ReversedFlow, ReverseReport } from "../commands/reverse/report.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
 import { type Detail, layOutReport, listNames, shortenLines } from "./detail.ts"
-import { pointToReference, renderFindings } from "./findingLines.ts"
+import { pointToReference, renderAdvice, renderFindings } from "./findingLines.ts"
 import { indent, table } from "./table.ts"
 
 const formatStranded = (
@@ -57,11 +56,12 @@ const formatSummary = ({ dryRun, flows, next, ok }: ReverseReport): string => {
     code === "flow-partly-reversed"
   )
   if (rest.length > 0) {
-    return `${done} The clients stay where they are. However, ${rest.map(describeFinding).join(". ")}`
+    const advice = rest.map(({ message, remedies }) => renderAdvice({ message, remedies }))
+    return `${done} The clients stay where they are. However, ${advice.join("\n")}`
   }
   if (next.length === 0) return done
-  const commands = next.map((command) => `${command} --wait`).join(" and ")
-  return `${done} The clients stay where they are. To move them back, run the following, and stop them when it waits for them: ${commands}`
+  const commands = next.map((command) => indent(`${command} --wait`)).join("\n")
+  return `${done} The clients stay where they are. To move them back, run the following, and stop them when it waits for them:\n${commands}`
 }
 
 export const renderReverse = (report: ReverseReport, detail: Detail = "full"): string => {

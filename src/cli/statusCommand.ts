@@ -8,7 +8,7 @@ import { pluralize } from "../util/plural.ts"
 import { sum } from "../util/sum.ts"
 import { type Detail, listNames, renderTable, shortenLines } from "./detail.ts"
 import { countOpenFindings, describeMoved, renderReadiness } from "./failoverLines.ts"
-import { pointToReference } from "./findingLines.ts"
+import { pointToReference, renderAdvice, renderAdviceStatus } from "./findingLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { indent } from "./table.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
@@ -185,13 +185,19 @@ const formatGroups = (groups: NonNullable<FlowStatus["groups"]>, detail: Detail)
     })
   ]
 
+const formatTask = (
+  { reasonDetails, reasons, state, task }: NonNullable<FlowStatus["control"]>[number],
+  detail: Detail
+): ReadonlyArray<string> => {
+  const shown = shortenLines(reasonDetails?.map(renderAdviceStatus) ?? reasons, detail, 2)
+  return shown.length === 0 ? [`${task}: ${state}`] : shown.map((reason) => `${task}: ${state}: ${reason}`)
+}
+
 /** In a brief report, the tasks that have nothing to report share a line. */
 const formatControl = ({ control = [] }: FlowStatus, detail: Detail): ReadonlyArray<string> => {
   const quiet = control.filter(({ reasons }) => detail === "brief" && reasons.length === 0)
   return [
-    ...control.filter((task) => !quiet.includes(task)).map(({ reasons, state, task }) =>
-      `${task}: ${state}${reasons.length === 0 ? "" : `: ${shortenLines(reasons, detail, 2).join("; ")}`}`
-    ),
+    ...control.filter((task) => !quiet.includes(task)).flatMap((task) => formatTask(task, detail)),
     ...[...Map.groupBy(quiet, ({ state }) => state)].map(([state, tasks]) =>
       `${tasks.map(({ task }) => task).join(", ")}: ${state}`
     )
@@ -267,7 +273,10 @@ const listTroubles = ({ control = [], failover, guarantee, partitions, state }: 
 const summarize = ({ flows }: StatusDocument): string => {
   const lines = flows.flatMap((flow) => {
     const unprotected = findByCode(flow, "primary-unprotected")
-    if (unprotected !== undefined) return [`Flow ${flow.name} has failed over: ${unprotected.text}`]
+    if (unprotected !== undefined) {
+      const { message, remedies } = unprotected
+      return [renderAdvice({ message: `Flow ${flow.name} has failed over: ${message}`, remedies })]
+    }
     const troubles = listTroubles(flow)
     return troubles.length === 0 ? [] : [`Flow ${flow.name} needs attention: ${troubles.join(", ")}.`]
   })
@@ -278,6 +287,9 @@ export const renderStatus = (document: StatusDocument, detail: Detail = "full"):
   const status = escapeStrings(document)
   const head = `${status.service.name} ${status.service.version}, up for ${number(status.uptimeSeconds)} s`
   const top = detail === "brief" ? `${summarize(status)}\n${head}` : head
-  const hint = pointToReference(status.flows.flatMap(({ failover }) => failover?.findings ?? []))
+  const hint = pointToReference(status.flows.flatMap(({ control = [], failover }) => [
+    ...failover?.findings ?? [],
+    ...control.flatMap(({ reasonDetails = [] }) => reasonDetails)
+  ]))
   return `${[top, ...status.flows.map((flow) => renderFlow(flow, detail)), ...hint].join("\n\n")}\n`
 }

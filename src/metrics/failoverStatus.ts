@@ -3,6 +3,25 @@ import { Schema } from "effect"
 
 const Names = Schema.Array(Schema.String)
 
+const Remedies = Schema.Array(Schema.Struct({
+  text: Schema.String,
+  command: Schema.optionalKey(Names),
+  /** It is the next step of the remedy before it, and no alternative. */
+  continues: Schema.optionalKey(Schema.Boolean)
+}))
+
+/** A sentence, or a command that is quoted for a shell. */
+const RemedyLine = Schema.Struct({ kind: Schema.Literals(["text", "command"]), text: Schema.String })
+export type RemedyLine = typeof RemedyLine.Type
+
+/** A message, and its remedies as they are shown. It has a code if it is a finding. */
+export const AdviceStatus = Schema.Struct({
+  code: Schema.optionalKey(Schema.String),
+  message: Schema.String,
+  remedyLines: Schema.Array(RemedyLine)
+})
+export type AdviceStatus = typeof AdviceStatus.Type
+
 /** A finding as the commands' `--json` has it in `findingDetails`, and as one line of text. */
 export const FindingStatus = Schema.Struct({
   code: Schema.String,
@@ -10,7 +29,9 @@ export const FindingStatus = Schema.Struct({
   subject: Schema.Struct({ kind: Schema.Literals(["flow", "topic", "group", "principal"]), name: Schema.String }),
   message: Schema.String,
   records: Schema.NullOr(Schema.Number),
-  remedies: Schema.Array(Schema.Struct({ text: Schema.String, command: Schema.optionalKey(Names) })),
+  remedies: Remedies,
+  /** The remedies as they are shown. Absent in older versions. */
+  remedyLines: Schema.optionalKey(Schema.Array(RemedyLine)),
   /** What `promote` would do about it. */
   outcome: Schema.Literals(["stops", "allowed", "reported"]),
   allow: Schema.NullOr(Schema.String),

@@ -23,6 +23,7 @@ const SCRIPTS = [
   "main.js",
   "flow.js",
   "failover.js",
+  "advice.js",
   "migration.js",
   "searchTable.js",
   "groups.js",

@@ -1,6 +1,6 @@
 /** The schema of /status, which `onceover status` displays. It is public API: fields may be added but never renamed. */
 import { Schema } from "effect"
-import { FailoverStatus } from "./failoverStatus.ts"
+import { AdviceStatus, FailoverStatus } from "./failoverStatus.ts"
 
 export const FLOW_STATES = ["starting", "running", "blocked", "retrying", "failed", "stopping", "stopped"] as const
 export const FlowState = Schema.Literals(FLOW_STATES)
@@ -71,6 +71,8 @@ export const ControlStatus = Schema.Struct({
   state: Schema.Literals(["ok", "problem", "elsewhere"]),
   /** Problems first, then informational messages. */
   reasons: Schema.Array(Schema.String),
+  /** The same messages with their remedies set apart, for the tasks that have remedies. */
+  reasonDetails: Schema.optionalKey(Schema.Array(AdviceStatus)),
   /** When the task last ran, in ISO 8601. null if this process has not run it. */
   at: Schema.NullOr(Schema.String),
   /** When its last successful pass began. Only for the periodic tasks that this process runs. */

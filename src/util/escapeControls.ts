@@ -17,12 +17,18 @@ export const escapeControls = (text: string): string => text.replace(UNSAFE_IN_V
 /** For finished output, whose newlines and tabs are layout. */
 export const escapeDocument = (text: string): string => text.replace(UNSAFE_IN_DOCUMENT, escape)
 
+/** `formatWords` escapes the words of a command for a shell. JSON's escapes would make the command act on another name. */
+const isCommand = (key: string, value: unknown): boolean => key === "command" && Array.isArray(value)
+
 /** Copies plain data with every string and key escaped, so that a renderer need not escape each field. */
 export const escapeStrings = <A>(value: A): A => {
   if (typeof value === "string") return escapeControls(value) as A
   if (Array.isArray(value)) return value.map(escapeStrings) as A
   if (typeof value !== "object" || value === null) return value
   return Object.fromEntries(
-    Object.entries(value).map(([key, inner]) => [escapeControls(key), escapeStrings<unknown>(inner)])
+    Object.entries(value).map(([key, inner]) => [
+      escapeControls(key),
+      isCommand(key, inner) ? inner : escapeStrings<unknown>(inner)
+    ])
   ) as A
 }

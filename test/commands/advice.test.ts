@@ -124,7 +124,7 @@ describe.concurrent("the advice works", () => {
             },
             flows: [{ source: "east", target: "hub" }]
           }),
-          ({ config }) => checkClientSettings(config!, config!.flows[0]!)
+          ({ config }) => checkClientSettings(config!, config!.flows[0]!).map(({ message }) => message)
         )
       assert.match((yield* warnings({})).join("\n"), /Set connections.max.idle.ms: 180000 on "hub"$/)
       assert.isEmpty(yield* warnings({ "connections.max.idle.ms": 180_000 }))

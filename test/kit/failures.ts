@@ -22,7 +22,7 @@ export const endOfRun = async (config: Config, args: ReadonlyArray<string> = ["r
 export const endOfCheck = async (config: Config): Promise<Ending> => {
   const { code, output } = await runOnceover({ config, args: ["check"] })
   assert.notMatch(output, STACK)
-  const said = [...output.matchAll(/^\s*problem\s+(.*)$/gm)].map(([, words]) => words as string)
+  const said = [...output.matchAll(/^ {2}problem: \[[a-z-]+\] (.*)$/gm)].map(([, words]) => words as string)
   return { code, output, said }
 }
 

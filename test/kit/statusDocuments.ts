@@ -186,6 +186,7 @@ export const strayWrite = (topic: string): FailoverStatus["findings"][number] =>
     message,
     records: 7,
     remedies: [{ text: "Stop their producer" }],
+    remedyLines: [{ kind: "text", text: "Stop their producer." }],
     outcome: "stops",
     allow: "records-on-standby",
     text: `${message}. Stop their producer`

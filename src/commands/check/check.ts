@@ -28,10 +28,12 @@ import { checkGuards } from "../../mirror/tasks/guards/runner.ts"
 import { makePreviewStore, makeSourceGapFinder } from "./checkSource.ts"
 import { openCommandChain } from "../../mirror/records/transforms/build.ts"
 import { readFindings } from "../readiness.ts"
-import type { JudgedFinding } from "../../mirror/state/findings/verdict.ts"
+import { describeByOutcome, type JudgedFinding, judgeForRun } from "../../mirror/state/findings/verdict.ts"
 import { findDirections } from "../operate/selection.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { checkOffsetMode } from "./checkOffsetMode.ts"
+import { aboutFlow, type Finding, makeFinding, makeFindings } from "../../mirror/state/findings/finding.ts"
+import type { FindingCode } from "../../mirror/state/findings/catalog.ts"
 
 export interface CheckedTopic {
   readonly source: string
@@ -61,7 +63,11 @@ export interface CheckedFlow {
   readonly rights: ReadonlyArray<MissingAcl>
   /** The topic configs, ACLs, schemas and share group configs that `run` would change. */
   readonly changes: ReadonlyArray<string>
+  /** What `run` would find. The flow would not start if the outcome of one is "stops". */
+  readonly runFindings: ReadonlyArray<JudgedFinding>
+  /** Those that stop it, as text. */
   readonly problems: ReadonlyArray<string>
+  /** The others, as text. */
   readonly warnings: ReadonlyArray<string>
   /** Present if a sample was requested, and the flow could be examined. */
   readonly samples?: ReadonlyArray<SampledRecord>
@@ -122,58 +128,67 @@ const previewGroupConfigs = Effect.fnUntraced(function*(source: Cluster, flow: R
   }
 })
 
+/** Adds to `findings` as it goes, so that a step that fails does not discard those of the earlier steps. */
 const examine = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   flow: ResolvedFlow,
   { offsetStores = [], sample }: CheckOptions,
-  warnings: Array<string>,
-  problems: Array<string>
+  findings: Array<JudgedFinding>
 ) {
   const clusters = yield* connectFlow(config, flow)
   const { source, target } = clusters
   yield* assertMembership(config, flow, source)
   const changes: Array<string> = []
-  const add = (found: Partial<Pick<CheckedFlow, "changes" | "problems" | "warnings">>): void => {
-    changes.push(...found.changes ?? [])
-    problems.push(...found.problems ?? [])
-    warnings.push(...found.warnings ?? [])
-  }
-  if (clusters.sourceId === clusters.targetId) warnings.push(describeSameCluster(flow, clusters))
+  const add = (found: ReadonlyArray<Finding>): void => void findings.push(...judgeForRun(found))
+  const report = (code: FindingCode, ...messages: ReadonlyArray<string>): void =>
+    add(makeFindings(code, aboutFlow(flow.name), messages))
+  if (clusters.sourceId === clusters.targetId) report("same-cluster", describeSameCluster(flow, clusters))
   const chain = yield* openCommandChain(flow.transforms)
   const choice = yield* chooseGuarantee(config, flow, clusters, { ...noopHooks, instance: "check" })
   const reasons = reasonsOf(choice)
-  if (choice.effective === null) problems.push(refusalOf(choice))
+  if (choice.effective === null) report("flow-unsupported", refusalOf(choice))
   else if (choice.effective !== choice.wanted) {
-    warnings.push(`the effective guarantee would be ${choice.effective}, not ${choice.wanted}: ${reasons.join("; ")}`)
+    report(
+      "guarantee-lowered",
+      `the effective guarantee would be ${choice.effective}, not ${choice.wanted}: ${reasons.join("; ")}`
+    )
   }
   const binding = choice.candidate?.name ?? null
-  add(yield* checkLedger({ flow, source, target, binding }))
+  const ledger = yield* checkLedger({ flow, source, target, binding })
+  report("ledger-unusable", ...ledger.problems)
+  report("ledger-at-risk", ...ledger.warnings)
   // Without the ACL, the group's type cannot be described either.
   const refusal = yield* checkGroupRead(source, flow.groupId)
-  if (refusal !== null) problems.push(refusal)
+  if (refusal !== null) report("acl-missing", refusal)
   else yield* assertGroupType(source, flow.groupId, flow.groupProtocol.value)
   if (flow.groupProtocol.value === "share") {
-    if (((yield* source.features).get("share.version") ?? 0) === 0) problems.push(NO_SHARE_GROUPS)
-    else add(yield* previewGroupConfigs(source, flow))
+    if (((yield* source.features).get("share.version") ?? 0) === 0) report("flow-unsupported", NO_SHARE_GROUPS)
+    else {
+      const group = yield* previewGroupConfigs(source, flow)
+      changes.push(...group.changes)
+      report("group-config-not-set", ...group.warnings)
+    }
   }
-  warnings.push(...(yield* checkOtherProcesses(target, { config, flow, clusters })))
+  report("other-processes", ...(yield* checkOtherProcesses(target, { config, flow, clusters })))
   const plan = yield* readTopicMapping(config, flow, clusters)
   const { all: onSource, naming, controlLog, topics } = plan
   for (const { resolution } of plan.found) {
-    if (resolution.kind === "paused") warnings.push(resolution.reason)
-    if (resolution.kind === "recreated") warnings.push(resolution.message)
+    if (resolution.kind === "paused") report("source-recreated", resolution.reason)
+    if (resolution.kind === "recreated") report("source-recreated", resolution.message)
   }
-  for (const { reason, topic } of plan.selected.leftOut) warnings.push(`topic ${topic} is not mirrored: ${reason}`)
+  for (const { reason, topic } of plan.selected.leftOut) {
+    report("topic-left-out", `topic ${topic} is not mirrored: ${reason}`)
+  }
   const onTarget = yield* findTopics(target, topics.map((t) => t.target))
-  const starts = binding !== null && problems.length === 0
+  const starts = binding !== null && findings.every(({ outcome }) => outcome !== "stops")
   add(yield* checkTopics({ flow, clusters, chain, topics, onSource, onTarget }))
   const gapStore = makePreviewStore(controlLog.cached())
-  const findSourceGap = makeSourceGapFinder(flow, source, gapStore, (message) => warnings.push(message))
+  const findSourceGap = makeSourceGapFinder(flow, source, gapStore, (message) => report("source-gap-passed", message))
   const store = offsetStores.find((one) => one.source === flow.source && one.target === flow.target)
   const isTakenOver = starts && store !== undefined
     ? yield* planImport(config, flow, store).pipe(Effect.match({
       onSuccess: (planned) => {
-        warnings.push(...planned.warnings)
+        report("takeover-incomplete", ...planned.warnings)
         if (planned.partitions > 0) {
           changes.push(
             `group ${flow.groupId} would resume where MirrorMaker 2 stopped: ${
@@ -184,7 +199,7 @@ const examine = Effect.fnUntraced(function*(
         return (topic: string) => planned.topics.has(topic)
       },
       onFailure: ({ message }) => {
-        problems.push(message)
+        report("step-failed", message)
         return () => true
       }
     }))
@@ -193,17 +208,22 @@ const examine = Effect.fnUntraced(function*(
   const phases = starts && flow.opensTopics === undefined ? ["start", "refresh"] as const : ["refresh"] as const
   const connected = { config, flow, clusters, chain, naming, controlLog }
   const selection = { topics, matching: plan.matching, onSource: new Set(onSource.map(({ name }) => name)), onTarget }
-  add(yield* checkGuards({ ...connected, binding, findSourceGap, isTakenOver }, selection, phases))
-  if (topics.length === 0) warnings.push("no source topic currently matches the flow")
+  findings.push(...yield* checkGuards({ ...connected, binding, findSourceGap, isTakenOver }, selection, phases))
+  if (topics.length === 0) report("nothing-to-mirror", "no source topic currently matches the flow")
   const exists = (name: string): boolean => onTarget.has(name)
   const control = yield* checkControl({ ...connected, topics, binding, guarantee: choice.effective, exists })
-  warnings.push(...control.problems)
-  problems.push(...control.missingAcls.filter(stopsFlow).map(describeMissingAcl))
+  report("not-checked", ...control.problems)
+  report("acl-missing", ...control.missingAcls.filter(stopsFlow).map(describeMissingAcl))
   if (flow.schemas !== null) {
     const { checkSchemas } = yield* Effect.promise(() => import("./checkSchemas.ts"))
-    add(yield* checkSchemas(config, flow, { clusters, chain, topics }))
+    const schemas = yield* checkSchemas(config, flow, { clusters, chain, topics })
+    changes.push(...schemas.changes)
+    report("schemas-unusable", ...schemas.problems)
+    report("schema-not-copied", ...schemas.warnings)
   }
-  add(yield* checkOffsetMode(connected, topics, choice.effective))
+  const offsetMode = yield* checkOffsetMode(connected, topics, choice.effective)
+  changes.push(...offsetMode.changes)
+  add(offsetMode.findings)
   return {
     ...sample !== undefined && { samples: yield* sampleRecords({ ...connected, topics }, sample) },
     rights: control.missingAcls,
@@ -218,8 +238,6 @@ const checkFlow = (
   flow: ResolvedFlow,
   options: CheckOptions
 ): Effect.Effect<CheckedFlow> => {
-  const warnings: Array<string> = []
-  const problems: Array<string> = []
   const { enabled, groupId, name } = flow
   const head = { name, enabled, source: flow.source, target: flow.target, mode: flow.groupProtocol.value, groupId }
   const empty = {
@@ -228,15 +246,21 @@ const checkFlow = (
     rights: [],
     changes: []
   }
-  if (!flow.enabled) {
-    return Effect.succeed({ ...head, ...empty, problems, warnings: ["the flow is disabled (enabled: false)"] })
-  }
-  warnings.push(...checkClientSettings(config, flow), ...checkDeadLetterContent(flow))
-  const examined = Effect.catch(examine(config, flow, options, warnings, problems), ({ message }) => {
-    problems.push(message)
-    return Effect.succeed(empty)
-  })
-  return Effect.map(Effect.scoped(examined), (found) => ({ ...head, ...found, problems, warnings }))
+  const runFindings = [...judgeForRun(
+    enabled ?
+      [...checkClientSettings(config, flow), ...checkDeadLetterContent(flow)]
+      : [makeFinding("nothing-to-mirror", aboutFlow(name), "the flow is disabled (enabled: false)")]
+  )]
+  const examined = !enabled ?
+    Effect.succeed(empty) :
+    Effect.catch(examine(config, flow, options, runFindings), ({ message }) => {
+      runFindings.push(...judgeForRun([makeFinding("step-failed", aboutFlow(name), message)]))
+      return Effect.succeed(empty)
+    })
+  return Effect.map(
+    Effect.scoped(examined),
+    (found) => ({ ...head, ...found, ...describeByOutcome(runFindings), runFindings })
+  )
 }
 
 /** Checks everything that `run` would use. Never fails: errors are in the report. */

@@ -1,11 +1,12 @@
 /** Warns about client settings that are valid but do not have the effect that the operator expects. */
 import { sourceSettings, targetSettings } from "../../config/clients.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { aboutFlow, type Finding, makeFindings } from "../../mirror/state/findings/finding.ts"
 
 const EVENT_HUBS = /\.servicebus\.(windows\.net|chinacloudapi\.cn|usgovcloudapi\.net)\b/
 const EVENT_HUBS_IDLE_MS = 240_000
 
-export const checkClientSettings = (config: ResolvedConfig, flow: ResolvedFlow): ReadonlyArray<string> => {
+export const checkClientSettings = (config: ResolvedConfig, flow: ResolvedFlow): ReadonlyArray<Finding> => {
   const source = sourceSettings(config, flow)
   const warnings = flow.groupProtocol.value === "share" && (source["client.rack"] ?? "") !== ""
     ? [
@@ -20,5 +21,5 @@ export const checkClientSettings = (config: ResolvedConfig, flow: ResolvedFlow):
       )
     }
   }
-  return warnings
+  return makeFindings("client-setting", aboutFlow(flow.name), warnings)
 }

@@ -7,6 +7,7 @@ import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
 import { readExpirationMs } from "../../mirror/guarantees/equal/append.ts"
 import { findObstacle } from "../../mirror/guarantees/equal/gaps.ts"
 import {
+  adviseOnOldRecords,
   describeOldRecords,
   describeOvertaken,
   describeTruncatedSource,
@@ -22,6 +23,8 @@ import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
 import { formatBytes } from "../../util/byteSize.ts"
 import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSizeOnTimeout.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
+import { aboutTopic, type Finding, makeFinding } from "../../mirror/state/findings/finding.ts"
+import { toClusterAddress } from "../../mirror/state/commandRecords/adminCommand.ts"
 
 const SAMPLE_BYTES = 256 * 1024
 const CONCURRENCY = 8
@@ -35,7 +38,7 @@ const describeCost = (padding: number, compressionType = "producer"): string => 
 }
 
 export const checkEqualOffsets = Effect.fnUntraced(function*(
-  { clusters: { source, target, targetAdmin }, controlLog, flow }: ConnectedFlow,
+  { clusters: { source, target, targetAdmin }, config, controlLog, flow }: ConnectedFlow,
   all: ReadonlyArray<MirroredTopic>,
   maxPadding: number
 ) {
@@ -72,17 +75,25 @@ export const checkEqualOffsets = Effect.fnUntraced(function*(
     source: yield* describeTopicConfigs(source, topics.map((topic) => topic.source), [COMPRESSION]),
     target: yield* describeTopicConfigs(targetAdmin, [...new Set(topics.map((topic) => topic.target))], [COMPRESSION])
   })
-  const [changes, problems]: [Array<string>, Array<string>] = [[], []]
+  const changes: Array<string> = []
+  const findings: Array<Finding> = []
   for (const [topic, partitions] of Map.groupBy(checked, ({ at }) => at.topic)) {
     const blocked = partitions.find(({ problem }) => problem !== null)
     const padding = partitions.reduce((sum, one) => sum + one.padding, 0)
     const cost = describeCost(padding, configs.get(partitions[0]?.at.target ?? "")?.get(COMPRESSION))
     if (blocked === undefined) changes.push(`topic ${topic} qualifies for offsets: equal${padding > 0 ? cost : ""}`)
-    else problems.push(`${partitionNameOf(blocked.at)} does not qualify for offsets: equal: ${blocked.problem}`)
+    else {
+      const message = `${partitionNameOf(blocked.at)} does not qualify for offsets: equal: ${blocked.problem}`
+      findings.push(makeFinding("equal-offsets-blocked", aboutTopic(topic), message))
+    }
   }
   const [oldest] = checked.toSorted((a, b) => a.oldestMs - b.oldestMs)
   const ageMs = (yield* Clock.currentTimeMillis) - (oldest?.oldestMs ?? Infinity)
   const expirationMs = yield* readExpirationMs(targetAdmin)
-  const isOld = oldest !== undefined && ageMs >= expirationMs
-  return { changes, problems, warnings: isOld ? [describeOldRecords(oldest.at, ageMs, expirationMs)] : [] }
+  if (oldest !== undefined && ageMs >= expirationMs) {
+    const remedies = [adviseOnOldRecords(toClusterAddress(config, flow.target), ageMs)]
+    const message = describeOldRecords(oldest.at, expirationMs)
+    findings.push(makeFinding("producer-id-expires", aboutTopic(oldest.at.topic), message, { remedies }))
+  }
+  return { changes, findings }
 })

@@ -11,6 +11,7 @@ import { listTopics } from "../../util/plural.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
 import { describeIsolation } from "../isolation.ts"
 import { checkEqualOffsets } from "./checkEqual.ts"
+import { aboutFlow, makeFinding, makeFindings } from "../../mirror/state/findings/finding.ts"
 
 const HOUR_MS = 3_600_000
 
@@ -48,9 +49,14 @@ export const checkOffsetMode = Effect.fnUntraced(function*(
 ) {
   const mode = offsetModeOf(connected.flow)
   if (mode.name === "equal") return yield* checkEqualOffsets(connected, topics, mode.maxPadding)
-  if (guarantee !== "exactly-once") return { warnings: [] }
+  if (guarantee !== "exactly-once") return { changes: [], findings: [] }
   // The other checks report a group or a topic that cannot be read.
   const old = yield* Effect.orElseSucceed(listOldBacklogs(connected, topics), () => [])
   const backlog = old.length === 0 ? [] : [describeOldBacklog(connected, old)]
-  return { warnings: [...backlog, describeIsolation(connected.flow.target)] }
+  const { name, target } = connected.flow
+  const findings = [
+    ...makeFindings("old-backlog", aboutFlow(name), backlog),
+    makeFinding("read-committed-needed", aboutFlow(name), describeIsolation(target))
+  ]
+  return { changes: [], findings }
 })

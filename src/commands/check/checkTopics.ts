@@ -10,6 +10,7 @@ import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
 import { isRetriable } from "../../kafka/wire/retry.ts"
 import { listReroutedTopics } from "../../mirror/records/transforms/routed.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
+import { aboutFlow, makeFindings } from "../../mirror/state/findings/finding.ts"
 
 interface CheckTopicsOptions extends Pick<ConnectedFlow, "flow" | "clusters" | "chain"> {
   readonly topics: ReadonlyArray<MirroredTopic>
@@ -56,7 +57,11 @@ const classifyErrors = (
       ;(allRejected && !isRetriable(error) ? problems : warnings).add(message)
     }
   }
-  return { problems: [...problems], warnings: [...warnings] }
+  const about = aboutFlow(flow.name)
+  return [
+    ...makeFindings("topic-not-creatable", about, [...problems]),
+    ...makeFindings("topic-unavailable", about, [...warnings])
+  ]
 }
 
 /** `run` refuses to start if it cannot create the dead-letter topic, unless the error is retriable. */
@@ -82,20 +87,19 @@ export const checkTopics = Effect.fnUntraced(function*(options: CheckTopicsOptio
   const refused = yield* findUncreatableTopics(targetAdmin, [...newTopics.values()], flow.replicationFactor)
   const deniedReads = yield* findUnreadableTopics(source, topics.map((topic) => topic.source))
   const deniedWrites = yield* findUnwritableTopics(target, [...onTarget.keys()])
-  const { problems, warnings } = classifyErrors(options, missing, refused)
   const mirrored = new Set(topics.map((topic) => topic.source))
-  return {
-    problems: [...problems, ...yield* checkDeadLetterTopic(options)],
-    warnings: [
+  return [
+    ...classifyErrors(options, missing, refused),
+    ...makeFindings("topic-not-creatable", aboutFlow(flow.name), yield* checkDeadLetterTopic(options)),
+    ...makeFindings("topic-unavailable", aboutFlow(flow.name), [
       ...deniedReads.map((topic) =>
         `topic ${topic} could not be read: ${source.principal} has no READ ACL on "${flow.source}"`
       ),
       ...deniedWrites.map((topic) =>
         `topic ${topic} could not be written: ${target.principal} has no WRITE ACL on "${flow.target}"`
       ),
-      ...warnings,
       ...reportLeaderless(flow.source, onSource.filter(({ name }) => mirrored.has(name))),
       ...reportLeaderless(flow.target, onTarget.values())
-    ]
-  }
+    ])
+  ]
 })

@@ -2,11 +2,12 @@
 import type { OffsetStore } from "../../config/mm2/offsetStores.ts"
 import { mayReroute } from "../../config/transforms.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
-import { makeAdminCommand, toClusterAddress, toToolName } from "../../mirror/tasks/access/aclCommands.ts"
+import { toToolName } from "../../mirror/tasks/access/aclCommands.ts"
 import { UNKNOWN_PRINCIPAL } from "../../mirror/tasks/access/openTarget.ts"
 import { type CommandWords, formatWords } from "../../mirror/state/commandRecords/commandText.ts"
 import { coversPattern } from "./aclPatterns.ts"
 import { listRequiredGrants, type MirrorGrant } from "./requiredAcls.ts"
+import { makeAdminCommand, toClusterAddress } from "../../mirror/state/commandRecords/adminCommand.ts"
 
 /** Allows each operation on each name. */
 export interface PrintedGrant extends Pick<MirrorGrant, "cluster" | "principal" | "resource"> {

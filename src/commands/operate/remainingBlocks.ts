@@ -1,11 +1,12 @@
 /** The write blocks that outlive a retired flow. They still protect the standby, so the operator decides when they go. */
 import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
-import { makeAclCommands, toClusterAddress } from "../../mirror/tasks/access/aclCommands.ts"
+import { makeAclCommands } from "../../mirror/tasks/access/aclCommands.ts"
 import { listBlocks } from "../../mirror/tasks/access/writeBlocks.ts"
 import type { CommandWords } from "../../mirror/state/commandRecords/commandText.ts"
 import { openReadOnlyControlLog } from "../../mirror/state/controlTopic/controlLog.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
+import { toClusterAddress } from "../../mirror/state/commandRecords/adminCommand.ts"
 
 export interface RemainingBlocks {
   /** The cluster's alias. */

@@ -29,6 +29,7 @@ import { findDirections, selectFlows } from "../operate/selection.ts"
 import { findUnequal } from "../../mirror/guarantees/equal/equalFlow.ts"
 import { listPartitions } from "../../mirror/guarantees/equal/targetLogs.ts"
 import type { CommandFailure } from "../errors.ts"
+import { describeFinding } from "../../mirror/state/findings/finding.ts"
 
 /** Partitions that are compared at the same time. One that has more than a few offsets to read counts as `LARGE` of them. */
 const CONCURRENCY = 32
@@ -153,8 +154,8 @@ const verifyFlow = Effect.fnUntraced(function*(
   const topics = allTopics.filter((topic) => isSelected(topic.source))
   const names = new Set(all.map(({ name }) => name))
   const findings = yield* findUnknownTopics(target, { flow, onSource: names, matching: matched.length })
-  const unknown = findings.flatMap(({ message, severity }) => severity === "warn" ? [] : [message])
-  const warnings = findings.flatMap(({ message, severity }) => severity === "warn" ? [message] : [])
+  const unknown = findings.filter(({ severity }) => severity === "problem").map(describeFinding)
+  const warnings = findings.filter(({ severity }) => severity !== "problem").map(describeFinding)
   const paused = matched.flatMap(({ resolution, topic }) =>
     resolution.kind === "paused" && isSelected(topic.source) ? [resolution.reason] : []
   )

@@ -1,6 +1,7 @@
 /** Renders whether a flow could fail over now, and the findings. */
 import { element, setAttribute, setText } from "./dom.js"
 import { counted, latency, span } from "./format.js"
+import { makeAdviceItem } from "./advice.js"
 
 /** @import { FailoverStatus } from "../failoverStatus.ts" */
 /** @import { Flow } from "./flow.js" */
@@ -28,10 +29,11 @@ const describeLoss = ({ secondsAtRisk = null, source }) => {
 }
 
 /** A note has no banner that names its code. @param {Findings[number]} finding */
-const describe = ({ code, severity, text }) => severity === "note" ? `[${code}] ${text}` : text
+const makeItem = ({ code, message, remedyLines = [], severity }) =>
+  makeAdviceItem({ ...severity === "note" && { code }, message, remedyLines })
 
 /** @param {Findings} findings */
-const makeList = (findings) => element("ul", {}, findings.map((finding) => element("li", {}, [describe(finding)])))
+const makeList = (findings) => element("ul", {}, findings.map(makeItem))
 
 /** @param {string} noun @param {Findings} findings */
 const makeCollapsed = (noun, findings) =>

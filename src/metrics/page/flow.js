@@ -6,6 +6,7 @@ import { makeMigration } from "./migration.js"
 import { makePartitions } from "./partitions.js"
 import { makePlot } from "./plot.js"
 import { brief, bytes, count, latency, counted, rate, span } from "./format.js"
+import { makeAdviceItem } from "./advice.js"
 
 /** @import { StatusInput } from "../status.ts" */
 /** @import { HistoryDocument } from "../history.ts" */
@@ -110,25 +111,32 @@ const makeGuarantee = () => {
   }
 }
 
+/** @param {NonNullable<Flow["control"]>[number]} task */
+const listReasons = ({ reasonDetails, reasons }) =>
+  reasonDetails ?? reasons.map((message) => ({ message, remedyLines: [] }))
+
 /** Renders the control tasks. Their problems do not stop mirroring, but the operator should see them. */
 const makeControl = () => {
   const node = element("div", { class: "control" })
+  let drawn = ""
   return {
     node,
     show: (/** @type {NonNullable<Flow["control"]>} */ tasks) => {
       const labels = tasks.map(({ state, task }) => `${task} ${state === "elsewhere" ? "by another process" : state}`)
       const problems = tasks.filter(({ reasons, state }) => state === "problem" && reasons.length > 0)
-      const adoptions = tasks.flatMap(({ reasons, state, task }) =>
-        task === "new topics" && state === "ok" ? reasons : []
-      )
+      const adoptions = tasks.filter(({ state, task }) => task === "new topics" && state === "ok").flatMap(listReasons)
       node.hidden = tasks.length === 0
+      // Replacing unchanged messages would reset the selection of a user who is copying a command.
+      const current = JSON.stringify([labels, adoptions, problems.map(listReasons)])
+      if (current === drawn) return
+      drawn = current
       node.replaceChildren(
         element("p", { class: "quiet" }, [`Control tasks: ${labels.join(", ")}`]),
-        ...adoptions.slice(0, MAX_LISTED).map((reason) => element("p", { class: "quiet" }, [reason])),
-        ...problems.map(({ reasons, task }) =>
+        element("ul", { class: "quiet" }, adoptions.slice(0, MAX_LISTED).map(makeAdviceItem)),
+        ...problems.map((problem) =>
           element("div", { class: "banner warn" }, [
-            element("p", {}, [element("strong", {}, [task])]),
-            element("ul", {}, reasons.map((reason) => element("li", {}, [reason])))
+            element("p", {}, [element("strong", {}, [problem.task])]),
+            element("ul", {}, listReasons(problem).map(makeAdviceItem))
           ])
         )
       )

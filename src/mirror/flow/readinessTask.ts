@@ -5,9 +5,8 @@ import { LogOnChange } from "../../util/logOnChange.ts"
 import { locateClients } from "../tasks/failover/locations.ts"
 import type { FlowReader } from "../tasks/failover/reader.ts"
 import { judgeForFlow, makeReadinessCheck } from "../tasks/failover/readiness.ts"
-import { aboutFlow, makeFinding } from "../state/findings/finding.ts"
+import { aboutFlow, describeForLog, makeFinding } from "../state/findings/finding.ts"
 import { toKnown } from "../state/findings/observed.ts"
-import type { JudgedFinding } from "../state/findings/verdict.ts"
 import { unknownTopics } from "../tasks/guards/unknownTopics.ts"
 import { runReadinessWatch } from "../tasks/readiness/readinessWatch.ts"
 import { Clusters, Control, Flow, OffsetMap, Topics } from "./services.ts"
@@ -31,10 +30,7 @@ const makeCheck = Effect.gen(function*() {
   }
   const { guards } = yield* Topics
   // The check compares no records, but the guards know of target topics that lack some.
-  const findIncomplete = (): ReadonlyArray<JudgedFinding> => {
-    const messages = guards.incomplete((guard) => guard !== unknownTopics)
-    return judgeForFlow(flow, messages.map((message) => makeFinding("differences", aboutFlow(flow.name), message)))
-  }
+  const findIncomplete = () => judgeForFlow(flow, guards.listProblems((guard) => guard !== unknownTopics))
   return makeReadinessCheck(reader, translator).pipe(
     Effect.map(({ findings, snapshot }) => ({
       findings: [...snapshot.pending.length === 0 ? [] : findIncomplete(), ...findings],
@@ -53,7 +49,7 @@ const makeCheck = Effect.gen(function*() {
 /** A growing count of records is not logged again. The lanes already log why a cluster does not respond. */
 const listWarnings = ({ findings }: FailoverStatus) =>
   findings.filter(({ code, outcome }) => outcome === "stops" && code !== "step-failed")
-    .map(({ code, subject, text }) => ({ level: "warn", id: `${code} ${subject.name}`, message: text } as const))
+    .map((one) => ({ level: "warn", id: `${one.code} ${one.subject.name}`, message: describeForLog(one) } as const))
 
 /** Never ends, unless the service has no use for the check. */
 export const watchReadiness = Effect.gen(function*() {

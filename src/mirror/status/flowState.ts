@@ -2,7 +2,7 @@
  * The live state of a flow, for /status, the health checks and the log. Each flow has one mutable instance, which its lanes update
  * and the HTTP server reads. A flow or partition that is not running has a readable reason.
  */
-import type { FailoverStatus } from "../../metrics/failoverStatus.ts"
+import type { AdviceStatus, FailoverStatus } from "../../metrics/failoverStatus.ts"
 import type { TopicState } from "../../metrics/status.ts"
 import { type RangeSet, union } from "../../util/offsetRanges.ts"
 import { PAUSE_MS, type ThrottlePeriod } from "../../kafka/wire/client/throttle.ts"
@@ -55,6 +55,8 @@ export interface TaskState {
   readonly state: "ok" | "problem" | "elsewhere"
   /** Problems first, then informational messages. */
   readonly reasons: ReadonlyArray<string>
+  /** The same messages with their remedies set apart. */
+  readonly reasonDetails?: ReadonlyArray<AdviceStatus>
   /** When this process last ran the task. */
   readonly atMs: number | null
 }

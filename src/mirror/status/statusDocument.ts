@@ -1,5 +1,5 @@
 /** Builds the /status document from the flows' states. */
-import { listFirst } from "../../util/text.ts"
+import { formatTime, listFirst } from "../../util/text.ts"
 import type { FlowMetrics, GroupSyncState } from "../../metrics/flowMetrics.ts"
 import type { FlowSample } from "../../metrics/history.ts"
 import type { ControlStatus, StatusInput } from "../../metrics/status.ts"
@@ -13,7 +13,6 @@ interface ReportedFlow {
 }
 
 const iso = (ms: number): string => new Date(ms).toISOString()
-const toIsoOrNull = (ms: number | null): string | null => ms === null ? null : iso(ms)
 const MILLIS = 1000
 
 /** Positions and lag come from polls of the source. Lanes may have mirrored more since the last one that it responded to. */
@@ -43,7 +42,7 @@ const toGroupStatus = (state: FlowState, { behind, group, partitions }: GroupSyn
     ready: wasSynced && age?.isOverdue(nowMs) !== true,
     behindRecords: behind,
     partitions: Object.fromEntries(partitions),
-    ...(age === undefined ? {} : { syncedAt: toIsoOrNull(age.succeededAtMs) })
+    ...(age === undefined ? {} : { syncedAt: formatTime(age.succeededAtMs) })
   }
 }
 
@@ -52,16 +51,21 @@ const listTasks = (state: FlowState, nowMs: number): ReadonlyArray<typeof Contro
   const isIdle = state.isUnprotected(nowMs)
   return [...new Set([...state.tasks.keys(), ...state.taskAges.tasks.keys()])].flatMap((task) => {
     const [last, age] = [state.tasks.get(task), state.taskAges.tasks.get(task)]
-    const toStatus = (taskState: TaskState["state"], reasons: ReadonlyArray<string>) => [{
+    const toStatus = (
+      taskState: TaskState["state"],
+      reasons: ReadonlyArray<string>,
+      reasonDetails?: TaskState["reasonDetails"]
+    ) => [{
       task,
       state: taskState,
       reasons,
-      at: toIsoOrNull(last?.atMs ?? null),
-      ...(age === undefined ? {} : { succeededAt: toIsoOrNull(age.succeededAtMs) })
+      ...(reasonDetails === undefined ? {} : { reasonDetails }),
+      at: formatTime(last?.atMs ?? null),
+      ...(age === undefined ? {} : { succeededAt: formatTime(age.succeededAtMs) })
     }]
     if (age !== undefined && isIdle) return toStatus("ok", ["it has nothing to do, because every topic is promoted"])
     if (age?.isOverdue(nowMs) === true) return toStatus("problem", [age.describeOverdue()])
-    return last === undefined ? [] : toStatus(last.state, last.reasons)
+    return last === undefined ? [] : toStatus(last.state, last.reasons, last.reasonDetails)
   })
 }
 

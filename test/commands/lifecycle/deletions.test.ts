@@ -22,14 +22,11 @@ describe("a topic that was recreated on the primary", () => {
       inVirtualTime(Effect.gen(function*() {
         const { catchUp, east, follow, run, west } = yield* recreate(protocol)
         const finding = (yield* run("promote", 1)).find("deleted-records-kept", "logs")
-        const [pause, deletion, replay] = finding.remedies[0].text.split(". ")
-        const runPrinted = (sentence: string) =>
-          follow({ remedies: [{ text: "", command: sentence.split(" run ")[1].split(" ") }] })
-        yield* runPrinted(pause)
-        assert.include(deletion, `delete logs on "west"`)
+        const [pause, deletion, replay, resume] = finding.remedies
+        yield* follow({ remedies: [pause] })
+        assert.include(deletion.text, `delete logs on "west"`)
         west.remove("logs")
-        yield* runPrinted(replay)
-        yield* follow(finding)
+        for (const step of [replay, resume]) yield* follow({ remedies: [step] })
         assert.notInclude(listCodes(yield* run("promote")), "deleted-records-kept")
         west.write("logs", "x")
         yield* run("reverse")

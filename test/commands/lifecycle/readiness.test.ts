@@ -46,7 +46,7 @@ describe.concurrent("failover readiness", LONG, () => {
       assert.include(renderStatus(status(), "brief"), "2 records that the flow did not write: orders-0 from offset 4")
       assert.match(yield* metrics, /^onceover_failover_ready\{.*\} 0$/m)
       assert.match(yield* metrics, /^onceover_failover_findings\{.*records-on-standby.*\} 1$/m)
-      assert.include(yield* succeed(world.toWords("check")), findings[0]!.text)
+      assert.include(yield* succeed(world.toWords("check")), findings[0]!.message)
 
       yield* succeed(findings[0]!.remedies[0]!.command!)
       assert.isEmpty(listOpen((yield* awaitVerdict("flow", true)).findings))

@@ -36,9 +36,7 @@ describe("promote", () => {
         yield* run("pause")
         west.remove("logs")
         const finding = (yield* run("promote", 1)).find("target-topic-missing", "logs")
-        const [, first] = / run (onceover .*?)\. /.exec(finding.remedies[0].text) ?? []
-        if (first !== undefined) yield* follow({ remedies: [{ text: "", command: first.split(" ") }] })
-        yield* follow(finding)
+        for (const step of finding.remedies) yield* follow({ remedies: [step] })
         yield* run("promote")
         assert.strictEqual(west.read("logs"), "abc")
       }))

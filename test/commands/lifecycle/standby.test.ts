@@ -231,7 +231,7 @@ describe("a standby", () => {
       for (const { text } of [leader, other]) {
         assert.match(
           text(),
-          /^Flow \S+ has failed over: "west" is the primary, and it is unprotected.*run onceover reverse/
+          /^Flow \S+ has failed over: "west" is the primary, and it is unprotected.*\n.*run:\n +onceover reverse/
         )
         assert.notMatch(text(), /needs attention|: problem|blocked/, text())
       }
@@ -245,6 +245,6 @@ describe("a standby", () => {
 
     world.east.stopBroker(1)
     yield* Effect.sleep("1 minute")
-    assert.notInclude(leader.text(), "run onceover reverse")
+    assert.notInclude(leader.text(), "onceover reverse")
   })
 })

@@ -6,6 +6,7 @@ import { runCommand } from "../operator.ts"
 import { FILE } from "../setup.ts"
 import type { World } from "../world.ts"
 import { readImage, toGroup } from "./topicImage.ts"
+import { listAlternatives } from "../../../src/mirror/state/findings/remedy.ts"
 
 const MAX_ATTEMPTS = 8
 
@@ -41,21 +42,21 @@ const promoteLate = Effect.fnUntraced(function*(world: World, name: string): Eff
   if (topic?.configs === null) topic.startOver((yield* readImage(world.clients[primary], name))?.configs)
 })
 
-/** Runs the finding's first onceover command, after the steps that its text asks for. Returns that run, or null if it has none. */
+/** Takes the steps of the first alternative that has a onceover command. Returns the last run, or null if there is none. */
 const followRemedy = Effect.fnUntraced(function*(world: World, finding: JudgedFinding) {
-  const { command: words, text = "" } = finding.remedies.find(({ command }) => command?.[0] === "onceover") ?? {}
-  if (words === undefined) return null
+  const steps = listAlternatives(finding.remedies).find((one) => one.some(({ command }) => command?.[0] === "onceover"))
   const { name } = finding.subject
-  const run = (printed: ReadonlyArray<string>) => runCommand(world, printed.slice(1).filter((word) => word !== FILE))
-  for (const step of text.split(". ")) {
-    if (step.includes(`delete ${name}`) && step.includes(`"${world.life.standby}"`)) yield* deleteOnStandby(world, name)
-    const [, printed] = / run (onceover .*)/.exec(step) ?? []
-    if (printed !== undefined) yield* run(printed.split(" "))
+  const asksToDelete = (sentence: string) =>
+    sentence.includes(`delete ${name}`) && sentence.includes(`"${world.life.standby}"`)
+  let command: Invocation | null = null
+  for (const { command: words, text } of steps ?? []) {
+    if (text.split(". ").some(asksToDelete)) yield* deleteOnStandby(world, name)
+    if (words === undefined) continue
+    command = (yield* runCommand(world, words.slice(1).filter((word) => word !== FILE))).command
+    judgeSideEffects(world, finding, command)
+    judgeReplacement(world, command)
+    if (text.includes("promote the topic")) yield* promoteLate(world, name)
   }
-  const { command } = yield* run(words)
-  judgeSideEffects(world, finding, command)
-  judgeReplacement(world, command)
-  if (text.includes("promote the topic")) yield* promoteLate(world, name)
   return command
 })
 

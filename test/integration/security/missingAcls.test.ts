@@ -248,7 +248,7 @@ describe("a principal that may not", () => {
     assert.strictEqual(code, 0, output)
     assert.match(
       output,
-      new RegExp(`warning +group ${groupId}: share\\.auto\\.offset\\.reset cannot be set .*may never be mirrored`)
+      new RegExp(`warning: \\S+ group ${groupId}: share\\.auto\\.offset\\.reset cannot be set .*may never be mirrored`)
     )
   })
 })

@@ -222,7 +222,7 @@ export const makeAppend = (options: AppendOptions, owned: OwnedPartitions) => {
         if (failure !== null) yield* target.invalidate(at.target)
         else if (!hasWarned && sent > 0 && wallMs - log.lastTimestampMs >= expirationMs) {
           hasWarned = true
-          options.log("warn", describeOldRecords(at, wallMs - log.lastTimestampMs, expirationMs))
+          options.log("warn", `${describeOldRecords(at, expirationMs)}. onceover check prints the remedy`)
         }
         if (failure !== null || sent === batches.length) results.set(at, { end: log.end, failure })
       }

@@ -1,5 +1,7 @@
 /** Why a partition cannot keep its source's offsets, and the remedy. Pure. */
 import { partitionName, partitionNameOf } from "../../../kafka/wire/partitionName.ts"
+import { type ClusterAddress, makeBrokerConfigCommand } from "../../state/commandRecords/adminCommand.ts"
+import type { Remedy } from "../../state/findings/finding.ts"
 
 type Names = { readonly topic: string; readonly partition: number; readonly target: string }
 
@@ -64,11 +66,15 @@ export const EXPIRATION = "producer.id.expiration.ms"
 const DAY_MS = 86_400_000
 const MAX_EXPIRATION_MS = 2 ** 31 - 1
 
-export const describeOldRecords = (at: Names, ageMs: number, expirationMs: number): string => {
+export const describeOldRecords = (at: Names, expirationMs: number): string => {
+  const name = partitionNameOf(at)
+  return `${name} has records to mirror that are older than the target's ${EXPIRATION} (${expirationMs}). They are written one batch at a time, and a fault can shift the partition, which then blocks`
+}
+
+export const adviseOnOldRecords = (target: ClusterAddress, ageMs: number): Remedy => {
   const value = Math.min(MAX_EXPIRATION_MS, (Math.ceil(ageMs / DAY_MS) + 1) * DAY_MS)
   const goal = ageMs < value ? "To prevent that" : "To limit that to records older than 24 days, the broker's maximum"
-  const name = partitionNameOf(at)
-  return `${name} has records to mirror that are older than the target's ${EXPIRATION} (${expirationMs}). They are written one batch at a time, and a fault can shift the partition, which then blocks. ${goal}, run on the target: kafka-configs.sh --bootstrap-server ADDRESS --alter --entity-type brokers --entity-default --add-config ${EXPIRATION}=${value}`
+  return { text: goal, command: makeBrokerConfigCommand(target, EXPIRATION, value) }
 }
 
 export const describeLateStart = (at: Names, unread: number, start: number): string =>

@@ -1,5 +1,6 @@
 /** Formats a command for a message, so that an operator can paste it into a shell. */
 import { resolve } from "node:path"
+import { escapeControls } from "../../../util/escapeControls.ts"
 
 /** A program and its arguments, without quotes. */
 export type CommandWords = ReadonlyArray<string>
@@ -7,9 +8,20 @@ export type CommandWords = ReadonlyArray<string>
 /** An array repeats its option, `true` is a flag, and null or `false` omits it. */
 export type CommandOptions = Readonly<Record<string, string | number | boolean | ReadonlyArray<string> | null>>
 
-/** Quotes for a POSIX shell. The default flow name, `east->west`, would redirect the output. */
-const quote = (word: string): string => /^[\w./=-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
+const toOctalEscapes = (text: string): string =>
+  [...Buffer.from(text)].map((byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("")
 
+/**
+ * Quotes for a POSIX shell. The default flow name, `east->west`, would redirect the output. A group's name may even have a
+ * newline, which only $'...' keeps on one line. That form has no quote inside, so a shell that lacks it still reads one word.
+ */
+const quote = (word: string): string => {
+  if (/^[\w./=-]+$/.test(word)) return word
+  if (escapeControls(word) === word) return `'${word.replaceAll("'", `'\\''`)}'`
+  return `$'${word.replaceAll(/[^\w ./=:-]/gu, toOctalEscapes)}'`
+}
+
+/** The result is one line without control characters. */
 export const formatWords = (words: CommandWords): string => words.map(quote).join(" ")
 
 /** A value that starts with "-" would be taken for the next option. */
@@ -33,8 +45,8 @@ export const makeCommand = (command: string, file: string, options: CommandOptio
 export const formatCommand = (command: string, file: string, options: CommandOptions): string =>
   formatWords(makeCommand(command, file, options))
 
-export const formatFullReplay = (file: string, flow: string, topic: string): string =>
-  `${formatCommand("replay", file, { flow, topic, from: "earliest" })} --yes`
+export const makeFullReplay = (file: string, flow: string, topic: string): CommandWords =>
+  makeCommand("replay", file, { flow, topic, from: "earliest", yes: true })
 
 export const formatCancelReplay = (file: string, flow: string, topic: string): string =>
   `${formatCommand("replay", file, { flow, topic })} --cancel`

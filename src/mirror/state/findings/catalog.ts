@@ -8,8 +8,14 @@ import { SERVICE_FINDINGS } from "./codes/service.ts"
 import { TOPIC_FINDINGS } from "./codes/topics.ts"
 import { WATCH_FINDINGS } from "./codes/watch.ts"
 import type { FindingDefinition } from "./definition.ts"
+import { CHECK_FINDINGS } from "./codes/check.ts"
+import { GUARD_FINDINGS } from "./codes/guards.ts"
+
+/** These are about running a flow, and the others about its failover. */
+export const RUN_FINDINGS = { ...GUARD_FINDINGS, ...CHECK_FINDINGS }
 
 const DEFINITIONS = {
+  ...RUN_FINDINGS,
   ...FLOW_FINDINGS,
   ...TOPIC_FINDINGS,
   ...WATCH_FINDINGS,

@@ -58,12 +58,24 @@ const TO_ACCEPT: Readonly<Record<FindingUse, string>> = {
   forecast: "To fail over all the same, run promote with"
 }
 
-export const describeJudged = (finding: Omit<JudgedFinding, "code">, use: FindingUse): string => {
-  const { allow, message, outcome } = finding
-  if (outcome === "allowed") return `${message} (--allow ${allow})`
-  const text = describeFinding(finding)
-  return outcome === "stops" && allow !== null ? `${text}. ${TO_ACCEPT[use]} --allow ${allow}` : text
-}
+/** How to get past a finding with `--allow`, if it stops the command and can be accepted. */
+export const adviseOnAllow = (
+  { allow, outcome }: Omit<JudgedFinding, "code">,
+  use: FindingUse
+): ReadonlyArray<string> => outcome === "stops" && allow !== null ? [`${TO_ACCEPT[use]} --allow ${allow}`] : []
+
+export const describeJudged = (finding: Omit<JudgedFinding, "code">, use: FindingUse): string =>
+  finding.outcome === "allowed"
+    ? `${finding.message} (--allow ${finding.allow})`
+    : [describeFinding(finding), ...adviseOnAllow(finding, use)].join(". ")
+
+/** Judges for `run`, which has no `--allow`. A problem stops it only if it is found before the flow starts. */
+export const judgeForRun = (findings: ReadonlyArray<Finding>, isBeforeStart = true): ReadonlyArray<JudgedFinding> =>
+  findings.map((finding) => ({
+    ...finding,
+    outcome: isBeforeStart && finding.severity === "problem" ? "stops" : "reported",
+    allow: null
+  }))
 
 /** The fields of a `--json` report that hold its findings. */
 export interface ReportedFindings {
@@ -75,11 +87,12 @@ export interface ReportedFindings {
   readonly findingDetails: ReadonlyArray<JudgedFinding>
 }
 
+export const describeByOutcome = (judged: ReadonlyArray<JudgedFinding>): Omit<ReportedFindings, "findingDetails"> => ({
+  problems: judged.filter(({ outcome }) => outcome === "stops").map((one) => describeJudged(one, "own")),
+  warnings: judged.filter(({ outcome }) => outcome !== "stops").map((one) => describeJudged(one, "own"))
+})
+
 export const reportFindings = (policy: FindingPolicy, findings: ReadonlyArray<Finding>): ReportedFindings => {
   const judged = judgeFindings(policy, findings)
-  return {
-    problems: judged.filter(({ outcome }) => outcome === "stops").map((one) => describeJudged(one, "own")),
-    warnings: judged.filter(({ outcome }) => outcome !== "stops").map((one) => describeJudged(one, "own")),
-    findingDetails: judged
-  }
+  return { ...describeByOutcome(judged), findingDetails: judged }
 }

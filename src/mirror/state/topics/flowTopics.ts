@@ -28,6 +28,7 @@ import { isAdopted } from "../commandRecords/directions.ts"
 import { describeFinding } from "../findings/finding.ts"
 import { isApplicationTopic } from "./adoption.ts"
 import { describeWithheld } from "./withheldTopics.ts"
+import { toTaskReasons } from "../findings/remedy.ts"
 
 export interface FlowTopicsOptions extends ConnectedFlow {
   /** Runs in each refresh, after the target topics are created and before the flow subscribes to new ones. */
@@ -242,14 +243,17 @@ export class FlowTopics {
     }
     const { note: notes = [], risk: risks = [] } = Object.groupBy(findings, ({ severity }) => severity)
     const reasons = [
-      ...risks.map(describeFinding),
+      ...risks,
       ...adopted.length === 0
         ? []
-        : [`new on "${flow.source}", and mirrored to "${flow.target}": ${adopted.join(", ")}`],
-      ...notes.map(describeFinding)
+        : [{
+          message: `new on "${flow.source}", and mirrored to "${flow.target}": ${adopted.join(", ")}`,
+          remedies: []
+        }],
+      ...notes
     ]
     if (reasons.length === 0) state.tasks.delete(ADOPTION_TASK)
-    else state.task(ADOPTION_TASK, { state: risks.length > 0 ? "problem" : "ok", reasons, atMs })
+    else state.task(ADOPTION_TASK, { state: risks.length > 0 ? "problem" : "ok", ...toTaskReasons(reasons), atMs })
   }
 
   #reportAdded(added: ReadonlyArray<MirroredTopic>): void {

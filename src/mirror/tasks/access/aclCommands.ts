@@ -1,6 +1,5 @@
 /** The commands of Kafka's own tools that an operator runs to change ACLs. Pure. */
-import type { ResolvedConfig } from "../../../config/types.ts"
-import { type CommandOptions, type CommandWords, toOptionWords } from "../../state/commandRecords/commandText.ts"
+import type { CommandWords } from "../../state/commandRecords/commandText.ts"
 import {
   type Acl,
   dedupeAcls,
@@ -13,33 +12,7 @@ import {
   TRANSACTIONAL_ID_RESOURCE,
   WILDCARD
 } from "./acl.ts"
-
-/** A cluster, as a command addresses it. */
-export interface ClusterAddress {
-  readonly alias: string
-  readonly bootstrap: string
-  /** Kafka's tools need no client settings for this listener. */
-  readonly isPlaintext: boolean
-}
-
-export const toClusterAddress = ({ clusters }: ResolvedConfig, alias: string): ClusterAddress => {
-  const settings = clusters.get(alias)?.settings ?? {}
-  const protocol = settings["security.protocol"] ?? "PLAINTEXT"
-  return { alias, bootstrap: settings["bootstrap.servers"] ?? "", isPlaintext: protocol.toUpperCase() === "PLAINTEXT" }
-}
-
-export const makeAdminCommand = (
-  tool: string,
-  { alias, bootstrap, isPlaintext }: ClusterAddress,
-  options: CommandOptions
-): CommandWords => [
-  tool,
-  ...toOptionWords({
-    "bootstrap-server": bootstrap,
-    "command-config": isPlaintext ? null : `${alias}-admin.properties`,
-    ...options
-  })
-]
+import { type ClusterAddress, makeAdminCommand } from "../../state/commandRecords/adminCommand.ts"
 
 const RESOURCE_OPTIONS: ReadonlyMap<number, string> = new Map([
   [TOPIC_RESOURCE, "topic"],

@@ -10,6 +10,7 @@ import { awaitTopics } from "./awaitTopics.ts"
 import type { BlockedPartitions } from "./blockedPartitions.ts"
 import { awaitGoal, type GoalOptions, takeGoal } from "./goal.ts"
 import type { Goal } from "./unreachableGoals.ts"
+import { describeForLog } from "../../state/findings/finding.ts"
 
 const LAST_REFRESH_MS = 30_000
 const NOTHING_MISSED = Effect.succeed([])
@@ -52,7 +53,7 @@ export class CatchUp {
           stopping,
           refresh: topics.refresh,
           withoutTarget: () => topics.blocked,
-          unknown: Effect.sync(() => guards.incomplete((guard) => guard === unknownTopics))
+          unknown: Effect.sync(() => guards.listProblems((guard) => guard === unknownTopics).map(describeForLog))
         })
         this.#goal = yield* takeGoal(progress)
         for (const message of missing) this.#missed.add(message)
@@ -89,7 +90,7 @@ export class CatchUp {
       yield* Effect.ignore(Effect.timeout(topics.refresh, LAST_REFRESH_MS))
       for (const message of yield* lastStep) miss(message)
       // Source topics that do not exist were reported when the end offsets were taken, so they are not reported again here.
-      yield* this.#end(guards.incomplete((guard) => guard !== unknownTopics))
+      yield* this.#end(guards.listProblems((guard) => guard !== unknownTopics).map(describeForLog))
     })
   }
 }

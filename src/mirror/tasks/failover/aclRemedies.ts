@@ -1,10 +1,12 @@
 /** The remedies of findings about ACLs. Pure. */
 import type { Acl, ResourcePattern } from "../access/acl.ts"
-import { makeAclCommands, toClusterAddress } from "../access/aclCommands.ts"
+import { makeAclCommands } from "../access/aclCommands.ts"
 import { makeMirrorAcls, UNKNOWN_PRINCIPAL } from "../access/openTarget.ts"
 import { type FlowSide, getPrincipalMapping, listMirrorPrincipals } from "../access/principals.ts"
-import type { Remedy } from "../../state/findings/finding.ts"
+import { NEXT_STEP, type Remedy } from "../../state/findings/finding.ts"
 import type { AccessSnapshot } from "./access.ts"
+import { toClusterAddress } from "../../state/commandRecords/adminCommand.ts"
+import { inOrder } from "../../state/findings/remedy.ts"
 
 export type RemedyContext = Pick<AccessSnapshot, "config" | "flow">
 
@@ -25,7 +27,7 @@ export const toCommands = (
 
 /** One remedy that takes several commands. */
 export const toSteps = (text: string, commands: ReturnType<typeof toCommands>): ReadonlyArray<Remedy> =>
-  commands.map((command, n) => ({ text: n === 0 ? text : "After that", command }))
+  inOrder(...commands.map((command, n) => ({ text: n === 0 ? text : NEXT_STEP, command })))
 
 /** The commands that give open resources of the target their first ACL, which must be the mirror's own, and then `rest`. */
 export const toClosingSteps = (

@@ -1,13 +1,13 @@
 /** Names each topic config and partition count that is not the same on both clusters. Pure. */
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { listTopics, pluralize } from "../../../util/plural.ts"
-import { type ClusterAddress, makeAdminCommand } from "../access/aclCommands.ts"
 import type { CommandWords } from "../../state/commandRecords/commandText.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../../state/findings/finding.ts"
 import { type ConfigPlan, HOLD_REASONS } from "../sync/configPlan.ts"
 import { type ConfigPair, type HeldChange, isDurability } from "../../state/topics/configBaseline.ts"
 import type { ConfigChange } from "../../state/topics/configs.ts"
 import type { ComparedTopic, ConfigComparison } from "./configs.ts"
+import { type ClusterAddress, makeAdminCommand } from "../../state/commandRecords/adminCommand.ts"
 
 type Sides = ConfigComparison & { readonly flow: Pick<ResolvedFlow, "name" | "source" | "target"> }
 

@@ -2,7 +2,6 @@
 import { Effect, Schedule } from "effect"
 import { ensureTopics, validatePartitions } from "../../../kafka/admin/createTopics.ts"
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
-import { type ClusterAddress, toClusterAddress } from "../access/aclCommands.ts"
 import { readCommands } from "../../state/commandRecords/flowCommands.ts"
 import { type LifecycleState, permits } from "../../state/commandRecords/topicStates.ts"
 import type { FlowClusters } from "../../connect.ts"
@@ -25,6 +24,7 @@ import { isRerouted } from "../../records/transforms/routed.ts"
 import type { SnapshotContext } from "./context.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import type { CommandError } from "../../state/commandRecords/sender.ts"
+import { type ClusterAddress, toClusterAddress } from "../../state/commandRecords/adminCommand.ts"
 
 type ConfigContext = Pick<SnapshotContext, "config" | "flow" | "records" | "topics">
 

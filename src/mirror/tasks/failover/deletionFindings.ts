@@ -1,27 +1,27 @@
 /** What users have deleted on the source, and applications would still find on the target. Pure. */
 import { listFirst } from "../../../util/text.ts"
 import { partitionName } from "../../../kafka/wire/partitionName.ts"
-import { makeAdminCommand } from "../access/aclCommands.ts"
-import { formatCommand, formatFullReplay, makeCommand } from "../../state/commandRecords/commandText.ts"
+import { makeCommand, makeFullReplay } from "../../state/commandRecords/commandText.ts"
 import { readMovedGroups } from "../../state/commandRecords/movedGroups.ts"
-import { aboutGroup, aboutTopic, type Finding, makeFinding } from "../../state/findings/finding.ts"
+import { aboutGroup, aboutTopic, type Finding, makeFinding, NEXT_STEP } from "../../state/findings/finding.ts"
 import type { DeletedTopicCopy } from "../../guarantees/offsets/deletedTopics.ts"
 import type { GroupInventory, ListedGroup } from "./groupInventory.ts"
 import { listMovingOffsets, type TopicSnapshot } from "./snapshot.ts"
 import type { FlowTopic } from "./topicInventory.ts"
+import { makeAdminCommand } from "../../state/commandRecords/adminCommand.ts"
+import { inOrder } from "../../state/findings/remedy.ts"
 
 const reportDeletedRecords = ({ file, flow }: TopicSnapshot, copy: DeletedTopicCopy): Finding => {
   const { isShared, source: topic, target } = copy
   const message =
     `${topic} was deleted and recreated on "${flow.source}", but ${target} on "${flow.target}" still has records of the deleted topic, which groups may read there`
   const options = { flow: flow.name, topic }
-  const steps = [
-    `To replace the copy, run ${formatCommand("pause", file, options)}`,
-    `Save any records that you need, and delete ${target} on "${flow.target}"`,
-    `Then run ${formatFullReplay(file, flow.name, topic)}`,
-    "After that"
-  ]
-  const remedies = isShared ? [] : [{ text: steps.join(". "), command: makeCommand("resume", file, options) }]
+  const remedies = isShared ? [] : inOrder(
+    { text: "To replace the copy", command: makeCommand("pause", file, options) },
+    { text: `Save any records that you need, and delete ${target} on "${flow.target}"` },
+    { text: NEXT_STEP, command: makeFullReplay(file, flow.name, topic) },
+    { text: NEXT_STEP, command: makeCommand("resume", file, options) }
+  )
   return makeFinding("deleted-records-kept", aboutTopic(topic), message, { remedies })
 }
 

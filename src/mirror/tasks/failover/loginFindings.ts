@@ -1,10 +1,11 @@
 /** The findings about SCRAM users and client quotas. Pure. */
-import { makeAdminCommand, toClusterAddress } from "../access/aclCommands.ts"
 import type { ClientQuota, ScramUsers } from "../access/logins.ts"
 import { getPrincipalMapping } from "../access/principals.ts"
 import { toOptionWords } from "../../state/commandRecords/commandText.ts"
 import { aboutFlow, aboutPrincipal, type Finding, makeFinding } from "../../state/findings/finding.ts"
 import type { AccessSnapshot, OnBothSides } from "./access.ts"
+import { makeAdminCommand, toClusterAddress } from "../../state/commandRecords/adminCommand.ts"
+import { inOrder } from "../../state/findings/remedy.ts"
 
 type LoginContext = Pick<AccessSnapshot, "config" | "flow">
 
@@ -29,11 +30,11 @@ export const findMissingUsers = (
       "add-config-file": PASSWORD_FILE
     })
     // Brokers reject a request that alters one user twice.
-    const remedies = missing.map((mechanism) => (
+    const steps = missing.map((mechanism) => (
       { text: `With the line ${mechanism}=password=THE_PASSWORD in ${PASSWORD_FILE}`, command }
     ))
     const message = `user ${user} cannot log in to "${flow.target}" with ${missing.join(" or ")}`
-    return [makeFinding("user-missing", aboutPrincipal(USER + user), message, { remedies })]
+    return [makeFinding("user-missing", aboutPrincipal(USER + user), message, { remedies: inOrder(...steps) })]
   })
 }
 

@@ -1,24 +1,37 @@
 /** The findings about topics that the target lacks, or has otherwise than the source. Pure. */
 import { offsetModeOf } from "../../../config/offsetMode.ts"
-import { formatFullReplay, makeCommand } from "../../state/commandRecords/commandText.ts"
-import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../../state/findings/finding.ts"
+import { makeCommand, makeFullReplay } from "../../state/commandRecords/commandText.ts"
+import {
+  aboutFlow,
+  aboutTopic,
+  type Finding,
+  makeFinding,
+  NEXT_STEP,
+  type Remedy
+} from "../../state/findings/finding.ts"
 import { describeWithheld } from "../../state/topics/withheldTopics.ts"
 import { findApplicationHeartbeats } from "./heartbeatTopics.ts"
 import { isInScope } from "./scope.ts"
 import { type FailoverSnapshot, listUsedTopics, type TopicSnapshot } from "./snapshot.ts"
 import type { FlowTopic } from "./topicInventory.ts"
+import { inOrder } from "../../state/findings/remedy.ts"
 
-const adviseOnMissing = ({ file, flow }: TopicSnapshot, { isStored, onSource, source, state }: FlowTopic): Remedy => {
+const adviseOnMissing = (
+  { file, flow }: TopicSnapshot,
+  { isStored, onSource, source, state }: FlowTopic
+): ReadonlyArray<Remedy> => {
   const options = { flow: flow.name, topic: source }
-  if (onSource === "unknown") return { text: `Create it on "${flow.target}" before its clients start` }
-  if (!flow.enabled) return { text: "Enable the flow" }
+  if (onSource === "unknown") return [{ text: `Create it on "${flow.target}" before its clients start` }]
+  if (!flow.enabled) return [{ text: "Enable the flow" }]
   if (state === "paused") {
-    const text = isStored && !offsetModeOf(flow).resumesFromTarget
-      ? `To mirror it again, run ${formatFullReplay(file, flow.name, source)}. After that`
-      : "To mirror it"
-    return { text, command: makeCommand("resume", file, options) }
+    const command = makeCommand("resume", file, options)
+    if (!isStored || offsetModeOf(flow).resumesFromTarget) return [{ text: "To mirror it", command }]
+    return inOrder({ text: "To mirror it again", command: makeFullReplay(file, flow.name, source) }, {
+      text: NEXT_STEP,
+      command
+    })
   }
-  return { text: `Run the flow, which creates it${isStored ? " again" : ""}, and fix what its status reports` }
+  return [{ text: `Run the flow, which creates it${isStored ? " again" : ""}, and fix what its status reports` }]
 }
 
 const assessTopic = (snapshot: TopicSnapshot, topic: FlowTopic): ReadonlyArray<Finding> => {
@@ -34,7 +47,7 @@ const assessTopic = (snapshot: TopicSnapshot, topic: FlowTopic): ReadonlyArray<F
   if (targetPartitions !== null || isAboutToBeCreated) return []
   const message = `"${flow.target}" has no topic ${target}, so it has none of the records of ${source}`
   return [
-    makeFinding("target-topic-missing", aboutTopic(source), message, { remedies: [adviseOnMissing(snapshot, topic)] })
+    makeFinding("target-topic-missing", aboutTopic(source), message, { remedies: adviseOnMissing(snapshot, topic) })
   ]
 }
 

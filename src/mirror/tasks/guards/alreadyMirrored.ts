@@ -35,8 +35,9 @@ import { PROVENANCE_HEADER } from "../../state/topics/provenance.ts"
 import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 import { readIdentities } from "../../state/topics/topicIds.ts"
 import type { Facts } from "./facts.ts"
-import type { Finding, Guard } from "./guard.ts"
+import type { Guard } from "./guard.ts"
 import { findCopiedBack, findCopiedEarlier } from "./sampledCopies.ts"
+import { aboutFlow, type Finding, makeFinding } from "../../state/findings/finding.ts"
 
 type StartingFlow = Pick<Facts, "config" | "flow" | "clusters" | "binding" | "topics" | "controlLog" | "isTakenOver">
 type Topics = ReadonlyArray<MirroredTopic>
@@ -186,17 +187,19 @@ export const checkAlreadyMirrored = Effect.fnUntraced(function*(facts: StartingF
   const suspects = yield* findSuspects(facts)
   if (suspects === null) return { findings, unexplained: [] }
   const refuses = flow.onAlreadyMirrored === "fail" && flow.transforms.length === 0
+  const about = aboutFlow(flow.name)
+  const remedies = [{ text: "Set on.already.mirrored: continue to accept the duplicates" }]
   const addDuplicates = (message: string, certain: boolean) =>
     findings.push(
       certain && refuses
-        ? { severity: "refuse", message: `${message}. Set on.already.mirrored: continue to accept the duplicates` }
-        : { severity: "warn", message }
+        ? makeFinding("already-mirrored", about, message, { remedies })
+        : makeFinding("duplicates-possible", about, message)
     )
   // A failure here must not discard the findings about other topics.
   const sample = (find: typeof findCopiedBack, topics: Topics, subject: string) =>
     Effect.catch(find(facts, topics), ({ message }) => {
       const names = listTopics(topics.map(({ source }) => source))
-      findings.push({ severity: "unknown", message: `could not check whether ${subject} (${names}): ${message}` })
+      findings.push(makeFinding("not-checked", about, `could not check whether ${subject} (${names}): ${message}`))
       return Effect.succeed([])
     })
   const findCopies = (topics: Topics) =>
@@ -221,7 +224,7 @@ export const checkAlreadyMirrored = Effect.fnUntraced(function*(facts: StartingF
   const copied: Topics = yield* findCopies(unexplained)
   if (copied.length > 0) addDuplicates(describeCopiedEarlier(flow, copied), true)
   const others = unexplained.filter((topic) => !copied.includes(topic))
-  if (others.length > 0) findings.push({ severity: "warn", message: describeUnexplained(flow, others) })
+  if (others.length > 0) findings.push(makeFinding("duplicates-possible", about, describeUnexplained(flow, others)))
   return { findings, unexplained: unexplained.map((topic) => topic.target) }
 })
 

@@ -13,6 +13,7 @@ import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 import { findCopy, openLogs, readFrom, SEARCH_CONCURRENCY } from "./copies.ts"
 import type { Facts } from "./facts.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
+import { aboutFlow, makeFinding } from "../../state/findings/finding.ts"
 
 /** Returns the topics whose oldest records came from an earlier target topic of the same name. */
 export const findDeletedOrigins = Effect.fnUntraced(
@@ -62,7 +63,14 @@ export const deletedOrigin: Guard = {
     if (found.length === 0) return NO_FINDINGS
     const message = `"${flow.target}" no longer has the records of ${
       listTopics(found.map(({ source }) => source))
-    } that "${flow.source}" got from it, but their ${PROVENANCE_HEADER} header would keep this flow from restoring them. To restore them, stop the flow from "${flow.target}" and set provenance.header.enabled: false on this one. Afterwards, set on.topic.recreated: new-topic on the stopped flow, or it will duplicate them. To leave them out, set on.target.recreated: continue`
-    return { findings: [{ severity: "refuse", message }] }
+    } that "${flow.source}" got from it, but their ${PROVENANCE_HEADER} header would keep this flow from restoring them`
+    const remedies = [
+      {
+        text:
+          `To restore them, stop the flow from "${flow.target}" and set provenance.header.enabled: false on this one. Afterwards, set on.topic.recreated: new-topic on the stopped flow, or it will duplicate them`
+      },
+      { text: "To leave them out, set on.target.recreated: continue" }
+    ]
+    return { findings: [makeFinding("origin-deleted", aboutFlow(flow.name), message, { remedies })] }
   })
 }

@@ -7,7 +7,8 @@ import { Effect } from "effect"
 import { listTopics } from "../../../util/plural.ts"
 import { PROVENANCE_HEADER } from "../../state/topics/provenance.ts"
 import { findDuplicateRoute } from "../../state/topics/topology.ts"
-import { type Guard, warnings } from "./guard.ts"
+import type { Guard } from "./guard.ts"
+import { aboutFlow, makeFindings } from "../../state/findings/finding.ts"
 
 export const duplicateRoutes: Guard = {
   task: "ways",
@@ -17,12 +18,11 @@ export const duplicateRoutes: Guard = {
   run: ({ config, flow, topics }) =>
     Effect.sync(() => {
       const routes = Map.groupBy(topics.map(({ source }) => source), (name) => findDuplicateRoute(config, flow, name))
-      return warnings(
-        [...routes].filter(([cluster]) => cluster !== null).map(([cluster, names]) =>
-          `records of ${
-            listTopics(names)
-          } reach "${flow.target}" from both "${flow.source}" and "${cluster}", so they are duplicated. Remove one of the flows, or give each a Filter that drops records with the header ${PROVENANCE_HEADER}, so that each cluster sends only its own`
-        )
+      const messages = [...routes].filter(([cluster]) => cluster !== null).map(([cluster, names]) =>
+        `records of ${
+          listTopics(names)
+        } reach "${flow.target}" from both "${flow.source}" and "${cluster}", so they are duplicated. Remove one of the flows, or give each a Filter that drops records with the header ${PROVENANCE_HEADER}, so that each cluster sends only its own`
       )
+      return { findings: makeFindings("duplicate-routes", aboutFlow(flow.name), messages) }
     })
 }

@@ -16,6 +16,7 @@ import { dropsAll, predictTargetTopic } from "../../records/transforms/routed.ts
 import { type Guard, NO_FINDINGS } from "./guard.ts"
 import { checkHasHadRecords } from "../../../kafka/admin/hasHadRecords.ts"
 import { isRetained, readMirroredOffsets } from "./mirroredOffsets.ts"
+import { aboutFlow, makeFinding } from "../../state/findings/finding.ts"
 
 export const emptyTarget: Guard = {
   task: "mirrored before",
@@ -47,7 +48,12 @@ export const emptyTarget: Guard = {
     const refuses = empty.length === consumed.length && controlLog.problem() === null
     const message = `group ${flow.groupId} has already consumed records of ${
       listTopics(empty.map((topic) => topic.source))
-    } on "${flow.source}", but "${flow.target}" has none of them, so they would be skipped. The target was changed or rebuilt, or the group's offsets were set by hand. Use a new group.id to mirror everything, or set on.target.recreated: continue for this first start`
-    return { findings: [{ severity: refuses ? "refuse" : "warn", message, provisional: refuses }] }
+    } on "${flow.source}", but "${flow.target}" has none of them, so they would be skipped. The target was changed or rebuilt, or the group's offsets were set by hand`
+    const text = "Use a new group.id to mirror everything, or set on.target.recreated: continue for this first start"
+    const code = refuses ? "target-empty" : "target-partly-empty"
+    return {
+      findings: [makeFinding(code, aboutFlow(flow.name), message, { remedies: [{ text }] })],
+      isProvisional: refuses
+    }
   })
 }

@@ -1,7 +1,8 @@
 /** Warns about topics that other flows in the config file copy back to the source while the provenance header is disabled. */
 import { Effect } from "effect"
 import { loopsBack } from "../../state/topics/topology.ts"
-import { type Guard, warnings } from "./guard.ts"
+import type { Guard } from "./guard.ts"
+import { aboutTopic, makeFinding } from "../../state/findings/finding.ts"
 
 export const endlessLoops: Guard = {
   task: "loops",
@@ -9,11 +10,16 @@ export const endlessLoops: Guard = {
   when: "refresh",
   intervalMs: Infinity,
   run: ({ config, flow, topics }) =>
-    Effect.sync(() =>
-      warnings(
-        topics.filter(({ source }) => !flow.control.provenance && loopsBack(config, flow, source)).map((topic) =>
-          `topic ${topic.source} loops back to "${flow.source}" from ${topic.target} through other flows of this file, so its records are copied endlessly: provenance.header.enabled is false. Enable it, or exclude the topic from one flow`
+    Effect.sync(() => ({
+      findings: topics.filter(({ source }) => !flow.control.provenance && loopsBack(config, flow, source)).map((
+        topic
+      ) =>
+        makeFinding(
+          "endless-loop",
+          aboutTopic(topic.source),
+          `topic ${topic.source} loops back to "${flow.source}" from ${topic.target} through other flows of this file, so its records are copied endlessly: provenance.header.enabled is false`,
+          { remedies: [{ text: "Enable it, or exclude the topic from one flow" }] }
         )
       )
-    )
+    }))
 }

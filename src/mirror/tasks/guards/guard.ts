@@ -3,33 +3,18 @@ import type { Effect } from "effect"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import type { ControlRecord } from "../../state/controlTopic/recordKind.ts"
 import type { Facts } from "./facts.ts"
-
-/**
- * - refuse: the flow does not start, and `check` exits with 1. For guards that run at "start".
- * - incomplete: the flow runs, but `run --until-caught-up` exits with 1.
- * - warn: the flow runs; the log, `/status` and `check` show the message.
- * - unknown: the guard could not finish. Shown like a warning.
- * - accepted: the configuration accepts the condition. Only logged.
- */
-export type Severity = "refuse" | "incomplete" | "warn" | "unknown" | "accepted"
-
-export interface Finding {
-  readonly severity: Severity
-  /** What happened, to what, and the remedy. */
-  readonly message: string
-  /** The finding is logged again only when this changes. Default: the message. */
-  readonly id?: string
-  /** Default: "info" if accepted, otherwise "warn". */
-  readonly logLevel?: "error"
-  /**
-   * True for a refusal that stale metadata could explain. The runner retries the guard for a second before it reports the
-   * refusal.
-   */
-  readonly provisional?: boolean
-}
+import type { Finding } from "../../state/findings/finding.ts"
 
 export interface GuardResult {
+  /**
+   * A problem at "start" refuses the flow, and `check` exits with 1. After a problem at "refresh" the flow runs, but
+   * `run --until-caught-up` exits with 1. A risk marks the guard's task in `/status` as a problem, and a note does not.
+   */
   readonly findings: ReadonlyArray<Finding>
+  /** What a setting of the file accepts. It is only logged. */
+  readonly accepted?: ReadonlyArray<Finding>
+  /** True for a refusal that stale metadata could explain. The runner retries the guard for a second before it believes it. */
+  readonly isProvisional?: boolean
   /** Records for the control topic. A running flow writes them after a refresh; `check` discards them. */
   readonly records?: ReadonlyArray<ControlRecord>
 }
@@ -48,13 +33,15 @@ export interface Guard {
   readonly when: Phase
   /** While the flow's topics stay the same, a refresh runs the guard at most this often. Default: at every refresh. */
   readonly intervalMs?: number
-  /** After this time the result is "unknown". Default: the retry limits of the guard's requests. */
+  /** After this time the result is `not-checked`. Default: the retry limits of the guard's requests. */
   readonly timeoutMs?: number
   /**
-   * If true, an error fails the flow's start or topic refresh instead of becoming an "unknown" finding. Guards that can
-   * report "incomplete" need it, so that an error cannot hide missing records.
+   * If true, an error fails the flow's start or topic refresh instead of becoming a `not-checked` finding. Guards that can
+   * report a problem at "refresh" need it, so that an error cannot hide missing records.
    */
   readonly required?: boolean
+  /** For its problems and risks. Default: "warn". */
+  readonly logLevel?: "error"
   readonly run: (facts: Facts) => Effect.Effect<GuardResult, WireError>
 }
 
@@ -62,7 +49,3 @@ export interface Guard {
 export const ADVISORY = { when: "refresh", intervalMs: 300_000, timeoutMs: 10_000 } as const
 
 export const NO_FINDINGS: GuardResult = { findings: [] }
-
-export const warnings = (messages: ReadonlyArray<string>): GuardResult => ({
-  findings: messages.map((message) => ({ severity: "warn", message }))
-})

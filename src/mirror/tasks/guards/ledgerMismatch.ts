@@ -6,6 +6,7 @@ import { ProtocolError } from "../../../kafka/wire/protocol/bytes.ts"
 import { isLedgerUnused, checkLostLedger } from "../../guarantees/ledgerLifecycle/checkLedger.ts"
 import { checkLedgerGroup } from "../../guarantees/ledgerLifecycle/knownGroups.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
+import { aboutFlow, makeFinding, makeFindings } from "../../state/findings/finding.ts"
 
 export const ledgerMismatch: Guard = {
   task: "ledger",
@@ -18,7 +19,10 @@ export const ledgerMismatch: Guard = {
     const topic = yield* findTopic(target, name)
     if (topic === undefined || (yield* isLedgerUnused(target, topic))) {
       const { problems } = yield* checkLostLedger({ binding, flow, target }, name, topic !== undefined)
-      return { findings: problems.map((message) => ({ severity: "refuse", message, provisional: true })) }
+      return {
+        findings: makeFindings("ledger-unusable", aboutFlow(flow.name), problems),
+        isProvisional: problems.length > 0
+      }
     }
     const message = yield* checkLedgerGroup({
       source,
@@ -30,6 +34,6 @@ export const ledgerMismatch: Guard = {
       topics: () => topics,
       controlRecords: controlLog.cached()
     }, topic).pipe(Effect.catchTag("BindingStopped", ({ message }) => new ProtocolError({ what: message })))
-    return { findings: message === null ? [] : [{ severity: "refuse", message }] }
+    return { findings: message === null ? [] : [makeFinding("ledger-unusable", aboutFlow(flow.name), message)] }
   })
 }

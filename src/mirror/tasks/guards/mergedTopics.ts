@@ -2,7 +2,8 @@
 import { Effect } from "effect"
 import { mergeConfigs, makeConfigRules } from "../../state/topics/configs.ts"
 import { sourcesByTarget } from "../../state/topics/destinations.ts"
-import { ADVISORY, type Guard, warnings } from "./guard.ts"
+import { ADVISORY, type Guard, NO_FINDINGS } from "./guard.ts"
+import { aboutFlow, makeFinding } from "../../state/findings/finding.ts"
 
 const MAX_NAMES = 5
 
@@ -12,19 +13,22 @@ export const mergedTopics: Guard = {
   subject: "target topics with several source topics",
   run: Effect.fnUntraced(function*({ chain, flow, sourceConfigs, topics }) {
     const merged = [...sourcesByTarget(chain, topics)].filter(([, sources]) => sources.length > 1)
-    if (merged.length === 0) return warnings([])
+    if (merged.length === 0) return NO_FINDINGS
     const described = yield* sourceConfigs
     const { copies } = makeConfigRules(flow.control)
-    return warnings(merged.map(([target, sources]) => {
+    const findings = merged.map(([target, sources]) => {
       const configs = sources.map((source) => described.get(source)).flatMap((one) =>
         one?.ok === true ? [one.settings] : []
       )
       const conflicting = mergeConfigs(configs).conflicting.filter((name) => copies(target, name)).toSorted()
       const names = sources.toSorted().slice(0, MAX_NAMES).join(", ") + (sources.length > MAX_NAMES ? ", ..." : "")
-      return `topic ${target} on "${flow.target}" receives ${sources.length} source topics (${names}) and gets only the configs that they agree on, and at least their longest retention` +
+      const message =
+        `topic ${target} on "${flow.target}" receives ${sources.length} source topics (${names}) and gets only the configs that they agree on, and at least their longest retention` +
         (conflicting.length === 0
           ? ""
           : `. They differ in ${conflicting.join(", ")}: set these on ${target} and list them in topic.settings.pinned`)
-    }))
+      return makeFinding("topics-merged", aboutFlow(flow.name), message)
+    })
+    return { findings }
   })
 }

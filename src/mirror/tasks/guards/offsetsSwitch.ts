@@ -4,7 +4,7 @@ import { readGroupProgress } from "../../../kafka/admin/groupProgress.ts"
 import { ledgerTopicName } from "../../../txn/ledger/ledgerTopic.ts"
 import { listFirst } from "../../../util/text.ts"
 import { partitionNameOf } from "../../../kafka/wire/partitionName.ts"
-import { formatCommand } from "../../state/commandRecords/commandText.ts"
+import { makeCommand } from "../../state/commandRecords/commandText.ts"
 import { controlTopicName } from "../../state/controlTopic/controlLog.ts"
 import {
   hasPadding,
@@ -17,6 +17,7 @@ import { offsetsTopicName } from "../../guarantees/offsets/offsetsTopic.ts"
 import type { Facts } from "./facts.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
+import { aboutFlow, makeFinding } from "../../state/findings/finding.ts"
 
 const findRefusal = Effect.fnUntraced(
   function*({ clusters: { source, target }, config, controlLog, flow, topics }: Facts) {
@@ -27,7 +28,9 @@ const findRefusal = Effect.fnUntraced(
     const existing = yield* target.retrying(target.topics([...names, controlTopicName(flow.name)]))
     const found = names.find((name) => existing.has(name))
     if (isEqual && found !== undefined) {
-      return `flow ${flow.name} has run with translated offsets ("${flow.target}" has ${found}). offsets: equal needs a new flow name, a new group.id, and target topics that are new`
+      const message =
+        `flow ${flow.name} has run with translated offsets ("${flow.target}" has ${found}). offsets: equal needs a new flow name, a new group.id, and target topics that are new`
+      return makeFinding("offsets-switched", aboutFlow(flow.name), message)
     }
     if (isEqual || found !== undefined || flow.groupProtocol.value !== "consumer") return null
     // Other bindings continue from the group's offsets, which trail the target after a crash.
@@ -39,10 +42,12 @@ const findRefusal = Effect.fnUntraced(
           log.equalEnd > Math.max(log.firstOffset ?? 0, progress.get(partitionNameOf(at))?.position ?? 0)
     ).map(([at]) => partitionNameOf(at))
     if (open.length === 0) return null
-    const run = `${formatCommand("run", config.path, {})} --until-caught-up`
-    return `offsets: equal may have left padding in ${
+    const message = `offsets: equal may have left padding in ${
       listFirst(open)
-    }, or records that group ${flow.groupId} has not committed, so they would be duplicated. Stop every process, restore that setting, run ${run}, and then remove it again`
+    }, or records that group ${flow.groupId} has not committed, so they would be duplicated`
+    const command = makeCommand("run", config.path, { "until-caught-up": true })
+    const text = "Stop every process, and restore that setting for one more run. To finish what it has begun"
+    return makeFinding("offsets-switched", aboutFlow(flow.name), message, { remedies: [{ text, command }] })
   }
 )
 
@@ -52,7 +57,7 @@ export const offsetsSwitch: Guard = {
   when: "start",
   required: true,
   run: Effect.fnUntraced(function*(facts) {
-    const message = yield* findRefusal(facts)
-    return message === null ? NO_FINDINGS : { findings: [{ severity: "refuse", message }] }
+    const refusal = yield* findRefusal(facts)
+    return refusal === null ? NO_FINDINGS : { findings: [refusal] }
   })
 }

@@ -6,7 +6,8 @@ import { Effect } from "effect"
 import type { TopicConfigResult } from "../../../kafka/admin/describeConfigs.ts"
 import { listTopics } from "../../../util/plural.ts"
 import { whyUnordered } from "../../records/lane/ordering.ts"
-import { ADVISORY, type Guard, NO_FINDINGS, warnings } from "./guard.ts"
+import { ADVISORY, type Guard, NO_FINDINGS } from "./guard.ts"
+import { aboutFlow, makeFindings } from "../../state/findings/finding.ts"
 
 const isCompacted = (config: TopicConfigResult | undefined): boolean =>
   config?.ok === true &&
@@ -29,7 +30,7 @@ export const partitionOrder: Guard = {
     const remedy = binding === "ledger"
       ? "ordering: partition"
       : "exactly-once with the ledger and ordering: partition, or group.protocol: consumer with a new group.id, which mirrors every record again"
-    return warnings([
+    const messages = [
       `partition order is not kept: ${reason}. To keep it, use ${remedy}`,
       ...atRisk.length === 0 ? [] : [
         `without partition order, a key of these compacted topics can end with an old value on "${flow.target}": ${
@@ -41,6 +42,7 @@ export const partitionOrder: Guard = {
           listTopics(unknown)
         } on "${flow.source}"; a compacted topic needs partition order`
       ]
-    ])
+    ]
+    return { findings: makeFindings("order-not-kept", aboutFlow(flow.name), messages) }
   })
 }

@@ -8,8 +8,11 @@ import type { FlowState } from "../../status/flowState.ts"
 import type { Log } from "../../../util/log.ts"
 import type { TopicSelection } from "../../state/topics/selectTopics.ts"
 import { type Facts, type GuardContext, makeFacts } from "./facts.ts"
-import type { Finding, Guard, GuardResult, Phase, Severity } from "./guard.ts"
+import type { Guard, GuardResult, Phase } from "./guard.ts"
 import { makeGuards } from "./guards.ts"
+import { compareSeverity, type JudgedFinding, judgeForRun } from "../../state/findings/verdict.ts"
+import { aboutFlow, describeForLog, type Finding, makeFinding } from "../../state/findings/finding.ts"
+import { toTaskReasons } from "../../state/findings/remedy.ts"
 
 /**
  * How often a guard is retried before its provisional refusal counts. Another process may be starting the same flow, and
@@ -25,7 +28,7 @@ const MAX_MESSAGES = 20
 const runOnce = (guard: Guard, facts: Facts): Effect.Effect<GuardResult, WireError> => {
   const unknown = (reason: string): Effect.Effect<GuardResult> =>
     Effect.succeed({
-      findings: [{ severity: "unknown", id: "unknown", message: `could not check ${guard.subject}: ${reason}` }]
+      findings: [makeFinding("not-checked", aboutFlow(facts.flow.name), `could not check ${guard.subject}: ${reason}`)]
     })
   const { required = false, timeoutMs } = guard
   const result = required ? guard.run(facts) : Effect.catch(guard.run(facts), ({ message }) => unknown(message))
@@ -42,7 +45,7 @@ const beginPass = (context: GuardContext, selection: TopicSelection, isLastPass 
   let facts = makeFacts(context, selection, isLastPass)
   return Effect.fnUntraced(function*(guard: Guard) {
     let result = yield* runOnce(guard, facts)
-    for (let n = 0; n < CONFIRMATIONS && result.findings.some(({ provisional }) => provisional === true); n++) {
+    for (let n = 0; n < CONFIRMATIONS && result.isProvisional === true; n++) {
       yield* Effect.sleep(CONFIRMATION_DELAY_MS)
       facts = makeFacts(context, selection, isLastPass)
       result = yield* runOnce(guard, facts)
@@ -51,45 +54,44 @@ const beginPass = (context: GuardContext, selection: TopicSelection, isLastPass 
   })
 }
 
-const SHOWN_AS_WARNING: ReadonlyArray<Severity> = ["incomplete", "warn", "unknown"]
+const isProblem = ({ severity }: Finding): boolean => severity === "problem"
+const isUnchecked = ({ code }: Finding): boolean => code === "not-checked"
 
-const messagesOf = (
-  { subject }: Guard,
-  findings: ReadonlyArray<Finding>,
-  severities: ReadonlyArray<Severity>
-): ReadonlyArray<string> => {
-  const all = findings.filter(({ severity }) => severities.includes(severity)).map(({ message }) => message)
-  const more = all.length - MAX_MESSAGES
-  return more <= 0
-    ? all
-    : [...all.slice(0, MAX_MESSAGES), `${pluralize(more, "more finding")} from checking ${subject}`]
+/** The most severe of the findings past the limit stands in for them, so the verdict stays the same. */
+const limitFindings = (
+  { flow }: GuardContext,
+  guard: Guard,
+  findings: ReadonlyArray<Finding>
+): ReadonlyArray<Finding> => {
+  const rest = findings.slice(MAX_MESSAGES).toSorted(compareSeverity)
+  if (rest[0] === undefined) return findings
+  const message = `${pluralize(rest.length, "more finding")} from checking ${guard.subject}`
+  return [...findings.slice(0, MAX_MESSAGES), makeFinding(rest[0].code, aboutFlow(flow.name), message)]
 }
 
-/** Runs the guards of these phases once and writes nothing. `problems` are the reasons why `run` would not start. */
+/** Runs the guards of these phases once and writes nothing. A finding "stops" if `run` would not start. */
 export const checkGuards = Effect.fnUntraced(function*(
   context: GuardContext,
   selection: TopicSelection,
   phases: ReadonlyArray<Phase>
 ) {
   const run = beginPass(context, selection)
-  const problems: Array<string> = []
-  const warnings: Array<string> = []
+  const judged: Array<JudgedFinding> = []
   for (const guard of makeGuards(context.flow).filter(({ when }) => phases.includes(when))) {
     const { findings } = yield* run(guard)
-    problems.push(...messagesOf(guard, findings, ["refuse"]))
-    warnings.push(...messagesOf(guard, findings, SHOWN_AS_WARNING))
+    judged.push(...judgeForRun(limitFindings(context, guard, findings), guard.when === "start"))
   }
-  return { problems, warnings }
+  return judged
 })
 
-interface GuardState {
-  readonly findings: ReadonlyArray<Finding>
+interface GuardState extends Pick<GuardResult, "accepted" | "findings"> {
   readonly atMs: number
   /** The topics that the guard ran for. */
   readonly topics: string
 }
 
-const idOf = ({ id, message }: Finding): string => id ?? message
+/** A finding is logged again only when this changes. The reason for a failed check may differ at each attempt. */
+const idOf = (finding: Finding): string => isUnchecked(finding) ? finding.code : finding.message
 
 /** The guards of a flow and their latest findings, from one start of the flow until it stops. */
 export class FlowGuards {
@@ -117,8 +119,8 @@ export class FlowGuards {
       for (const guard of this.#guards.filter(({ when }) => when === "start")) {
         const { findings, records = [] } = yield* run(guard)
         due.push(...records)
-        const refusals = messagesOf(guard, findings, ["refuse"])
-        if (refusals.length > 0) return yield* new FlowStopped({ what: refusals.join("; ") })
+        const refusals = limitFindings(this.#context, guard, findings.filter(isProblem))
+        if (refusals.length > 0) return yield* new FlowStopped({ what: refusals.map(describeForLog).join("; ") })
         // An empty result is not reported, so that a restart keeps the first start's warnings: the flow's own offsets then
         // hide their cause.
         if (findings.length > 0) this.#report(guard, { findings, atMs: yield* Clock.currentTimeMillis, topics: "" })
@@ -137,7 +139,9 @@ export class FlowGuards {
       const results = yield* Effect.forEach(due, (guard) => Effect.map(run(guard), (result) => ({ ...result, guard })))
       // Write after all guards have run, because each must see the control topic as it was before this refresh.
       yield* this.#context.controlLog.write(results.flatMap(({ records = [] }) => records))
-      for (const { findings, guard } of results) this.#report(guard, { findings, atMs, topics })
+      for (const { accepted = [], findings, guard } of results) {
+        this.#report(guard, { accepted, findings, atMs, topics })
+      }
     })
   }
 
@@ -150,9 +154,9 @@ export class FlowGuards {
   }
 
   /** Why the target is incomplete, according to the last result of the selected guards. */
-  incomplete(select: (guard: Guard) => boolean): ReadonlyArray<string> {
+  listProblems(select: (guard: Guard) => boolean): ReadonlyArray<Finding> {
     return [...this.#states].flatMap(([guard, { findings }]) =>
-      select(guard) ? messagesOf(guard, findings, ["incomplete"]) : []
+      select(guard) ? limitFindings(this.#context, guard, findings.filter(isProblem)) : []
     )
   }
 
@@ -162,20 +166,23 @@ export class FlowGuards {
     if (this.#isLastPass) return guard.required === true
     const last = this.#states.get(guard)
     if (last?.topics !== topics || guard.intervalMs === undefined) return true
-    const isUnknown = last.findings.some(({ severity }) => severity === "unknown")
+    const isUnknown = last.findings.some(isUnchecked)
     return nowMs - last.atMs >= Math.min(guard.intervalMs, isUnknown ? RETRY_MS : Infinity)
   }
 
   #report(guard: Guard, next: GuardState): void {
     const { log, state } = this.#output
-    const logged = new Set(this.#states.get(guard)?.findings.map(idOf))
+    const last = this.#states.get(guard)
     this.#states.set(guard, next)
-    for (const finding of next.findings.filter((one) => !logged.has(idOf(one)))) {
-      log(finding.severity === "accepted" ? "info" : finding.logLevel ?? "warn", finding.message)
+    const logged = new Set([...last?.findings ?? [], ...last?.accepted ?? []].map(idOf))
+    const { accepted = [], atMs, findings } = next
+    const open = new Set(findings.filter(({ severity }) => severity !== "note"))
+    for (const finding of [...findings, ...accepted].filter((one) => !logged.has(idOf(one)))) {
+      log(open.has(finding) ? guard.logLevel ?? "warn" : "info", describeForLog(finding))
     }
-    const reasons = messagesOf(guard, next.findings, SHOWN_AS_WARNING)
-    if (reasons.length > 0 || state.tasks.has(guard.task)) {
-      state.task(guard.task, { state: reasons.length > 0 ? "problem" : "ok", reasons, atMs: next.atMs })
+    if (findings.length > 0 || state.tasks.has(guard.task)) {
+      const reasons = toTaskReasons(limitFindings(this.#context, guard, findings))
+      state.task(guard.task, { state: open.size > 0 ? "problem" : "ok", ...reasons, atMs })
     }
   }
 }

@@ -8,6 +8,7 @@ import { observeLag } from "../../state/progress/lag.ts"
 import type { GapMonitor } from "../../state/progress/sourceMonitor.ts"
 import type { GuardContext } from "./facts.ts"
 import type { Guard } from "./guard.ts"
+import { aboutFlow, makeFinding } from "../../state/findings/finding.ts"
 
 /** Builds `findSourceGap`. One lag check covers the group's offsets, without reporting the lag. */
 export const watchSourceGaps = (monitor: GapMonitor): GuardContext["findSourceGap"] =>
@@ -31,7 +32,7 @@ export const sourceGap: Guard = {
       const { binding, clusters, findSourceGap, flow, topics } = facts
       const lookup = yield* makeDoneLookup(clusters, flow.name, { isRequired: binding === "ledger" })
       const { records, refusal } = yield* findSourceGap({ ...facts, ...lookup }, topics)
-      return { findings: refusal === null ? [] : [{ severity: "refuse", message: refusal }], records }
+      return { findings: refusal === null ? [] : [makeFinding("source-gap", aboutFlow(flow.name), refusal)], records }
     }
   )
 }

@@ -11,7 +11,7 @@ import { Effect } from "effect"
 import { reachableEnds, reachableStarts } from "../../../kafka/admin/listOffsets.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { partitionName, partitionNames } from "../../../kafka/wire/partitionName.ts"
-import { formatFullReplay } from "../../state/commandRecords/commandText.ts"
+import { makeFullReplay } from "../../state/commandRecords/commandText.ts"
 import { findReplay, listPausedReplays, replayStartKey, writesTo } from "../../state/commandRecords/replays.ts"
 import type { ControlRecord, ControlRecords } from "../../state/controlTopic/recordKind.ts"
 import { DirectionRecord, ReplayStartRecord } from "../../state/commandRecords/controlRecords.ts"
@@ -21,11 +21,12 @@ import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 import { hasStoredId, compareTargetIds, type TopicRoute } from "../../state/topics/targetIds.ts"
 import { dropsAll, isRerouted, predictTargetTopic, listReroutedTopics } from "../../records/transforms/routed.ts"
 import type { Facts } from "./facts.ts"
-import type { Finding, Guard } from "./guard.ts"
+import type { Guard } from "./guard.ts"
 import { checkHasHadRecords } from "../../../kafka/admin/hasHadRecords.ts"
 import { isRetained, type MirroredOffsets, readMirroredOffsets } from "./mirroredOffsets.ts"
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
+import { aboutTopic, type Finding, makeFinding } from "../../state/findings/finding.ts"
 
 type WrittenTopic = MirroredTopic & TopicRoute
 
@@ -119,23 +120,18 @@ const awaitsFirstCopy = Effect.fnUntraced(function*(
 const describeRecreated = (
   { config, flow }: Facts,
   { source, target }: MirroredTopic,
-  offsets: ReadonlyArray<number>
+  targetId = "unknown"
 ): Finding => {
-  const id = `${target} ${offsets.join()}`
+  // With the id in the message, a second recreation is logged too.
   const message =
-    `target topic ${target} was deleted and recreated, so it lacks the records mirrored from ${source} before that. New records are mirrored, and verify lists the missing ones`
-  const remedy =
-    `A replay appends all that ${source} still has, also the records that ${target} has now. To start one, run: ${
-      formatFullReplay(config.path, flow.name, source)
-    }`
-  return flow.onTargetRecreated === "continue"
-    ? { severity: "accepted", id, message: `${message}. ${remedy}` }
-    : {
-      severity: "incomplete",
-      id,
-      logLevel: "error",
-      message: `${message}. To accept the loss, set on.target.recreated: continue. ${remedy}`
-    }
+    `target topic ${target} was deleted and recreated, so it lacks the records mirrored from ${source} before that. Its id is now ${targetId}. New records are mirrored, and verify lists the missing ones`
+  const accept = { text: "To accept the loss, set on.target.recreated: continue" }
+  const replay = {
+    text: `A replay appends all that ${source} still has, also the records that ${target} has now. To start one`,
+    command: makeFullReplay(config.path, flow.name, source)
+  }
+  const remedies = flow.onTargetRecreated === "continue" ? [replay] : [accept, replay]
+  return makeFinding("differences", aboutTopic(source), message, { remedies })
 }
 
 export const makeTargetRecreated = (): Guard => {
@@ -146,6 +142,7 @@ export const makeTargetRecreated = (): Guard => {
     subject: "for recreated target topics",
     when: "refresh",
     required: true,
+    logLevel: "error",
     run: Effect.fnUntraced(function*(facts) {
       const { chain, clusters: { source, target }, flow } = facts
       const known = facts.controlLog.cached()
@@ -183,13 +180,17 @@ export const makeTargetRecreated = (): Guard => {
         const isIncomplete = isRetained(topic, topic.offsets, logStarts)
         // `reverse` is making a new copy, and orders the replay itself.
         const awaitsReplay = DirectionRecord.get(known, [topic.source])?.awaitsReplay === true
-        if (isIncomplete && !awaitsReplay) findings.push(describeRecreated(facts, topic, topic.offsets))
+        if (isIncomplete && !awaitsReplay) {
+          findings.push(describeRecreated(facts, topic, existing.get(topic.target)?.id))
+        }
         if (isIncomplete || (yield* awaitsFirstCopy(facts, topic, existing.get(topic.target)?.id))) {
           const [key, value] = TargetRecreatedRecord.make(keyOf(topic), topic.offsets)
           if (known.get(key) !== value) records.push([key, value])
         } else records.push(TargetRecreatedRecord.tombstone(keyOf(topic)))
       }
-      return { findings, records }
+      return flow.onTargetRecreated === "continue"
+        ? { findings: [], accepted: findings, records }
+        : { findings, records }
     })
   }
 }

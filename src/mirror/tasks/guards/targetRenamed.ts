@@ -25,12 +25,17 @@ import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 import { listStoredRoutes } from "../../state/topics/targetIds.ts"
 import { predictTargetTopic } from "../../records/transforms/routed.ts"
 import type { Facts, FlowEnds } from "./facts.ts"
-import type { Finding, Guard, GuardResult } from "./guard.ts"
+import type { Guard, GuardResult } from "./guard.ts"
 import { checkHasHadRecords, type HasHadRecords } from "../../../kafka/admin/hasHadRecords.ts"
 import { type MirroredOffsets, readMirroredOffsets } from "./mirroredOffsets.ts"
 import { appendPeriod, findFormerTargets, lastPeriod, type NameHistory, truncateHistory } from "./targetNameHistory.ts"
+import { aboutFlow, type Finding, makeFinding, NEXT_STEP } from "../../state/findings/finding.ts"
+import { inOrder } from "../../state/findings/remedy.ts"
+import { makeFullReplay } from "../../state/commandRecords/commandText.ts"
 
-type RenameFacts = FlowEnds & Pick<Facts, "chain" | "topics" | "isLastPass">
+type RenameFacts = FlowEnds & Pick<Facts, "chain" | "topics" | "isLastPass"> & {
+  readonly config: Pick<Facts["config"], "path">
+}
 
 interface TopicHistory {
   readonly topic: MirroredTopic
@@ -73,8 +78,8 @@ export class RenameDetector {
    * target topics.
    */
   readonly #offsets = new Map<string, ReadonlyArray<number>>()
-  /** One description per target topic that lacks records. */
-  #incomplete: ReadonlyArray<string> = []
+  /** The source topics whose target topic lacks records. */
+  #incomplete: ReadonlyArray<{ readonly source: string; readonly description: string }> = []
   /** Why the last attempt failed. */
   #failure: string | null = null
   #timeoutMs = FIRST_TIMEOUT_MS
@@ -158,7 +163,7 @@ export class RenameDetector {
       if (logStarts !== undefined) {
         this.#incomplete = renamed.flatMap(({ history, target, topic: { source } }) => {
           const former = findFormerTargets(history, (partition) => logStarts.get(partitionName(source, partition)) ?? 0)
-          return former.length === 0 ? [] : [`${source} (${former.join(", ")}; now ${target})`]
+          return former.length === 0 ? [] : [{ source, description: `${source} (${former.join(", ")}; now ${target})` }]
         })
       }
       return resolved
@@ -181,38 +186,39 @@ export class RenameDetector {
     })
   }
 
-  #describe(isAccepted: boolean): ReadonlyArray<Finding> {
-    const findings: Array<Finding> = []
-    if (this.#incomplete.length > 0) {
-      const more = this.#incomplete.length - LISTED_TOPICS
-      const names = this.#incomplete.slice(0, LISTED_TOPICS).join(", ") +
-        (more > 0 ? ` and ${pluralize(more, "more topic")}` : "")
-      const remedy = isAccepted
-        ? "on.target.renamed accepts it"
-        : "To mirror everything to the new topics, run onceover replay with --from earliest for each; records that they have already are then duplicated. Or restore the old names, or set on.target.renamed: continue"
-      findings.push({
-        severity: isAccepted ? "accepted" : "incomplete",
-        // Logged again only when another renamed topic is found.
-        id: String(this.#renamed.size),
-        message:
-          `target topic names have changed, and the new topics lack the records that were mirrored to the old ones: ${names}. ${remedy}`
-      })
-    }
-    if (this.#failure !== null && !isAccepted) {
-      findings.push({
-        severity: "incomplete",
-        message:
-          `target topic names have changed; could not check whether the new topics lack records: ${this.#failure}. The flow retries the check. To accept any result, set on.target.renamed: continue`
-      })
-    }
-    return findings
+  #describeIncomplete({ config, flow }: RenameFacts): ReadonlyArray<Finding> {
+    const listed = this.#incomplete.slice(0, LISTED_TOPICS)
+    if (listed.length === 0) return []
+    const more = this.#incomplete.length - listed.length
+    const names = listed.map(({ description }) => description).join(", ") +
+      (more > 0 ? ` and ${pluralize(more, "more topic")}` : "")
+    const message =
+      `target topic names have changed, and the new topics lack the records that were mirrored to the old ones: ${names}`
+    const replays = listed.map(({ source }, n) => ({
+      text: n === 0 ? "To mirror everything to the new topics, and duplicate the records that they have" : NEXT_STEP,
+      command: makeFullReplay(config.path, flow.name, source)
+    }))
+    const remedies = flow.onTargetRenamed === "continue"
+      ? [{ text: "on.target.renamed accepts it" }]
+      : [{ text: "Restore the old names, or set on.target.renamed: continue" }, ...inOrder(...replays)]
+    return [makeFinding("differences", aboutFlow(flow.name), message, { remedies })]
+  }
+
+  #describe(facts: RenameFacts): GuardResult {
+    const findings = this.#describeIncomplete(facts)
+    if (facts.flow.onTargetRenamed === "continue") return { findings: [], accepted: findings }
+    if (this.#failure === null) return { findings }
+    const message =
+      `target topic names have changed; could not check whether the new topics lack records: ${this.#failure}. The flow retries the check`
+    const remedies = [{ text: "To accept any result, set on.target.renamed: continue" }]
+    return { findings: [...findings, makeFinding("differences", aboutFlow(facts.flow.name), message, { remedies })] }
   }
 
   check(
     facts: RenameFacts,
     targetTopics: ReadonlyMap<string, TopicMetadata>,
     known: ControlRecords
-  ): Effect.Effect<Required<GuardResult>> {
+  ): Effect.Effect<GuardResult> {
     return Effect.gen({ self: this }, function*() {
       const { chain, flow, topics } = facts
       this.#records = known
@@ -239,7 +245,7 @@ export class RenameDetector {
       }
       for (const { history, topic } of yield* this.#resolveWithBackoff(facts, pending)) toStore.set(topic, history)
       return {
-        findings: this.#describe(flow.onTargetRenamed === "continue"),
+        ...this.#describe(facts),
         records: [...toStore].map(([{ source, sourceId }, history]) =>
           TargetNamesRecord.make([source, sourceId], history)
         )

@@ -13,8 +13,9 @@ import type { ResolvedFlow } from "../../../config/types.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { isInternal } from "../../state/topics/naming.ts"
-import type { Finding, Guard } from "./guard.ts"
+import type { Guard } from "./guard.ts"
 import { findIllegalPart } from "./topicPattern.ts"
+import { aboutFlow, aboutTopic, type Finding, makeFinding, makeFindings } from "../../state/findings/finding.ts"
 
 /** A plain topic name, such as orders, orders.v1 or orders\.v1. */
 const NAME = /^(?:[\w-]|\\?\.)+$/
@@ -22,7 +23,7 @@ const NAME = /^(?:[\w-]|\\?\.)+$/
 export interface TopicSearch {
   readonly flow: Pick<
     ResolvedFlow,
-    "source" | "topics" | "topicsExclude" | "topicMapping" | "replicationPolicySeparator"
+    "name" | "source" | "topics" | "topicsExclude" | "topicMapping" | "replicationPolicySeparator"
   >
   /** The names of all source topics. */
   readonly onSource: ReadonlySet<string>
@@ -68,7 +69,8 @@ const BROKER_TOPICS = new Set(["__consumer_offsets", "__transaction_state", "__s
 const findLeftOut = (flow: TopicSearch["flow"], name: string): ReadonlyArray<Finding> => {
   const subject = `topics names ${name}, but it is not mirrored`
   if (BROKER_TOPICS.has(name)) {
-    return [{ severity: "warn", message: `${subject}: only brokers can write it. Remove it from topics` }]
+    const remedies = [{ text: "Remove it from topics" }]
+    return [makeFinding("pattern-unused", aboutTopic(name), `${subject}: only brokers can write it`, { remedies })]
   }
   const needsMapping = isInternal(name, flow.replicationPolicySeparator) && !flow.topicMapping.has(name)
   const [others = [], excluding = []] = [0, 1].map((count) =>
@@ -81,8 +83,11 @@ const findLeftOut = (flow: TopicSearch["flow"], name: string): ReadonlyArray<Fin
   if (steps.length === 0) return []
   const cause = needsMapping ? "it is an internal topic" : `${excluding.join(", ")} in topics.exclude matches it`
   // An exclusion that the operator wrote is deliberate.
-  const severity = excluding.every((pattern) => DEFAULT_EXCLUDES.includes(pattern)) ? "incomplete" : "warn"
-  return [{ severity, message: `${subject}: ${cause}. To mirror it, ${steps.join(" and ")}` }]
+  const code = excluding.every((pattern) => DEFAULT_EXCLUDES.includes(pattern))
+    ? "topic-not-selected"
+    : "pattern-unused"
+  const remedies = [{ text: `To mirror it, ${steps.join(" and ")}` }]
+  return [makeFinding(code, aboutTopic(name), `${subject}: ${cause}`, { remedies })]
 }
 
 export const matchTopics = (
@@ -96,22 +101,24 @@ export const matchTopics = (
   const unmatched = entries.filter((entry) => filterMatching(entry, names).length === 0)
   const mirrorsNothing = matching === 0 && unmatched.length === entries.length
   const findings = unmatched.map((entry): Finding => {
-    const severity = mirrorsNothing || (NAME.test(entry) && topics.includes(entry)) ? "incomplete" : "warn"
-    if (!NAME.test(entry)) return { severity, id: entry, message: describeUnmatched(entry, source, candidates) }
+    const code = mirrorsNothing || (NAME.test(entry) && topics.includes(entry))
+      ? "topic-not-selected"
+      : "pattern-unused"
+    if (!NAME.test(entry)) return makeFinding(code, aboutFlow(flow.name), describeUnmatched(entry, source, candidates))
     const name = entry.replaceAll("\\.", ".")
     const guess = nearest(name, candidates)
     const message = `"${source}" has no topic ${name}${guess === null ? "" : `; did you mean ${guess}?`}`
-    return { severity, id: entry, message }
+    return makeFinding(code, aboutTopic(name), message)
   })
   const excludes = topicsExclude.flatMap(splitAlternatives).flatMap((entry) =>
     describeImpossible("topics.exclude", entry) ?? []
   )
   const leftOut = entries.map((entry) => entry.replaceAll("\\.", ".")).filter((name) => onSource.has(name))
     .flatMap((name) => findLeftOut(flow, name))
-  return [...findings, ...leftOut, ...excludes.map((message): Finding => ({ severity: "warn", message }))]
+  return [...findings, ...leftOut, ...makeFindings("pattern-unused", aboutFlow(flow.name), excludes)]
 }
 
-/** Findings are "incomplete" or "warn". Lists the target's topics only if the source leaves an entry unmatched. */
+/** Lists the target's topics only if the source leaves an entry unmatched. */
 export const findUnknownTopics = (
   target: Cluster,
   search: TopicSearch

@@ -10,13 +10,18 @@ import { offsetsTopicName } from "../../guarantees/offsets/offsetsTopic.ts"
 import { sourcesByTarget } from "../../state/topics/destinations.ts"
 import { HEARTBEATS, checkpointsTopic, offsetSyncsTopic } from "../../state/topics/naming.ts"
 import type { Facts } from "./facts.ts"
-import { ADVISORY, type Finding, type Guard } from "./guard.ts"
+import { ADVISORY, type Guard } from "./guard.ts"
 import { orIfDenied } from "../../../kafka/wire/denied.ts"
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
+import { aboutFlow, type Finding, makeFinding, NEXT_STEP, type Remedy } from "../../state/findings/finding.ts"
+import { inOrder } from "../../state/findings/remedy.ts"
+import { type ClusterAddress, makeAdminCommand, toClusterAddress } from "../../state/commandRecords/adminCommand.ts"
 
 /** The partitions in one reassignment command. */
 const MAX_PARTITIONS = 12
+const PLAN_FILE = "reassign.json"
+const TO_REPAIR = "To repair it"
 
 /** Topic names with their configured replication factor; -1 if none is configured. */
 type WrittenTopics = Map<string, number>
@@ -65,14 +70,14 @@ const addReplicas = (
 
 interface Weakness {
   readonly problem: string
-  readonly command: string
+  readonly remedies: ReadonlyArray<Remedy>
 }
 
 const tooFewReplicas = (
   { name, partitions }: TopicMetadata,
   brokers: ReadonlyArray<BrokerNode>,
   configured: number,
-  server: string
+  address: ClusterAddress
 ): Weakness | null => {
   const wanted = Math.min(SAFE_REPLICAS, brokers.length, configured > 0 ? configured : Infinity)
   const weak = partitions.filter(({ replicas }) => replicas.length < wanted)
@@ -84,17 +89,21 @@ const tooFewReplicas = (
   }))
   const fewest = weak.reduce((least, { replicas }) => Math.min(least, replicas.length), wanted)
   const part = weak.length > plan.length ? ` in ${weak.length} partitions (the command covers ${plan.length})` : ""
+  const writePlan = ["sh", "-c", `echo "$0" > ${PLAN_FILE}`, JSON.stringify({ version: 1, partitions: plan })]
+  const reassign = makeAdminCommand("kafka-reassign-partitions.sh", address, {
+    "reassignment-json-file": PLAN_FILE,
+    execute: true
+  })
   return {
     problem: `it has ${pluralize(fewest, "replica")} instead of ${wanted}${part}`,
-    command: `echo '${JSON.stringify({ version: 1, partitions: plan })}' > reassign.json && ` +
-      `kafka-reassign-partitions.sh ${server} --reassignment-json-file reassign.json --execute`
+    remedies: inOrder({ text: TO_REPAIR, command: writePlan }, { text: NEXT_STEP, command: reassign })
   }
 }
 
 const unsafeConfigs = (
   { name, partitions }: TopicMetadata,
   configs: ReadonlyArray<DescribedConfig>,
-  server: string
+  address: ClusterAddress
 ): Weakness | null => {
   const replicas = partitions.reduce((least, one) => Math.min(least, one.replicas.length), Infinity)
   const [unclean, minIsr] = [UNCLEAN_ELECTION, MIN_ISR].map((key) => configs.find((config) => config.name === key))
@@ -104,35 +113,39 @@ const unsafeConfigs = (
     ...unclean?.value === "true" ? [{ key: UNCLEAN_ELECTION, now: "true", safe: "false" }] : [],
     ...Number(minIsr?.value ?? wanted) < wanted ? [{ key: MIN_ISR, now: minIsr?.value, safe: wanted }] : []
   ]
+  const command = makeAdminCommand("kafka-configs.sh", address, {
+    alter: true,
+    "entity-type": "topics",
+    "entity-name": name,
+    "add-config": unsafe.map(({ key, safe }) => `${key}=${safe}`).join(",")
+  })
   return unsafe.length === 0 ? null : {
     problem: unsafe.map(({ key, now }) => `${key} is ${now}`).join(" and "),
-    command: `kafka-configs.sh ${server} --alter --entity-type topics --entity-name ${name} --add-config ${
-      unsafe.map(({ key, safe }) => `${key}=${safe}`).join(",")
-    }`
+    remedies: [{ text: TO_REPAIR, command }]
   }
 }
 
 /** Skips topics that do not exist or may not be described; `check` reports missing ACLs separately. */
-const checkCluster = Effect.fnUntraced(function*(cluster: Cluster, alias: string, written: WrittenTopics) {
-  if (written.size === 0) return []
-  const existing = yield* orIfDenied(findTopics(cluster, written.keys()), new Map<string, TopicMetadata>())
-  const configs = yield* describeTopicConfigs(cluster, [...existing.keys()], [MIN_ISR, UNCLEAN_ELECTION])
-  const brokers = (yield* cluster.retrying(cluster.brokers)).toSorted((a, b) => a.id - b.id)
-  const server = `--bootstrap-server ${brokers.slice(0, 1).map(({ host, port }) => `${host}:${port}`).join()}`
-  return [...written].flatMap(([name, configured]): ReadonlyArray<Finding> => {
-    const [topic, described] = [existing.get(name), configs.get(name)]
-    if (topic === undefined) return []
-    return [
-      tooFewReplicas(topic, brokers, configured, server),
-      described?.ok === true ? unsafeConfigs(topic, described.settings, server) : null
-    ].filter((weakness) => weakness !== null).map(({ command, problem }) => ({
-      severity: "warn",
-      id: `${alias} ${name} ${problem}`,
-      message:
-        `topic ${name} on "${alias}" can lose acknowledged records when a broker fails: ${problem}. To repair it, run: ${command}`
-    }))
-  })
-})
+const checkCluster = Effect.fnUntraced(
+  function*({ config, flow }: Facts, cluster: Cluster, alias: string, written: WrittenTopics) {
+    if (written.size === 0) return []
+    const existing = yield* orIfDenied(findTopics(cluster, written.keys()), new Map<string, TopicMetadata>())
+    const configs = yield* describeTopicConfigs(cluster, [...existing.keys()], [MIN_ISR, UNCLEAN_ELECTION])
+    const brokers = (yield* cluster.retrying(cluster.brokers)).toSorted((a, b) => a.id - b.id)
+    const address = toClusterAddress(config, alias)
+    return [...written].flatMap(([name, configured]): ReadonlyArray<Finding> => {
+      const [topic, described] = [existing.get(name), configs.get(name)]
+      if (topic === undefined) return []
+      return [
+        tooFewReplicas(topic, brokers, configured, address),
+        described?.ok === true ? unsafeConfigs(topic, described.settings, address) : null
+      ].filter((weakness) => weakness !== null).map(({ problem, remedies }) => {
+        const message = `topic ${name} on "${alias}" can lose acknowledged records when a broker fails: ${problem}`
+        return makeFinding("weak-durability", aboutFlow(flow.name), message, { remedies })
+      })
+    })
+  }
+)
 
 export const weakDurability: Guard = {
   ...ADVISORY,
@@ -143,8 +156,8 @@ export const weakDurability: Guard = {
     const { source, target } = writtenTopics(facts)
     return {
       findings: [
-        ...yield* checkCluster(clusters.targetAdmin, flow.target, target),
-        ...yield* checkCluster(clusters.source, flow.source, source)
+        ...yield* checkCluster(facts, clusters.targetAdmin, flow.target, target),
+        ...yield* checkCluster(facts, clusters.source, flow.source, source)
       ]
     }
   })

@@ -13,6 +13,7 @@ import {
   type VerdictFinding,
   VerdictRecord
 } from "./verdictRecords.ts"
+import { layOutRemedies } from "../../state/findings/remedy.ts"
 
 export interface ReadinessVerdict extends Pick<LeaderHeartbeat, "checkedAtMs" | "groupsSyncedAtMs"> {
   readonly findings: ReadonlyArray<VerdictFinding>
@@ -73,7 +74,7 @@ export const toFailoverStatus = (verdict: ReadinessVerdict, nowMs: number): Fail
   at: new Date(verdict.checkedAtMs ?? nowMs).toISOString(),
   ready: verdict.findings.every(({ outcome }) => outcome !== "stops"),
   findings: verdict.findings.map(dateFinding).toSorted(compareSeverity)
-    .map((finding) => ({ ...finding, text: describeFinding(finding) })),
+    .map((finding) => ({ ...finding, text: describeFinding(finding), remedyLines: layOutRemedies(finding.remedies) })),
   ...verdict.locations,
   groupsSyncedAt: formatTime(verdict.groupsSyncedAtMs)
 })

@@ -135,7 +135,7 @@ describe.concurrent("replay", () => {
             yield* world.runAs({}, { untilCaughtUp: true })
             assert.match(
               world.lines.at(-1) ?? "",
-              /run: onceover replay \S+ --flow flow --topic a --from earliest --yes$/
+              /run onceover replay \S+ --flow flow --topic a --from earliest --yes$/
             )
 
             assert.match((yield* command(world, "replay", FULL)).text, /a-0: offsets 0 to 3 [^]*no process is running/)

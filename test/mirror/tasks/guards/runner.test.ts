@@ -4,10 +4,11 @@ import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import type { ControlRecord } from "../../../../src/mirror/state/controlTopic/recordKind.ts"
 import type { GuardContext } from "../../../../src/mirror/tasks/guards/facts.ts"
-import { ADVISORY, type Guard, NO_FINDINGS, warnings } from "../../../../src/mirror/tasks/guards/guard.ts"
+import { ADVISORY, type Guard, NO_FINDINGS } from "../../../../src/mirror/tasks/guards/guard.ts"
 import { FlowGuards } from "../../../../src/mirror/tasks/guards/runner.ts"
 import { FlowState } from "../../../../src/mirror/status/flowState.ts"
 import { ProtocolError } from "../../../../src/kafka/wire/protocol/bytes.ts"
+import { aboutFlow, makeFindings } from "../../../../src/mirror/state/findings/finding.ts"
 
 const select = (...names: ReadonlyArray<string>) => ({
   topics: names.map((name) => ({ source: name, sourceId: name, target: name, partitions: 1 })),
@@ -21,7 +22,7 @@ const setUp = (...guards: ReadonlyArray<Partial<Guard> & Pick<Guard, "run">>) =>
   const state = new FlowState({ name: "f", source: "a", target: "b", mode: "share", lanes: 1, wanted: "", nowMs: 0 })
   const write = (records: ReadonlyArray<ControlRecord>) => Effect.sync(() => void written.push(...records))
   const runner = new FlowGuards(
-    { clusters: {}, controlLog: { write } } as unknown as GuardContext,
+    { flow: { name: "f" }, clusters: {}, controlLog: { write } } as unknown as GuardContext,
     { state, log: (level, message) => lines.push(`${level} ${message}`) },
     guards.map((guard, n) => ({ task: `task ${n}`, subject: "it", when: "refresh", ...guard }))
   )
@@ -35,7 +36,11 @@ describe("the guard runner", () => {
     Effect.gen(function*() {
       let messages = ["weak"]
       const { lines, runner, state, written } = setUp({
-        run: () => Effect.sync(() => ({ ...warnings(messages), records: [["key", "value"]] }))
+        run: () =>
+          Effect.sync(() => ({
+            findings: makeFindings("weak-durability", aboutFlow("f"), messages),
+            records: [["key", "value"]]
+          }))
       })
       yield* runner.refresh(select("a"))
       assert.deepStrictEqual(written, [["key", "value"]])
@@ -45,6 +50,17 @@ describe("the guard runner", () => {
       yield* runner.refresh(select("a"))
       assert.deepInclude(state.tasks.get("task 0"), { state: "ok", reasons: [] })
       assert.deepStrictEqual(lines, ["warn weak"])
+    }))
+
+  it.effect("shows a note without calling it a problem, and only logs what the file accepts", () =>
+    Effect.gen(function*() {
+      const findings = makeFindings("timestamp-defaults-differ", aboutFlow("f"), ["usual"])
+      const accepted = makeFindings("differences", aboutFlow("f"), ["lost"])
+      const { lines, runner, state } = setUp({ run: () => Effect.succeed({ findings, accepted }) })
+      for (const topic of ["a", "b"]) yield* runner.refresh(select(topic))
+      assert.deepInclude(state.tasks.get("task 0"), { state: "ok", reasons: ["usual"] })
+      assert.deepStrictEqual(lines, ["info usual", "info lost"])
+      assert.isEmpty(runner.listProblems(() => true))
     }))
 
   it.effect("repeats an advisory guard only for new topics or after its interval", () =>
@@ -95,7 +111,7 @@ describe("the guard runner", () => {
     Effect.gen(function*() {
       for (const [refusals, expected] of [[2, "Success"], [Infinity, "Failure"]] as const) {
         let runs = 0
-        const refusal = { findings: [{ severity: "refuse", message: "no", provisional: true }] } as const
+        const refusal = { findings: makeFindings("target-empty", aboutFlow("f"), ["no"]), isProvisional: true }
         const { runner } = setUp({
           when: "start",
           run: () => Effect.sync(() => runs++ < refusals ? refusal : NO_FINDINGS)

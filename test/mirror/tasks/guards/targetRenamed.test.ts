@@ -60,7 +60,10 @@ describe("renamed target topics", () => {
             said ?? "",
             /: orders \(east\.orders; now orders\), payments \(east\.payments; now payments\)\. /
           )
-          assert.match(said ?? "", /run onceover replay with --from earliest/)
+          assert.match(
+            said ?? "",
+            /run onceover replay .* orders --from earliest --yes && .* payments --from earliest --yes$/
+          )
 
           world.append("orders", 0, "c")
           assert.deepStrictEqual(yield* ran(world, KEPT), [`Warn ${said}`, `failed: flow flow: ${said}`])

@@ -9,6 +9,7 @@ import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
 import { listOffsets } from "../../../../src/kafka/wire/messages/listOffsets.ts"
 import { metadata } from "../../../../src/kafka/wire/messages/metadata.ts"
 import { flowOf, loadFlow } from "../../../kit/configFile.ts"
+import { describeFinding } from "../../../../src/mirror/state/findings/finding.ts"
 
 const LEADER_NOT_AVAILABLE = 5
 
@@ -37,7 +38,13 @@ const makeWorld = Effect.gen(function*() {
   yield* readTo(2)
   const controlRecords = new Map([[JSON.stringify(["target", "east.orders", id]), "old"]])
   const topics = [{ source: "orders", sourceId: id, target: "orders", partitions: 1 }]
-  const facts = { flow, clusters: { source, target, sourceId: "east" }, chain: null, topics }
+  const facts = {
+    config: { path: "f.yaml" },
+    flow,
+    clusters: { source, target, sourceId: "east" },
+    chain: null,
+    topics
+  }
   /** A detector, and the two kinds of message from its last pass. */
   const start = () => ({
     detector: new RenameDetector(),
@@ -50,7 +57,7 @@ const makeWorld = Effect.gen(function*() {
       const { ms, value: { findings, records } } = yield* timed(
         names.detector.check({ ...facts, isLastPass }, existing, controlRecords)
       )
-      const messages = findings.map(({ message }) => message)
+      const messages = findings.map(describeFinding)
       names.problem = messages.find((message) => !message.includes("could not check")) ?? null
       names.failure = messages.find((message) => message.includes("could not check")) ?? null
       for (const [key, text] of records) {

@@ -5,19 +5,27 @@ import { verifyService } from "../../../../src/commands/verify/verify.ts"
 import { findIllegalPart } from "../../../../src/mirror/tasks/guards/topicPattern.ts"
 import { matchTopics } from "../../../../src/mirror/tasks/guards/unknownTopics.ts"
 import { makeFlowWorld } from "../../flowWorld.ts"
+import { describeFinding } from "../../../../src/mirror/state/findings/finding.ts"
 
 const LONG = { timeout: 90_000 }
 const ON_SOURCE = new Set(["orders", "payments", "orders.v1"])
 const messages =
   (severity: string) => (topics: ReadonlyArray<string>, matching = 1, topicsExclude: Array<string> = []) =>
     matchTopics({
-      flow: { source: "east", topics, topicsExclude, topicMapping: new Map(), replicationPolicySeparator: "." },
+      flow: {
+        name: "f",
+        source: "east",
+        topics,
+        topicsExclude,
+        topicMapping: new Map(),
+        replicationPolicySeparator: "."
+      },
       onSource: ON_SOURCE,
       matching
     }, ["bills"])
-      .filter((finding) => finding.severity === severity).map(({ message }) => message)
-const unknown = messages("incomplete")
-const warned = messages("warn")
+      .filter((finding) => finding.severity === severity).map(describeFinding)
+const unknown = messages("problem")
+const warned = messages("risk")
 
 describe("an entry of topics", () => {
   it("causes a warning with the nearest topic if it is a pattern that matches nothing", () => {

@@ -29,12 +29,12 @@ describe("weak topics", () => {
       assert.match(replicas ?? "", /^topic __onceover_control_flow on "east" .*: it has 2 replicas instead of 3\./)
       assert.include(
         replicas,
-        `[{"topic":"__onceover_control_flow","partition":0,"replicas":[1,2,3]}]}' > reassign.json`
+        `[{"topic":"__onceover_control_flow","partition":0,"replicas":[1,2,3]}]}' && kafka-reassign-partitions.sh`
       )
       assert.match(minIsr ?? "", /--entity-name __onceover_control_flow --add-config min.insync.replicas=2$/)
       assert.match(
         unclean ?? "",
-        /kafka-configs.sh --bootstrap-server \S+:\d+ .* west.old --add-config unclean\S+=false$/
+        /kafka-configs.sh --bootstrap-server '\S+:\d+' .* west.old --add-config unclean\S+=false$/
       )
 
       const logged: Array<string> = []

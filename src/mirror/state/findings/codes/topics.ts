@@ -25,7 +25,7 @@ export const TOPIC_FINDINGS = {
     severity: "problem",
     isAcceptable: true,
     about:
-      "The comparison found lost, duplicated, altered or foreign records on the target, or could not compare a partition. `verify` lists them, and `replay` adds lost records again."
+      "The comparison found lost, duplicated, altered or foreign records on the target, or could not compare a partition. `verify` lists them, and `replay` adds lost records again. Without a comparison, `check` and the service report it for a target topic that was recreated or renamed."
   },
   "source-gap": {
     severity: "problem",

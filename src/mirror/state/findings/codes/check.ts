@@ -1,0 +1,120 @@
+/** The findings with which `check` predicts what `run` would meet, apart from those of the guards. */
+import type { FindingDefinitions } from "../definition.ts"
+
+export const CHECK_FINDINGS = {
+  "flow-unsupported": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The clusters do not offer the delivery guarantee or the group protocol that the flow asks for. The message says what is missing."
+  },
+  "guarantee-lowered": {
+    severity: "risk",
+    isAcceptable: false,
+    about: "The flow would run with a weaker delivery guarantee than it asks for. The message says why."
+  },
+  "acl-missing": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "onceover's principal lacks an ACL without which the flow cannot run. `check --print-acls` prints every grant."
+  },
+  "ledger-at-risk": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "The flow would run, but something about its ledger could cause duplicates or a stall. The message says what to change."
+  },
+  "group-config-not-set": {
+    severity: "risk",
+    isAcceptable: false,
+    about: "onceover cannot set a config of its share group. Grant the ACL, or set the config yourself."
+  },
+  "same-cluster": {
+    severity: "risk",
+    isAcceptable: false,
+    about: "The source and the target report the same cluster id. Check both addresses."
+  },
+  "other-processes": {
+    severity: "risk",
+    isAcceptable: false,
+    about: "Another process runs this flow with different settings. That is normal only during a rolling change."
+  },
+  "source-recreated": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "A source topic was deleted and recreated. `on.topic.recreated` decides whether the flow mirrors the new one."
+  },
+  "topic-left-out": {
+    severity: "risk",
+    isAcceptable: false,
+    about: "The flow does not mirror a topic that `topics` matches. The message says why."
+  },
+  "topic-not-creatable": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The target rejects a topic's name, the dead-letter topic, or every topic of the flow. Rename or exclude the topic, or fix what the broker reports."
+  },
+  "topic-unavailable": {
+    severity: "risk",
+    isAcceptable: false,
+    about: "The flow could not create, read or write a topic now. It would mirror the other topics, and keep trying."
+  },
+  "nothing-to-mirror": {
+    severity: "risk",
+    isAcceptable: false,
+    about: "The flow is disabled, or no source topic matches it."
+  },
+  "takeover-incomplete": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "MirrorMaker 2's offsets cannot be imported just as they are. The message says what the flow would do instead."
+  },
+  "client-setting": {
+    severity: "risk",
+    isAcceptable: false,
+    about: "A client setting is valid, but does not suit this cluster or group protocol."
+  },
+  "dead-letters-unmasked": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "If a transform fails, the original record goes to the dead-letter topic. To keep its payload off the target, set `errors.deadletterqueue.content: position`."
+  },
+  "schemas-unusable": {
+    severity: "problem",
+    isAcceptable: false,
+    about: "The flow could not use a schema registry in the way that `schemas.mode` requires."
+  },
+  "schema-not-copied": {
+    severity: "risk",
+    isAcceptable: false,
+    about: "A schema could not be copied or checked, so consumers on the target may be unable to decode some records."
+  },
+  "equal-offsets-blocked": {
+    severity: "problem",
+    isAcceptable: false,
+    about: "With `offsets: equal`, the flow could not write a partition's records at their source offsets."
+  },
+  "producer-id-expires": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "With `offsets: equal`, records that are older than the target's `producer.id.expiration.ms` are written slowly, and a fault can block their partition. Raise that config with the printed command."
+  },
+  "old-backlog": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "The flow has old records to mirror, and Kafka gives transaction markers the current time. On the target, their retention starts again, and a seek by time can land too early."
+  },
+  "read-committed-needed": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "Consumers on the target need `isolation.level=read_committed`, or they also read the records of aborted transactions. onceover cannot see their settings, so `check` always says this."
+  }
+} as const satisfies FindingDefinitions

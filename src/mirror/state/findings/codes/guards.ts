@@ -1,0 +1,107 @@
+/** The findings of the guards, which `run` and `check` share. */
+import type { FindingDefinitions } from "../definition.ts"
+
+export const GUARD_FINDINGS = {
+  "already-mirrored": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The flow is new to a topic whose records the target already has, so it refuses to start. Continue from the earlier mirror's offsets, or accept the duplicates with `on.already.mirrored: continue`."
+  },
+  "duplicates-possible": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "The flow is new to a topic whose target topic has records. If they are copies of the source's, the flow duplicates them."
+  },
+  "origin-deleted": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The flow is to restore a deleted topic from its copy, but the provenance header would make it drop every record. It refuses to start until you choose whether to restore them."
+  },
+  "duplicate-routes": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "Records reach a target topic through more than one cluster, and each route adds a copy. Remove a flow, or filter by the provenance header."
+  },
+  "target-empty": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The flow's group has consumed records that the target does not have, so the flow refuses to start. Use a new `group.id` to mirror everything."
+  },
+  "target-partly-empty": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "The flow's group has consumed records of some topics whose target topics are empty. The flow runs, and skips those records."
+  },
+  "endless-loop": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "Other flows of the file copy a topic back to its source while the provenance header is disabled. Enable it, or exclude the topic from one flow."
+  },
+  "ledger-unusable": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The flow cannot create or trust its ledger, for example because the topic was deleted. It refuses to start, since it could duplicate or skip records."
+  },
+  "topics-merged": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "Several source topics go to one target topic, which gets only the configs that they agree on. Set and pin the others yourself."
+  },
+  "offsets-switched": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The setting `offsets` has changed in a way that would duplicate records or leave padding, so the flow refuses to start."
+  },
+  "order-not-kept": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "The flow can reorder the records of a partition. In a compacted topic, a key can then end with an old value."
+  },
+  "timestamps-not-kept": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "A target topic overwrites timestamps, or rejects some that its source topic accepts. A rejected record blocks its partition. Change the config on the target."
+  },
+  "timestamp-defaults-differ": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "By default, Kafka 4 rejects timestamps that are more than an hour ahead, and Kafka 3 accepts them. If your producers write such timestamps, raise the target's limit, or such a record blocks its partition."
+  },
+  "two-way-groups": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "Group offsets are not synced for topics that are mirrored both ways. After a failover, reset their groups by timestamp."
+  },
+  "topic-not-selected": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "`topics` names a topic that is missing, internal or excluded by default, or it matches nothing at all. The flow runs, but `run --until-caught-up` and `verify` fail."
+  },
+  "pattern-unused": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "An entry of `topics` or `topics.exclude` has no effect. Correct or remove it, unless it is meant for future topics."
+  },
+  "weak-durability": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "A topic that the flow writes can lose acknowledged records when a broker fails. The printed commands add replicas or change its configs."
+  }
+} as const satisfies FindingDefinitions
