@@ -1,10 +1,11 @@
 /** The commands of the README and the runbooks, run by a shell as they are written, between embedded clusters. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { writeFileSync } from "node:fs"
 import { Consumer } from "../../scripts/docs/runbooks/consumer.ts"
 import { listCommands, replaceOutputs } from "../../scripts/docs/runbooks/page.ts"
-import { openReader } from "../../scripts/docs/runbooks/reader.ts"
-import { produce, readPartition, startSites } from "../../scripts/docs/runbooks/site.ts"
+import { openReader, readPage } from "../../scripts/docs/runbooks/reader.ts"
+import { produce, readPartition, readTopic, startSites } from "../../scripts/docs/runbooks/site.ts"
 import { WALKTHROUGHS } from "../../scripts/docs/runbooks/walkthroughs.ts"
 
 /** A runbook starts a dozen processes, one after the other. */
@@ -47,6 +48,26 @@ describe.concurrent("the commands as written", { timeout: TIMEOUT_MS }, () => {
       assert.deepStrictEqual(yield* translate("orders,0,4\nother,0,1\n"), { exitCode: 1, stdout: "" })
       assert.deepStrictEqual(yield* translate("orders,0,6\n"), { exitCode: 1, stdout: "" })
       assert.deepStrictEqual(yield* translate("orders,0,x\n"), { exitCode: 2, stdout: "" })
+    }))
+
+  it.live("of the masking guide bring no card number to the target", () =>
+    Effect.gen(function*() {
+      const page = "docs/guides/writing-a-transform.md"
+      const { east, west } = yield* startSites("orders")
+      const reader = yield* openReader(page, { east, west })
+      const [, sample = ""] = /^```yaml\n([^]*?)^```/m.exec(readPage(page)) ?? []
+      const file = sample.replace("east-1:9092", east.bootstrap).replace("west-1:9092", west.bootstrap)
+      writeFileSync(reader.pathOf("onceover.yaml"), `${file}http: { listen: false }\n`)
+      const toOrder = (card: string, email: string) => JSON.stringify({ id: 1, card, customer: { email } })
+      east.append("orders", 0, [{ value: "card 4111" }, { value: toOrder("4111", "ada@example.com") }])
+
+      yield* reader.run("check --sample", { prints: "****" })
+      yield* reader.run("run --until-caught-up")
+      yield* reader.run("verify")
+
+      assert.deepStrictEqual(yield* readTopic(west, "east.orders"), [toOrder("****", "****")])
+      const deadLetters = yield* readPartition(west, "orders-dead-letters", 0)
+      assert.deepStrictEqual(deadLetters.map(({ value }) => value), [""])
     }))
 })
 
