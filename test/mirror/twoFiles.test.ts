@@ -51,7 +51,7 @@ const sent = ({ chain, config, flow, ...ends }: Side, record: MirrorRecord): Mir
   const there = { ...record, topic: verdict.target }
   const plain = chain ?? makeChain([])
   const marks = needsProvenance(config, flow, ends, record.topic)
-  const outcome = (marks ? withProvenance(plain, ends) : plain).apply(there) as TransformOutcome
+  const outcome = (marks ? withProvenance(plain, ends, record.topic) : plain).apply(there) as TransformOutcome
   return outcome.kind === "keep" ? outcome.record : null
 }
 

@@ -7,6 +7,7 @@ import { size } from "../../util/offsetRanges.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
+import { addAmbiguous } from "./ambiguous.ts"
 import { countBacklog, readBacklog } from "./backlog.ts"
 import { findCandidates } from "./candidates.ts"
 import {
@@ -55,6 +56,8 @@ interface SourceSums {
   readonly targets: Map<string, { readonly sums: Sums; readonly sourceTopics: Set<string> }>
   /** By source topic. */
   readonly skipped: Map<string, Skipped>
+  /** A record's provenance header names the target. */
+  hasLoopedBack: boolean
 }
 
 const addTarget = ({ targets }: SourceSums, targetTopic: string, sourceTopic: string): Sums => {
@@ -70,7 +73,7 @@ const sumSources = Effect.fnUntraced(function*(
   hashing: HashOptions
 ): Effect.fn.Return<SourceSums, WireError> {
   comparison.onMore(lengthOf(sources))
-  const result: SourceSums = { targets: new Map(), skipped: new Map() }
+  const result: SourceSums = { targets: new Map(), skipped: new Map(), hasLoopedBack: false }
   const hasher = new RecordHasher(hashing)
   const deadLetters = comparison.limitsRetries === true ? yield* comparison.deadLetters : null
   for (const source of sources) {
@@ -90,7 +93,8 @@ const sumSources = Effect.fnUntraced(function*(
       error instanceof RetriesExhausted &&
       deadLetters?.has({ ...source, offset: record.offset }, digestParts(record, true)) !== true
     yield* readExpected(comparison.source, source, {
-      keep: (topic, record) => {
+      keep: (topic, record, loopedBack) => {
+        result.hasLoopedBack ||= loopedBack
         skipped.last = record.offset
         if (isOptional(source, record.offset)) return countOptional(record)
         const hash = hasher.hash(record)
@@ -296,7 +300,7 @@ const compareSums = (comparison: Comparison, task: TargetTask, pair: RangePair, 
           records: expected.total
         }
         : null
-    return {
+    const compared: Compared = {
       pair,
       reached,
       report: {
@@ -331,6 +335,9 @@ const compareSums = (comparison: Comparison, task: TargetTask, pair: RangePair, 
         problem
       }
     }
+    if (!sourceSums.hasLoopedBack || buckets.length === 0) return compared
+    const checked = yield* addAmbiguous(comparison, pair, compared.report)
+    return { pair, reached: checked.equal ? reached : null, report: checked }
   })
 
 const compareTarget = (comparison: Comparison, task: TargetTask): Effect.Effect<Compared, WireError> =>

@@ -1,8 +1,8 @@
 /** Computes the records that the target should hold, with the same transforms and provenance header as a lane. */
 import type { Effect } from "effect"
 import { type RangeReadOptions, readRange } from "../../kafka/group/fetch/rangeReader.ts"
-import { rewindProvenance } from "../../mirror/state/topics/provenance.ts"
-import { failUnlessDropped } from "../../mirror/records/transforms/chain.ts"
+import { removeProvenance } from "../../mirror/state/topics/provenanceHeader.ts"
+import { failUnlessDropped, LOOPING } from "../../mirror/records/transforms/chain.ts"
 import type { TransformOutcome } from "../../mirror/records/transforms/transform.ts"
 import { contains } from "../../util/offsetRanges.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
@@ -35,7 +35,7 @@ const visit = (outcome: TransformOutcome, original: Rec, visitor: ExpectedVisito
 
 /** A failed record is reported as it is in `sourceRecords`, because the dead-letter topic has those bytes. */
 const visitTransformed = (
-  { chain, partition, targetClusterId, targetTopic }: SourceRange,
+  { chain, origins, partition, targetClusterId, targetTopic }: SourceRange,
   { failures, records }: MappedRecords,
   visitor: ExpectedVisitor,
   sourceRecords = records
@@ -48,18 +48,17 @@ const visitTransformed = (
     }
     return
   }
-  // The transforms drop a record that came from the target. It is expected there with the headers that it had before it was
-  // mirrored.
-  const originals = records.map((record) => targetClusterId === null ? null : rewindProvenance(record, targetClusterId))
-  const outcomes = records.map((record) => {
-    const [input, failure] = [{ ...record, topic: targetTopic, partition }, failures?.get(record)]
+  const outcomes = records.map((record, i) => {
+    const origin = origins?.read(sourceRecords[i] as Rec)
+    if (origin?.path.some((id) => id === targetClusterId) === true) return LOOPING
+    const headers = origin?.kind === "inherited" ? removeProvenance(record.headers) : record.headers
+    const [input, failure] = [{ ...record, headers, topic: targetTopic, partition }, failures?.get(record)]
     return failure === undefined ? chain.apply(input) : failUnlessDropped(chain, input, failure)
   })
   const visitAll = (resolved: ReadonlyArray<TransformOutcome>): void => {
     for (const [i, outcome] of resolved.entries()) {
-      const original = originals[i] ?? null
-      if (original === null) visit(outcome, (outcome.kind === "failed" ? sourceRecords : records)[i] as Rec, visitor)
-      else visitor.keep(targetTopic, original, true)
+      if (outcome === LOOPING) visitor.keep(targetTopic, records[i] as Rec, true)
+      else visit(outcome, (outcome.kind === "failed" ? sourceRecords : records)[i] as Rec, visitor)
     }
   }
   return outcomes.some((outcome) => outcome instanceof Promise)
@@ -88,13 +87,13 @@ export const readExpected = (
     return done instanceof Promise ? done.then(() => true) : true
   })
 
-/** Reads [from, to) of a target partition. */
+/** Reads [from, to) of a partition, without transforms. */
 export const readActual = (
-  target: RangeReadOptions,
-  range: TargetRange,
+  reading: RangeReadOptions,
+  range: SourceRange | TargetRange,
   onRecord: (record: Rec) => void
 ): Effect.Effect<void, WireError> =>
-  readRange(target, range, (records) => {
+  readRange(reading, range, (records) => {
     for (const record of records) onRecord(record)
     return true
   })

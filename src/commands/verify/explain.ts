@@ -4,7 +4,7 @@
  * writers.
  */
 import { Effect } from "effect"
-import { isProvenance } from "../../mirror/state/topics/provenance.ts"
+import { isProvenance } from "../../mirror/state/topics/provenanceHeader.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { hashName, RecordHasher } from "./digest.ts"
 import { readActual } from "./expected.ts"

@@ -20,11 +20,13 @@ import { describeTopicConfigs } from "../../kafka/admin/describeConfigs.ts"
 import { endOffsets, offsetsAtTime, startOffsets } from "../../kafka/admin/listOffsets.ts"
 import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
 import { findDeletedOrigins } from "../../mirror/tasks/guards/deletedOrigin.ts"
-import { readProvenance, needsProvenance, withProvenance } from "../../mirror/state/topics/provenance.ts"
+import { needsProvenance } from "../../mirror/state/topics/provenance.ts"
+import { OriginReader } from "../../mirror/state/topics/provenanceHeader.ts"
 import { partitionIndexes, partitionName } from "../../kafka/wire/partitionName.ts"
 import { watchOtherWriters } from "../../mirror/state/topics/sharedTargets.ts"
 import { readIdentities } from "../../mirror/state/topics/topicIds.ts"
 import { loopsBack } from "../../mirror/state/topics/topology.ts"
+import { EMPTY_CHAIN } from "../../mirror/records/transforms/chain.ts"
 import { predictTargetTopic } from "../../mirror/records/transforms/routed.ts"
 import { awaitSourceBounds, awaitStableEnds, type SourceBounds } from "./bounds.ts"
 import type { Bound, VerifyOptions } from "./options.ts"
@@ -49,6 +51,9 @@ export interface PlanRequest extends Pick<ConnectedFlow, "config" | "flow" | "cl
 }
 
 const isRouted = (flow: ResolvedFlow): boolean => listRepeatable(flow).some(mayReroute)
+
+const copiesVerbatim = ({ isolationLevel, schemas, transforms }: ResolvedFlow): boolean =>
+  transforms.length === 0 && schemas === null && isolationLevel === "read_committed"
 
 /** Resolves `--from` or `--to` to an offset for each partition name. */
 const resolveBound = (
@@ -133,9 +138,11 @@ const planSource = (request: PlanRequest, topic: MirroredTopic, partition: numbe
     leaderEpoch: facts.metadata.get(topic.source)?.partitions[partition]?.leaderEpoch,
     isVerbatim: chain === null && request.mapIds === undefined && comparesContents(flow),
     targetTopic: topic.target,
-    chain: setsProvenance ? withProvenance(chain, clusters) : chain,
+    chain: setsProvenance ? chain ?? EMPTY_CHAIN : chain,
     mapIds: request.mapIds,
     targetClusterId: setsProvenance ? clusters.targetId : null,
+    origins: setsProvenance ? new OriginReader(clusters.sourceId, topic.source) : undefined,
+    arrivesUnchanged: setsProvenance && config.flows.every(copiesVerbatim) && loopsBack(config, flow, topic.source),
     notes: [
       ...(start > logStart
         ? [`compared from offset ${start}, where this direction began`]
@@ -246,7 +253,8 @@ const findOtherWriters = (
     const isHub = sources.some(({ topicId }) => isShared(targetTopic, topicId))
     if (sources.some(({ targetClusterId }) => targetClusterId === null)) return isHub ? "unmarked" : null
     const isTwoWay = hasInboundFlow && sources.some(({ topic }) => loopsBack(config, flow, topic))
-    return isHub || isTwoWay ? ({ headers }) => readProvenance(headers).at(-1) !== clusters.sourceId : null
+    const origins = new OriginReader(clusters.targetId, targetTopic)
+    return isHub || isTwoWay ? (record) => origins.read(record).path.at(-1) !== clusters.sourceId : null
   }
 }
 

@@ -3,6 +3,7 @@ import type { Effect } from "effect"
 import type { PartitionRange, RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
 import { keptBelow, type Replay } from "../../mirror/state/commandRecords/replays.ts"
 import type { Runs } from "../../mirror/guarantees/offsets/runs.ts"
+import type { OriginReader } from "../../mirror/state/topics/provenanceHeader.ts"
 import type { TransformChain } from "../../mirror/records/transforms/chain.ts"
 import type { TransformOutcome } from "../../mirror/records/transforms/transform.ts"
 import type { RangeSet } from "../../util/offsetRanges.ts"
@@ -73,6 +74,10 @@ export interface SourceRange extends LogRange {
   readonly mapIds?: MapIds | undefined
   /** The target's cluster id if the flow sets the provenance header, otherwise null. */
   readonly targetClusterId: string | null
+  /** Present if the flow sets the provenance header. */
+  readonly origins?: OriginReader | undefined
+  /** The file has the flows that bring the target's records here, and none of its flows changes a record. */
+  readonly arrivesUnchanged?: boolean
   /** Why the range does not cover the whole log. */
   readonly notes: ReadonlyArray<string>
 }

@@ -74,6 +74,8 @@ export interface VerifiedPartition {
   /** On the target only. */
   readonly foreign: number
   readonly stale: number
+  /** Records that the target lacks although their provenance header says that they came from it. Absent if there are none. */
+  readonly ambiguous?: number
   /** Records that the source held when `verify` started, and that a stalled flow has not mirrored. */
   readonly backlog: number
   readonly explained: Explained

@@ -21,8 +21,7 @@ import { makeLaneSource } from "./laneSource.ts"
 import { TopicTurns, withTurns } from "../records/lane/topicTurns.ts"
 import { makeLimitReporter } from "../status/brokerLimits.ts"
 import { makeLaneReporter, makeFetchErrorReporter } from "../records/lane/laneReporter.ts"
-import { isLooping, needsProvenance, withProvenance } from "../state/topics/provenance.ts"
-import type { Header } from "../records/transforms/transform.ts"
+import { needsProvenance, withProvenance } from "../state/topics/provenance.ts"
 import { Clusters, Control, Flow, Guarantee, Ledger, Monitor, OffsetMap, Routing, Schemas, Topics } from "./services.ts"
 import { openEqualLane } from "./equalLane.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
@@ -58,10 +57,6 @@ export const runLanes = Effect.fnUntraced(
 
     const makeTargetResolver = () => {
       const chain = makeLaneChain()
-      const provenanceRules = {
-        chain: withProvenance(chain, clusters),
-        isLooping: (headers: ReadonlyArray<Header>) => isLooping(headers, clusters.targetId)
-      }
       return Effect.fnUntraced(
         function*(topic: string, partition: number, topicId: string): Effect.fn.Return<TargetLookup, WireError> {
           const resolved = topics.resolveTarget(topic, topicId)
@@ -70,8 +65,8 @@ export const runLanes = Effect.fnUntraced(
           if (problem !== null) return { ok: false, reason: `the target topic is not available: ${problem}` } as const
           const waiting = schemas?.whyBlocked(topic) ?? null
           if (waiting !== null) return { ok: false, reason: waiting } as const
-          const rules = needsProvenance(config, flow, clusters, topic) ? provenanceRules : { chain }
-          return { ok: true, rules: { targetTopic: resolved.target, ...rules } } as const
+          const steps = needsProvenance(config, flow, clusters, topic) ? withProvenance(chain, clusters, topic) : chain
+          return { ok: true, rules: { targetTopic: resolved.target, chain: steps } } as const
         }
       )
     }

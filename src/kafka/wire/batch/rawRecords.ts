@@ -86,6 +86,7 @@ export class RawRecords {
   offset = -1
   /** The timestamp that consumers see. */
   time: Time = 0
+  readonly hasAppendTime: boolean
   /** The position of the key's length prefix. Key, value and headers follow. */
   keyAt = 0
   headersAt = 0
@@ -96,7 +97,6 @@ export class RawRecords {
   readonly #scratch: Scratch | undefined
   readonly #baseOffset: number
   readonly #baseTime: Time
-  readonly #hasAppendTime: boolean
   #left: number
 
   /**
@@ -112,8 +112,8 @@ export class RawRecords {
     } catch (error) {
       throw corrupt(baseOffset, error)
     }
-    this.#hasAppendTime = view.timestampType === "logAppend"
-    this.#baseTime = readTime(view, this.#hasAppendTime ? at.maxTimestamp : at.baseTimestamp)
+    this.hasAppendTime = view.timestampType === "logAppend"
+    this.#baseTime = readTime(view, this.hasAppendTime ? at.maxTimestamp : at.baseTimestamp)
     this.#reader = new RecordReader(this.bytes)
     this.#view = view
     this.#scratch = scratch
@@ -160,7 +160,7 @@ export class RawRecords {
     const end = reader.position + length
     reader.byte() // record attributes: none are defined
     const timeDelta = reader.long()
-    this.time = this.#hasAppendTime ? this.#baseTime : timeAfter(this.#baseTime, timeDelta)
+    this.time = this.hasAppendTime ? this.#baseTime : timeAfter(this.#baseTime, timeDelta)
     const offsetDelta = reader.varint()
     if (offsetDelta < 0 || offsetDelta > this.#view.lastOffsetDelta) {
       refuse(`a record's offset delta ${offsetDelta} is outside the batch's range (0 to ${this.#view.lastOffsetDelta})`)

@@ -20,6 +20,8 @@ export type { RecordHeader }
 
 export interface Rec extends RecordContent {
   readonly offset: number
+  /** True if the broker has set the timestamp (LogAppendTime). */
+  readonly hasAppendTime?: boolean
 }
 
 /**
@@ -34,7 +36,8 @@ export const decodeRecords = (batch: BatchView, limit = defaultDecompressionLimi
   const records: Array<Rec> = []
   while (cursor.next()) {
     const { key, value } = cursor.keyAndValue
-    records.push({ offset: cursor.offset, timestamp: BigInt(cursor.time), key, value, headers: cursor.headers })
+    const record = { offset: cursor.offset, timestamp: BigInt(cursor.time), key, value, headers: cursor.headers }
+    records.push(cursor.hasAppendTime ? { ...record, hasAppendTime: true } : record)
   }
   return records
 }

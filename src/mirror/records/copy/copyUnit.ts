@@ -4,7 +4,7 @@
  */
 import type { OffsetRange } from "../../../util/offsetRanges.ts"
 import type { SourcePartition, TopicPartition } from "../../../kafka/wire/partitionName.ts"
-import type { Header, MirrorRecord } from "../transforms/transform.ts"
+import type { MirrorRecord } from "../transforms/transform.ts"
 import type { TransformChain } from "../transforms/chain.ts"
 
 /** One record batch for one target partition. */
@@ -77,8 +77,6 @@ export interface CopyRules {
   readonly targetTopic: string
   /** null if the flow has no transforms. */
   readonly chain: TransformChain | null
-  /** Whether the chain drops a record to prevent a loop. */
-  readonly isLooping?: (headers: ReadonlyArray<Header>) => boolean
   /** True if partition order must be preserved. A retriable failure then stops the copy. */
   readonly ordered: boolean
   /** If true, the copy stops before the next call of the chain. It always makes the first call. */

@@ -18,15 +18,15 @@ import {
 import { type DeliveredBatch, type Delivery, lastOffsetOf } from "../sources/delivery.ts"
 import { type BatchGroup, MAX_MERGED_BYTES, Cursor, MAX_DECOMPRESSED_MERGE_BYTES } from "./planBatches.ts"
 import { at, type BatchView, crcsAreValid } from "../../../kafka/wire/batch/recordBatch.ts"
-import type { TransformChain } from "../transforms/chain.ts"
-import type { Envelope, MirrorRecord, TransformOutcome } from "../transforms/transform.ts"
+import { LOOPING, type LoopCheck, type TransformChain } from "../transforms/chain.ts"
+import type { Envelope, Header, MirrorRecord, TransformOutcome } from "../transforms/transform.ts"
 import { yieldIfDue } from "./yieldEventLoop.ts"
 
 const deliveryCountAt = (delivery: Delivery, offset: number): number =>
   delivery.ranges.find((range) => offset >= range.first && offset <= range.last)?.deliveryCount ?? 1
 
-/** Returns the topic and headers that the cursor's record is written with, or null to drop it. */
-type Relabel = (records: RawRecords) => Envelope | null
+/** Returns the topic and headers that a record is written with, or null to drop it. */
+type Relabel = (headers: ReadonlyArray<Header>, isTombstone: boolean) => Envelope | null
 
 const PRESENT = true
 
@@ -36,13 +36,21 @@ const makeRelabel = ({ chain, targetTopic: topic }: CopyRules): Relabel | null =
   if (onEnvelope === undefined) return null
   // Most records have a value and no headers. They share one result, whose headers the batch writer encodes once.
   let plain: Envelope | null = null
-  return ({ headers, isTombstone }) =>
+  return (headers, isTombstone) =>
     headers.length === 0 && !isTombstone
       ? plain ??= onEnvelope({ topic, headers, value: PRESENT })
       : onEnvelope({ topic, headers, value: isTombstone ? null : PRESENT })
 }
 
-const copyRelabelled = (records: RawRecords, envelope: Envelope | null, decoded: Decoded): void => {
+const copyRelabelled = (
+  records: RawRecords,
+  relabel: Relabel,
+  loopCheck: LoopCheck | undefined,
+  decoded: Decoded
+): void => {
+  const headers = loopCheck === undefined ? records.headers : loopCheck.admit(records)
+  if (headers === null) decoded.looping++
+  const envelope = headers === null ? null : relabel(headers, records.isTombstone)
   push(decoded.accept, records.offset)
   if (envelope === null) {
     decoded.filtered++
@@ -50,8 +58,13 @@ const copyRelabelled = (records: RawRecords, envelope: Envelope | null, decoded:
   }
   const { offsets, writer } = getBatch(decoded, envelope.topic)
   push(offsets, records.offset)
-  writer.copy(records, envelope.headers)
+  writer.copy(records, loopCheck?.stamp(records, envelope) ?? envelope.headers)
 }
+
+/** Returns false if a record needs the chain's `apply`. The cursor is then unusable. */
+const patchInPlace = (records: RawRecords, { inPlace, loopCheck }: TransformChain): boolean =>
+  inPlace === undefined ||
+  records.patchAll((bytes, keyAt, end) => loopCheck?.needsOriginal(records) !== true && inPlace(bytes, keyAt, end))
 
 const keep = (decoded: Decoded, offset: number, outcome: TransformOutcome): void => {
   push(decoded.accept, offset)
@@ -126,7 +139,7 @@ const decodePart = async (
   let expected = range?.first ?? 0
   let records = new RawRecords(batch.view, batch.baseOffset, scratch)
   let relabel = fastPath
-  if (relabel !== null && chain?.inPlace !== undefined && !records.patchAll(chain.inPlace)) {
+  if (relabel !== null && chain !== null && !patchInPlace(records, chain)) {
     records = new RawRecords(batch.view, batch.baseOffset, scratch)
     relabel = null
   }
@@ -142,20 +155,27 @@ const decodePart = async (
     if (offset > expected) gaps.push({ first: expected, last: offset - 1 })
     expected = offset + 1
     if (relabel !== null) {
-      const envelope = relabel(records)
-      if (envelope === null && rules.isLooping?.(records.headers) === true) decoded.looping++
-      copyRelabelled(records, envelope, decoded)
+      copyRelabelled(records, relabel, chain?.loopCheck, decoded)
       continue
     }
     if (rules.isOutOfTime?.() === true) {
       decoded.stoppedAt = offset
       return
     }
-    const { headers, keyAndValue: { key, value }, time } = records
-    const original = { topic: targetTopic, partition, offset, timestamp: BigInt(time), key, value, headers }
+    const { hasAppendTime, headers, keyAndValue: { key, value }, time } = records
+    const original = {
+      topic: targetTopic,
+      partition,
+      offset,
+      timestamp: BigInt(time),
+      hasAppendTime,
+      key,
+      value,
+      headers
+    }
     const applied = (chain as TransformChain).apply(original)
     const outcome = applied instanceof Promise ? await applied : applied
-    if (outcome.kind === "drop" && rules.isLooping?.(headers) === true) decoded.looping++
+    if (outcome === LOOPING) decoded.looping++
     if (outcome.kind === "failed") {
       failures.push({
         original: copyRecord(original),

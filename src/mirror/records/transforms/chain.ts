@@ -4,7 +4,16 @@
  * The chain never throws or rejects. An error from a transform becomes a "failed" outcome. It is retriable if
  * `error.retriable === true` or, following Connect's convention, the error is named RetriableError or RetriableException.
  */
-import type { Envelope, InPlace, MirrorRecord, OnEnvelope, TransformStep, TransformOutcome } from "./transform.ts"
+import type { RawRecords } from "../../../kafka/wire/batch/rawRecords.ts"
+import type {
+  Envelope,
+  Header,
+  InPlace,
+  MirrorRecord,
+  OnEnvelope,
+  TransformStep,
+  TransformOutcome
+} from "./transform.ts"
 
 export interface TransformChain {
   /** Returns a promise only if a transform is asynchronous, which avoids allocating one per record. */
@@ -17,6 +26,19 @@ export interface TransformChain {
   readonly route?: OnEnvelope | undefined
   /** A first step of the fast path. If present, `apply` is equivalent to this step followed by `onEnvelope`. */
   readonly inPlace?: InPlace
+  /** Present if the chain prevents loops. `apply` includes these steps, and the fast path takes them around `onEnvelope`. */
+  readonly loopCheck?: LoopCheck
+}
+
+export interface LoopCheck {
+  /** Returns the headers that the transforms see, or null if the cursor's record came through the target. */
+  readonly admit: (records: RawRecords) => ReadonlyArray<Header> | null
+  /** Returns the headers to write, which are valid until the next call. */
+  readonly stamp: (records: RawRecords, transformed: Envelope) => ReadonlyArray<Header>
+  /** True if `admit` must see the record as the source has it, so that `inPlace` must not change it. */
+  readonly needsOriginal: (records: RawRecords) => boolean
+  /** Replaces the steps between `admit` and `stamp`. Only those may change a record. */
+  readonly mapInner: (change: (inner: TransformChain) => TransformChain) => TransformChain
 }
 
 export const isRetriable = (error: unknown): error is Error =>
@@ -29,6 +51,8 @@ const failed = (transform: string, thrown: unknown): TransformOutcome => {
 }
 
 export const DROP: TransformOutcome = { kind: "drop" }
+/** The outcome for a record that came through the target. Compare it by identity. */
+export const LOOPING: TransformOutcome = { kind: "drop" }
 
 /** For a step before the chain: its failure does not matter if the chain drops the record. */
 export const failUnlessDropped = (

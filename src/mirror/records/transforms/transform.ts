@@ -30,6 +30,8 @@ export interface MirrorRecord extends Envelope {
   readonly offset: number
   /** The source record's timestamp, in milliseconds since the epoch. */
   readonly timestamp: bigint
+  /** True if the broker has set the timestamp (LogAppendTime). */
+  readonly hasAppendTime?: boolean
   readonly key: Buffer | null
   readonly value: Buffer | null
 }

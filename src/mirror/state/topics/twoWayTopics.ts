@@ -18,7 +18,7 @@ import type { WireError } from "../../../kafka/wire/errors.ts"
 import { isRetriable } from "../../../kafka/wire/retry.ts"
 import { partitionIndexes, partitionName } from "../../../kafka/wire/partitionName.ts"
 import { flowOfControlTopic } from "../controlTopic/controlLog.ts"
-import { readProvenance } from "./provenance.ts"
+import { OriginReader } from "./provenanceHeader.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { listStoredRoutes } from "./targetIds.ts"
 import { loopsBack } from "./topology.ts"
@@ -103,9 +103,10 @@ const sampleHeaders = Effect.fnUntraced(function*(
   topic: MirroredTopic,
   { sampled, written }: Evidence
 ) {
+  const origins = new OriginReader(yield* source.clusterId, topic.source)
   const firstPartitions = { ...topic, partitions: Math.min(topic.partitions, SAMPLED_PARTITIONS) }
-  const isComplete = yield* readTail(source, firstPartitions, (end) => end - SAMPLED_OFFSETS, ({ headers }) => {
-    if (readProvenance(headers).includes(targetId)) written.add(topic.source)
+  const isComplete = yield* readTail(source, firstPartitions, (end) => end - SAMPLED_OFFSETS, (record) => {
+    if (origins.read(record).path.includes(targetId)) written.add(topic.source)
   })
   if (isComplete) sampled.add(topic.source)
 })

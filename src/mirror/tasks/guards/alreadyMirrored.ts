@@ -31,7 +31,7 @@ import {
   readFlowLedger,
   type OtherFlow
 } from "../../guarantees/ledgerLifecycle/otherFlows.ts"
-import { PROVENANCE_HEADER } from "../../state/topics/provenance.ts"
+import { PROVENANCE_HEADER } from "../../state/topics/provenanceHeader.ts"
 import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 import { readIdentities } from "../../state/topics/topicIds.ts"
 import type { Facts } from "./facts.ts"

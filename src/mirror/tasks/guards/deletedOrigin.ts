@@ -6,9 +6,11 @@ import { Effect } from "effect"
 import { fetchStartedOffsets } from "../../../kafka/admin/groupOffsets.ts"
 import { startOf } from "../../../config/flowStart.ts"
 import { listTopics } from "../../../util/plural.ts"
+import { ZERO_UUID } from "../../../kafka/wire/protocol/schema.ts"
 import { wasRecreated } from "../../../kafka/wire/topicId.ts"
 import { listFlowsWritingTo } from "../../guarantees/ledgerLifecycle/otherFlows.ts"
-import { needsProvenance, PROVENANCE_HEADER, readProvenance } from "../../state/topics/provenance.ts"
+import { needsProvenance } from "../../state/topics/provenance.ts"
+import { OriginReader, PROVENANCE_HEADER } from "../../state/topics/provenanceHeader.ts"
 import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 import { findCopy, openLogs, readFrom, SEARCH_CONCURRENCY } from "./copies.ts"
 import type { Facts } from "./facts.ts"
@@ -31,15 +33,20 @@ export const findDeletedOrigins = Effect.fnUntraced(
     )
     const isDeleted = Effect.fnUntraced(function*({ source: name }: MirroredTopic) {
       const logs = targets.get(name) ?? []
+      const inbound = routes.get(name) ?? []
       const isUnused = logs.every(({ end }) => end === 0)
-      if (!isUnused && !routes.get(name)?.some(({ sourceId }) => wasRecreated(sourceId, logs[0]?.topicId ?? ""))) {
-        return false
-      }
+      const isReplaced = inbound.some(({ sourceId }) => wasRecreated(sourceId, logs[0]?.topicId ?? ""))
+      if (!isUnused && !isReplaced) return false
       const source = sources.get(name)?.find(({ stable, start }) => stable > start)
       if (source === undefined) return false
-      const copy = (yield* readFrom(source, 0)).findLast(({ headers }) =>
-        readProvenance(headers).includes(clusters.targetId)
-      )
+      // A header without a seal may be inherited. It is, if the flows show that no lost topic was mirrored to this one.
+      const isIntact = routes.size > 0 &&
+        inbound.every(({ sourceId }) => sourceId !== ZERO_UUID && sourceId === logs[0]?.topicId)
+      const origins = new OriginReader(clusters.sourceId, name)
+      const copy = (yield* readFrom(source, 0)).findLast((record) => {
+        const { kind, path } = origins.read(record)
+        return path.includes(clusters.targetId) && (kind === "sealed" || !isIntact)
+      })
       const target = logs[source.partition]
       if (copy === undefined || target === undefined) return copy !== undefined
       const original = yield* findCopy(target, copy)

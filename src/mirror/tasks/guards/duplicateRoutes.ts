@@ -5,7 +5,7 @@
  */
 import { Effect } from "effect"
 import { listTopics } from "../../../util/plural.ts"
-import { PROVENANCE_HEADER } from "../../state/topics/provenance.ts"
+import { PROVENANCE_HEADER } from "../../state/topics/provenanceHeader.ts"
 import { findDuplicateRoute } from "../../state/topics/topology.ts"
 import type { Guard } from "./guard.ts"
 import { aboutFlow, makeFindings } from "../../state/findings/finding.ts"

@@ -6,7 +6,8 @@ import { Effect } from "effect"
 import type { Rec } from "../../../kafka/wire/batch/records.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { ProtocolError } from "../../../kafka/wire/protocol/bytes.ts"
-import { readProvenance, needsProvenance, isLooping } from "../../state/topics/provenance.ts"
+import { needsProvenance } from "../../state/topics/provenance.ts"
+import { readProvenance, OriginReader } from "../../state/topics/provenanceHeader.ts"
 import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 import { findOffsetSince, openLogs, type PartitionLog, readFrom, SEARCH_CONCURRENCY } from "./copies.ts"
 import type { GuardContext } from "./facts.ts"
@@ -63,9 +64,13 @@ const hasCopiedBack: Comparison = Effect.fnUntraced(function*(sources, targets, 
 })
 
 const hasCopiedEarlier: Comparison = Effect.fnUntraced(function*(sources, targets, droppedFrom) {
-  const isMirrored = ({ headers }: Rec): boolean => droppedFrom === null || !isLooping(headers, droppedFrom)
+  const isMirrored = ({ headers }: Rec): boolean =>
+    droppedFrom === null || !readProvenance(headers).includes(droppedFrom)
   for (const target of samplePartitions(targets)) {
-    const latest = yield* readFrom(target, target.stable - SAMPLED_OFFSETS)
+    // An application that runs on both clusters derives equal records, which are not copies.
+    const origins = new OriginReader(yield* target.cluster.clusterId, target.topic)
+    const tail = yield* readFrom(target, target.stable - SAMPLED_OFFSETS)
+    const latest = tail.filter((record) => origins.read(record).kind !== "inherited")
     const timeMs = latest.at(-1)?.timestamp
     if (timeMs === undefined) continue
     const copies = new Set(latest.map(fingerprint))

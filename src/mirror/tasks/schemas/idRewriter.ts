@@ -149,6 +149,7 @@ export class IdRewriter {
 
   /** Puts the rewriting in front of a chain. */
   prependTo(chain: TransformChain | null): TransformChain {
+    if (chain?.loopCheck !== undefined) return chain.loopCheck.mapInner((inner) => this.prependTo(inner))
     const { apply, concurrency, onEnvelope } = chain ?? EMPTY_CHAIN
     return {
       concurrency,

@@ -2,7 +2,8 @@ import fc from "fast-check"
 import { assert, describe, it } from "vitest"
 import { copyDelivery } from "../../../../src/mirror/records/copy/copy.ts"
 import type { CopiedDelivery, CopyRules } from "../../../../src/mirror/records/copy/copyUnit.ts"
-import { isLooping, PROVENANCE_HEADER, withProvenance } from "../../../../src/mirror/state/topics/provenance.ts"
+import { withProvenance } from "../../../../src/mirror/state/topics/provenance.ts"
+import { PROVENANCE_HEADER } from "../../../../src/mirror/state/topics/provenanceHeader.ts"
 import { makeBuiltin } from "../../../../src/mirror/records/transforms/builtin.ts"
 import { makeChain, type TransformChain } from "../../../../src/mirror/records/transforms/chain.ts"
 import { makePredicate, withPredicate } from "../../../../src/mirror/records/transforms/predicates.ts"
@@ -52,7 +53,7 @@ describe("transforms that need only the envelope", () => {
           ])
           const ends = { sourceId: "east", targetId: "west" }
           const [light, plain] = provenance
-            ? [withProvenance(chain, ends), withProvenance(whole, ends)]
+            ? [withProvenance(chain, ends, "orders"), withProvenance(whole, ends, "orders")]
             : [chain, whole]
           assert.isUndefined(plain.onEnvelope)
           assert.deepStrictEqual(await copyDelivery(given, rules(light)), await copyDelivery(given, rules(plain)))
@@ -68,8 +69,8 @@ it("counts looping records apart from those that a transform drops", async () =>
   const records = ["west", "north", "west"].map((cluster, n) => ({ ...rec(n, "v"), headers: from(cluster) }))
   const given = delivery([[0, 2]], [storedBatch(records, "none")])
   for (const filter of [builtin("Filter"), { name: "whole", apply: () => null }]) {
-    const chain = withProvenance(makeChain([filter]), { sourceId: "east", targetId: "west" })
-    const { units } = await copyDelivery(given, { ...rules(chain), isLooping: (headers) => isLooping(headers, "west") })
+    const chain = withProvenance(makeChain([filter]), { sourceId: "east", targetId: "west" }, "orders")
+    const { units } = await copyDelivery(given, rules(chain))
     assert.deepStrictEqual(units.map(({ filtered, looping }) => [filtered, looping]), [[3, 2]])
   }
 })

@@ -2,14 +2,14 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import type { ResolvedConfig } from "../../../../src/config/types.ts"
-import {
-  readProvenance,
-  needsProvenance,
-  PROVENANCE_HEADER,
-  withProvenance
-} from "../../../../src/mirror/state/topics/provenance.ts"
-import { makeChain } from "../../../../src/mirror/records/transforms/chain.ts"
+import { needsProvenance, withProvenance } from "../../../../src/mirror/state/topics/provenance.ts"
+import { readProvenance, PROVENANCE_HEADER } from "../../../../src/mirror/state/topics/provenanceHeader.ts"
+import { EMPTY_CHAIN, makeChain, type TransformChain } from "../../../../src/mirror/records/transforms/chain.ts"
 import type { MirrorRecord, TransformOutcome } from "../../../../src/mirror/records/transforms/transform.ts"
+import { crc32c } from "../../../../src/kafka/wire/batch/crc32c.ts"
+import { at } from "../../../../src/kafka/wire/batch/recordBatch.ts"
+import { copyDelivery } from "../../../../src/mirror/records/copy/copy.ts"
+import { delivery, storedBatch } from "../../batches.ts"
 import { flowOf, loadFlow } from "../../../kit/configFile.ts"
 
 const record = (headers: MirrorRecord["headers"] = []): MirrorRecord => ({
@@ -28,7 +28,7 @@ const header = (key: string, value: string | null) => ({
 
 /** The record as it arrives on the target. Null if it was dropped. */
 const hop = (from: string, to: string, given: MirrorRecord): MirrorRecord | null => {
-  const outcome = withProvenance(null, { sourceId: from, targetId: to })
+  const outcome = withProvenance(null, { sourceId: from, targetId: to }, given.topic)
     .apply(given) as TransformOutcome
   return outcome.kind === "keep" ? outcome.record : null
 }
@@ -52,18 +52,85 @@ describe("a record", () => {
   it("keeps its other headers in order, followed by one provenance header", () => {
     const given = record([header("x", "1"), header(PROVENANCE_HEADER, "A"), header("x", null)])
     const there = hop("B", "C", given) as MirrorRecord
-    assert.deepStrictEqual(there.headers, [header("x", "1"), header("x", null), header(PROVENANCE_HEADER, "A,B")])
+    assert.deepStrictEqual(there.headers, [
+      header("x", "1"),
+      header("x", null),
+      header(PROVENANCE_HEADER, "A,@bd19e47f9043395a8c97000000,B")
+    ])
   })
 
   it("gets the header after the transforms, so that none of them can remove it", () => {
     const strip = makeChain([{ name: "strip", apply: (one) => ({ ...one, headers: [] }) }])
     const slow = makeChain([{ name: "slow", apply: (one) => Promise.resolve({ ...one, headers: [] }) }])
     const ends = { sourceId: "B", targetId: "C" }
-    const outcome = withProvenance(strip, ends).apply(record()) as TransformOutcome
+    const outcome = withProvenance(strip, ends, "t").apply(record()) as TransformOutcome
     assert.deepStrictEqual(outcome.kind === "keep" ? readProvenance(outcome.record.headers) : null, ["B"])
-    return Promise.resolve(withProvenance(slow, ends).apply(record())).then((late) => {
+    return Promise.resolve(withProvenance(slow, ends, "t").apply(record())).then((late) => {
       assert.deepStrictEqual(late.kind === "keep" ? readProvenance(late.record.headers) : null, ["B"])
     })
+  })
+})
+
+/** What the releases up to 0.3.0 do. */
+const releasedHop: typeof hop = (from, to, given) => {
+  const path = given.headers[0]?.value?.toString().split(",") ?? []
+  return path.includes(to) ? null : { ...given, headers: [header(PROVENANCE_HEADER, [...path, from].join())] }
+}
+
+describe("the seal", () => {
+  const copy = hop("A", "B", { ...record(), key: Buffer.from("k"), timestamp: 1_700_000_000_000n }) as MirrorRecord
+
+  it("keeps its bytes, because a release that computed others would send copies back", () => {
+    assert.strictEqual(copy.headers[0]?.value?.toString(), "@3e1ae47f9043ef122d7ce56800,A")
+  })
+
+  it.each<[string, Partial<MirrorRecord>]>([
+    ["topic", { topic: "u" }],
+    ["key", { key: null }],
+    ["value", { value: Buffer.from("w") }],
+    ["timestamp", { timestamp: copy.timestamp + 1n }],
+    ["header", { headers: [...copy.headers, header("attempt", "2")] }]
+  ])("shows that a record with another %s is new, and that record does not loop either", (_, change) => {
+    const back = hop("B", "A", { ...copy, ...change }) as MirrorRecord
+    assert.deepStrictEqual(readProvenance(back.headers), ["B"])
+    assert.isNull(hop("A", "B", back))
+  })
+
+  it("does not count once another mirror has taken the record to a third cluster", () => {
+    assert.isNull(hop("C", "A", { ...copy, topic: "b.t" }))
+  })
+
+  it("lets no record loop in a pair or a ring, whichever hops run a released version", () => {
+    for (const first of [hop, releasedHop]) {
+      const atB = first("A", "B", record()) as MirrorRecord
+      for (const second of [hop, releasedHop]) {
+        assert.isNull(second("B", "A", atB))
+        const atC = second("B", "C", atB) as MirrorRecord
+        assert.match(atC.headers[0]?.value?.toString() ?? "", /,B$/)
+        for (const third of [hop, releasedHop]) assert.isNull(third("C", "A", atC) ?? third("C", "B", atC))
+      }
+    }
+  })
+
+  const patching: TransformChain = { ...EMPTY_CHAIN, inPlace: (bytes, keyAt) => ++bytes[keyAt + 1]! > 0 }
+
+  it.each([
+    ["envelopes", EMPTY_CHAIN],
+    ["whole records", { apply: EMPTY_CHAIN.apply }],
+    ["records that a step patches", patching]
+  ])("is checked on %s, without a timestamp that the broker has set", async (_, inner) => {
+    const chain = withProvenance(inner, { sourceId: "B", targetId: "A" }, "t")
+    const records = [copy, { ...copy, offset: 1, timestamp: copy.timestamp + 1n }, { ...copy, offset: 2, value: null }]
+    const given = delivery([[0, 2]], [storedBatch(records, "none")])
+    const countLooping = async () =>
+      (await copyDelivery(given, { targetTopic: "t", chain, ordered: true })).units[0]?.looping
+    assert.strictEqual(await countLooping(), 1)
+
+    const LOG_APPEND_TIME = 8
+    const { buffer, start } = given.batches[0]!.view
+    buffer.writeInt16BE(LOG_APPEND_TIME, start + at.attributes)
+    buffer.writeUInt32BE(crc32c(buffer, start + at.attributes), start + at.crc)
+    assert.strictEqual(await countLooping(), 2)
   })
 })
 

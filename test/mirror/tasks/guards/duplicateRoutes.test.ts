@@ -54,7 +54,7 @@ const copies = (flows: ReadonlyArray<Plain>) =>
     for (let copy = open.pop(); copy !== undefined; copy = open.pop()) {
       found.push(copy.at)
       for (const one of all.filter(({ source }) => source === copy.at)) {
-        const chain = withProvenance(chains.get(one) ?? null, { sourceId: one.source, targetId: one.target })
+        const chain = withProvenance(chains.get(one) ?? null, { sourceId: one.source, targetId: one.target }, "t")
         const outcome = chain.apply(copy.record) as TransformOutcome
         if (outcome.kind === "keep") open.push({ at: one.target, record: outcome.record })
       }

@@ -1,0 +1,77 @@
+/** Identity flows in both directions, with an application on west that passes its input's headers on. */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { verifyService } from "../../src/commands/verify/verify.ts"
+import { decodeRecords, encodeBatch, type Rec } from "../../src/kafka/wire/batch/records.ts"
+import type { Plain } from "../kit/configFile.ts"
+import { appendBatch } from "../kit/embedded/model/partitionLog.ts"
+import { makeFlowWorld, valuesOf } from "./flowWorld.ts"
+
+const LONG = { timeout: 90_000 }
+const ONCE = { untilCaughtUp: true }
+const IDENTITY = { "replication.policy": "identity", "group.protocol": "consumer", topics: ["orders", "invoices"] }
+const THERE = { ...IDENTITY, name: "flow", "group.id": "flow", source: "east", target: "west" }
+const BACK = { name: "back", "group.id": "back", source: "west", target: "east" }
+const ALL = { flow: null, topics: null, from: null, to: null, sample: null }
+const RELEASED_HEADER = { key: Buffer.from("onceover-provenance"), value: Buffer.from("east-cluster-0000000000") }
+
+const toInvoice = (order: Rec): Rec => ({ ...order, value: Buffer.from(`invoice ${order.value}`) })
+
+const mirrorOrders = Effect.gen(function*() {
+  const world = yield* makeFlowWorld(IDENTITY)
+  for (const topic of IDENTITY.topics) world.east.createTopic(topic)
+  world.append("orders", 0, "a", "b")
+  yield* world.runAs({}, ONCE)
+  const logOf = (topic: string) => world.west.state.topics.get(topic)!.partitions[0]!.log
+  return {
+    ...world,
+    orders: logOf("orders").batches.flatMap(({ view }) => view.isControl ? [] : decodeRecords(view)),
+    produceOnWest: (topic: string, records: ReadonlyArray<Rec>) => {
+      const batch = encodeBatch(records.map((record, offset) => ({ ...record, offset })), { codec: "none" })
+      appendBatch(logOf(topic), batch, { leaderEpoch: 0, nowMs: Date.now(), logAppendTime: false })
+    },
+    verify: (there: Plain = THERE) =>
+      Effect.flatMap(world.config(BACK, [there]), (config) => verifyService(config, ALL, () => undefined))
+  }
+})
+
+describe("records that inherit the provenance header", () => {
+  it.live("are mirrored once, from another topic and from the same one", () =>
+    Effect.gen(function*() {
+      const world = yield* mirrorOrders
+      world.produceOnWest("invoices", world.orders.map(toInvoice))
+      world.produceOnWest("orders", world.orders.map((order) => ({ ...order, timestamp: order.timestamp + 1n })))
+      assert.deepStrictEqual((yield* world.check(BACK)).flows[0]?.problems, [])
+      yield* world.runAs(BACK, ONCE)
+      yield* world.runAs({}, ONCE)
+      for (const cluster of [world.east, world.west]) {
+        assert.deepStrictEqual(valuesOf(cluster, "invoices"), ["invoice a", "invoice b"])
+        assert.deepStrictEqual(valuesOf(cluster, "orders"), ["a", "a", "b", "b"])
+      }
+      const report = yield* world.verify()
+      assert.isTrue(report.equal, JSON.stringify(report))
+    }), LONG)
+
+  it.live("are reported by verify if the flow could not tell them from copies", () =>
+    Effect.gen(function*() {
+      const world = yield* mirrorOrders
+      const invoices = world.orders.map((order) => ({ ...toInvoice(order), headers: [RELEASED_HEADER] }))
+      world.produceOnWest("invoices", invoices)
+      world.produceOnWest("orders", world.orders.slice(0, 1))
+      const [checked] = (yield* world.check(BACK)).flows
+      assert.deepStrictEqual(checked?.problems, [])
+      yield* world.runAs(BACK, ONCE)
+
+      const summarize = (there?: Plain) =>
+        Effect.map(world.verify(there), ({ flows }) =>
+          flows[0]?.partitions.map(({ ambiguous, equal, targetTopic }) => [targetTopic, ambiguous, equal]).toSorted())
+      assert.deepStrictEqual(yield* summarize(), [["invoices", 2, false], ["orders", 1, false]])
+
+      // A transform of the opposite flow would explain why east has no equal records.
+      const masking = { ...THERE, transforms: ["m"], "transforms.m.type": "MaskJson", "transforms.m.fields": "card" }
+      assert.deepStrictEqual(yield* summarize(masking), [["invoices", 2, true], ["orders", 1, true]])
+
+      world.east.deleteRecords("orders", 0, 2)
+      assert.deepStrictEqual((yield* summarize())?.[1], ["orders", undefined, true])
+    }), LONG)
+})
