@@ -6,9 +6,10 @@ import { assertGroupType, type GroupCollisionError } from "../kafka/group/groupT
 import { librdkafka } from "../kafka/group/membership/nativeMember.ts"
 import { NO_SHARE_GROUPS } from "../share/errors.ts"
 import { PackageUnavailable, requirePackage } from "../util/lazyRequire.ts"
-import type { Cluster } from "../kafka/wire/cluster.ts"
+import type { AddressCheck, Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { checkGroupRead } from "../kafka/admin/authorizedOperations.ts"
+import { areDifferentClusters, SET_CLUSTER_ID } from "../kafka/admin/clusterIdentity.ts"
 import { ClusterUnusable, FlowStopped } from "./errors.ts"
 import { OpenCluster } from "./sharedClusters.ts"
 import { chooseProtocol, type RebalanceProtocol } from "../kafka/group/membership/protocol.ts"
@@ -23,6 +24,10 @@ export interface FlowClusters {
   /** Cluster ids. They are equal if both aliases point to one cluster. */
   readonly sourceId: string
   readonly targetId: string
+  /** True if the ids are equal although the clusters are different. */
+  readonly sharesId?: boolean
+  /** A message for each broker that was unreachable at its advertised address. */
+  readonly unreachable?: ReadonlyArray<string>
 }
 
 /** Adds the cluster's role and alias to an error. */
@@ -40,9 +45,11 @@ const nameCluster = <A, E extends { readonly message: string; readonly cause?: u
 /** Mirroring within one cluster is allowed, but may be a typo in bootstrap.servers. */
 export const describeSameCluster = (
   { source, target }: ResolvedFlow,
-  { sourceId }: Pick<FlowClusters, "sourceId">
+  { sharesId, sourceId }: Pick<FlowClusters, "sharesId" | "sourceId">
 ): string =>
-  `source "${source}" and target "${target}" are the same cluster (${sourceId}): its topics are copied within it, under other names`
+  sharesId === true ?
+    `source "${source}" and target "${target}" are different clusters with the same id (${sourceId}), so topics cannot keep their names` :
+    `source "${source}" and target "${target}" are the same cluster (${sourceId}): its topics are copied within it, under other names`
 
 export type TargetClusters = Pick<FlowClusters, "target" | "targetAdmin">
 
@@ -59,14 +66,37 @@ const openTarget = Effect.fnUntraced(function*(config: ResolvedConfig, flow: Res
   return { target, targetAdmin }
 })
 
+const checkAddresses = (flow: ResolvedFlow, end: "source" | "target", cluster: Cluster, check: AddressCheck) =>
+  Effect.map(
+    nameCluster(flow, end, cluster.checkAddresses(check)),
+    (messages) => messages.map((message) => `on "${flow[end]}", ${message}`)
+  )
+
+/** With equal ids, only a topic's name can show that it is a copy. */
+const findEqualIdRefusal = (flow: ResolvedFlow, sourceId: string, sharesId: boolean): string | null => {
+  const isIdentity = flow.replicationPolicy === "identity"
+  if (sharesId) {
+    const keepsNames = isIdentity || flow.topicMapping.entries().some(([from, to]) => from === to)
+    return keepsNames ? `${describeSameCluster(flow, { sourceId, sharesId })}. ${SET_CLUSTER_ID}` : null
+  }
+  if (!isIdentity || flow.topicMapping.size > 0) return null
+  return `source "${flow.source}" and target "${flow.target}" are the same cluster (${sourceId}): ` +
+    "with replication.policy identity each topic would be copied onto itself. Check bootstrap.servers and the brokers' " +
+    `advertised.listeners. If those are right, two clusters have this id. ${SET_CLUSTER_ID}`
+}
+
 /** Connects to the target only, for commands that must work while the source is down. */
 export const connectTarget = (
   config: ResolvedConfig,
   flow: ResolvedFlow
 ): Effect.Effect<TargetClusters, ClusterUnusable | FlowStopped, Scope.Scope> =>
-  Effect.tap(openTarget(config, flow), ({ target }) => nameCluster(flow, "target", target.clusterId))
+  Effect.tap(
+    openTarget(config, flow),
+    ({ target }) =>
+      Effect.andThen(nameCluster(flow, "target", target.clusterId), checkAddresses(flow, "target", target, "id"))
+  )
 
-/** Requests each cluster's id, so that a wrong address or password fails here. */
+/** Requests each cluster's id and checks its advertised addresses, so that a wrong address or password fails here. */
 export const connectFlow = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   flow: ResolvedFlow
@@ -75,13 +105,16 @@ export const connectFlow = Effect.fnUntraced(function*(
   const { target, targetAdmin } = yield* openTarget(config, flow)
   const sourceId = yield* nameCluster(flow, "source", source.clusterId)
   const targetId = yield* nameCluster(flow, "target", target.clusterId)
-  if (sourceId === targetId && flow.replicationPolicy === "identity" && flow.topicMapping.size === 0) {
-    return yield* new FlowStopped({
-      what:
-        `source "${flow.source}" and target "${flow.target}" are the same cluster (${sourceId}): with replication.policy identity each topic would be copied onto itself`
-    })
-  }
-  return { source, target, targetAdmin, sourceId, targetId }
+  const hasEqualIds = sourceId === targetId
+  const check = hasEqualIds ? "topics" : "id"
+  const unreachable = yield* Effect.all([
+    checkAddresses(flow, "source", source, check),
+    checkAddresses(flow, "target", target, check)
+  ], { concurrency: 2 })
+  const sharesId = hasEqualIds && (yield* nameCluster(flow, "target", areDifferentClusters(source, target)))
+  const refusal = hasEqualIds ? findEqualIdRefusal(flow, sourceId, sharesId) : null
+  if (refusal !== null) return yield* new FlowStopped({ what: refusal })
+  return { source, target, targetAdmin, sourceId, targetId, sharesId, unreachable: unreachable.flat() }
 })
 
 /** Brokers before 4.0 have no share groups, and newer ones may have the feature disabled. */

@@ -9,10 +9,15 @@ export const OpenCluster = Context.Reference<typeof makeCluster>("onceover/OpenC
 })
 
 const toShared = Effect.fnUntraced(function*(cluster: Cluster): Effect.fn.Return<Cluster> {
+  const addresses = {
+    id: yield* Effect.cached(cluster.checkAddresses("id")),
+    topics: yield* Effect.cached(cluster.checkAddresses("topics"))
+  }
   return {
     ...cluster,
     // A failure is cached too, so an unreachable cluster costs one timeout and not one for each flow.
     clusterId: yield* Effect.cached(cluster.clusterId),
+    checkAddresses: (check) => addresses[check],
     allTopics: yield* Effect.cached(cluster.retrying(cluster.allTopics)),
     // Flows name connections after themselves, which would open one for each flow.
     request: (to, api, value, options) =>

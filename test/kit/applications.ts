@@ -24,9 +24,9 @@ const findJars = async (name: string): Promise<string> =>
   join((await run(join(projectRoot, `scripts/${name}-jars.sh`), [], { timeout: 600_000 })).stdout.trim(), "*")
 
 /** Downloads the jars and compiles into `folder`. Returns a function that starts the applications, with their state there. */
-export const buildApplications = async (folder: string) => {
+export const buildApplications = async (folder: string, mainClass: "Applications" | "Invoices" = "Applications") => {
   const classPath = [folder, await findJars("mirror-maker"), await findJars("application")].join(delimiter)
-  const source = join(projectRoot, "test/kit/java/Applications.java")
+  const source = join(projectRoot, `test/kit/java/${mainClass}.java`)
   await run(tool("javac"), [...JVM.map((flag) => `-J${flag}`), "-proc:none", "-cp", classPath, "-d", folder, source])
 
   return async (cluster: Bootstrap): Promise<Applications> => {
@@ -38,7 +38,7 @@ export const buildApplications = async (folder: string) => {
       "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
       "-cp",
       classPath,
-      "Applications",
+      mainClass,
       cluster.bootstrap,
       join(folder, "state"),
       String(ports[0])

@@ -60,6 +60,7 @@ describe("records that inherit the provenance header", () => {
       world.produceOnWest("orders", world.orders.slice(0, 1))
       const [checked] = (yield* world.check(BACK)).flows
       assert.deepStrictEqual(checked?.problems, [])
+      assert.match(checked?.warnings.join() ?? "", /invoices.*before 0\.4\.0/)
       yield* world.runAs(BACK, ONCE)
 
       const summarize = (there?: Plain) =>

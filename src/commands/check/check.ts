@@ -104,9 +104,11 @@ export interface CheckOptions {
 const checkCluster = (config: ResolvedConfig, alias: string): Effect.Effect<CheckedCluster> =>
   Effect.scoped(Effect.gen(function*() {
     const cluster = yield* makeCluster(alias, config.clusters.get(alias)?.settings ?? {})
+    const clusterId = yield* cluster.clusterId
+    yield* cluster.checkAddresses("id")
     return {
       alias,
-      clusterId: yield* cluster.clusterId,
+      clusterId,
       brokers: (yield* cluster.brokers).length,
       features: Object.fromEntries(yield* cluster.features),
       reason: null
@@ -142,6 +144,7 @@ const examine = Effect.fnUntraced(function*(
   const add = (found: ReadonlyArray<Finding>): void => void findings.push(...judgeForRun(found))
   const report = (code: FindingCode, ...messages: ReadonlyArray<string>): void =>
     add(makeFindings(code, aboutFlow(flow.name), messages))
+  report("advertised-address", ...clusters.unreachable ?? [])
   if (clusters.sourceId === clusters.targetId) report("same-cluster", describeSameCluster(flow, clusters))
   const chain = yield* openCommandChain(flow.transforms)
   const choice = yield* chooseGuarantee(config, flow, clusters, { ...noopHooks, instance: "check" })

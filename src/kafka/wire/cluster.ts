@@ -74,6 +74,9 @@ export interface BrokerProblem {
   readonly message: string
 }
 
+/** What shows that two brokers are in one cluster. "topics" compares those too, for clusters that may share an id. */
+export type AddressCheck = "id" | "topics"
+
 export interface Cluster {
   /** The alias from the configuration. */
   readonly name: string
@@ -86,6 +89,11 @@ export interface Cluster {
   /** At most one for each broker. A problem is cleared once the broker works again or has left the cluster. */
   readonly problems: () => ReadonlyArray<BrokerProblem>
   readonly clusterId: Effect.Effect<string, WireError>
+  /**
+   * Fails if an advertised address leads to another cluster, or if none responds. Otherwise describes the brokers that are
+   * unreachable. Call it right after `clusterId`, because any other request may go to an advertised address.
+   */
+  readonly checkAddresses: (check: AddressCheck) => Effect.Effect<ReadonlyArray<string>, WireError>
   /** The highest finalized level of each feature ("share.version" -> 2). Cached for at most metadata.max.age.ms. */
   readonly features: Effect.Effect<ReadonlyMap<string, number>, WireError>
   /** Brokers with a problem come last. */

@@ -73,6 +73,7 @@ const makeFlow = Effect.fnUntraced(function*(config: ResolvedConfig, handle: Flo
 const connect = Effect.gen(function*() {
   const run = yield* Flow
   const clusters = yield* reportBrokerProblems(connectFlow(run.config, run.flow), run)
+  for (const message of clusters.unreachable ?? []) yield* Effect.logWarning(message)
   if (clusters.sourceId === clusters.targetId) yield* Effect.logInfo(describeSameCluster(run.flow, clusters))
   yield* Effect.forkScoped(reportLimits(clusters, run, run.log))
   return clusters

@@ -16,6 +16,7 @@ import {
   type SettingsError,
   showHostPort
 } from "../settings.ts"
+import { checkAddresses } from "./advertised.ts"
 import { negotiateVersion, requestApiVersions } from "./apiVersions.ts"
 import { BrokerHealth } from "./brokerHealth.ts"
 import { listBrokerAddresses, monitorBrokers, observePool } from "./brokerMonitor.ts"
@@ -93,6 +94,7 @@ const toCluster = (client: ClientState): Cluster => {
     release: (purpose) => pool.release(purpose),
     features: makeFeatureReader(client),
     clusterId: readClusterId(client),
+    checkAddresses: (check) => checkAddresses(client, check),
     brokers: Effect.map(readBrokers(client), (brokers) => [...brokers.values()].sort((a, b) => rank(a) - rank(b))),
     allTopics: fetchAllTopics(client),
     topics: (names) => fetchTopics(client, names),

@@ -14,7 +14,7 @@ import type { ClientState } from "./clientState.ts"
 import { type MetadataResponse, withReliableEpochs } from "./metadataCache.ts"
 
 /** Before version 4, a Metadata request cannot opt out of automatic topic creation. */
-const METADATA_MIN_VERSION = 4
+export const METADATA_MIN_VERSION = 4
 const METADATA_BY_ID_VERSION = 12
 
 type Topics = Effect.Effect<ReadonlyMap<string, TopicMetadata>, WireError>
@@ -36,7 +36,8 @@ const requestMetadata = Effect.fnUntraced(
     }
     const [before, now] = [cache.clusterId, response.clusterId]
     if (before !== null && now !== null && now !== before) {
-      const what = `the addresses of ${name} now lead to another cluster: its id was ${before} and is ${now}`
+      const what = `the addresses of ${name} now lead to another cluster: its id was ${before} and is ${now}. ` +
+        "Check bootstrap.servers and the brokers' advertised.listeners"
       return yield* new ProtocolError({ what })
     }
     const atMs = yield* nowMs

@@ -139,10 +139,10 @@ export const makeNaming = (rules: NamingRules): Naming => {
 export const namingOf = (
   config: ResolvedConfig,
   flow: ResolvedFlow,
-  { sourceId, targetId }: Pick<FlowClusters, "sourceId" | "targetId">
+  { sharesId, sourceId, targetId }: Pick<FlowClusters, "sharesId" | "sourceId" | "targetId">
 ): Naming =>
   makeNaming({
-    sameCluster: sourceId === targetId,
+    sameCluster: sourceId === targetId && sharesId !== true,
     sourceAlias: flow.sourceAlias,
     targetAlias: flow.targetAlias,
     otherTargetAliases: config.flows.filter(({ source }) => source === flow.target).map((other) => other.sourceAlias),

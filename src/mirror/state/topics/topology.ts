@@ -133,3 +133,15 @@ export const mayWriteTo = (config: ResolvedConfig, flow: ResolvedFlow, target: s
     `writes ${target}`,
     () => [target, target.replace(GENERATION, "")].some((name) => sourceNames(config, flow, name).length > 0)
   )
+
+/** The enabled flows that lead to the flow's source without passing its target, whatever their topics. */
+export const listUpstreamFlows = (config: ResolvedConfig, flow: ResolvedFlow): ReadonlyArray<ResolvedFlow> => {
+  const others = config.flows.filter(({ enabled, source }) =>
+    enabled && source !== flow.source && source !== flow.target
+  )
+  const reached = new Set([flow.source])
+  for (const cluster of reached) {
+    for (const { source, target } of others) if (target === cluster) reached.add(source)
+  }
+  return others.filter(({ target }) => reached.has(target))
+}

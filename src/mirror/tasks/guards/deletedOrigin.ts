@@ -3,6 +3,7 @@
  * come from the target, although the target no longer has it.
  */
 import { Effect } from "effect"
+import { SET_CLUSTER_ID } from "../../../kafka/admin/clusterIdentity.ts"
 import { fetchStartedOffsets } from "../../../kafka/admin/groupOffsets.ts"
 import { startOf } from "../../../config/flowStart.ts"
 import { listTopics } from "../../../util/plural.ts"
@@ -17,13 +18,16 @@ import type { Facts } from "./facts.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
 import { aboutFlow, makeFinding } from "../../state/findings/finding.ts"
 
-/** Returns the topics whose oldest records came from an earlier target topic of the same name. */
-export const findDeletedOrigins = Effect.fnUntraced(
+/**
+ * Finds the topics whose oldest records name a target that lacks them. They came from an earlier target topic of the same name,
+ * unless they are `ambiguous`.
+ */
+const findMissingOrigins = Effect.fnUntraced(
   function*({ clusters, config, flow, topics }: Pick<Facts, "clusters" | "config" | "flow" | "topics">) {
     const filtered = topics.filter(({ source, target }) =>
       source === target && needsProvenance(config, flow, clusters, source)
     )
-    if (filtered.length === 0 || flow.onTargetRecreated === "continue") return []
+    if (filtered.length === 0 || flow.onTargetRecreated === "continue") return { deleted: [], ambiguous: [] }
     const names = filtered.map(({ source }) => source)
     const sources = yield* openLogs(clusters.source, names, { sampling: true })
     const targets = yield* openLogs(clusters.target, names, { sampling: true })
@@ -31,6 +35,7 @@ export const findDeletedOrigins = Effect.fnUntraced(
       (yield* listFlowsWritingTo(clusters.source)).flatMap((other) => other.routes),
       ({ target }) => target
     )
+    const ambiguous = new Set<string>()
     const isDeleted = Effect.fnUntraced(function*({ source: name }: MirroredTopic) {
       const logs = targets.get(name) ?? []
       const inbound = routes.get(name) ?? []
@@ -43,19 +48,31 @@ export const findDeletedOrigins = Effect.fnUntraced(
       const isIntact = routes.size > 0 &&
         inbound.every(({ sourceId }) => sourceId !== ZERO_UUID && sourceId === logs[0]?.topicId)
       const origins = new OriginReader(clusters.sourceId, name)
-      const copy = (yield* readFrom(source, 0)).findLast((record) => {
-        const { kind, path } = origins.read(record)
-        return path.includes(clusters.targetId) && (kind === "sealed" || !isIntact)
-      })
+      const leftOut = (yield* readFrom(source, 0)).filter((record) =>
+        origins.read(record).path.includes(clusters.targetId)
+      )
+      const copy = leftOut.findLast((record) => !isIntact || origins.read(record).kind === "sealed")
+      if (copy === undefined && leftOut.length > 0) ambiguous.add(name)
       const target = logs[source.partition]
       if (copy === undefined || target === undefined) return copy !== undefined
       const original = yield* findCopy(target, copy)
       return original === "none" || original === "older"
     })
-    return yield* Effect.filter(filtered, isDeleted, { concurrency: SEARCH_CONCURRENCY })
+    const deleted = yield* Effect.filter(filtered, isDeleted, { concurrency: SEARCH_CONCURRENCY })
+    return { deleted, ambiguous: [...ambiguous] }
   },
   Effect.scoped
 )
+
+export const findDeletedOrigins = (facts: Parameters<typeof findMissingOrigins>[0]) =>
+  Effect.map(findMissingOrigins(facts), ({ deleted }): ReadonlyArray<MirroredTopic> => deleted)
+
+const warnOfAmbiguous = ({ flow }: Facts, topics: ReadonlyArray<string>) => {
+  const message = `this flow leaves out records of ${listTopics(topics)} that "${flow.target}" does not have, ` +
+    `because an application has given them a ${PROVENANCE_HEADER} header from before 0.4.0`
+  const remedies = [{ text: `Upgrade every process, and produce these records to "${flow.target}" too` }]
+  return { findings: [makeFinding("origin-ambiguous", aboutFlow(flow.name), message, { remedies })] }
+}
 
 export const deletedOrigin: Guard = {
   task: "deleted origin",
@@ -66,8 +83,8 @@ export const deletedOrigin: Guard = {
     const positions = yield* fetchStartedOffsets(clusters.source, flow.groupId, flow.groupProtocol.value)
     const started = new Set(positions.values().map(({ topic }) => topic))
     const topics = facts.topics.filter(({ source }) => !started.has(source) && startOf(flow, source) !== "latest")
-    const found = yield* findDeletedOrigins({ ...facts, topics })
-    if (found.length === 0) return NO_FINDINGS
+    const { ambiguous, deleted: found } = yield* findMissingOrigins({ ...facts, topics })
+    if (found.length === 0) return ambiguous.length === 0 ? NO_FINDINGS : warnOfAmbiguous(facts, ambiguous)
     const message = `"${flow.target}" no longer has the records of ${
       listTopics(found.map(({ source }) => source))
     } that "${flow.source}" got from it, but their ${PROVENANCE_HEADER} header would keep this flow from restoring them`
@@ -76,7 +93,8 @@ export const deletedOrigin: Guard = {
         text:
           `To restore them, stop the flow from "${flow.target}" and set provenance.header.enabled: false on this one. Afterwards, set on.topic.recreated: new-topic on the stopped flow, or it will duplicate them`
       },
-      { text: "To leave them out, set on.target.recreated: continue" }
+      { text: "To leave them out, set on.target.recreated: continue" },
+      { text: `If "${flow.target}" never had them, another cluster has its id. ${SET_CLUSTER_ID}` }
     ]
     return { findings: [makeFinding("origin-deleted", aboutFlow(flow.name), message, { remedies })] }
   })

@@ -8,6 +8,7 @@ import type { Guard } from "./guard.ts"
 import { ledgerMismatch } from "./ledgerMismatch.ts"
 import { mergedTopics } from "./mergedTopics.ts"
 import { partitionOrder } from "./partitionOrder.ts"
+import { sharedClusterId } from "./sharedClusterId.ts"
 import { sourceGap } from "./sourceGap.ts"
 import { makeTargetRecreated } from "./targetRecreated.ts"
 import { makeTargetRenamed } from "./targetRenamed.ts"
@@ -22,6 +23,7 @@ import { offsetModeOf } from "../../../config/offsetMode.ts"
 const makeAllGuards = (): ReadonlyArray<Guard> => [
   offsetsSwitch,
   sourceGap,
+  sharedClusterId,
   alreadyMirrored,
   deletedOrigin,
   ledgerMismatch,

@@ -30,6 +30,12 @@ export const CHECK_FINDINGS = {
     isAcceptable: false,
     about: "onceover cannot set a config of its share group. Grant the ACL, or set the config yourself."
   },
+  "advertised-address": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "A broker does not respond at the address that it advertises. If it is running, correct its `advertised.listeners`."
+  },
   "same-cluster": {
     severity: "risk",
     isAcceptable: false,

@@ -20,6 +20,18 @@ export const GUARD_FINDINGS = {
     about:
       "The flow is to restore a deleted topic from its copy, but the provenance header would make it drop every record. It refuses to start until you choose whether to restore them."
   },
+  "origin-ambiguous": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "An application has passed on provenance headers from before 0.4.0, so the flow takes its records for copies and leaves them out. `verify` counts them."
+  },
+  "cluster-id-shared": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The target has the id of another cluster whose records the flow mirrors, so the provenance header would make the flow drop them. It refuses to start until the ids differ."
+  },
   "duplicate-routes": {
     severity: "risk",
     isAcceptable: false,

@@ -1,0 +1,76 @@
+/** Checks that the addresses which a cluster advertises lead to the cluster that bootstrap.servers leads to. */
+import { Deferred, Effect } from "effect"
+import type { AddressCheck, BrokerNode } from "../cluster.ts"
+import { metadata } from "../messages/metadata.ts"
+import { ProtocolError } from "../protocol/bytes.ts"
+import { showHostPort } from "../settings.ts"
+import { acquireAny } from "./anyBroker.ts"
+import { negotiateVersion } from "./apiVersions.ts"
+import type { PooledConnection } from "./brokerPool.ts"
+import type { ClientState } from "./clientState.ts"
+import { METADATA_MIN_VERSION, readBrokers } from "./metadataRequests.ts"
+
+const toPurpose = (check: AddressCheck): string => `advertised:${check}`
+/** How long the other brokers may take once one has responded. A silent broker must not hold up a failover. */
+const GRACE_MS = 1_000
+/** Brokers learn of a new topic one by one. */
+const PROPAGATION_MS = 500
+
+const describeAddress = (node: BrokerNode, problem: string): string =>
+  `broker ${node.id} advertises ${showHostPort(node)}, which ${problem}`
+
+const REMEDY = "set its advertised.listeners to an address at which this machine reaches it"
+
+const requestFrom = ({ config }: ClientState, { link, versions }: PooledConnection, topics: [] | null) =>
+  Effect.flatMap(
+    negotiateVersion(link.address, versions, metadata, { minVersion: METADATA_MIN_VERSION }),
+    (version) => link.send(metadata, version, { topics, allowAutoTopicCreation: false }, config.requestTimeoutMs)
+  )
+
+/** True if the broker and the bootstrap server have topics, but none in common. */
+const hasOtherTopics = Effect.fnUntraced(function*(client: ClientState, broker: PooledConnection) {
+  const bootstrap = yield* acquireAny(client.pool, [], client.config, toPurpose("topics"))
+  const responses = yield* Effect.forEach([bootstrap, broker], (connection) => requestFrom(client, connection, null))
+  const topics = responses.flatMap((response) => response.topics.map(({ name, topicId }) => `${name} ${topicId}`))
+  return topics.length > 0 && new Set(topics).size === topics.length
+})
+
+/** Describes the other cluster that responds at the broker's address. Null if it is this one. */
+const findOtherCluster = Effect.fnUntraced(function*(client: ClientState, node: BrokerNode, check: AddressCheck) {
+  const broker = yield* client.pool.acquire({ host: node.host, port: node.port }, toPurpose(check))
+  const { clusterId } = yield* requestFrom(client, broker, [])
+  if (clusterId !== null && clusterId !== client.cache.clusterId) return `another cluster (${clusterId})`
+  const differs = hasOtherTopics(client, broker)
+  const isOther = check === "topics" && (yield* differs) && (yield* Effect.delay(differs, PROPAGATION_MS))
+  return isOther ? "another cluster with the same cluster id" : null
+})
+
+/** Implements `Cluster.checkAddresses`. Addresses that bootstrap.servers lists are not checked. */
+export const checkAddresses = Effect.fnUntraced(function*(client: ClientState, check: AddressCheck) {
+  const brokers = [...(yield* readBrokers(client)).values()]
+  const listed = new Set(client.config.bootstrap.map(showHostPort))
+  const unlisted = brokers.filter((node) => !listed.has(showHostPort(node)))
+  if (unlisted.length === 0) return []
+  const responded = yield* Deferred.make<void>()
+  if (unlisted.length < brokers.length) yield* Deferred.succeed(responded, undefined)
+
+  const unreachable: Array<string> = []
+  const checkBroker = Effect.fnUntraced(function*(node: BrokerNode) {
+    const other = yield* Effect.result(findOtherCluster(client, node, check))
+    if (other._tag === "Failure") {
+      const reason = other.failure.message.replace(`${showHostPort(node)}: `, "")
+      unreachable.push(`${describeAddress(node, `cannot be used (${reason})`)}. If the broker is running, ${REMEDY}`)
+    } else if (other.success === null) {
+      yield* Deferred.succeed(responded, undefined)
+    } else {
+      const what = `${describeAddress(node, `leads to ${other.success}`)}. To use the broker, ${REMEDY}`
+      return yield* new ProtocolError({ what })
+    }
+  })
+  yield* Effect.raceFirst(
+    Effect.forEach(unlisted, checkBroker, { concurrency: "unbounded", discard: true }),
+    Effect.andThen(Deferred.await(responded), Effect.sleep(GRACE_MS))
+  ).pipe(Effect.ensuring(client.pool.release(toPurpose(check))))
+  if (unreachable.length < brokers.length) return unreachable
+  return yield* new ProtocolError({ what: `only bootstrap.servers responds: ${unreachable[0]}` })
+})
