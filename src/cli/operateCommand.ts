@@ -13,7 +13,7 @@ import { pluralize } from "../util/plural.ts"
 import { listFirst } from "../util/text.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
 import type { Detail } from "./detail.ts"
-import { pointToReference, renderFindings } from "./findingLines.ts"
+import { pointToReference, renderAdvice, renderFindings } from "./findingLines.ts"
 import { indent } from "./table.ts"
 
 const MAX_TOPICS = 10
@@ -27,13 +27,13 @@ const describeProcesses = ({ processes, warnings }: SendResult): ReadonlyArray<s
     : processes.map((who) => `  confirmed by the process on ${who}`)
 
 const describePause = (command: PauseReport["command"], result: PauseResult): ReadonlyArray<string> => {
-  const { flow, notes, promotedTopics, topics } = result
+  const { flow, noteDetails, promotedTopics, topics } = result
   const pausedTopics = result.pausedTopics.filter((topic) => !promotedTopics.includes(topic))
   return [
     `flow ${flow}: ${command}d ${topics === null ? "every topic" : listTopics(topics)}`,
     ...describeProcesses(result),
     ...(topics === null || pausedTopics.length === 0 ? [] : [`  paused now: ${listTopics(pausedTopics)}`]),
-    ...notes.map((note) => `  note: ${note}`)
+    ...noteDetails.map((note) => indent(`note: ${renderAdvice(note)}`))
   ]
 }
 

@@ -47,6 +47,8 @@ import { findFlow } from "../config/reverseFlow.ts"
 import { renderReverse } from "./reverseCommand.ts"
 import { type FlowStopped, Unavailable } from "../mirror/errors.ts"
 import type { Failure } from "./errors.ts"
+import { toAdvice } from "../mirror/state/findings/remedy.ts"
+import { renderAdvice } from "./findingLines.ts"
 
 /** The process's inputs and outputs, which tests replace. */
 export interface ProcessIo {
@@ -95,6 +97,11 @@ const messageOf = (error: unknown): string =>
 const reportFailure = (cause: Cause.Cause<Failure>, edges: ProcessIo, log?: Pino): number => {
   // A signal interrupts this fiber too and never gets here, so any interruption seen here is an internal error.
   const failure = Cause.findErrorOption(cause)
+  const advice = Option.isSome(failure) ? toAdvice(failure.value) : null
+  if (log === undefined && advice !== null && advice.remedies.length > 0) {
+    edges.err(`onceover: ${renderAdvice(escapeStrings(advice))}\n`)
+    return EXIT_FAILED
+  }
   const error = Cause.squash(cause)
   const prefix = error instanceof PatternTimeout || error instanceof PackageUnavailable ? "" : "internal error: "
   const lines = Option.isSome(failure)

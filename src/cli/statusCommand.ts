@@ -95,8 +95,13 @@ const listStopped = ({ pausedTopics = [], topics = [] }: FlowStatus): ReadonlyMa
 
 const formatPartitionState = (
   stopped: ReadonlyMap<string, string>,
-  { reason, state, topic }: FlowStatus["partitions"][number]
-): string => reason !== null ? `${state}: ${reason}` : state === "running" ? stopped.get(topic) ?? state : state
+  { reason, reasonDetail, state, topic }: FlowStatus["partitions"][number]
+): string =>
+  reason !== null
+    ? `${state}: ${reasonDetail?.message ?? reason}`
+    : state === "running"
+    ? stopped.get(topic) ?? state
+    : state
 
 const formatPartitions = (flow: FlowStatus, detail: Detail): string => {
   if (flow.partitions.length === 0) return "no partitions"
@@ -117,6 +122,14 @@ const formatPartitions = (flow: FlowStatus, detail: Detail): string => {
     urgency: ({ lag, state }) => state === "blocked" ? Number.MAX_SAFE_INTEGER : lag ?? 0.5,
     describeHealthy: (count) => `${pluralize(number(count), "partition has", "partitions have")} no lag`
   })
+}
+
+/** A command does not fit into the table of partitions. */
+const formatPartitionRemedies = ({ partitions }: FlowStatus, detail: Detail): ReadonlyArray<string> => {
+  const entries = partitions.flatMap((at) =>
+    at.reasonDetail === undefined ? [] : [renderAdviceStatus({ ...at.reasonDetail, message: partitionNameOf(at) })]
+  )
+  return shortenLines(entries, detail, 2).map((entry) => `blocked    ${entry}`)
 }
 
 /** Summarizes a flow's rate and lag. The latency is that of its slowest active partition. */
@@ -235,7 +248,9 @@ const renderFlow = (flow: FlowStatus, detail: Detail): string => {
   // A flow is blocked while it runs, so `since` is the time at which it began to run.
   const since = `(${flow.state === "blocked" ? "running since" : "since"} ${flow.since})`
   const lines = [
-    `state      ${flow.state}${flow.reason === null ? "" : `: ${flow.reason}`} ${since}`,
+    // The reason comes last, because it may end with a command.
+    `state      ${flow.state} ${since}${flow.reason === null ? "" : `: ${flow.reason}`}`,
+    ...formatPartitionRemedies(flow, detail),
     ...formatFailover(flow, detail),
     ...formatLoss(flow),
     ...guaranteeLines(flow.guarantee, "not known yet"),

@@ -31,7 +31,9 @@ export class PartitionStatus extends Schema.Class<PartitionStatus>("PartitionSta
   latencySeconds: Schema.NullOr(Schema.Number),
   state: Schema.Literals(PARTITION_STATES),
   /** Why the partition is blocked, such as the offset and the target's error. */
-  reason: Schema.NullOr(Schema.String)
+  reason: Schema.NullOr(Schema.String),
+  /** The reason with its remedy set apart, if that is a command. */
+  reasonDetail: Schema.optionalKey(AdviceStatus)
 }) {}
 
 export const GuaranteeStatus = Schema.Struct({

@@ -254,12 +254,13 @@ const checkFlow = (
       [...checkClientSettings(config, flow), ...checkDeadLetterContent(flow)]
       : [makeFinding("nothing-to-mirror", aboutFlow(name), "the flow is disabled (enabled: false)")]
   )]
-  const examined = !enabled ?
-    Effect.succeed(empty) :
-    Effect.catch(examine(config, flow, options, runFindings), ({ message }) => {
-      runFindings.push(...judgeForRun([makeFinding("step-failed", aboutFlow(name), message)]))
-      return Effect.succeed(empty)
-    })
+  const reportFailure = ({ message }: Error) => {
+    runFindings.push(...judgeForRun([makeFinding("step-failed", aboutFlow(name), message)]))
+    return Effect.succeed(empty)
+  }
+  const examined = enabled
+    ? Effect.catch(examine(config, flow, options, runFindings), reportFailure)
+    : Effect.succeed(empty)
   return Effect.map(
     Effect.scoped(examined),
     (found) => ({ ...head, ...found, ...describeByOutcome(runFindings), runFindings })

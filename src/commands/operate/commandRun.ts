@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../mirror/state/findings/finding.ts"
+import { toAdvice } from "../../mirror/state/findings/remedy.ts"
 
 export interface CommandRun {
   readonly config: ResolvedConfig
@@ -52,5 +53,7 @@ export const beginRun = (
 }
 
 /** One finding for each line of a step's error. */
-export const toFailures = ({ name }: ResolvedFlow, { message }: Error): ReadonlyArray<Finding> =>
-  message.split("\n").map((line) => makeFinding("step-failed", aboutFlow(name), line))
+export const toFailures = ({ name }: ResolvedFlow, error: Error): ReadonlyArray<Finding> => {
+  const { message, remedies } = toAdvice(error)
+  return message.split("\n").map((line) => makeFinding("step-failed", aboutFlow(name), line, { remedies }))
+}

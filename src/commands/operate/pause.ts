@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { oppositeOf } from "../../config/reverseFlow.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import type { TopicState } from "../../metrics/status.ts"
-import { formatCommand } from "../../mirror/state/commandRecords/commandText.ts"
+import { makeCommand } from "../../mirror/state/commandRecords/commandText.ts"
 import { planStates, readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
 import { openSender, type SendResult } from "../../mirror/state/commandRecords/sender.ts"
 import { connectFlow, connectTarget } from "../../mirror/connect.ts"
@@ -25,7 +25,7 @@ import {
 } from "./selection.ts"
 import { hasSelection, listClosedTopics } from "../../mirror/state/commandRecords/directions.ts"
 import { nextState, toTopicState } from "../../mirror/state/commandRecords/topicStates.ts"
-import { describeFinding } from "../../mirror/state/findings/finding.ts"
+import { type Advice, describeFinding } from "../../mirror/state/findings/finding.ts"
 import { blockResumed, unblockResumed } from "./standbyAccess.ts"
 
 export interface PauseResult extends SendResult {
@@ -38,6 +38,8 @@ export interface PauseResult extends SendResult {
   readonly promotedTopics: ReadonlyArray<string>
   /** What the operator should know about the result. */
   readonly notes: ReadonlyArray<string>
+  /** The same, with the remedies as data. */
+  readonly noteDetails: ReadonlyArray<Advice>
 }
 
 export interface PauseRequest extends Selection {
@@ -76,26 +78,29 @@ const describeEffects = (
   { command, passOver }: Command,
   promoted: ReadonlyArray<string>,
   { withOwnRecords }: ResumeCuts
-): ReadonlyArray<string> => [
-  ...promoted.length === 0 ? [] : [
-    command === "pause"
+): ReadonlyArray<Advice> => {
+  const notes: Array<Advice> = []
+  if (promoted.length > 0) {
+    const message = command === "pause"
       ? `still promoted: ${listTopics(promoted)}`
       : `no longer promoted, and mirrored again: ${listTopics(promoted)}. Stop the producers on "${target}"`
-  ],
-  ...passOver
-    ? [
+    notes.push({ message, remedies: [] })
+  }
+  if (passOver) {
+    const message =
       `group sync may now move groups past the records that were produced on "${target}". They stay there, and reverse does not copy them`
-    ]
-    : withOwnRecords.length === 0
-    ? []
-    : [
-      `records were produced to ${
-        listTopics(withOwnRecords)
-      } on "${target}". A group that has not read them is not moved past them, unless you run ${
-        formatCommand("resume", path, { flow: name, topic: withOwnRecords })
-      } --pass-over`
-    ]
-]
+    notes.push({ message, remedies: [] })
+  } else if (withOwnRecords.length > 0) {
+    const topics = listTopics(withOwnRecords)
+    const resume = makeCommand("resume", path, { flow: name, topic: withOwnRecords, "pass-over": true })
+    notes.push({
+      message:
+        `records were produced to ${topics} on "${target}". A group that has not read them is not moved past them`,
+      remedies: [{ text: "To let the groups skip them", command: resume }]
+    })
+  }
+  return notes
+}
 
 const openFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
   const clusters = yield* connectTarget(config, flow)
@@ -136,13 +141,15 @@ const planPause = Effect.fnUntraced(function*(
     }))
     const sent = yield* sender.send([...changes, ...cuts.after])
     if (command === "resume") yield* unblockResumed(direction, isSelected)
+    const noteDetails = [...describeEffects(config, flow, { command, passOver }, promoted, cuts), ...findings]
     return {
       flow: flow.name,
       topics: own,
       ...sent,
       pausedTopics: listInState(sender.records, ["paused", "promoted"]).filter(isInFile),
       promotedTopics: listInState(sender.records, ["promoted"]).filter(isInFile),
-      notes: [...describeEffects(config, flow, { command, passOver }, promoted, cuts), ...findings.map(describeFinding)]
+      notes: noteDetails.map(describeFinding),
+      noteDetails
     }
   })
   return { flow, apply }

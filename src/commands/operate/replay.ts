@@ -18,7 +18,7 @@ import {
 import { startOf } from "../../config/flowStart.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { listSubscriptions } from "../../kafka/group/subscriptions.ts"
-import { formatCancelReplay } from "../../mirror/state/commandRecords/commandText.ts"
+import { type CommandWords, makeCancelReplay } from "../../mirror/state/commandRecords/commandText.ts"
 import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
 import {
   findReplay,
@@ -55,6 +55,7 @@ import { findOpenings } from "../../mirror/state/commandRecords/directions.ts"
 import { planEqualReplay } from "./replayEqual.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { pollForResult } from "../../kafka/wire/poll.ts"
+import { makeAdvisedError } from "../../mirror/state/findings/remedy.ts"
 
 export interface ReplayRequest {
   readonly command: "replay"
@@ -372,7 +373,7 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
     )
     const sent = yield* sender.send(changes)
     const started = wasRunning || sent.processes.length > 0
-      ? yield* awaitStart(sender, selected, awaited, formatCancelReplay(config.path, flow.name, topic))
+      ? yield* awaitStart(sender, selected, awaited, makeCancelReplay(config.path, flow.name, topic))
       : haveStarted(sender.records, selected)
     return { ...result, ...sent, started }
   })
@@ -387,7 +388,7 @@ const awaitStart = Effect.fnUntraced(function*(
   sender: CommandSender,
   partitions: ReadonlyArray<SourcePartition>,
   generations: ReadonlyArray<number>,
-  cancel: string
+  cancel: CommandWords
 ) {
   const beganMs = yield* nowMs
   let seenMs = beganMs
@@ -402,10 +403,11 @@ const awaitStart = Effect.fnUntraced(function*(
     if (((yield* sender.processes)?.length ?? 0) > 0) seenMs = now
     if (now - seenMs > RESTART_MS) return false
     if (now - beganMs > START_TIMEOUT_MS) {
-      return yield* new CommandError({
-        what: `the replay is stored, but has not started within ${
+      return yield* makeAdvisedError(CommandError, {
+        message: `the replay is stored, but has not started within ${
           START_TIMEOUT_MS / 1000
-        } s. The flow's log and status give the reason. Until it starts, the flow mirrors nothing. To withdraw it, run: ${cancel}`
+        } s. The flow's log and status give the reason. Until it starts, the flow mirrors nothing`,
+        remedies: [{ text: "To withdraw it", command: cancel }]
       })
     }
     return null

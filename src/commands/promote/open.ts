@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { listDirections } from "../../config/reverseFlow.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
-import { formatCommand } from "../../mirror/state/commandRecords/commandText.ts"
+import { type CommandWords, makeCommand } from "../../mirror/state/commandRecords/commandText.ts"
 import { CommandError, openSender } from "../../mirror/state/commandRecords/sender.ts"
 import { DirectionRecord } from "../../mirror/state/commandRecords/controlRecords.ts"
 import { isInScope } from "../../mirror/tasks/failover/scope.ts"
@@ -14,6 +14,7 @@ import { refuse, selectFlows, unknownTopicError } from "../operate/selection.ts"
 import type { ComparisonCache, Promotion } from "./promotion.ts"
 import type { PromoteRequest } from "./report.ts"
 import { filterByPattern, namesGroups, resolveScope } from "./resolveScope.ts"
+import { makeAdvisedError } from "../../mirror/state/findings/remedy.ts"
 
 export interface PromoteCommand extends Pick<Promotion, "config" | "deadlineMs" | "request"> {
   readonly onProgress: (line: string) => void
@@ -31,8 +32,8 @@ const connect = (config: ResolvedConfig, flow: ResolvedFlow, { force }: PromoteR
   )
 
 /** The same command line, with `--to`. */
-const formatWithTarget = ({ config, request }: PromoteCommand, to: string): string =>
-  formatCommand("promote", config.path, {
+const makeCommandWithTarget = ({ config, request }: PromoteCommand, to: string): CommandWords =>
+  makeCommand("promote", config.path, {
     flow: request.flow,
     topic: request.topics,
     topics: request.topicPattern ?? null,
@@ -58,10 +59,13 @@ const isAffected = (command: PromoteCommand, snapshot: TopicSnapshot): Effect.Ef
   if (command.request.to !== undefined) return Effect.succeed(hasTopics)
   const [[topic], { isOpen }] = reversed
   const to = isOpen ? flow.target : flow.source
-  const advice = `It is mirrored to "${to}" now: run ${formatWithTarget(command, to)}`
-  return Effect.fail(
-    new CommandError({ what: `${topic} was reversed, so name the cluster that takes the clients. ${advice}` })
-  )
+  return Effect.fail(makeAdvisedError(CommandError, {
+    message: `${topic} was reversed, so name the cluster that takes the clients`,
+    remedies: [{
+      text: `It is mirrored to "${to}" now. To move them there`,
+      command: makeCommandWithTarget(command, to)
+    }]
+  }))
 }
 
 const openPromotion = Effect.fnUntraced(function*(command: PromoteCommand, run: WatchedRun) {

@@ -1,6 +1,6 @@
 /** The stages that move groups back to the flow's source, after `promote --group` has moved them to its target. */
 import { Effect } from "effect"
-import { formatCommand } from "../../mirror/state/commandRecords/commandText.ts"
+import { makeCommand } from "../../mirror/state/commandRecords/commandText.ts"
 import { readMovedGroups } from "../../mirror/state/commandRecords/movedGroups.ts"
 import { CommandError } from "../../mirror/state/commandRecords/sender.ts"
 import { MovedGroupRecord } from "../../mirror/state/commandRecords/controlRecords.ts"
@@ -17,6 +17,7 @@ import { nowMs } from "../../kafka/wire/retry.ts"
 import type { OffsetRow } from "../offsets.ts"
 import { translateGroupBack } from "../offsets/groupsBack.ts"
 import type { Promotion, Stage } from "./promotion.ts"
+import { makeAdvisedError } from "../../mirror/state/findings/remedy.ts"
 
 const listReturning = ({ groupMove }: Promotion): ReadonlyArray<string> =>
   groupMove?.isBack === true ? groupMove.groups : []
@@ -29,11 +30,10 @@ const assertMirroring = ({ atStart: { inventory }, config, flow }: Promotion, gr
   const read = listTopicsOf(group)
   const promoted = toNames(inventory.topics.filter((topic) => isPromoted(topic) && read.has(topic.source)))
   if (promoted.length === 0) return Effect.void
-  const reverse = formatCommand("reverse", config.path, { flow: flow.name, topic: promoted })
-  const what = `group ${group.id} reads ${
-    listTopics(promoted)
-  }, whose producers have moved to "${flow.target}". To mirror their records back first, run ${reverse}`
-  return Effect.fail(new CommandError({ what }))
+  const command = makeCommand("reverse", config.path, { flow: flow.name, topic: promoted })
+  const message = `group ${group.id} reads ${listTopics(promoted)}, whose producers have moved to "${flow.target}"`
+  const remedies = [{ text: "To mirror their records back first", command }]
+  return Effect.fail(makeAdvisedError(CommandError, { message, remedies }))
 }
 
 /** With `--wait`, this waits for the groups to stop. */

@@ -10,6 +10,7 @@ import type { RequestSize } from "./client/requestSize.ts"
 import type { Quotas } from "./client/throttle.ts"
 import type { WireError } from "./errors.ts"
 import type { Api, ApiHead, Decoded, Encoded } from "./protocol/schema.ts"
+import type { ClusterAddress } from "./clusterAddress.ts"
 
 export interface BrokerNode {
   readonly id: number
@@ -82,6 +83,8 @@ export interface Cluster {
   readonly name: string
   /** For messages: "User:mirror", or "the principal" if only the brokers know its name. */
   readonly principal: string
+  /** For the commands in messages. */
+  readonly address: ClusterAddress
   /** The throttling that the brokers have applied to this client. */
   readonly quotas: Quotas
   /** What this client has learned about the largest request that its brokers read. */

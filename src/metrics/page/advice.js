@@ -4,9 +4,9 @@ import { element } from "./dom.js"
 /** @import { AdviceStatus } from "../failoverStatus.ts" */
 
 /** @param {AdviceStatus["remedyLines"][number]} line */
-const makeLine = ({ kind, text }) =>
+export const makeRemedyLine = ({ kind, text }) =>
   kind === "command" ? element("code", { class: "command" }, [text]) : element("div", {}, [text])
 
 /** @param {AdviceStatus} advice */
 export const makeAdviceItem = ({ code, message, remedyLines }) =>
-  element("li", {}, [code === undefined ? message : `[${code}] ${message}`, ...remedyLines.map(makeLine)])
+  element("li", {}, [code === undefined ? message : `[${code}] ${message}`, ...remedyLines.map(makeRemedyLine)])

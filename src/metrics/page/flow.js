@@ -6,7 +6,7 @@ import { makeMigration } from "./migration.js"
 import { makePartitions } from "./partitions.js"
 import { makePlot } from "./plot.js"
 import { brief, bytes, count, latency, counted, rate, span } from "./format.js"
-import { makeAdviceItem } from "./advice.js"
+import { makeAdviceItem, makeRemedyLine } from "./advice.js"
 
 /** @import { StatusInput } from "../status.ts" */
 /** @import { HistoryDocument } from "../history.ts" */
@@ -186,18 +186,24 @@ const showBanner = (flow, banner) => {
   if (banner.hidden) return banner.replaceChildren()
   setAttribute(banner, "class", `banner ${toneOf(flow.state) === "warn" && blocked.length === 0 ? "warn" : "bad"}`)
   const lines = blocked.slice(0, MAX_LISTED).map((p) =>
-    element("li", {}, [element("strong", {}, [`${p.topic}-${p.partition}`]), `: ${p.reason ?? p.state}`])
+    element("li", {}, [
+      element("strong", {}, [`${p.topic}-${p.partition}`]),
+      `: ${p.reasonDetail?.message ?? p.reason ?? p.state}`,
+      ...p.reasonDetail?.remedyLines.map(makeRemedyLine) ?? []
+    ])
   )
   if (blocked.length > MAX_LISTED) {
     lines.push(element("li", {}, [`and ${counted(blocked.length - MAX_LISTED, "more partition")}`]))
   }
   const listed = blocked.length > 0 && flow.state === "blocked"
-  banner.replaceChildren(
+  const content = element("div", {}, [
     ...(flow.reason !== null && !listed ? [element("p", {}, [flow.reason])] : []),
     ...(blocked.length > 0
       ? [element("p", {}, [`${counted(blocked.length, "partition")} blocked:`]), element("ul", {}, lines)]
       : [])
-  )
+  ])
+  // An unchanged banner keeps the selection of a user who is copying a command.
+  if (content.textContent !== banner.textContent) banner.replaceChildren(...content.children)
 }
 
 /**

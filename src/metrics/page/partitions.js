@@ -159,7 +159,7 @@ const fill = (rows, p) => {
  */
 const fillState = (cell, p) => {
   setAttribute(cell, "class", p.state === "running" ? "state" : "state bad")
-  const why = p.reason === null ? "" : `: ${p.reason}`
+  const why = p.reason === null ? "" : `: ${p.reasonDetail?.message ?? p.reason}`
   const state = p.state === "running" ? p.topicState ?? p.state : p.state
   if (cell.textContent === state + why) return
   // On a phone this reason is hidden, and appears only in the banner above the table.

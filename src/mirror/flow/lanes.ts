@@ -51,7 +51,7 @@ export const runLanes = Effect.fnUntraced(
     const turns = rateLimit === undefined ? null : new TopicTurns(rateLimit)
     const limits = yield* makeTransactionLimits(flow, targetSettings(config, flow), clusters.target, rateLimit)
     const assignments = makeAssignments(metrics.partitionCount)
-    const skips = makeSkips(follower, config.path, flow.name)
+    const skips = makeSkips(follower, config.path, state)
     const targetOf = (topic: string): string => topics.targetOf(topic)
     const onStall = makeFetchErrorReporter(state, targetOf, log)
 

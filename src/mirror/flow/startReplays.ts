@@ -30,7 +30,7 @@ import type { Log } from "../../util/log.ts"
 import type { ConnectedFlow } from "../state/topics/connectedFlow.ts"
 import type { MirroredTopic } from "../state/topics/selectTopics.ts"
 import { predictTargetTopic } from "../records/transforms/routed.ts"
-import { formatCancelReplay } from "../state/commandRecords/commandText.ts"
+import { formatWords, makeCancelReplay } from "../state/commandRecords/commandText.ts"
 import {
   describeExpired,
   isClaimed,
@@ -160,7 +160,7 @@ export const startReplays = Effect.fnUntraced(function*(options: StartReplaysOpt
   for (let pending; (pending = listPending(records, topics)).length > 0; records = yield* controlLog.read) {
     if (yield* hasActiveMembers(source, groupId)) {
       const names = listTopics([...new Set(pending.map(({ topic }) => topic.source))])
-      const cancel = formatCancelReplay(file, name, pending[0]?.topic.source ?? "")
+      const cancel = formatWords(makeCancelReplay(file, name, pending[0]?.topic.source ?? ""))
       const reason =
         `the replay of ${names} starts when every member has left group ${groupId}. If another deployment uses that group, stop it, or run: ${cancel}`
       if (state.stall(STALL, reason)) log("info", reason)

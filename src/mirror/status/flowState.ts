@@ -47,6 +47,8 @@ export interface PartitionState extends TopicPartition {
   rejectedOffsets?: RangeSet
   state: PartitionStateName
   reason: string | null
+  /** The last reason that had a remedy, and its form with the remedy set apart. It applies while it equals `reason`. */
+  advised?: { readonly reason: string; readonly detail: AdviceStatus }
 }
 
 /** The state of a control task, such as topic config sync or ACL sync. */

@@ -6,6 +6,7 @@ import type { ControlStatus, StatusInput } from "../../metrics/status.ts"
 import { PAUSE_MS, type ThrottlePeriod } from "../../kafka/wire/client/throttle.ts"
 import { type FlowState, isLagStale, type PartitionState, type TaskState } from "./flowState.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
+import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
 
 interface ReportedFlow {
   readonly state: FlowState
@@ -20,6 +21,13 @@ const listPartitions = (state: FlowState, nowMs: number): ReadonlyArray<Partitio
   [...state.partitions.values()].map((at) =>
     isLagStale(at, nowMs) ? { ...at, position: null, lag: null, lagSeconds: null } : at
   )
+
+const findReasonDetail = ({ advised, reason }: PartitionState): { readonly reasonDetail?: AdviceStatus } =>
+  advised?.reason === reason ? { reasonDetail: advised.detail } : {}
+
+/** Without its command, because other text may follow. */
+const describeBlocked = (at: PartitionState): string =>
+  `${partitionNameOf(at)}: ${findReasonDetail(at).reasonDetail?.message ?? at.reason ?? "blocked"}`
 
 /** Null if one of the values is unknown, or if there are none. */
 const combine = (values: ReadonlyArray<number | null>, add: (a: number, b: number) => number): number | null =>
@@ -85,7 +93,7 @@ export const visibleState = (
     const waits = state.state === "starting" && state.stalls.length > 0 ? listFirst(state.stalls, 3, "; ") : null
     return { state: state.state, reason: state.reason ?? waits }
   }
-  const reasons = [...state.stalls, ...state.blocked.map((p) => `${partitionNameOf(p)}: ${p.reason ?? "blocked"}`)]
+  const reasons = [...state.stalls, ...state.blocked.map(describeBlocked)]
   const silentMs = nowMs - (state.waitingSinceMs ?? nowMs)
   if (reasons.length === 0 && silentMs >= SILENT_MS) {
     reasons.push(`"${state.target}" has not responded to produced records for ${Math.floor(silentMs / MILLIS)} s`)
@@ -159,7 +167,8 @@ export const buildStatusDocument = (
         rate: p.rate?.perSecond(service.nowMs, state.createdAtMs) ?? 0,
         latencySeconds: p.latencySeconds,
         state: p.state,
-        reason: p.reason
+        reason: p.reason,
+        ...findReasonDetail(p)
       }))
     }
   })

@@ -358,7 +358,7 @@ export class MarkerCheck implements PartitionGate {
     if (outcome === null) {
       return yield* new BindingStopped({
         binding: "ledger",
-        what: `${description}, ${adviseUnknownOutcome(open, version)}`
+        what: `${description}, ${adviseUnknownOutcome(cluster, open, version)}`
       })
     }
     const before = at.unconfirmed
@@ -375,7 +375,7 @@ export class MarkerCheck implements PartitionGate {
       this.#markVerified(at)
       return log("warn", `${description}; it was ${outcome}, and onceover has now written the marker`)
     }
-    const detail = `${description}; ${adviseFailedMarker(open, version, outcome, written.failure.message)}`
+    const detail = `${description}; ${adviseFailedMarker(cluster, open, version, outcome, written.failure.message)}`
     if (!isPermanentRejection(written.failure)) {
       return yield* this.#postpone({ later: [at] }, { code: NOT_ENOUGH_REPLICAS, detail })
     }

@@ -79,7 +79,7 @@ const endOne = (options: OrphanedTransactionOptions, at: OpenTransaction, transa
       ? state.transactionState === "CompleteCommit" ? "committed" : "aborted"
       : hangingOutcomes.get(name) ?? outcomeInLedger(reader, at)
     const description = describeHanging(cluster, at, transactionalId)
-    if (outcome === null) return log("warn", `${description}, ${adviseUnknownOutcome(at, VERSION)}`)
+    if (outcome === null) return log("warn", `${description}, ${adviseUnknownOutcome(cluster, at, VERSION)}`)
     // Remember the outcome: fencing erases it on the coordinator, and the transaction may hang in other partitions too.
     hangingOutcomes.set(name, outcome)
     const repair = Effect.gen(function*() {
@@ -95,7 +95,7 @@ const endOne = (options: OrphanedTransactionOptions, at: OpenTransaction, transa
     yield* Effect.catch(
       repair,
       ({ message }) =>
-        Effect.sync(() => log("warn", `${description}; ${adviseFailedMarker(at, VERSION, outcome, message)}`))
+        Effect.sync(() => log("warn", `${description}; ${adviseFailedMarker(cluster, at, VERSION, outcome, message)}`))
     )
   })
 

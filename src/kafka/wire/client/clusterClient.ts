@@ -35,6 +35,7 @@ import {
 } from "./metadataRequests.ts"
 import { RequestSize } from "./requestSize.ts"
 import { connect, makeRequest } from "./routeRequest.ts"
+import { type ClusterAddress, readClusterAddress } from "../clusterAddress.ts"
 
 /** Caches the features for as long as metadata. */
 const makeFeatureReader = (client: ClientState): Cluster["features"] => {
@@ -75,12 +76,13 @@ const makeClient = (name: string, config: ClientConfig, connections: BrokerPool,
   return client
 }
 
-const toCluster = (client: ClientState): Cluster => {
+const toCluster = (client: ClientState, address: ClusterAddress): Cluster => {
   const { cache, health, name, pool, principal, quotas, request } = client
   const rank = (node: BrokerNode) => Number(health.isSuspect(showHostPort(node)))
   return {
     name,
     principal,
+    address,
     quotas,
     requestSize: new RequestSize(),
     problems: () => health.listProblems(listBrokerAddresses(client).map(showHostPort)),
@@ -113,7 +115,11 @@ const toCluster = (client: ClientState): Cluster => {
 
 /** Creates a client on any connection pool, such as the in-memory broker of the tests. It neither probes nor avoids brokers. */
 export const clusterOn = (name: string, config: ClientConfig, pool: BrokerPool): Cluster =>
-  toCluster(makeClient(name, config, pool, UNNAMED_PRINCIPAL))
+  toCluster(makeClient(name, config, pool, UNNAMED_PRINCIPAL), {
+    alias: name,
+    bootstrap: config.bootstrap.map(showHostPort).join(),
+    isPlaintext: true
+  })
 
 /**
  * Creates a client from Kafka client settings. Connections open at first use and close with the scope. An invalid
@@ -135,5 +141,5 @@ export const makeCluster = Effect.fnUntraced(function*(
   const pool = yield* makeBrokerPool(config, Effect.suspend(() => parseSecurity(current)), refreshSecrets)
   const client = makeClient(name, config, pool, describePrincipal(settings))
   yield* Effect.forkScoped(monitorBrokers(client))
-  return toCluster(client)
+  return toCluster(client, readClusterAddress(name, settings))
 })

@@ -18,10 +18,11 @@ import { produce } from "../../../kafka/wire/messages/produce.ts"
 import type { ProducerId } from "../../../kafka/wire/protocol/bytes.ts"
 import { NONE, RECORD_LIST_TOO_LARGE } from "../../../kafka/wire/protocol/errorCodes.ts"
 import { nowMs } from "../../../kafka/wire/retry.ts"
-import { describeOldRecords, describeShift, EXPIRATION } from "./messages.ts"
+import { adviseOnOldRecords, describeOldRecords, describeShift, EXPIRATION } from "./messages.ts"
 import { FRESH_MS, type OwnedPartition, type OwnedPartitions } from "./ownedPartitions.ts"
 import { type TargetLog, toSequence } from "./targetLogs.ts"
 import { describeDenial } from "../../../kafka/wire/denied.ts"
+import { describeForLog } from "../../state/findings/finding.ts"
 
 /** Kafka's default if the config cannot be read. */
 export const readExpirationMs = (cluster: Cluster) =>
@@ -222,7 +223,8 @@ export const makeAppend = (options: AppendOptions, owned: OwnedPartitions) => {
         if (failure !== null) yield* target.invalidate(at.target)
         else if (!hasWarned && sent > 0 && wallMs - log.lastTimestampMs >= expirationMs) {
           hasWarned = true
-          options.log("warn", `${describeOldRecords(at, expirationMs)}. onceover check prints the remedy`)
+          const remedies = [adviseOnOldRecords(target.address, wallMs - log.lastTimestampMs)]
+          options.log("warn", describeForLog({ message: describeOldRecords(at, expirationMs), remedies }))
         }
         if (failure !== null || sent === batches.length) results.set(at, { end: log.end, failure })
       }

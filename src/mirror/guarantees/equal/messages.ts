@@ -1,7 +1,8 @@
 /** Why a partition cannot keep its source's offsets, and the remedy. Pure. */
 import { partitionName, partitionNameOf } from "../../../kafka/wire/partitionName.ts"
-import { type ClusterAddress, makeBrokerConfigCommand } from "../../state/commandRecords/adminCommand.ts"
+import { makeBrokerConfigCommand } from "../../state/commandRecords/adminCommand.ts"
 import type { Remedy } from "../../state/findings/finding.ts"
+import type { ClusterAddress } from "../../../kafka/wire/clusterAddress.ts"
 
 type Names = { readonly topic: string; readonly partition: number; readonly target: string }
 

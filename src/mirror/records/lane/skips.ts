@@ -9,8 +9,8 @@ export interface Skips {
   readonly count: () => number
   /** The skipped offsets of the delivery's partition. */
   readonly of: (delivery: Delivery) => RangeSet
-  /** The command line that skips this record. */
-  readonly commandFor: (delivery: Delivery, offset: number) => string
+  /** Returns the reason with the command that skips this record. */
+  readonly advise: (reason: string, delivery: Delivery, offset: number) => string
 }
 
 /** Appends the command that skips a record to the reason why it cannot be mirrored. */
@@ -19,7 +19,7 @@ export const suggestSkip = (
   reason: string,
   delivery: Delivery,
   offset: number
-): string => skips ? `${reason}. To leave the record out, run: ${skips.commandFor(delivery, offset)}` : reason
+): string => skips?.advise(reason, delivery, offset) ?? reason
 
 const unitWithoutOutput = (accept: RangeSet): CopyUnit => ({
   accept,

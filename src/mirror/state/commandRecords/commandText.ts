@@ -1,6 +1,6 @@
 /** Formats a command for a message, so that an operator can paste it into a shell. */
 import { resolve } from "node:path"
-import { escapeControls } from "../../../util/escapeControls.ts"
+import { quoteWord } from "../../../util/quoteWord.ts"
 
 /** A program and its arguments, without quotes. */
 export type CommandWords = ReadonlyArray<string>
@@ -8,21 +8,8 @@ export type CommandWords = ReadonlyArray<string>
 /** An array repeats its option, `true` is a flag, and null or `false` omits it. */
 export type CommandOptions = Readonly<Record<string, string | number | boolean | ReadonlyArray<string> | null>>
 
-const toOctalEscapes = (text: string): string =>
-  [...Buffer.from(text)].map((byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("")
-
-/**
- * Quotes for a POSIX shell. The default flow name, `east->west`, would redirect the output. A group's name may even have a
- * newline, which only $'...' keeps on one line. That form has no quote inside, so a shell that lacks it still reads one word.
- */
-const quote = (word: string): string => {
-  if (/^[\w./=-]+$/.test(word)) return word
-  if (escapeControls(word) === word) return `'${word.replaceAll("'", `'\\''`)}'`
-  return `$'${word.replaceAll(/[^\w ./=:-]/gu, toOctalEscapes)}'`
-}
-
 /** The result is one line without control characters. */
-export const formatWords = (words: CommandWords): string => words.map(quote).join(" ")
+export const formatWords = (words: CommandWords): string => words.map(quoteWord).join(" ")
 
 /** A value that starts with "-" would be taken for the next option. */
 const toOption = (name: string, value: string): CommandWords =>
@@ -48,5 +35,5 @@ export const formatCommand = (command: string, file: string, options: CommandOpt
 export const makeFullReplay = (file: string, flow: string, topic: string): CommandWords =>
   makeCommand("replay", file, { flow, topic, from: "earliest", yes: true })
 
-export const formatCancelReplay = (file: string, flow: string, topic: string): string =>
-  `${formatCommand("replay", file, { flow, topic })} --cancel`
+export const makeCancelReplay = (file: string, flow: string, topic: string): CommandWords =>
+  makeCommand("replay", file, { flow, topic, cancel: true })

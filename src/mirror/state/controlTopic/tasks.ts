@@ -13,6 +13,7 @@ import type { TaskAge } from "../../status/taskAges.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { failAfter, type TimedOut } from "../../../util/timeout.ts"
 import type { Unavailable } from "../../errors.ts"
+import type { AdviceStatus } from "../../../metrics/failoverStatus.ts"
 
 export interface TaskReport {
   /** Changes made on the target. */
@@ -21,6 +22,8 @@ export interface TaskReport {
   readonly problems: ReadonlyArray<string>
   /** Informational messages; no action is needed. */
   readonly notes: ReadonlyArray<string>
+  /** For each of those messages that has a command, its form with the remedies set apart. */
+  readonly details?: ReadonlyMap<string, AdviceStatus>
   /** The pass could not list all of its work, so it does not count as a success. */
   readonly isPartial?: boolean
 }
@@ -84,9 +87,12 @@ const runTask = (task: ControlTask, { changed, log, onPass, state }: TaskPorts):
         ...report.problems.map((message) => ({ level: "warn", message } as const)),
         ...report.notes.map((message) => ({ level: "info", message } as const))
       ])
+      const { details } = report
+      const reasons = [...report.problems, ...report.notes]
       state.task(task.name, {
         state: report.problems.length === 0 ? "ok" : "problem",
-        reasons: [...report.problems, ...report.notes],
+        reasons,
+        ...details && { reasonDetails: reasons.map((message) => details.get(message) ?? { message, remedyLines: [] }) },
         atMs: yield* Clock.currentTimeMillis
       })
       onPass(task.name, report)

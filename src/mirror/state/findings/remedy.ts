@@ -53,3 +53,11 @@ export const toTaskReasons = (messages: ReadonlyArray<Advice>) => ({
   reasons: messages.map(describeFinding),
   reasonDetails: messages.map(toAdviceStatus)
 })
+
+/** An error that ends a command. Its message has the remedies too, for the callers that show only that. */
+export const makeAdvisedError = <E extends object>(Type: new(fields: { what: string }) => E, advice: Advice): E =>
+  Object.assign(new Type({ what: describeFinding(advice) }), { advice })
+
+/** An error's message, apart from its remedies. */
+export const toAdvice = (error: Pick<Error, "message"> & { readonly advice?: Advice }): Advice =>
+  error.advice ?? { message: error.message, remedies: [] }

@@ -12,7 +12,8 @@ import {
   TRANSACTIONAL_ID_RESOURCE,
   WILDCARD
 } from "./acl.ts"
-import { type ClusterAddress, makeAdminCommand } from "../../state/commandRecords/adminCommand.ts"
+import { makeAdminCommand } from "../../state/commandRecords/adminCommand.ts"
+import type { ClusterAddress } from "../../../kafka/wire/clusterAddress.ts"
 
 const RESOURCE_OPTIONS: ReadonlyMap<number, string> = new Map([
   [TOPIC_RESOURCE, "topic"],

@@ -7,7 +7,8 @@ import { type ConfigPlan, HOLD_REASONS } from "../sync/configPlan.ts"
 import { type ConfigPair, type HeldChange, isDurability } from "../../state/topics/configBaseline.ts"
 import type { ConfigChange } from "../../state/topics/configs.ts"
 import type { ComparedTopic, ConfigComparison } from "./configs.ts"
-import { type ClusterAddress, makeAdminCommand } from "../../state/commandRecords/adminCommand.ts"
+import { makeAdminCommand } from "../../state/commandRecords/adminCommand.ts"
+import type { ClusterAddress } from "../../../kafka/wire/clusterAddress.ts"
 
 type Sides = ConfigComparison & { readonly flow: Pick<ResolvedFlow, "name" | "source" | "target"> }
 

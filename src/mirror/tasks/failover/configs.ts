@@ -24,7 +24,8 @@ import { isRerouted } from "../../records/transforms/routed.ts"
 import type { SnapshotContext } from "./context.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import type { CommandError } from "../../state/commandRecords/sender.ts"
-import { type ClusterAddress, toClusterAddress } from "../../state/commandRecords/adminCommand.ts"
+import { toClusterAddress } from "../../state/commandRecords/adminCommand.ts"
+import type { ClusterAddress } from "../../../kafka/wire/clusterAddress.ts"
 
 type ConfigContext = Pick<SnapshotContext, "config" | "flow" | "records" | "topics">
 

@@ -13,7 +13,8 @@ import type { AssessedOffset } from "../sync/groupPass.ts"
 import { ownGroups } from "../sync/internalGroups.ts"
 import { groupFilter, listSourceGroups } from "../sync/selectGroups.ts"
 import type { FlowReader } from "./reader.ts"
-import { type ClusterAddress, toClusterAddress } from "../../state/commandRecords/adminCommand.ts"
+import { toClusterAddress } from "../../state/commandRecords/adminCommand.ts"
+import type { ClusterAddress } from "../../../kafka/wire/clusterAddress.ts"
 
 export const BY_DEFAULT = "in the default of groups.exclude"
 

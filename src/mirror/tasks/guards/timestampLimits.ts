@@ -7,11 +7,8 @@ import { type ConfigValues, valuesOf } from "../../../kafka/admin/describeConfig
 import { ADVISORY, type Guard } from "./guard.ts"
 import { predictTargetConfigs } from "../../state/topics/predictConfigs.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../state/findings/finding.ts"
-import {
-  type ClusterAddress,
-  makeBrokerConfigCommand,
-  toClusterAddress
-} from "../../state/commandRecords/adminCommand.ts"
+import { makeBrokerConfigCommand, toClusterAddress } from "../../state/commandRecords/adminCommand.ts"
+import type { ClusterAddress } from "../../../kafka/wire/clusterAddress.ts"
 
 const TYPE = "message.timestamp.type"
 const FUTURE_LIMIT = "message.timestamp.after.max.ms"

@@ -16,7 +16,8 @@ import { findTopics } from "../../../kafka/admin/findTopics.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
 import { aboutFlow, type Finding, makeFinding, NEXT_STEP, type Remedy } from "../../state/findings/finding.ts"
 import { inOrder } from "../../state/findings/remedy.ts"
-import { type ClusterAddress, makeAdminCommand, toClusterAddress } from "../../state/commandRecords/adminCommand.ts"
+import { makeAdminCommand, toClusterAddress } from "../../state/commandRecords/adminCommand.ts"
+import type { ClusterAddress } from "../../../kafka/wire/clusterAddress.ts"
 
 /** The partitions in one reassignment command. */
 const MAX_PARTITIONS = 12

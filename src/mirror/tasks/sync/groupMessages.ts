@@ -3,9 +3,11 @@ import type { GroupListing } from "../../../kafka/admin/groups.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { listFirst } from "../../../util/text.ts"
 import { partitionName } from "../../../kafka/wire/partitionName.ts"
-import { formatCommand } from "../../state/commandRecords/commandText.ts"
+import { makeCommand } from "../../state/commandRecords/commandText.ts"
 import type { TaskReport } from "../../state/controlTopic/tasks.ts"
 import type { GroupOffset } from "./groupOffset.ts"
+import { type Advice, describeFinding } from "../../state/findings/finding.ts"
+import { toAdviceStatus } from "../../state/findings/remedy.ts"
 
 const STATE_TEXT: Readonly<Record<string, string>> = {
   active: "is left unchanged on the target",
@@ -48,15 +50,18 @@ const describeHeldGroups = (
   file: string,
   flow: ResolvedFlow,
   rows: ReadonlyArray<GroupOffset>
-): ReadonlyArray<string> =>
+): ReadonlyArray<Advice> =>
   [...Map.groupBy(rows.filter(({ isHeld, state }) => isHeld === true && state !== "active"), ({ topic }) => topic)]
-    .map(([topic, held]) =>
-      `groups are not moved past the records that were produced to ${topic} on "${flow.target}", which they have not read: ${
-        listFirst([...new Set(held.map(({ group }) => group))])
-      }. After a failover they would read the later records again. To let them skip those produced on "${flow.target}" instead, run: ${
-        formatCommand("resume", file, { flow: flow.name, topic })
-      } --pass-over`
-    )
+    .map(([topic, held]) => ({
+      message:
+        `groups are not moved past the records that were produced to ${topic} on "${flow.target}", which they have not read: ${
+          listFirst([...new Set(held.map(({ group }) => group))])
+        }. After a failover they would read the later records again`,
+      remedies: [{
+        text: `To let them skip those produced on "${flow.target}" instead`,
+        command: makeCommand("resume", file, { flow: flow.name, topic, "pass-over": true })
+      }]
+    }))
 
 const PROBLEM_STATES = new Set(["failed", "unmapped"])
 const INFO_STATES = new Set(["active", "unbegun"])
@@ -78,30 +83,30 @@ export const reportGroups = (
   )
   const rows = all.filter(({ closed }) => closed !== true)
   const translate = (group: string, rewind: boolean) =>
-    formatCommand("offsets translate", file, { flow: flow.name, group, commit: true, rewind })
-  const ahead = listGroups(rows, ({ state }) => state === "ahead").map((group) =>
-    `group ${group} has later offsets on "${flow.target}" than on "${flow.source}", and would skip records after a failover. To rewind it while it has no members there, run: ${
-      translate(group, true)
-    }`
-  )
+    makeCommand("offsets translate", file, { flow: flow.name, group, commit: true, rewind })
+  const ahead = listGroups(rows, ({ state }) => state === "ahead").map((group) => ({
+    message:
+      `group ${group} has later offsets on "${flow.target}" than on "${flow.source}", and would skip records after a failover`,
+    remedies: [{ text: "To rewind it while it has no members there", command: translate(group, true) }]
+  }))
   const unmirrored = listGroups(rows, ({ state, unmirroredRecords }) => state === "behind" && unmirroredRecords > 0)
-    .map((group) =>
-      `group ${group} is not moved past its unread records on "${flow.target}" from before mirroring began. To let it skip them, run: ${
-        translate(group, false)
-      }`
-    )
+    .map((group) => ({
+      message: `group ${group} is not moved past its unread records on "${flow.target}" from before mirroring began`,
+      remedies: [{ text: "To let it skip them", command: translate(group, false) }]
+    }))
+  const held = [...describeHeldGroups(file, flow, rows), ...unmirrored]
   return {
+    details: new Map([...held, ...ahead].map((advice) => [describeFinding(advice), toAdviceStatus(advice)])),
     isPartial: unreachable.size > 0,
     changed: rows.filter(({ targetCommitted, targetCurrent }) => targetCommitted !== targetCurrent).length,
     problems: [
       ...unlisted,
       ...describeGroupStates(rows, PROBLEM_STATES),
-      ...describeHeldGroups(file, flow, rows),
-      ...unmirrored
+      ...held.map(describeFinding)
     ],
     notes: [
       ...describeGroupStates(rows, INFO_STATES),
-      ...ahead,
+      ...ahead.map(describeFinding),
       ...describeDeniedGroups(flow.source, all.filter(({ closed }) => closed))
     ]
   }
