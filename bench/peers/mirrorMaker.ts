@@ -76,7 +76,7 @@ const exactlyOnceWorkerConfig = (name: string): Settings => ({
   ]))
 })
 
-const classPath = (): string => {
+export const classPath = (): string => {
   const jars = execFileSync(join(projectRoot, "scripts/mirror-maker-jars.sh"), { timeout: 600_000, encoding: "utf8" })
   // Without a logging backend, Connect is silent even when it fails.
   const logging = ["log4j-api", "log4j-core", "log4j-slf4j-impl"].map((name) =>
@@ -85,11 +85,17 @@ const classPath = (): string => {
   return [join(jars.trim(), "*"), ...logging].join(":")
 }
 
+/** A folder of compiled classes, and the connector settings that use them. */
+export interface Plugin {
+  readonly folder: string
+  readonly settings: Settings
+}
+
 interface Worker extends Child {
   readonly url: string
 }
 
-const startWorker = async (session: Session, exactlyOnce: boolean): Promise<Worker> => {
+const startWorker = async (session: Session, exactlyOnce: boolean, plugin?: Plugin): Promise<Worker> => {
   const name = session.uniqueName()
   const ports = await takePorts(1)
   const url = `http://127.0.0.1:${ports[0]}`
@@ -105,7 +111,8 @@ const startWorker = async (session: Session, exactlyOnce: boolean): Promise<Work
   const file = join(session.folder, `${name}.properties`)
   writeFileSync(file, Object.entries(config).map(([key, value]) => `${key}=${value}\n`).join(""))
   const main = `org.apache.kafka.connect.cli.${exactlyOnce ? "ConnectDistributed" : "ConnectStandalone"}`
-  const child = session.spawnJava(["-cp", classPath(), main, file])
+  const classes = plugin === undefined ? classPath() : `${classPath()}:${plugin.folder}`
+  const child = session.spawnJava(["-cp", classes, main, file])
   await until(async () => !child.running() || (await fetch(`${url}/health`)).ok, {
     what: () => `the Connect worker to start: ${child.output()}`,
     timeoutMs: 180_000,
@@ -125,15 +132,15 @@ const callConnect = async (url: string, method: string, config?: Settings): Prom
   if (!response.ok) throw new Error(`Connect responded to ${method} with ${response.status}: ${await response.text()}`)
 }
 
-export const mirrorMaker = (session: Session, exactlyOnce: boolean): Program => {
+export const mirrorMaker = (session: Session, exactlyOnce: boolean, plugin?: Plugin): Program => {
   let worker: Worker | undefined
   return {
     // A deleted connector may write for a moment longer, so no two runs share a topic. The prefix adds no work.
     targetPrefix: ({ name, sourcePrefix }) => `${name}.${sourcePrefix}`,
     start: async (job) => {
-      if (worker?.running() !== true) worker = await startWorker(session, exactlyOnce)
+      if (worker?.running() !== true) worker = await startWorker(session, exactlyOnce, plugin)
       const url = `${worker.url}/connectors/${job.name}`
-      await callConnect(`${url}/config`, "PUT", connectorConfig(job, exactlyOnce))
+      await callConnect(`${url}/config`, "PUT", { ...connectorConfig(job, exactlyOnce), ...plugin?.settings })
       return { ...worker, expected: {}, stop: () => callConnect(url, "DELETE") }
     },
     exit: async () => await worker?.stop("SIGKILL")

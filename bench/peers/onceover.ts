@@ -54,7 +54,11 @@ interface ConfigFile {
   readonly flows: readonly [object]
 }
 
-const runInit = async (session: Session, { checkout, peer }: OnceoverOptions, job: Job): Promise<ConfigFile> => {
+export const runInit = async (
+  session: Session,
+  { checkout, peer }: Pick<OnceoverOptions, "checkout" | "peer">,
+  job: Job
+): Promise<ConfigFile> => {
   const file = join(session.folder, `${job.name}.yaml`)
   await promisify(execFile)(join(checkout, "bin/onceover"), [
     "init",
