@@ -1,8 +1,9 @@
 import { Effect, Exit, Scope } from "effect"
+import { TestClock } from "effect/testing"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { afterAll, assert, beforeAll, describe, it, vi } from "vitest"
+import { afterAll, assert, beforeAll, describe, it } from "vitest"
 import type { TransformSpec } from "../../src/config/types.ts"
 import { openLaneChains } from "../../src/mirror/records/transforms/build.ts"
 import type { MirrorRecord, TransformOutcome } from "../../src/mirror/records/transforms/transform.ts"
@@ -178,16 +179,16 @@ describe("a user-defined transform", () => {
     assert.strictEqual((await run([module(`export const transform = () => null`)])).kind, "drop")
   })
   it("fails as retriable if its promise is still pending after a minute", async () => {
-    const chain = await Effect.runPromise(buildChain([module("export const transform = () => new Promise(() => {})")]))
-    vi.useFakeTimers()
-    try {
-      const waiting = (chain as NonNullable<typeof chain>).apply(record())
-      await vi.advanceTimersByTimeAsync(60_000)
-      const late = await waiting
-      assert.isTrue(late.kind === "failed" && late.retriable && /did not complete within 60 s/.test(late.error.message))
-    } finally {
-      vi.useRealTimers()
-    }
+    const { waiting } = await Effect.runPromise(
+      Effect.gen(function*() {
+        const chain = yield* buildChain([module("export const transform = () => new Promise(() => {})")])
+        const waiting = chain?.apply(record())
+        yield* TestClock.adjust(60_000)
+        return { waiting }
+      }).pipe(Effect.provide(TestClock.layer()))
+    )
+    const late = await waiting
+    assert.isTrue(late?.kind === "failed" && late.retriable && /did not complete within 60 s/.test(late.error.message))
   })
   it("produces a failed outcome when it throws, retriable if the error is marked so", async () => {
     const fatal = await run([module(`export const transform = () => { throw new TypeError("bad record") }`)])

@@ -11,7 +11,7 @@ import type { TargetLookup } from "../records/lane/laneContext.ts"
 import { RateLimit } from "../records/lane/rateLimit.ts"
 import { readTopicConfigs } from "../records/lane/rejectedRecord.ts"
 import { laneBufferBytes, makeTransactionLimits } from "../records/lane/transactionSizer.ts"
-import { makeWorkPace } from "../records/lane/workPace.ts"
+import { makeCallScheduler } from "../records/lane/callScheduler.ts"
 import { withStartFilter } from "../guarantees/ledgerLifecycle/start/stored.ts"
 import { trackRedeliveries } from "../guarantees/repair/redeliveries.ts"
 import { withRepairEvents, withRepairs } from "../guarantees/repair/repairs.ts"
@@ -75,7 +75,7 @@ export const runLanes = Effect.fnUntraced(
       const name = `${flow.name}-${n}`
       const equal = yield* openEqualLane(name, n)
       const startAt = equal?.startAt ?? ledgerStartAt
-      const pace = yield* makeWorkPace(flow)
+      const calls = yield* makeCallScheduler(flow)
       const subscribed = currentTopics()
       const source = yield* makeLaneSource({
         cluster: clusters.source,
@@ -87,7 +87,7 @@ export const runLanes = Effect.fnUntraced(
         deliveryLimit,
         metrics,
         budget: limits.budget,
-        recordLimit: pace?.recordLimit,
+        recordLimit: calls?.recordLimit,
         assignments,
         log,
         onStall,
@@ -129,7 +129,7 @@ export const runLanes = Effect.fnUntraced(
           : repaired,
         binding: beforeTriage(ledger === null ? binding : withGenerationCheck(binding, ledger), follower.afterFetch),
         limits,
-        pace,
+        calls,
         resolveTarget: makeTargetResolver(),
         ensureOutput,
         onTopicMissing: (topic) => outputs.onMissing(topic),

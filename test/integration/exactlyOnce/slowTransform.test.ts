@@ -25,6 +25,7 @@ it("a slow transform's calls are shared, and its output is exact and in order un
     "group.id": topic,
     "exactly.once.fallback": "fail",
     transforms: "lookup",
+    "transforms.lookup.timeout.ms": 3_000,
     "transforms.lookup.type": "module",
     "transforms.lookup.path": join(projectRoot, "test/fixtures/slowLookup.ts")
   }

@@ -16,7 +16,7 @@ import { reachableStarts } from "../../../kafka/admin/listOffsets.ts"
 import type { ProgressMap } from "../../../kafka/admin/groupProgress.ts"
 import { type MirroredTopic, listSourcePartitions } from "../../state/topics/selectTopics.ts"
 import type { FlowClusters } from "../../connect.ts"
-import { keepsOrder } from "../../records/lane/ordering.ts"
+import { computeTakeoverMs, keepsOrder } from "../../records/lane/ordering.ts"
 import { makeFlowRepairs, makeRedeliveryRepairs } from "./flowRepairs.ts"
 import type { Repairs } from "../repair/repairs.ts"
 import type { Ordering } from "../../records/sources/delivery.ts"
@@ -130,7 +130,7 @@ const openForMode = Effect.fnUntraced(function*(
     background: ledger === null ? yield* bypassLedger(group) : watchLedger(candidate)
   }
   if (group.mode === "share") {
-    const takeoverMs = keepsOrder(flow, candidate.name) ? flow.ledgerPatienceMs : undefined
+    const takeoverMs = keepsOrder(flow, candidate.name) ? computeTakeoverMs(flow) : undefined
     const repairs = ledger !== null
       ? yield* makeFlowRepairs({ ...group, ledger, takeoverMs })
       : candidate.name === "at-least-once"

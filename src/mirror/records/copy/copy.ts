@@ -8,14 +8,14 @@
  * Every offset in the delivery's ranges appears exactly once: in the `accept` or `gaps` of one `CopyUnit`, or as a
  * failure. This step sends no requests.
  */
-import { CallAhead } from "./callAhead.ts"
 import type { CopiedDelivery, CopyFailure, CopyRules, CopyUnit } from "./copyUnit.ts"
 import { reencodeGroup, mergeGroup } from "./reencode.ts"
 import type { Delivery } from "../sources/delivery.ts"
 import { planBatches } from "./planBatches.ts"
 import { passThrough } from "./passThrough.ts"
 
-const copyBatches = async (delivery: Delivery, rules: CopyRules): Promise<CopiedDelivery> => {
+/** Copies one delivery. Rejects with ProtocolError if a batch that must be decoded is corrupt, since none of its records can be trusted. */
+export const copyDelivery = async (delivery: Delivery, rules: CopyRules): Promise<CopiedDelivery> => {
   const { partition, topic, topicId } = delivery
   const source = { topic, topicId, partition }
   const units: Array<CopyUnit | Promise<CopyUnit>> = []
@@ -32,18 +32,4 @@ const copyBatches = async (delivery: Delivery, rules: CopyRules): Promise<Copied
     if (stoppedAt !== null) break
   }
   return { units: await Promise.all(units), failures, stoppedAt }
-}
-
-const exceptAtFirst = (check: () => boolean): () => boolean => {
-  let calls = 0
-  return () => calls++ > 0 && check()
-}
-
-/** Copies one delivery. Rejects with ProtocolError if a batch that must be decoded is corrupt, since none of its records can be trusted. */
-export const copyDelivery = (delivery: Delivery, rules: CopyRules): Promise<CopiedDelivery> => {
-  if (rules.chain === null) return copyBatches(delivery, rules)
-  const isOutOfTime = rules.isOutOfTime && exceptAtFirst(rules.isOutOfTime)
-  if ((rules.chain.concurrency ?? 1) === 1) return copyBatches(delivery, { ...rules, isOutOfTime })
-  const chain = new CallAhead(rules.chain, delivery, { ...rules, isOutOfTime })
-  return copyBatches(delivery, { ...rules, chain, isOutOfTime: chain.isOutOfTime }).finally(() => chain.finish())
 }

@@ -4,7 +4,7 @@
  */
 import type { OffsetRange } from "../../../util/offsetRanges.ts"
 import type { SourcePartition, TopicPartition } from "../../../kafka/wire/partitionName.ts"
-import type { MirrorRecord } from "../transforms/transform.ts"
+import type { MirrorRecord, TransformOutcome } from "../transforms/transform.ts"
 import type { TransformChain } from "../transforms/chain.ts"
 
 /** One record batch for one target partition. */
@@ -66,7 +66,7 @@ export interface CopiedDelivery {
   readonly units: ReadonlyArray<CopyUnit>
   readonly failures: ReadonlyArray<CopyFailure>
   /**
-   * The offset at which the copy ran out of time or, in an ordered flow, that of the first record to retry. No record at or
+   * The offset of the first record without an outcome or, in an ordered flow, of the first record to retry. No record at or
    * after it was copied. null if `units` and `failures` cover the whole delivery.
    */
   readonly stoppedAt: number | null
@@ -79,8 +79,8 @@ export interface CopyRules {
   readonly chain: TransformChain | null
   /** True if partition order must be preserved. A retriable failure then stops the copy. */
   readonly ordered: boolean
-  /** If true, the copy stops before the next call of the chain. It always makes the first call. */
-  readonly isOutOfTime?: (() => boolean) | undefined
+  /** Present if the chain is called in the background. The copy stops at the first record that has no outcome yet. */
+  readonly outcomeAt?: (offset: number) => TransformOutcome | null
   /** The maximum size of a merged batch, in bytes. 0 disables merging. Default: `MAX_MERGED_BYTES`. */
   readonly mergeBytes?: number
   /** The milliseconds that sending one batch takes. The higher, the larger the batches that are merged. Default: unbounded. */

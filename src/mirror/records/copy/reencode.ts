@@ -158,9 +158,14 @@ const decodePart = async (
       copyRelabelled(records, relabel, chain?.loopCheck, decoded)
       continue
     }
-    if (rules.isOutOfTime?.() === true) {
+    const known = rules.outcomeAt?.(offset)
+    if (known === null) {
       decoded.stoppedAt = offset
       return
+    }
+    if (known?.kind === "keep") {
+      keep(decoded, offset, known)
+      continue
     }
     const { hasAppendTime, headers, keyAndValue: { key, value }, time } = records
     const original = {
@@ -173,7 +178,7 @@ const decodePart = async (
       value,
       headers
     }
-    const applied = (chain as TransformChain).apply(original)
+    const applied = known ?? (chain as TransformChain).apply(original)
     const outcome = applied instanceof Promise ? await applied : applied
     if (outcome === LOOPING) decoded.looping++
     if (outcome.kind === "failed") {

@@ -26,11 +26,13 @@ import {
   DELIVERED_TWICE,
   unitAcks
 } from "./laneContext.ts"
+import type { CallBacklog } from "./callBacklog.ts"
+import { type CallScheduler, SLOW_CALL_MS } from "./callScheduler.ts"
 import { MAX_PARTITIONS } from "./pollBuffer.ts"
 import { isWorthPrefetching } from "./prefetch.ts"
-import { copyOne, deduplicateAndCopy, type Prepared, type Work } from "./prepare.ts"
+import { copyOne, deduplicateAndCopy, type Prepared, startCalls, type Work } from "./prepare.ts"
 import { divertFirst, handleFailures, narrow, writeRest } from "./recordErrors.ts"
-import { retryHeld } from "./retries.ts"
+import { retryHeld, writeTransformed } from "./retries.ts"
 import { type PendingCopy, type PendingUnit, RetryQueue } from "./retryQueue.ts"
 import {
   awaitCommit,
@@ -44,7 +46,6 @@ import {
   type LaneTransaction
 } from "./transaction.ts"
 import { TransactionSizer, type TransactionPart } from "./transactionSizer.ts"
-import { MAX_COPY_MS } from "./workPace.ts"
 
 export type LaneError = ProducerError | BindingStopped | WireError | FlowStopped
 
@@ -166,6 +167,8 @@ const writeAndPrefetch = <E>(
   Effect.suspend(() => {
     const { source: { isRevoking, pollWithin }, stopping } = lane.options
     const written = write(lane, txn, work, isLast)
+    // A user's transforms run during the write anyway.
+    if (lane.backlog !== null) return written
     const isEnding = (): boolean => stopping() || isRevoking?.() === true
     return pollWithin === undefined || lane.pending.size > 0 || isEnding() || !isWorthPrefetching(outputsOf(work))
       ? written
@@ -178,36 +181,32 @@ const sizeOf = (work: ReadonlyArray<Work>): ReadonlyArray<TransactionPart> =>
   )
 
 /** True if the lane may delay a commit to collect more records. */
-const mayWait = <E>({ options: { binding, source, stopping }, pending }: LaneContext<E>): boolean =>
+const mayWait = <E>({ backlog, options: { binding, source, stopping }, pending }: LaneContext<E>): boolean =>
   binding.guarantee === "exactly-once" && source.pollWithin !== undefined && pending.size === 0 && !stopping() &&
-  source.isRevoking?.() !== true
+  source.isRevoking?.() !== true && backlog?.isEmpty !== false
 
 /** Lets records accumulate for the next poll. Taking each record as it arrives would cost a request each. */
 const gather = <E>({ options: { source } }: LaneContext<E>, waitMs: number): Effect.Effect<void> =>
   waitMs === 0 ? Effect.void : source.gather?.(waitMs) ?? Effect.sleep(waitMs)
 
-/**
- * True if the lane can probably write a waiting delivery soon. If it acquired and transformed more records now, it would
- * miss its turn, and all members after it would wait.
- */
-const isTurnNear = <E>({ options: { pace }, sequencer }: LaneContext<E>, now: number): boolean =>
-  pace?.expectsTurn(now) === true && sequencer?.hasAdvancedSince(now - MAX_COPY_MS) === true
-
-const TURN_CHECK_MS = 5
+/** Starts the transforms of the deliveries that wait for earlier offsets, and waits for outcomes or records. */
+const pollWithCalls = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, backlog: CallBacklog<E>) {
+  const { sequencer } = lane
+  for (let early = sequencer?.nextToCopy(); early; early = sequencer?.nextToCopy()) yield* startCalls(lane, early)
+  return yield* backlog.poll(sequencer?.pollTimeoutMs(yield* nowMs) ?? null)
+})
 
 /**
  * Polls the source. While deliveries wait for earlier offsets of their partition, the poll timeout is short, and an
  * idle lane first transforms one of those deliveries in advance.
  */
 const poll = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, sizer: TransactionSizer, isIdle: boolean) {
-  const { prefetcher, options: { source }, sequencer } = lane
-  const early = isIdle ? sequencer?.nextToCopy() ?? null : null
+  const { backlog, prefetcher, options: { source }, sequencer } = lane
+  const early = isIdle && backlog === null ? sequencer?.nextToCopy() ?? null : null
   if (early !== null) prefetcher.keep(early, yield* copyOne(lane, early))
   const timeoutMs = sequencer?.pollTimeoutMs(yield* nowMs) ?? null
-  if (timeoutMs !== null && isTurnNear(lane, yield* nowMs)) {
-    return yield* prefetcher.next(Effect.as(Effect.sleep(Math.min(timeoutMs, TURN_CHECK_MS)), []))
-  }
   if (!isIdle && timeoutMs === null && mayWait(lane)) yield* gather(lane, sizer.waitBeforePollMs(yield* nowMs))
+  if (backlog !== null) return yield* prefetcher.next(pollWithCalls(lane, backlog))
   return yield* prefetcher.next(timeoutMs === null ? source.poll : source.pollWithin?.(timeoutMs) ?? source.poll)
 })
 
@@ -250,6 +249,28 @@ const produceAll = Effect.fnUntraced(
   }
 )
 
+/** Writes the prepared records in a transaction, which also commits and acknowledges them. */
+const mirrorPrepared = <E>(lane: LaneContext<E>, sizer: TransactionSizer, prepared: Prepared) =>
+  prepared.work.length > 0
+    ? transactPipelined(lane, (txn) => produceAll(lane, txn, sizer, prepared))
+    : Effect.all(prepared.holds, { discard: true })
+
+const DRAIN_CHECK_MS = 10
+
+/** Commits what a user's transforms have finished, so that the next start does not repeat their calls. */
+const drainCalls = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, sizer: TransactionSizer, calls: CallScheduler) {
+  calls.stop()
+  const idle = Effect.repeat(calls.awaitChange(DRAIN_CHECK_MS), { until: () => calls.isIdle })
+  if (!calls.isIdle) yield* Effect.timeoutOption(idle, SLOW_CALL_MS)
+  yield* writeTransformed(lane)
+  for (let hasWork = true; hasWork;) {
+    const prepared = yield* deduplicateAndCopy(lane, [])
+    hasWork = prepared.work.length > 0
+    yield* mirrorPrepared(lane, sizer, prepared)
+    yield* awaitCommit(lane)
+  }
+})
+
 /** Runs until `stopping`. Fails on a fatal error of the source or the target, or if a record stops the flow. */
 export const runLane = <E>(parts: LaneOptions<E>): Effect.Effect<void, E | LaneError, Scope.Scope> =>
   Effect.gen(function*() {
@@ -259,14 +280,13 @@ export const runLane = <E>(parts: LaneOptions<E>): Effect.Effect<void, E | LaneE
     const loop = Effect.gen(function*() {
       let isIdle = false
       while (!parts.stopping()) {
+        parts.calls?.refresh(parts.source.owns)
         if (lane.pending.size === 0 || (parts.source.pollsWhileHolding && !isFull(lane))) {
           const deliveries: ReadonlyArray<Delivery> = yield* poll(lane, sizer, isIdle)
           yield* reapCommit(lane)
           const prepared = yield* deduplicateAndCopy(lane, deliveries)
           isIdle = prepared.work.length === 0
-          // The transaction produces, commits and acknowledges.
-          if (!isIdle) yield* transactPipelined(lane, (txn) => produceAll(lane, txn, sizer, prepared))
-          else for (const held of prepared.holds) yield* held
+          yield* mirrorPrepared(lane, sizer, prepared)
         } else yield* Effect.sleep("100 millis")
         if (lane.pending.size > 0) {
           yield* awaitCommit(lane)
@@ -274,6 +294,7 @@ export const runLane = <E>(parts: LaneOptions<E>): Effect.Effect<void, E | LaneE
         }
       }
       yield* awaitCommit(lane)
+      if (parts.calls !== undefined) yield* drainCalls(lane, sizer, parts.calls)
       yield* FiberSet.awaitEmpty(lane.acknowledging)
     })
     yield* Effect.raceFirst(loop, FiberSet.join(lane.acknowledging)).pipe(

@@ -7,7 +7,8 @@ import { nowMs } from "../../../kafka/wire/retry.ts"
 import { type CopyResult, Prefetcher } from "./prefetch.ts"
 import type { CopyRules, CopyUnit, Output } from "../copy/copyUnit.ts"
 import type { TransactionLimits } from "./transactionSizer.ts"
-import type { WorkPace } from "./workPace.ts"
+import { CallBacklog } from "./callBacklog.ts"
+import type { CallScheduler } from "./callScheduler.ts"
 import type { Delivery, OffsetAck, Source } from "../sources/delivery.ts"
 import { compact, HELD_BYTES, heldBytes } from "./retryMemory.ts"
 import { PollBuffer } from "./pollBuffer.ts"
@@ -41,8 +42,8 @@ export interface LaneOptions<E> {
   readonly binding: Binding
   /** The size limits of a transaction. Without them, each poll is one transaction. */
   readonly limits?: TransactionLimits
-  /** Bounds the work between two commits by time. Absent if the size limits suffice. */
-  readonly pace?: WorkPace | undefined
+  /** Present if the flow has a user's transform. */
+  readonly calls?: CallScheduler | undefined
   /** Ensures that the source partition has a target partition. */
   readonly resolveTarget: (topic: string, partition: number, topicId: string) => Effect.Effect<TargetLookup, WireError>
   /** Ensures that a target topic exists, by name. Returns null, or why it does not. */
@@ -104,6 +105,8 @@ export interface LaneContext<E> {
   readonly ordered: boolean
   /** Puts the deliveries of a share group into offset order; null in consumer mode and where order is not kept. */
   readonly sequencer: Sequencer | null
+  /** Null unless the flow has a user's transform. */
+  readonly backlog: CallBacklog<E> | null
   readonly acknowledging: FiberSet.FiberSet<void, E>
   /**
    * The size limit for merged batches, by source topic. A target with a low max.message.bytes can reject a merged batch whose
@@ -136,20 +139,24 @@ export interface LaneContext<E> {
 
 export const makeContext = <E>(options: LaneOptions<E>): Effect.Effect<LaneContext<E>, never, Scope.Scope> =>
   Effect.map(Effect.zip(FiberSet.make<void, E>(), Effect.scope), ([acknowledging, scope]) => {
-    const { events, source } = options
+    const { calls, events } = options
+    const budget = options.limits?.budget
+    const backlog = calls === undefined ? null : new CallBacklog(options.source, calls, budget)
+    const { source } = backlog ?? options
     const { ordering } = source
     const pending = new RetryQueue()
     const lane: LaneContext<E> = {
-      options,
+      options: { ...options, source },
+      backlog,
       pending,
       ordered: source.mode === "consumer" || ordering !== undefined,
       sequencer: ordering === undefined
         ? null
-        : new Sequencer({ ordering, source, pending, events, budget: options.limits?.budget, scope }),
+        : new Sequencer({ ordering, source, pending, events, budget, scope, isBusy: calls?.isBusy }),
       acknowledging,
       scope,
       prefetcher: new Prefetcher(
-        new PollBuffer((delivery) => options.source.owns(delivery), options.limits?.budget),
+        new PollBuffer((delivery) => options.source.owns(delivery), budget),
         scope
       ),
       committing: null,

@@ -1,4 +1,5 @@
 /** Whether a flow writes the records of each source partition in offset order. */
+import { isUserCode, readCallSettings } from "../../../config/transforms.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import type { BindingName } from "../../../txn/binding.ts"
 
@@ -14,3 +15,10 @@ export const whyUnordered = ({ groupProtocol, ordering }: OrderingConfig, bindin
 }
 
 export const keepsOrder = (flow: OrderingConfig, binding: BindingName): boolean => whyUnordered(flow, binding) === null
+
+/**
+ * How long a lane waits for another member's next commit before it takes that member's records over. The member's calls may
+ * use their timeouts first. The source redelivers the records of a dead or frozen member without this wait.
+ */
+export const computeTakeoverMs = ({ ledgerPatienceMs, transforms }: ResolvedFlow): number =>
+  transforms.filter(isUserCode).reduce((sum, spec) => sum + readCallSettings(spec).timeoutMs, ledgerPatienceMs)

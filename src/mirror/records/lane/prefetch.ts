@@ -47,16 +47,6 @@ export class Prefetcher {
     })
   }
 
-  /** Makes `next` return these deliveries again, before any others. */
-  defer(deliveries: ReadonlyArray<Delivery>): void {
-    this.#buffer.putBack(deliveries.map((delivery) => {
-      const deferred: Delivery = { ...delivery, isDeferred: true }
-      const copy = this.take(delivery)
-      if (copy !== undefined) this.keep(deferred, copy)
-      return deferred
-    }))
-  }
-
   /** Removes and returns the delivery's prefetched copy, if any. The caller then owns its outputs. */
   take(delivery: Delivery): CopyResult | undefined {
     const copy = this.#copies.get(delivery)

@@ -5,17 +5,18 @@ import { EMPTY, intersect, rangeSet, subtract } from "../../../util/offsetRanges
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { nowMs } from "../../../kafka/wire/retry.ts"
 import { copyDelivery } from "../copy/copy.ts"
-import type { CopiedDelivery } from "../copy/copyUnit.ts"
+import type { CopiedDelivery, CopyRules } from "../copy/copyUnit.ts"
 import { MAX_MERGED_BYTES } from "../copy/planBatches.ts"
 import type { Delivery } from "../sources/delivery.ts"
 import type { TransformChain } from "../transforms/chain.ts"
-import { AFTER_UNWRITTEN, hold, holdUndecided, type LaneContext } from "./laneContext.ts"
+import { splitUnfinished } from "./callBacklog.ts"
+import type { CallScheduler } from "./callScheduler.ts"
+import { AFTER_UNWRITTEN, detachFromResponse, hold, holdUndecided, type LaneContext } from "./laneContext.ts"
 import type { CopyResult, CopyProblem } from "./prefetch.ts"
 import { deliveryWithin, RetryQueue } from "./retryQueue.ts"
 import { copyAround } from "./skips.ts"
 import { acknowledge } from "./transaction.ts"
 import { triageDelivery } from "./triage.ts"
-import { MAX_COPY_MS, ROUND_MS, splitUnfinished } from "./workPace.ts"
 
 export interface Work {
   readonly delivery: Delivery
@@ -49,11 +50,11 @@ const release = <E>(lane: LaneContext<E>, delivery: Delivery) =>
 const admit = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, polled: ReadonlyArray<Delivery>) {
   const accepted: Array<Delivery> = []
   for (const delivery of polled) {
-    if (delivery.isDeferred !== true) lane.options.events.acquired(delivery)
+    lane.options.events.acquired(delivery)
     if (shouldRedeliver(lane, delivery)) yield* release(lane, delivery)
     else accepted.push(delivery)
   }
-  return lane.sequencer === null ? accepted : yield* lane.sequencer.admit(accepted)
+  return lane.sequencer === null ? lane.backlog?.admit(accepted) ?? accepted : yield* lane.sequencer.admit(accepted)
 })
 
 /** Returns the part of the delivery to mirror now, or null. The part that has to wait is added to `holds`. */
@@ -87,16 +88,28 @@ export const tryReading = <A>(read: () => Promise<A>): Effect.Effect<Result.Resu
 const missingTarget = (reason: string): Effect.Effect<CopyResult> =>
   Effect.result(Effect.fail({ reason, isUnreadable: false }))
 
-/**
- * Copies a delivery. A missing target topic or an unreadable batch is returned as a value: it blocks only its partition.
- * A lane with a `WorkPace` stops after `maxMs`, so pass the result to `splitUnfinished`.
- */
-export const copyOne = Effect.fnUntraced(
-  function*<E>(
-    lane: LaneContext<E>,
-    delivery: Delivery,
-    maxMs: number = MAX_COPY_MS
-  ): Effect.fn.Return<CopyResult, WireError> {
+/** Copies a part of a delivery that has no skipped record. */
+type CopyPart = (part: Delivery, rules: CopyRules) => Promise<CopiedDelivery>
+
+const copyNothing = ({ ranges }: Delivery): CopiedDelivery => ({
+  units: [],
+  failures: [],
+  stoppedAt: ranges[0]?.first ?? null
+})
+
+/** Starts the calls for the records, and copies those that have an outcome if that is due. */
+const copyTransformed = (calls: CallScheduler, onlyStarts: boolean): CopyPart => async (part, rules) => {
+  const { chain } = rules
+  if (chain === null || part.ranges.length === 0) return copyDelivery(part, rules)
+  const { outcomeAt } = calls.request(part, { ...rules, chain })
+  if (onlyStarts || !calls.isDue(part)) return copyNothing(part)
+  const copied = await copyDelivery(part, { ...rules, outcomeAt })
+  calls.forget(part, rangeSet(splitUnfinished(part, copied).delivery.ranges))
+  return copied
+}
+
+const copyWith = Effect.fnUntraced(
+  function*<E>(lane: LaneContext<E>, delivery: Delivery, copyPart: CopyPart): Effect.fn.Return<CopyResult, WireError> {
     const made = lane.prefetcher.take(delivery)
     const skips = lane.options.skips?.of(delivery) ?? EMPTY
     const skipped = skips.length === 0 ? skips : intersect(rangeSet(delivery.ranges), skips)
@@ -110,12 +123,10 @@ export const copyOne = Effect.fnUntraced(
     const mergeBytes = lane.mergeLimits.get(delivery.topic) ?? MAX_MERGED_BYTES
     const batchMs = lane.sendCost.batchMs(yield* nowMs)
     const copy = (chain: TransformChain | null) => {
-      const { pace } = lane.options
-      const isOutOfTime = pace?.startTimer(maxMs)
-      const copyPart = (part: Delivery) =>
-        copyDelivery(part, { ...resolved.rules, chain, ordered: lane.ordered, mergeBytes, batchMs, isOutOfTime })
-      const copyAll = () => skipped.length === 0 ? copyPart(delivery) : copyAround(delivery, skipped, copyPart)
-      return tryReading(() => pace?.measure(copyAll) ?? copyAll())
+      const rules = { ...resolved.rules, chain, ordered: lane.ordered, mergeBytes, batchMs }
+      if (skipped.length === 0) return tryReading(() => copyPart(delivery, rules))
+      lane.options.calls?.forget(delivery, skipped)
+      return tryReading(() => copyAround(delivery, skipped, (part) => copyPart(part, rules)))
     }
     const { chain } = resolved.rules
     const copied = yield* lane.options.interceptCopy?.({
@@ -139,11 +150,26 @@ export const copyOne = Effect.fnUntraced(
   }
 )
 
-/** Leaves deliveries for the next round. The partition that has just had its turn goes last. */
-const defer = <E>(lane: LaneContext<E>, deliveries: ReadonlyArray<Delivery>, servedKey: string): void => {
-  const isServed = (delivery: Delivery): boolean => RetryQueue.key(delivery) === servedKey
-  const queue = lane.sequencer ?? lane.prefetcher
-  queue.defer([...deliveries.filter((delivery) => !isServed(delivery)), ...deliveries.filter(isServed)])
+/**
+ * Copies a delivery. A missing target topic or an unreadable batch is returned as a value: it blocks only its partition.
+ * The copy does not wait for a user's transform, so pass the result to `splitUnfinished`.
+ */
+export const copyOne = <E>(lane: LaneContext<E>, delivery: Delivery): Effect.Effect<CopyResult, WireError> => {
+  const { calls } = lane.options
+  if (calls === undefined) return copyWith(lane, delivery, copyDelivery)
+  return Effect.map(copyWith(lane, delivery, copyTransformed(calls, false)), (copied) => {
+    if (copied._tag === "Failure") calls.forget(delivery, rangeSet(delivery.ranges))
+    return copied
+  })
+}
+
+/** Starts the calls for a delivery that the lane cannot write yet. A problem shows when the lane copies it. */
+export const startCalls = <E>(lane: LaneContext<E>, delivery: Delivery): Effect.Effect<void, WireError> => {
+  const { calls, source: { ordering } } = lane.options
+  if (calls === undefined || calls.has(delivery)) return Effect.void
+  const ranges = rangeSet(delivery.ranges)
+  const unmirrored = subtract(ranges, ordering?.progressOf(delivery).doneWithin(ranges) ?? EMPTY)
+  return Effect.asVoid(copyWith(lane, deliveryWithin(delivery, unmirrored), copyTransformed(calls, true)))
 }
 
 /**
@@ -157,9 +183,15 @@ export const deduplicateAndCopy = Effect.fnUntraced(
     const holds: Array<Effect.Effect<void>> = []
     /** Partitions with records for the retry queue. If order is kept, their later records are not written. */
     const held = new Set<string>()
-    const isRoundOver = lane.options.pace?.startTimer(ROUND_MS)
-    for (const [n, given] of deliveries.entries()) {
+    /** By partition: the records that wait for a user's transform, and all later ones. */
+    let unfinished: Map<string, Array<Delivery>> | undefined
+    for (const given of deliveries) {
       const key = RetryQueue.key(given)
+      const earlier = unfinished?.get(key)
+      if (earlier !== undefined) {
+        earlier.push(given)
+        continue
+      }
       const before = holds.length
       const delivery = yield* deduplicate(lane, given, holds)
       if (delivery === null) {
@@ -178,12 +210,13 @@ export const deduplicateAndCopy = Effect.fnUntraced(
         continue
       }
       const part = splitUnfinished(delivery, copied.success)
-      work.push(part)
-      if (part.rest !== null || isRoundOver?.() === true) {
-        defer(lane, [...part.rest === null ? [] : [part.rest], ...deliveries.slice(n + 1)], key)
-        break
-      }
+      if (part.delivery.ranges.length > 0) work.push(part)
+      if (part.rest === null) continue
+      unfinished ??= new Map()
+      unfinished.set(key, [detachFromResponse(lane, { kind: "copy", delivery: part.rest, reason: "" }).delivery])
     }
+    const queue = lane.sequencer ?? lane.backlog
+    if (unfinished !== undefined) queue?.defer([...unfinished.values()].flat())
     return { work, holds } satisfies Prepared
   }
 )

@@ -29,7 +29,7 @@ import { divertFirst, handleFatalFailure, narrow, describeRetry, writeRest } fro
 import { splitAtLimit } from "./pollBuffer.ts"
 import { triageDelivery } from "./triage.ts"
 import { transact, type LaneTransaction } from "./transaction.ts"
-import { splitUnfinished } from "./workPace.ts"
+import { splitUnfinished } from "./callBacklog.ts"
 
 /**
  * How long a retry transaction keeps adding records. It must end before transaction.timeout.ms, or it would be aborted and
@@ -107,13 +107,14 @@ const withinBudget = <E>(lane: LaneContext<E>, held: PendingCopy, fill: FillLimi
 const retryCopy = <E>(lane: LaneContext<E>, txn: LaneTransaction, held: PendingCopy, fill: FillLimit): RetryResult =>
   Effect.gen(function*() {
     const fitting = withinBudget(lane, held, fill)
-    const result = yield* copyOne(lane, fitting.delivery, MAX_FILL_MS)
+    const result = yield* copyOne(lane, fitting.delivery)
     if (result._tag === "Failure") {
       fitting.reason = result.failure.reason
       if (result.failure.isUnreadable) lane.options.events.rejected(fitting.delivery)
       return reportBlocked(lane, fitting)
     }
     const { copied, delivery, rest } = splitUnfinished(fitting.delivery, result.success)
+    if (delivery.ranges.length === 0) return false
     const item = rest === null ? fitting : splitQueued(lane, fitting, [delivery, rest], fill)
     const unwritten = yield* divertFirst(lane, txn, delivery, copied)
     if (unwritten !== null) {
@@ -228,26 +229,51 @@ const returnToSequencer = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, i
   return true
 })
 
-/** Retries everything in the retry queue once the backoff has passed, with one transaction per partition. */
+/** The items of a partition whose retried transforms have finished. Their outcomes do not wait for the backoff. */
+const selectTransformed = <E>({ options: { calls }, ordered }: LaneContext<E>, items: ReadonlyArray<Pending>) => {
+  const isDue = ({ delivery, kind }: Pending): boolean => kind === "copy" && calls?.isDue(delivery) === true
+  if (!ordered) return items.filter(isDue)
+  return items.slice(0, 1).some(isDue) ? items : []
+}
+
+/** Retries each partition's items in a transaction of their own. */
+const retryPartitions = Effect.fnUntraced(
+  function*<E>(lane: LaneContext<E>, partitions: ReadonlyArray<ReadonlyArray<Pending>>) {
+    let moved = false
+    let isMore = false
+    for (const held of partitions) {
+      if (yield* returnToSequencer(lane, held)) continue
+      const items = yield* selectRetryable(lane, held)
+      if (items.length === 0) continue
+      const fill: FillLimit = { untilMs: (yield* nowMs) + MAX_FILL_MS, over: false }
+      if (yield* transact(lane, (txn) => retryPartition(lane, txn, items, fill))) moved = true
+      if (fill.over) isMore = true
+    }
+    return { moved, isMore }
+  }
+)
+
+/** Writes what the retried transforms have returned. */
+export const writeTransformed = Effect.fnUntraced(function*<E>(lane: LaneContext<E>) {
+  const due = lane.pending.partitions().map((items) => selectTransformed(lane, items))
+  const { isMore, moved } = yield* retryPartitions(lane, due.filter((items) => items.length > 0))
+  if (!moved) return
+  lane.retryDelayMs = RETRY_FLOOR_MS
+  lane.retryAtMs = Math.min(lane.retryAtMs, (yield* nowMs) + (isMore ? 0 : RETRY_FLOOR_MS))
+})
+
+/** Retries everything in the retry queue once the backoff has passed. */
 export const retryHeld = Effect.fnUntraced(function*<E>(
   lane: LaneContext<E>
 ): Effect.fn.Return<void, ProducerError | BindingStopped | WireError | FlowStopped> {
+  if (lane.options.calls !== undefined) yield* writeTransformed(lane)
   const now = yield* nowMs
   const skipCount = lane.options.skips?.count() ?? 0
   if (lane.pending.size === 0 || (now < lane.retryAtMs && skipCount === lane.skipCount)) return
   lane.skipCount = skipCount
-  let moved = false
-  let isMore = false
   lane.undecided = false
   lane.aborted = false
-  for (const held of lane.pending.partitions()) {
-    if (yield* returnToSequencer(lane, held)) continue
-    const items = yield* selectRetryable(lane, held)
-    if (items.length === 0) continue
-    const fill: FillLimit = { untilMs: (yield* nowMs) + MAX_FILL_MS, over: false }
-    if (yield* transact(lane, (txn) => retryPartition(lane, txn, items, fill))) moved = true
-    if (fill.over) isMore = true
-  }
+  const { isMore, moved } = yield* retryPartitions(lane, lane.pending.partitions())
   lane.retryDelayMs = moved || lane.aborted ? RETRY_FLOOR_MS : Math.min(lane.retryDelayMs * 2, RETRY_CEILING_MS)
   lane.retryAtMs = (yield* nowMs) + (isMore ? 0 : lane.undecided ? UNDECIDED_RETRY_MS : lane.retryDelayMs)
 })

@@ -39,7 +39,7 @@ const ownBytes = (bytes: Buffer): Buffer => {
   return own
 }
 
-const copyOf = ({ baseOffset, view }: DeliveredBatch): DeliveredBatch => {
+export const copyOf = ({ baseOffset, view }: DeliveredBatch): DeliveredBatch => {
   const [own] = splitBatches(ownBytes(view.bytes))
   return own === undefined ? { baseOffset, view } : { baseOffset, view: own }
 }

@@ -57,6 +57,8 @@ interface Partition {
   /** The earliest time for the next fetch of missing offsets. Infinity while one is in flight. */
   fetchAtMs: number
   isPaused: boolean
+  /** True while the first delivery waits for its transforms, and not for earlier offsets. */
+  isBusy: boolean
   /** The delivery that was reported as blocked. */
   blocked: Delivery | null
 }
@@ -68,6 +70,8 @@ export interface SequencerOptions {
   readonly events: Pick<LaneEvents, "blocked" | "unblocked">
   readonly budget: TransactionBudget | undefined
   readonly scope: Scope.Scope
+  /** Whether the delivery's transforms are still running. Its partition then stays here. */
+  readonly isBusy?: ((delivery: Delivery) => boolean) | undefined
 }
 
 const below = (offset: number): RangeSet => rangeSet([{ first: 0, last: offset - 1 }])
@@ -91,7 +95,7 @@ export class Sequencer {
     if (this.#active.size === 0) return null
     if (this.#hasMore) return 0
     let newest = -Infinity
-    for (const { sinceMs } of this.#active) newest = Math.max(newest, sinceMs)
+    for (const { isBusy, sinceMs } of this.#active) if (!isBusy) newest = Math.max(newest, sinceMs)
     return Math.ceil(Math.min(MAX_POLL_MS, Math.max(MIN_POLL_MS, (now - newest) / 8)))
   }
 
@@ -118,11 +122,6 @@ export class Sequencer {
   defer(deliveries: ReadonlyArray<Delivery>): void {
     for (const delivery of deliveries) this.takeBack(delivery)
     this.#hasMore ||= deliveries.length > 0
-  }
-
-  /** Whether a delivery is ready, or waits in a partition that has advanced since this time. */
-  hasAdvancedSince(timeMs: number): boolean {
-    return this.#hasMore || this.#active.values().some(({ sinceMs }) => sinceMs >= timeMs)
   }
 
   /**
@@ -154,7 +153,7 @@ export class Sequencer {
 
   /** Queues what was polled, and returns all that the lane may process now: each partition in offset order. */
   readonly admit = Effect.fnUntraced({ self: this }, function*(this: Sequencer, polled: ReadonlyArray<Delivery>) {
-    const { budget, events, source } = this.#options
+    const { budget, events, isBusy, source } = this.#options
     const now = yield* nowMs
     const arrived = new Set<Partition>()
     for (const delivery of polled) {
@@ -166,7 +165,9 @@ export class Sequencer {
     for (const partition of this.#active) {
       const { at, blocked, queue } = partition
       const admitted = queue.admit(source.owns)
-      ready.push(...admitted)
+      partition.isBusy = admitted[0] !== undefined && isBusy?.(admitted[0]) === true
+      if (partition.isBusy) admitted.forEach((delivery) => queue.takeBack(delivery))
+      else ready.push(...admitted)
       // The member with the missing records cannot write them while this lane still has earlier ones.
       if (admitted.length > 0) partition.sinceMs = now
       const awaited = queue.missing[0]?.first ?? -1
@@ -218,6 +219,7 @@ export class Sequencer {
         logStart: null,
         fetchAtMs: -Infinity,
         isPaused: false,
+        isBusy: false,
         blocked: null
       }
       this.#partitions.set(key, partition)

@@ -50,6 +50,7 @@ const dropOvertaken = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, parts
   const overtaken = yield* lane.sequencer.findOvertaken(ours, ranges)
   if (overtaken.length === 0) return parts
   lane.sequencer.drop(ours, overtaken)
+  lane.options.calls?.forget(ours, overtaken)
   lane.options.events.overtaken(ours, overtaken)
   yield* acknowledge(lane, ours, overtaken.map((range) => ({ ...range, type: "release" })))
   return { ...parts, done: union(parts.done, overtaken), ours: part(ours, subtract(ranges, overtaken)) }
@@ -68,6 +69,7 @@ export const triageDelivery = Effect.fnUntraced(
     const parts = splitByTriage(delivery, triage, lane.ordered)
     if (parts.done.length > 0) {
       if (isOverdue(delivery) && delivery.batches.length > 0) lane.sequencer?.lostRace(delivery, yield* nowMs)
+      lane.options.calls?.forget(delivery, parts.done)
       lane.options.events.alreadyDone(delivery, parts.done)
       yield* acknowledge(lane, delivery, parts.done.map((range) => ({ ...range, type: "accept" })))
     }

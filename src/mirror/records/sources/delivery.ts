@@ -34,8 +34,6 @@ export interface Delivery extends SourcePartition {
   readonly batches: ReadonlyArray<DeliveredBatch>
   /** Why the bytes cannot be parsed. `batches` is then empty, which does not mean that the offsets are gaps. */
   readonly unreadable?: string
-  /** The lane has received these records before, and left them for a later round. */
-  readonly isDeferred?: true
   /** When the records were acquired, in milliseconds of Effect's Clock. */
   readonly acquiredAtMs: number
   /** The duration of the acquisition lock. Absent if there is no lock. */

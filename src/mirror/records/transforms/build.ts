@@ -1,9 +1,9 @@
 /** Builds a flow's transform chain from its configuration. A chain is null without transforms, so that batches pass through. */
-import { Effect } from "effect"
+import { Effect, FiberSet } from "effect"
 import { isUserCode, readCallSettings } from "../../../config/transforms.ts"
 import type { TransformSpec } from "../../../config/types.ts"
 import { makeBuiltin } from "./builtin.ts"
-import { limitConcurrency, makeCaller, measureCalls, type OnTransformCall } from "./calls.ts"
+import { limitConcurrency, measureCalls, type OnTransformCall, openCaller } from "./calls.ts"
 import { makeChain, type TransformChain } from "./chain.ts"
 import { openModule } from "./module.ts"
 import { TransformError } from "./parameters.ts"
@@ -31,16 +31,18 @@ const openStep = Effect.fnUntraced(function*(spec: TransformSpec) {
   if (!isUserCode(spec)) return yield* buildStep(spec)
   const settings = readCallSettings(spec)
   const transform = spec.type === "module" ? yield* openModule(spec) : yield* findProvided(spec.name)
-  const { apply, close } = makeCaller(transform, settings)
-  yield* Effect.addFinalizer(() => Effect.sync(close))
+  const apply = yield* openCaller(transform, settings)
   return { name: spec.name, apply, concurrency: settings.concurrency }
 })
 
-const limitStep = (step: TransformStep): TransformStep =>
-  step.concurrency === undefined ? step : { ...step, apply: limitConcurrency(step.apply, step.concurrency) }
-
-const toChain = (steps: ReadonlyArray<TransformStep>): TransformChain | null =>
-  steps.length === 0 ? null : makeChain(steps.map(limitStep))
+/** Enforces each `concurrency` that is below the number of records that the caller transforms at once. */
+const toChain = (steps: ReadonlyArray<TransformStep>, callerLimit = Infinity): TransformChain | null => {
+  const limitStep = (step: TransformStep): TransformStep => {
+    const { apply, concurrency = Infinity } = step
+    return concurrency < callerLimit ? { ...step, apply: limitConcurrency(apply, concurrency) } : step
+  }
+  return steps.length === 0 ? null : makeChain(steps.map(limitStep))
+}
 
 /** A chain that predicts target topics (routed.ts). It loads none of the user's code, and fails a record that needs it. */
 export const buildChain = (specs: Specs): Effect.Effect<TransformChain | null, TransformError> =>
@@ -58,16 +60,17 @@ export const openLaneChains = Effect.fnUntraced(function*(specs: Specs, onCall: 
     const apply = limitRetries(measured, readCallSettings(spec).maxRetries)
     steps.push(yield* addPredicate({ ...step, apply }, spec))
   }
-  return () => toChain(steps)
+  return () => toChain(steps, Math.max(...steps.map(({ concurrency = 1 }) => concurrency)))
 })
 
 /** Opens the transforms for a command such as `verify`, which has no retry queue. */
 export const openCommandChain = Effect.fnUntraced(function*(specs: Specs) {
-  const signal = yield* Effect.abortSignal
+  const run = yield* FiberSet.makeRuntimePromise()
+  const sleep = (ms: number) => run(Effect.sleep(ms))
   const steps: Array<TransformStep> = []
   for (const spec of specs) {
     const step = yield* openStep(spec)
-    const apply = isUserCode(spec) ? retryInPlace(step.apply, readCallSettings(spec).maxRetries, signal) : step.apply
+    const apply = isUserCode(spec) ? retryInPlace(step.apply, readCallSettings(spec).maxRetries, sleep) : step.apply
     steps.push(yield* addPredicate({ ...step, apply }, spec))
   }
   return toChain(steps)

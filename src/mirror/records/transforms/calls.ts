@@ -1,6 +1,7 @@
 /** Calls a user's transform within its `timeout.ms` and its `concurrency`. A synchronous call allocates no promise. */
-import { Predicate } from "effect"
+import { Effect, Latch, Predicate } from "effect"
 import type { CallSettings } from "../../../config/transforms.ts"
+import { monotonicMs } from "../../../kafka/wire/retry.ts"
 import type { Transform } from "./api.ts"
 import type { ApplyStep, TransformStep } from "./transform.ts"
 import { fromUser, toUser } from "./userRecord.ts"
@@ -12,25 +13,45 @@ class CallAborted extends Error {
 
 const FLOW_ENDED = "the flow has ended"
 
-/** `close` aborts the calls in progress and fails later ones, so that none uses the resources of a closed module. */
-export const makeCaller = (transform: Transform, { params, timeoutMs }: CallSettings) => {
-  const inProgress = new Set<(why: string) => void>()
+interface PendingCall {
+  readonly deadlineMs: number
+  readonly controller: AbortController
+  readonly reject: (error: Error) => void
+}
+
+/** Closing the scope aborts the calls in progress and fails later ones, so that none uses the resources of a closed module. */
+export const openCaller = Effect.fnUntraced(function*(transform: Transform, { params, timeoutMs }: CallSettings) {
+  const clock = yield* Effect.clockWith(Effect.succeed)
+  /** In the order of their deadlines, so one timer serves them all. */
+  const inProgress = new Set<PendingCall>()
+  const hasCalls = yield* Latch.make(false)
   let isClosed = false
 
-  const awaitResult = (result: PromiseLike<unknown>, controller: AbortController): Promise<unknown> => {
-    const aborted = Promise.withResolvers<never>()
-    const abort = (why: string): void => {
-      const error = new CallAborted(why)
-      // This comes first, because the error with which the transform reacts to the signal is not retriable.
-      aborted.reject(error)
-      controller.abort(error)
+  const abort = (call: PendingCall, why: string): void => {
+    const error = new CallAborted(why)
+    inProgress.delete(call)
+    // This comes first, because the error with which the transform reacts to the signal is not retriable.
+    call.reject(error)
+    call.controller.abort(error)
+  }
+
+  const abortOverdue = Effect.suspend(() => {
+    for (const call of inProgress) {
+      const leftMs = call.deadlineMs - monotonicMs(clock)
+      if (leftMs > 0) return Effect.sleep(Math.ceil(leftMs))
+      abort(call, `did not complete within ${timeoutMs / 1_000} s (timeout.ms)`)
     }
-    const timer = setTimeout(abort, timeoutMs, `did not complete within ${timeoutMs / 1_000} s (timeout.ms)`)
-    inProgress.add(abort)
-    return Promise.race([aborted.promise, result]).finally(() => {
-      clearTimeout(timer)
-      inProgress.delete(abort)
-    })
+    hasCalls.closeUnsafe()
+    return hasCalls.await
+  })
+
+  const awaitResult = (result: PromiseLike<unknown>, controller: AbortController): Promise<unknown> => {
+    const { promise, reject, resolve } = Promise.withResolvers<unknown>()
+    const call = { deadlineMs: monotonicMs(clock) + timeoutMs, controller, reject }
+    inProgress.add(call)
+    hasCalls.openUnsafe()
+    void Promise.resolve(result).then(resolve, reject).then(() => inProgress.delete(call))
+    return promise
   }
 
   const apply: ApplyStep = (record) => {
@@ -51,12 +72,15 @@ export const makeCaller = (transform: Transform, { params, timeoutMs }: CallSett
       : fromUser(result, record, before)
   }
 
-  const close = (): void => {
-    isClosed = true
-    for (const abort of inProgress) abort(FLOW_ENDED)
-  }
-  return { apply, close }
-}
+  yield* Effect.forkScoped(Effect.forever(abortOverdue))
+  yield* Effect.addFinalizer(() =>
+    Effect.sync(() => {
+      isClosed = true
+      for (const call of inProgress) abort(call, FLOW_ENDED)
+    })
+  )
+  return apply
+})
 
 /** Reports the end of each call. The call fails with what `onFailure` returns. */
 export const watchCall = (

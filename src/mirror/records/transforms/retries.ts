@@ -1,6 +1,4 @@
 /** Applies a transform's `max.retries`. A lane retries a record from its retry queue, and a command waits and calls again. */
-import { setMaxListeners } from "node:events"
-import { setTimeout as sleep } from "node:timers/promises"
 import { pluralize } from "../../../util/plural.ts"
 import { backoffCeilingMs } from "../../../kafka/wire/retry.ts"
 import { watchCall } from "./calls.ts"
@@ -47,9 +45,11 @@ const BACKOFF_MS = 100
 const MAX_BACKOFF_MS = 2_000
 
 /** For commands. Without `max.retries`, the first record that keeps failing also fails all later ones, without a call. */
-export const retryInPlace = (apply: ApplyStep, maxRetries: number | null, signal: AbortSignal): ApplyStep => {
-  // Each call that waits for its retry listens to the signal.
-  setMaxListeners(0, signal)
+export const retryInPlace = (
+  apply: ApplyStep,
+  maxRetries: number | null,
+  sleep: (ms: number) => Promise<void>
+): ApplyStep => {
   let outage: Error | null = null
   return async (record) => {
     for (let retries = 0; outage === null; retries++) {
@@ -59,7 +59,7 @@ export const retryInPlace = (apply: ApplyStep, maxRetries: number | null, signal
         if (!isRetriable(thrown)) throw thrown
         if (retries === maxRetries) throw new RetriesExhausted(thrown, retries)
         if (maxRetries === null && retries === COMMAND_RETRIES) outage = thrown
-        else await sleep(backoffCeilingMs(retries, BACKOFF_MS, MAX_BACKOFF_MS), undefined, { signal })
+        else await sleep(backoffCeilingMs(retries, BACKOFF_MS, MAX_BACKOFF_MS))
       }
     }
     throw outage

@@ -31,10 +31,10 @@ export class UnknownSchemaId extends Error {
   }
 }
 
-export const toFailure = (error: UnknownSchemaId): TransformOutcome => ({
+export const toFailure = (error: UnknownSchemaId, retriable = false): TransformOutcome => ({
   kind: "failed",
   transform: STEP,
-  retriable: false,
+  retriable,
   error
 })
 
@@ -155,8 +155,9 @@ export class IdRewriter {
       concurrency,
       apply: (record) => {
         const rewritten = this.rewrite(record)
-        if (rewritten instanceof UnknownSchemaId) return failUnlessDropped(chain, record, toFailure(rewritten))
-        return apply(rewritten)
+        if (!(rewritten instanceof UnknownSchemaId)) return apply(rewritten)
+        // A call in the background can outlast the copy that checks `isPremature`.
+        return failUnlessDropped(chain, record, toFailure(rewritten, this.isPremature))
       },
       ...(onEnvelope === undefined
         ? {}

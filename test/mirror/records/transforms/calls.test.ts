@@ -122,7 +122,7 @@ describe.concurrent("a user's transform", () => {
 
   it("does not keep a command waiting if its service is down", LONG, async () => {
     const call = vi.fn<() => Promise<never>>(() => Promise.reject(unavailable()))
-    const apply = retryInPlace(call, null, new AbortController().signal)
+    const apply = retryInPlace(call, null, () => Promise.resolve())
     for (const offset of [0, 1]) {
       const record = { topic: "t", partition: 0, offset, timestamp: 0n, key: null, value: null, headers: [] }
       assert.strictEqual(await Promise.resolve(apply(record)).catch(String), "Error: unavailable")

@@ -1,7 +1,8 @@
 import { assert, it } from "vitest"
 import { copyDelivery } from "../../../../src/mirror/records/copy/copy.ts"
 import { sourceOffset } from "../../../../src/mirror/records/copy/copyUnit.ts"
-import { splitUnfinished } from "../../../../src/mirror/records/lane/workPace.ts"
+import { splitUnfinished } from "../../../../src/mirror/records/lane/callBacklog.ts"
+import { DeliveryCalls } from "../../../../src/mirror/records/lane/deliveryCalls.ts"
 import type { Delivery } from "../../../../src/mirror/records/sources/delivery.ts"
 import { makeChain } from "../../../../src/mirror/records/transforms/chain.ts"
 import type { ApplyStep } from "../../../../src/mirror/records/transforms/transform.ts"
@@ -26,23 +27,27 @@ const DELIVERY: Delivery = {
 const RECORDS = [1, 2, 3, 6, 8, 9, 12, 13, 14, 15]
 const FAILING = 8
 
-it.each([1, 3])(
-  "copies that run out of time cover every offset once, with one call each (concurrency %i)",
-  async (concurrency) => {
-    for (let callsInTime = 0; callsInTime < RECORDS.length; callsInTime++) {
+it(
+  "copies that stop at a record without an outcome cover every offset once, with one call each",
+  async () => {
+    for (let callsInTime = 1; callsInTime < RECORDS.length; callsInTime++) {
       const called: Array<number> = []
       const written: Array<number> = []
       const apply: ApplyStep = (record) => {
         called.push(record.offset)
         return record.offset === FAILING ? Promise.reject(new Error("bad")) : Promise.resolve(record)
       }
-      const rules = { targetTopic: "copy", ordered: true, chain: makeChain([{ name: "t", apply, concurrency }]) }
+      const rules = { targetTopic: "copy", ordered: true, chain: makeChain([{ name: "t", apply }]) }
+      const calls = new DeliveryCalls(DELIVERY, rules)
       const parts: Array<Delivery> = []
       for (let next: Delivery | null = DELIVERY; next !== null;) {
-        const limit = called.length + callsInTime
+        for (let n = 0; n < callsInTime && calls.canStart(Infinity); n++) {
+          const record = calls.start()
+          calls.finish(record.offset, await rules.chain.apply(record), 0)
+        }
         const { copied, delivery, rest } = splitUnfinished(
           next,
-          await copyDelivery(next, { ...rules, isOutOfTime: () => called.length >= limit })
+          await copyDelivery(next, { ...rules, outcomeAt: calls.outcomeAt })
         )
         const covered = [
           ...copied.units.flatMap(({ accept, gaps }) => [...accept, ...gaps]),
@@ -52,6 +57,7 @@ it.each([1, 3])(
         for (const output of copied.units.flatMap(({ outputs }) => outputs)) {
           for (let n = 0; n < output.recordCount; n++) written.push(sourceOffset(output, n))
         }
+        calls.forget(rangeSet(delivery.ranges), 0)
         parts.push(delivery)
         next = rest
       }

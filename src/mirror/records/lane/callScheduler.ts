@@ -1,0 +1,257 @@
+/**
+ * Calls a user's transforms in the background. The lane never waits for a call: it copies the records that have an outcome,
+ * and returns to the others later. So a slow call keeps no transaction open, and holds up only its own partition.
+ *
+ * Partitions share the lane's `concurrency`, and take turns. If every call in progress is slow, a partition without a call
+ * may start one above that limit, or a single hanging call would stop a lane that has the default of 1.
+ */
+import { type Clock, Effect, Latch, type Scope } from "effect"
+import { isUserCode, readCallSettings } from "../../../config/transforms.ts"
+import type { ResolvedFlow } from "../../../config/types.ts"
+import { partitionNameOf, type TopicPartition } from "../../../kafka/wire/partitionName.ts"
+import { monotonicMs } from "../../../kafka/wire/retry.ts"
+import { contains, type RangeSet, rangeSet, size, subtract } from "../../../util/offsetRanges.ts"
+import type { Delivery } from "../sources/delivery.ts"
+import type { TransformOutcome } from "../transforms/transform.ts"
+import { CallRate, ROUND_MS } from "./callRate.ts"
+import { type CallRules, DeliveryCalls } from "./deliveryCalls.ts"
+
+/** A call that has taken this long no longer keeps other partitions waiting. */
+export const SLOW_CALL_MS = 1_000
+/** How long one partition comes first. A turn of one call would slow every partition down to the slowest one. */
+const TURN_MS = 200
+/** How long calls that never wait for I/O may keep the event loop. */
+const SLICE_MS = 10
+/** How often the lane checks whether unfinished records have been skipped, or mirrored by another lane. */
+const RECHECK_MS = 2_000
+/** The deliveries of a lane share this much memory for their outcomes, but each may use `MIN_OUTCOME_BYTES`. */
+const MAX_OUTCOME_BYTES = 8 * 1024 * 1024
+const MIN_OUTCOME_BYTES = 64 * 1024
+
+interface PartitionCalls extends TopicPartition {
+  /** In offset order. */
+  deliveries: ReadonlyArray<DeliveryCalls>
+  running: number
+}
+
+const firstOffsetOf = ({ ranges }: DeliveryCalls): number => ranges[0]?.first ?? 0
+
+export class CallScheduler {
+  readonly #rate: CallRate
+  readonly #clock: Clock.Clock
+  readonly #concurrency: number
+  readonly #partitions = new Map<string, PartitionCalls>()
+  /** The partitions that have a call to start, in the order of their turns. */
+  readonly #queue = new Set<PartitionCalls>()
+  /** The start times of the calls in progress, oldest first. */
+  readonly #startTimes: Array<number> = []
+  readonly #changed = Latch.makeUnsafe(false)
+  #deliveryCount = 0
+  #turnEndMs = -Infinity
+  /** Null if no call has started in this turn of the event loop. */
+  #sliceEndMs: number | null = null
+  #isStopped = false
+
+  constructor(clock: Clock.Clock, concurrency: number) {
+    this.#clock = clock
+    this.#concurrency = concurrency
+    this.#rate = new CallRate(concurrency)
+  }
+
+  /** True if no call is in progress or waits to start. */
+  get isIdle(): boolean {
+    return this.#startTimes.length === 0 && this.#queue.size === 0
+  }
+
+  /** True if a record of another partition would get the next call. */
+  get needsRecords(): boolean {
+    if (this.#queue.size === 0) return true
+    return this.#areAllSlow(monotonicMs(this.#clock)) && this.#queue.values().every(({ running }) => running > 0)
+  }
+
+  get queuedPartitions(): Iterable<TopicPartition> {
+    return this.#queue
+  }
+
+  /** How many records a share group member should acquire at once; null if it need not limit them. */
+  readonly recordLimit = (): number | null => {
+    const all = this.#partitions.values().flatMap(({ deliveries }) => deliveries)
+    const finished = all.filter((calls) => calls.isComplete(Infinity))
+    return this.#rate.computeLimit(finished.reduce((sum, { ranges }) => sum + size(ranges), 0))
+  }
+
+  /** Returns the calls for these records, and starts them if that has not been done. */
+  request(delivery: Delivery, rules: CallRules): DeliveryCalls {
+    const found = this.#find(delivery)
+    const isCovered = found !== undefined && subtract(rangeSet(delivery.ranges), found.ranges).length === 0
+    const calls = isCovered ? found : this.#add(delivery, rules)
+    calls.checkedAtMs = monotonicMs(this.#clock)
+    this.#startCalls()
+    return calls
+  }
+
+  has(delivery: Delivery): boolean {
+    return this.#find(delivery) !== undefined
+  }
+
+  /** True if the delivery has outcomes that the lane should commit now. */
+  isDue(delivery: Delivery): boolean {
+    const calls = this.#find(delivery)
+    if (calls === undefined) return false
+    if (calls.isComplete(this.#maxBytes)) return true
+    // Unfinished deliveries become due at the same times, so that they share a transaction.
+    const roundStartMs = Math.floor(monotonicMs(this.#clock) / ROUND_MS) * ROUND_MS
+    return calls.readyAtMs < (this.#isStopped ? Infinity : roundStartMs - 1.5 * ROUND_MS)
+  }
+
+  /** True if the lane should leave the delivery for a later round. */
+  readonly isBusy = (delivery: Delivery): boolean => {
+    if (this.isDue(delivery)) return false
+    return this.#isStopped || monotonicMs(this.#clock) < (this.#find(delivery)?.checkedAtMs ?? -Infinity) + RECHECK_MS
+  }
+
+  /** Call for offsets that the lane has copied, or will not copy. */
+  forget(delivery: Delivery, ranges: RangeSet): void {
+    const partition = this.#partitions.get(partitionNameOf(delivery))
+    if (partition === undefined) return
+    for (const calls of partition.deliveries) {
+      if (calls.token === delivery.token) calls.forget(ranges, monotonicMs(this.#clock))
+    }
+    this.#setDeliveries(partition, partition.deliveries.filter((calls) => calls.ranges.length > 0))
+  }
+
+  /** Drops the deliveries that the lane has lost, and starts the calls that time has made possible. Call it in every round. */
+  refresh(owns: (delivery: Delivery) => boolean): void {
+    for (const [key, partition] of this.#partitions) {
+      this.#setDeliveries(partition, partition.deliveries.filter(({ remaining }) => owns(remaining)))
+      if (partition.deliveries.length === 0 && partition.running === 0) this.#partitions.delete(key)
+    }
+    this.#startCalls()
+  }
+
+  /** Returns true once a delivery is complete or the queue has emptied since the last wait, and false after `maxMs`. */
+  awaitChange(maxMs: number): Effect.Effect<boolean> {
+    const wait = Effect.suspend(() =>
+      maxMs === 0 || this.#changed.isOpen() ? Effect.void : Effect.timeoutOption(this.#changed.await, maxMs)
+    )
+    return Effect.map(wait, () => this.#changed.closeUnsafe())
+  }
+
+  /** Starts no more calls. Every outcome is due from now on. */
+  stop(): void {
+    this.#isStopped = true
+    this.#queue.clear()
+  }
+
+  get #maxBytes(): number {
+    return Math.max(MIN_OUTCOME_BYTES, MAX_OUTCOME_BYTES / this.#deliveryCount)
+  }
+
+  /** A lane splits and narrows its deliveries, so their calls are found by the first offset. */
+  #find(delivery: Delivery): DeliveryCalls | undefined {
+    const first = delivery.ranges[0]?.first ?? -1
+    return this.#partitions.get(partitionNameOf(delivery))?.deliveries.find(({ ranges, token }) =>
+      token === delivery.token && contains(ranges, first)
+    )
+  }
+
+  #add(delivery: Delivery, rules: CallRules): DeliveryCalls {
+    const calls = new DeliveryCalls(delivery, rules)
+    this.forget(delivery, calls.ranges)
+    const key = partitionNameOf(delivery)
+    const partition = this.#partitions.get(key) ??
+      { topic: delivery.topic, partition: delivery.partition, deliveries: [], running: 0 }
+    this.#partitions.set(key, partition)
+    this.#setDeliveries(partition, [...partition.deliveries, calls].sort((a, b) => firstOffsetOf(a) - firstOffsetOf(b)))
+    return calls
+  }
+
+  #setDeliveries(partition: PartitionCalls, deliveries: ReadonlyArray<DeliveryCalls>): void {
+    this.#deliveryCount += deliveries.length - partition.deliveries.length
+    partition.deliveries = deliveries
+    if (!this.#isStopped && this.#findStartable(partition) !== undefined) this.#queue.add(partition)
+    else this.#queue.delete(partition)
+  }
+
+  #findStartable({ deliveries }: PartitionCalls): DeliveryCalls | undefined {
+    return deliveries.find((calls) => calls.canStart(this.#maxBytes))
+  }
+
+  #areAllSlow(nowMs: number): boolean {
+    return nowMs - (this.#startTimes.at(-1) ?? nowMs) >= SLOW_CALL_MS
+  }
+
+  /** The partition that may start a call now, if any. */
+  #choose(nowMs: number): PartitionCalls | undefined {
+    const hasRoom = this.#startTimes.length < this.#concurrency
+    if (!hasRoom && !this.#areAllSlow(nowMs)) return undefined
+    const share = hasRoom ? Math.ceil(this.#concurrency / this.#queue.size) : 1
+    if (nowMs >= this.#turnEndMs) {
+      const [first] = this.#queue
+      if (first !== undefined && this.#queue.delete(first)) this.#queue.add(first)
+      this.#turnEndMs = nowMs + TURN_MS
+    }
+    for (const partition of this.#queue) if (partition.running < share) return partition
+    return undefined
+  }
+
+  #isSliceOver(nowMs: number): boolean {
+    if (this.#sliceEndMs !== null) return nowMs >= this.#sliceEndMs
+    this.#sliceEndMs = nowMs + SLICE_MS
+    setImmediate(() => {
+      this.#sliceEndMs = null
+      this.#startCalls()
+    })
+    return false
+  }
+
+  #startCalls(): void {
+    while (this.#queue.size > 0) {
+      const nowMs = monotonicMs(this.#clock)
+      const partition = this.#choose(nowMs)
+      if (partition === undefined || this.#isSliceOver(nowMs)) return
+      const calls = this.#findStartable(partition)
+      if (calls !== undefined) this.#call(partition, calls, nowMs)
+      if (this.#findStartable(partition) === undefined) this.#queue.delete(partition)
+      if (this.#queue.size === 0) this.#notify()
+    }
+  }
+
+  #call(partition: PartitionCalls, calls: DeliveryCalls, startMs: number): void {
+    const record = calls.start()
+    const finish = (outcome: TransformOutcome, slots: number): void => {
+      const nowMs = monotonicMs(this.#clock)
+      this.#rate.add(slots * (nowMs - startMs))
+      calls.finish(record.offset, outcome, nowMs)
+      if (calls.isComplete(this.#maxBytes)) this.#notify()
+    }
+    const result = calls.rules.chain.apply(record)
+    // No other call can progress during a synchronous one.
+    if (!(result instanceof Promise)) return finish(result, this.#concurrency)
+    partition.running++
+    this.#startTimes.push(startMs)
+    void result.then((outcome) => {
+      partition.running--
+      this.#startTimes.splice(this.#startTimes.indexOf(startMs), 1)
+      finish(outcome, 1)
+      this.#startCalls()
+    })
+  }
+
+  /** Opening the latch may resume the lane synchronously, which must not happen in the middle of an update. */
+  #notify(): void {
+    queueMicrotask(() => this.#changed.openUnsafe())
+  }
+}
+
+/** Returns undefined if the flow has only built-in transforms, or none. */
+export const makeCallScheduler = (
+  { transforms }: ResolvedFlow
+): Effect.Effect<CallScheduler | undefined, never, Scope.Scope> => {
+  const limits = transforms.filter(isUserCode).map((spec) => readCallSettings(spec).concurrency)
+  if (limits.length === 0) return Effect.undefined
+  return Effect.acquireRelease(
+    Effect.clockWith((clock) => Effect.succeed(new CallScheduler(clock, Math.max(...limits)))),
+    (calls) => Effect.sync(() => calls.stop())
+  )
+}

@@ -1,0 +1,146 @@
+/** The transform calls for one delivery: the records that still need a call, and the outcomes that the lane has not copied yet. */
+import { decodeRecords } from "../../../kafka/wire/batch/records.ts"
+import { contains, overlaps, type RangeSet, rangeSet, subtract } from "../../../util/offsetRanges.ts"
+import { type DeliveredBatch, type Delivery, lastOffsetOf } from "../sources/delivery.ts"
+import type { TransformChain } from "../transforms/chain.ts"
+import type { MirrorRecord, TransformOutcome } from "../transforms/transform.ts"
+import { copyOf } from "./retryMemory.ts"
+import { deliveryWithin } from "./retryQueue.ts"
+
+export interface CallRules {
+  readonly chain: TransformChain
+  readonly targetTopic: string
+  readonly ordered: boolean
+}
+
+/** The approximate memory of an outcome's objects. */
+const OUTCOME_BYTES = 500
+
+const sizeOf = (outcome: TransformOutcome): number => {
+  if (outcome.kind !== "keep") return OUTCOME_BYTES
+  const { headers, key, value } = outcome.record
+  const headerBytes = headers.reduce((sum, header) => sum + (header.value?.length ?? 0), 0)
+  return OUTCOME_BYTES + (key?.length ?? 0) + (value?.length ?? 0) + headerBytes
+}
+
+const spans = (ranges: RangeSet, batch: DeliveredBatch): boolean =>
+  overlaps(ranges, { first: batch.baseOffset, last: lastOffsetOf(batch) })
+
+export class DeliveryCalls {
+  readonly rules: CallRules
+  /** When the lane last tried to copy these records. */
+  checkedAtMs = 0
+  /** Has no batches, so that it does not keep the fetch buffer alive. */
+  readonly #delivery: Delivery
+  readonly #records: Generator<MirrorRecord, undefined>
+  /** In offset order. Null while the call is in progress. */
+  readonly #outcomes = new Map<number, TransformOutcome | null>()
+  #ranges: RangeSet
+  #next: MirrorRecord | undefined
+  #running = 0
+  #bytes = 0
+  #readyAtMs = Infinity
+  #decodeError: unknown
+
+  constructor(delivery: Delivery, rules: CallRules) {
+    this.rules = rules
+    this.#delivery = { ...delivery, batches: [] }
+    this.#ranges = rangeSet(delivery.ranges)
+    // The source may reuse the fetch buffer while calls are in progress.
+    this.#records = this.#read(delivery.batches.filter((batch) => spans(this.#ranges, batch)).map(copyOf))
+    this.#next = this.#records.next().value
+  }
+
+  /** The part that the lane has not copied yet. */
+  get remaining(): Delivery {
+    return deliveryWithin(this.#delivery, this.#ranges)
+  }
+
+  get ranges(): RangeSet {
+    return this.#ranges
+  }
+
+  get token(): unknown {
+    return this.#delivery.token
+  }
+
+  /** True if a record needs a call, and the outcomes take less memory than this. */
+  canStart(maxBytes: number): boolean {
+    return this.#next !== undefined && this.#bytes < maxBytes
+  }
+
+  /** True if no further outcome will arrive before the lane copies some. */
+  isComplete(maxBytes: number): boolean {
+    return this.#running === 0 && !this.canStart(maxBytes)
+  }
+
+  /** Since when the first remaining record has had its outcome; Infinity if it has none. */
+  get readyAtMs(): number {
+    return this.#readyAtMs
+  }
+
+  /** Returns the record for the next call. Requires `canStart`. */
+  start(): MirrorRecord {
+    const record = this.#next as MirrorRecord
+    this.#outcomes.set(record.offset, null)
+    this.#running++
+    this.#next = this.#records.next().value
+    return record
+  }
+
+  finish(offset: number, outcome: TransformOutcome, nowMs: number): void {
+    if (!this.#outcomes.has(offset)) return
+    this.#outcomes.set(offset, outcome)
+    this.#running--
+    this.#bytes += sizeOf(outcome)
+    // The copy stops at this record, so further outcomes would be discarded.
+    if (this.rules.ordered && outcome.kind === "failed" && outcome.retriable) this.#next = undefined
+    if (this.#readyAtMs === Infinity && this.#hasFirstOutcome()) this.#readyAtMs = nowMs
+  }
+
+  /** Returns null if the record has no outcome yet. Throws if it will have none, because its batch is unreadable. */
+  readonly outcomeAt = (offset: number): TransformOutcome | null => {
+    const outcome = this.#outcomes.get(offset)
+    if (outcome === undefined && this.#decodeError !== undefined) throw this.#decodeError
+    return outcome ?? null
+  }
+
+  /** Drops the outcomes of these offsets, and makes no call for them. */
+  forget(ranges: RangeSet, nowMs: number): void {
+    const forgotten = ranges.filter((range) => overlaps(this.#ranges, range))
+    if (forgotten.length === 0) return
+    this.#ranges = subtract(this.#ranges, forgotten)
+    for (const [offset, outcome] of this.#outcomes) {
+      if (!contains(forgotten, offset)) continue
+      this.#outcomes.delete(offset)
+      if (outcome === null) this.#running--
+      else this.#bytes -= sizeOf(outcome)
+      // No calls were started after this failure, so the retry has to begin anew.
+      if (this.rules.ordered && outcome?.kind === "failed" && outcome.retriable) this.#ranges = []
+    }
+    if (this.#next !== undefined && !contains(this.#ranges, this.#next.offset)) this.#next = this.#records.next().value
+    this.#readyAtMs = this.#hasFirstOutcome() ? Math.min(this.#readyAtMs, nowMs) : Infinity
+  }
+
+  #hasFirstOutcome(): boolean {
+    return (this.#outcomes.values().next().value ?? null) !== null
+  }
+
+  *#read(batches: ReadonlyArray<DeliveredBatch>): Generator<MirrorRecord, undefined> {
+    const { partition } = this.#delivery
+    const topic = this.rules.targetTopic
+    try {
+      for (const batch of batches) {
+        if (!spans(this.#ranges, batch)) continue
+        // The producer may have rewritten the view's base offset.
+        const shift = batch.baseOffset - batch.view.baseOffset
+        for (const record of decodeRecords(batch.view)) {
+          const offset = record.offset + shift
+          if (contains(this.#ranges, offset)) yield { ...record, topic, partition, offset }
+        }
+      }
+    } catch (error) {
+      this.#decodeError = error
+    }
+  }
+}
