@@ -110,6 +110,7 @@ export const DRAWS: Readonly<Record<string, Draw>> = {
   catchUp: command(() => ({ line: "run --until-caught-up" })),
   skip: command((dice) => ({ line: "skip", namesFlow: dice.chance(0.5), namesTopic: true })),
   replay: command(drawReplay, ["replay", "replay", "retention", "promote"]),
+  deadLetters: () => ({ do: "reload", edits: ["deadLetters"], host: "all" }),
   reload: (dice) => {
     const [edits, host] = [[dice.pick(EDIT_NAMES), dice.pick(EDIT_NAMES)], dice.int(0, 1)]
     return { do: "reload", edits, host: dice.chance(0.6) ? "all" : host }

@@ -15,6 +15,7 @@ import { type HostPort, showHostPort } from "../../src/kafka/wire/settings.ts"
 import { Dice } from "../simulation/dice.ts"
 import { type Clusters, listBrokers, type Side, SIDES } from "./clusters.ts"
 import { Host } from "./host.ts"
+import { provideLookup } from "./lookup.ts"
 import type { Network } from "./network.ts"
 
 const pipeline = await Effect.runPromise(loadPipeline)
@@ -79,7 +80,9 @@ export class Process {
     })
     const clock = yield* Clock.Clock
     const sleep: Clock.Clock["sleep"] = (duration) => Effect.andThen(clock.sleep(duration), this.#gate.await)
+    const seed = yield* Random.nextIntBetween(0, 1e9)
     this.#fiber = yield* run.pipe(
+      Effect.provide(provideLookup(new Dice(seed, "lookup"))),
       Effect.provideService(Host, {
         name: this.name,
         files: this.#machine.files,
@@ -88,7 +91,7 @@ export class Process {
         serve: (status) => void (this.status = status)
       }),
       Effect.provideService(Clock.Clock, Object.assign(Object.create(clock) as Clock.Clock, { sleep })),
-      Effect.provideService(Random.Random, new Dice(yield* Random.nextIntBetween(0, 1e9), this.name).service),
+      Effect.provideService(Random.Random, new Dice(seed, this.name).service),
       Effect.provideService(Metric.MetricRegistry, new Map()),
       Effect.forkDetach
     )

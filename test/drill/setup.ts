@@ -4,6 +4,7 @@ import { drawBudgets } from "./budgets.ts"
 import type { Group } from "./client.ts"
 import type { Clusters, Side, StageOptions } from "./clusters.ts"
 import { LIVE_TOPICS } from "./life/life.ts"
+import { drawLookupSettings, LIMITED_RETRIES } from "./lookup.ts"
 import type { Theme } from "./themes.ts"
 
 export type Settings = Readonly<Record<string, unknown>>
@@ -35,13 +36,14 @@ export interface Setup extends Omit<StageOptions, "seed"> {
   readonly partitions: number
 }
 
-export const drawSetup = (dice: Dice, { chances = {}, settings: fixed }: Theme): Setup => {
+export const drawSetup = (dice: Dice, { chances = {}, hasLookup, settings: fixed }: Theme): Setup => {
   const isVaried = dice.chance(0.6)
   const draw = (name: string, usual: number): boolean => dice.chance(chances[name] ?? usual)
   const variations = VARIATIONS.filter(([chance, one]) => draw(Object.keys(one).join(), isVaried ? chance : 0))
+  const lookup = hasLookup === true ? drawLookupSettings(dice) : {}
   const setup: Setup = {
     layout: draw("two-way", 0.06) ? "two-way" : draw("two-flows", 0.2) ? "two-flows" : "one-flow",
-    settings: Object.assign({}, ...variations.map(([, settings]) => settings), fixed) as Settings,
+    settings: Object.assign({}, ...variations.map(([, settings]) => settings), lookup, fixed) as Settings,
     processes: draw("processes", 0.25) ? 2 : 1,
     partitions: dice.pick([1, 1, 2]),
     brokers: draw("brokers", 0.25) ? dice.int(2, 3) : 1,
@@ -66,6 +68,7 @@ export const EDITS: Readonly<Record<EditName, (settings: Settings, prefix: strin
   deadLetters: (settings, prefix) =>
     settings["offsets"] === "equal" ? settings : ({
       ...settings,
+      ..."transforms" in settings && LIMITED_RETRIES,
       "on.record.refused": "deadletter",
       "errors.deadletterqueue.topic.name": `${prefix}dead-letters`,
       "errors.deadletterqueue.content": settings["tasks.max"] === 2 ? "position" : "record",
@@ -90,7 +93,8 @@ export const simplifySetup = (setup: Setup): ReadonlyArray<Setup> => [
   ...(setup.brokers ?? 1) === 1 ? [] : [{ ...setup, brokers: 1 }],
   ...Object.keys(setup.budgets ?? {}).length > 1 ? [{ ...setup, budgets: {} }] : [],
   ...Object.keys(setup.budgets ?? {}).map((name) => ({ ...setup, budgets: without(setup.budgets!, name) })),
-  ...Object.keys(setup.settings).map((key) => ({
+  // The settings of a transform depend on each other.
+  ...Object.keys(setup.settings).filter((key) => !key.startsWith("transforms")).map((key) => ({
     ...setup,
     settings: without(setup.settings, key)
   }))

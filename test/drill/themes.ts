@@ -14,6 +14,8 @@ export interface Theme {
   readonly chances?: Readonly<Record<string, number>>
   /** Settings that every seed of the theme has. */
   readonly settings?: Readonly<Record<string, unknown>>
+  /** The flows have the transform of lookup.ts. Do not draw `reverse`, which refuses them. */
+  readonly hasLookup?: boolean
 }
 
 export const THEMES: Readonly<Record<string, Theme>> = {
@@ -40,6 +42,12 @@ export const THEMES: Readonly<Record<string, Theme>> = {
     weight: 1,
     steps: "poison poison skip skip reload toggle pause resume stop start flood flood",
     chances: { "delivery.guarantee": 0.5, "two-way": 0.35, processes: 0.5 }
+  },
+  transforms: {
+    weight: 2,
+    steps: "flood poison poison deadLetters reload skip pause resume replay promote force kill freeze wake stop start down stall",
+    hasLookup: true,
+    chances: { processes: 0.6, "tasks.max": 0.4, "ledger.patience.ms": 0.4 }
   },
   start: {
     weight: 1,
