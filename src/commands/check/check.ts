@@ -13,7 +13,7 @@ import { checkClientSettings } from "./checkClients.ts"
 import { pluralize } from "../../util/plural.ts"
 import { checkControl } from "./checkControl.ts"
 import { checkTopics } from "./checkTopics.ts"
-import { checkDeadLetterContent } from "./checkTransforms.ts"
+import { checkDeadLetterContent, checkSampledPaths } from "./checkTransforms.ts"
 import { type SampledRecord, sampleRecords } from "./sample.ts"
 import { stopsFlow } from "./checkAcls.ts"
 import { describeMissingAcl, type MissingAcl } from "../../mirror/tasks/sync/missingAcls.ts"
@@ -227,8 +227,10 @@ const examine = Effect.fnUntraced(function*(
   const offsetMode = yield* checkOffsetMode(connected, topics, choice.effective)
   changes.push(...offsetMode.changes)
   add(offsetMode.findings)
+  const samples = sample === undefined ? null : yield* sampleRecords({ ...connected, topics }, sample)
+  if (samples !== null && samples.length > 0) add(checkSampledPaths(flow, chain))
   return {
-    ...sample !== undefined && { samples: yield* sampleRecords({ ...connected, topics }, sample) },
+    ...samples !== null && { samples },
     rights: control.missingAcls,
     changes: [...changes, ...control.changes],
     guarantee: { wanted: choice.wanted, effective: choice.effective, binding, reasons },

@@ -11,6 +11,7 @@ import { Effect, FiberSet, type Scope } from "effect"
 import type { BindingStopped, PipelinedTransaction } from "../../../txn/binding.ts"
 import type { ProducerError } from "../../../txn/producer/produceErrors.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
+import { poll as pollUntil } from "../../../kafka/wire/poll.ts"
 import { nowMs } from "../../../kafka/wire/retry.ts"
 import type { CopyUnit, Output } from "../copy/copyUnit.ts"
 import type { FlowStopped } from "../../errors.ts"
@@ -260,8 +261,7 @@ const DRAIN_CHECK_MS = 10
 /** Commits what a user's transforms have finished, so that the next start does not repeat their calls. */
 const drainCalls = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, sizer: TransactionSizer, calls: CallScheduler) {
   calls.stop()
-  const idle = Effect.repeat(calls.awaitChange(DRAIN_CHECK_MS), { until: () => calls.isIdle })
-  if (!calls.isIdle) yield* Effect.timeoutOption(idle, SLOW_CALL_MS)
+  yield* pollUntil(Effect.void, { intervalMs: DRAIN_CHECK_MS, timeoutMs: SLOW_CALL_MS, until: () => calls.isIdle })
   yield* writeTransformed(lane)
   for (let hasWork = true; hasWork;) {
     const prepared = yield* deduplicateAndCopy(lane, [])

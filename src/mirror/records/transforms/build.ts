@@ -11,6 +11,7 @@ import { makePredicate, withPredicate } from "./predicates.ts"
 import { findProvided } from "./provided.ts"
 import { limitRetries, retryInPlace } from "./retries.ts"
 import type { ApplyStep, TransformStep } from "./transform.ts"
+import { warnOfUnmatched } from "./unmatchedPaths.ts"
 
 type Specs = ReadonlyArray<TransformSpec>
 
@@ -56,6 +57,7 @@ export const openLaneChains = Effect.fnUntraced(function*(specs: Specs, onCall: 
   const steps: Array<TransformStep> = []
   for (const spec of specs) {
     const step = yield* openStep(spec)
+    if (step.listUnmatched !== undefined) yield* Effect.forkScoped(warnOfUnmatched(step.listUnmatched))
     const measured = step.onEnvelope === undefined ? measureCalls(step, onCall) : step.apply
     const apply = limitRetries(measured, readCallSettings(spec).maxRetries)
     steps.push(yield* addPredicate({ ...step, apply }, spec))

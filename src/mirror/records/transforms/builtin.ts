@@ -102,17 +102,24 @@ const regexRouter = (parameters: Parameters): OnEnvelope => {
 const isDottedPath = (path: string): boolean =>
   !/[*[\]]/.test(path) && path.split(".").every((name) => name !== "" && name !== "$")
 
-type Factory = (parameters: Parameters) => Omit<TransformStep, "name">
+type Factory = (parameters: Parameters, name: string) => Omit<TransformStep, "name">
 
-const maskFields: Factory = ({ optional, reject }) => {
+const maskFields: Factory = ({ optional, reject }, transform) => {
   const paths = list(optional("fields"))
   if (paths.length === 0 || !paths.every(isDottedPath)) {
     reject("fields", "dotted paths such as customer.email, separated by commas, without wildcards or brackets")
   }
   const replacement = optional("replacement")
+  const unmatched = new Set(paths)
+  let records = 0
   return {
-    apply: (record) =>
-      record.value === null ? record : { ...record, value: maskJson(record.value, paths, replacement) },
+    apply: (record) => {
+      if (record.value === null) return record
+      const value = maskJson(record.value, paths, replacement, (path) => unmatched.delete(path))
+      records++
+      return { ...record, value }
+    },
+    listUnmatched: () => Array.from(unmatched, (path) => ({ transform, path, records })),
     route: (record) => record
   }
 }
@@ -137,7 +144,7 @@ export const builtinTypes: ReadonlyArray<string> = Object.keys(factories)
 /** Throws TransformError for an invalid parameter. */
 export const makeBuiltin = (spec: PredicateSpec): TransformStep => {
   const parameters = readParameters("transforms", spec)
-  const made = factories[spec.type]?.(parameters) ??
+  const made = factories[spec.type]?.(parameters, spec.name) ??
     parameters.reject("type", `${builtinTypes.join(", ")}, module, provided`)
   return { name: spec.name, ...made }
 }

@@ -12,14 +12,15 @@ import type {
   MirrorRecord,
   OnEnvelope,
   TransformStep,
-  TransformOutcome
+  TransformOutcome,
+  UnmatchedPath
 } from "./transform.ts"
 
 export interface TransformChain {
   /** Returns a promise only if a transform is asynchronous, which avoids allocating one per record. */
   readonly apply: (record: MirrorRecord) => TransformOutcome | Promise<TransformOutcome>
-  /** The highest `concurrency` of the transforms. Default: 1. */
-  readonly concurrency?: number | undefined
+  /** See `TransformStep`. */
+  readonly listUnmatched?: () => ReadonlyArray<UnmatchedPath>
   /** The fast path. Present if every transform needs only the envelope. */
   readonly onEnvelope?: OnEnvelope | undefined
   /** Predicts a record's target topic. Present if that depends only on the envelope. */
@@ -97,7 +98,7 @@ export const makeChain = (transforms: ReadonlyArray<TransformStep>): TransformCh
   }
   return {
     apply: (record) => from(0, record),
-    concurrency: Math.max(...transforms.map(({ concurrency = 1 }) => concurrency)),
+    listUnmatched: () => transforms.flatMap((step) => step.listUnmatched?.() ?? []),
     onEnvelope: composeAll(transforms.map(({ onEnvelope }) => onEnvelope)),
     route: composeAll(transforms.map(({ route }) => route))
   }

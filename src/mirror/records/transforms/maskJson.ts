@@ -72,12 +72,25 @@ class JsonScanner {
   }
 }
 
-/** The rest of each path that leads through this member. The member's name may itself contain dots. */
-const descend = (paths: ReadonlyArray<string>, name: string): ReadonlyArray<string> =>
-  paths.filter((path) => path.startsWith(`${name}.`)).map((path) => path.slice(name.length + 1))
+interface FieldPath {
+  readonly whole: string
+  /** The part below the value that is being read. */
+  readonly rest: string
+}
 
-/** Reads one value and returns it masked. `replacement` is JSON, or null to remove the members. */
-const maskValue = (scanner: JsonScanner, paths: ReadonlyArray<string>, replacement: string | null): string => {
+interface Masking {
+  /** JSON, or null to remove the members. */
+  readonly replacement: string | null
+  readonly onMatch: (path: string) => void
+}
+
+/** The rest of each path that leads through this member. The member's name may itself contain dots. */
+const descend = (paths: ReadonlyArray<FieldPath>, name: string): ReadonlyArray<FieldPath> =>
+  paths.filter(({ rest }) => rest.startsWith(`${name}.`))
+    .map(({ rest, whole }) => ({ whole, rest: rest.slice(name.length + 1) }))
+
+/** Reads one value and returns it masked. */
+const maskValue = (scanner: JsonScanner, paths: ReadonlyArray<FieldPath>, masking: Masking): string => {
   if (paths.length === 0 || !scanner.isAtContainer) return scanner.takeValue()
   const opening = scanner.takeCharacter()
   const isArray = opening === "["
@@ -93,8 +106,12 @@ const maskValue = (scanner: JsonScanner, paths: ReadonlyArray<string>, replaceme
     }
     // A path that names no index applies to every element of an array.
     const inner = isArray ? [...paths, ...descend(paths, name)] : descend(paths, name)
-    const scanned = maskValue(scanner, inner, replacement)
-    const value = paths.includes(name) ? replacement : scanned
+    let value: string | null = maskValue(scanner, inner, masking)
+    for (const { rest, whole } of paths) {
+      if (rest !== name) continue
+      value = masking.replacement
+      masking.onMatch(whole)
+    }
     const tail = scanner.takeSpace()
     if (value !== null) members.push(head + value + tail)
     const separator = scanner.takeCharacter()
@@ -103,13 +120,19 @@ const maskValue = (scanner: JsonScanner, paths: ReadonlyArray<string>, replaceme
 }
 
 /** Replaces the fields at these dotted paths with a string, or removes them. Throws unless the value is a JSON object or array. */
-export const maskJson = (value: Buffer, paths: ReadonlyArray<string>, replacement: string | undefined): Buffer => {
+export const maskJson = (
+  value: Buffer,
+  paths: ReadonlyArray<string>,
+  replacement: string | undefined,
+  onMatch: Masking["onMatch"] = () => {}
+): Buffer => {
   const text = value.toString()
   if (!isUtf8(value) || !isJson(text)) throw new InvalidJson("the value is not valid JSON")
   const scanner = new JsonScanner(text)
   const head = scanner.takeSpace()
   // A string could be a document that was encoded twice, and its fields would pass unmasked.
   if (!scanner.isAtContainer) throw new InvalidJson("the value is not a JSON object or array")
-  const masked = maskValue(scanner, paths, replacement === undefined ? null : JSON.stringify(replacement))
+  const masking = { replacement: replacement === undefined ? null : JSON.stringify(replacement), onMatch }
+  const masked = maskValue(scanner, paths.map((whole) => ({ whole, rest: whole })), masking)
   return Buffer.from(head + masked + scanner.takeSpace())
 }

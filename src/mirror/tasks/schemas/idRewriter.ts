@@ -150,9 +150,8 @@ export class IdRewriter {
   /** Puts the rewriting in front of a chain. */
   prependTo(chain: TransformChain | null): TransformChain {
     if (chain?.loopCheck !== undefined) return chain.loopCheck.mapInner((inner) => this.prependTo(inner))
-    const { apply, concurrency, onEnvelope } = chain ?? EMPTY_CHAIN
+    const { apply, onEnvelope } = chain ?? EMPTY_CHAIN
     return {
-      concurrency,
       apply: (record) => {
         const rewritten = this.rewrite(record)
         if (!(rewritten instanceof UnknownSchemaId)) return apply(rewritten)

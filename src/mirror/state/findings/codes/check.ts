@@ -90,6 +90,12 @@ export const CHECK_FINDINGS = {
     about:
       "If a transform fails, the original record goes to the dead-letter topic. To keep its payload off the target, set `errors.deadletterqueue.content: position`."
   },
+  "mask-path-unmatched": {
+    severity: "risk",
+    isAcceptable: false,
+    about:
+      "A path of a `MaskJson` transform matched no record that `check --sample` read. If the path is mistyped, the field reaches the target unmasked."
+  },
   "schemas-unusable": {
     severity: "problem",
     isAcceptable: false,
