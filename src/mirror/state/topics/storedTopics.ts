@@ -15,8 +15,8 @@ export interface StoredTopic {
   readonly target: string | null
 }
 
-/** The topics of this direction. Of a recreated topic, only the newest is listed. */
-export const listStoredTopics = (flow: ResolvedFlow, records: ControlRecords): ReadonlyArray<StoredTopic> => {
+/** Includes the topics that are mirrored the other way now. Of a recreated topic, only the newest is listed. */
+export const listEverStoredTopics = (records: ControlRecords): ReadonlyArray<StoredTopic> => {
   const routes = new Map(listStoredRoutes(records).map(({ sourceId, target }) => [sourceId, target]))
   const topics = new Map<string, StoredTopic>()
   for (const [[source, sourceId], history] of TargetNamesRecord.list(records)) {
@@ -29,6 +29,13 @@ export const listStoredTopics = (flow: ResolvedFlow, records: ControlRecords): R
       topics.set(source, { source, sourceId, clusterId: cluster, target })
     }
   }
+  return [...topics.values()]
+}
+
+/** The topics of this direction. */
+export const listStoredTopics = (flow: ResolvedFlow, records: ControlRecords): ReadonlyArray<StoredTopic> => {
   const isOpen = makeDirectionFilter(flow, records)
-  return [...topics.values()].filter(({ source }) => isOpen(source)).sort((a, b) => a.source < b.source ? -1 : 1)
+  return listEverStoredTopics(records).filter(({ source }) => isOpen(source)).sort((a, b) =>
+    a.source < b.source ? -1 : 1
+  )
 }

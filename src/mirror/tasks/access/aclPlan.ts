@@ -7,6 +7,7 @@ import { type Acl, aclKey, aclOfKey, isAllow, isDeny, isOnTopics, omitAcls, toLi
 import { type AclContext, copiesAll, listCopiedAcls, type SourceAcls, type TargetAcls } from "./aclState.ts"
 import type { CopyInputs } from "./copyInputs.ts"
 import { type CopyPlan, NO_COPIES, planCopies } from "./copyPlan.ts"
+import { type NeighborTopics, NO_NEIGHBORS } from "./neighbors.ts"
 import { listUnprotected, makeMirrorAcls, makeOpenFilter, toTargetPattern } from "./openTarget.ts"
 import { getPrincipalMapping, listMirrorPrincipals, mapPrincipals } from "./principals.ts"
 import { listInternalResources } from "./resources.ts"
@@ -22,6 +23,8 @@ export interface AclFacts extends Pick<AclContext, "config" | "flow" | "naming" 
   /** The source may have allow.everyone.if.no.acl.found. */
   readonly maySourceBeOpen: boolean
   readonly target: TargetAcls
+  /** Only the sync reads them, because they matter only to what is deleted. */
+  readonly neighbors?: NeighborTopics
 }
 
 export interface AclStep {
@@ -69,7 +72,7 @@ const classifyTopics = ({ flow, records, target, topics }: AclFacts) => {
 }
 
 const toCopyInputs = (facts: AclFacts, blocks: ReadonlyArray<Acl>): CopyInputs => {
-  const { config, flow, naming, records, source, target } = facts
+  const { config, flow, naming, neighbors = NO_NEIGHBORS, records, source, target } = facts
   const { ownTopics, ...topics } = classifyTopics(facts)
   const mapping = getPrincipalMapping(flow)
   const listKeys = (kind: typeof CopiedAclRecord) => new Set(kind.list(records).map(([[key]]) => key))
@@ -93,6 +96,8 @@ const toCopyInputs = (facts: AclFacts, blocks: ReadonlyArray<Acl>): CopyInputs =
       sourceMirror: (listMirrorPrincipals(config, flow, "source") ?? []).map((name) => mapping.get(name) ?? name),
       inherited: new Set(mapPrincipals(mapping, source?.inherited ?? []).map(aclKey)),
       withdrawn: listKeys(RevokedAclRecord),
+      promotedByOthers: ownTopics.filter((name) => neighbors.promoted.has(name)),
+      primaryTopics: ownTopics.filter((name) => !neighbors.standby.has(name) && !name.startsWith("__")),
       mayBeOpen: target.mayBeOpen
     }
   }

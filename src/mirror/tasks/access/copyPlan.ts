@@ -143,7 +143,8 @@ export const planCopies = (inputs: CopyInputs): CopyPlan => {
   const { allows, withheld } = planAllows(planner, copies.filter(({ acl }) => isAllow(acl)))
 
   const isUnwanted = (acl: Acl): boolean => !(isAllow(acl) ? allows : denies.wanted).has(aclKey(acl))
-  const isRevoked = (acl: Acl): boolean => inputs.isRevoking && isUnwanted(acl) && rules.isManaged(acl)
+  const isRevoked = (acl: Acl): boolean =>
+    inputs.isRevoking && isUnwanted(acl) && rules.isManaged(acl) && !rules.isNeededByOthers(acl)
   const existing = inputs.target.filter((acl) => inputs.copied.has(aclKey(acl)))
   const remaining = existing.filter((acl) => isAllow(acl) && !isRevoked(acl))
   const excessive = limitRemaining(planner, remaining)
@@ -152,7 +153,7 @@ export const planCopies = (inputs: CopyInputs): CopyPlan => {
   const isStillNeeded = (deny: Acl): boolean =>
     outliving.listOverlapping(deny).some((allow) => isLimitedBy(allow, deny))
   const kept = remaining.filter((acl) =>
-    isUnwanted(acl) && rules.isHandedOver(acl) && !(isOnTopics(acl) && isOneName(acl))
+    isUnwanted(acl) && !(isOnTopics(acl) && isOneName(acl)) && (rules.isHandedOver(acl) || rules.isNeededByOthers(acl))
   )
   const absent = inputs.copied.difference(new Set(existing.map(aclKey)))
   return {

@@ -3,8 +3,10 @@ import {
   type Acl,
   aclKey,
   ALL,
+  ANY_PRINCIPAL,
   CLUSTER_RESOURCE,
   IDEMPOTENT_WRITE,
+  isAllow,
   isOneName,
   isOnTopics,
   listOperations,
@@ -13,7 +15,7 @@ import {
   toLiteral,
   TOPIC_RESOURCE
 } from "./acl.ts"
-import { coversPattern } from "./authorizer.ts"
+import { AclIndex, coversPattern } from "./authorizer.ts"
 import type { CopyInputs, FullScope } from "./copyInputs.ts"
 import type { AclCopy } from "./denies.ts"
 import { copyToTopic, makeRouteFinder } from "./topicCopies.ts"
@@ -38,8 +40,7 @@ export const listApplicationAcls = ({ copied, mirror, source }: CopyInputs, full
   return source.filter((acl) => !own.has(acl.principal) && !inherited.has(aclKey(acl)))
 }
 
-/** Prefixes and `*` are returned as they are. The plan expands those that cannot stay. */
-export const listFullCopies = (inputs: CopyInputs, full: FullScope): ReadonlyArray<AclCopy> => {
+const listPossibleCopies = (inputs: CopyInputs, full: FullScope): ReadonlyArray<AclCopy> => {
   const { copied, naming, topics } = inputs
   const findRoutes = makeRouteFinder(topics, naming)
   const names = topics.map(({ source }) => toLiteral(TOPIC_RESOURCE, source))
@@ -53,5 +54,29 @@ export const listFullCopies = (inputs: CopyInputs, full: FullScope): ReadonlyArr
     if (!isOnTopics(acl)) return listOperations(acl.resourceType).length > 0 ? [copyUnchanged(acl)] : []
     if (isOneName(acl)) return findRoutes(acl.resourceName).map((route) => copyToTopic(acl, route))
     return copied.has(aclKey(acl)) || mayMatchMirrored(acl) ? [copyUnchanged(acl)] : []
+  })
+}
+
+/** Returns a test for the principals that may use one of the flow's topics. A topic without ACLs may be open to everyone. */
+const makeUserFilter = ({ source, topics }: CopyInputs, copies: ReadonlyArray<AclCopy>) => {
+  const users = new Set(copies.filter(({ acl }) => isOnTopics(acl) && isAllow(acl)).map(({ acl }) => acl.principal))
+  const index = new AclIndex(source)
+  const isOpen = users.has(ANY_PRINCIPAL) ||
+    topics.some((route) => index.listCovering(toLiteral(TOPIC_RESOURCE, route.source)).length === 0)
+  return (principal: string): boolean => isOpen || principal === ANY_PRINCIPAL || users.has(principal)
+}
+
+/**
+ * Prefixes and `*` are returned as they are. The plan expands those that cannot stay. Other principals than those of the flow's
+ * topics get no new copies, but keep those that they have for as long as the source has the originals.
+ */
+export const listFullCopies = (inputs: CopyInputs, full: FullScope): ReadonlyArray<AclCopy> => {
+  const copies = listPossibleCopies(inputs, full)
+  const usesTopics = makeUserFilter(inputs, copies)
+  const expand = makeExpander(inputs)
+  const existing = inputs.copied.intersection(new Set(inputs.target.map(aclKey)))
+  return copies.flatMap((copy) => {
+    if (isOnTopics(copy.acl) || usesTopics(copy.acl.principal)) return [copy]
+    return [copy, ...isOneName(copy.acl) ? [] : expand(copy.acl)].filter(({ acl }) => existing.has(aclKey(acl)))
   })
 }

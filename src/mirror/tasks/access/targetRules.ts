@@ -2,6 +2,7 @@
 import {
   type Acl,
   aclKey,
+  ANY_PRINCIPAL,
   DESCRIBE,
   describePattern,
   GROUP_RESOURCE,
@@ -29,6 +30,8 @@ export class TargetRules {
   readonly #handedOver: ReadonlyMap<string, ResourcePattern>
   /** The principals that may use a promoted topic. Their applications may run on the target already. */
   readonly #moved: ReadonlySet<string>
+  /** The principals that may use any topic whose primary is the target, whichever flow brought it there. */
+  readonly #resident: ReadonlySet<string>
   /** Empty for a super user without ACLs, and if the principal is unknown. */
   readonly #mirrorGrants: ReadonlyArray<Acl>
 
@@ -41,11 +44,16 @@ export class TargetRules {
     this.#ownByName = Map.groupBy(inputs.targetOwn.filter(isOneName), ({ resourceName }) => resourceName)
     this.#ownPrefixes = inputs.targetOwn.filter((pattern) => !isOneName(pattern))
     this.#handedOver = new Map(inputs.handedOver.map((name) => [name, toLiteral(TOPIC_RESOURCE, name)]))
-    const grants = this.#handedOver.values().flatMap((topic) => this.#index.listCovering(topic)).filter(isAllow)
-    this.#moved = new Set(grants.map(({ principal }) => principal))
+    this.#moved = this.#listUsers(inputs.handedOver)
+    this.#resident = this.#listUsers(inputs.full?.primaryTopics ?? [])
     this.#mirrorGrants = inputs.target.filter((acl) =>
       isAllow(acl) && inputs.mirror?.includes(acl.principal) === true && !resemblesProtection(acl)
     )
+  }
+
+  #listUsers(topics: ReadonlyArray<string>): ReadonlySet<string> {
+    const acls = topics.flatMap((name) => this.#index.listCovering(toLiteral(TOPIC_RESOURCE, name)))
+    return new Set(acls.filter(isAllow).map(({ principal }) => principal))
   }
 
   isPresent(acl: Acl): boolean {
@@ -57,6 +65,15 @@ export class TargetRules {
     if (!isOnTopics(acl)) return this.#moved.has(acl.principal)
     if (isOneName(acl)) return this.#handedOver.has(acl.resourceName)
     return this.#handedOver.values().some((topic) => coversPattern(acl, topic))
+  }
+
+  /** Whether applications that have moved with another flow may need this ALLOW, so that it is not revoked. */
+  isNeededByOthers(acl: Acl): boolean {
+    if (!isAllow(acl)) return false
+    const promoted = this.#inputs.full?.promotedByOthers ?? []
+    if (isOnTopics(acl)) return promoted.some((name) => coversPattern(acl, toLiteral(TOPIC_RESOURCE, name)))
+    const isForEveryone = acl.principal === ANY_PRINCIPAL || this.#resident.has(ANY_PRINCIPAL)
+    return this.#resident.has(acl.principal) || (isForEveryone && promoted.length > 0)
   }
 
   /** Whether an operator deleted this copy while the target was the primary. */

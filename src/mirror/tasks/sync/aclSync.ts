@@ -10,6 +10,7 @@ import { type AclPlan, type AclStep, planAcls } from "../access/aclPlan.ts"
 import { type AclContext, copiesAll, readSourceAcls, readTargetAcls } from "../access/aclState.ts"
 import { applySteps } from "../access/applySteps.ts"
 import { countRestoration, listRecreated } from "../access/deletedCopies.ts"
+import { NO_NEIGHBORS, readNeighborTopics } from "../access/neighbors.ts"
 import { describeUnprotected } from "../access/openTarget.ts"
 import { mayBeOpenByDefault } from "../access/resources.ts"
 import { listBlocks } from "../access/writeBlocks.ts"
@@ -73,7 +74,8 @@ const readClusterAcls = Effect.fnUntraced(function*(context: AclContext) {
   // To the plan, the source's default matters only if the target is open.
   const maySourceBeOpen = source === null || !target.mayBeOpen ||
     (yield* mayBeOpenByDefault(clusters.source, source.acls))
-  return { source, maySourceBeOpen, target }
+  const neighbors = source === null ? NO_NEIGHBORS : yield* readNeighborTopics(context, source.acls)
+  return { source, maySourceBeOpen, target, neighbors }
 })
 
 /** One message for each change that a pass would make, and for each ACL that it would leave out. Null without an authorizer. */

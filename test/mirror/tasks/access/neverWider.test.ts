@@ -114,7 +114,16 @@ const checkPass = (
   assert.deepStrictEqual([...after].filter((one) => !isRight(one)).map(describeAcl), [], "revoked")
   const withheld = new AclIndex(plan.copies.withheld.map(({ acl }) => acl))
   const lost = REQUESTS.filter((one) => isRight(one) && !after.has(one) && withheld.listCovering(one).length === 0)
-  assert.deepStrictEqual(lost.map(describeAcl), [], "lost without a message")
+  const users = new Set(
+    [...onSource].filter((one) => isOnTopics(one) && MIRRORED.includes(one.resourceName)).map(({ principal }) =>
+      principal
+    )
+  )
+  assert.deepStrictEqual(
+    lost.filter(({ principal }) => users.has(principal)).map(describeAcl),
+    [],
+    "lost without a message"
+  )
 }
 
 it.effect.each<Plain>([
