@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { lstatSync, writeFileSync } from "node:fs"
 import { PURPOSES } from "../commands/init/firstFile.ts"
 import type { InitReport, InitRequest } from "../commands/init/init.ts"
+import { formatWords } from "../mirror/state/commandRecords/commandText.ts"
 import { pluralize } from "../util/plural.ts"
 import { type Options, reject } from "./arguments.ts"
 import { OutputError } from "./errors.ts"
@@ -40,12 +41,25 @@ export const createFile = (path: string, yaml?: string): Effect.Effect<void, Out
     }
   })
 
+const listNextSteps = (file: string, needsGrants: boolean): ReadonlyArray<string> => {
+  const check = `  ${formatWords(["onceover", "check", file])}`
+  if (!needsGrants) return ["Review it, then run:", check]
+  return [
+    "The mirror still needs its ACLs. Review the file. To write a script that grants them, run:",
+    `${check} --print-acls > grants.sh`,
+    "Have an administrator review that script, and run:",
+    "  sh grants.sh",
+    "To see the topics and what the flow would do, run:",
+    check
+  ]
+}
+
 export const renderInit = (
-  { file, mode, topics, warnings }: Omit<InitReport, "yaml"> & { readonly file: string }
+  { file, mode, needsGrants, topics, warnings }: Omit<InitReport, "yaml"> & { readonly file: string }
 ): string =>
   [
-    `Wrote ${file}: ${pluralize(topics.length, "topic")}, in ${mode} mode.`,
+    `Wrote ${file}${needsGrants ? "" : `: ${pluralize(topics.length, "topic")}`}, in ${mode} mode.`,
     ...warnings.map((warning) => `Warning: ${warning}.`),
-    `Review it, then run: onceover check ${file}`,
+    ...listNextSteps(file, needsGrants),
     ""
   ].join("\n")

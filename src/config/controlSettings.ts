@@ -72,6 +72,9 @@ export const controlSettings = {
   "failover.strict": flag.default(false).about(
     "Whether a [finding](findings.md) of the severity risk stops `promote` and `reverse`. A finding of the severity problem always stops them. A risk means that an application may skip records, will read records again or will be locked out, or that onceover could not perform a check. If `false`, the commands print risks as warnings and go on. If `true`, you can still override a risk with `--allow CODE`. `promote --force` never stops for a risk."
   ),
+  "failover.debezium.enabled": flag.default(false).about(
+    "Whether a failover appends a record without a value to each of Debezium's schema history topics on the new primary. Debezium cannot recover a history that ends with a transaction marker, as a copy does, and it skips the empty record. onceover recognizes a history by its first record, and changes no other topic. `init --for migration` and `init --for recovery` enable it."
+  ),
   "provenance.header.enabled": flag.default(true).about(
     "Whether to add a header that prevents loops, for topics whose names do not show where their records came from. Each record gets the header `onceover-provenance` with the ids of the clusters that it has passed through, and no flow sends the record to one of those clusters again. The header keeps records from circulating in rings and active/active pairs. The flow adds it to the records of these topics:\n\n- all topics under `replication.policy: identity`;\n- topics that `topic.mapping` maps to their own name;\n- topics whose records other flows in this file would bring back under another name.\n\nTo add the header, the flow has to decode and re-encode each batch of these topics, which takes more CPU time than passing batches through. Disable the header only if no other flow mirrors the records back. `reverse` does not need the header, so `init --for migration` and `init --for recovery` disable it."
   )
@@ -97,6 +100,7 @@ export interface ControlSettings {
   readonly aclsStrict: boolean
   readonly aclsDryRun: boolean
   readonly isFailoverStrict: boolean
+  readonly preparesDebezium: boolean
   readonly provenance: boolean
 }
 
@@ -123,5 +127,6 @@ export const resolveControlSettings = (
   aclsStrict: v["sync.topic.acls.strict"],
   aclsDryRun: v["sync.topic.acls.dry.run"],
   isFailoverStrict: v["failover.strict"],
+  preparesDebezium: v["failover.debezium.enabled"],
   provenance: v["provenance.header.enabled"]
 })

@@ -188,6 +188,24 @@ describe("onceover init", () => {
       assert.deepStrictEqual(yield* choose("recovery"), ["all", true])
     }))
 
+  it.live("writes the same flow before its grants as after them, and prints how to get them", () =>
+    Effect.gen(function*() {
+      const [world, before, after] = [yield* makeWorld, newPath(), newPath()]
+      yield* world.init(after, "recovery")
+      const denied = { errorCode: Code.GROUP_AUTHORIZATION_FAILED, errorMessage: null }
+      const group = { groupId: "", groupState: "", protocolType: "", protocolData: "", members: [] }
+      const responses: Record<string, object> = {
+        DescribeGroups: { groups: [{ ...denied, ...group }] },
+        DescribeConfigs: { results: [{ ...denied, resourceType: 32, resourceName: "", configs: [] }] }
+      }
+      world.east.faults(({ apiName }) =>
+        apiName in responses ? { kind: "answer", response: { throttleTimeMs: 0, ...responses[apiName] } } : null
+      )
+      const { printed } = yield* world.init(before, "recovery")
+      assert.include(printed, `\n  onceover check ${before} --print-acls > grants.sh\n`)
+      assert.deepStrictEqual(readFlow(before), readFlow(after))
+    }))
+
   it.live("chooses consumer mode for a distant target", () =>
     Effect.gen(function*() {
       const [world, out] = [yield* makeWorld, newPath()]

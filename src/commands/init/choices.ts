@@ -45,23 +45,40 @@ const describeLockLimit = (sourceMs: number, targetMs: number): string | null =>
       `record locks would limit a partition to about ${rate} records per second.`
 }
 
-const whyNotShareMode = Effect.fnUntraced(function*({ source, target }: FlowClusters, flow: ResolvedFlow) {
-  if (offsetModeOf(flow).name === "equal") return "Equal offsets need consumer mode."
-  if (((yield* source.retrying(source.features)).get("share.version") ?? 0) === 0) {
-    return "The source has no share groups."
+/** Brokers with this share.version have every group config that share mode sets. */
+const CONFIGURABLE_SHARE_VERSION = 2
+
+/** Before its grants, the mirror cannot try the configs out. Those grants will allow it to set them. */
+const whyNoShareGroup = Effect.fnUntraced(function*(source: Cluster, flow: ResolvedFlow, needsGrants: boolean) {
+  const version = (yield* source.retrying(source.features)).get("share.version") ?? 0
+  if (version === 0) return "The source has no share groups."
+  if (needsGrants) {
+    return version >= CONFIGURABLE_SHARE_VERSION
+      ? null
+      : `Share mode needs group configs that a source with share.version=${version} may lack.`
   }
   const [denied] = (yield* prepareGroup({ cluster: source, ...shareGroupConfigs(flow), mode: "validate" })).warnings
-  if (denied !== undefined) {
-    return `Share mode needs the group config ${denied.key}, which the source does not let onceover set.`
-  }
-  return describeLockLimit(yield* measureRoundTripMs(source), yield* measureRoundTripMs(target))
+  return denied === undefined
+    ? null
+    : `Share mode needs the group config ${denied.key}, which the source does not let onceover set.`
 })
 
-export const chooseMode = Effect.fnUntraced(function*(clusters: FlowClusters, flow: ResolvedFlow) {
-  const obstacle = yield* whyNotShareMode(clusters, flow)
-  const mode: GroupProtocol = obstacle === null ? "share" : "consumer"
-  return { mode, reason: obstacle ?? "The source has share groups, so workers can outnumber partitions." }
-})
+const whyNotShareMode = Effect.fnUntraced(
+  function*({ source, target }: FlowClusters, flow: ResolvedFlow, needsGrants: boolean) {
+    if (offsetModeOf(flow).name === "equal") return "Equal offsets need consumer mode."
+    return (yield* whyNoShareGroup(source, flow, needsGrants)) ??
+      describeLockLimit(yield* measureRoundTripMs(source), yield* measureRoundTripMs(target))
+  }
+)
+
+/** `needsGrants`: the mirror may not use the flow's group yet, in either mode. */
+export const chooseMode = Effect.fnUntraced(
+  function*(clusters: FlowClusters, flow: ResolvedFlow, needsGrants: boolean) {
+    const obstacle = yield* whyNotShareMode(clusters, flow, needsGrants)
+    const mode: GroupProtocol = obstacle === null ? "share" : "consumer"
+    return { mode, reason: obstacle ?? "The source has share groups, so workers can outnumber partitions." }
+  }
+)
 
 /** Empty if the target's default is safe. */
 export const chooseReplicas = Effect.fnUntraced(function*(target: Cluster) {

@@ -5,6 +5,8 @@ import { parseConfig } from "../../config/load.ts"
 import { renderProblem } from "../../config/problems.ts"
 import type { Environment } from "../../config/references.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { checkGroupRead } from "../../kafka/admin/authorizedOperations.ts"
+import { leaderGroupId } from "../../mirror/state/controlTopic/leader.ts"
 import { connectFlow, type FlowClusters } from "../../mirror/connect.ts"
 import { shareClusters } from "../../mirror/sharedClusters.ts"
 import { readTopicMapping } from "../../mirror/state/topics/readMapping.ts"
@@ -12,7 +14,15 @@ import { listTopics } from "../../util/plural.ts"
 import { chooseAccess, chooseHeader, chooseMode, chooseReplicas } from "./choices.ts"
 import { referToClientFile } from "./clientFile.ts"
 import { excludeGroups, excludeTopics, findExclusions, warnOfNamedTopics } from "./exclusions.ts"
-import { type FilePart, type FirstFile, type Line, type Purpose, renderFirstFile, toPattern } from "./firstFile.ts"
+import {
+  type FilePart,
+  type FirstFile,
+  type Line,
+  NO_PART,
+  type Purpose,
+  renderFirstFile,
+  toPattern
+} from "./firstFile.ts"
 import { referToSchema } from "./schemaLine.ts"
 import type { OpenError } from "../../mirror/errors.ts"
 
@@ -38,6 +48,8 @@ interface InitCluster {
 export interface InitReport {
   readonly yaml: string
   readonly mode: string
+  /** The mirror lacks ACLs, so it may not see all topics yet. The file stays valid once it has them. */
+  readonly needsGrants: boolean
   /** The source topics that the file mirrors now. */
   readonly topics: ReadonlyArray<string>
   readonly warnings: ReadonlyArray<string>
@@ -60,6 +72,12 @@ const STRICT: Line = [
   "promote and reverse stop for a risk too, until you fix it or accept it with --allow."
 ]
 
+const DEBEZIUM: Line = [
+  "failover.debezium.enabled",
+  true,
+  "promote appends an empty record to each Debezium schema history, without which Debezium cannot recover it."
+]
+
 const EQUAL_OFFSETS: Line = [
   "offsets",
   "equal",
@@ -77,13 +95,13 @@ const TEMPLATES = {
     aliases: ["old", "new"],
     header:
       "Moves applications to a new cluster. Once the mirror has caught up, stop the clients and run onceover promote.",
-    flow: [SAME_NAMES, STRICT]
+    flow: [SAME_NAMES, STRICT, DEBEZIUM]
   },
   recovery: {
     aliases: ["primary", "standby"],
     header:
       "Keeps a standby cluster. If the source is lost, run onceover promote --force, so keep this file outside its site.",
-    flow: [SAME_NAMES, STRICT]
+    flow: [SAME_NAMES, STRICT, DEBEZIUM]
   },
   aggregation: {
     aliases: ["site", "central"],
@@ -124,13 +142,15 @@ const warnOfAbsentTopics = (
   principal: string
 ): FilePart => {
   const absent = named?.filter((topic) => !found.includes(topic)) ?? []
-  const hint =
-    `If ${principal} has no ACLs yet, grant those of onceover check --print-acls, delete this file and run init again`
   return {
     lines: [],
     warnings: found.length > 0 && absent.length === 0
       ? []
-      : [`the source has no ${named === null ? "topic" : `topic ${listTopics(absent)}`} to mirror now. ${hint}`]
+      : [
+        `the source has no ${
+          named === null ? "topic" : `topic ${listTopics(absent)}`
+        } to mirror now, or ${principal} may not describe it`
+      ]
   }
 }
 
@@ -142,17 +162,19 @@ const fitToClusters = Effect.fnUntraced(
     const names = selected.map((topic) => topic.source)
     const exclusions = yield* findExclusions(target, flow, selected)
     const excluded = new Set(named === null ? exclusions.flatMap((exclusion) => exclusion.topics) : [])
-    const { mode, reason } = yield* chooseMode(clusters, flow)
+    const isSourceClosed = (yield* checkGroupRead(source, flow.groupId)) !== null
+    const needsGrants = isSourceClosed || (yield* checkGroupRead(target, leaderGroupId(flow.name))) !== null
+    const { mode, reason } = yield* chooseMode(clusters, flow, isSourceClosed)
     const parts: ReadonlyArray<FilePart> = [
       named === null ? excludeTopics(flow, exclusions) : warnOfNamedTopics(exclusions),
-      warnOfAbsentTopics(named, names, source.principal),
+      isSourceClosed ? NO_PART : warnOfAbsentTopics(named, names, source.principal),
       yield* excludeGroups(source, flow),
       { lines: [["group.protocol", mode, reason]], warnings: [] },
       yield* chooseHeader(source, flow, names),
       yield* chooseAccess(config, flow, clusters),
       yield* chooseReplicas(target)
     ]
-    return { mode, parts, topics: names.filter((name) => !excluded.has(name)) }
+    return { mode, needsGrants, parts, topics: names.filter((name) => !excluded.has(name)) }
   }
 )
 
@@ -189,11 +211,12 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
     ["topics", request.topics?.map(toPattern) ?? [".*"], "Regular expressions on the whole name."]
   ]
   const { config, flow } = yield* loadDraft(draft(source, ...identity), request, env)
-  const { mode, parts, topics } = yield* fitToClusters(config, flow, clusters, request.topics)
+  const { mode, needsGrants, parts, topics } = yield* fitToClusters(config, flow, clusters, request.topics)
   return {
     yaml: referToSchema(request.out) +
       renderFirstFile(draft(source, ...identity, ...parts.flatMap(({ lines }) => lines))),
     mode,
+    needsGrants,
     topics,
     warnings: [...settings, ...parts].flatMap(({ warnings }) => warnings)
   } satisfies InitReport

@@ -5,6 +5,7 @@
  * 2. Fence the flow's producers. A frozen process cannot commit then, and sees the state before it writes again.
  * 3. Wait until the flow's last transactions are decided.
  * 4. Store the cuts.
+ * 5. Let Debezium recover its schema histories.
  */
 import { Effect } from "effect"
 import { listCuts, makeCutRecord } from "../../mirror/state/commandRecords/cuts.ts"
@@ -22,6 +23,7 @@ import { partitionIndexes } from "../../kafka/wire/partitionName.ts"
 import { listStoredTopics, type StoredTopic } from "../../mirror/state/topics/storedTopics.ts"
 import { type MirroredTopics, readMirroredTopics } from "../operate/mirroredTopics.ts"
 import { type CommandRun, toFailures } from "../operate/commandRun.ts"
+import { prepareHistories } from "../../mirror/tasks/failover/debeziumRecovery.ts"
 import { fenceProducers } from "./fence.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { poll } from "../../kafka/wire/poll.ts"
@@ -156,6 +158,9 @@ export const handOver = Effect.fnUntraced(function*(run: CommandRun, options: Ha
   const { findings: unconfirmed, processes, versions } = yield* storeStates(run, options)
   const { endedTransactions, findings: unfenced } = yield* storeCuts(run, options, versions)
   yield* assertPromoted(options.sender, versions)
-  const findings = [...unconfirmed, ...unfenced, ...yield* findOlderProcesses(run, options.sender)]
+  const targets = listStoredTopics(run.flow, options.sender.records)
+    .flatMap(({ source, target }) => versions.has(source) ? target ?? [] : [])
+  const ofHistories = yield* prepareHistories(options.target, run.flow, targets)
+  const findings = [...unconfirmed, ...unfenced, ...ofHistories, ...yield* findOlderProcesses(run, options.sender)]
   return { processes, endedTransactions, findings }
 })

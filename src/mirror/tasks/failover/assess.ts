@@ -2,6 +2,7 @@
 import { aboutFlow, type Finding, makeFinding } from "../../state/findings/finding.ts"
 import type { Observed } from "../../state/findings/observed.ts"
 import { findConfigDifferences } from "./configFindings.ts"
+import { findUnrecoverable } from "./debeziumRecovery.ts"
 import { assessDeletions } from "./deletionFindings.ts"
 import { assessGaps } from "./gapFindings.ts"
 import { assessGroups, findUnsyncedGroups } from "./groupFindings.ts"
@@ -36,6 +37,7 @@ export const listFindings = (snapshot: FailoverSnapshot): ReadonlyArray<Finding>
     ...assessAccess(snapshot.access),
     ...assess("the topic configs", snapshot.configs, (configs) => findConfigDifferences(flow, configs)),
     ...assess("the compacted topics", snapshot.compacted, (topics) => findMissedTombstones(file, flow, topics)),
+    ...assess("for Debezium's schema histories", snapshot.unrecoverable, (topics) => findUnrecoverable(flow, topics)),
     ...findUnsyncedGroups(snapshot),
     ...assess(
       "the groups",

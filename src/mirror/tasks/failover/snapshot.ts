@@ -6,11 +6,12 @@ import { Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
 import { findUnequal, listBegun } from "../../guarantees/equal/equalFlow.ts"
-import { knownOr, type Observed, observeFrom } from "../../state/findings/observed.ts"
+import { knownOr, observe, type Observed, observeFrom } from "../../state/findings/observed.ts"
 import { type CompactedTopic, readCompactedTopics } from "../sync/tombstones.ts"
 import { type ConfigComparison, readConfigs } from "./configs.ts"
 import type { SnapshotContext } from "./context.ts"
 import { type GroupInventory, listTopicsOf, type MovingOffsets, readGroupInventory } from "./groupInventory.ts"
+import { readUnrecoverable } from "./debeziumRecovery.ts"
 import type { FlowReader } from "./reader.ts"
 import { type FailoverScope, isInScope } from "./scope.ts"
 import { readStrandedTails, type StrandedTail } from "./stranded.ts"
@@ -46,6 +47,8 @@ export interface FailoverSnapshot extends TopicSnapshot {
   readonly configs: Observed<ConfigComparison>
   readonly compacted: Observed<ReadonlyArray<CompactedTopic>>
   readonly stranded: Observed<ReadonlyArray<StrandedTail>>
+  /** The schema histories that Debezium could not recover on the target. */
+  readonly unrecoverable: Observed<ReadonlyArray<string>>
   /** With `offsets: equal`: the target partitions that do not have the source's offsets. */
   readonly unequal: { readonly padded: ReadonlyArray<string>; readonly warnings: ReadonlyArray<string> }
 }
@@ -113,6 +116,7 @@ export const readSnapshot = Effect.fnUntraced(function*(reader: FlowReader, scop
       clusters,
       ({ source }) => readStrandedTails(source, listed.promoted.filter(isComparable), context.records)
     ),
+    unrecoverable: observe(readUnrecoverable(reader.target, reader.flow, listed.pending, listed.promoted)),
     access: readAccess(reader, context),
     unequal: readUnequal(reader, listed)
   }, { concurrency: "unbounded" })

@@ -82,6 +82,18 @@ export const TOPIC_FINDINGS = {
     about:
       "With `offsets: equal`, a target partition does not have the source's offsets from some offset on, or could not be read. Stored offsets past that point are not valid on the target."
   },
+  "debezium-cannot-recover": {
+    severity: "risk",
+    isAcceptable: true,
+    about:
+      "A topic holds a Debezium schema history. Debezium waits for a record at the last offset, which in the copy is a transaction marker, so the connector would not start. Set `failover.debezium.enabled: true`."
+  },
+  "debezium-prepared": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "The command has appended a record without a value to a Debezium schema history, so that the connector can recover it. Debezium logs a warning when it skips that record."
+  },
   "records-unordered": {
     severity: "risk",
     isAcceptable: true,
