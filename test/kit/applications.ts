@@ -1,4 +1,4 @@
-/** Real applications in one JVM: two Kafka Streams word counts and a Connect worker (java/Applications.java). */
+/** Real applications: two Kafka Streams word counts and a Connect worker in one JVM, and Debezium's schema history. */
 import { execFile, spawn } from "node:child_process"
 import { delimiter, join } from "node:path"
 import { promisify } from "node:util"
@@ -23,11 +23,27 @@ const JVM = ["-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 const findJars = async (name: string): Promise<string> =>
   join((await run(join(projectRoot, `scripts/${name}-jars.sh`), [], { timeout: 600_000 })).stdout.trim(), "*")
 
-/** Downloads the jars and compiles into `folder`. Returns a function that starts the applications, with their state there. */
-export const buildApplications = async (folder: string, mainClass: "Applications" | "Invoices" = "Applications") => {
-  const classPath = [folder, await findJars("mirror-maker"), await findJars("application")].join(delimiter)
-  const source = join(projectRoot, `test/kit/java/${mainClass}.java`)
+/** Downloads the jars, and compiles a class into `folder`. Returns the class path. */
+const compile = async (folder: string, name: string, jars: string): Promise<string> => {
+  const classPath = [folder, await findJars("mirror-maker"), await findJars(jars)].join(delimiter)
+  const source = join(projectRoot, `test/kit/java/${name}.java`)
   await run(tool("javac"), [...JVM.map((flag) => `-J${flag}`), "-proc:none", "-cp", classPath, "-d", folder, source])
+  return classPath
+}
+
+/** Returns a function that has Debezium recover a schema history and add a table. Its result is the recovered tables. */
+export const buildDebezium = async (folder: string) => {
+  const classPath = await compile(folder, "DebeziumHistory", "debezium")
+  return async ({ bootstrap }: Bootstrap, topic: string, table: string) => {
+    const args = [...JVM, "-cp", classPath, "DebeziumHistory", bootstrap, topic, table]
+    const { stdout } = await run(tool("java"), args, { timeout: 300_000 })
+    return /^recovered \[(.*)\]$/m.exec(stdout)?.[1]?.split(", ").filter((name) => name !== "")
+  }
+}
+
+/** Returns a function that starts the applications, with their state in `folder`. */
+export const buildApplications = async (folder: string, mainClass: "Applications" | "Invoices" = "Applications") => {
+  const classPath = await compile(folder, mainClass, "application")
 
   return async (cluster: Bootstrap): Promise<Applications> => {
     const ports = await takePorts(1)

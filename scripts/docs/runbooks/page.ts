@@ -15,10 +15,13 @@ export const listCommands = (markdown: string): ReadonlyArray<string> =>
 export const listOutputNames = (markdown: string): ReadonlyArray<string> =>
   [...markdown.matchAll(OUTPUT_BLOCK)].map(([, name = ""]) => name)
 
-/** A terminal wraps long lines, but a code block does not. */
+/** A command in a report is indented, and alone on its line. */
+export const isPrintedCommand = (line: string): boolean => /^ +(?:onceover|sh|kafka-[\w-]+\.sh) /.test(line)
+
+/** A terminal wraps long lines, but a code block does not. A command is not wrapped, so that it can be pasted. */
 const wrapLine = (line: string, indent = `${/^ */.exec(line)?.[0] ?? ""}    `): string => {
   const end = line.lastIndexOf(" ", COLUMNS)
-  if (line.length <= COLUMNS || end <= indent.length) return line
+  if (line.length <= COLUMNS || end <= indent.length || isPrintedCommand(line)) return line
   return `${line.slice(0, end).trimEnd()}\n${wrapLine(indent + line.slice(end + 1), indent)}`
 }
 

@@ -9,7 +9,7 @@ import type { FlowStatus } from "../../../src/metrics/status.ts"
 import { projectRoot } from "../../../test/kit/paths.ts"
 import { releasePorts, takePorts } from "../../../test/kit/ports.ts"
 import { until } from "../../../test/kit/until.ts"
-import { listCommands, listOutputNames } from "./page.ts"
+import { isPrintedCommand, listCommands, listOutputNames } from "./page.ts"
 import { openShell, type Shell, type ShellJob } from "./shell.ts"
 import { readTopic, type Site } from "./site.ts"
 
@@ -20,8 +20,8 @@ export const readPage = (page: string): string => readFileSync(join(projectRoot,
 
 /** The clusters that the page's addresses `east-1:9092` and `west-1:9092` lead to. */
 export interface Sites {
-  readonly east: Site
-  readonly west: Site
+  readonly east: Pick<Site, "bootstrap">
+  readonly west: Pick<Site, "bootstrap">
 }
 
 export interface Expectation {
@@ -33,8 +33,14 @@ export interface Expectation {
   readonly shownAs?: string
 }
 
+const isReady = ({ failover, groups = [], partitions, source }: FlowStatus): boolean =>
+  source === "east" && failover?.ready === true && groups.length > 0 &&
+  groups.every(({ ready }) => ready) && partitions.every(({ lag }) => lag === 0)
+
 export class Reader {
   readonly shell: Shell
+  /** The standard output of the command that has finished last. */
+  lastOutput = ""
   readonly #markdown: string
   readonly #sites: Sites
   readonly #httpPort: number
@@ -76,12 +82,21 @@ export class Reader {
     return Effect.promise(async () => {
       assert.equal(await job.exitCode, exitCode, `unexpected exit code\n${this.shell.transcript}`)
       assert(job.stdout.includes(prints), `"${prints}" was not printed\n${this.shell.transcript}`)
+      this.lastOutput = job.stdout
       if (shownAs !== undefined) this.show(shownAs, job.stdout)
     })
   }
 
   run(words: string, expectation?: Expectation): Effect.Effect<void, never, Scope.Scope> {
     return Effect.flatMap(this.start(words), (job) => this.finish(job, expectation))
+  }
+
+  /** Pastes each printed command that has this phrase into the shell, unchanged. There must be one, and each must succeed. */
+  paste(phrase: string, output = this.lastOutput): Effect.Effect<void, never, Scope.Scope> {
+    const lines = output.split("\n").filter((line) => isPrintedCommand(line) && line.includes(phrase))
+    assert(lines.length > 0, `no command with "${phrase}" has a line of its own in:\n${output}`)
+    const run = (line: string) => Effect.flatMap(this.shell.start(line), (job) => this.finish(job))
+    return Effect.forEach(lines, run, { discard: true })
   }
 
   /** Runs `init`, and gives the service a free port. */
@@ -129,6 +144,11 @@ export class Reader {
 
   waitForStatus(what: string, condition: (flow: FlowStatus) => boolean): Effect.Effect<void> {
     return this.waitFor(what, Effect.map(fetchStatus(this.serviceUrl), ({ status }) => status.flows.some(condition)))
+  }
+
+  /** Waits until west has caught up, and has the groups' offsets. */
+  waitUntilReady(): Effect.Effect<void> {
+    return this.waitForStatus("the flow to be ready", isReady)
   }
 
   /** Returns the output by name. Fails unless every command has run and every block of the page has its output. */

@@ -5,8 +5,8 @@
 import { Effect } from "effect"
 import assert from "node:assert/strict"
 import { readFileSync, writeFileSync } from "node:fs"
-import type { FlowStatus } from "../../../src/metrics/status.ts"
 import { type EmbeddedAcls, installAcls } from "../../../test/kit/embedded/acls.ts"
+import { runAclCommand } from "../../../test/kit/embedded/aclCommand.ts"
 import { Consumer } from "./consumer.ts"
 import { openReader, type Reader, readPage, type Walkthrough } from "./reader.ts"
 import { installScram } from "./scram.ts"
@@ -39,19 +39,13 @@ const secure = (site: Site, reader: Reader): SecuredSite => {
   return { ...site, acls }
 }
 
-/** Adds the ACLs of a script of `kafka-acls.sh` commands, as an administrator who runs it would. */
-const grant = (sites: ReadonlyArray<SecuredSite>, script: string): void => {
-  for (const line of script.split("\n").filter((one) => one.startsWith("kafka-acls.sh"))) {
-    const valuesOf = (option: RegExp) => [...line.replaceAll("'", "").matchAll(option)]
-    const suffix = line.includes("prefixed") ? "*" : ""
-    const resources = valuesOf(/--(topic|group|transactional-id) (\S+)/g)
-      .map(([, type, name]) => `${type} ${name}${suffix}`)
-      .concat(line.includes("--cluster") ? ["cluster kafka-cluster"] : [])
-    const site = sites.find(({ bootstrap }) => line.includes(bootstrap))
-    assert(site !== undefined && resources.length > 0, line)
-    for (const [, operation = ""] of valuesOf(/--operation (\w+)/g)) {
-      const name = operation.replaceAll(/(?<=[a-z])(?=[A-Z])/g, "_").toUpperCase()
-      site.acls.add(...resources.map((resource) => `ALLOW mirror ${name} ${resource}`))
+/** Does what the shell has asked of Kafka's tools. */
+const runCalledTools = ({ east, reader, west }: Scene): void => {
+  for (const words of reader.shell.takeToolCalls()) {
+    if (words[0] === "kafka-acls.sh") runAclCommand({ east: east.acls, west: west.acls }, words)
+    else {
+      const site = [east, west].find(({ bootstrap }) => words.includes(bootstrap))
+      site?.acls.users.add(words[words.indexOf("--entity-name") + 1] ?? "")
     }
   }
 }
@@ -60,10 +54,6 @@ const assertWritable = ({ east, west }: Scene, ...expected: ReadonlyArray<string
   const writable = [east, west].filter(({ acls }) => acls.allows("shop WRITE topic orders"))
   assert.deepEqual(writable.map(({ name }) => name), expected)
 }
-
-const isReady = ({ failover, groups = [], partitions, source }: FlowStatus): boolean =>
-  source === "east" && failover?.ready === true && groups.length > 0 &&
-  groups.every(({ ready }) => ready) && partitions.every(({ lag }) => lag === 0)
 
 const prepare = Effect.fnUntraced(function*(scene: Scene) {
   const { billing, east, orders, reader, west } = scene
@@ -75,12 +65,14 @@ const prepare = Effect.fnUntraced(function*(scene: Scene) {
 
   yield* reader.init()
   yield* reader.run("check --print-acls")
-  grant([east, west], readFileSync(reader.pathOf("grants.sh"), "utf8"))
+  yield* reader.finish(yield* reader.shell.start("sh grants.sh"))
+  runCalledTools(scene)
   yield* reader.run("check", { prints: "kafka-configs.sh", shownAs: "check" })
-  west.acls.users.add("shop").add("billing")
+  yield* reader.paste("kafka-configs.sh")
+  runCalledTools(scene)
   const service = yield* reader.start("run")
   yield* reader.waitForCopies("orders", east, west)
-  yield* reader.waitForStatus("the flow to be ready", isReady)
+  yield* reader.waitUntilReady()
   yield* reader.run("status", { shownAs: "ready" })
   assertWritable(scene, "east")
   return service

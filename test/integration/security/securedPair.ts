@@ -31,9 +31,9 @@ const startSecured = (name: string, version: string, isOpenByDefault: boolean) =
     }
   })
 
-export const startSecuredPair = async ({ isOpenByDefault = false } = {}) => {
+export const startSecuredPair = async ({ eastVersion = versions.kafkaOld, isOpenByDefault = false } = {}) => {
   const [east, west] = await Promise.all([
-    startSecured("east", versions.kafkaOld, isOpenByDefault),
+    startSecured("east", eastVersion, isOpenByDefault),
     startSecured("west", versions.kafka, isOpenByDefault)
   ])
   // A broker loads its group coordinator at the first request, and a consumer reports the errors of that time.
