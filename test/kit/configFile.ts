@@ -66,3 +66,6 @@ export const flowOf = (loaded: Loaded): ResolvedFlow => {
   if (flow === undefined) throw new Error(`refused: ${loaded.lines.join("\n")}`)
   return flow
 }
+
+/** Each run has its own configuration file, which a message may name. */
+export const maskFile = (line: string): string => line.replaceAll(/\S+mirror\.yaml/g, "FILE")

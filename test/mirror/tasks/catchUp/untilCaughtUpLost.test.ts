@@ -7,16 +7,13 @@ import { fetch } from "../../../../src/kafka/wire/messages/fetch.ts"
 import { shareGroupHeartbeat } from "../../../../src/kafka/wire/messages/shareGroupHeartbeat.ts"
 import { shareFetch } from "../../../../src/kafka/wire/messages/shareFetch.ts"
 import { ZERO_UUID } from "../../../../src/kafka/wire/protocol/schema.ts"
-import type { Plain } from "../../../kit/configFile.ts"
+import { maskFile, type Plain } from "../../../kit/configFile.ts"
 import { type FlowWorld, makeFlowWorld } from "../../flowWorld.ts"
 import { removeTopic } from "../../removeTopic.ts"
 
 /** INVALID_REQUEST: will not pass by itself. */
 const REFUSED = { errorCode: 42, errorMessage: "for a test", memberEpoch: 0, heartbeatIntervalMs: 0 }
 const LONG = { timeout: 90_000 }
-
-/** Each run has its own configuration file, which a message may name. */
-const maskFile = (line: string): string => line.replace(/\S+mirror\.yaml/, "FILE")
 
 /** What a run until caught up fails with; nothing: it has ended well. */
 const failures = (world: FlowWorld, settings: Plain = {}) =>

@@ -4,7 +4,7 @@ import { Effect, Logger } from "effect"
 import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
 import { startService } from "../../../../src/mirror/service.ts"
 import { listOffsets } from "../../../../src/kafka/wire/messages/listOffsets.ts"
-import type { Plain } from "../../../kit/configFile.ts"
+import { maskFile, type Plain } from "../../../kit/configFile.ts"
 import { type FlowWorld, makeFlowWorld } from "../../flowWorld.ts"
 import { removeTopic } from "../../removeTopic.ts"
 import { unseen } from "../../unseen.ts"
@@ -17,7 +17,8 @@ const ABOUT = /target topic names have changed/
 const checked = (world: FlowWorld, settings: Plain) =>
   Effect.map(
     world.check(settings),
-    ({ flows: [flow] }) => [...(flow?.problems ?? []), ...(flow?.warnings ?? [])].filter((line) => ABOUT.test(line))
+    ({ flows: [flow] }) =>
+      [...(flow?.problems ?? []), ...(flow?.warnings ?? [])].map(maskFile).filter((line) => ABOUT.test(line))
   )
 
 /** The relevant log lines of one run until caught up. */
@@ -25,7 +26,7 @@ const ran = (world: FlowWorld, settings: Plain) =>
   Effect.gen(function*() {
     const before = world.lines.length
     yield* world.runAs(settings, ONCE)
-    return world.lines.slice(before).filter((line) => ABOUT.test(line) || line.startsWith("failed"))
+    return world.lines.slice(before).map(maskFile).filter((line) => ABOUT.test(line) || line.startsWith("failed"))
   })
 
 /** Asserts that neither `check` nor the run reports a rename. */
