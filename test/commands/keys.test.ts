@@ -36,7 +36,7 @@ describe("the comparison of keys", () => {
 
 describe("the check of a topic's tombstones", () => {
   const HOUR = 3_600_000
-  const check = { turn: 0, atMs: 0, ends: [5], deletedKeys: 0 }
+  const check = { turn: 0, atMs: 0, ends: [5], deletedKeys: 0, tombstoneMs: 24 * HOUR }
   const names = { source: "users", sourceId: "id", target: "users", partitions: 1 }
   const readAt = (hours: number, end: number): CompactedTopic => ({
     ...names,
@@ -50,6 +50,13 @@ describe("the check of a topic's tombstones", () => {
   it("expires after delete.retention.ms, unless the topic has not grown", () => {
     const topics = [readAt(23, 9), readAt(24, 9), readAt(100, 5)]
     assert.deepStrictEqual(topics.map((topic) => isCheckExpired(topic, topic.readAtMs)), [false, true, false])
+  })
+
+  it("keeps the earlier delete.retention.ms after that is raised, until it is renewed", () => {
+    const raisedAt = (hours: number) => ({ ...readAt(hours, 9), tombstoneMs: 1_000 * HOUR })
+    assert.isTrue(isCheckExpired(raisedAt(25), 25 * HOUR))
+    assert.isNull(renewCheck(raisedAt(200), raisedAt(200)))
+    assert.strictEqual(renewCheck(raisedAt(6), raisedAt(5))?.tombstoneMs, 1_000 * HOUR)
   })
 
   it("advances to the time up to which the flow has mirrored", () =>

@@ -137,7 +137,8 @@ export const compareKeys = Effect.fnUntraced(
     // A tombstone that still waits for the flow may yet be cleaned.
     const pendingSinceMs = Math.min(...found.map((one) => one.pendingSinceMs))
     const atMs = Math.min(topic.readAtMs, pendingSinceMs)
-    const check = { turn: topic.check.turn, atMs, ends: pendingSinceMs === Infinity ? topic.ends : [], deletedKeys }
+    const ends = pendingSinceMs === Infinity ? topic.ends : []
+    const check = { turn: topic.check.turn, atMs, ends, deletedKeys, tombstoneMs: topic.tombstoneMs }
     return { deleted: found.map(({ deleted }) => deleted), check }
   }
 )

@@ -25,6 +25,7 @@ import { explain, type Explanation } from "./explain.ts"
 import { compareInOrder } from "./inOrder.ts"
 import { findStaleKeys } from "./lastValues.ts"
 import { alignRanges } from "./locate.ts"
+import { applyEarlierConfigs } from "./logHistory.ts"
 import type { MatchResult } from "./match.ts"
 import { dropOutOfOrder } from "./outOfOrder.ts"
 import {
@@ -234,6 +235,9 @@ const sumOf = <T>(items: Iterable<T>, count: (item: T) => number): number =>
 const PARTIAL = "too many records differ to examine them all: the counts cover only some of them"
 const SAMPLED = "compaction has removed too many records to examine them all: the last value of every key was " +
   "compared, but only a sample of the older records"
+const APPEND_TIME = "the target topic uses or has used LogAppendTime: timestamps are not compared"
+const WAS_COMPACTED =
+  "the log has offsets without a record, so the topic was compacted earlier: it is compared as a compacted topic"
 const UNMARKED = "the file has other writers to this partition and no header identifies their records, " +
   "so foreign records cannot be detected"
 
@@ -259,6 +263,8 @@ interface TargetTask extends TopicPartition {
 export interface Compared {
   readonly report: VerifiedPartition
   readonly pair: RangePair
+  /** The target partition with today's configs. `pair` may have earlier ones. */
+  readonly planned: TargetRange
   /** Where a later comparison can start, and the equal records before that. Null if no such pair of offsets is known. */
   readonly reached: { readonly source: Reach; readonly target: Reach; readonly records: number } | null
 }
@@ -340,20 +346,15 @@ const compareSums = (comparison: Comparison, task: TargetTask, pair: RangePair, 
     return { pair, reached: checked.equal ? reached : null, report: checked }
   })
 
-const compareTarget = (comparison: Comparison, task: TargetTask): Effect.Effect<Compared, WireError> =>
+const compareRanges = (
+  comparison: Comparison,
+  task: TargetTask,
+  ranges: ReadonlyArray<SourceRange>,
+  whole: TargetRange
+) =>
   Effect.gen(function*() {
-    const { known, partition, topic } = task
-    const existing = yield* comparison.findTarget(topic, partition)
-    // If transforms chose this topic, its end offset was only just read. Reread the source's too, because the topic may hold
-    // newer records.
-    const ranges = known === null ? task.sources : yield* Effect.forEach(
-      task.sources,
-      (source) => Effect.map(comparison.sourceEnd(source), (end) => ({ ...source, optionalTo: end }))
-    )
-    const { beforeTargetStart, pair } = yield* alignRanges(
-      comparison,
-      ...trimToReplay(ranges, existing ?? emptyTarget(topic, partition))
-    )
+    const { partition, topic } = task
+    const { beforeTargetStart, pair } = yield* alignRanges(comparison, ...trimToReplay(ranges, whole))
     const { sources, target } = pair
     const empty = emptyReport(sources, topic, partition)
     const pending = sumOf(sources, ({ optionalTo, to, unprocessed }) => optionalTo - to + size(unprocessed))
@@ -363,7 +364,8 @@ const compareTarget = (comparison: Comparison, task: TargetTask): Effect.Effect<
       explained: { ...empty.explained, notYetMirrored: comparison.endsEarly ? 0 : pending, beforeTargetStart },
       notes: [
         ...new Set(sources.flatMap(({ notes }) => notes)),
-        ...(target.hashing.timestamps ? [] : ["the target topic uses LogAppendTime: timestamps are not compared"])
+        ...(target.hashing.timestamps ? [] : [APPEND_TIME]),
+        ...([...sources, target].some(({ cleanedOffsets }) => cleanedOffsets !== undefined) ? [WAS_COMPACTED] : [])
       ],
       problem: ranges.map(findReplayProblem).find((found) => found !== null) ?? null
     }
@@ -379,6 +381,24 @@ const compareTarget = (comparison: Comparison, task: TargetTask): Effect.Effect<
       }
     }
     return { ...compared, report: { ...compared.report, backlog: yield* countBacklog(comparison, pair) } }
+  })
+
+const compareTarget = (comparison: Comparison, task: TargetTask): Effect.Effect<Compared, WireError> =>
+  Effect.gen(function*() {
+    const { known, partition, topic } = task
+    const existing = yield* comparison.findTarget(topic, partition)
+    // If transforms chose this topic, its end offset was only just read. Reread the source's too, because the topic may hold
+    // newer records.
+    const ranges = known === null ? task.sources : yield* Effect.forEach(
+      task.sources,
+      (source) => Effect.map(comparison.sourceEnd(source), (end) => ({ ...source, optionalTo: end }))
+    )
+    const planned = existing ?? emptyTarget(topic, partition)
+    const compared = yield* compareRanges(comparison, task, ranges, planned)
+    const differs = !compared.report.equal && compared.report.problem === null
+    const earlier = differs ? yield* applyEarlierConfigs(comparison, ranges, planned) : null
+    if (earlier === null) return { ...compared, planned }
+    return { ...yield* compareRanges(comparison, task, earlier.sources, earlier.target), planned }
   })
 
 /** Transforms choose the target topics, so the source is read first to find them. */

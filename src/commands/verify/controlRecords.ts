@@ -20,6 +20,8 @@ export const VerifiedPrefixRecord = defineKind(
     target: LogPosition,
     counts: Schema.Tuple([Schema.Number, Schema.Number, Schema.Number, Schema.Number]),
     sinceMs: Schema.Number,
-    atMs: Schema.Number
+    atMs: Schema.Number,
+    /** The source's delete.retention.ms at `atMs`, if it was compacted. */
+    tombstoneMs: Schema.optionalKey(Schema.Number)
   }))
 )

@@ -10,7 +10,8 @@ import { hashName, RecordHasher } from "./digest.ts"
 import { readActual } from "./expected.ts"
 import { isPending, isStale, type KeyState, scanKeys } from "./lastValues.ts"
 import { type Altered, type Candidate, type MatchResult, matchRecords } from "./match.ts"
-import type { Comparison, RangePair } from "./ranges.ts"
+import type { Comparison, LogRange, RangePair } from "./ranges.ts"
+import { sum } from "../../util/sum.ts"
 
 export interface Explanation extends MatchResult {
   readonly deadLettered: ReadonlyArray<Candidate>
@@ -78,14 +79,19 @@ export const explain = Effect.fnUntraced(function*(
   const keys = new Set(suspects.flatMap(({ parts }) => parts.key ?? []))
   if (keys.size > 0) {
     const states = yield* scanKeys(comparison, pair, (digest) => keys.has(digest))
-    const unless = (isCompacted: typeof isCompactedOnSource) => (candidate: Candidate): boolean => {
-      if (candidate.parts.key === null) return true
-      const state = states.get(candidate.parts.key)
-      // No state: the log cleaner has removed the key from both sides since the candidate was read.
-      return state !== undefined && !isCompacted(candidate, state, pair)
+    const unless = (isCompacted: typeof isCompactedOnSource, logs: ReadonlyArray<LogRange>) => {
+      let explainable = sum(logs.map(({ cleanedOffsets = Infinity }) => cleanedOffsets))
+      return (candidate: Candidate): boolean => {
+        if (candidate.parts.key === null || explainable === 0) return true
+        const state = states.get(candidate.parts.key)
+        // No state: the log cleaner has removed the key from both sides since the candidate was read.
+        const isExplained = state === undefined || isCompacted(candidate, state, pair)
+        if (isExplained) explainable--
+        return !isExplained
+      }
     }
-    if (target.compacted) missing = missing.filter(unless(isCompactedOnTarget))
-    if (sourceCompacted) extra = extra.filter(unless(isCompactedOnSource))
+    if (target.compacted) missing = missing.filter(unless(isCompactedOnTarget, [target]))
+    if (sourceCompacted) extra = extra.filter(unless(isCompactedOnSource, sources.filter((one) => one.compacted)))
   }
 
   const rest = matchRecords(missing, extra)

@@ -123,7 +123,8 @@ export const openPrefixes = Effect.fnUntraced(
       const target = found === undefined ? null : yield* comparison.findTarget(found.topic, source.partition)
       if (found === undefined || target === null || found.basis !== basisOf(source, target)) return undefined
       // The log cleaner may have removed a tombstone that was never mirrored.
-      if (source.optionalTo > found.source[0] && atMs - found.atMs > (source.tombstoneMs ?? Infinity)) return undefined
+      const tombstoneMs = Math.min(source.tombstoneMs ?? Infinity, found.tombstoneMs ?? Infinity)
+      if (source.optionalTo > found.source[0] && atMs - found.atMs > tombstoneMs) return undefined
       const onSource = yield* confirmPosition(comparison.source, { ...source, to: source.optionalTo }, found.source)
       const onTarget = onSource && (yield* confirmPosition(comparison.target, target, found.target))
       return onSource === null || onTarget === null ? undefined : { ...found, source: onSource, target: onTarget }
@@ -169,7 +170,8 @@ export const openPrefixes = Effect.fnUntraced(
         if (onSource === null || onTarget === null || (isUnchanged && !source.compacted)) continue
         const { beforeTargetStart, deadLettered, skipped } = addEarlier(own.report, earlier).explained
         changes.set(...VerifiedPrefixRecord.make(keyOf(source), {
-          basis: basisOf(source, target),
+          basis: basisOf(source, own.planned),
+          ...source.tombstoneMs !== undefined && { tombstoneMs: source.tombstoneMs },
           topic: target.topic,
           source: onSource,
           target: onTarget,

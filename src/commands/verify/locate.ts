@@ -163,6 +163,23 @@ const alignByMap = Effect.fnUntraced(function*(search: Search, source: SourceRan
 const describeTargetStart = (offset: number): string =>
   `the target starts at source offset ${offset}: earlier records are not compared`
 
+/**
+ * For a target that has no copy left to align by: the source offset below which it has deleted the copies. Returns 0 unless
+ * something shows that they existed, because a target that never got them looks the same.
+ */
+const findEndOfDeleted = Effect.fnUntraced(function*(search: Search, source: SourceRange, target: TargetRange) {
+  const { deletedOffsets = 0 } = target
+  if (deletedOffsets === 0 || source.isProgressUnknown === true) return 0
+  if (target.hashing.offsets === true) return target.from
+  const runs = yield* search.comparison.findRuns?.(source, target) ?? Effect.succeed(null)
+  if (runs !== null) return runs.inverse.from(target.from)?.offset ?? runs.sourceEnd
+  if (search.shared) return 0
+  // Without an offset map, the flow's progress is trusted if the deleted offsets had room for the records.
+  let records = 0
+  yield* search.scanSource(trimToFlowStart(source), () => void records++, () => records <= deletedOffsets)
+  return records <= deletedOffsets ? source.to : 0
+})
+
 /** Moves the start of the source range up to the target's first record. Returns null if the target does not start later. */
 const alignToTargetStart = Effect.fnUntraced(function*(search: Search, source: SourceRange, target: TargetRange) {
   const flowStart = source.flowStart ?? 0
@@ -179,6 +196,10 @@ const alignToTargetStart = Effect.fnUntraced(function*(search: Search, source: S
   }
   if (source.acceptsMissingStart && probes.length === 0 && source.from < source.to) {
     return skipTo(source.to, "the target partition is empty, which on.target.recreated or on.target.renamed accepts")
+  }
+  if (found === null && (probes.length === 0 || search.shared) && source.from < source.to) {
+    const end = yield* findEndOfDeleted(search, source, target)
+    if (end > Math.max(source.from, flowStart)) return skipTo(end, describeTargetStart(end))
   }
   // If the target has deleted nothing, the records between the flow's start and the target's first record are lost.
   const hasNothingOlder = found === null

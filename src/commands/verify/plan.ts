@@ -132,6 +132,7 @@ const planSource = (request: PlanRequest, topic: MirroredTopic, partition: numbe
     flowStart: required.flowStart,
     acceptsMissingStart: !facts.bounds.isProgressUnknown &&
       (flow.onTargetRecreated === "continue" || flow.onTargetRenamed === "continue"),
+    isProgressUnknown: facts.bounds.isProgressUnknown,
     recreated,
     replay: findReplay(request.controlRecords, at),
     ...facts.configsOf(topic.source),
@@ -205,7 +206,8 @@ const planTargets = Effect.fnUntraced(function*(
     const cut = cuts.get(topic)?.find((one) => isCutIn(one, { name: topic, id: topicId }))
     for (const partition of partitionIndexes(partitions)) {
       const name = partitionName(topic, partition)
-      const from = Math.max(starts.get(name) ?? 0, openings?.[partition]?.targetOffset ?? 0)
+      const opening = openings?.[partition]?.targetOffset ?? 0
+      const from = Math.max(starts.get(name) ?? 0, opening)
       // The records after a promoted topic's cut, and their open transactions, are the clients'.
       const end = cut === undefined ? Infinity : cut.targetOffsets[partition] ?? 0
       const range = {
@@ -216,6 +218,7 @@ const planTargets = Effect.fnUntraced(function*(
         to: Math.max(from, Math.min(ends.get(name) ?? 0, end)),
         leaderEpoch: metadata.get(topic)?.partitions[partition]?.leaderEpoch,
         passedOver: passedOver[partition],
+        deletedOffsets: from - opening,
         ...configs,
         hashing: {
           ...configs.hashing,

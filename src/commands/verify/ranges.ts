@@ -31,6 +31,8 @@ export interface MappedRecords {
 export interface LogRange extends PartitionRange {
   /** The partition's leader epoch when the comparison started. */
   readonly leaderEpoch?: number | undefined
+  /** If the topic is no longer compacted: the offsets that the log cleaner has removed. Compaction explains no more records. */
+  readonly cleanedOffsets?: number
 }
 
 /** The end of what was found equal on one side, and the last record before it, with its batch's checksum if that is known. */
@@ -54,6 +56,8 @@ export interface SourceRange extends LogRange {
   readonly flowStart: number | null
   /** True if the config accepts a target that lacks the oldest records (on.target.recreated or on.target.renamed). */
   readonly acceptsMissingStart: boolean
+  /** Nothing shows that the flow has run, so `to` is the end offset. */
+  readonly isProgressUnknown?: boolean
   /** The target topic also holds records of a deleted source topic with this name (on.topic.recreated). */
   readonly recreated: boolean
   /** The partition's latest replay. */
@@ -94,6 +98,8 @@ export const trimToFlowStart = (range: SourceRange): SourceRange => {
 export interface TargetRange extends LogRange {
   /** `resume --pass-over` has accepted the foreign records below this offset. */
   readonly passedOver?: number | undefined
+  /** How many offsets the target has deleted since this direction began. */
+  readonly deletedOffsets?: number
   readonly hashing: HashOptions
   readonly compacted: boolean
 }

@@ -3,7 +3,7 @@ import type { ResolvedFlow } from "../../../config/types.ts"
 import { pluralize } from "../../../util/plural.ts"
 import { makeCommand } from "../../state/commandRecords/commandText.ts"
 import { aboutTopic, type Finding, makeFinding } from "../../state/findings/finding.ts"
-import { type CompactedTopic, isCheckExpired } from "../sync/tombstones.ts"
+import { type CompactedTopic, findTombstoneLifetime, isCheckExpired } from "../sync/tombstones.ts"
 
 const makeKeysCommand = (file: string, flow: ResolvedFlow, topic: string, deletes: boolean) =>
   makeCommand("keys", file, { flow: (flow.reverses ?? flow).name, topic, delete: deletes })
@@ -31,7 +31,9 @@ export const findMissedTombstones = (
   flow: ResolvedFlow,
   topics: ReadonlyArray<CompactedTopic>
 ): ReadonlyArray<Finding> =>
-  topics.filter(needsKeyComparison).map(({ check, source, tombstoneMs }) => {
+  topics.filter(needsKeyComparison).map((topic) => {
+    const { check, source } = topic
+    const tombstoneMs = findTombstoneLifetime(topic)
     if (check.deletedKeys > 0) return reportDeletedKeys(file, flow, source, check.deletedKeys)
     const message = `${source} may have waited longer than its delete.retention.ms (${tombstoneMs}) to be mirrored, ` +
       `so keys that were deleted on "${flow.source}" may still have a value on "${flow.target}"`

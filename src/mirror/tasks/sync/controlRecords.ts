@@ -17,5 +17,12 @@ export const AheadGroupRecord = defineKind(
 export const TombstoneCheckRecord = defineKind(
   "tombstones",
   OnePart,
-  json(Schema.Struct({ turn: Schema.Number, atMs: Schema.Number, ends: Offsets, deletedKeys: Schema.Number }))
+  json(Schema.Struct({
+    turn: Schema.Number,
+    atMs: Schema.Number,
+    ends: Offsets,
+    deletedKeys: Schema.Number,
+    /** The lowest delete.retention.ms that was seen since `atMs`. */
+    tombstoneMs: Schema.optionalKey(Schema.Number)
+  }))
 )

@@ -45,9 +45,14 @@ export const hasSameKeys = (config: ResolvedConfig, flow: ResolvedFlow, { source
   !loopsBack(config, flow, source) &&
   !config.flows.some((one) => one.name !== flow.name && one.target === flow.target && mayWriteTo(config, one, target))
 
+/** Raising delete.retention.ms does not bring back a tombstone, so the lowest value since the check applies. */
+export const findTombstoneLifetime = ({ check, tombstoneMs }: CompactedTopic): number =>
+  Math.min(tombstoneMs, check.tombstoneMs ?? Infinity)
+
 /** Whether a tombstone that was written after the check may be gone by `nowMs`. */
-export const isCheckExpired = ({ check, ends, tombstoneMs }: CompactedTopic, nowMs: number): boolean =>
-  nowMs - check.atMs >= tombstoneMs && ends.some((end, partition) => end !== (check.ends[partition] ?? 0))
+export const isCheckExpired = (topic: CompactedTopic, nowMs: number): boolean =>
+  nowMs - topic.check.atMs >= findTombstoneLifetime(topic) &&
+  topic.ends.some((end, partition) => end !== (topic.check.ends[partition] ?? 0))
 
 const selectCompacted = Effect.fnUntraced(function*(source: Cluster, topics: ReadonlyArray<MirroredTopic>) {
   const keys = [CLEANUP_POLICY, "delete.retention.ms", "retention.ms"]
@@ -78,13 +83,13 @@ export const readCompactedTopics = Effect.fnUntraced(function*(
   })
   const inheriting = yield* findEarlierRecords(target, records, newlyReversed)
   const opposite = inheriting.size > 0 ? yield* readOppositeRecords(flow, source) : new Map<string, string>()
-  const findCheck = (topic: MirroredTopic): TombstoneCheck => {
+  const findCheck = (topic: typeof topics[number]): TombstoneCheck => {
     const turn = countTurns(flow, records, topic.source)
     const own = TombstoneCheckRecord.get(records, [topic.source])
     if (own?.turn === turn) return own
     // The opposite direction's last check precedes its promotion, and so every tombstone of the new primary.
     const atMs = inheriting.has(topic) ? TombstoneCheckRecord.get(opposite, [topic.source])?.atMs ?? 0 : readAtMs
-    return { turn, atMs, ends: [], deletedKeys: 0 }
+    return { turn, atMs, ends: [], deletedKeys: 0, tombstoneMs: topic.tombstoneMs }
   }
   return topics.map((topic): CompactedTopic => ({
     ...topic,
@@ -95,10 +100,16 @@ export const readCompactedTopics = Effect.fnUntraced(function*(
 })
 
 /** The check to store once the flow has mirrored up to the `sample`'s end offsets, or null. An expired one stays expired. */
-export const renewCheck = ({ check, readAtMs }: CompactedTopic, sample: CompactedTopic): TombstoneCheck | null => {
-  const isDue = sample.readAtMs - check.atMs >= Math.max(MIN_RENEWAL_MS, sample.tombstoneMs / RENEWALS)
+export const renewCheck = (topic: CompactedTopic, sample: CompactedTopic): TombstoneCheck | null => {
+  const { check, readAtMs } = topic
+  const isDue = sample.readAtMs - check.atMs >= Math.max(MIN_RENEWAL_MS, findTombstoneLifetime(topic) / RENEWALS)
   if (!isDue || sample.check.turn !== check.turn || isCheckExpired({ ...sample, check }, readAtMs)) return null
-  return { ...check, atMs: sample.readAtMs, ends: sample.ends }
+  return {
+    ...check,
+    atMs: sample.readAtMs,
+    ends: sample.ends,
+    tombstoneMs: Math.min(sample.tombstoneMs, topic.tombstoneMs)
+  }
 }
 
 const isMirrored = (state: FlowState, { ends, partitions, source }: CompactedTopic): boolean =>
@@ -115,6 +126,8 @@ export const watchTombstones = (
   const samples = new Map<string, CompactedTopic>()
   const advance = (topic: CompactedTopic): TombstoneCheck | null => {
     if (TombstoneCheckRecord.get(controlLog.cached(), [topic.source])?.turn !== topic.check.turn) return topic.check
+    const tombstoneMs = findTombstoneLifetime(topic)
+    if (tombstoneMs !== topic.check.tombstoneMs) return { ...topic.check, tombstoneMs }
     if (topic.ends.includes(-1)) return null
     const earlier = samples.get(topic.source)
     const sample = earlier?.sourceId === topic.sourceId ? earlier : topic

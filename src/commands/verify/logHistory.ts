@@ -1,0 +1,49 @@
+/**
+ * Finds the effects of topic configs that have since been changed. Kafka keeps no history of configs, but the batch headers
+ * show them: only the log cleaner leaves offsets without a record, and a broker marks each batch whose timestamps it has set.
+ */
+import { Effect } from "effect"
+import { fetchPartition } from "../../kafka/group/fetch/fetchPartition.ts"
+import { lengthOf, type PartitionRange, type RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
+import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSizeOnTimeout.ts"
+import { between, size, subtract } from "../../util/offsetRanges.ts"
+import { sum } from "../../util/sum.ts"
+import type { Comparison, SourceRange, TargetRange } from "./ranges.ts"
+
+const readHistory = Effect.fnUntraced(function*(reading: RangeReadOptions, range: PartitionRange) {
+  const options = { ...reading, readCommitted: false, line: new FetchSizeOnTimeout() }
+  let [cleanedOffsets, hasAppendTime] = [0, false]
+  for (let offset = range.from; offset < range.to;) {
+    const fetched = yield* reading.cluster.retrying(fetchPartition(options, range, offset), range)
+    const next = Math.min(range.to, fetched.next > offset ? fetched.next : fetched.end)
+    if (next <= offset) break
+    const batches = fetched.batches.filter(({ baseOffset, recordCount }) => baseOffset < next && recordCount > 0)
+    cleanedOffsets += size(subtract(between(offset, next), fetched.stored))
+    cleanedOffsets += sum(batches.map(({ lastOffsetDelta, recordCount }) => lastOffsetDelta + 1 - recordCount))
+    hasAppendTime ||= batches.some(({ timestampType }) => timestampType === "logAppend")
+    reading.onProgress(next - offset)
+    offset = next
+  }
+  return { cleanedOffsets, hasAppendTime }
+})
+
+const markCleaned = <Range extends SourceRange | TargetRange>(range: Range, cleanedOffsets: number): Range =>
+  range.compacted || cleanedOffsets === 0 ? range : { ...range, compacted: true, cleanedOffsets }
+
+/** Returns the ranges with the configs that their logs have had. Null if today's configs explain the logs. */
+export const applyEarlierConfigs = Effect.fnUntraced(function*(
+  comparison: Comparison,
+  sourcesToday: ReadonlyArray<SourceRange>,
+  targetToday: TargetRange
+) {
+  comparison.onMore(lengthOf([...sourcesToday, targetToday]))
+  const sources = yield* Effect.forEach(
+    sourcesToday,
+    (source) => Effect.map(readHistory(comparison.source, source), (found) => markCleaned(source, found.cleanedOffsets))
+  )
+  const { cleanedOffsets, hasAppendTime } = yield* readHistory(comparison.target, targetToday)
+  const timestamps = targetToday.hashing.timestamps && !hasAppendTime
+  const target = markCleaned({ ...targetToday, hashing: { ...targetToday.hashing, timestamps } }, cleanedOffsets)
+  const wasCompacted = [...sources, target].some((range) => range.cleanedOffsets !== undefined)
+  return wasCompacted || timestamps !== targetToday.hashing.timestamps ? { sources, target } : null
+})
