@@ -8,6 +8,7 @@ import { fetchPartition } from "../../kafka/group/fetch/fetchPartition.ts"
 import { lengthOf, type PartitionRange, type RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
 import { isProvenance } from "../../mirror/state/topics/provenanceHeader.ts"
 import { overlaps } from "../../util/offsetRanges.ts"
+import { LARGE_BATCH_BYTES } from "../../kafka/wire/batch/compression.ts"
 import { RawRecords } from "../../kafka/wire/batch/rawRecords.ts"
 import { type BatchView, crcsAreValid } from "../../kafka/wire/batch/recordBatch.ts"
 import { Scratch } from "../../kafka/wire/batch/scratch.ts"
@@ -56,7 +57,8 @@ class Cursor {
   /** Returns the current record, or null after it has passed a batch without records in the range. */
   peek(batch: BatchView): RawRecords | null {
     if (this.#records === null) {
-      this.#records = new RawRecords(batch, batch.baseOffset, this.#scratch)
+      // Many cursors are open at once, so a larger batch is left to the comparison by sums.
+      this.#records = new RawRecords(batch, batch.baseOffset, this.#scratch, LARGE_BATCH_BYTES)
       this.#step(this.#records)
     }
     return this.#records

@@ -30,6 +30,8 @@ describe("after retention has emptied the target partition, verify", () => {
         assert.deepInclude(found, { equal: true, lost: 0 })
         assert.strictEqual(found.explained.beforeTargetStart, Math.min(start, 10))
       }
+      // With equal offsets, the flow resumes at the target's end offset, wherever its group is.
+      if ("offsets" in settings) return
       world.append("orders", 0, "passed", "over")
       const end = { topic: "orders", partition: 0, offset: 12, metadata: "" }
       yield* alterGroupOffsets(yield* world.east.cluster("admin"), "flow", "consumer", [end])

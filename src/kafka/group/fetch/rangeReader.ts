@@ -2,13 +2,15 @@
  * Reads offsets [from, to) of a partition as a consumer would: without control records and, with read_committed, without aborted
  * records. It fetches sequentially and passes records to a callback instead of keeping them.
  */
-import { Effect } from "effect"
+import { Effect, Semaphore } from "effect"
 import { tryDecode } from "../../admin/internalTopic.ts"
-import { fetchPartition, type Partition, type PartitionFetch } from "./fetchPartition.ts"
-import { decodeRecords, type Rec } from "../../wire/batch/records.ts"
+import { fetchPartition, type Partition } from "./fetchPartition.ts"
+import { iterateRecords, type Rec } from "../../wire/batch/records.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { FetchSizeOnTimeout } from "../../wire/client/fetchSizeOnTimeout.ts"
+import { BatchTooLarge, LARGE_BATCH_BYTES } from "../../wire/batch/compression.ts"
+import type { BatchView } from "../../wire/batch/recordBatch.ts"
 
 export interface PartitionRange extends Partition {
   readonly from: number
@@ -32,16 +34,62 @@ export interface RangeReadOptions {
 /** Returns false to stop reading. Returns a promise only if a transform is asynchronous. */
 export type OnRecords = (records: ReadonlyArray<Rec>) => boolean | Promise<boolean>
 
-const fetchAt = (options: PartitionFetch, range: PartitionRange, offset: number) =>
-  options.cluster.retrying(
-    Effect.flatMap(fetchPartition(options, range, offset), ({ batches, end, next }) =>
-      tryDecode(() => {
-        const records = batches.flatMap((batch) => decodeRecords(batch))
-          .filter((record) => record.offset >= offset && record.offset < range.to)
-        return { records, next: next > offset ? next : end }
-      })),
-    { topic: range.topic }
+/** A small response can decompress to gigabytes, so its records are decoded and passed on in chunks. */
+const CHUNK_RECORDS = 50_000
+
+const sizeOf = ({ headers, key, value }: Rec): number =>
+  headers.reduce(
+    (bytes, header) => bytes + header.key.length + (header.value?.length ?? 0),
+    (key?.length ?? 0) + (value?.length ?? 0)
   )
+
+/** Yields chunks of the range's records. A batch above `largeBytes` is yielded as it is. */
+function* decodeChunks(batches: ReadonlyArray<BatchView>, { from, to }: PartitionRange, largeBytes?: number) {
+  let chunk: Array<Rec> = []
+  let bytes = 0
+  const takeChunk = (): Array<Array<Rec>> => {
+    const taken = chunk
+    chunk = []
+    bytes = 0
+    return taken.length === 0 ? [] : [taken]
+  }
+  for (const batch of batches) {
+    if (batch.baseOffset >= to) break
+    try {
+      for (const record of iterateRecords(batch, largeBytes)) {
+        if (record.offset < from || record.offset >= to) continue
+        bytes += sizeOf(record)
+        if (chunk.push(record) >= CHUNK_RECORDS || bytes >= LARGE_BATCH_BYTES) yield* takeChunk()
+      }
+    } catch (error) {
+      if (largeBytes === undefined || !(error instanceof BatchTooLarge)) throw error
+      yield* takeChunk()
+      yield batch
+    }
+  }
+  yield* takeChunk()
+}
+
+/** Memory is the process's, so all readers share this. */
+const largeBatchTurn = Semaphore.makeUnsafe(1)
+
+/** Returns false once `onRecords` has. */
+const visitBatches: (
+  batches: ReadonlyArray<BatchView>,
+  range: PartitionRange,
+  onRecords: OnRecords,
+  largeBytes?: number
+) => Effect.Effect<boolean, WireError> = Effect.fnUntraced(function*(batches, range, onRecords, largeBytes) {
+  const chunks = decodeChunks(batches, range, largeBytes)
+  while (true) {
+    const { done, value } = yield* tryDecode(() => chunks.next())
+    if (done === true) return true
+    const wanted = Array.isArray(value)
+      ? onRecords(value)
+      : yield* largeBatchTurn.withPermit(visitBatches([value], range, onRecords))
+    if (!(wanted instanceof Promise ? yield* Effect.promise(() => wanted) : wanted)) return false
+  }
+})
 
 /** Fails if the range cannot be read, or retention deletes it during the read. */
 export const readRange = Effect.fnUntraced(function*(
@@ -52,13 +100,12 @@ export const readRange = Effect.fnUntraced(function*(
   const options = { ...reading, readCommitted: reading.committed, line: new FetchSizeOnTimeout() }
   let offset = range.from
   while (offset < range.to) {
-    const { next, records } = yield* fetchAt(options, range, offset)
+    const fetched = yield* reading.cluster.retrying(fetchPartition(options, range, offset), { topic: range.topic })
+    const next = fetched.next > offset ? fetched.next : fetched.end
     // The range extends past the last stable offset. Fetch again until that advances.
     if (next <= offset) continue
     reading.onProgress(Math.min(next, range.to) - offset)
+    if (!(yield* visitBatches(fetched.batches, { ...range, from: offset }, onRecords, LARGE_BATCH_BYTES))) return
     offset = next
-    if (records.length === 0) continue
-    const wanted = onRecords(records)
-    if (!(wanted instanceof Promise ? yield* Effect.promise(() => wanted) : wanted)) return
   }
 })

@@ -25,9 +25,15 @@ import { findFrameEnd } from "./zstdFrames.ts"
  */
 export const defaultDecompressionLimit = 128 * 1024 * 1024
 
-const tooLarge = (codec: Codec, limit: number): ProtocolError =>
-  new ProtocolError({
-    what: `the records decompress (${codec}) to more than ${limit} bytes, which is the limit for one batch`
+/** Work that runs in parallel decompresses at most this much at once. Larger batches take turns. */
+export const LARGE_BATCH_BYTES = 8 * 1024 * 1024
+
+/** The records may well be valid, so this is never reported as corruption. */
+export class BatchTooLarge extends ProtocolError {}
+
+const tooLarge = (codec: Codec, limit: number): BatchTooLarge =>
+  new BatchTooLarge({
+    what: `the records decompress (${codec}) to more than ${limit} bytes, which is onceover's limit for one batch`
   })
 
 const corrupt = (codec: Codec, why: string): ProtocolError =>

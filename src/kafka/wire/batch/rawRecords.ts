@@ -6,7 +6,7 @@
  * cursor reaches it.
  */
 import { ProtocolError } from "../protocol/bytes.ts"
-import { decompress } from "./compression.ts"
+import { BatchTooLarge, decompress } from "./compression.ts"
 import { at, type BatchView, int64 } from "./recordBatch.ts"
 
 import { Scratch } from "./scratch.ts"
@@ -71,6 +71,13 @@ const corrupt = (baseOffset: number, error: unknown): unknown =>
     ? new ProtocolError({ what: `the record batch at offset ${baseOffset} is corrupt: ${error.what}` })
     : error
 
+const locateTooLarge = ({ lastOffsetDelta }: BatchView, baseOffset: number, { what }: BatchTooLarge): BatchTooLarge =>
+  new BatchTooLarge({
+    what:
+      `the record batch at offsets ${baseOffset} to ${baseOffset + lastOffsetDelta} is too large to decode: ${what}. ` +
+      "Only a flow that passes batches through unchanged can mirror it. Lower its producer's batch.size"
+  })
+
 /** Returns the decompressed records, possibly in `scratch`. Throws ProtocolError. */
 export const decompressRecords = (view: BatchView, scratch?: Scratch, limit?: number): Buffer => {
   // Compaction can leave a header with no records, and then no compressed data follows it.
@@ -110,7 +117,7 @@ export class RawRecords {
       if (!view.crcIsValid()) refuse(`its checksum ${view.crc.toString(16)} does not match its content`)
       this.bytes = decompressRecords(view, scratch, limit)
     } catch (error) {
-      throw corrupt(baseOffset, error)
+      throw error instanceof BatchTooLarge ? locateTooLarge(view, baseOffset, error) : corrupt(baseOffset, error)
     }
     this.hasAppendTime = view.timestampType === "logAppend"
     this.#baseTime = readTime(view, this.hasAppendTime ? at.maxTimestamp : at.baseTimestamp)

@@ -24,6 +24,11 @@ export interface Rec extends RecordContent {
   readonly hasAppendTime?: boolean
 }
 
+const toRecord = ({ hasAppendTime, headers, keyAndValue: { key, value }, offset, time }: RawRecords): Rec => {
+  const record = { offset, timestamp: BigInt(time), key, value, headers }
+  return hasAppendTime ? { ...record, hasAppendTime } : record
+}
+
 /**
  * The records of a batch, with offsets and timestamps as a reader of the topic sees them.
  *
@@ -34,12 +39,14 @@ export interface Rec extends RecordContent {
 export const decodeRecords = (batch: BatchView, limit = defaultDecompressionLimit): Array<Rec> => {
   const cursor = new RawRecords(batch, batch.baseOffset, undefined, limit)
   const records: Array<Rec> = []
-  while (cursor.next()) {
-    const { key, value } = cursor.keyAndValue
-    const record = { offset: cursor.offset, timestamp: BigInt(cursor.time), key, value, headers: cursor.headers }
-    records.push(cursor.hasAppendTime ? { ...record, hasAppendTime: true } : record)
-  }
+  while (cursor.next()) records.push(toRecord(cursor))
   return records
+}
+
+/** As `decodeRecords`, one record at a time. Use it for users' batches: one can hold millions of records. */
+export function* iterateRecords(batch: BatchView, limit?: number): Generator<Rec, undefined> {
+  const cursor = new RawRecords(batch, batch.baseOffset, undefined, limit)
+  while (cursor.next()) yield toRecord(cursor)
 }
 
 const scratch = new Scratch()
@@ -52,10 +59,10 @@ const writer = new BatchWriter(scratch)
  * Throws ProtocolError if there are no records (brokers reject empty batches), or if the batch would exceed 2 GiB. It does
  * not check max.message.bytes; the broker does.
  */
-export const encodeBatch = (records: ReadonlyArray<Rec>, { codec }: { readonly codec: Codec }): Buffer => {
-  if (records.length === 0) throw new ProtocolError({ what: "a record batch needs at least one record" })
+export const encodeBatch = (records: Iterable<Rec>, { codec }: { readonly codec: Codec }): Buffer => {
   writer.reset()
   for (const record of records) writer.add(record)
+  if (writer.count === 0) throw new ProtocolError({ what: "a record batch needs at least one record" })
   const batch = writer.finish(codec)
   scratch.done()
   return batch

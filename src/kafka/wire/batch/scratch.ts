@@ -3,7 +3,7 @@
  * triggers garbage collection.
  */
 
-/** A larger buffer is dropped after use, so that one huge batch does not hold memory permanently. */
+/** A larger buffer is freed once it is outgrown or done with. Several would pile up before a garbage collection. */
 const KEPT_BYTES = 8 * 1024 * 1024
 
 export class Scratch {
@@ -12,7 +12,7 @@ export class Scratch {
 
   /**
    * Returns the buffer, with at least `bytes` bytes. Its content is unchanged, except that growing it preserves only the
-   * first `kept` bytes.
+   * first `kept` bytes, and invalidates earlier slices.
    */
   reserve(bytes: number, kept = 0): Buffer {
     const before = this.#memory
@@ -20,6 +20,7 @@ export class Scratch {
     // Grow by at least half, so that small increments do not each cause a copy.
     const grown = Buffer.allocUnsafeSlow(Math.ceil(Math.max(bytes, before.length * 1.5, 64 * 1024)))
     before.copy(grown, 0, 0, kept)
+    if (before.length > KEPT_BYTES) discard(before)
     this.#memory = grown
     return grown
   }
@@ -40,7 +41,9 @@ export class Scratch {
   done(): void {
     if (this.#made !== null) discard(this.#made)
     this.#made = null
-    if (this.#memory.length > KEPT_BYTES) this.#memory = Buffer.alloc(0)
+    if (this.#memory.length <= KEPT_BYTES) return
+    discard(this.#memory)
+    this.#memory = Buffer.alloc(0)
   }
 }
 

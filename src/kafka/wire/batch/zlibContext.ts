@@ -5,6 +5,7 @@
  * Only Node's undocumented `_handle` and `_writeState` allow this, and no other file uses them. If a Node release
  * changes them, the public functions take over.
  */
+import { Result } from "effect"
 import { constants, createGunzip, createZstdDecompress, gunzipSync, gzipSync } from "node:zlib"
 import { zstdCompressSync, zstdDecompressSync } from "node:zlib"
 import type { Scratch } from "./scratch.ts"
@@ -98,17 +99,14 @@ export const inflateWithKeptContext = (codec: ZlibCodec): Inflate => {
   }
 }
 
-/** Returns the kept context if it decompresses a sample twice, and otherwise the public function. */
+/** Returns the kept context if it decompresses a sample twice and rejects garbage, and otherwise the public function. */
 export const chooseInflate = (codec: ZlibCodec, scratch: Scratch, kept = inflateWithKeptContext(codec)): Inflate => {
   const sample = Buffer.from("onceover ".repeat(20))
   const input = CODECS[codec].compress(sample)
   const works = (): boolean =>
     kept(input, scratch, 0, sample.length) === sample.length &&
     sample.equals(scratch.first(sample.length))
-  try {
-    if (works() && works()) return kept
-  } catch {
-    // The internals have changed.
-  }
-  return inflateWithPublicApi(codec)
+  const isCorrect = Result.getOrElse(Result.try(() => works() && works()), () => false)
+  const rejectsGarbage = (): boolean => Result.isFailure(Result.try(() => kept(sample, scratch, 0, sample.length)))
+  return isCorrect && rejectsGarbage() ? kept : inflateWithPublicApi(codec)
 }

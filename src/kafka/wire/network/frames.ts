@@ -82,7 +82,10 @@ export class FrameReader {
   #rejectSize(): ProtocolError | "tls" {
     if (this.#isFirst && isTlsRecord(this.#head)) return "tls"
     const allowed = `allowed: ${SIZE_BYTES} to ${this.#maxBytes}, receive.message.max.bytes`
-    const hint = OTHER_PROTOCOLS[this.#head.toString("latin1")] ?? "is it a Kafka broker?"
+    // A peer that has responded before is a broker, and a broker returns a whole batch whatever the fetch size.
+    const hint = !this.#isFirst && this.#size > this.#maxBytes
+      ? "raise receive.message.max.bytes in the cluster's settings, and give the process that much more memory"
+      : OTHER_PROTOCOLS[this.#head.toString("latin1")] ?? "is it a Kafka broker?"
     return new ProtocolError({
       what: `${this.#address} declared a response of ${this.#size} bytes (${allowed}); ${hint}`
     })

@@ -13,7 +13,7 @@ import {
   union
 } from "../../../util/offsetRanges.ts"
 import type { BatchView } from "../../../kafka/wire/batch/recordBatch.ts"
-import { decodeRecords } from "../../../kafka/wire/batch/records.ts"
+import { iterateRecords } from "../../../kafka/wire/batch/records.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 
 /** "first" stops at the first record. It and "bounded" also stop at a limit, and the next scan continues there. */
@@ -38,7 +38,7 @@ const REMEMBERED_RANGES = 1_024
 const listOffsets = (batch: BatchView): ReadonlyArray<OffsetRange> =>
   batch.recordCount > batch.lastOffset - batch.baseOffset
     ? [{ first: batch.baseOffset, last: batch.lastOffset }]
-    : decodeRecords(batch).map(({ offset }) => ({ first: offset, last: offset }))
+    : Array.from(iterateRecords(batch), ({ offset }) => ({ first: offset, last: offset }))
 
 /** Null if the fetch fails. Does not wait for a leader, because other partitions need checking too. */
 const fetchOffsets = Effect.fnUntraced(function*(cluster: Cluster, at: Partition, offset: number, maxBytes: number) {

@@ -7,7 +7,7 @@ import { type ConfigValues, describeTopicConfigs, valuesOf } from "../../../kafk
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import type { RecordRefused } from "../../../txn/producer/produceErrors.ts"
 import { formatBytes } from "../../../util/byteSize.ts"
-import { decodeRecords, type Rec } from "../../../kafka/wire/batch/records.ts"
+import { iterateRecords, type Rec } from "../../../kafka/wire/batch/records.ts"
 import { kafkaError } from "../../../kafka/wire/protocol/kafkaErrors.ts"
 import { type Delivery, lastOffsetOf } from "../sources/delivery.ts"
 import type { MirrorRecord } from "../transforms/transform.ts"
@@ -51,7 +51,7 @@ const findOriginal = ({ delivery, record: { offset } }: Rejection): Original | n
   const { baseOffset, view } = batch
   try {
     // The producer may have rewritten the view's base offset.
-    const record = decodeRecords(view).find((one) => one.offset - view.baseOffset === offset - baseOffset)
+    const record = iterateRecords(view).find((one) => one.offset - view.baseOffset === offset - baseOffset)
     return record === undefined ? null : { record, batchBytes: view.sizeInBytes, isCompressed: view.codec !== "none" }
   } catch {
     return null
