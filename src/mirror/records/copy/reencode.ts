@@ -3,18 +3,9 @@ import { ProtocolError } from "../../../kafka/wire/protocol/bytes.ts"
 import { RawRecords } from "../../../kafka/wire/batch/rawRecords.ts"
 import type { Scratch } from "../../../kafka/wire/batch/scratch.ts"
 import { type OffsetRange, rangeSet } from "../../../util/offsetRanges.ts"
+import { BatchDecoder } from "./batchDecoder.ts"
 import type { CopyFailure, CopyRules, CopyUnit } from "./copyUnit.ts"
-import {
-  buildUnit,
-  createDecoded,
-  type Decoded,
-  getBatch,
-  type PendingBatch,
-  push,
-  releaseScratch,
-  sizeOf,
-  takeScratch
-} from "./decoded.ts"
+import { buildUnit, createDecoded, type Decoded, getBatch, type PendingBatch, push, sizeOf } from "./decoded.ts"
 import { type DeliveredBatch, type Delivery, lastOffsetOf } from "../sources/delivery.ts"
 import { type BatchGroup, MAX_MERGED_BYTES, Cursor, MAX_DECOMPRESSED_MERGE_BYTES } from "./planBatches.ts"
 import { at, type BatchView, crcsAreValid } from "../../../kafka/wire/batch/recordBatch.ts"
@@ -128,7 +119,7 @@ const decodePart = async (
   rules: CopyRules,
   decoded: Decoded,
   failures: Array<CopyFailure>,
-  scratch: Scratch,
+  decoder: BatchDecoder,
   fastPath: Relabel | null
 ): Promise<void> => {
   const { gaps } = decoded
@@ -137,10 +128,10 @@ const decodePart = async (
   let next = 0
   let range = acquired[0]
   let expected = range?.first ?? 0
-  let records = new RawRecords(batch.view, batch.baseOffset, scratch)
+  let records = decoder.open(batch) ?? await decoder.openLarge(batch)
   let relabel = fastPath
   if (relabel !== null && chain !== null && !patchInPlace(records, chain)) {
-    records = new RawRecords(batch.view, batch.baseOffset, scratch)
+    records = new RawRecords(batch.view, batch.baseOffset, decoder.scratch)
     relabel = null
   }
   while (records.next()) {
@@ -203,12 +194,8 @@ const decodePart = async (
 /** The maximum number of re-encoded `CopyUnit`s that other threads compress while the next batch is decoded. */
 const MAX_COMPRESSING = 3
 
-/**
- * Re-encodes a group of batches and appends the result to `units`: one `CopyUnit`, or several if the decompressed
- * records are large. Returns `stoppedAt` as defined in `CopiedDelivery`. Rejects with ProtocolError if a batch is
- * corrupt.
- */
-export const reencodeGroup = async (
+const reencodeWith = async (
+  decoder: BatchDecoder,
   group: BatchGroup,
   delivery: Delivery,
   rules: CopyRules,
@@ -220,10 +207,8 @@ export const reencodeGroup = async (
     units.push(unit)
     // The caller sees a rejected promise when it awaits `units`. Until then Node must not report it as unhandled.
     unit.catch(() => {})
-    await units.at(-MAX_COMPRESSING)
+    await units.at(decoder.hasTurn ? -1 : -MAX_COMPRESSING)
   }
-  // If a batch is corrupt, this buffer is garbage-collected instead of returning to the pool.
-  const scratch = takeScratch()
   const relabel = makeRelabel(rules)
   const cursor = new Cursor(rangeSet(delivery.ranges))
   let decoded = createDecoded()
@@ -241,7 +226,7 @@ export const reencodeGroup = async (
       decoded = createDecoded()
     }
     if (group.kind === "pass") {
-      count = appendParts(group.parts, n, mayJoin, getBatch(decoded, rules.targetTopic), decoded, scratch)
+      count = appendParts(group.parts, n, mayJoin, getBatch(decoded, rules.targetTopic), decoded, decoder.scratch)
       // After one failure, trying again at every batch would cost more than it could save.
       mayJoin = count > 1
     } else {await decodePart(
@@ -251,17 +236,32 @@ export const reencodeGroup = async (
         rules,
         decoded,
         failures,
-        scratch,
+        decoder,
         relabel
       )}
     const turn = yieldIfDue(count * part.view.sizeInBytes)
     if (turn !== undefined) await turn
     if (decoded.stoppedAt !== null) break
   }
-  releaseScratch(scratch)
   // The gaps between batches go into the last `CopyUnit`, because only now is it known where the copy stopped.
   await finish(decoded, group.gaps)
   return decoded.stoppedAt
+}
+
+/**
+ * Re-encodes a group of batches and appends the result to `units`: one `CopyUnit`, or several if the decompressed
+ * records are large. Returns `stoppedAt` as defined in `CopiedDelivery`. Rejects with ProtocolError if a batch is
+ * corrupt or too large.
+ */
+export const reencodeGroup = (
+  group: BatchGroup,
+  delivery: Delivery,
+  rules: CopyRules,
+  failures: Array<CopyFailure>,
+  units: Array<CopyUnit | Promise<CopyUnit>>
+): Promise<number | null> => {
+  const decoder = new BatchDecoder()
+  return reencodeWith(decoder, group, delivery, rules, failures, units).finally(() => decoder.close())
 }
 
 /**

@@ -36,6 +36,28 @@ const failing = (offset: number, retriable: boolean) =>
     }
   }])
 
+it("lanes take turns at large batches, also after one has failed, and small batches do not wait", async () => {
+  const large = () => storedBatch([0, 1].map((offset) => rec(offset, "x".repeat(5_000_000))), "zstd")
+  const events: Array<string> = []
+  const copy = (name: string, ...batches: Array<Buffer>) => {
+    const apply = async (record) => {
+      events.push(name)
+      await new Promise(setImmediate)
+      return record
+    }
+    return copyDelivery(delivery([[0, batches.length]], batches), { ...plain, chain: makeChain([{ name, apply }]) })
+  }
+  const corrupt = storedBatch([rec(2)], "zstd").fill(0, 61)
+  const results = await Promise.allSettled([
+    copy("a", large(), corrupt),
+    copy("b", large()),
+    copy("small", storedBatch([rec(0)]))
+  ])
+  assert.deepStrictEqual(events, ["small", "a", "a", "b", "b"])
+  assert.deepStrictEqual(results.map(({ status }) => status), ["rejected", "fulfilled", "fulfilled"])
+  assert.deepStrictEqual(values(results[1].value).map((value) => value?.length), [5_000_000, 5_000_000])
+})
+
 describe("copying a delivery", () => {
   it("passes a fully acquired batch through byte for byte", async () => {
     const bytes = storedBatch([rec(10), rec(11), rec(12)], "zstd")
