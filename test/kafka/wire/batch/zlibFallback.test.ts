@@ -21,7 +21,7 @@ describe.each(
   ] as const
 )("%s", (codec, create, publicName, compress) => {
   it.each(Object.entries(CHANGES))("uses the public API if %s", async (_, change) => {
-    const publicApi = vi.fn(zlib[publicName])
+    const publicApi = vi.fn<typeof zlib.gunzipSync>(zlib[publicName])
     vi.resetModules()
     vi.doMock(
       "node:zlib",

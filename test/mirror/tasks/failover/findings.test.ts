@@ -7,6 +7,7 @@ import { applyScope } from "../../../../src/mirror/tasks/failover/snapshot.ts"
 import { findUnequalOffsets } from "../../../../src/mirror/tasks/failover/topicFindings.ts"
 import { aboutGroup, makeFinding } from "../../../../src/mirror/state/findings/finding.ts"
 import { judgeFindings } from "../../../../src/mirror/state/findings/verdict.ts"
+import { summarize } from "./snapshots.ts"
 
 const flow = { name: "flow", source: "east", target: "west", offsets: { map: true, syncGroups: true } }
 const inventory = {
@@ -33,9 +34,6 @@ const OFFSET = {
   readAgain: 0,
   ahead: null
 }
-
-const summarize = (findings) =>
-  findings.map(({ code, records, subject }) => [code, subject.name, records ?? []].flat().join(" "))
 
 describe("a group's findings", () => {
   it.each([
