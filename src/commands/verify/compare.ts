@@ -306,7 +306,7 @@ const compareSums = (comparison: Comparison, task: TargetTask, pair: RangePair, 
           records: expected.total
         }
         : null
-    const compared: Compared = {
+    const compared: Omit<Compared, "planned"> = {
       pair,
       reached,
       report: {
