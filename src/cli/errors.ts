@@ -1,7 +1,7 @@
 import type { InitArgumentError } from "../commands/init/init.ts"
 import type { UsageError } from "./arguments.ts"
 import type { StatusError } from "./statusCommand.ts"
-import type { CommandFailure } from "../commands/errors.ts"
+import type { CommandFailure } from "../mirror/session/errors.ts"
 import { plainError } from "../util/plainError.ts"
 import type { ServiceError } from "../mirror/errors.ts"
 

@@ -6,7 +6,7 @@ import { readRange } from "../../kafka/group/fetch/rangeReader.ts"
 import { limitMessages } from "../../mirror/tasks/schemas/flowSchemas.ts"
 import { previewSchemas } from "../../mirror/tasks/schemas/preview.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
-import { openSchemaCheck } from "../verify/schemaIds.ts"
+import { openSchemaCheck } from "../../mirror/tasks/schemas/idCheck.ts"
 import type { CheckContext } from "./checkContext.ts"
 import { failAfter } from "../../util/timeout.ts"
 

@@ -2,7 +2,7 @@
 import type { Effect } from "effect"
 import type { ResolvedConfig } from "../../config/types.ts"
 import type { CommandError } from "../../mirror/state/commandRecords/sender.ts"
-import { checkKeys, type KeysReport, type KeysRequest } from "../keys/keys.ts"
+import { checkKeys, type KeysReport, type KeysRequest } from "./keys.ts"
 import { cancelReplay, type CancelReplayReport, type CancelReplayRequest } from "./cancelReplay.ts"
 import { type PauseReport, type PauseRequest, setPaused } from "./pause.ts"
 import { type ReplayReport, type ReplayRequest, replayTopic } from "./replay.ts"

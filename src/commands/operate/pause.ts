@@ -13,20 +13,12 @@ import { SourceTopicRecord } from "../../mirror/state/controlTopic/controlRecord
 import { makeFileFilter } from "../../mirror/state/topics/naming.ts"
 import { readTopicMapping } from "../../mirror/state/topics/readMapping.ts"
 import { listTopics } from "../../util/plural.ts"
-import { planResumeCuts, type ResumeCuts } from "./resumeCuts.ts"
-import {
-  applyInFlows,
-  inFlow,
-  refuse,
-  type Selection,
-  selectDirections,
-  unknownTopicError,
-  type FlowPlan
-} from "./selection.ts"
+import { planResumeCuts, type ResumeCuts } from "../../mirror/session/send/resumeCuts.ts"
+import { applyInFlows, type FlowPlan, inFlow, refuse, selectDirections, type Selection, unknownTopicError } from "./selection.ts"
 import { hasSelection, listClosedTopics } from "../../mirror/state/commandRecords/directions.ts"
 import { nextState, toTopicState } from "../../mirror/state/commandRecords/topicStates.ts"
 import { type Advice, describeFinding } from "../../mirror/state/findings/finding.ts"
-import { blockResumed, unblockResumed } from "./standbyAccess.ts"
+import { blockResumed, unblockResumed } from "../../mirror/session/send/standbyAccess.ts"
 
 export interface PauseResult extends SendResult {
   readonly flow: string

@@ -23,10 +23,10 @@ import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { JudgedFinding } from "../../mirror/state/findings/verdict.ts"
 import { judgeForRetire, readRetireFindings, toUncheckedRecords } from "./retireFindings.ts"
-import { readRemainingBlocks, type RemainingBlocks } from "./remainingBlocks.ts"
+import { readRemainingBlocks, type RemainingBlocks } from "../../mirror/session/read/remainingBlocks.ts"
 import { inFlow, refuse, selectFlows } from "./selection.ts"
 import { listDirections, oppositeOf } from "../../config/reverseFlow.ts"
-import type { CommandFailure } from "../errors.ts"
+import type { CommandFailure } from "../../mirror/session/errors.ts"
 
 export interface RetireRequest {
   readonly command: "retire"

@@ -8,9 +8,9 @@ import { isComparable, toNames } from "../../mirror/tasks/failover/topicInventor
 import type { FindingCode } from "../../mirror/state/findings/catalog.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../mirror/state/findings/finding.ts"
 import type { JudgedFinding } from "../../mirror/state/findings/verdict.ts"
-import { openReader } from "../../mirror/flow/openReader.ts"
+import { openReader } from "../../mirror/session/openReader.ts"
 import { listTopics } from "../../util/plural.ts"
-import { readReadiness } from "../readiness.ts"
+import { readReadiness } from "../../mirror/session/read/readiness.ts"
 
 const findUnpromoted = ({ file, flow, pending }: TopicSnapshot): ReadonlyArray<Finding> => {
   const topics = toNames(pending.filter(isComparable))

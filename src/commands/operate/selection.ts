@@ -12,7 +12,7 @@ import { readTopicMapping } from "../../mirror/state/topics/readMapping.ts"
 import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { OpenError } from "../../mirror/errors.ts"
-import type { CommandFailure } from "../errors.ts"
+import type { CommandFailure } from "../../mirror/session/errors.ts"
 
 export interface Selection {
   /** Null: every enabled flow, or every flow if none is enabled. */

@@ -8,7 +8,7 @@ import { findUnequalOffsets } from "../../mirror/tasks/failover/topicFindings.ts
 import { isComparable, toNames } from "../../mirror/tasks/failover/topicInventory.ts"
 import { requireKnown } from "../../mirror/state/findings/observed.ts"
 import { listStoredTopics } from "../../mirror/state/topics/storedTopics.ts"
-import { readMirroredTopics } from "../operate/mirroredTopics.ts"
+import { readMirroredTopics } from "../../mirror/session/read/mirroredTopics.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 
 /** Every running process must follow commands, and no target partition may have padding. */

@@ -9,7 +9,7 @@ import { requireKnown } from "../../mirror/state/findings/observed.ts"
 import { pluralize } from "../../util/plural.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { VerifiedFlow, VerifiedPartition } from "../verify/report.ts"
-import { drain, verifyTopics } from "./drain.ts"
+import { drain, verifyTopics } from "../../mirror/session/send/drain.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 
 /** Every process of the flow reads what is stored, so a long `--wait` stores its comparisons rarely. */

@@ -10,9 +10,9 @@ import { aboutFlow, aboutGroup, makeFinding } from "../../mirror/state/findings/
 import { observe } from "../../mirror/state/findings/observed.ts"
 import { ignoresRenewal, needsRenewal, renewGroups } from "../../mirror/tasks/sync/offsetRenewal.ts"
 import { listStoredTopics } from "../../mirror/state/topics/storedTopics.ts"
-import { listProducers } from "./fence.ts"
+import { listProducers } from "../../mirror/session/send/fence.ts"
 import type { Promotion, Stage } from "./promotion.ts"
-import { readRecoveryPoints } from "./recoveryPoints.ts"
+import { readRecoveryPoints } from "../../mirror/session/read/recoveryPoints.ts"
 
 const LAG_TIMEOUT = "3 seconds"
 

@@ -12,7 +12,7 @@ import { IN_FLIGHT } from "../../mirror/guarantees/offsets/bounds.ts"
 import { listFirst } from "../../util/text.ts"
 import { partitionIndexes, partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
-import { drain, isStalled } from "./drain.ts"
+import { drain, isStalled } from "../../mirror/session/send/drain.ts"
 import type { Stage } from "./promotion.ts"
 import { pollForResult } from "../../kafka/wire/poll.ts"
 

@@ -2,7 +2,7 @@
 import { Effect, Result } from "effect"
 import { movesAnything } from "../../mirror/tasks/failover/snapshot.ts"
 import { mustStop } from "../../mirror/state/findings/verdict.ts"
-import { toFailures } from "../operate/commandRun.ts"
+import { toFailures } from "../commandRun.ts"
 import { openPromotions, type PromoteCommand } from "./open.ts"
 import type { Phase, Promotion, PromotionOutcome } from "./promotion.ts"
 import type { PromoteReport } from "./report.ts"

@@ -11,7 +11,7 @@ import { topicIdOf } from "../../mirror/guarantees/offsets/laneRecords.ts"
 import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
 import { listTopics } from "../../util/plural.ts"
 import { makeFindingsRecords } from "./earlierFindings.ts"
-import { handOver } from "./handOver.ts"
+import { handOver } from "../../mirror/session/send/handOver.ts"
 import type { Stage } from "./promotion.ts"
 import { collectFindings } from "./summary.ts"
 

@@ -5,10 +5,10 @@ import type { ClientActivity } from "../../mirror/tasks/failover/activity.ts"
 import type { FlowReader } from "../../mirror/tasks/failover/reader.ts"
 import type { FailoverSnapshot, TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import type { Finding } from "../../mirror/state/findings/finding.ts"
-import type { WatchedRun } from "../operate/commandRun.ts"
+import type { WatchedRun } from "../commandRun.ts"
 import type { VerifiedFlow } from "../verify/report.ts"
 import type { GroupMove, PromotedFlow, PromoteRequest, RecoveryPoint } from "./report.ts"
-import type { CommandFailure } from "../errors.ts"
+import type { CommandFailure } from "../../mirror/session/errors.ts"
 
 /** What the comparisons of one command share, also across the rounds of `--wait`. */
 export interface ComparisonCache {

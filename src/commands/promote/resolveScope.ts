@@ -14,7 +14,7 @@ import {
 import { toNames } from "../../mirror/tasks/failover/topicInventory.ts"
 import { requireKnown } from "../../mirror/state/findings/observed.ts"
 import { listStoredTopics } from "../../mirror/state/topics/storedTopics.ts"
-import { findEarlierPauses, readMirroredTopics } from "../operate/mirroredTopics.ts"
+import { findEarlierPauses, readMirroredTopics } from "../../mirror/session/read/mirroredTopics.ts"
 import type { GroupMove, PromoteRequest } from "./report.ts"
 
 /** An earlier release stored only a pause. A topic that has its own records on the target since then was promoted. */

@@ -1,7 +1,7 @@
 /** The stage that makes the old primary a read-only standby. It runs between closing one direction and opening the other. */
 import { Effect } from "effect"
 import { removeBlocks } from "../../mirror/tasks/access/changeBlocks.ts"
-import { prepareStandby, toAclLog, transferBlocks } from "../operate/standbyAccess.ts"
+import { prepareStandby, toAclLog, transferBlocks } from "../../mirror/session/send/standbyAccess.ts"
 import { listOpening, type ReversalPlan } from "./plan.ts"
 import type { Reversal } from "./reversal.ts"
 

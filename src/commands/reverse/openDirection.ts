@@ -16,7 +16,7 @@ import { isApplicationTopic } from "../../mirror/state/topics/adoption.ts"
 import { listStoredTopics } from "../../mirror/state/topics/storedTopics.ts"
 import { setPaused } from "../operate/pause.ts"
 import { replayTopic } from "../operate/replay.ts"
-import { planForgetting, prepareDirection } from "./prepareDirection.ts"
+import { planForgetting, prepareDirection } from "../../mirror/session/send/prepareDirection.ts"
 import type { Reversal } from "./reversal.ts"
 import {
   type BothDirections,
@@ -24,7 +24,7 @@ import {
   isSelectionUnopened,
   listAwaitingReplay,
   listUnopened
-} from "./turns.ts"
+} from "../../mirror/state/commandRecords/turns.ts"
 
 /** The topics that are closed in the opening direction, although the old one has dropped them or never had them. */
 const listAbandoned = ({ flow }: Reversal, both: BothDirections): ReadonlySet<string> => {

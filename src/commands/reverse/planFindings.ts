@@ -6,7 +6,7 @@ import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../mirror/s
 import { isCreatedByFlow } from "../../mirror/state/topics/topicIds.ts"
 import { describeWithheld, makeReverseCommand } from "../../mirror/state/topics/withheldTopics.ts"
 import { listTopics } from "../../util/plural.ts"
-import type { ReversalInventory } from "./inventory.ts"
+import type { ReversalInventory } from "../../mirror/session/read/reversalInventory.ts"
 
 /** For a promoted topic that a cluster has deleted. */
 export const reportKeptTopic = (

@@ -5,7 +5,7 @@ import type { ResolvedFlow } from "../../config/types.ts"
 import { type CommandSender, openSender } from "../../mirror/state/commandRecords/sender.ts"
 import { connectFlow, type FlowClusters } from "../../mirror/connect.ts"
 import type { Finding, Remedy } from "../../mirror/state/findings/finding.ts"
-import type { WatchedRun } from "../operate/commandRun.ts"
+import type { WatchedRun } from "../commandRun.ts"
 import type { ReverseRequest } from "./report.ts"
 
 export interface ConnectedDirection {

@@ -14,7 +14,7 @@ import { adviseFreshCopy } from "../../mirror/state/topics/withheldTopics.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
 import { isTopicId } from "../../kafka/wire/topicId.ts"
 import type { StoredTopic } from "../../mirror/state/topics/storedTopics.ts"
-import type { ReversalInventory } from "./inventory.ts"
+import type { ReversalInventory } from "../../mirror/session/read/reversalInventory.ts"
 import { SECOND_FLOW } from "./reversal.ts"
 
 /** A promoted topic as the old source has it, with its latest cut. */

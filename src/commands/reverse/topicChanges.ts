@@ -4,7 +4,7 @@ import { findTopics } from "../../kafka/admin/findTopics.ts"
 import type { ControlRecord } from "../../mirror/state/controlTopic/recordKind.ts"
 import { findConfigDifferences } from "../../mirror/tasks/failover/configFindings.ts"
 import { applyPendingConfigs, readConfigs } from "../../mirror/tasks/failover/configs.ts"
-import { compareDoubtfulKeys } from "../keys/compareKeys.ts"
+import { compareDoubtfulKeys } from "../../mirror/session/keys/compareKeys.ts"
 import type { ReversalPlan } from "./plan.ts"
 import type { Reversal } from "./reversal.ts"
 

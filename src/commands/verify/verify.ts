@@ -5,7 +5,7 @@
 import { Effect, type Scope, Semaphore } from "effect"
 import { readCallSettings } from "../../config/transforms.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
-import { pluralize, listTopics } from "../../util/plural.ts"
+import { listTopics, pluralize } from "../../util/plural.ts"
 import { startOffsets } from "../../kafka/admin/listOffsets.ts"
 import type { PartitionRange, RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
 import { between, subtract } from "../../util/offsetRanges.ts"
@@ -28,7 +28,7 @@ import { emptyReport, type VerifiedFlow, type VerifiedPartition, type VerifyRepo
 import { findDirections, selectFlows } from "../operate/selection.ts"
 import { findUnequal } from "../../mirror/guarantees/equal/equalFlow.ts"
 import { listPartitions } from "../../mirror/guarantees/equal/targetLogs.ts"
-import type { CommandFailure } from "../errors.ts"
+import type { CommandFailure } from "../../mirror/session/errors.ts"
 import { describeFinding } from "../../mirror/state/findings/finding.ts"
 
 /** Partitions that are compared at the same time. One that has more than a few offsets to read counts as `LARGE` of them. */
@@ -40,7 +40,7 @@ const FETCH_BYTES = 4 * 1024 * 1024
 /** How often a partition is compared again because retention has overtaken the comparison. */
 const MAX_RESTARTS = 3
 
-const loadSchemaIds = Effect.promise(() => import("./schemaIds.ts"))
+const loadSchemaIds = Effect.promise(() => import("../../mirror/tasks/schemas/idCheck.ts"))
 
 const trackProgress = (listener: (progress: VerifyProgress) => void) => {
   let now: VerifyProgress = { done: 0, total: 0, waiting: null }

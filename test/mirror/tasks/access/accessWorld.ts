@@ -5,7 +5,7 @@ import { makeControlLog } from "../../../../src/mirror/state/controlTopic/contro
 import { openAclContext, readAccess } from "../../../../src/mirror/tasks/failover/access.ts"
 import { assessAccess } from "../../../../src/mirror/tasks/failover/accessFindings.ts"
 import { requireKnown } from "../../../../src/mirror/state/findings/observed.ts"
-import { openReader } from "../../../../src/mirror/flow/openReader.ts"
+import { openReader } from "../../../../src/mirror/session/openReader.ts"
 import { syncAcls } from "../../../../src/mirror/tasks/sync/aclSync.ts"
 import type { MirroredTopic } from "../../../../src/mirror/state/topics/selectTopics.ts"
 import type { Plain } from "../../../kit/configFile.ts"

@@ -1,0 +1,20 @@
+import type { LookupError } from "../tasks/schemas/topicIds.ts"
+import type { ProducerError } from "../../txn/producer/produceErrors.ts"
+import type { TimedOut } from "../../util/timeout.ts"
+import type { OpenError, Unavailable } from "../errors.ts"
+import type { CommandError } from "../state/commandRecords/sender.ts"
+import type { BindingStopped } from "../../txn/bindingErrors.ts"
+import type { AclError } from "../tasks/access/aclRequests.ts"
+import type { TransformError } from "../records/transforms/parameters.ts"
+
+/** Everything that a step of a command can fail with. */
+export type CommandFailure =
+  | CommandError
+  | OpenError
+  | Unavailable
+  | TimedOut
+  | AclError
+  | TransformError
+  | LookupError
+  | ProducerError
+  | BindingStopped

@@ -1,0 +1,55 @@
+/** Opens a flow's offset map from outside the flow, which need not be running. */
+import { Effect, type Scope } from "effect"
+import { offsetModeOf } from "../../../config/offsetMode.ts"
+import { findTopic } from "../../../kafka/admin/internalTopic.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
+import { connectFlow } from "../../connect.ts"
+import { openIdentityMap } from "../../guarantees/equal/equalFlow.ts"
+import { FlowStopped, type OpenError } from "../../errors.ts"
+import { chooseGuarantee, noopHooks, refusalOf } from "../../flow/bindings.ts"
+import { makeFlowTranslator, type TranslatedFlow } from "../../flow/flowTranslator.ts"
+import { SyncedOffsets } from "../../tasks/sync/syncedOffsets.ts"
+import { groupsOfMirrors, ownGroups } from "../../tasks/sync/internalGroups.ts"
+import { readTopicMapping } from "../../state/topics/readMapping.ts"
+import { makeGroupPass, type OpenFlow, type RunGroupPass } from "../../tasks/sync/groupPass.ts"
+import { offsetsTopicName, openOffsetsTopic } from "../../guarantees/offsets/offsetsTopic.ts"
+
+/** Reads the flow's guarantee, its control records, its topic mapping and onceover's own groups. */
+const readFlowState = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
+  const clusters = yield* connectFlow(config, flow)
+  const choice = yield* chooseGuarantee(config, flow, clusters, { ...noopHooks, instance: "offsets" })
+  if (choice.effective === null) return yield* new FlowStopped({ what: refusalOf(choice) })
+  const { controlLog, topics } = yield* readTopicMapping(config, flow, clusters)
+  const own = ownGroups(config, flow, controlLog.cached()).union(yield* groupsOfMirrors(clusters.target, topics))
+  return { clusters, controlLog, guarantee: choice.effective, own, topics }
+})
+
+export type StoredFlowState =
+  & Pick<TranslatedFlow, "clusters" | "controlLog" | "guarantee" | "isSourceDown">
+  & Pick<OpenFlow, "own" | "topics">
+
+/** `known`: the flow's state, if the caller has read it. */
+export const openFlow = (config: ResolvedConfig, flow: ResolvedFlow, known: StoredFlowState | null = null) =>
+  Effect.gen(function*() {
+    const state = known ?? (yield* readFlowState(config, flow))
+    const { clusters, controlLog, own, topics } = state
+    const topicName = offsetsTopicName(flow.name)
+    const isStored = offsetModeOf(flow).storesMap
+    if (isStored && (yield* findTopic(clusters.target, topicName)) === undefined) {
+      return yield* new FlowStopped({
+        what:
+          `flow ${flow.name} has no offset map: "${flow.target}" has no topic ${topicName}. It is created when the flow runs, unless offset.map.enabled is false`
+      })
+    }
+    const offsets = isStored
+      ? yield* openOffsetsTopic(clusters.target, flow.name, clusters.sourceId)
+      : openIdentityMap(clusters.target, clusters.sourceId, controlLog.read)
+    const translator = yield* makeFlowTranslator({ ...state, config, flow, topics: () => topics }, offsets)
+    return { flow, clusters, own, topics, translator, synced: new SyncedOffsets(controlLog) } satisfies OpenFlow
+  })
+
+/** Connects to both clusters. The passes share one offset map. Fails if the flow has none. */
+export const openGroupPass = (
+  config: ResolvedConfig,
+  flow: ResolvedFlow
+): Effect.Effect<RunGroupPass, OpenError, Scope.Scope> => Effect.map(openFlow(config, flow), makeGroupPass)

@@ -1,0 +1,123 @@
+/** Determines from the target alone how far each source partition was mirrored. Changes nothing. */
+import { Effect } from "effect"
+import type { ResolvedFlow } from "../../../config/types.ts"
+import { type PartitionRange, readRange } from "../../../kafka/group/fetch/rangeReader.ts"
+import { findOpenings } from "../../state/commandRecords/directions.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { SourceEndRecord } from "../../state/progress/controlRecords.ts"
+import { aboutFlow, type Finding, makeFinding } from "../../state/findings/finding.ts"
+import { topicIdOf } from "../../guarantees/offsets/laneRecords.ts"
+import { formatTime, listFirst } from "../../../util/text.ts"
+import type { Cluster } from "../../../kafka/wire/cluster.ts"
+import type { WireError } from "../../../kafka/wire/errors.ts"
+import { partitionIndexes, partitionName } from "../../../kafka/wire/partitionName.ts"
+import type { StoredTopic } from "../../state/topics/storedTopics.ts"
+import { readMirroredTopics } from "./mirroredTopics.ts"
+import type { RecoveryPoint } from "../../../commands/promote/report.ts"
+
+const CONCURRENCY = 8
+const FETCH_BYTES = 1024 * 1024
+/** How many offsets before the end are read, until one is a record and not a marker or aborted. */
+const WINDOWS = [2, 64, 4_096, 262_144]
+
+const readLastTimestamp = (cluster: Cluster, range: PartitionRange): Effect.Effect<number | null, WireError> =>
+  Effect.gen(function*() {
+    const reading = { cluster, committed: true, purpose: "promote", maxBytes: FETCH_BYTES, onProgress: () => undefined }
+    let timestamp = -1
+    let to = range.to
+    for (const window of WINDOWS) {
+      const from = Math.max(range.from, range.to - window)
+      yield* readRange(reading, { ...range, from, to }, (records) => {
+        timestamp = Number(records.at(-1)?.timestamp ?? -1)
+        return true
+      })
+      if (timestamp >= 0) return timestamp
+      to = from
+    }
+    return null
+  })
+
+export const readRecoveryPoints = (
+  target: Cluster,
+  flow: ResolvedFlow,
+  topics: ReadonlyArray<StoredTopic>,
+  records: ControlRecords
+) =>
+  Effect.gen(function*() {
+    const { countPartitions, high, ledger, map, metadata, mirroredEndOf, stable, starts } = yield* readMirroredTopics(
+      target,
+      flow,
+      topics,
+      records
+    )
+    const findings: Array<Finding> = []
+
+    /** `end` excludes records that clients have produced to the target topic since. */
+    const timestampIn = (topic: string, partition: number, end: number) => {
+      const name = partitionName(topic, partition)
+      const [from = 0, to = 0] = [starts.get(name), stable.get(name)]
+      const range = { topic, topicId: metadata.get(topic)?.id ?? "", partition, from, to: Math.min(to, end) }
+      return Effect.catch(readLastTimestamp(target, range), ({ message }) => {
+        findings.push(makeFinding("not-checked", aboutFlow(flow.name), `could not read the last timestamp: ${message}`))
+        return Effect.succeed(null)
+      })
+    }
+
+    /** The ledger still covers the records that went to a target topic which has since been deleted or recreated. */
+    const retainedEndOf = (topic: StoredTopic, partition: number): number => {
+      const isEmpty = topic.target !== null && flow.transforms.length === 0 &&
+        (!metadata.has(topic.target) || high.get(partitionName(topic.target, partition)) === 0)
+      return isEmpty ? 0 : mirroredEndOf(topic, partition)
+    }
+
+    const readPoint = Effect.fnUntraced(function*(topic: StoredTopic, partition: number) {
+      const { source, sourceId } = topic
+      const entry = map.sourcePartition(topicIdOf(source, sourceId), partition)
+      const end = retainedEndOf(topic, partition)
+      const written = flow.offsets.map ? [...entry?.targets.values() ?? []] : []
+      // After a failback, both clusters also have the records that the target's clients wrote.
+      const opened = findOpenings(records, topic)?.[partition]?.targetOffset ?? 0
+      const timestamps = written.length > 0 || topic.target === null
+        ? yield* Effect.forEach(written, ({ runs: { lastExact }, ...at }) =>
+          timestampIn(at.topic, at.partition, lastExact < 0 ? Infinity : Math.max(lastExact + 1, opened)))
+        : [yield* timestampIn(topic.target, partition, Infinity)]
+      const known = timestamps.filter((timestamp) =>
+        timestamp !== null
+      )
+      const sample = SourceEndRecord.get(records, [source])
+      const [sourceEnd, lag] = sample?.partitions[partition] ?? []
+      return {
+        topic: source,
+        partition,
+        lastOffset: end > 0 ? end - 1 : null,
+        lastTimestamp: formatTime(known.length === 0 ? null : Math.max(...known)),
+        // Lanes may have mirrored more since the sample.
+        lag: sourceEnd === undefined
+          ? null
+          : Math.max(0, Math.min(lag ?? Infinity, sourceEnd - mirroredEndOf(topic, partition))),
+        lagAt: formatTime(sourceEnd === undefined ? null : sample?.atMs ?? null)
+      } satisfies RecoveryPoint
+    })
+
+    const all = topics.flatMap((topic) => {
+      const count = Math.max(
+        countPartitions(topic),
+        SourceEndRecord.get(records, [topic.source])?.partitions.length ?? 0
+      )
+      return partitionIndexes(count).map((partition) => [topic, partition] as const)
+    })
+    const partitions = yield* Effect.forEach(all, (at) => readPoint(...at), { concurrency: CONCURRENCY })
+    const blocked = [...high].flatMap(([name, end]) => (stable.get(name) ?? end) < end ? [name] : [])
+    if (blocked.length > 0) {
+      const message = `a transaction is open in ${
+        listFirst(blocked)
+      }: read_committed consumers wait there until it ends`
+      findings.push(makeFinding("target-transaction-open", aboutFlow(flow.name), message))
+    }
+    if (flow.groupProtocol.value === "share" && (flow.ordering === "none" || ledger === null)) {
+      const message =
+        "the flow does not keep partition order, so records before the last mirrored offset may be missing too"
+      findings.push(makeFinding("records-unordered", aboutFlow(flow.name), message))
+    }
+    return { partitions, targets: new Set(metadata.keys()), findings }
+  })

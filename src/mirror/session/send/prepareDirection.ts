@@ -1,0 +1,97 @@
+/** Enters what a direction must not copy in its ledger and offset map. It runs before the direction opens, and can be repeated. */
+import { Effect } from "effect"
+import { writeStartOffsets } from "../../../kafka/admin/startOffsets.ts"
+import { listCuts, makePassedRecord } from "../../state/commandRecords/cuts.ts"
+import type { Direction } from "../../state/commandRecords/directions.ts"
+import { CommandError } from "../../state/commandRecords/sender.ts"
+import type { ControlRecord, ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { LedgerGroupRecord } from "../../guarantees/ledgerLifecycle/controlRecords.ts"
+import { SourceTopicRecord } from "../../state/controlTopic/controlRecords.ts"
+import { StartPositionRecord, TargetIdRecord, TargetNamesRecord } from "../../state/topics/controlRecords.ts"
+import { readGenerations } from "../../guarantees/offsets/generations.ts"
+import { ensureOffsetsTopic, openOffsetsTopic } from "../../guarantees/offsets/offsetsTopic.ts"
+import { slotsOf, writeDone, writeEntries } from "../../../txn/ledger/bypassPeriods.ts"
+import { openLedger } from "../../../txn/ledger/sharedLedger.ts"
+import { makeProducer } from "../../../txn/producer/producer.ts"
+import { firstUncovered } from "../../../util/offsetRanges.ts"
+import type { ConnectedDirection } from "../../../commands/reverse/reversal.ts"
+
+/** Makes the flow forget source topics, so that it does not take their successors for recreated ones. */
+export const planForgetting = (
+  records: ControlRecords,
+  isObsolete: (topic: string, id: string) => boolean
+): ReadonlyArray<ControlRecord> =>
+  [SourceTopicRecord, TargetNamesRecord].flatMap((kind) =>
+    kind.list(records).map(([key]) => key).filter((key) => isObsolete(...key)).map(kind.tombstone)
+  )
+
+const planIdentities = (
+  { clusters, flow, sender: { records } }: ConnectedDirection,
+  directions: ReadonlyMap<string, Direction>
+): ReadonlyArray<ControlRecord> => [
+  ...flow.reverses === undefined ? [] : [LedgerGroupRecord.make([flow.groupId], true)],
+  ...planForgetting(records, (topic, id) => (directions.get(topic)?.topicId ?? id) !== id),
+  ...[...directions].flatMap(([topic, { partitions, targetId, topicId }]) => [
+    // auto.offset.reset must not apply to a topic that the flow gets from the opposite direction.
+    ...SourceTopicRecord.get(records, [topic, topicId]) === undefined
+      ? [StartPositionRecord.make([topicId], "earliest")]
+      : [],
+    SourceTopicRecord.make([topic, topicId], { suffix: "", cluster: clusters.sourceId }),
+    ...partitions.length === 0 ? [] : [TargetIdRecord.make([topic, topicId], targetId)]
+  ]),
+  ...listCuts(records).filter(({ topic }) => directions.has(topic)).map((cut) => makePassedRecord(cut, "reversed"))
+]
+
+const fail = (problem: string | null) =>
+  problem === null ? Effect.void : Effect.fail(new CommandError({ what: problem }))
+
+/**
+ * A consumer starts where the ledger continues, but a share group would deliver every copy that the other direction has written.
+ * If it cannot be moved, the ledger still makes the lanes discard those copies.
+ */
+const moveShareGroup = Effect.fnUntraced(function*(
+  { clusters: { source }, flow: { groupId, groupProtocol, name } }: ConnectedDirection,
+  directions: ReadonlyMap<string, Direction>
+) {
+  const positions = [...directions].flatMap(([topic, { partitions }]) =>
+    partitions.map(({ done }, partition) => ({ topic, partition, offset: firstUncovered(done, 0), metadata: "" }))
+  )
+  if (groupProtocol.value !== "share" || positions.length === 0) return
+  const result = yield* Effect.catch(
+    writeStartOffsets({ source, groupId, mode: "share" }, positions),
+    ({ message }) => Effect.succeed({ kind: "failed", message } as const)
+  )
+  if (result.kind === "set") return
+  yield* Effect.logInfo(
+    `flow ${name} first reads and discards the other direction's copies, because its group ${groupId} could not be moved past them: ${result.message}`
+  )
+})
+
+export const prepareDirection = Effect.fnUntraced(function*(
+  direction: ConnectedDirection,
+  directions: ReadonlyMap<string, Direction>
+) {
+  const { clusters, flow, sender } = direction
+  yield* sender.write(planIdentities(direction, directions))
+  const done = [...directions].flatMap(([topic, { partitions, topicId }]) =>
+    partitions.map(({ done: ranges }, partition) => ({ topic, topicId, partition, ranges }))
+  )
+  const ledger = yield* openLedger({ ...clusters, flow: flow.name, patienceMs: flow.ledgerPatienceMs, log: () => {} })
+  const producer = yield* makeProducer({ cluster: clusters.target, purpose: `reverse-${flow.name}` })
+  yield* ledger.reader.toEnd
+  yield* fail(yield* writeDone(ledger, producer, slotsOf(clusters.sourceId, done)))
+  // Marks the ledger as initialized, even if nothing is done.
+  yield* fail(yield* writeEntries(producer, ledger.topic.name, [{ kind: "snapshot", decidedBelow: 0, slots: [] }]))
+  yield* fail(yield* ensureOffsetsTopic(clusters.targetAdmin, flow.name))
+  const generationOf = readGenerations(sender.records)
+  const sources = done.map(({ partition, ranges, topicId }) => ({
+    topicId,
+    partition,
+    ...generationOf(topicId, partition),
+    covered: ranges,
+    targets: []
+  }))
+  const map = yield* openOffsetsTopic(clusters.target, flow.name, clusters.sourceId)
+  if (sources.length > 0) yield* map.append([{ clusterId: clusters.sourceId, sources }])
+  yield* moveShareGroup(direction, directions)
+})
