@@ -31,6 +31,7 @@ export const below: ReadonlyMap<string, ReadonlyArray<string>> = new Map([
  * folder. The record path comes after the control plane, so that flow/ has to pass in what a lane needs.
  */
 export const mirrorOrder: ReadonlyArray<string> = [
+  "session/",
   "service.ts",
   "flow/",
   "tasks/readiness/",

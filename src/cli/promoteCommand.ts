@@ -1,9 +1,10 @@
 /** Formats the report of `onceover promote` for a terminal. */
-import type { PromotedFlow, PromoteReport, RecoveryPoint } from "../commands/promote/report.ts"
+import type { PromotedFlow, PromoteReport } from "../commands/promote/report.ts"
 import type { VerifiedFlow } from "../commands/verify/report.ts"
 import { pluralize } from "../util/plural.ts"
 import { listFirst } from "../util/text.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
+import type { RecoveryPoint } from "../mirror/session/read/recoveryPoints.ts"
 import { type Detail, layOutReport, listNames, renderTable } from "./detail.ts"
 import { countOpenFindings } from "./failoverLines.ts"
 import { pointToReference, renderFindings } from "./findingLines.ts"

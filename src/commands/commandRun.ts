@@ -1,19 +1,7 @@
 /** One flow's part of a command that has several steps, and the progress lines that it prints. */
 import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
-import { aboutFlow, type Finding, makeFinding } from "../mirror/state/findings/finding.ts"
-import { toAdvice } from "../mirror/state/findings/remedy.ts"
-
-export interface CommandRun {
-  readonly config: ResolvedConfig
-  readonly flow: ResolvedFlow
-  /** Announces the step that starts now. */
-  readonly onStep: (step: string) => void
-  /** Describes how far the step is. Shown if the step takes long. */
-  readonly onWait: (what: string) => void
-  /** Prints a warning at once, unless the run has printed it before. */
-  readonly onWarning: (message: string) => void
-}
+import type { CommandRun } from "../mirror/session/context.ts"
 
 export interface WatchedRun extends CommandRun {
   /** Repeats the current step, with what it waits for, while the work takes long. */
@@ -50,10 +38,4 @@ export const beginRun = (
     },
     watch: (work) => Effect.raceFirst(work, Effect.forever(Effect.delay(tick, 1_000)))
   }
-}
-
-/** One finding for each line of a step's error. */
-export const toFailures = ({ name }: ResolvedFlow, error: Error): ReadonlyArray<Finding> => {
-  const { message, remedies } = toAdvice(error)
-  return message.split("\n").map((line) => makeFinding("step-failed", aboutFlow(name), line, { remedies }))
 }

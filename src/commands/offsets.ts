@@ -6,13 +6,14 @@ import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { findFlow } from "../config/reverseFlow.ts"
 import { FlowStopped, type OpenError } from "../mirror/errors.ts"
-import { openFlow } from "../mirror/session/offsets/openFlow.ts"
+import { openTargetSession } from "../mirror/session/flowSession.ts"
 import type { OffsetRow } from "../mirror/tasks/sync/offsetRow.ts"
-import { translateGroups } from "../mirror/session/offsets/groups.ts"
-import { translateAllGroupsBack, translateGroupBack } from "../mirror/session/offsets/groupsBack.ts"
-import { translatePositions } from "../mirror/session/offsets/positions.ts"
-import { listPositions, type OffsetsQuestion, type OffsetsRequest, type Position } from "../mirror/session/offsets/request.ts"
-import { readTargetOnly } from "../mirror/session/offsets/targetOnly.ts"
+import {
+  listPositions,
+  type OffsetsQuestion,
+  type OffsetsRequest,
+  type Position
+} from "../mirror/session/offsets/request.ts"
 import { selectDirections, selectFlows } from "./operate/selection.ts"
 import type { CommandError } from "../mirror/state/commandRecords/sender.ts"
 
@@ -30,25 +31,15 @@ const selectFlow = (config: ResolvedConfig, name: string | null): Effect.Effect<
   return Effect.fail(new FlowStopped({ what }))
 }
 
-const translateInFlow = (config: ResolvedConfig, flow: ResolvedFlow, question: OffsetsQuestion) =>
-  Effect.scoped(Effect.gen(function*() {
+const translateInFlow = Effect.fnUntraced(
+  function*(config: ResolvedConfig, flow: ResolvedFlow, question: OffsetsQuestion) {
     const mayLackSource = listPositions(question).length > 0 && "reverse" in question && !question.reverse
-    const opened = yield* openFlow(config, flow, mayLackSource ? yield* readTargetOnly(config, flow) : null)
-    switch (question.kind) {
-      case "list":
-        return yield* translateGroups(opened, question.group, { commit: false })
-      case "group":
-        return question.reverse
-          ? yield* translateGroupBack(opened, question.group, question.commit)
-          : yield* translateGroups(opened, question.group, question)
-      case "all-groups":
-        return question.reverse
-          ? yield* translateAllGroupsBack(config, opened, question.commit)
-          : yield* translateGroups(opened, null, { commit: question.commit })
-      default:
-        return yield* translatePositions(opened, question)
-    }
-  }))
+    const session = yield* openTargetSession({ config, flow })
+    const offsets = yield* session.openOffsets({ mayLackSource })
+    return yield* offsets.translate(question)
+  },
+  Effect.scoped
+)
 
 /** Runs one request. Fails with a message for the operator. */
 export const offsetsOf = Effect.fnUntraced(function*(

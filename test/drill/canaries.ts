@@ -74,9 +74,9 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "promotes-despite-a-refusal": {
     invariant: 5,
-    file: "commands/promote/phases.ts",
-    find: /isBlocked \|\| all\.some\(isStopped\)/,
-    replace: "isBlocked",
+    file: "commands/runner.ts",
+    find: /all\.some\(isStopped\)/,
+    replace: "false",
     script: "planned-promotion"
   },
   "advises-the-wrong-skip": {

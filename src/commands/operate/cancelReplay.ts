@@ -2,11 +2,11 @@
 import { Effect } from "effect"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { findReplay, isClaimed, type Replay, replayKey } from "../../mirror/state/commandRecords/replays.ts"
-import type { SendResult } from "../../mirror/state/commandRecords/sender.ts"
+import { refuse, type SendResult } from "../../mirror/state/commandRecords/sender.ts"
 import type { ControlRecords } from "../../mirror/state/controlTopic/recordKind.ts"
 import { ReplayRecord } from "../../mirror/state/commandRecords/controlRecords.ts"
 import { partitionIndexes, partitionNameOf } from "../../kafka/wire/partitionName.ts"
-import { applyInFlows, refuse, type TopicInFlow, planInFlows } from "./selection.ts"
+import { applyInFlows, planInFlows, type TopicInFlow } from "./selection.ts"
 
 export interface CancelReplayRequest {
   readonly command: "replay"

@@ -5,20 +5,26 @@ import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import type { TopicState } from "../../metrics/status.ts"
 import { makeCommand } from "../../mirror/state/commandRecords/commandText.ts"
 import { planStates, readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
-import { openSender, type SendResult } from "../../mirror/state/commandRecords/sender.ts"
-import { connectFlow, connectTarget } from "../../mirror/connect.ts"
+import { CommandError, refuse, type SendResult } from "../../mirror/state/commandRecords/sender.ts"
 import { findVersion } from "../../mirror/state/controlTopic/orderedRecords.ts"
 import type { ControlRecords } from "../../mirror/state/controlTopic/recordKind.ts"
 import { SourceTopicRecord } from "../../mirror/state/controlTopic/controlRecords.ts"
 import { makeFileFilter } from "../../mirror/state/topics/naming.ts"
-import { readTopicMapping } from "../../mirror/state/topics/readMapping.ts"
 import { listTopics } from "../../util/plural.ts"
-import { planResumeCuts, type ResumeCuts } from "../../mirror/session/send/resumeCuts.ts"
-import { applyInFlows, type FlowPlan, inFlow, refuse, selectDirections, type Selection, unknownTopicError } from "./selection.ts"
+import type { ResumeCuts } from "../../mirror/session/send/resumeCuts.ts"
+import {
+  applyInFlows,
+  type FlowPlan,
+  inFlow,
+  selectDirections,
+  type Selection,
+  unknownTopicError
+} from "./selection.ts"
 import { hasSelection, listClosedTopics } from "../../mirror/state/commandRecords/directions.ts"
 import { nextState, toTopicState } from "../../mirror/state/commandRecords/topicStates.ts"
 import { type Advice, describeFinding } from "../../mirror/state/findings/finding.ts"
-import { blockResumed, unblockResumed } from "../../mirror/session/send/standbyAccess.ts"
+import type { FlowSender } from "../../mirror/session/flowSender.ts"
+import { openSession, openTargetSession } from "../../mirror/session/flowSession.ts"
 
 export interface PauseResult extends SendResult {
   readonly flow: string
@@ -51,8 +57,8 @@ const listKnownTopics = (records: ControlRecords): ReadonlySet<string> =>
     .difference(new Set(listClosedTopics(records)))
 
 const listSourceTopics = (config: ResolvedConfig, flow: ResolvedFlow) =>
-  connectFlow(config, flow).pipe(
-    Effect.flatMap((clusters) => readTopicMapping(config, flow, clusters)),
+  openSession({ config, flow }).pipe(
+    Effect.flatMap((session) => session.readMapping),
     Effect.map(({ topics }) => topics.map(({ source }) => source)),
     Effect.scoped
   )
@@ -95,16 +101,28 @@ const describeEffects = (
 }
 
 const openFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
-  const clusters = yield* connectTarget(config, flow)
-  const sender = yield* openSender(clusters, flow.name)
+  const session = yield* openTargetSession({ config, flow })
+  const sender = yield* session.openSender
   const known = new Set([...listKnownTopics(sender.records)].filter(makeFileFilter(config, flow)))
-  return { flow, sender, clusters, known }
+  return { flow, sender, known }
 })
+
+const unblockResumed = (flow: ResolvedFlow, sender: FlowSender, isSelected: (topic: string) => boolean) => {
+  const { may } = readCommands(sender.records)
+  return Effect.mapError(
+    sender.allowWrites("source", (topic) => isSelected(topic) && may("acls", topic)),
+    ({ message }) =>
+      new CommandError({
+        what:
+          `the topics are resumed, but applications still cannot write to them on "${flow.source}": ${message}. Run resume again`
+      })
+  )
+}
 
 /** `own`: the flow's topics that the command names. Null: the whole flow. */
 const planPause = Effect.fnUntraced(function*(
   config: ResolvedConfig,
-  { clusters, flow, sender }: Effect.Success<ReturnType<typeof openFlow>>,
+  { flow, sender }: Effect.Success<ReturnType<typeof openFlow>>,
   own: ReadonlyArray<string> | null,
   { command, passOver }: Command
 ) {
@@ -113,14 +131,13 @@ const planPause = Effect.fnUntraced(function*(
   const planCuts = (records: ControlRecords) =>
     command === "pause"
       ? Effect.succeed(NO_CUTS)
-      : planResumeCuts(clusters.target, flow, records, { isSelected, passOver })
+      : sender.planResume(records, { isSelected, passOver })
   yield* sender.assertSupported
   let cuts: ResumeCuts = yield* planCuts(sender.records)
   let promoted: ReadonlyArray<string> = []
   const checkedAt = findVersion(sender.records).version
   const apply = Effect.gen(function*() {
-    const direction = { config, flow, clusters, sender }
-    const findings = command === "resume" ? yield* blockResumed(direction, isSelected) : []
+    const findings = command === "resume" ? yield* sender.blockResumed(isSelected) : []
     const changes = yield* sender.order(Effect.fnUntraced(function*(records, version) {
       const { stateOf } = readCommands(records)
       const refused = own?.find((topic) => nextState(stateOf(topic), command) === null)
@@ -132,7 +149,7 @@ const planPause = Effect.fnUntraced(function*(
       return planStates(records, { command, topics: own ?? [], isWholeFlow: own === null, unselected }, version)
     }))
     const sent = yield* sender.send([...changes, ...cuts.after])
-    if (command === "resume") yield* unblockResumed(direction, isSelected)
+    if (command === "resume") yield* unblockResumed(flow, sender, isSelected)
     const noteDetails = [...describeEffects(config, flow, { command, passOver }, promoted, cuts), ...findings]
     return {
       flow: flow.name,

@@ -29,19 +29,16 @@ import {
   replayKey,
   writesTo
 } from "../../mirror/state/commandRecords/replays.ts"
-import { CommandError, type CommandSender, type SendResult } from "../../mirror/state/commandRecords/sender.ts"
+import { CommandError, type CommandSender, refuse, type SendResult } from "../../mirror/state/commandRecords/sender.ts"
 import type { ControlRecord, ControlRecords } from "../../mirror/state/controlTopic/recordKind.ts"
 import { ReplayRecord, ReplayStartRecord } from "../../mirror/state/commandRecords/controlRecords.ts"
 import { SourceTopicRecord } from "../../mirror/state/controlTopic/controlRecords.ts"
 import { TargetNamesRecord } from "../../mirror/state/topics/controlRecords.ts"
-import { readFlowLedger } from "../../mirror/guarantees/ledgerLifecycle/otherFlows.ts"
 import { hasNoRecords } from "../../mirror/state/progress/emptyTail.ts"
 import { makeFileFilter } from "../../mirror/state/topics/naming.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
 import { listStoredRoutes, replacedBelow } from "../../mirror/state/topics/targetIds.ts"
 import { firstOffsetToMirror } from "../../mirror/state/topics/topicIds.ts"
-import { buildChain } from "../../mirror/records/transforms/build.ts"
-import { predictTargetTopic } from "../../mirror/records/transforms/routed.ts"
 import { LedgerState } from "../../txn/ledger/ledgerState.ts"
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import { ledgerViewOf, startPosition } from "../../txn/ledger/positions.ts"
@@ -50,7 +47,7 @@ import { listTopics } from "../../util/plural.ts"
 import { partitionName, partitionNameOf, type SourcePartition } from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { Bound } from "../verify/options.ts"
-import { applyInFlows, refuse, type TopicInFlow, assertPartition, planInFlows } from "./selection.ts"
+import { applyInFlows, assertPartition, planInFlows, type TopicInFlow } from "./selection.ts"
 import { findOpenings } from "../../mirror/state/commandRecords/directions.ts"
 import { planEqualReplay } from "./replayEqual.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
@@ -139,11 +136,11 @@ const resolveFrom = Effect.fnUntraced(function*(
 
 /** How far each partition is mirrored: `next` is the first offset that is not, and `end` follows the last one that is. */
 const readProgress = Effect.fnUntraced(function*(
-  { clusters: { source, sourceId, target }, flow, mirrored }: TopicInFlow,
+  { clusters: { source, sourceId }, flow, mirrored, session }: TopicInFlow,
   records: ControlRecords
 ) {
   const group = yield* readGroupProgress(flow.groupProtocol.value, source, flow.groupId, [mirrored])
-  const tail = yield* readFlowLedger(target, flow.name)
+  const tail = yield* session.readLedger
   if (tail === null && flow.deliveryGuarantee === "exactly-once") {
     return yield* refuse(`could not read ${ledgerTopicName(flow.name)}`)
   }
@@ -164,10 +161,10 @@ const readProgress = Effect.fnUntraced(function*(
 
 /** The topic that gets the new copies, and whether it is still the one that got the earlier copies. */
 const readTarget = Effect.fnUntraced(function*(
-  { clusters: { target }, flow, mirrored: { sourceId, target: defaultName } }: TopicInFlow,
+  { clusters: { target }, mirrored: { sourceId, target: defaultName }, session }: TopicInFlow,
   records: ControlRecords
 ) {
-  const name = predictTargetTopic(yield* buildChain(flow.transforms), defaultName) ?? defaultName
+  const name = yield* session.predictTarget(defaultName)
   const found = yield* findTopics(target, [name])
   const logs = toTopicLogs(toPartitionCounts(found))
   const [starts, ends] = [yield* startOffsets(target, logs), yield* endOffsets(target, logs, false)]

@@ -4,7 +4,8 @@ import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { endOffsets, startOffsets, toPartitionCounts, toTopicLogs } from "../../kafka/admin/listOffsets.ts"
 import { EqualStartRecord } from "../../mirror/guarantees/equal/controlRecords.ts"
 import { partitionIndexes, partitionName, partitionNames } from "../../kafka/wire/partitionName.ts"
-import { refuse, type TopicInFlow } from "./selection.ts"
+import { refuse } from "../../mirror/state/commandRecords/sender.ts"
+import type { TopicInFlow } from "./selection.ts"
 
 export const planEqualReplay = Effect.fnUntraced(
   function*({ clusters: { source, target }, flow, mirrored, sender }: TopicInFlow, isWhole: boolean) {

@@ -3,30 +3,15 @@
  * an interrupted run can be repeated.
  */
 import { Effect } from "effect"
-import { deleteTopic } from "../../kafka/admin/deleteTopic.ts"
-import { deleteGroup } from "../../kafka/admin/groups.ts"
-import { findTopic } from "../../kafka/admin/internalTopic.ts"
-import { sourceSettings } from "../../config/clients.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
-import { findGroup, hasActiveMembers } from "../../kafka/group/groupType.ts"
-import { CommandError, nameProcesses } from "../../mirror/state/commandRecords/sender.ts"
-import { connectTarget, type TargetClusters } from "../../mirror/connect.ts"
-import { controlTopicName } from "../../mirror/state/controlTopic/controlLog.ts"
-import { leaderGroupId } from "../../mirror/state/controlTopic/leader.ts"
-import { listProcesses } from "../../mirror/state/controlTopic/otherProcesses.ts"
-import { historyTopicName } from "../../mirror/guarantees/offsets/historyTopic.ts"
-import { offsetsTopicName } from "../../mirror/guarantees/offsets/offsetsTopic.ts"
-import { orIfDenied } from "../../kafka/wire/denied.ts"
-import { OpenCluster } from "../../mirror/sharedClusters.ts"
-import { retireTransactionalIds } from "../../txn/ledger/knownTransactions.ts"
-import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
-import type { Cluster } from "../../kafka/wire/cluster.ts"
+import { type CommandError, refuse } from "../../mirror/state/commandRecords/sender.ts"
 import type { JudgedFinding } from "../../mirror/state/findings/verdict.ts"
 import { judgeForRetire, readRetireFindings, toUncheckedRecords } from "./retireFindings.ts"
-import { readRemainingBlocks, type RemainingBlocks } from "../../mirror/session/read/remainingBlocks.ts"
-import { inFlow, refuse, selectFlows } from "./selection.ts"
-import { listDirections, oppositeOf } from "../../config/reverseFlow.ts"
-import type { CommandFailure } from "../../mirror/session/errors.ts"
+import type { RemainingBlocks } from "../../mirror/session/read/remainingBlocks.ts"
+import { inFlow, selectFlows } from "./selection.ts"
+import { listDirections } from "../../config/reverseFlow.ts"
+import { openTargetSession } from "../../mirror/session/flowSession.ts"
+import type { RetiredResource } from "../../mirror/session/send/retirement.ts"
 
 export interface RetireRequest {
   readonly command: "retire"
@@ -36,13 +21,6 @@ export interface RetireRequest {
   readonly yes: boolean
   /** Delete although records are stranded. */
   readonly force?: boolean
-}
-
-export interface RetiredResource {
-  readonly kind: "topic" | "group"
-  readonly name: string
-  /** The cluster's alias. */
-  readonly cluster: string
 }
 
 export interface RetireReport {
@@ -58,82 +36,13 @@ export interface RetireReport {
   readonly findingDetails: ReadonlyArray<JudgedFinding>
 }
 
-interface Deletion extends RetiredResource {
-  readonly run: Effect.Effect<void, CommandFailure>
-}
-
-const stillRunning = (how: string): CommandError =>
-  new CommandError({
-    what:
-      `nothing was deleted: the flow is running (${how}). Stop it first; a killed process counts until its session times out`
-  })
-
-const planGroup = (cluster: Cluster, name: string) =>
-  Effect.map(
-    findGroup(cluster, name),
-    (group): ReadonlyArray<Deletion> =>
-      group === null ? [] : [{ kind: "group", name, cluster: cluster.name, run: deleteGroup(cluster, name) }]
-  )
-
-const planSource = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
-  const source = yield* (yield* OpenCluster)(flow.source, sourceSettings(config, flow))
-  yield* source.clusterId
-  const hasReverseFlow = (yield* source.retrying(source.allTopics))
-    .some(({ name }) => name === controlTopicName(oppositeOf(flow).name))
-  return {
-    hasReverseFlow,
-    isActive: yield* hasActiveMembers(source, flow.groupId),
-    deletions: yield* planGroup(source, flow.groupId)
-  }
-})
-
-/** The control topic is last, because it holds the pause that keeps a failed-over flow from running again. */
-const planTarget = Effect.fnUntraced(function*({ targetAdmin: cluster }: TargetClusters, flow: string) {
-  const deletions = [...yield* planGroup(cluster, leaderGroupId(flow))]
-  // The grants of releases up to 0.3.0 do not cover the history topic, and a flow with those grants has none.
-  const history = yield* orIfDenied(findTopic(cluster, historyTopicName(flow)), undefined)
-  const optional = history === undefined ? [] : [history.name]
-  for (const name of [...optional, offsetsTopicName(flow), ledgerTopicName(flow), controlTopicName(flow)]) {
-    if ((yield* findTopic(cluster, name)) === undefined) continue
-    const run = Effect.flatMap(
-      deleteTopic(cluster, name),
-      (what) => what === null ? Effect.void : Effect.fail(new CommandError({ what }))
-    )
-    deletions.push({ kind: "topic", name, cluster: cluster.name, run })
-  }
-  return deletions
-})
-
 const planRetirement = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
-  const clusters = yield* connectTarget(config, flow)
-  const processes = yield* listProcesses(clusters.target, flow.name)
-  if (processes !== null && processes.length > 0) return yield* stillRunning(nameProcesses(processes))
-  // After a disaster the source never returns, so the target's part must not depend on it.
-  const source = yield* Effect.result(planSource(config, flow))
-  const problems: Array<string> = []
-  if (source._tag === "Failure") {
-    if (processes === null) return yield* Effect.fail(source.failure)
-    problems.push(
-      `group ${flow.groupId} on "${flow.source}" is left: ${source.failure.message}. Run retire again when that is fixed`
-    )
-  } else if (source.success.isActive) return yield* stillRunning(`group ${flow.groupId} has members`)
-  const deletions = [
-    ...source._tag === "Success" ? source.success.deletions : [],
-    ...yield* planTarget(clusters, flow.name)
-  ]
-  const hasReverseFlow = source._tag === "Success" && source.success.hasReverseFlow
-  const findings = source._tag === "Success"
+  const session = yield* openTargetSession({ config, flow })
+  const { sourceError, ...plan } = yield* session.planRetirement
+  const findings = sourceError === null
     ? yield* readRetireFindings(config, flow)
-    : [toUncheckedRecords(flow, source.failure)]
-  const writeBlocks = yield* readRemainingBlocks(config, flow, clusters.target)
-  return {
-    deletions,
-    writeBlocks,
-    findings,
-    problems,
-    hasReverseFlow,
-    fence: retireTransactionalIds(clusters.target, flow.name)
-  }
+    : [toUncheckedRecords(flow, sourceError)]
+  return { ...plan, findings }
 })
 
 const retire = Effect.fnUntraced(

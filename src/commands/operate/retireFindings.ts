@@ -1,6 +1,7 @@
 /** What `retire` would leave behind. Without its internal topics, a flow can no longer find the records that it did not mirror. */
 import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { openSession } from "../../mirror/session/flowSession.ts"
 import { makeCommand } from "../../mirror/state/commandRecords/commandText.ts"
 import { toUnchecked } from "../../mirror/tasks/failover/readiness.ts"
 import type { TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
@@ -8,9 +9,7 @@ import { isComparable, toNames } from "../../mirror/tasks/failover/topicInventor
 import type { FindingCode } from "../../mirror/state/findings/catalog.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../mirror/state/findings/finding.ts"
 import type { JudgedFinding } from "../../mirror/state/findings/verdict.ts"
-import { openReader } from "../../mirror/session/openReader.ts"
 import { listTopics } from "../../util/plural.ts"
-import { readReadiness } from "../../mirror/session/read/readiness.ts"
 
 const findUnpromoted = ({ file, flow, pending }: TopicSnapshot): ReadonlyArray<Finding> => {
   const topics = toNames(pending.filter(isComparable))
@@ -29,7 +28,7 @@ export const toUncheckedRecords = (flow: ResolvedFlow, error: Error): Finding =>
   toUnchecked(flow, `whether "${flow.source}" has records that were not mirrored`, error)
 
 export const readRetireFindings = (config: ResolvedConfig, flow: ResolvedFlow): Effect.Effect<ReadonlyArray<Finding>> =>
-  Effect.match(Effect.scoped(Effect.flatMap(openReader(config, flow), readReadiness)), {
+  Effect.match(Effect.scoped(Effect.flatMap(openSession({ config, flow }), (session) => session.readReadiness())), {
     onSuccess: ({ findings, snapshot }) =>
       snapshot.records.size === 0 ? [] : [...findings, ...findUnpromoted(snapshot)],
     onFailure: (error) => [toUncheckedRecords(flow, error)]

@@ -1,18 +1,18 @@
 /** Resolves `--flow` and `--topic`. */
 import { Effect, Result, type Scope } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
-import { CommandError, type CommandSender, openSender } from "../../mirror/state/commandRecords/sender.ts"
+import { CommandError, refuse } from "../../mirror/state/commandRecords/sender.ts"
 import { findFlow, listDirections } from "../../config/reverseFlow.ts"
 import { hasSelection, listClosedTopics, makeDirectionFilter } from "../../mirror/state/commandRecords/directions.ts"
-import { connectTarget, type FlowClusters, connectFlow } from "../../mirror/connect.ts"
-import { openReadOnlyControlLog } from "../../mirror/state/controlTopic/controlLog.ts"
+import type { FlowClusters } from "../../mirror/connect.ts"
 import { SourceTopicRecord } from "../../mirror/state/controlTopic/controlRecords.ts"
 import { makeFileFilter } from "../../mirror/state/topics/naming.ts"
-import { readTopicMapping } from "../../mirror/state/topics/readMapping.ts"
 import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { OpenError } from "../../mirror/errors.ts"
 import type { CommandFailure } from "../../mirror/session/errors.ts"
+import type { FlowSender } from "../../mirror/session/flowSender.ts"
+import { type FlowSession, openSession, openTargetSession } from "../../mirror/session/flowSession.ts"
 
 export interface Selection {
   /** Null: every enabled flow, or every flow if none is enabled. */
@@ -28,8 +28,8 @@ export const selectFlows = (config: ResolvedConfig, name: string | null): Readon
 }
 
 const readControlRecords = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
-  const { target } = yield* connectTarget(config, flow)
-  return yield* (yield* openReadOnlyControlLog(target, flow.name)).read
+  const session = yield* openTargetSession({ config, flow })
+  return yield* session.readRecords
 }, Effect.scoped)
 
 /** A flow, its reverse flow, or both: those that mirror one of `topics`, or any topic, now. */
@@ -83,8 +83,6 @@ export const selectDirections = (config: ResolvedConfig, name: string | null, to
     (found) => found.flat()
   )
 
-export const refuse = (reason: string): CommandError => new CommandError({ what: `nothing was changed: ${reason}` })
-
 export const unknownTopicError = (flows: ReadonlyArray<ResolvedFlow>, topic: string): CommandError => {
   const subject = flows.length === 1 ? `flow ${flows[0]?.name} does not mirror` : "no flow mirrors"
   return refuse(`${subject} a topic "${topic}". --topic takes the topic's name on the source`)
@@ -120,7 +118,8 @@ export interface TopicInFlow {
   readonly flow: ResolvedFlow
   readonly clusters: FlowClusters
   readonly mirrored: MirroredTopic
-  readonly sender: CommandSender
+  readonly session: FlowSession
+  readonly sender: FlowSender
 }
 
 /** Plans a command in each selected flow that mirrors the topic. */
@@ -130,10 +129,11 @@ export const planInFlows = Effect.fnUntraced(function*<A>(
   plan: (found: TopicInFlow) => Effect.Effect<A, CommandFailure, Scope.Scope>
 ) {
   const planIn = Effect.fnUntraced(function*(flow: ResolvedFlow) {
-    const clusters = yield* connectFlow(config, flow)
-    const mirrored = (yield* readTopicMapping(config, flow, clusters)).topics.find(({ source }) => source === topic)
+    const session = yield* openSession({ config, flow })
+    const clusters = yield* session.clusters
+    const mirrored = (yield* session.readMapping).topics.find(({ source }) => source === topic)
     if (mirrored === undefined) return []
-    return [{ flow, ...yield* plan({ flow, clusters, mirrored, sender: yield* openSender(clusters, flow.name) }) }]
+    return [{ flow, ...yield* plan({ flow, clusters, mirrored, session, sender: yield* session.openSender }) }]
   })
   const flows = yield* selectDirections(config, name, [topic])
   const plans = (yield* Effect.forEach(flows, (flow) => inFlow(flow, planIn(flow)))).flat()

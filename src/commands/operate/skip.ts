@@ -5,15 +5,14 @@ import { endOffsets, logStartOffset } from "../../kafka/admin/listOffsets.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
 import { findReplay } from "../../mirror/state/commandRecords/replays.ts"
-import type { SendResult } from "../../mirror/state/commandRecords/sender.ts"
+import { refuse, type SendResult } from "../../mirror/state/commandRecords/sender.ts"
 import { SkipRecord } from "../../mirror/state/commandRecords/controlRecords.ts"
-import { readFlowLedger } from "../../mirror/guarantees/ledgerLifecycle/otherFlows.ts"
 import { listRedelivered } from "../../mirror/guarantees/repair/redeliveries.ts"
 import { LedgerState } from "../../txn/ledger/ledgerState.ts"
 import { ledgerViewOf } from "../../txn/ledger/positions.ts"
 import { contains, rangeSet } from "../../util/offsetRanges.ts"
 import { partitionName, type TopicPartition } from "../../kafka/wire/partitionName.ts"
-import { applyInFlows, inFlow, refuse, type TopicInFlow, assertPartition, planInFlows } from "./selection.ts"
+import { applyInFlows, assertPartition, inFlow, planInFlows, type TopicInFlow } from "./selection.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 
 export interface SkipRequest extends TopicPartition {
@@ -42,10 +41,10 @@ const assertInLog = Effect.fnUntraced(
 
 /** The ledger decides if there is one: a share group also moves past records that it archives. */
 const isProcessed = Effect.fnUntraced(function*(
-  { clusters: { source, sourceId, target }, flow: { groupId, groupProtocol, name }, mirrored }: TopicInFlow,
+  { clusters: { source, sourceId }, flow: { groupId, groupProtocol }, mirrored, session }: TopicInFlow,
   { offset, partition, topic }: SkipRequest
 ) {
-  const tail = yield* readFlowLedger(target, name)
+  const tail = yield* session.readLedger
   const ledger = tail instanceof LedgerState ? ledgerViewOf(tail, sourceId) : null
   if (ledger !== null && !ledger.isBypassed()) {
     return contains(ledger.of({ topic, topicId: mirrored.sourceId, partition }).done, offset)

@@ -1,20 +1,13 @@
 /** `onceover plan`: where each group and topic is, what holds it up, and the next commands. Changes nothing. */
 import { Clock, Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
-import { readGroupInventory } from "../../mirror/tasks/failover/groupInventory.ts"
+import { openSession } from "../../mirror/session/flowSession.ts"
 import { type ClientLocations, locateClients } from "../../mirror/tasks/failover/locations.ts"
-import type { FlowReader } from "../../mirror/tasks/failover/reader.ts"
-import { passNoGroups } from "../../mirror/tasks/failover/readiness.ts"
-import { type FailoverSnapshot, listMovingOffsets } from "../../mirror/tasks/failover/snapshot.ts"
 import { isComparable } from "../../mirror/tasks/failover/topicInventory.ts"
 import { aboutFlow, aboutGroup, aboutTopic, type FindingSubject } from "../../mirror/state/findings/finding.ts"
-import { requireKnown, toKnown } from "../../mirror/state/findings/observed.ts"
 import type { JudgedFinding } from "../../mirror/state/findings/verdict.ts"
-import { openReader } from "../../mirror/session/openReader.ts"
 import { shareClusters } from "../../mirror/sharedClusters.ts"
-import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { inFlow, selectDirections, type Selection, unknownTopicError } from "../operate/selection.ts"
-import { readReadiness } from "../../mirror/session/read/readiness.ts"
 import { readMembers, readProducers } from "./clients.ts"
 import type { PlannedFlow, PlanReport, PlanStep } from "./report.ts"
 import { listNextCommands, type NextCommand } from "./steps.ts"
@@ -49,19 +42,10 @@ const toSteps = (
     .sort((a, b) => a.heldBy.length - b.heldBy.length)
 }
 
-/** Without the groups, every topic would seem to have no readers. They can be listed even if their offsets cannot be translated. */
-const withGroups = Effect.fnUntraced(function*(reader: FlowReader, source: Cluster, snapshot: FailoverSnapshot) {
-  if (snapshot.groups.isKnown) return snapshot
-  const untranslated = { ...reader, passGroups: passNoGroups }
-  const groups = yield* readGroupInventory(untranslated, source, listMovingOffsets(snapshot), false)
-  return { ...snapshot, groups: toKnown(groups) }
-})
-
 const planFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
-  const reader = yield* openReader(config, flow)
-  const { findings, snapshot: assessed } = yield* readReadiness(reader)
-  const { source, target } = yield* requireKnown(reader.clusters)
-  const snapshot = yield* withGroups(reader, source, assessed)
+  const session = yield* openSession({ config, flow })
+  const { findings, snapshot } = yield* session.readReadiness({ needsGroups: true })
+  const { source, target } = yield* session.clusters
   const locations = locateClients(snapshot)
   const listGroups = (moved: boolean) => locations.groups.filter((one) => one.moved === moved).map(({ group }) => group)
   const [producersOf, membersOnSource, membersOnTarget] = yield* Effect.all([

@@ -1,64 +1,24 @@
 /** The stages that hand the applications' access over to the target. */
 import { Effect } from "effect"
-import { awaitAcls, fetchAcls, mayAlterAcls } from "../../mirror/tasks/access/aclRequests.ts"
-import { type AclSite, listChangedAcls } from "../../mirror/tasks/access/applySteps.ts"
-import { addBlocks, removeBlocks } from "../../mirror/tasks/access/changeBlocks.ts"
+import { toFailures } from "../../mirror/session/errors.ts"
 import { blocksWrites, listBlocks } from "../../mirror/tasks/access/writeBlocks.ts"
 import { formatCommand } from "../../mirror/state/commandRecords/commandText.ts"
 import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
-import { openAclContext } from "../../mirror/tasks/failover/access.ts"
-import { movesAnything, type TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import type { TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import { isComparable, toNames } from "../../mirror/tasks/failover/topicInventory.ts"
-import { aboutFlow, makeFinding } from "../../mirror/state/findings/finding.ts"
-import { requireKnown } from "../../mirror/state/findings/observed.ts"
-import { syncAcls } from "../../mirror/tasks/sync/aclSync.ts"
 import { makeFileFilter } from "../../mirror/state/topics/naming.ts"
 import { listStoredTopics } from "../../mirror/state/topics/storedTopics.ts"
-import { orIfDenied } from "../../kafka/wire/denied.ts"
-import { toFailures } from "../commandRun.ts"
-import { toAclLog } from "../../mirror/session/send/standbyAccess.ts"
 import { recheckClients } from "./clients.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 import { CommandError } from "../../mirror/state/commandRecords/sender.ts"
-
-/** Returns the problems. A missing authorizer or grant is none here, because the snapshot reports what follows from it. */
-const syncOnce = Effect.fnUntraced(function*({ onStep, reader, sender }: Promotion) {
-  const clusters = yield* requireKnown(reader.clusters)
-  const { targetAdmin } = clusters
-  const hasAcls = (yield* orIfDenied(Effect.forEach([targetAdmin, clusters.source], fetchAcls), [null])).every((acls) =>
-    acls !== null
-  )
-  if (!hasAcls || !(yield* mayAlterAcls(targetAdmin))) return []
-  onStep("syncing the ACLs")
-  const context = yield* openAclContext(reader, clusters)
-  const { done, problems } = yield* syncAcls({ ...context, controlLog: toAclLog(sender), onChange: () => {} })
-  yield* awaitAcls(targetAdmin, listChangedAcls(done))
-  return problems
-})
-
-export const copyAcls: Stage = Effect.fnUntraced(function*(promotion, { topics }) {
-  const { flow, request } = promotion
-  if (request.dryRun || !flow.control.syncAcls || !movesAnything(topics)) return {}
-  const problems = yield* Effect.catch(syncOnce(promotion), ({ message }) => Effect.succeed([message]))
-  if (problems.length === 0) return {}
-  const message = `the ACLs on "${flow.target}" are not up to date: ${problems.join("; ")}`
-  return { findings: [makeFinding("acl-sync-failed", aboutFlow(flow.name), message)] }
-})
-
-const openSourceSite = ({ reader, sender }: Promotion) =>
-  Effect.map(
-    requireKnown(reader.clusters),
-    ({ source }): AclSite => ({ cluster: source, side: "source", controlLog: toAclLog(sender) })
-  )
+import { asFindings } from "../runner.ts"
 
 const unblockUnpromoted = Effect.fnUntraced(function*(promotion: Promotion) {
-  const { atStart: { scope }, flow, onStep, sender } = promotion
+  const { atStart: { scope }, sender } = promotion
   if (listBlocks(sender.records, "source").length === 0) return
   const { may } = readCommands(yield* sender.read)
   const isPrimary = (topic: string): boolean => may("acls", topic) && (scope.topics?.has(topic) ?? true)
-  if (!listBlocks(sender.records, "source").some(({ resourceName }) => isPrimary(resourceName))) return
-  onStep(`allowing writes on "${flow.source}" again`)
-  yield* removeBlocks(yield* openSourceSite(promotion), isPrimary)
+  yield* sender.allowWrites("source", isPrimary)
 })
 
 /** However the attempt ends, a topic that it has not promoted keeps no block on the source, not even a killed attempt's. */
@@ -76,11 +36,10 @@ export const unblockSourceAtEnd: Stage = (promotion) => {
 
 /** Once every broker has the blocks, a check that finds no new record and no open transaction is final. */
 export const blockSource: Stage = Effect.fnUntraced(function*(promotion, before) {
-  const { flow, onStep } = promotion
+  const { flow, sender } = promotion
   const topics = before.topics.pending.filter(isComparable)
   if (!blocksWrites(flow) || topics.length === 0) return {}
-  onStep(`blocking writes on "${flow.source}"`)
-  yield* addBlocks(promotion, yield* openSourceSite(promotion), topics)
+  yield* sender.blockSource(topics)
   return yield* recheckClients(promotion, before)
 })
 
@@ -96,15 +55,15 @@ const makeTargetFilter = ({ config, flow, sender }: Promotion, { pending, promot
 
 /** Needs only the target. The topics are promoted by now, so the later stages run even if this one fails. */
 export const unblockTarget: Stage = Effect.fnUntraced(function*(promotion, { topics }) {
-  const { flow, onStep, reader, sender } = promotion
-  const isSelected = makeTargetFilter(promotion, topics)
-  if (!listBlocks(sender.records, "target").some(({ resourceName }) => isSelected(resourceName))) return {}
-  onStep(`allowing writes on "${flow.target}"`)
-  const site: AclSite = { cluster: reader.targetAdmin, side: "target", controlLog: toAclLog(sender) }
-  const findings = yield* Effect.match(removeBlocks(site, isSelected), {
+  const { flow, sender } = promotion
+  const findings = yield* Effect.match(sender.allowWrites("target", makeTargetFilter(promotion, topics)), {
     onSuccess: () => [],
     onFailure: ({ message }) =>
       toFailures(flow, new CommandError({ what: `writes on "${flow.target}" may still be blocked: ${message}` }))
   })
   return { findings }
 })
+
+export const restoreAcls: Stage = ({ request, sender }, { topics }) => asFindings(sender.restoreAcls(topics, request))
+
+export const releaseSubjects: Stage = ({ sender }, { topics }) => asFindings(sender.releaseSubjects(topics))

@@ -2,25 +2,24 @@
 import { Effect } from "effect"
 import { listCurrentCuts } from "../../mirror/state/commandRecords/cuts.ts"
 import { findNewTopics } from "../../mirror/tasks/failover/activity.ts"
-import { readSnapshot, readUnequal, type TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import type { TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import { findStrandedRecords, readStrandedTails } from "../../mirror/tasks/failover/stranded.ts"
 import { findUnequalOffsets } from "../../mirror/tasks/failover/topicFindings.ts"
 import { isComparable, toNames } from "../../mirror/tasks/failover/topicInventory.ts"
 import { requireKnown } from "../../mirror/state/findings/observed.ts"
 import { listStoredTopics } from "../../mirror/state/topics/storedTopics.ts"
-import { readMirroredTopics } from "../../mirror/session/read/mirroredTopics.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 
 /** Every running process must follow commands, and no target partition may have padding. */
-export const checkTarget: Stage = Effect.fnUntraced(function*({ flow, reader, sender }, { topics }) {
+export const checkTarget: Stage = Effect.fnUntraced(function*({ flow, session, sender }, { topics }) {
   yield* sender.assertSupported
-  const { padded } = yield* readUnequal(reader, topics)
+  const { padded } = yield* session.readUnequal(topics)
   return { findings: findUnequalOffsets({ flow, unequal: { padded, warnings: [] } }) }
 })
 
-export const takeSnapshot: Stage = Effect.fnUntraced(function*({ onStep, reader, request }, { topics }) {
+export const takeSnapshot: Stage = Effect.fnUntraced(function*({ onStep, session, request }, { topics }) {
   onStep("accounting for topics and groups")
-  const snapshot = yield* readSnapshot(reader, topics.scope)
+  const snapshot = yield* session.readSnapshot(topics.scope)
   if (request.force) return { snapshot }
   yield* requireKnown(snapshot.groups)
   return { snapshot, topics: snapshot, findings: findNewTopics(topics, snapshot) }
@@ -28,19 +27,19 @@ export const takeSnapshot: Stage = Effect.fnUntraced(function*({ onStep, reader,
 
 /** The cuts that an interrupted command has yet to store. Their stranded records must stop this one before it acts. */
 const predictCuts = Effect.fnUntraced(
-  function*({ flow, reader, sender: { records } }: Promotion, { promoted }: TopicSnapshot) {
+  function*({ flow, session, sender: { records } }: Promotion, { promoted }: TopicSnapshot) {
     const names = new Set(toNames(promoted)).difference(new Set(listCurrentCuts(records).map(({ topic }) => topic)))
     if (names.size === 0) return []
     const uncut = listStoredTopics(flow, records).filter(({ source }) => names.has(source))
-    const { cutsOf } = yield* readMirroredTopics(reader.target, flow, uncut, records)
+    const { cutsOf } = yield* session.readCuts(uncut, records)
     return uncut.flatMap((topic) => cutsOf(topic, 0))
   }
 )
 
 /** After the cut, this finds the records of a producer that wrote just after the last check. */
 export const findStranded: Stage = Effect.fnUntraced(function*(promotion, { isRepeated, topics }) {
-  const { config, flow, reader, request, sender } = promotion
-  const { source } = yield* requireKnown(reader.clusters)
+  const { config, flow, session, request, sender } = promotion
+  const { source } = yield* session.clusters
   const inScope = [...topics.pending, ...topics.promoted].filter(isComparable)
   // A repeated command first finishes the interrupted one, so that the flow is fenced and the target is writable.
   const predicted = isRepeated === true && !request.dryRun ? [] : yield* predictCuts(promotion, topics)

@@ -5,11 +5,10 @@ import { makeCommand } from "../../mirror/state/commandRecords/commandText.ts"
 import type { TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import { type FlowTopic, toNames } from "../../mirror/tasks/failover/topicInventory.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../../mirror/state/findings/finding.ts"
-import { requireKnown } from "../../mirror/state/findings/observed.ts"
 import { pluralize } from "../../util/plural.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { VerifiedFlow, VerifiedPartition } from "../verify/report.ts"
-import { drain, verifyTopics } from "../../mirror/session/send/drain.ts"
+import { verifyTopics } from "../verifyTopics.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 
 /** Every process of the flow reads what is stored, so a long `--wait` stores its comparisons rarely. */
@@ -81,17 +80,17 @@ const isUncreated = ({ isStored, onSource, state }: FlowTopic): boolean =>
   !isStored && onSource === "present" && state === "mirroring"
 
 export const drainAndVerify: Stage = Effect.fnUntraced(function*(promotion, { baseline, topics: snapshot }) {
-  const { deadlineMs, flow, reader, request: { dryRun } } = promotion
+  const { deadlineMs, flow, session, request: { dryRun } } = promotion
   const topics = snapshot.pending.filter(({ onSource }) => onSource !== "deleted")
   if (topics.length === 0) return {}
-  const { source } = yield* requireKnown(reader.clusters)
+  const { source } = yield* session.clusters
   const canDrain = flow.enabled && !dryRun && topics.some(({ state }) => state === "mirroring")
   const verify = compare(promotion, topics, baseline !== undefined)
   // `verify` waits for a running flow. Its members may belong to a killed process, though, and then a backlog remains.
   const isLeftToFlow = !canDrain || (!topics.some(isUncreated) && (yield* hasActiveMembers(source, flow.groupId)))
   const first = isLeftToFlow ? yield* verify : null
   const drained = canDrain && (first === null || first.partitions.some(({ backlog }) => backlog > 0))
-  const errors = drained ? yield* drain(promotion, deadlineMs) : []
+  const errors = drained ? yield* promotion.sender.drain(promotion, deadlineMs) : []
   const verified = drained ? yield* verify : first
   const findings = [...findDifferences(snapshot, verified), ...findBacklog(snapshot, verified, dryRun), ...errors]
   return { drained, verified, findings }

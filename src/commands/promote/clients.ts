@@ -1,20 +1,18 @@
 /** The stages that check that the source's clients have stopped. */
 import { Duration, Effect } from "effect"
 import { type ClientActivity, findActiveClients } from "../../mirror/tasks/failover/activity.ts"
-import { listApplicationGroups } from "../../mirror/tasks/failover/groupInventory.ts"
-import { movesAnything, readTopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import { movesAnything } from "../../mirror/tasks/failover/snapshot.ts"
 import { QUIET_PERIOD, readSourceEnds } from "../../mirror/tasks/failover/sourceEnds.ts"
 import { isComparable } from "../../mirror/tasks/failover/topicInventory.ts"
-import { requireKnown } from "../../mirror/state/findings/observed.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 
 /** Lists the topics each time, because a producer may create a topic or a partition. */
-export const readActivity = Effect.fnUntraced(function*({ atStart, reader }: Promotion) {
-  const { source } = yield* requireKnown(reader.clusters)
-  const topics = yield* readTopicSnapshot(reader, atStart.scope)
+export const readActivity = Effect.fnUntraced(function*({ atStart, session }: Promotion) {
+  const { source } = yield* session.clusters
+  const topics = yield* session.readTopics(atStart.scope)
   const activity: ClientActivity = {
-    groups: yield* listApplicationGroups(reader, source),
+    groups: yield* session.readGroups("source"),
     ends: yield* readSourceEnds(source, topics.pending.filter(isComparable))
   }
   return { topics, activity }

@@ -3,8 +3,8 @@ import { Effect } from "effect"
 import { hasActiveMembers } from "../../kafka/group/groupType.ts"
 import { makeMovedRecord } from "../../mirror/state/commandRecords/movedGroups.ts"
 import type { ControlRecord } from "../../mirror/state/controlTopic/recordKind.ts"
-import { type ListedGroup, readGroupInventory } from "../../mirror/tasks/failover/groupInventory.ts"
-import { listMovingOffsets, movesAnything, type TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import type { ListedGroup } from "../../mirror/tasks/failover/groupInventory.ts"
+import { movesAnything, type TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import { toNames } from "../../mirror/tasks/failover/topicInventory.ts"
 import { aboutFlow, makeFinding } from "../../mirror/state/findings/finding.ts"
 import { requireKnown, toKnown } from "../../mirror/state/findings/observed.ts"
@@ -12,9 +12,9 @@ import { IN_FLIGHT } from "../../mirror/guarantees/offsets/bounds.ts"
 import { listFirst } from "../../util/text.ts"
 import { partitionIndexes, partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
-import { drain, isStalled } from "../../mirror/session/send/drain.ts"
 import type { Stage } from "./promotion.ts"
 import { pollForResult } from "../../kafka/wire/poll.ts"
+import { isStalled } from "../../mirror/session/stall.ts"
 
 const POLL_MS = 250
 
@@ -23,14 +23,14 @@ const POLL_MS = 250
  * it if not.
  */
 export const awaitMirror: Stage = Effect.fnUntraced(function*(promotion, { topics: { inventory, scope } }) {
-  const { deadlineMs, flow, onStep, onWait, reader, request } = promotion
+  const { deadlineMs, flow, onStep, onWait, session, request } = promotion
   if (scope.groups.size === 0 || !flow.enabled) return {}
   onStep("waiting until the records that the groups have read are mirrored")
-  const { source } = yield* requireKnown(reader.clusters)
+  const { source } = yield* session.clusters
   const topics = new Set(toNames(inventory.topics.filter(({ state }) => state === "mirroring")))
   let progress = { positions: "", sinceMs: yield* nowMs }
   const check = Effect.gen(function*() {
-    const { offsets } = yield* reader.passGroups({ topics, groups: scope.groups, commit: false })
+    const { offsets } = yield* session.readGroupOffsets({ topics, groups: scope.groups })
     const waiting = offsets.filter(({ isMirrored, reason }) => !isMirrored || (reason === IN_FLIGHT && !request.dryRun))
     if (waiting.length === 0) return {}
     if (request.dryRun) {
@@ -38,7 +38,7 @@ export const awaitMirror: Stage = Effect.fnUntraced(function*(promotion, { topic
       return { findings: [makeFinding("backlog-to-drain", aboutFlow(flow.name), message)] }
     }
     if (!(yield* hasActiveMembers(source, flow.groupId))) {
-      return { drained: true, findings: yield* drain(promotion, deadlineMs) }
+      return { drained: true, findings: yield* promotion.sender.drain(promotion, deadlineMs) }
     }
     const [positions, now] = [waiting.map(({ targetPosition }) => targetPosition).join(), yield* nowMs]
     if (positions !== progress.positions) progress = { positions, sinceMs: now }
@@ -50,11 +50,10 @@ export const awaitMirror: Stage = Effect.fnUntraced(function*(promotion, { topic
 })
 
 /** The result replaces the snapshot's groups, so the findings describe what was committed. */
-export const moveGroups: Stage = Effect.fnUntraced(function*({ onStep, reader }, { snapshot }) {
+export const moveGroups: Stage = Effect.fnUntraced(function*({ onStep, sender }, { snapshot }) {
   if (snapshot === undefined || !movesAnything(snapshot)) return {}
   onStep("moving the groups")
-  const { source } = yield* requireKnown(reader.clusters)
-  const groups = yield* readGroupInventory(reader, source, listMovingOffsets(snapshot), true)
+  const groups = yield* sender.commitGroups(snapshot)
   return { groupsMoved: true, snapshot: { ...snapshot, groups: toKnown(groups) } }
 })
 
@@ -88,10 +87,7 @@ export const storeMoves: Stage = Effect.fnUntraced(function*({ onStep, sender },
  * stopped. It may also write records that the group has read and the source has since deleted, which no comparison waits for.
  * Either would make the group read records again, so its offsets are translated once more.
  */
-export const advanceGroups: Stage = Effect.fnUntraced(function*({ flow, reader }, { snapshot }) {
-  if (snapshot === undefined || !flow.offsets.map) return {}
-  const { groups, groupTopics, topics } = listMovingOffsets(snapshot)
-  if (topics.size > 0) yield* reader.passGroups({ topics, groups: null, commit: true, policy: "forward" })
-  if (groups.size > 0) yield* reader.passGroups({ topics: groupTopics, groups, commit: true, policy: "forward" })
+export const advanceGroups: Stage = Effect.fnUntraced(function*({ flow, sender }, { snapshot }) {
+  if (snapshot !== undefined && flow.offsets.map) yield* sender.advanceGroups(snapshot)
   return {}
 })

@@ -1,20 +1,20 @@
 /** Connects to the flows that a `promote` command selects, and determines its scope in each. Changes nothing. */
 import { Effect } from "effect"
 import { listDirections } from "../../config/reverseFlow.ts"
-import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
 import { type CommandWords, makeCommand } from "../../mirror/state/commandRecords/commandText.ts"
-import { CommandError, openSender } from "../../mirror/state/commandRecords/sender.ts"
+import { CommandError, refuse } from "../../mirror/state/commandRecords/sender.ts"
 import { DirectionRecord } from "../../mirror/state/commandRecords/controlRecords.ts"
 import { isInScope } from "../../mirror/tasks/failover/scope.ts"
 import { listScopeTopics, type TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
-import { openReader, openTargetReader } from "../../mirror/session/openReader.ts"
 import { makeFileFilter } from "../../mirror/state/topics/naming.ts"
 import { beginRun, type WatchedRun } from "../commandRun.ts"
-import { refuse, selectFlows, unknownTopicError } from "../operate/selection.ts"
+import { selectFlows, unknownTopicError } from "../operate/selection.ts"
 import type { ComparisonCache, Promotion } from "./promotion.ts"
 import type { PromoteRequest } from "./report.ts"
 import { filterByPattern, namesGroups, resolveScope } from "./resolveScope.ts"
 import { makeAdvisedError } from "../../mirror/state/findings/remedy.ts"
+import { openSession, openTargetSession } from "../../mirror/session/flowSession.ts"
 
 export interface PromoteCommand extends Pick<Promotion, "config" | "deadlineMs" | "request"> {
   readonly onProgress: (line: string) => void
@@ -22,9 +22,9 @@ export interface PromoteCommand extends Pick<Promotion, "config" | "deadlineMs" 
   readonly comparisons: Map<string, ComparisonCache>
 }
 
-const connect = (config: ResolvedConfig, flow: ResolvedFlow, { force }: PromoteRequest) =>
-  force ? openTargetReader(config, flow, "--force does not contact it") : Effect.mapError(
-    openReader(config, flow),
+const connect = (run: WatchedRun, { force }: PromoteRequest) =>
+  force ? openTargetSession(run, "--force does not contact it") : Effect.mapError(
+    openSession(run),
     (error) =>
       error._tag === "ClusterUnusable" && error.end === "source"
         ? new CommandError({ what: `${error.message}. If the source is down, use promote --force` })
@@ -69,10 +69,10 @@ const isAffected = (command: PromoteCommand, snapshot: TopicSnapshot): Effect.Ef
 }
 
 const openPromotion = Effect.fnUntraced(function*(command: PromoteCommand, run: WatchedRun) {
-  const { config, deadlineMs, request } = command
-  const { flow, onWait } = run
-  const reader = yield* connect(config, flow, request)
-  const { atStart, groupMove } = yield* resolveScope(reader, request)
+  const { deadlineMs, request } = command
+  const { flow } = run
+  const session = yield* connect(run, request)
+  const { atStart, groupMove } = yield* resolveScope(session, request)
   if (!(yield* isAffected(command, atStart)) && groupMove === null) return []
   // A first start is the job of `run`, which may have to import MirrorMaker 2's offsets.
   if (atStart.records.size === 0 || (request.force && atStart.pending.length === 0)) {
@@ -81,10 +81,10 @@ const openPromotion = Effect.fnUntraced(function*(command: PromoteCommand, run: 
         `"${flow.target}" has no readable control records of flow ${flow.name}: run the flow first. If it has run, check its name and the ACLs of its control topic`
     })
   }
-  const sender = yield* openSender(reader, flow.name, onWait)
+  const sender = yield* session.openSender
   const comparisons = command.comparisons.get(flow.name) ?? { unsaved: new Map(), storedAtMs: -Infinity }
   command.comparisons.set(flow.name, comparisons)
-  const promotion: Promotion = { ...run, request, deadlineMs, reader, sender, comparisons, atStart, groupMove }
+  const promotion: Promotion = { ...run, request, deadlineMs, session, sender, comparisons, atStart, groupMove }
   return [promotion]
 })
 

@@ -6,28 +6,32 @@ import { Effect } from "effect"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { isActiveClient } from "../../mirror/tasks/failover/activity.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
-import { blockSource, copyAcls, unblockSourceAtEnd, unblockTarget } from "./access.ts"
+import { blockSource, releaseSubjects, restoreAcls, unblockSourceAtEnd, unblockTarget } from "./access.ts"
 import { checkTarget, findStranded, takeSnapshot } from "./account.ts"
 import { drainAndVerify } from "./catchUp.ts"
 import { checkClients, confirmQuiet, recheckClients } from "./clients.ts"
-import { findDeletedKeys, syncConfigs } from "./sync.ts"
+import { checkGaps, findDeletedKeys, syncAccess, syncTopics } from "./sync.ts"
 import { listOpenTransactions, readTarget, recallGroupsAhead, refusePadding } from "./forced.ts"
-import { checkGaps } from "../../mirror/session/send/gaps.ts"
 import { advanceGroups, awaitMirror, moveGroups, storeMoves } from "./moveGroups.ts"
 import type { PromoteCommand } from "./open.ts"
-import { runPhases } from "./phases.ts"
+import { promoteFlows } from "./phases.ts"
 import { promoteTopics } from "./promoteTopics.ts"
 import type { Phase } from "./promotion.ts"
 import type { PromoteReport, PromoteRequest } from "./report.ts"
-import { restoreAcls } from "../../mirror/session/send/restoreAcls.ts"
 import { checkReturning, forgetMoves, returnGroups } from "./returnGroups.ts"
-import { copySchemas, releaseSubjects } from "../../mirror/session/send/schemas.ts"
 import { recallVerdict } from "./serviceVerdict.ts"
 import { awaitClients, findLasting } from "./wait.ts"
 import type { CommandError } from "../../mirror/state/commandRecords/sender.ts"
 
 /** Brings the target up to date, as the running flow would. A dry run only compares. */
-const CATCH_UP: Phase = [checkGaps, syncConfigs, copySchemas, copyAcls, drainAndVerify, findDeletedKeys]
+const CATCH_UP: Phase = [
+  checkGaps,
+  syncTopics("configs"),
+  syncTopics("schemas"),
+  syncAccess,
+  drainAndVerify,
+  findDeletedKeys
+]
 
 const CHECKS: ReadonlyArray<Phase> = [
   [checkTarget, findStranded, checkReturning, checkClients],
@@ -72,9 +76,9 @@ const FORCED_DRY_RUN: Phase = [
 const promoteOnceStopped = Effect.fnUntraced(function*(command: PromoteCommand, phases: ReadonlyArray<Phase>) {
   const { deadlineMs, onProgress, request } = command
   for (let isFirst = true;; isFirst = false) {
-    const waited = yield* runPhases(command, [isFirst ? BEFORE_WAITING : [], [awaitClients]], { isWaiting: true })
+    const waited = yield* promoteFlows(command, [isFirst ? BEFORE_WAITING : [], [awaitClients]], { isWaiting: true })
     if (!waited.ok) return waited
-    const report = yield* runPhases(command, phases)
+    const report = yield* promoteFlows(command, phases)
     const hasChanged = report.flows.some(({ groupsMoved }) => groupsMoved)
     if (hasChanged || !report.flows.some(({ findingDetails }) => findingDetails.some(isActiveClient))) return report
     if ((yield* nowMs) < deadlineMs) continue
@@ -92,7 +96,7 @@ export const promoteService = Effect.fnUntraced(function*(
   const { dryRun, force, waitMs } = request
   const deadlineMs = (yield* nowMs) + (waitMs ?? Infinity)
   const command: PromoteCommand = { config, request, onProgress, deadlineMs, comparisons: new Map() }
-  if (force) return yield* runPhases(command, [dryRun ? FORCED_DRY_RUN : FORCED])
+  if (force) return yield* promoteFlows(command, [dryRun ? FORCED_DRY_RUN : FORCED])
   const phases = dryRun ? [CHECKS.flat()] : PLANNED
-  return yield* waitMs === undefined ? runPhases(command, phases) : promoteOnceStopped(command, phases)
+  return yield* waitMs === undefined ? promoteFlows(command, phases) : promoteOnceStopped(command, phases)
 })

@@ -11,7 +11,6 @@ import { topicIdOf } from "../../mirror/guarantees/offsets/laneRecords.ts"
 import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
 import { listTopics } from "../../util/plural.ts"
 import { makeFindingsRecords } from "./earlierFindings.ts"
-import { handOver } from "../../mirror/session/send/handOver.ts"
 import type { Stage } from "./promotion.ts"
 import { collectFindings } from "./summary.ts"
 
@@ -29,14 +28,14 @@ const findInterference = ({ pending, promoted, records }: TopicSnapshot, now: Co
 }
 
 export const promoteTopics: Stage = (promotion, before) => {
-  const { atStart, flow, reader: { clusters, target }, request, sender } = promotion
+  const { atStart, flow, request, sender, session: { sourceOutage } } = promotion
   const { baseline, topics, verified } = before
-  const selection = { target, sender, topics: listScopeTopics(topics), isWholeFlow: topics.scope.topics === null }
+  const selection = { topics: listScopeTopics(topics), isWholeFlow: topics.scope.topics === null }
   if (selection.topics.length === 0 && !selection.isWholeFlow) return Effect.succeed({})
   // A forced promotion has no snapshot yet.
-  const outage = findOutage({ flow, sourceOutage: clusters.isKnown ? null : clusters.reason })
+  const outage = findOutage({ flow, sourceOutage })
   const findings = [...outage, ...collectFindings(promotion, before)]
-  return handOver(promotion, {
+  return sender.handOver({
     ...selection,
     // A comparison that failed may hide a backlog.
     sourceEnds: verified?.equal === true && baseline !== undefined ? baseline.ends.high : new Map(),

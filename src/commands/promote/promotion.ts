@@ -1,14 +1,14 @@
 /** The promotion of one flow: what its stages are given, and what they return. */
-import type { Effect, Scope } from "effect"
-import type { CommandSender } from "../../mirror/state/commandRecords/sender.ts"
+import type { FlowSender } from "../../mirror/session/flowSender.ts"
+import type { FlowSession } from "../../mirror/session/flowSession.ts"
+import type { RecoveryPoint } from "../../mirror/session/read/recoveryPoints.ts"
 import type { ClientActivity } from "../../mirror/tasks/failover/activity.ts"
-import type { FlowReader } from "../../mirror/tasks/failover/reader.ts"
 import type { FailoverSnapshot, TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import type { Finding } from "../../mirror/state/findings/finding.ts"
 import type { WatchedRun } from "../commandRun.ts"
+import type { PhaseOf, StageOf } from "../runner.ts"
 import type { VerifiedFlow } from "../verify/report.ts"
-import type { GroupMove, PromotedFlow, PromoteRequest, RecoveryPoint } from "./report.ts"
-import type { CommandFailure } from "../../mirror/session/errors.ts"
+import type { GroupMove, PromotedFlow, PromoteRequest } from "./report.ts"
 
 /** What the comparisons of one command share, also across the rounds of `--wait`. */
 export interface ComparisonCache {
@@ -21,8 +21,8 @@ export interface Promotion extends WatchedRun {
   readonly request: PromoteRequest
   /** When `--wait` ends. Infinity without it. */
   readonly deadlineMs: number
-  readonly reader: FlowReader
-  readonly sender: CommandSender
+  readonly session: FlowSession
+  readonly sender: FlowSender
   readonly comparisons: ComparisonCache
   /** The topics and control records when the command began. */
   readonly atStart: TopicSnapshot
@@ -57,11 +57,6 @@ export interface PromotionOutcome {
   readonly lastReport?: PromotedFlow["lastReport"]
 }
 
-/** Returns what it has learned. Its findings are added to the earlier ones, and its other fields replace theirs. */
-export type Stage = (
-  promotion: Promotion,
-  before: PromotionOutcome
-) => Effect.Effect<Partial<PromotionOutcome>, CommandFailure, Scope.Scope>
+export type Stage = StageOf<Promotion, PromotionOutcome>
 
-/** Stages that run one after the other, whatever they find, until one fails. */
-export type Phase = ReadonlyArray<Stage>
+export type Phase = PhaseOf<Promotion, PromotionOutcome>

@@ -1,5 +1,6 @@
 /** The request and the result of `onceover promote`. The result is the JSON document of --json. */
 import type { GroupKind } from "../../kafka/admin/groupOffsets.ts"
+import type { RecoveryPoint } from "../../mirror/session/read/recoveryPoints.ts"
 import type { FindingCode } from "../../mirror/state/findings/catalog.ts"
 import type { ReportedFindings } from "../../mirror/state/findings/verdict.ts"
 import type { OffsetRow } from "../offsets.ts"
@@ -19,19 +20,6 @@ export interface PromoteRequest extends Selection {
   readonly waitMs?: number | undefined
   readonly force: boolean
   readonly dryRun: boolean
-}
-
-/** What the target alone shows about a source partition. Null means unknown. */
-export interface RecoveryPoint {
-  readonly topic: string
-  readonly partition: number
-  /** The highest source offset that was mirrored. Later records exist only on the source. */
-  readonly lastOffset: number | null
-  /** The timestamp of the last mirrored record on the target, in ISO 8601. */
-  readonly lastTimestamp: string | null
-  /** Offsets that the source had at `lagAt` and that were not mirrored. */
-  readonly lag: number | null
-  readonly lagAt: string | null
 }
 
 /** When the flow's leader last stored what it knew. Times are on its clock, in ISO 8601. */

@@ -1,30 +1,24 @@
 /** Determines what a `promote` command covers in one flow. */
 import { Effect } from "effect"
 import { compilePatterns } from "../../config/pattern.ts"
+import type { FlowSession } from "../../mirror/session/flowSession.ts"
+import { findEarlierPauses } from "../../mirror/state/commandRecords/flowCommands.ts"
 import { hasMoveEnded, readMovedGroups } from "../../mirror/state/commandRecords/movedGroups.ts"
-import { listApplicationGroups, listTopicsOf } from "../../mirror/tasks/failover/groupInventory.ts"
-import type { FlowReader } from "../../mirror/tasks/failover/reader.ts"
+import { listTopicsOf } from "../../mirror/tasks/failover/groupInventory.ts"
 import { type FailoverScope, WHOLE_FLOW } from "../../mirror/tasks/failover/scope.ts"
-import {
-  applyScope,
-  listMovingOffsets,
-  readTopicSnapshot,
-  type TopicSnapshot
-} from "../../mirror/tasks/failover/snapshot.ts"
+import { applyScope, listMovingOffsets, type TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import { toNames } from "../../mirror/tasks/failover/topicInventory.ts"
-import { requireKnown } from "../../mirror/state/findings/observed.ts"
 import { listStoredTopics } from "../../mirror/state/topics/storedTopics.ts"
-import { findEarlierPauses, readMirroredTopics } from "../../mirror/session/read/mirroredTopics.ts"
 import type { GroupMove, PromoteRequest } from "./report.ts"
 
 /** An earlier release stored only a pause. A topic that has its own records on the target since then was promoted. */
-const findPromoted = Effect.fnUntraced(function*({ flow, target }: FlowReader, snapshot: TopicSnapshot) {
-  const { pending, records } = snapshot
+const findPromoted = Effect.fnUntraced(function*(session: FlowSession, snapshot: TopicSnapshot) {
+  const { flow, pending, records } = snapshot
   const promoted = new Set(toNames(snapshot.promoted))
   const paused = new Set(toNames(pending).filter(findEarlierPauses(records)))
   if (paused.size === 0) return promoted
   const candidates = listStoredTopics(flow, records).filter(({ source }) => paused.has(source))
-  const { cutsOf, hasOwnRecords } = yield* readMirroredTopics(target, flow, candidates, records)
+  const { cutsOf, hasOwnRecords } = yield* session.readCuts(candidates, records)
   for (const cut of candidates.flatMap((topic) => cutsOf(topic, 0))) {
     if (yield* hasOwnRecords(cut)) promoted.add(cut.topic)
   }
@@ -47,19 +41,18 @@ const resolveTopics = (request: PromoteRequest, { flow, inventory }: TopicSnapsh
 }
 
 const resolveGroups = Effect.fnUntraced(
-  function*(reader: FlowReader, request: PromoteRequest, snapshot: TopicSnapshot) {
+  function*(session: FlowSession, request: PromoteRequest, snapshot: TopicSnapshot) {
     if (!namesGroups(request) || snapshot.inventory.topics.length === 0) return null
-    const { groupPattern, groups: names = [], to = reader.flow.target } = request
-    const { source } = yield* requireKnown(reader.clusters)
+    const { groupPattern, groups: names = [], to = snapshot.flow.target } = request
     const { groupTopics } = listMovingOffsets(snapshot)
-    const reading = (yield* listApplicationGroups(reader, source))
+    const reading = (yield* session.readGroups("source"))
       .filter((group) => group.exclusion === null && !listTopicsOf(group).isDisjointFrom(groupTopics))
     const moved = readMovedGroups(snapshot.records)
     const known = [...new Set([...reading.map(({ id }) => id), ...moved.keys()])]
     const named = [...new Set([...known.filter((id) => names.includes(id)), ...filterByPattern(groupPattern, known)])]
       .sort()
     if (named.length === 0) return null
-    const isBack = to !== reader.flow.target
+    const isBack = to !== snapshot.flow.target
     const needsAnotherMove = (id: string): boolean =>
       reading.some((group) =>
         group.id === id &&
@@ -75,9 +68,9 @@ const resolveGroups = Effect.fnUntraced(
   }
 )
 
-export const resolveScope = Effect.fnUntraced(function*(reader: FlowReader, request: PromoteRequest) {
-  const whole = yield* readTopicSnapshot(reader, WHOLE_FLOW)
-  const groupMove = yield* resolveGroups(reader, request, whole)
+export const resolveScope = Effect.fnUntraced(function*(session: FlowSession, request: PromoteRequest) {
+  const whole = yield* session.readTopics(WHOLE_FLOW)
+  const groupMove = yield* resolveGroups(session, request, whole)
   const forward = groupMove?.isBack === false ? groupMove : null
   const scope: FailoverScope = {
     topics: resolveTopics(request, whole),
@@ -86,6 +79,6 @@ export const resolveScope = Effect.fnUntraced(function*(reader: FlowReader, requ
     hasOtherFlows: request.flow === null
   }
   // A repeated --force reports on all its topics again.
-  const promoted = request.force ? new Set<string>() : yield* findPromoted(reader, applyScope(whole, scope))
+  const promoted = request.force ? new Set<string>() : yield* findPromoted(session, applyScope(whole, scope))
   return { atStart: applyScope(whole, { ...scope, promoted }), groupMove }
 })

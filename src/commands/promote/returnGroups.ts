@@ -5,25 +5,22 @@ import { readMovedGroups } from "../../mirror/state/commandRecords/movedGroups.t
 import { CommandError } from "../../mirror/state/commandRecords/sender.ts"
 import { MovedGroupRecord } from "../../mirror/state/commandRecords/controlRecords.ts"
 import { findActiveGroups } from "../../mirror/tasks/failover/activity.ts"
-import { listApplicationGroups, type ListedGroup, listTopicsOf } from "../../mirror/tasks/failover/groupInventory.ts"
+import { type ListedGroup, listTopicsOf } from "../../mirror/tasks/failover/groupInventory.ts"
 import { listLateCommits } from "../../mirror/tasks/failover/groupMoves.ts"
 import { QUIET_PERIOD } from "../../mirror/tasks/failover/sourceEnds.ts"
 import { isPromoted, toNames } from "../../mirror/tasks/failover/topicInventory.ts"
 import { aboutGroup, type Finding, makeFinding } from "../../mirror/state/findings/finding.ts"
-import { requireKnown } from "../../mirror/state/findings/observed.ts"
-import { openFlow } from "../../mirror/session/offsets/openFlow.ts"
 import { listTopics } from "../../util/plural.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { OffsetRow } from "../offsets.ts"
-import { translateGroupBack } from "../../mirror/session/offsets/groupsBack.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 import { makeAdvisedError } from "../../mirror/state/findings/remedy.ts"
 
 const listReturning = ({ groupMove }: Promotion): ReadonlyArray<string> =>
   groupMove?.isBack === true ? groupMove.groups : []
 
-const listOnTarget = ({ reader }: Promotion, ids: ReadonlyArray<string>) =>
-  Effect.map(listApplicationGroups(reader, reader.target), (all) => all.filter(({ id }) => ids.includes(id)))
+const listOnTarget = ({ session }: Promotion, ids: ReadonlyArray<string>) =>
+  Effect.map(session.readGroups("target"), (all) => all.filter(({ id }) => ids.includes(id)))
 
 /** The source lacks the records that were produced to a promoted topic since. */
 const assertMirroring = ({ atStart: { inventory }, config, flow }: Promotion, group: ListedGroup) => {
@@ -70,9 +67,9 @@ const reportAbsent = ({ flow }: Promotion, group: string): Finding =>
 
 /** A reset on the target is carried back, unless the group has also gone on consuming on the source. */
 const translateBack = Effect.fnUntraced(function*(promotion: Promotion, commit: boolean) {
-  const { atStart, config, flow, reader } = promotion
-  const opened = yield* openFlow(config, flow)
-  const onSource = yield* listApplicationGroups(reader, (yield* requireKnown(reader.clusters)).source)
+  const { atStart, flow, session } = promotion
+  const offsets = yield* session.openOffsets()
+  const onSource = yield* session.readGroups("source")
   const moved = readMovedGroups(atStart.records)
   const onTarget = yield* listOnTarget(promotion, listReturning(promotion))
   const findings = yield* Effect.forEach(onTarget, ({ id }) => {
@@ -80,7 +77,8 @@ const translateBack = Effect.fnUntraced(function*(promotion: Promotion, commit: 
     const rewind = !onSource.some((group) =>
       group.id === id && listLateCommits(group, atMove, new Set(atMove.keys())).length > 0
     )
-    return Effect.map(translateGroupBack(opened, id, commit, { rewind }), (rows) => assessReturn(flow.source, id, rows))
+    const translate = offsets.translate({ kind: "group", group: id, reverse: true, commit, rewind })
+    return Effect.map(translate, (rows) => assessReturn(flow.source, id, rows))
   })
   const absent = new Set(listReturning(promotion)).difference(new Set(onTarget.map(({ id }) => id)))
   return [...findings.flat(), ...[...absent].map((id) => reportAbsent(promotion, id))]

@@ -1,5 +1,6 @@
 /** Turns the outcome of one flow's promotion into its report. */
 import type { ResolvedFlow } from "../../config/types.ts"
+import { toFailures } from "../../mirror/session/errors.ts"
 import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
 import { readMovedGroups } from "../../mirror/state/commandRecords/movedGroups.ts"
 import { listFindings } from "../../mirror/tasks/failover/assess.ts"
@@ -9,20 +10,14 @@ import { type FailoverSnapshot, listScopeTopics, type TopicSnapshot } from "../.
 import { isPromoted, toNames } from "../../mirror/tasks/failover/topicInventory.ts"
 import { CATALOG } from "../../mirror/state/findings/catalog.ts"
 import type { Finding } from "../../mirror/state/findings/finding.ts"
-import { type FindingPolicy, reportFindings } from "../../mirror/state/findings/verdict.ts"
+import { reportFindings } from "../../mirror/state/findings/verdict.ts"
 import { identifyFinding } from "../../mirror/tasks/readiness/verdict.ts"
 import { toRow } from "../../mirror/tasks/sync/offsetRow.ts"
-import { toFailures } from "../commandRun.ts"
+import { policyOf } from "../runner.ts"
 import { listChecklist } from "./checklist.ts"
 import { listEarlierFindings } from "./earlierFindings.ts"
 import type { Promotion, PromotionOutcome } from "./promotion.ts"
 import type { PromotedFlow } from "./report.ts"
-
-export const policyOf = ({ flow, request }: Pick<Promotion, "flow" | "request">): FindingPolicy => ({
-  isStrict: flow.control.isFailoverStrict,
-  allowed: request.allow ?? [],
-  isForced: request.force
-})
 
 /** A dry run does not drain the flow, so it can only note what may clear by that. */
 export const collectFindings = (

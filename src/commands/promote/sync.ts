@@ -1,30 +1,24 @@
-/** The stages that bring the target's topic configs up to date, and compare the keys of compacted topics. */
+/** The stages that do the flow's periodic tasks once more. The snapshot reports what is left. */
 import { Effect } from "effect"
-import { applyPendingConfigs } from "../../mirror/tasks/failover/configs.ts"
-import { isComparable } from "../../mirror/tasks/failover/topicInventory.ts"
-import { requireKnown } from "../../mirror/state/findings/observed.ts"
-import { compareDoubtfulKeys } from "../../mirror/session/keys/compareKeys.ts"
+import { movesAnything } from "../../mirror/tasks/failover/snapshot.ts"
+import { asFindings } from "../runner.ts"
 import type { Stage } from "./promotion.ts"
 
-/** Precedes the drain, because the last records may need a raised limit. The snapshot reports what is left. */
-export const syncConfigs: Stage = Effect.fnUntraced(function*(promotion, { topics: { pending } }) {
-  const { config, flow, onStep, reader, request, sender } = promotion
-  if (request.dryRun || !flow.enabled || pending.length === 0) return {}
-  const context = { config, flow, records: yield* sender.read, topics: pending.filter(isComparable) }
-  const clusters = yield* requireKnown(reader.clusters)
-  yield* applyPendingConfigs(context, clusters, { store: sender.write, onChange: onStep })
-  return {}
-})
+export const checkGaps: Stage = ({ flow, request, sender }, { topics }) =>
+  flow.enabled && topics.pending.length > 0 ? asFindings(sender.checkGaps(topics, request)) : Effect.succeed({})
 
-export const findDeletedKeys: Stage = Effect.fnUntraced(function*(promotion, { topics }) {
-  const { reader, request, sender } = promotion
+/** Precedes the drain, because the last records may need a raised limit or a new schema. */
+export const syncTopics = (part: "configs" | "schemas"): Stage => ({ flow, request, sender }, { topics }) =>
+  request.dryRun || !flow.enabled || topics.pending.length === 0
+    ? Effect.succeed({})
+    : asFindings(sender.sync(part, topics))
+
+export const syncAccess: Stage = ({ request, sender }, { topics }) =>
+  request.dryRun || !movesAnything(topics) ? Effect.succeed({}) : asFindings(sender.sync("acls", topics))
+
+export const findDeletedKeys: Stage = Effect.fnUntraced(function*({ request, sender, session }, { topics }) {
   if (topics.pending.length === 0) return {}
-  const parts = { ...promotion, clusters: yield* requireKnown(reader.clusters) }
-  const { checks, findings } = yield* compareDoubtfulKeys(
-    parts,
-    yield* sender.read,
-    topics.pending.filter(isComparable)
-  )
+  const { checks, findings } = yield* session.compareKeys(topics, yield* sender.read)
   if (!request.dryRun && checks.length > 0) yield* sender.write(checks)
   return { findings, topics: { ...topics, scope: { ...topics.scope, areKeysCompared: true } } }
 })

@@ -4,7 +4,7 @@
  */
 import { Effect, FiberSet } from "effect"
 import { findActiveClients, findActiveGroups } from "../../mirror/tasks/failover/activity.ts"
-import { type FailoverSnapshot, movesAnything, readSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
+import { type FailoverSnapshot, movesAnything } from "../../mirror/tasks/failover/snapshot.ts"
 import { listFirst } from "../../util/text.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { drainAndVerify } from "./catchUp.ts"
@@ -15,7 +15,7 @@ import type { Finding } from "../../mirror/state/findings/finding.ts"
 import { requireKnown } from "../../mirror/state/findings/observed.ts"
 import { mustStop } from "../../mirror/state/findings/verdict.ts"
 import { forecastFindings } from "../../mirror/tasks/failover/forecast.ts"
-import { policyOf } from "./summary.ts"
+import { policyOf } from "../runner.ts"
 
 const POLL_MS = 500
 /** How long the topics must not grow. The promotion's own checks add to it. */
@@ -33,7 +33,7 @@ const listCommitting = Effect.fnUntraced(function*(promotion: Promotion, snapsho
 
 /** Returns the findings that will remain once the clients have stopped, and warns of those that may. */
 export const findLasting: Stage = Effect.fnUntraced(function*(promotion, { topics }) {
-  const snapshot = yield* readSnapshot(promotion.reader, topics.scope)
+  const snapshot = yield* promotion.session.readSnapshot(topics.scope)
   const stops = (finding: Finding): boolean => mustStop(policyOf(promotion), [finding])
   const refusesGroup = forecastFindings(snapshot).lasting.some((one) => one.subject.kind === "group" && stops(one))
   const { lasting, likely } = forecastFindings(snapshot, refusesGroup ? yield* listCommitting(promotion, snapshot) : [])

@@ -2,29 +2,21 @@
 import { Effect } from "effect"
 import { whyIrreversible } from "../../config/reverseFlow.ts"
 import { makeCommand } from "../../mirror/state/commandRecords/commandText.ts"
+import { findReplay } from "../../mirror/state/commandRecords/replays.ts"
 import { CommandError, nameProcesses } from "../../mirror/state/commandRecords/sender.ts"
-import type { ControlRecord } from "../../mirror/state/controlTopic/recordKind.ts"
 import { findActiveProducers, QUIET_PERIOD, readSourceEnds } from "../../mirror/tasks/failover/sourceEnds.ts"
 import { countStranded, findCompacted } from "../../mirror/tasks/failover/stranded.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../mirror/state/findings/finding.ts"
 import { observe } from "../../mirror/state/findings/observed.ts"
-import { listTopicReplays } from "../../mirror/flow/startReplays.ts"
+import { listSourcePartitions } from "../../mirror/state/topics/selectTopics.ts"
+import { SECOND_FLOW } from "../../mirror/state/topics/withheldTopics.ts"
 import { pluralize } from "../../util/plural.ts"
-import { verifyTopics } from "../../mirror/session/send/drain.ts"
-import { readDirections } from "../../mirror/session/read/openings.ts"
+import { verifyTopics } from "../verifyTopics.ts"
 import { checkOppositeFlow } from "./oppositeFlow.ts"
 import { listOpening, type ReversalPlan } from "./plan.ts"
-import type { StrandedPartition } from "./report.ts"
-import { type Reversal, SECOND_FLOW } from "./reversal.ts"
+import type { Reversal, ReversalStage } from "./reversal.ts"
 import { judgeStranded } from "./strandedFindings.ts"
 import { listStoppedReaders, listStrandedReaders } from "./strandedReaders.ts"
-import { checkTopicChanges } from "./topicChanges.ts"
-
-export interface ReversalChecks {
-  readonly findings: ReadonlyArray<Finding>
-  readonly stranded: ReadonlyArray<StrandedPartition>
-  readonly keyChecks?: ReadonlyArray<ControlRecord>
-}
 
 const checkFlow = Effect.fnUntraced(function*({ flow, sender }: Reversal) {
   yield* sender.assertSupported
@@ -43,8 +35,8 @@ const checkFlow = Effect.fnUntraced(function*({ flow, sender }: Reversal) {
 export const findWaitingReplays = (
   { continued, inventory: { file, flow, records } }: ReversalPlan
 ): ReadonlyArray<Finding> =>
-  listTopicReplays(records, continued).filter(({ replay }) => replay.start === null).map((
-    { topic: { source: topic } }
+  continued.filter((topic) => listSourcePartitions(topic).some((at) => findReplay(records, at)?.start === null)).map((
+    { source: topic }
   ) =>
     makeFinding("replay-waiting", aboutTopic(topic), `${topic} has a replay that has not started`, {
       remedies: [{
@@ -58,13 +50,13 @@ export const findWaitingReplays = (
 export const checkProducers = ({ clusters, flow }: Reversal, { continued, inventory }: ReversalPlan) =>
   Effect.map(readSourceEnds(clusters.source, continued), (now) => findActiveProducers(flow.source, inventory.ends, now))
 
-const checkStranded = Effect.fnUntraced(function*(reversal: Reversal, { continued, inventory }: ReversalPlan) {
-  const { clusters: { source, target }, flow, request } = reversal
+export const checkStranded: ReversalStage = Effect.fnUntraced(function*(reversal) {
+  const { clusters: { source, target }, flow, plan: { continued, inventory }, request, sender, session } = reversal
   const counts = yield* countStranded(source, continued, inventory.records)
   const stranded = counts.filter(({ records }) => records > 0).map(({ expired: _, ...partition }) => partition)
   const names = [...new Set(stranded.map(({ topic }) => topic))]
   const compacted = names.length === 0 ? [] : yield* findCompacted([source, target], names)
-  const directions = yield* readDirections(reversal, inventory, continued)
+  const directions = yield* session.readOpenings(inventory, continued, yield* sender.read)
   const readers = request.stranded === "leave" ? [] : yield* listStoppedReaders(reversal, stranded, directions)
   // These only add notes, so a cluster that cannot list its groups does not stop the command.
   const oldReaders = yield* observe(listStrandedReaders(reversal, stranded))
@@ -73,13 +65,13 @@ const checkStranded = Effect.fnUntraced(function*(reversal: Reversal, { continue
 })
 
 /** Records of another producer before the cut are not mirrored back, and a failback moves groups past them. */
-const checkTargetOnlyRecords = Effect.fnUntraced(function*(reversal: Reversal, { continued }: ReversalPlan) {
-  const { source, target } = reversal.flow
+export const checkTargetOnlyRecords: ReversalStage = Effect.fnUntraced(function*(reversal) {
+  const { flow: { source, target }, plan: { continued } } = reversal
   const verified = yield* verifyTopics(reversal, new Set(continued.map((topic) => topic.source)), { stores: false })
   const problem = verified?.problem ?? verified?.partitions.find((one) => one.problem !== null)?.problem ?? null
   if (problem !== null) return yield* new CommandError({ what: `could not compare the clusters: ${problem}` })
   const affected = verified?.partitions.filter(({ foreign }) => foreign > 0) ?? []
-  return [...Map.groupBy(affected, ({ sourceTopics }) => sourceTopics.join())].map(([topic, partitions]) => {
+  const findings = [...Map.groupBy(affected, ({ sourceTopics }) => sourceTopics.join())].map(([topic, partitions]) => {
     const records = partitions.reduce((sum, { foreign }) => sum + foreign, 0)
     const count = pluralize(records, "record")
     const message =
@@ -87,26 +79,22 @@ const checkTargetOnlyRecords = Effect.fnUntraced(function*(reversal: Reversal, {
     const text = `If the applications need them after a failback, produce them again on "${target}"`
     return makeFinding("target-only-records", aboutTopic(topic), message, { records, remedies: [{ text }] })
   })
+  return { findings }
 })
 
-/** The later checks read records, so they run only if the earlier ones have found no problem. */
-export const checkReversal = Effect.fnUntraced(function*(reversal: Reversal, plan: ReversalPlan) {
+/** Reads no records. */
+export const checkReversible: ReversalStage = Effect.fnUntraced(function*(reversal) {
+  const { onStep, plan } = reversal
   const ofFlow = yield* checkFlow(reversal)
-  if (ofFlow.length > 0) return { findings: ofFlow, stranded: [] }
-  reversal.onStep("checking the topics")
+  if (ofFlow.length > 0) return { findings: ofFlow }
+  onStep("checking the topics")
   const opening = [...listOpening(plan), ...plan.adopted]
   const [ofOpposite] = yield* Effect.all([checkOppositeFlow(reversal, opening), Effect.sleep(QUIET_PERIOD)], {
     concurrency: 2
   })
-  const early = [...ofOpposite, ...findWaitingReplays(plan), ...yield* checkProducers(reversal, plan)]
-  if (plan.continued.length === 0 || early.some(({ severity }) => severity === "problem")) {
-    return { findings: early, stranded: [] }
-  }
-  const { findings, stranded } = yield* checkStranded(reversal, plan)
-  const { findings: ofChanges, keyChecks } = yield* checkTopicChanges(reversal, plan)
+  const findings = [...ofOpposite, ...findWaitingReplays(plan), ...yield* checkProducers(reversal, plan)]
   return {
-    stranded,
-    keyChecks,
-    findings: [...early, ...findings, ...ofChanges, ...yield* checkTargetOnlyRecords(reversal, plan)]
+    findings,
+    comparesRecords: plan.continued.length > 0 && findings.every(({ severity }) => severity !== "problem")
   }
 })

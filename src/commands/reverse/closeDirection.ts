@@ -1,5 +1,6 @@
 /** Copies the stranded records, and closes the old direction. Its last records hold all that the opening needs. */
 import { Effect } from "effect"
+import type { CutTopic } from "../../mirror/session/read/reversalInventory.ts"
 import { listCurrentCuts, makeCutRecord } from "../../mirror/state/commandRecords/cuts.ts"
 import type { Direction } from "../../mirror/state/commandRecords/directions.ts"
 import { planStates, readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
@@ -12,15 +13,9 @@ import { countStranded } from "../../mirror/tasks/failover/stranded.ts"
 import { aboutFlow, makeFinding } from "../../mirror/state/findings/finding.ts"
 import { makeOwnTopicsRecord } from "../../mirror/state/topics/ownTopics.ts"
 import { listTopics } from "../../util/plural.ts"
-import { readMirroredTopics } from "../../mirror/session/read/mirroredTopics.ts"
-import { drain } from "../../mirror/session/send/drain.ts"
-import { handOver } from "../../mirror/session/send/handOver.ts"
 import { checkProducers } from "./checks.ts"
-import { readDirections } from "../../mirror/session/read/openings.ts"
 import type { ReversalPlan } from "./plan.ts"
-import type { StrandedPartition } from "./report.ts"
-import type { Reversal } from "./reversal.ts"
-import type { CutTopic } from "./sortTopics.ts"
+import type { Reversal, ReversalStage } from "./reversal.ts"
 import { getLastTurn, getSelectionTurn, getTurn } from "../../mirror/state/commandRecords/turns.ts"
 
 const failIfAny = (changed: ReadonlyArray<string>): Effect.Effect<void, CommandError> =>
@@ -52,19 +47,19 @@ const planChange = (records: ControlRecords, command: StateCommand, topics: Read
 /** Mirrors the stranded records of `copied`, and then makes sure that every topic is fenced and has its last cut. */
 const finishCopying = Effect.fnUntraced(
   function*(reversal: Reversal, plan: ReversalPlan, copied: ReadonlyArray<string>) {
-    const { clusters: { target }, sender } = reversal
+    const { sender } = reversal
     const topics = plan.continued.map(({ source }) => source)
     if (topics.length === 0) return []
     const assertChecked = watchTopics(plan.inventory.records, topics)
-    const options = { target, sender, topics, isWholeFlow: false }
-    if (copied.length === 0) return (yield* handOver(reversal, { ...options, beforeStoring: assertChecked })).findings
+    const options = { topics, isWholeFlow: false }
+    if (copied.length === 0) return (yield* sender.handOver({ ...options, beforeStoring: assertChecked })).findings
     const changes = yield* sender.order((records, version) =>
       Effect.andThen(assertChecked(records), planChange(records, "copy stranded", copied, version))
     )
     const beforeStoring = watchTopics(sender.records, topics)
     yield* sender.send(changes)
-    const missed = yield* drain(reversal)
-    return [...missed, ...(yield* handOver(reversal, { ...options, beforeStoring })).findings]
+    const missed = yield* sender.drain(reversal)
+    return [...missed, ...(yield* sender.handOver({ ...options, beforeStoring })).findings]
   }
 )
 
@@ -106,35 +101,31 @@ const storeMissingOwnTopics = Effect.fnUntraced(function*({ clusters: { target }
 /** `promote --topic` leaves a deleted topic without a cut. The flow's copies of it would then pass for records of clients. */
 const cutDeletedTopics = Effect.fnUntraced(
   function*(reversal: Reversal, { dropped, inventory }: ReversalPlan, version: number) {
-    const { clusters, flow, sender } = reversal
+    const { sender, session } = reversal
     const { cuts, onSource, stored } = inventory
     const uncut = stored.filter(({ source }) => !onSource.has(source) && !cuts.has(source) && dropped.includes(source))
     if (uncut.length === 0) return
-    const { cutsOf } = yield* readMirroredTopics(clusters.target, flow, uncut, sender.records)
+    const { cutsOf } = yield* session.readCuts(uncut, sender.records)
     yield* sender.write(uncut.flatMap((topic) => cutsOf(topic, version)).map(makeCutRecord))
   }
 )
 
 /** The direction is closed unless a finding is a problem. */
-export const closeDirection = Effect.fnUntraced(function*(
-  reversal: Reversal,
-  plan: ReversalPlan,
-  stranded: ReadonlyArray<StrandedPartition>
-) {
-  const { flow, request, sender } = reversal
+export const closeDirection: ReversalStage = Effect.fnUntraced(function*(reversal, { stranded = [] }) {
+  const { flow, plan, request, sender, session } = reversal
   const names = plan.continued.map(({ source }) => source)
   const copied = request.stranded === "mirror" ? [...new Set(stranded.map(({ topic }) => topic))] : []
   const ofCopying = yield* finishCopying(reversal, plan, copied)
   const assertCutsUnchanged = watchTopics(sender.records, names)
   const cuts = new Map(listCurrentCuts(sender.records).map((cut) => [cut.topic, cut]))
   const topics = plan.continued.map((topic) => ({ ...topic, cut: cuts.get(topic.source) ?? topic.cut }))
-  const directions = yield* readDirections(reversal, plan.inventory, topics)
+  const directions = yield* session.readOpenings(plan.inventory, topics, yield* sender.read)
   const findings = [
     ...ofCopying,
     ...yield* checkCopied(reversal, topics.filter(({ source }) => copied.includes(source))),
     ...yield* checkProducers(reversal, plan)
   ]
-  if (findings.some(({ severity }) => severity === "problem")) return { findings, processes: [] }
+  if (findings.some(({ severity }) => severity === "problem")) return { findings }
 
   reversal.onStep(`stopping the mirroring from "${flow.source}"`)
   yield* storeMissingOwnTopics(reversal)

@@ -13,11 +13,10 @@ import {
 import { SourceTopicRecord } from "../../mirror/state/controlTopic/controlRecords.ts"
 import { TargetIdRecord } from "../../mirror/state/topics/controlRecords.ts"
 import { isApplicationTopic } from "../../mirror/state/topics/adoption.ts"
-import { listStoredTopics } from "../../mirror/state/topics/storedTopics.ts"
+import { listStoredTopics, planForgetting } from "../../mirror/state/topics/storedTopics.ts"
 import { setPaused } from "../operate/pause.ts"
 import { replayTopic } from "../operate/replay.ts"
-import { planForgetting, prepareDirection } from "../../mirror/session/send/prepareDirection.ts"
-import type { Reversal } from "./reversal.ts"
+import type { Reversal, ReversalStage } from "./reversal.ts"
 import {
   type BothDirections,
   getSelectionTurn,
@@ -25,6 +24,7 @@ import {
   listAwaitingReplay,
   listUnopened
 } from "../../mirror/state/commandRecords/turns.ts"
+import { listOpening } from "./plan.ts"
 
 /** The topics that are closed in the opening direction, although the old one has dropped them or never had them. */
 const listAbandoned = ({ flow }: Reversal, both: BothDirections): ReadonlySet<string> => {
@@ -107,13 +107,14 @@ const copyAgain = Effect.fnUntraced(
   }
 )
 
-/** Once this has succeeded, the direction is open. It returns the last step, which waits for the running processes. */
-export const openDirection = Effect.fnUntraced(function*(reversal: Reversal, topics: ReadonlyArray<string>) {
-  const { opposite, request, sender } = reversal
+/** Once this has succeeded, the direction is open. */
+export const openDirection: ReversalStage = Effect.fnUntraced(function*(reversal) {
+  const { opposite, plan, request, sender } = reversal
+  const topics = listOpening(plan)
   reversal.onStep(`opening flow ${opposite.flow.name}`)
   const both = { records: yield* sender.read, oppositeRecords: yield* opposite.sender.read }
   const unopened = new Map([...listUnopened(both)].filter(([topic]) => topics.includes(topic)))
-  yield* prepareDirection(opposite, unopened)
+  yield* opposite.sender.prepareDirection(unopened)
   if (request.topics === null && isSelectionUnopened(both)) {
     const abandoned = listAbandoned(reversal, both)
     yield* opposite.sender.write(planForgetting(both.oppositeRecords, (topic) => abandoned.has(topic)))
@@ -121,11 +122,15 @@ export const openDirection = Effect.fnUntraced(function*(reversal: Reversal, top
   const changes = yield* opposite.sender.order((records, version) =>
     Effect.succeed(planOpening(reversal, unopened, records, version))
   )
-  const confirm = Effect.gen(function*() {
-    const { processes } = yield* opposite.sender.send(changes)
-    const waiting = listAwaitingReplay({ oppositeRecords: opposite.sender.records })
-    for (const topic of waiting.filter((one) => topics.includes(one))) yield* copyAgain(reversal, topic)
-    return { findings: [], processes }
-  })
-  return { confirm }
+  return { opened: changes }
+})
+
+/** Waits for the running processes, and starts the new copies. */
+export const confirmOpening: ReversalStage = Effect.fnUntraced(function*(reversal, { opened = [], processes = [] }) {
+  const { opposite: { sender }, plan } = reversal
+  const sent = yield* sender.send(opened)
+  const topics = listOpening(plan)
+  const waiting = listAwaitingReplay({ oppositeRecords: sender.records })
+  for (const topic of waiting.filter((one) => topics.includes(one))) yield* copyAgain(reversal, topic)
+  return { processes: [...new Set([...processes, ...sent.processes])] }
 })

@@ -5,10 +5,15 @@ import { PromotedRecord } from "../../mirror/state/commandRecords/controlRecords
 import type { Finding } from "../../mirror/state/findings/finding.ts"
 import { indexWriters, makeAdoptionRule } from "../../mirror/state/topics/adoption.ts"
 import { adviseFreshCopy, describeWithheld } from "../../mirror/state/topics/withheldTopics.ts"
-import type { ReversalInventory } from "../../mirror/session/read/reversalInventory.ts"
+import type { CutTopic, ReversalInventory } from "../../mirror/session/read/reversalInventory.ts"
 import { reportKeptTopic, reportLateTopic, reportSelectionStays } from "./planFindings.ts"
-import { type CutTopic, reportIrreversible, type SortedTopics, sortTopics } from "./sortTopics.ts"
-import { getTurn, isSelectionUnopened, listAwaitingReplay, listUnopened } from "../../mirror/state/commandRecords/turns.ts"
+import { reportIrreversible, type SortedTopics, sortTopics } from "./sortTopics.ts"
+import {
+  getTurn,
+  isSelectionUnopened,
+  listAwaitingReplay,
+  listUnopened
+} from "../../mirror/state/commandRecords/turns.ts"
 
 export interface ReversalPlan {
   readonly inventory: ReversalInventory

@@ -2,16 +2,21 @@
 import { Effect } from "effect"
 import { oppositeOf } from "../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
-import { type CommandSender, openSender } from "../../mirror/state/commandRecords/sender.ts"
-import { connectFlow, type FlowClusters } from "../../mirror/connect.ts"
-import type { Finding, Remedy } from "../../mirror/state/findings/finding.ts"
+import type { FlowClusters } from "../../mirror/connect.ts"
+import type { FlowSender } from "../../mirror/session/flowSender.ts"
+import { type FlowSession, openSession } from "../../mirror/session/flowSession.ts"
+import type { ControlRecord } from "../../mirror/state/controlTopic/recordKind.ts"
+import type { FailoverSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import type { WatchedRun } from "../commandRun.ts"
-import type { ReverseRequest } from "./report.ts"
+import type { StagedOutcome, StageOf } from "../runner.ts"
+import type { ReversalPlan } from "./plan.ts"
+import type { ReverseRequest, StrandedPartition } from "./report.ts"
 
 export interface ConnectedDirection {
   readonly flow: ResolvedFlow
   readonly clusters: FlowClusters
-  readonly sender: CommandSender
+  readonly session: FlowSession
+  readonly sender: FlowSender
 }
 
 /** `flow` is the direction that closes. Its target is the new primary, and its source becomes the standby. */
@@ -21,20 +26,31 @@ export interface Reversal extends WatchedRun, ConnectedDirection {
   readonly opposite: ConnectedDirection
 }
 
-export interface StageResult {
-  readonly findings: ReadonlyArray<Finding>
-  /** The running processes that have confirmed the change. */
-  readonly processes: ReadonlyArray<string>
+export interface PlannedReversal extends Reversal {
+  readonly plan: ReversalPlan
 }
 
-export const SECOND_FLOW: Remedy = {
-  text: "Fail back with a second flow instead (docs/reference/failback.md, \"Failback without reverse\")"
+/** What the stages so far have read, found and done. */
+export interface ReversalOutcome extends StagedOutcome {
+  /** Of the direction that opens. Its findings add to those of the plan and the stages. */
+  readonly snapshot?: FailoverSnapshot
+  /** The checks that read no records have found no problem, so the others are worth their time. */
+  readonly comparesRecords?: boolean
+  readonly stranded?: ReadonlyArray<StrandedPartition>
+  /** The results of the key comparisons, for the opposite direction's control topic. */
+  readonly keyChecks?: ReadonlyArray<ControlRecord>
+  /** The records that have opened the opposite direction. */
+  readonly opened?: ReadonlyArray<ControlRecord>
+  /** The running processes that have confirmed a change. */
+  readonly processes?: ReadonlyArray<string>
 }
+
+export type ReversalStage = StageOf<PlannedReversal, ReversalOutcome>
 
 export const connectReversal = Effect.fnUntraced(function*(run: WatchedRun, request: ReverseRequest) {
   const connect = Effect.fnUntraced(function*(flow: ResolvedFlow) {
-    const clusters = yield* connectFlow(run.config, flow)
-    return { flow, clusters, sender: yield* openSender(clusters, flow.name, run.onWait) }
+    const session = yield* openSession({ ...run, flow })
+    return { flow, session, clusters: yield* session.clusters, sender: yield* session.openSender }
   })
   const reversal: Reversal = {
     ...run,

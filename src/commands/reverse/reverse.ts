@@ -1,44 +1,75 @@
 /**
  * `onceover reverse`: mirrors promoted topics the other way.
  *
- * 1. Read both directions of every flow (inventory.ts), and decide what becomes of each topic (plan.ts).
+ * 1. Read both directions of every flow, and decide what becomes of each topic (plan.ts).
  * 2. Check the plans against the clusters' records and ACLs (checks.ts). No flow is changed unless all pass.
  * 3. Close the old direction, and then open the new one. An interrupted run is finished by running it again.
  */
-import { Effect, type Scope } from "effect"
+import { Effect } from "effect"
 import { oppositeOf, whyIrreversible } from "../../config/reverseFlow.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { formatCommand } from "../../mirror/state/commandRecords/commandText.ts"
-import { type FindingPolicy, mustStop, reportFindings } from "../../mirror/state/findings/verdict.ts"
+import { reportFindings } from "../../mirror/state/findings/verdict.ts"
 import { listTopics } from "../../util/plural.ts"
-import { beginRun, toFailures } from "../commandRun.ts"
-import { refuse, selectFlows, unknownTopicError } from "../operate/selection.ts"
+import { beginRun } from "../commandRun.ts"
+import { selectFlows, unknownTopicError } from "../operate/selection.ts"
 import { turnAccess } from "./access.ts"
-import { checkReversal, type ReversalChecks } from "./checks.ts"
+import { checkReversible, checkStranded, checkTargetOnlyRecords } from "./checks.ts"
 import { closeDirection } from "./closeDirection.ts"
-import { readInventory } from "../../mirror/session/read/reversalInventory.ts"
-import { openDirection } from "./openDirection.ts"
+import { confirmOpening, openDirection } from "./openDirection.ts"
 import { hasChanges, listOpening, planReversal, type ReversalPlan } from "./plan.ts"
 import type { ReversedFlow, ReverseReport, ReverseRequest } from "./report.ts"
-import { connectReversal, type Reversal, SECOND_FLOW, type StageResult } from "./reversal.ts"
-import { carryChangesBack } from "./topicChanges.ts"
+import {
+  connectReversal,
+  type PlannedReversal,
+  type Reversal,
+  type ReversalOutcome,
+  type ReversalStage
+} from "./reversal.ts"
+import { carryChangesBack, takeOpeningSnapshot } from "./topicChanges.ts"
 import type { CommandFailure } from "../../mirror/session/errors.ts"
+import { refuse } from "../../mirror/state/commandRecords/sender.ts"
+import { SECOND_FLOW } from "../../mirror/state/topics/withheldTopics.ts"
+import { listFindings } from "../../mirror/tasks/failover/assess.ts"
+import { WHOLE_FLOW } from "../../mirror/tasks/failover/scope.ts"
+import { makeRunner, policyOf, type StagedFlow } from "../runner.ts"
 
-interface PlannedReversal {
-  readonly reversal: Reversal
-  readonly plan: ReversalPlan
-}
+type ReversalPhase = ReadonlyArray<ReversalStage>
 
-interface ReversalOutcome extends PlannedReversal, ReversalChecks, StageResult {
-  readonly isOpened: boolean
-}
+const ifComparing = (stage: ReversalStage): ReversalStage => (reversal, before) =>
+  before.comparesRecords ? stage(reversal, before) : Effect.succeed({})
 
-const toPolicy = ({ flow, request }: Reversal): FindingPolicy => ({
-  isStrict: flow.control.isFailoverStrict,
-  allowed: request.allow ?? []
+const CHECKS: ReversalPhase = [
+  checkReversible,
+  ...[checkStranded, takeOpeningSnapshot, checkTargetOnlyRecords].map(ifComparing)
+]
+
+const CHANGES: ReadonlyArray<ReversalPhase> = [
+  [closeDirection],
+  [turnAccess],
+  [carryChangesBack, openDirection, confirmOpening]
+]
+
+/** The command applies the pending config changes itself, so only a dry run reports them. */
+const collectFindings = ({ plan, request }: PlannedReversal, { findings, snapshot }: ReversalOutcome) =>
+  [...plan.findings, ...findings, ...snapshot === undefined ? [] : listFindings(snapshot)]
+    .filter(({ code }) => request.dryRun || code !== "config-pending")
+
+const runner = makeRunner(collectFindings)
+
+type StagedReversal = StagedFlow<PlannedReversal, ReversalOutcome>
+
+/** Takes one flow at a time through all phases, so that the failure of another does not leave it closed in both directions. */
+const runEach = (all: ReadonlyArray<StagedReversal>, phases: ReadonlyArray<ReversalPhase>) =>
+  Effect.map(
+    Effect.forEach(all, (one) => runner.runPhases([one], hasChanges(one.run.plan) ? phases : [])),
+    (done) => done.flat()
+  )
+
+const readInventory = Effect.fnUntraced(function*({ opposite, request, session }: Reversal) {
+  const topics = yield* session.readTopics(WHOLE_FLOW)
+  return yield* session.readReversal({ topics, oppositeRecords: yield* opposite.sender.read, named: request.topics })
 })
-
-const isStopped = ({ findings, reversal }: ReversalOutcome): boolean => mustStop(toPolicy(reversal), findings)
 
 const planBothDirections = Effect.fnUntraced(
   function*(config: ResolvedConfig, flow: ResolvedFlow, request: ReverseRequest, onProgress: (line: string) => void) {
@@ -49,8 +80,8 @@ const planBothDirections = Effect.fnUntraced(
     })
     const [there, back] = [yield* read(flow), yield* read(oppositeOf(flow))]
     return [
-      { reversal: there.reversal, plan: planReversal(there.inventory, back.inventory, request.topics) },
-      { reversal: back.reversal, plan: planReversal(back.inventory, there.inventory, request.topics) }
+      { ...there.reversal, plan: planReversal(there.inventory, back.inventory, request.topics) },
+      { ...back.reversal, plan: planReversal(back.inventory, there.inventory, request.topics) }
     ]
   }
 )
@@ -82,48 +113,13 @@ const selectPlans = Effect.fnUntraced(
   }
 )
 
-/** Adds a stage's result to the outcome. An error becomes a finding. */
-const runStage = (
-  before: ReversalOutcome,
-  stage: Effect.Effect<Partial<ReversalOutcome>, CommandFailure, Scope.Scope>
-): Effect.Effect<ReversalOutcome, never, Scope.Scope> =>
-  Effect.match(before.reversal.watch(stage), {
-    onFailure: (error) => ({ ...before, findings: [...before.findings, ...toFailures(before.reversal.flow, error)] }),
-    onSuccess: ({ findings = [], processes = [], ...rest }) => ({
-      ...before,
-      ...rest,
-      findings: [...before.findings, ...findings],
-      processes: [...new Set([...before.processes, ...processes])]
-    })
-  })
-
-const check = ({ plan, reversal }: PlannedReversal) => {
-  const planned = { plan, reversal, findings: plan.findings, stranded: [], processes: [], isOpened: false }
-  return hasChanges(plan) ? runStage(planned, checkReversal(reversal, plan)) : Effect.succeed(planned)
-}
-
-const apply = Effect.fnUntraced(function*(checked: ReversalOutcome) {
-  const { plan, reversal, stranded } = checked
-  if (!hasChanges(plan)) return checked
-  const closed = yield* runStage(checked, closeDirection(reversal, plan, stranded))
-  if (isStopped(closed)) return closed
-  const blocked = yield* runStage(closed, turnAccess(reversal, plan))
-  if (isStopped(blocked)) return blocked
-  const open = Effect.andThen(
-    carryChangesBack(reversal, plan, checked.keyChecks),
-    openDirection(reversal, listOpening(plan))
-  )
-  return yield* Effect.matchEffect(reversal.watch(open), {
-    onFailure: (error) => runStage(blocked, Effect.fail(error)),
-    onSuccess: ({ confirm }) => runStage({ ...blocked, isOpened: true }, confirm)
-  })
-})
-
-const toReversedFlow = (outcome: ReversalOutcome): ReversedFlow => {
-  const { findings, isOpened, plan, processes, reversal, stranded } = outcome
-  const { name, source, target } = reversal.opposite.flow
+const toReversedFlow = ({ outcome, run }: StagedReversal): ReversedFlow => {
+  const { opened, processes = [], stranded = [] } = outcome
+  const { opposite, plan } = run
+  const isOpened = opened !== undefined
+  const { name, source, target } = opposite.flow
   const repeated = !hasChanges(plan) && plan.reversedBefore.length > 0
-  const opening = isStopped(outcome) && !isOpened && !repeated ? listAffected(plan) : listOpening(plan)
+  const opening = runner.isStopped({ outcome, run }) && !isOpened && !repeated ? listAffected(plan) : listOpening(plan)
   return {
     name,
     source,
@@ -134,7 +130,7 @@ const toReversedFlow = (outcome: ReversalOutcome): ReversedFlow => {
     repeated,
     stranded,
     processes,
-    ...reportFindings(toPolicy(reversal), findings)
+    ...reportFindings(policyOf(run), collectFindings(run, outcome))
   }
 }
 
@@ -155,10 +151,11 @@ export const reverseService = (
       )
     }
     const planned = yield* Effect.forEach(candidates, (flow) => planBothDirections(config, flow, request, onProgress))
-    const checked = yield* Effect.forEach(yield* selectPlans(planned.flat(), named, request), check)
-    const outcomes = dryRun || checked.some(isStopped) ? checked : yield* Effect.forEach(checked, apply)
+    const selected = yield* selectPlans(planned.flat(), named, request)
+    const checked = yield* runEach(selected.map((run) => ({ run, outcome: { findings: [] } })), [CHECKS])
+    const outcomes = dryRun || checked.some(runner.isStopped) ? checked : yield* runEach(checked, CHANGES)
     const flows = outcomes.map(toReversedFlow)
     const next = [...new Set(flows.filter((flow) => flow.topics.length > 0).map(({ target }) => target))]
       .map((to) => formatCommand("promote", config.path, { flow: request.flow, topic: topics, to }))
-    return { ok: !outcomes.some(isStopped), dryRun, stranded, next, flows }
+    return { ok: !outcomes.some(runner.isStopped), dryRun, stranded, next, flows }
   }))

@@ -8,19 +8,12 @@ import { DirectionRecord } from "../../mirror/state/commandRecords/controlRecord
 import { TargetIdRecord } from "../../mirror/state/topics/controlRecords.ts"
 import { aboutTopic, type Finding, makeFinding, type Remedy } from "../../mirror/state/findings/finding.ts"
 import { indexWriters } from "../../mirror/state/topics/adoption.ts"
-import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
 import { readIdentities } from "../../mirror/state/topics/topicIds.ts"
-import { adviseFreshCopy } from "../../mirror/state/topics/withheldTopics.ts"
+import { adviseFreshCopy, SECOND_FLOW } from "../../mirror/state/topics/withheldTopics.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
 import { isTopicId } from "../../kafka/wire/topicId.ts"
 import type { StoredTopic } from "../../mirror/state/topics/storedTopics.ts"
-import type { ReversalInventory } from "../../mirror/session/read/reversalInventory.ts"
-import { SECOND_FLOW } from "./reversal.ts"
-
-/** A promoted topic as the old source has it, with its latest cut. */
-export interface CutTopic extends MirroredTopic {
-  readonly cut: Cut
-}
+import type { CutTopic, ReversalInventory } from "../../mirror/session/read/reversalInventory.ts"
 
 type Prospect =
   /** The opposite direction can continue at the cut. */

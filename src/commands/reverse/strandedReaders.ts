@@ -1,10 +1,6 @@
 /** Finds the groups that stranded records affect. Changes nothing. */
 import { Effect } from "effect"
-import { fetchOffsetsOfGroups } from "../../kafka/admin/groupOffsets.ts"
-import type { ResolvedConfig } from "../../config/types.ts"
 import type { Direction } from "../../mirror/state/commandRecords/directions.ts"
-import { ownGroups } from "../../mirror/tasks/sync/internalGroups.ts"
-import { groupFilter, listSourceGroups } from "../../mirror/tasks/sync/selectGroups.ts"
 import { between, size, subtract } from "../../util/offsetRanges.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import type { StrandedPartition } from "./report.ts"
@@ -27,15 +23,14 @@ export interface StrandedReader {
 
 /** Reads the offsets of the synced groups on a direction's source. `promote` reports a group whose offsets cannot be read. */
 const readPositions = Effect.fnUntraced(function*(
-  config: ResolvedConfig,
-  { clusters: { source }, flow, sender }: ConnectedDirection,
+  { session }: ConnectedDirection,
   onlyStopped: boolean
 ) {
-  const own = ownGroups(config, flow, sender.records)
-  const matches = groupFilter(flow.offsets.groups, flow.offsets.groupsExclude, () => own)
-  const groups = (yield* listSourceGroups({ source, matches })).filter(({ empty }) => !onlyStopped || empty !== false)
-  return [...yield* fetchOffsetsOfGroups(source, groups, false)]
-    .flatMap(([group, positions]) => "_tag" in positions ? [] : [{ group, positions }])
+  // The control records name the flow's earlier groups, which belong to no application.
+  yield* session.readRecords
+  return (yield* session.readGroups("source", { skipsUnreadable: true }))
+    .filter(({ empty, exclusion }) => exclusion === null && (!onlyStopped || empty !== false))
+    .map(({ id, positions }) => ({ group: id, positions: new Map(positions?.map((at) => [partitionNameOf(at), at])) }))
 })
 
 const sumOver = (partitions: ReadonlyArray<StrandedPartition>, count: (at: StrandedPartition) => number): number =>
@@ -43,13 +38,13 @@ const sumOver = (partitions: ReadonlyArray<StrandedPartition>, count: (at: Stran
 
 /** A group with members reads the copies of stranded records at once, so only stopped ones are listed. */
 export const listStoppedReaders = Effect.fnUntraced(function*(
-  { config, opposite }: Reversal,
+  { opposite }: Reversal,
   stranded: ReadonlyArray<StrandedPartition>,
   directions: ReadonlyMap<string, Direction>
 ) {
   if (stranded.length === 0) return []
   const byTopic = [...Map.groupBy(stranded, ({ topic }) => topic)]
-  return (yield* readPositions(config, opposite, true)).flatMap(({ group, positions }) => {
+  return (yield* readPositions(opposite, true)).flatMap(({ group, positions }) => {
     const countRead = (at: StrandedPartition): number => {
       const { backlog, done = [] } = directions.get(at.topic)?.partitions[at.partition] ?? {}
       return size(subtract(between(backlog?.from ?? 0, positions.get(partitionNameOf(at))?.offset ?? 0), done))
@@ -66,7 +61,7 @@ export const listStrandedReaders = Effect.fnUntraced(function*(
 ) {
   if (stranded.length === 0) return []
   const byTopic = [...Map.groupBy(stranded, ({ topic }) => topic)]
-  const groups = yield* readPositions(reversal.config, reversal, false)
+  const groups = yield* readPositions(reversal, false)
   return groups.flatMap(({ group, positions }) => {
     const countRead = (at: StrandedPartition): number =>
       Math.min(at.records, size(between(at.offset, positions.get(partitionNameOf(at))?.offset ?? 0)))

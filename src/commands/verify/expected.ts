@@ -7,7 +7,8 @@ import type { TransformOutcome } from "../../mirror/records/transforms/transform
 import { contains } from "../../util/offsetRanges.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import type { MappedRecords, SourceRange, TargetRange } from "./ranges.ts"
+import type { MappedRecords } from "../../mirror/tasks/schemas/idCheck.ts"
+import type { SourceRange, TargetRange } from "./ranges.ts"
 
 export interface ExpectedVisitor {
   /**

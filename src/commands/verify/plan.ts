@@ -30,11 +30,12 @@ import { EMPTY_CHAIN } from "../../mirror/records/transforms/chain.ts"
 import { predictTargetTopic } from "../../mirror/records/transforms/routed.ts"
 import { awaitSourceBounds, awaitStableEnds, type SourceBounds } from "./bounds.ts"
 import type { Bound, VerifyOptions } from "./options.ts"
-import type { Comparison, MapIds, SourceGroup, SourceRange, TargetRange } from "./ranges.ts"
+import type { Comparison, SourceGroup, SourceRange, TargetRange } from "./ranges.ts"
 import { findOpenings } from "../../mirror/state/commandRecords/directions.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { mayReroute } from "../../config/transforms.ts"
+import type { MapIds } from "../../mirror/tasks/schemas/idCheck.ts"
 import { comparesContents, listRepeatable } from "./repeatable.ts"
 
 type Offsets = ReadonlyMap<string, number>

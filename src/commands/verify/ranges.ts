@@ -5,28 +5,12 @@ import { keptBelow, type Replay } from "../../mirror/state/commandRecords/replay
 import type { Runs } from "../../mirror/guarantees/offsets/runs.ts"
 import type { OriginReader } from "../../mirror/state/topics/provenanceHeader.ts"
 import type { TransformChain } from "../../mirror/records/transforms/chain.ts"
-import type { TransformOutcome } from "../../mirror/records/transforms/transform.ts"
 import type { RangeSet } from "../../util/offsetRanges.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
+import type { MapIds } from "../../mirror/tasks/schemas/idCheck.ts"
 import type { DeadLetterIndex } from "./deadLetterIndex.ts"
 import type { HashOptions } from "./digest.ts"
-
-/**
- * Returns the records with the ids that their schemas have on the target.  It reports a
- * schema that the target lacks if `isRequired` holds for the record's offset.
- */
-export type MapIds = (
-  topic: string,
-  records: ReadonlyArray<Rec>,
-  isRequired: (offset: number) => boolean
-) => Promise<MappedRecords>
-
-export interface MappedRecords {
-  readonly records: ReadonlyArray<Rec>
-  /** The records with an unknown id, which are unchanged, and the failure that a lane would handle. */
-  readonly failures?: ReadonlyMap<Rec, TransformOutcome>
-}
 
 export interface LogRange extends PartitionRange {
   /** The partition's leader epoch when the comparison started. */

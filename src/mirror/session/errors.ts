@@ -1,3 +1,4 @@
+import type { ResolvedFlow } from "../../config/types.ts"
 import type { LookupError } from "../tasks/schemas/topicIds.ts"
 import type { ProducerError } from "../../txn/producer/produceErrors.ts"
 import type { TimedOut } from "../../util/timeout.ts"
@@ -6,6 +7,8 @@ import type { CommandError } from "../state/commandRecords/sender.ts"
 import type { BindingStopped } from "../../txn/bindingErrors.ts"
 import type { AclError } from "../tasks/access/aclRequests.ts"
 import type { TransformError } from "../records/transforms/parameters.ts"
+import { aboutFlow, type Finding, makeFinding } from "../state/findings/finding.ts"
+import { toAdvice } from "../state/findings/remedy.ts"
 
 /** Everything that a step of a command can fail with. */
 export type CommandFailure =
@@ -18,3 +21,9 @@ export type CommandFailure =
   | LookupError
   | ProducerError
   | BindingStopped
+
+/** One finding for each line of a step's error. */
+export const toFailures = ({ name }: ResolvedFlow, error: Error): ReadonlyArray<Finding> => {
+  const { message, remedies } = toAdvice(error)
+  return message.split("\n").map((line) => makeFinding("step-failed", aboutFlow(name), line, { remedies }))
+}

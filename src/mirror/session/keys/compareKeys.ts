@@ -21,6 +21,10 @@ import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionIndexes } from "../../../kafka/wire/partitionName.ts"
 import { comparePartition } from "./comparePartition.ts"
 import { CommandError } from "../../state/commandRecords/sender.ts"
+import { requireKnown } from "../../state/findings/observed.ts"
+import type { TopicSnapshot } from "../../tasks/failover/snapshot.ts"
+import { isComparable } from "../../tasks/failover/topicInventory.ts"
+import type { ReadContext } from "../context.ts"
 
 const FETCH_BYTES = 4 * 1024 * 1024
 const MAX_KEYS = 500_000
@@ -143,14 +147,16 @@ export const compareKeys = Effect.fnUntraced(
   }
 )
 
-/** Compares those of `topics` that may have missed a tombstone. The caller stores `checks`, unless it is a dry run. */
+/** Compares the pending topics that may have missed a tombstone. The caller stores `checks`, unless it is a dry run. */
 export const compareDoubtfulKeys = Effect.fnUntraced(function*(
-  parts: KeyedFlow & { readonly onStep: (step: string) => void },
-  records: ControlRecords,
-  topics: ReadonlyArray<MirroredTopic>
+  { config, onStep, reader }: ReadContext,
+  { flow, pending }: TopicSnapshot,
+  records: ControlRecords
 ) {
+  const parts = { config, flow, clusters: yield* requireKnown(reader.clusters) }
+  const topics = pending.filter(isComparable)
   const doubtful = (yield* readCompactedTopics(parts, records, topics)).filter(needsKeyComparison)
-  if (doubtful.length > 0) parts.onStep("comparing the keys of compacted topics")
+  if (doubtful.length > 0) onStep("comparing the keys of compacted topics")
   const context = yield* readKeyContext(parts, records, doubtful)
   const results = yield* Effect.forEach(doubtful, (topic) =>
     Effect.match(compareKeys(context, topic), {

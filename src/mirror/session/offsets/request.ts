@@ -11,7 +11,7 @@ export interface Position {
 export interface GroupCommitOptions {
   /** Commits the offsets if the group has no members. */
   readonly commit: boolean
-  /** Also moves the group backward, where it would skip records. Not with `reverse`. */
+  /** Also moves the group backward, where it would skip records. */
   readonly rewind?: boolean
   /** The group id on the target that gets the offsets, for a rehearsal. Not with `reverse`. */
   readonly as?: string

@@ -5,9 +5,7 @@ import { findTopic } from "../../../kafka/admin/internalTopic.ts"
 import { reachableStarts, toPartitionCounts, toTopicLogs } from "../../../kafka/admin/listOffsets.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { type Cut, findPassedOver } from "../../state/commandRecords/cuts.ts"
-import { findVersion } from "../../state/controlTopic/orderedRecords.ts"
 import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
-import { PauseRecord } from "../../state/commandRecords/controlRecords.ts"
 import type { StoredTopic } from "../../state/topics/storedTopics.ts"
 import { readFlowLedger } from "../../guarantees/ledgerLifecycle/otherFlows.ts"
 import { applyReplays } from "../../guarantees/offsets/generations.ts"
@@ -31,15 +29,6 @@ import { between, endOf, firstUncovered, subtract, union } from "../../../util/o
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
 import { openIdentityMap } from "../../guarantees/equal/equalFlow.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
-
-/** Returns a test for topics that an earlier release has paused. Its `promote` stored nothing else, so they may be promoted. */
-export const findEarlierPauses = (records: ControlRecords): (topic: string) => boolean => {
-  const ordered = new Set(findVersion(records).records.map(([key]) => key))
-  return (topic) => {
-    const key = PauseRecord.get(records, [topic]) === undefined ? [] as const : [topic] as const
-    return PauseRecord.get(records, key) === true && !ordered.has(PauseRecord.tombstone(key)[0])
-  }
-}
 
 /** `isComplete` is false if an open transaction hides map records. */
 const readOffsetMap = (target: Cluster, flow: ResolvedFlow, records: ControlRecords) =>

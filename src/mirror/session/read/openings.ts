@@ -9,10 +9,11 @@ import { restoreCopies } from "../../guarantees/offsets/restoreSnapshot.ts"
 import { between, endOf, intersect, type RangeSet, subtract } from "../../../util/offsetRanges.ts"
 import { partitionIndexes, partitionName, partitionNameOf } from "../../../kafka/wire/partitionName.ts"
 import { type MirroredTopics, readMirroredTopics } from "./mirroredTopics.ts"
-import type { ReversalInventory } from "./reversalInventory.ts"
-import { type Reversal, SECOND_FLOW } from "../../../commands/reverse/reversal.ts"
-import type { CutTopic } from "../../../commands/reverse/sortTopics.ts"
+import type { CutTopic, ReversalInventory } from "./reversalInventory.ts"
 import { getLastTurn } from "../../state/commandRecords/turns.ts"
+import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { SECOND_FLOW } from "../../state/topics/withheldTopics.ts"
+import type { FlowReader } from "../../tasks/failover/reader.ts"
 
 /** An opening is stored in one control record. */
 const MAX_OWN_RANGES = 1_000
@@ -58,12 +59,12 @@ const findOpening = Effect.fnUntraced(function*(mirrored: MirroredTopics, at: Pa
  * `resume --pass-over` has left on the target. What the old source has by now is mirrored, or left stranded.
  */
 export const readDirections = Effect.fnUntraced(function*(
-  { clusters, flow, sender }: Reversal,
+  reader: FlowReader,
   inventory: ReversalInventory,
-  topics: ReadonlyArray<CutTopic>
+  topics: ReadonlyArray<CutTopic>,
+  records: ControlRecords
 ) {
-  const records = yield* sender.read
-  const mirrored = yield* readMirroredTopics(clusters.target, flow, inventory.stored, records)
+  const mirrored = yield* readMirroredTopics(reader.target, reader.flow, inventory.stored, records)
   const openCuts = Map.groupBy(listOpenCuts(records), ({ topic }) => topic)
   const readDirection = Effect.fnUntraced(function*({ cut, partitions, source: topic, sourceId }: CutTopic) {
     const target = { name: topic, id: cut.targetId }

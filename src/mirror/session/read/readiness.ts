@@ -1,17 +1,16 @@
 /** Runs the failover check once, for `check`, `plan` and `retire`. The flow need not be running. */
 import { Effect } from "effect"
-import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
+import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import type { FlowReader } from "../../tasks/failover/reader.ts"
-import { judgeForFlow, makeReadinessCheck, passNoGroups, toUnchecked } from "../../tasks/failover/readiness.ts"
-import { findIrreversible } from "../../tasks/failover/reversibility.ts"
-import { observe } from "../../state/findings/observed.ts"
-import type { JudgedFinding } from "../../state/findings/verdict.ts"
+import { makeReadinessCheck, passNoGroups } from "../../tasks/failover/readiness.ts"
+import { observe, requireKnown, toKnown } from "../../state/findings/observed.ts"
 import { openFlow } from "../offsets/openFlow.ts"
-import { openReader } from "../openReader.ts"
 import { makeGroupPass } from "../../tasks/sync/groupPass.ts"
 import { Unavailable } from "../../errors.ts"
+import { readGroupInventory } from "../../tasks/failover/groupInventory.ts"
+import { type FailoverSnapshot, listMovingOffsets } from "../../tasks/failover/snapshot.ts"
 
-export const readReadiness = Effect.fnUntraced(function*(reader: FlowReader) {
+const checkOnce = Effect.fnUntraced(function*(reader: FlowReader) {
   const hasRun = (yield* reader.controlLog.read).size > 0
   if (!hasRun) return yield* makeReadinessCheck({ ...reader, passGroups: passNoGroups }, null)
   const opened = yield* observe(openFlow(reader.config, reader.flow))
@@ -20,9 +19,16 @@ export const readReadiness = Effect.fnUntraced(function*(reader: FlowReader) {
     : makeReadinessCheck({ ...reader, passGroups: () => Effect.fail(new Unavailable({ what: opened.reason })) }, null)
 })
 
-/** Also reports whether the flow could fail back. A failure is a finding too. */
-export const readFindings = (config: ResolvedConfig, flow: ResolvedFlow): Effect.Effect<ReadonlyArray<JudgedFinding>> =>
-  Effect.match(Effect.scoped(Effect.flatMap(openReader(config, flow), readReadiness)), {
-    onSuccess: ({ findings }) => [...findings, ...judgeForFlow(flow, findIrreversible(flow))],
-    onFailure: (error) => judgeForFlow(flow, [toUnchecked(flow, "whether the flow can fail over", error)])
-  })
+/** Without the groups, every topic would seem to have no readers. They can be listed even if their offsets cannot be translated. */
+const withGroups = Effect.fnUntraced(function*(reader: FlowReader, source: Cluster, snapshot: FailoverSnapshot) {
+  if (snapshot.groups.isKnown) return snapshot
+  const untranslated = { ...reader, passGroups: passNoGroups }
+  const groups = yield* readGroupInventory(untranslated, source, listMovingOffsets(snapshot), false)
+  return { ...snapshot, groups: toKnown(groups) }
+})
+
+export const readReadiness = Effect.fnUntraced(function*(reader: FlowReader, needsGroups: boolean) {
+  const { findings, snapshot } = yield* checkOnce(reader)
+  const { source } = yield* requireKnown(reader.clusters)
+  return { findings, snapshot: needsGroups ? yield* withGroups(reader, source, snapshot) : snapshot }
+})

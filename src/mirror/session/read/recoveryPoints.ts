@@ -13,7 +13,19 @@ import type { WireError } from "../../../kafka/wire/errors.ts"
 import { partitionIndexes, partitionName } from "../../../kafka/wire/partitionName.ts"
 import type { StoredTopic } from "../../state/topics/storedTopics.ts"
 import { readMirroredTopics } from "./mirroredTopics.ts"
-import type { RecoveryPoint } from "../../../commands/promote/report.ts"
+
+/** What the target alone shows about a source partition. Null means unknown. */
+export interface RecoveryPoint {
+  readonly topic: string
+  readonly partition: number
+  /** The highest source offset that was mirrored. Later records exist only on the source. */
+  readonly lastOffset: number | null
+  /** The timestamp of the last mirrored record on the target, in ISO 8601. */
+  readonly lastTimestamp: string | null
+  /** Offsets that the source had at `lagAt` and that were not mirrored. */
+  readonly lag: number | null
+  readonly lagAt: string | null
+}
 
 const CONCURRENCY = 8
 const FETCH_BYTES = 1024 * 1024

@@ -3,7 +3,6 @@ import { Effect } from "effect"
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
 import { checkHasHadRecords } from "../../../kafka/admin/hasHadRecords.ts"
 import { startOffsets } from "../../../kafka/admin/listOffsets.ts"
-import type { ResolvedFlow } from "../../../config/types.ts"
 import { type Cut, listCurrentCuts } from "../../state/commandRecords/cuts.ts"
 import { readCommands } from "../../state/commandRecords/flowCommands.ts"
 import { isPromoted } from "../../state/commandRecords/topicStates.ts"
@@ -14,20 +13,22 @@ import { readSourceEnds, type SourceEnds } from "../../tasks/failover/sourceEnds
 import { isRetained } from "../../tasks/guards/mirroredOffsets.ts"
 import { isApplicationTopic, type ListedTopic, readOtherFlows } from "../../state/topics/adoption.ts"
 import { makeFileFilter } from "../../state/topics/naming.ts"
-import { readTopicMapping } from "../../state/topics/readMapping.ts"
 import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionIndexes } from "../../../kafka/wire/partitionName.ts"
+import { requireKnown } from "../../state/findings/observed.ts"
 import { listStoredTopics, type StoredTopic } from "../../state/topics/storedTopics.ts"
+import type { FlowReader } from "../../tasks/failover/reader.ts"
+import type { TopicSnapshot } from "../../tasks/failover/snapshot.ts"
 import { readMirroredTopics } from "./mirroredTopics.ts"
-import type { Reversal } from "../../../commands/reverse/reversal.ts"
 
-/** Plain data. It has only the topics that the file selects. */
-export interface ReversalInventory {
-  readonly file: string
-  /** The direction that closes. */
-  readonly flow: ResolvedFlow
-  readonly records: ControlRecords
+/** A promoted topic as the old source has it, with its latest cut. */
+export interface CutTopic extends MirroredTopic {
+  readonly cut: Cut
+}
+
+/** Plain data about the direction that closes. It has only the topics that the file selects. */
+export interface ReversalInventory extends Pick<TopicSnapshot, "file" | "flow" | "records"> {
   readonly oppositeRecords: ControlRecords
   readonly otherFlows: ReadonlyArray<FlowRecords>
   readonly onSource: ReadonlyMap<string, ListedTopic & { readonly partitions: number }>
@@ -71,11 +72,20 @@ const findIncomplete = Effect.fnUntraced(
   }
 )
 
+export interface InventoryRequest {
+  /** Of the whole flow. */
+  readonly topics: TopicSnapshot
+  readonly oppositeRecords: ControlRecords
+  /** The values of `--topic`, or null. */
+  readonly named: ReadonlyArray<string> | null
+}
+
 export const readInventory = Effect.fnUntraced(
-  function*({ clusters, config, flow, opposite, request, sender }: Reversal) {
-    const records: ControlRecords = new Map(sender.records)
+  function*(reader: FlowReader, request: InventoryRequest) {
+    const { file, flow, inventory: listed, records } = request.topics
+    const clusters = yield* requireKnown(reader.clusters)
     const { may, stateOf } = readCommands(records)
-    const isInFile = makeFileFilter(config, flow)
+    const isInFile = makeFileFilter(reader.config, flow)
     const isSelected = (topic: string): boolean => isInFile(topic) && isApplicationTopic(flow, topic)
     const stored = listStoredTopics(flow, records).filter(({ source }) => isSelected(source))
     const promoted = stored.filter(({ source }) => isPromoted(stateOf(source)))
@@ -87,16 +97,15 @@ export const readInventory = Effect.fnUntraced(
       )
     // An interrupted command may have left a topic without a stored cut.
     const cuts = [...promoted.flatMap((topic) => mirrored.cutsOf(topic, Infinity)), ...listCurrentCuts(records)]
-    const current = (yield* readTopicMapping(config, flow, clusters)).found.map(({ topic }) => topic)
-      .filter(({ source }) => isSelected(source))
+    const current = listed.topics.filter(({ onSource, source }) => onSource !== "deleted" && isSelected(source))
     const named = current.filter(({ source }) =>
-      isPromoted(stateOf(source)) && request.topics?.includes(source) !== false
+      isPromoted(stateOf(source)) && request.named?.includes(source) !== false
     )
     const inventory: ReversalInventory = {
-      file: config.path,
+      file,
       flow,
       records,
-      oppositeRecords: new Map(opposite.sender.records),
+      oppositeRecords: new Map(request.oppositeRecords),
       otherFlows: yield* readOtherFlows(flow, clusters),
       onSource: yield* listSelected(clusters.source, stored.map(({ source }) => source), isSelected),
       onTarget: yield* listSelected(clusters.target, stored.flatMap(({ target }) => target ?? []), isSelected),

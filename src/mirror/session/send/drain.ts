@@ -1,24 +1,16 @@
-/** Mirrors a flow's remaining records in this process, and compares source and target. */
+/** Mirrors a flow's remaining records in this process. */
 import { Effect, Logger } from "effect"
 import { aboutFlow, type Finding, makeFinding } from "../../state/findings/finding.ts"
 import { runFlow } from "../../flow/flow.ts"
 import { type RunningService, startService } from "../../service.ts"
 import { pluralize } from "../../../util/plural.ts"
 import { nowMs } from "../../../kafka/wire/retry.ts"
-import type { VerifyOptions } from "../../../commands/verify/options.ts"
-import { verifyService } from "../../../commands/verify/verify.ts"
-import type { CommandRun } from "../../../commands/commandRun.ts"
-import { STALL_MS } from "../../tasks/catchUp/goal.ts"
 import { pollForResult } from "../../../kafka/wire/poll.ts"
 import { TimedOut } from "../../../util/timeout.ts"
+import type { CommandRun } from "../context.ts"
+import { isStalled } from "../stall.ts"
 
 const POLL_MS = 1_000
-/** Past the deadline of `--wait`, a drain goes on only while it makes progress. */
-const LATE_STALL_MS = 10_000
-
-export const isStalled = (movedAtMs: number, atMs: number, deadlineMs: number): boolean =>
-  atMs - movedAtMs >= (atMs < deadlineMs ? STALL_MS : LATE_STALL_MS)
-
 /** Fails once the flow is stalled. */
 const watchProgress = Effect.fnUntraced(function*({ onWait }: CommandRun, service: RunningService, deadlineMs: number) {
   let [processed, movedAtMs] = [0, yield* nowMs]
@@ -67,33 +59,4 @@ export const drain = (run: CommandRun, deadlineMs = Infinity): Effect.Effect<Rea
             message.split("\n").map((line) => makeFinding("drain-incomplete", aboutFlow(flow.name), line))
         })
       )
-  })
-
-type Incremental = NonNullable<VerifyOptions["incremental"]>
-
-export const verifyTopics = (
-  { config, flow, onStep, onWait }: CommandRun,
-  topics: ReadonlySet<string>,
-  incremental: Incremental
-) =>
-  Effect.suspend(() => {
-    onStep("comparing source and target")
-    const options = {
-      flow: flow.name,
-      isDirectionFixed: true,
-      hasFlowRun: true,
-      topics: { test: (topic: string) => topics.has(topic) },
-      from: null,
-      to: null,
-      sample: null,
-      incremental
-    }
-    return Effect.map(
-      verifyService(
-        config,
-        options,
-        ({ done, total, waiting }) => onWait(waiting ?? `${done} of ${total} offsets read`)
-      ),
-      ({ flows }) => flows[0] ?? null
-    )
   })

@@ -22,7 +22,8 @@ import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionIndexes } from "../../../kafka/wire/partitionName.ts"
 import { listStoredTopics, type StoredTopic } from "../../state/topics/storedTopics.ts"
 import { type MirroredTopics, readMirroredTopics } from "../read/mirroredTopics.ts"
-import { type CommandRun, toFailures } from "../../../commands/commandRun.ts"
+import type { CommandRun, SendContext } from "../context.ts"
+import { toFailures } from "../errors.ts"
 import { prepareHistories } from "../../tasks/failover/debeziumRecovery.ts"
 import { fenceProducers } from "./fence.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
@@ -66,8 +67,6 @@ const awaitDecisions = Effect.fnUntraced(
 )
 
 export interface HandOverOptions {
-  readonly target: Cluster
-  readonly sender: CommandSender
   /** The source topics to promote. */
   readonly topics: ReadonlyArray<string>
   /** The topics that the file selects later are paused. */
@@ -86,8 +85,8 @@ type PromotionVersions = ReadonlyMap<string, number | undefined>
 
 const storeStates = Effect.fnUntraced(
   function*(
-    { config, flow, onStep }: CommandRun,
-    { beforeStoring, isWholeFlow, sender, target, topics }: HandOverOptions
+    { config, flow, onStep, reader: { target }, sender }: SendContext,
+    { beforeStoring, isWholeFlow, topics }: HandOverOptions
   ) {
     onStep("storing the state")
     yield* storeOwnTopics(target, flow, sender)
@@ -121,8 +120,8 @@ const assertPromoted = Effect.fnUntraced(function*(sender: CommandSender, versio
 })
 
 const storeCuts = Effect.fnUntraced(
-  function*(run: CommandRun, { sender, sourceEnds, target }: HandOverOptions, versions: PromotionVersions) {
-    const { flow, onStep } = run
+  function*(run: SendContext, { sourceEnds }: HandOverOptions, versions: PromotionVersions) {
+    const { flow, onStep, reader: { target }, sender } = run
     const current = listCuts(sender.records).filter(({ topic, version }) => version === versions.get(topic))
     const cut = new Set(current.map(({ topic }) => topic))
     const uncut = listStoredTopics(flow, sender.records).filter(({ source }) =>
@@ -142,7 +141,7 @@ const storeCuts = Effect.fnUntraced(
   }
 )
 
-const findOlderProcesses = ({ flow }: CommandRun, sender: CommandSender) =>
+const findOlderProcesses = ({ flow, sender }: SendContext) =>
   Effect.map(sender.processes, (processes): ReadonlyArray<Finding> => {
     const older = processes?.filter(({ hasStates }) => !hasStates) ?? []
     if (older.length === 0) return []
@@ -154,13 +153,13 @@ const findOlderProcesses = ({ flow }: CommandRun, sender: CommandSender) =>
   })
 
 /** `processes`: those that are running. */
-export const handOver = Effect.fnUntraced(function*(run: CommandRun, options: HandOverOptions) {
+export const handOver = Effect.fnUntraced(function*(run: SendContext, options: HandOverOptions) {
   const { findings: unconfirmed, processes, versions } = yield* storeStates(run, options)
   const { endedTransactions, findings: unfenced } = yield* storeCuts(run, options, versions)
-  yield* assertPromoted(options.sender, versions)
-  const targets = listStoredTopics(run.flow, options.sender.records)
+  yield* assertPromoted(run.sender, versions)
+  const targets = listStoredTopics(run.flow, run.sender.records)
     .flatMap(({ source, target }) => versions.has(source) ? target ?? [] : [])
-  const ofHistories = yield* prepareHistories(options.target, run.flow, targets)
-  const findings = [...unconfirmed, ...unfenced, ...ofHistories, ...yield* findOlderProcesses(run, options.sender)]
+  const ofHistories = yield* prepareHistories(run.reader.target, run.flow, targets)
+  const findings = [...unconfirmed, ...unfenced, ...ofHistories, ...yield* findOlderProcesses(run)]
   return { processes, endedTransactions, findings }
 })

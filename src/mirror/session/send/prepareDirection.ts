@@ -4,29 +4,27 @@ import { writeStartOffsets } from "../../../kafka/admin/startOffsets.ts"
 import { listCuts, makePassedRecord } from "../../state/commandRecords/cuts.ts"
 import type { Direction } from "../../state/commandRecords/directions.ts"
 import { CommandError } from "../../state/commandRecords/sender.ts"
-import type { ControlRecord, ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import type { ControlRecord } from "../../state/controlTopic/recordKind.ts"
 import { LedgerGroupRecord } from "../../guarantees/ledgerLifecycle/controlRecords.ts"
 import { SourceTopicRecord } from "../../state/controlTopic/controlRecords.ts"
-import { StartPositionRecord, TargetIdRecord, TargetNamesRecord } from "../../state/topics/controlRecords.ts"
+import { StartPositionRecord, TargetIdRecord } from "../../state/topics/controlRecords.ts"
 import { readGenerations } from "../../guarantees/offsets/generations.ts"
 import { ensureOffsetsTopic, openOffsetsTopic } from "../../guarantees/offsets/offsetsTopic.ts"
 import { slotsOf, writeDone, writeEntries } from "../../../txn/ledger/bypassPeriods.ts"
 import { openLedger } from "../../../txn/ledger/sharedLedger.ts"
 import { makeProducer } from "../../../txn/producer/producer.ts"
 import { firstUncovered } from "../../../util/offsetRanges.ts"
-import type { ConnectedDirection } from "../../../commands/reverse/reversal.ts"
+import type { FlowClusters } from "../../connect.ts"
+import { requireKnown } from "../../state/findings/observed.ts"
+import { planForgetting } from "../../state/topics/storedTopics.ts"
+import type { SendContext } from "../context.ts"
 
-/** Makes the flow forget source topics, so that it does not take their successors for recreated ones. */
-export const planForgetting = (
-  records: ControlRecords,
-  isObsolete: (topic: string, id: string) => boolean
-): ReadonlyArray<ControlRecord> =>
-  [SourceTopicRecord, TargetNamesRecord].flatMap((kind) =>
-    kind.list(records).map(([key]) => key).filter((key) => isObsolete(...key)).map(kind.tombstone)
-  )
+interface OpeningFlow extends Pick<SendContext, "flow" | "sender"> {
+  readonly clusters: FlowClusters
+}
 
 const planIdentities = (
-  { clusters, flow, sender: { records } }: ConnectedDirection,
+  { clusters, flow, sender: { records } }: OpeningFlow,
   directions: ReadonlyMap<string, Direction>
 ): ReadonlyArray<ControlRecord> => [
   ...flow.reverses === undefined ? [] : [LedgerGroupRecord.make([flow.groupId], true)],
@@ -50,7 +48,7 @@ const fail = (problem: string | null) =>
  * If it cannot be moved, the ledger still makes the lanes discard those copies.
  */
 const moveShareGroup = Effect.fnUntraced(function*(
-  { clusters: { source }, flow: { groupId, groupProtocol, name } }: ConnectedDirection,
+  { clusters: { source }, flow: { groupId, groupProtocol, name } }: OpeningFlow,
   directions: ReadonlyMap<string, Direction>
 ) {
   const positions = [...directions].flatMap(([topic, { partitions }]) =>
@@ -68,10 +66,11 @@ const moveShareGroup = Effect.fnUntraced(function*(
 })
 
 export const prepareDirection = Effect.fnUntraced(function*(
-  direction: ConnectedDirection,
+  { flow, reader, sender }: SendContext,
   directions: ReadonlyMap<string, Direction>
 ) {
-  const { clusters, flow, sender } = direction
+  const clusters = yield* requireKnown(reader.clusters)
+  const direction = { clusters, flow, sender }
   yield* sender.write(planIdentities(direction, directions))
   const done = [...directions].flatMap(([topic, { partitions, topicId }]) =>
     partitions.map(({ done: ranges }, partition) => ({ topic, topicId, partition, ranges }))

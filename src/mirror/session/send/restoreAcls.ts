@@ -1,4 +1,4 @@
-/** The stage of a forced promotion that restores or names the copied ACLs that the target has lost. It needs only the target. */
+/** Restores or names the copied ACLs that the target has lost, for a forced promotion. It needs only the target. */
 import { Effect } from "effect"
 import { omitAcls } from "../../tasks/access/acl.ts"
 import { awaitAcls, fetchAcls } from "../../tasks/access/aclRequests.ts"
@@ -13,43 +13,42 @@ import { toUnchecked } from "../../tasks/failover/readiness.ts"
 import type { TopicSnapshot } from "../../tasks/failover/snapshot.ts"
 import { isPromoted } from "../../tasks/failover/topicInventory.ts"
 import { toAclLog } from "./standbyAccess.ts"
-import type { Promotion, Stage } from "../../../commands/promote/promotion.ts"
 import { failAfter } from "../../../util/timeout.ts"
+import type { DryRunOption, SendContext } from "../context.ts"
 
-/** The failover must not wait long for this stage. */
+/** The failover must not wait long for this step. */
 const TIMEOUT_MS = 15_000
 
-const restore = Effect.fnUntraced(function*(promotion: Promotion, { inventory, pending, promoted }: TopicSnapshot) {
-  const { config, flow, reader: { targetAdmin: cluster }, request, sender } = promotion
-  const acls = listCopiedAcls(sender.records).length === 0 ? null : yield* fetchAcls(cluster)
-  if (acls === null) return []
-  // After the listing, so that a copy that the service has revoked meanwhile is not taken for a lost one.
-  const records = yield* sender.read
-  const deleted = listDeletedCopies(records, acls, [...pending, ...promoted])
-  if (deleted.length === 0) return findRepeatedDeletion(flow, records)
-  const target = { acls, mayBeOpen: yield* mayBeOpenByDefault(cluster, acls) }
-  // The default mode keeps a copy's record when the source revokes the original.
-  const mayRestore = copiesAll(flow) && pending.length > 0 && !request.dryRun && !flow.control.aclsDryRun
-  const mirror = listMirrorPrincipals(config, flow, "target")
-  const steps = mayRestore
-    ? planRestore({ records, target, mirror, deleted, promoted: inventory.topics.filter(isPromoted) })
-    : []
-  // The copies have their records. One that the target rejects keeps its record, so that the next run names it too.
-  const controlLog = { ...toAclLog(sender), write: () => Effect.void }
-  const changed = listChangedAcls((yield* applySteps({ cluster, side: "target", controlLog }, steps)).done)
-  yield* awaitAcls(cluster, changed)
-  return [
-    ...reportRestored(flow, changed.created),
-    ...reportUnrestored(promotion, omitAcls(deleted, changed.created), makeOpenFilter(target))
-  ]
-})
+const restore = Effect.fnUntraced(
+  function*(context: SendContext, { inventory, pending, promoted }: TopicSnapshot, dryRun: boolean) {
+    const { config, flow, reader: { targetAdmin: cluster }, sender } = context
+    const acls = listCopiedAcls(sender.records).length === 0 ? null : yield* fetchAcls(cluster)
+    if (acls === null) return []
+    // After the listing, so that a copy that the service has revoked meanwhile is not taken for a lost one.
+    const records = yield* sender.read
+    const deleted = listDeletedCopies(records, acls, [...pending, ...promoted])
+    if (deleted.length === 0) return findRepeatedDeletion(flow, records)
+    const target = { acls, mayBeOpen: yield* mayBeOpenByDefault(cluster, acls) }
+    // The default mode keeps a copy's record when the source revokes the original.
+    const mayRestore = copiesAll(flow) && pending.length > 0 && !dryRun && !flow.control.aclsDryRun
+    const mirror = listMirrorPrincipals(config, flow, "target")
+    const steps = mayRestore
+      ? planRestore({ records, target, mirror, deleted, promoted: inventory.topics.filter(isPromoted) })
+      : []
+    // The copies have their records. One that the target rejects keeps its record, so that the next run names it too.
+    const controlLog = { ...toAclLog(sender), write: () => Effect.void }
+    const changed = listChangedAcls((yield* applySteps({ cluster, side: "target", controlLog }, steps)).done)
+    yield* awaitAcls(cluster, changed)
+    return [
+      ...reportRestored(flow, changed.created),
+      ...reportUnrestored(context, omitAcls(deleted, changed.created), makeOpenFilter(target))
+    ]
+  }
+)
 
 /** It precedes the promotion, because from then on a missing copy may be an administrator's revocation. It never fails. */
-export const restoreAcls: Stage = (promotion, { topics }) =>
-  restore(promotion, topics).pipe(
+export const restoreCopiedAcls = (context: SendContext, topics: TopicSnapshot, { dryRun }: DryRunOption) =>
+  restore(context, topics, dryRun).pipe(
     failAfter(TIMEOUT_MS, `no response within ${TIMEOUT_MS / 1000} s`),
-    Effect.match({
-      onSuccess: (findings) => ({ findings }),
-      onFailure: (error) => ({ findings: [toUnchecked(promotion.flow, "whether the copied ACLs still exist", error)] })
-    })
+    Effect.catch((error) => Effect.succeed([toUnchecked(context.flow, "whether the copied ACLs still exist", error)]))
   )

@@ -11,7 +11,7 @@ import {
   makePassedRecord,
   otherFlowCutKey
 } from "../../state/commandRecords/cuts.ts"
-import { readCommands } from "../../state/commandRecords/flowCommands.ts"
+import { findEarlierPauses, readCommands } from "../../state/commandRecords/flowCommands.ts"
 import { findVersion } from "../../state/controlTopic/orderedRecords.ts"
 import type { ControlRecord, ControlRecords } from "../../state/controlTopic/recordKind.ts"
 import { PassedCutRecord, PassedOverRecord, PromotedRecord } from "../../state/commandRecords/controlRecords.ts"
@@ -19,10 +19,10 @@ import { listPartitions, readTargetLogs } from "../../guarantees/equal/targetLog
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionName, partitionNames } from "../../../kafka/wire/partitionName.ts"
 import { listStoredTopics } from "../../state/topics/storedTopics.ts"
-import { findEarlierPauses, readMirroredTopics } from "../read/mirroredTopics.ts"
+import { readMirroredTopics } from "../read/mirroredTopics.ts"
 import { listTopics } from "../../../util/plural.ts"
-import { refuse } from "../../../commands/operate/selection.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
+import { refuse } from "../../state/commandRecords/sender.ts"
 
 const CONCURRENCY = 8
 
@@ -44,6 +44,11 @@ const hasOnlyLateCopies = Effect.fnUntraced(
     )
   }
 )
+
+export interface ResumeOptions {
+  readonly isSelected: (topic: string) => boolean
+  readonly passOver: boolean
+}
 
 export interface ResumeCuts {
   /** Written before the topics resume. */
@@ -67,7 +72,7 @@ export const planResumeCuts = Effect.fnUntraced(function*(
   target: Cluster,
   flow: ResolvedFlow,
   records: ControlRecords,
-  { isSelected, passOver }: { readonly isSelected: (topic: string) => boolean; readonly passOver: boolean }
+  { isSelected, passOver }: ResumeOptions
 ) {
   const { stateOf } = readCommands(records)
   const selected = listStoredTopics(flow, records).filter(({ source }) => isSelected(source))

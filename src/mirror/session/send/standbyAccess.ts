@@ -1,4 +1,4 @@
-/** What `reverse` and `resume` do about access when a flow's target becomes the standby. Every step can be repeated. */
+/** Blocks writes on the standby, and allows them on the primary. Every step can be repeated. */
 import { Effect } from "effect"
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
 import { fetchAcls } from "../../tasks/access/aclRequests.ts"
@@ -8,23 +8,43 @@ import { storeRevokedCopies } from "../../tasks/access/revokedCopies.ts"
 import type { AclRoute } from "../../tasks/access/topicCopies.ts"
 import { blocksWrites, forgetBlock, listBlocks, recordBlock } from "../../tasks/access/writeBlocks.ts"
 import { readCommands } from "../../state/commandRecords/flowCommands.ts"
-import { CommandError, type CommandSender } from "../../state/commandRecords/sender.ts"
-import { connectFlow, type TargetClusters } from "../../connect.ts"
+import type { CommandSender } from "../../state/commandRecords/sender.ts"
+import { connectFlow } from "../../connect.ts"
 import { WritableTopicRecord } from "../../tasks/access/controlRecords.ts"
 import { reportWrittenStandby } from "../../tasks/failover/blockFindings.ts"
 import { findActiveProducers, QUIET_PERIOD, readSourceEnds } from "../../tasks/failover/sourceEnds.ts"
 import { listStoredTopics } from "../../state/topics/storedTopics.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { orIfDenied } from "../../../kafka/wire/denied.ts"
-import type { CommandRun } from "../../../commands/commandRun.ts"
-
-export interface StandbyDirection extends Pick<CommandRun, "config" | "flow"> {
-  readonly clusters: TargetClusters
-  readonly sender: CommandSender
-}
+import type { AclSite } from "../../tasks/access/applySteps.ts"
+import type { FlowSide } from "../../tasks/access/principals.ts"
+import type { SendContext } from "../context.ts"
 
 /** A command's reads and writes fail if the control topic is unusable, so there is no problem left to ask for. */
 export const toAclLog = ({ read, write }: CommandSender): AclLog => ({ read, write, problem: () => null })
+
+/** Connects to the source if the session has not. */
+const openSite = Effect.fnUntraced(function*({ config, flow, reader, sender }: SendContext, side: FlowSide) {
+  const both = reader.clusters.isKnown ? Effect.succeed(reader.clusters.value) : connectFlow(config, flow)
+  const cluster = side === "target" ? reader.targetAdmin : (yield* both).source
+  return { cluster, side, controlLog: toAclLog(sender) } satisfies AclSite
+})
+
+export const blockSourceWrites = Effect.fnUntraced(function*(context: SendContext, topics: ReadonlyArray<AclRoute>) {
+  context.onStep(`blocking writes on "${context.flow.source}"`)
+  yield* addBlocks(context, yield* openSite(context, "source"), topics)
+})
+
+/** Needs that cluster only if it has blocks. `isSelected` takes the topic's name there. */
+export const allowWrites = Effect.fnUntraced(
+  function*(context: SendContext, side: FlowSide, isSelected: (topic: string) => boolean) {
+    const { flow, onStep, sender } = context
+    if (!listBlocks(sender.records, side).some(({ resourceName }) => isSelected(resourceName))) return
+    onStep(`allowing writes on "${flow[side]}"${side === "source" ? " again" : ""}`)
+    yield* removeBlocks(yield* openSite(context, side), isSelected)
+  },
+  Effect.scoped
+)
 
 const findWrittenTopics = Effect.fnUntraced(function*(cluster: Cluster, names: ReadonlyArray<string>) {
   const found = [...(yield* findTopics(cluster, names)).values()]
@@ -37,9 +57,9 @@ const findWrittenTopics = Effect.fnUntraced(function*(cluster: Cluster, names: R
   return new Set(active.map(({ subject }) => subject.name))
 })
 
-const blockTopics = Effect.fnUntraced(function*(direction: StandbyDirection, topics: ReadonlyArray<AclRoute>) {
-  const { clusters, sender } = direction
-  yield* addBlocks(direction, { cluster: clusters.targetAdmin, side: "target", controlLog: toAclLog(sender) }, topics)
+const blockTopics = Effect.fnUntraced(function*(direction: SendContext, topics: ReadonlyArray<AclRoute>) {
+  const { sender } = direction
+  yield* addBlocks(direction, yield* openSite(direction, "target"), topics)
   const marked = topics.filter(({ target }) => WritableTopicRecord.get(sender.records, [target]) === true)
   yield* sender.write(marked.map(({ target }) => WritableTopicRecord.tombstone([target])))
 })
@@ -48,9 +68,9 @@ const blockTopics = Effect.fnUntraced(function*(direction: StandbyDirection, top
  * Call it before the flow writes to these topics again. A topic that an application still writes to gets no blocks, because
  * the application might drop its records. Returns a finding for each of those.
  */
-export const prepareStandby = Effect.fnUntraced(
-  function*(direction: StandbyDirection, topics: ReadonlyArray<AclRoute>) {
-    const { clusters: { target, targetAdmin }, flow, sender } = direction
+const prepareStandby = Effect.fnUntraced(
+  function*(direction: SendContext, topics: ReadonlyArray<AclRoute>) {
+    const { flow, reader: { target, targetAdmin }, sender } = direction
     if (topics.length === 0) return []
     yield* storeRevokedCopies(flow, targetAdmin, toAclLog(sender))
     if (!blocksWrites(flow) || (yield* orIfDenied(fetchAcls(targetAdmin), null)) === null) return []
@@ -71,8 +91,8 @@ export const prepareStandby = Effect.fnUntraced(
  * Moves the records of the blocks that `promote` has put on the old primary into that cluster's own control topic, where a
  * forced failback finds them. The topics that `resume` can still take back keep their records.
  */
-export const transferBlocks = Effect.fnUntraced(
-  function*(closed: Pick<StandbyDirection, "flow" | "sender">, opening: CommandSender) {
+const transferBlocks = Effect.fnUntraced(
+  function*(closed: Pick<SendContext, "flow" | "sender">, opening: CommandSender) {
     const { flow, sender } = closed
     const resumable = new Set(listStoredTopics(flow, sender.records).map(({ source }) => source))
     const blocks = listBlocks(sender.records, "source").filter(({ resourceName }) => !resumable.has(resourceName))
@@ -83,7 +103,7 @@ export const transferBlocks = Effect.fnUntraced(
 
 /** For `resume`. It also blocks the topics that an earlier command has left writable. */
 export const blockResumed = Effect.fnUntraced(
-  function*(direction: StandbyDirection, isSelected: (topic: string) => boolean) {
+  function*(direction: SendContext, isSelected: (topic: string) => boolean) {
     const { flow, sender: { records } } = direction
     const { may } = readCommands(records)
     const topics = listStoredTopics(flow, records).flatMap(({ source, target }) =>
@@ -96,23 +116,10 @@ export const blockResumed = Effect.fnUntraced(
   }
 )
 
-/** For `resume`, once the state is stored. It connects to the source only if that has blocks. */
-export const unblockResumed = Effect.fnUntraced(
-  function*({ config, flow, sender }: StandbyDirection, isSelected: (topic: string) => boolean) {
-    const { may } = readCommands(sender.records)
-    const isPrimary = (topic: string): boolean => isSelected(topic) && may("acls", topic)
-    if (!listBlocks(sender.records, "source").some(({ resourceName }) => isPrimary(resourceName))) return
-    yield* connectFlow(config, flow).pipe(
-      Effect.flatMap(({ source }) =>
-        removeBlocks({ cluster: source, side: "source", controlLog: toAclLog(sender) }, isPrimary)
-      ),
-      Effect.mapError(({ message }) =>
-        new CommandError({
-          what:
-            `the topics are resumed, but applications still cannot write to them on "${flow.source}": ${message}. Run resume again`
-        })
-      )
-    )
-  },
-  Effect.scoped
+/** For `reverse`, in the direction that opens. */
+export const blockReversed = Effect.fnUntraced(
+  function*(opening: SendContext, closed: Pick<SendContext, "flow" | "sender">, topics: ReadonlyArray<string>) {
+    yield* transferBlocks(closed, opening.sender)
+    return yield* prepareStandby(opening, topics.map((name) => ({ source: name, target: name })))
+  }
 )

@@ -2,6 +2,7 @@
 import { EMPTY, type RangeSet, rangeSet } from "../../../util/offsetRanges.ts"
 import type { SourcePartition } from "../../../kafka/wire/partitionName.ts"
 import { wasRecreated } from "../../../kafka/wire/topicId.ts"
+import { findVersion } from "../controlTopic/orderedRecords.ts"
 import type { ControlRecord, ControlRecords, RecordKind } from "../controlTopic/recordKind.ts"
 import {
   PauseRecord,
@@ -123,4 +124,13 @@ export const planStates = (
   })
   // The flow's record is first, so that an earlier release runs no topic in between if the records take several batches.
   return isWholeFlow ? [isFlowPaused ? PauseRecord.make([], true) : PauseRecord.tombstone([]), ...changes] : changes
+}
+
+/** Returns a test for topics that an earlier release has paused. Its `promote` stored nothing else, so they may be promoted. */
+export const findEarlierPauses = (records: ControlRecords): (topic: string) => boolean => {
+  const ordered = new Set(findVersion(records).records.map(([key]) => key))
+  return (topic) => {
+    const key = PauseRecord.get(records, [topic]) === undefined ? [] as const : [topic] as const
+    return PauseRecord.get(records, key) === true && !ordered.has(PauseRecord.tombstone(key)[0])
+  }
 }

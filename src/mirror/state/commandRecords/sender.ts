@@ -21,6 +21,7 @@ import { ConfirmationRecord, PendingCommandRecord } from "./controlRecords.ts"
 import type { ControlRecord, ControlRecords } from "../controlTopic/recordKind.ts"
 import { plainError } from "../../../util/plainError.ts"
 import { pollForResult } from "../../../kafka/wire/poll.ts"
+import type { LogError } from "../../../txn/ledger/log.ts"
 
 /** A command was refused, or could not be completed. */
 export class CommandError extends plainError("CommandError") {}
@@ -177,3 +178,5 @@ export const openSender = Effect.fnUntraced(function*(
     send
   }
 })
+
+export const refuse = (reason: string): CommandError => new CommandError({ what: `nothing was changed: ${reason}` })

@@ -1,7 +1,8 @@
 /** The topics that a flow has stored in its control topic. Pure. */
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { makeDirectionFilter } from "../commandRecords/directions.ts"
-import type { ControlRecords } from "../controlTopic/recordKind.ts"
+import { SourceTopicRecord } from "../controlTopic/controlRecords.ts"
+import type { ControlRecord, ControlRecords } from "../controlTopic/recordKind.ts"
 import { TargetNamesRecord } from "./controlRecords.ts"
 import { listStoredRoutes } from "./targetIds.ts"
 import { readIdentities } from "./topicIds.ts"
@@ -39,3 +40,12 @@ export const listStoredTopics = (flow: ResolvedFlow, records: ControlRecords): R
     a.source < b.source ? -1 : 1
   )
 }
+
+/** Makes the flow forget source topics, so that it does not take their successors for recreated ones. */
+export const planForgetting = (
+  records: ControlRecords,
+  isObsolete: (topic: string, id: string) => boolean
+): ReadonlyArray<ControlRecord> =>
+  [SourceTopicRecord, TargetNamesRecord].flatMap((kind) =>
+    kind.list(records).map(([key]) => key).filter((key) => isObsolete(...key)).map(kind.tombstone)
+  )

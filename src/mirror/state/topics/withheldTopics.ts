@@ -78,3 +78,7 @@ export const describeWithheld = (file: string, flow: NamedDirection, { reason, t
       return report("topic-not-reversed", reason.why, mirror)
   }
 }
+
+export const SECOND_FLOW: Remedy = {
+  text: "Fail back with a second flow instead (docs/reference/failback.md, \"Failback without reverse\")"
+}

@@ -29,14 +29,18 @@ export const listFindings = (snapshot: FailoverSnapshot): ReadonlyArray<Finding>
     if (part.reason === sourceOutage) return []
     return [makeFinding("not-checked", aboutFlow(flow.name), `could not check ${what}: ${part.reason}`)]
   }
-  return [
+  const ofTopics = [
     ...findOutage(snapshot),
     ...assessTopics(snapshot),
-    ...assessGaps(snapshot),
     ...assess("the records past the cut", snapshot.stranded, (tails) => findStrandedRecords(file, flow, tails)),
-    ...assessAccess(snapshot.access),
     ...assess("the topic configs", snapshot.configs, (configs) => findConfigDifferences(flow, configs)),
-    ...assess("the compacted topics", snapshot.compacted, (topics) => findMissedTombstones(file, flow, topics)),
+    ...assess("the compacted topics", snapshot.compacted, (topics) => findMissedTombstones(file, flow, topics))
+  ]
+  if (snapshot.scope.isOpening) return ofTopics
+  return [
+    ...ofTopics,
+    ...assessGaps(snapshot),
+    ...assessAccess(snapshot.access),
     ...assess("for Debezium's schema histories", snapshot.unrecoverable, (topics) => findUnrecoverable(flow, topics)),
     ...findUnsyncedGroups(snapshot),
     ...assess(

@@ -71,7 +71,7 @@ export const makeExclusion = ({ groups, groupsExclude, isGroupsExcludeSet, map }
 
 /** The applications' groups on either cluster. A mirror's members put the topic id in their commit metadata. */
 export const listApplicationGroups = Effect.fnUntraced(
-  function*({ config, controlLog, flow, mirrorGroups }: FlowReader, cluster: Cluster) {
+  function*({ config, controlLog, flow, mirrorGroups }: FlowReader, cluster: Cluster, skipsUnreadable = false) {
     const own = ownGroups(config, flow, controlLog.cached()).union(yield* mirrorGroups ?? Effect.succeed(NO_GROUPS))
     const groups = yield* listSourceGroups({ source: cluster, matches: (id) => !own.has(id) })
     const fetched = yield* fetchOffsetsOfGroups(cluster, groups, false)
@@ -79,7 +79,7 @@ export const listApplicationGroups = Effect.fnUntraced(
     const listed: Array<ListedGroup> = []
     for (const group of groups) {
       const found = fetched.get(group.id) ?? new Map<string, GroupPosition>()
-      if ("_tag" in found && !isDenied(found)) return yield* Effect.fail(found)
+      if ("_tag" in found && !isDenied(found) && !skipsUnreadable) return yield* Effect.fail(found)
       const positions = "_tag" in found ? null : [...found.values()]
       if (positions?.some(({ metadata }) => parseCommitMetadata(metadata).topicId !== null)) continue
       listed.push({ ...group, positions, exclusion: exclusionOf(group.id) })

@@ -11,6 +11,8 @@ export interface FailoverScope {
   readonly movedGroups?: ReadonlySet<string>
   /** The file's other flows move too. */
   readonly hasOtherFlows: boolean
+  /** `reverse` is about to open this direction for `topics`. No client moves, so groups, access and gaps are left out. */
+  readonly isOpening?: boolean
   /** The command has compared the keys of compacted topics, and reports the result itself. */
   readonly areKeysCompared?: boolean
   /** The topics that count as promoted earlier, where their stored state does not decide that. */

@@ -6,7 +6,7 @@ import { Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
 import { findUnequal, listBegun } from "../../guarantees/equal/equalFlow.ts"
-import { knownOr, observe, type Observed, observeFrom } from "../../state/findings/observed.ts"
+import { knownOr, observe, type Observed, observeFrom, toUnknown } from "../../state/findings/observed.ts"
 import { type CompactedTopic, readCompactedTopics } from "../sync/tombstones.ts"
 import { type ConfigComparison, readConfigs } from "./configs.ts"
 import type { SnapshotContext } from "./context.ts"
@@ -19,6 +19,7 @@ import {
   type FlowTopic,
   isComparable,
   isPromoted,
+  previewTopicInventory,
   readTopicInventory,
   toNames,
   type TopicInventory
@@ -66,6 +67,11 @@ export const applyScope = (
 export const readTopicSnapshot = Effect.fnUntraced(function*(reader: FlowReader, scope: FailoverScope) {
   const { config, controlLog, flow } = reader
   const records: ControlRecords = new Map(yield* controlLog.read)
+  if (scope.isOpening) {
+    const opensTopics = [...scope.topics ?? []]
+    const inventory = yield* previewTopicInventory(reader, opensTopics)
+    return applyScope({ file: config.path, flow: { ...flow, opensTopics }, records, inventory }, scope)
+  }
   return applyScope({ file: config.path, flow, records, inventory: yield* readTopicInventory(reader, records) }, scope)
 })
 
@@ -100,12 +106,12 @@ export const readUnequal = ({ clusters, flow, target }: FlowReader, { pending, r
 export const readSnapshot = Effect.fnUntraced(function*(reader: FlowReader, scope: FailoverScope) {
   const { clusters } = reader
   const listed = yield* readTopicSnapshot(reader, scope)
-  const groups = yield* observeFrom(
+  const groups = scope.isOpening ? toUnknown("no group moves") : yield* observeFrom(
     clusters,
     ({ source }) => readGroupInventory(reader, source, listMovingOffsets(listed), false)
   )
   const topics = listUsedTopics({ ...listed, groups }).filter(isComparable)
-  const context: SnapshotContext = { ...reader, records: listed.records, topics }
+  const context: SnapshotContext = { ...reader, flow: listed.flow, records: listed.records, topics }
   const parts = yield* Effect.all({
     configs: observeFrom(clusters, (both) => readConfigs(context, both)),
     compacted: observeFrom(
@@ -116,8 +122,10 @@ export const readSnapshot = Effect.fnUntraced(function*(reader: FlowReader, scop
       clusters,
       ({ source }) => readStrandedTails(source, listed.promoted.filter(isComparable), context.records)
     ),
-    unrecoverable: observe(readUnrecoverable(reader.target, reader.flow, listed.pending, listed.promoted)),
-    access: readAccess(reader, context),
+    unrecoverable: scope.isOpening
+      ? Effect.succeed(toUnknown("no client moves"))
+      : observe(readUnrecoverable(reader.target, reader.flow, listed.pending, listed.promoted)),
+    access: scope.isOpening ? Effect.succeed(null) : readAccess(reader, context),
     unequal: readUnequal(reader, listed)
   }, { concurrency: "unbounded" })
   const snapshot: FailoverSnapshot = {

@@ -6,16 +6,25 @@ import { limitMessages } from "./flowSchemas.ts"
 import { describeEncryption, FormatSurvey, isEncrypted } from "./formats.ts"
 import { IdRewriter, toFailure, UnknownSchemaId } from "./idRewriter.ts"
 import { type CopierOptions, openCopier } from "./open.ts"
-import {
-  describeAmbiguity,
-  type LookupError,
-  type ResolveId,
-  TopicIds,
-  type Verdicts
-} from "./topicIds.ts"
+import { describeAmbiguity, type LookupError, type ResolveId, TopicIds, type Verdicts } from "./topicIds.ts"
 import type { TransformOutcome } from "../../records/transforms/transform.ts"
 import type { Rec } from "../../../kafka/wire/batch/records.ts"
-import type { MapIds } from "../../../commands/verify/ranges.ts"
+
+/**
+ * Returns the records with the ids that their schemas have on the target.  It reports a
+ * schema that the target lacks if `isRequired` holds for the record's offset.
+ */
+export type MapIds = (
+  topic: string,
+  records: ReadonlyArray<Rec>,
+  isRequired: (offset: number) => boolean
+) => Promise<MappedRecords>
+
+export interface MappedRecords {
+  readonly records: ReadonlyArray<Rec>
+  /** The records with an unknown id, which are unchanged, and the failure that a lane would handle. */
+  readonly failures?: ReadonlyMap<Rec, TransformOutcome>
+}
 
 const MAX_LISTED = 10
 const PARTS = ["key", "value"] as const

@@ -1,0 +1,34 @@
+/** The comparison of `verify`, as a step of `promote` and `reverse`. */
+import { Effect } from "effect"
+import type { CommandRun } from "../mirror/session/context.ts"
+import type { VerifyOptions } from "./verify/options.ts"
+import { verifyService } from "./verify/verify.ts"
+
+type Incremental = NonNullable<VerifyOptions["incremental"]>
+
+export const verifyTopics = (
+  { config, flow, onStep, onWait }: CommandRun,
+  topics: ReadonlySet<string>,
+  incremental: Incremental
+) =>
+  Effect.suspend(() => {
+    onStep("comparing source and target")
+    const options = {
+      flow: flow.name,
+      isDirectionFixed: true,
+      hasFlowRun: true,
+      topics: { test: (topic: string) => topics.has(topic) },
+      from: null,
+      to: null,
+      sample: null,
+      incremental
+    }
+    return Effect.map(
+      verifyService(
+        config,
+        options,
+        ({ done, total, waiting }) => onWait(waiting ?? `${done} of ${total} offsets read`)
+      ),
+      ({ flows }) => flows[0] ?? null
+    )
+  })

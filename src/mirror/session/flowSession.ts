@@ -1,0 +1,108 @@
+/**
+ * A command's only way into a flow: it opens a session, reads snapshots, and sends commands (flowSender.ts). The flow need not be
+ * running. The session owns the connections, and opens the control topic, the ledger, the offset map and the transforms as needed.
+ */
+import { Effect } from "effect"
+import { readFlowLedger } from "../guarantees/ledgerLifecycle/otherFlows.ts"
+import { buildChain, openCommandChain } from "../records/transforms/build.ts"
+import { predictTargetTopic } from "../records/transforms/routed.ts"
+import type { ControlRecords } from "../state/controlTopic/recordKind.ts"
+import { requireKnown } from "../state/findings/observed.ts"
+import { readTopicMapping } from "../state/topics/readMapping.ts"
+import type { StoredTopic } from "../state/topics/storedTopics.ts"
+import { listApplicationGroups } from "../tasks/failover/groupInventory.ts"
+import type { FlowReader } from "../tasks/failover/reader.ts"
+import type { FailoverScope } from "../tasks/failover/scope.ts"
+import { readSnapshot, readTopicSnapshot, readUnequal, type TopicSnapshot } from "../tasks/failover/snapshot.ts"
+import type { GroupPassRequest } from "../tasks/sync/groupPass.ts"
+import type { CommandRun, ReadContext } from "./context.ts"
+import { openFlowSender } from "./flowSender.ts"
+import { compareDoubtfulKeys } from "./keys/compareKeys.ts"
+import { openOffsets } from "./offsets/openOffsets.ts"
+import { openReader, openTargetReader } from "./openReader.ts"
+import { readMirroredTopics } from "./read/mirroredTopics.ts"
+import { readDirections } from "./read/openings.ts"
+import { readReadiness } from "./read/readiness.ts"
+import { readRecoveryPoints } from "./read/recoveryPoints.ts"
+import {
+  type CutTopic,
+  type InventoryRequest,
+  readInventory,
+  type ReversalInventory
+} from "./read/reversalInventory.ts"
+import { listProducers } from "./send/fence.ts"
+import { planRetirement } from "./send/retirement.ts"
+
+/** A command without progress lines needs only `config` and `flow`. */
+export type SessionOptions = Pick<CommandRun, "config" | "flow"> & Partial<CommandRun>
+
+const SILENT = { onStep: () => {}, onWait: () => {}, onWarning: () => {} }
+
+const makeSession = (options: SessionOptions, reader: FlowReader) => {
+  const context: ReadContext = { ...SILENT, ...options, reader }
+  const { clusters, config, flow, target } = reader
+  const both = requireKnown(clusters)
+  return {
+    /** Kafka clients, for requests about the applications' topics and groups. Fails without the source. */
+    clusters: both,
+    target,
+    /** Why the source is not read, or null if it is. */
+    sourceOutage: clusters.isKnown ? null : clusters.reason,
+
+    /** One account of both clusters, from which `listFindings` derives the findings. */
+    readSnapshot: (scope: FailoverScope) => readSnapshot(reader, scope),
+    /** A snapshot of the whole flow, with the findings that the service would report. */
+    readReadiness: ({ needsGroups = false } = {}) => readReadiness(reader, needsGroups),
+
+    // Single parts of a snapshot, for a command that polls them or needs no more.
+    readRecords: reader.controlLog.read,
+    readMapping: Effect.flatMap(both, (connected) => readTopicMapping(config, flow, connected)),
+    readTopics: (scope: FailoverScope) => readTopicSnapshot(reader, scope),
+    readUnequal: (topics: TopicSnapshot) => readUnequal(reader, topics),
+    readGroups: Effect.fnUntraced(function*(side: "source" | "target", { skipsUnreadable = false } = {}) {
+      return yield* listApplicationGroups(reader, side === "target" ? target : (yield* both).source, skipsUnreadable)
+    }),
+    readGroupOffsets: (request: Pick<GroupPassRequest, "groups" | "topics">) =>
+      reader.passGroups({ ...request, commit: false }),
+
+    // How far the flow has mirrored. These need only the target.
+    readLedger: Effect.suspend(() => readFlowLedger(target, flow.name)),
+    readCuts: (topics: ReadonlyArray<StoredTopic>, records: ControlRecords) =>
+      Effect.map(
+        readMirroredTopics(target, flow, topics, records),
+        ({ cutsOf, hasOwnRecords }) => ({ cutsOf, hasOwnRecords })
+      ),
+    readRecoveryPoints: (topics: ReadonlyArray<StoredTopic>, records: ControlRecords) =>
+      readRecoveryPoints(target, flow, topics, records),
+    readProducers: listProducers(flow, target),
+
+    /** Adds to the topics of a snapshot what it takes to decide whether each can be reversed. */
+    readReversal: (request: InventoryRequest) => readInventory(reader, request),
+    /** Where the opposite direction would begin. */
+    readOpenings: (inventory: ReversalInventory, topics: ReadonlyArray<CutTopic>, records: ControlRecords) =>
+      readDirections(reader, inventory, topics, records),
+    /** Compares the pending topics that may have missed a tombstone. */
+    compareKeys: (topics: TopicSnapshot, records: ControlRecords) => compareDoubtfulKeys(context, topics, records),
+
+    /** The flow's transforms, or some of them. */
+    openTransforms: (transforms = flow.transforms) => openCommandChain(transforms),
+    /** The topic to which the transforms route a target topic's records, as far as that is known without a record. */
+    predictTarget: (name: string) =>
+      Effect.map(buildChain(flow.transforms), (chain) => predictTargetTopic(chain, name) ?? name),
+
+    // Only what these return can change a cluster.
+    openSender: openFlowSender(context),
+    openOffsets: ({ mayLackSource = false } = {}) => openOffsets(context, mayLackSource),
+    planRetirement: planRetirement(reader)
+  }
+}
+
+export type FlowSession = ReturnType<typeof makeSession>
+
+/** Fails unless both clusters respond. */
+export const openSession = (options: SessionOptions) =>
+  Effect.map(openReader(options.config, options.flow), (reader) => makeSession(options, reader))
+
+/** Needs only the target. The source's parts of a snapshot are unknown, for this `reason`. */
+export const openTargetSession = (options: SessionOptions, reason = "the command does not contact it") =>
+  Effect.map(openTargetReader(options.config, options.flow, reason), (reader) => makeSession(options, reader))
