@@ -11,11 +11,11 @@ import { makeCluster } from "../../kafka/wire/client/clusterClient.ts"
 import { planImport } from "../../mirror/tasks/mm2/importOffsets.ts"
 import { checkClientSettings } from "./checkClients.ts"
 import { pluralize } from "../../util/plural.ts"
-import { checkControl } from "./checkControl.ts"
-import { checkTopics } from "./checkTopics.ts"
+import { checkControl } from "../../mirror/session/preview/checkControl.ts"
+import { checkTopics } from "../../mirror/session/preview/checkTopics.ts"
 import { checkDeadLetterContent, checkSampledPaths } from "./checkTransforms.ts"
-import { type SampledRecord, sampleRecords } from "./sample.ts"
-import { stopsFlow } from "./checkAcls.ts"
+import { type SampledRecord, sampleRecords } from "../../mirror/session/preview/sample.ts"
+import { stopsFlow } from "../../mirror/session/preview/checkAcls.ts"
 import { describeMissingAcl, type MissingAcl } from "../../mirror/tasks/sync/missingAcls.ts"
 import { checkOtherProcesses } from "../../mirror/state/controlTopic/otherProcesses.ts"
 import { checkGroupRead } from "../../kafka/admin/authorizedOperations.ts"
@@ -25,13 +25,13 @@ import { shareClusters } from "../../mirror/sharedClusters.ts"
 import { checkLedger } from "../../mirror/guarantees/ledgerLifecycle/checkLedger.ts"
 import { readTopicMapping } from "../../mirror/state/topics/readMapping.ts"
 import { checkGuards } from "../../mirror/tasks/guards/runner.ts"
-import { makePreviewStore, makeSourceGapFinder } from "../../mirror/session/read/gapPreview.ts"
+import { makePreviewStore, makeSourceGapFinder } from "../../mirror/session/preview/gapPreview.ts"
 import { openCommandChain } from "../../mirror/records/transforms/build.ts"
 import { readFindings } from "../readiness.ts"
 import { describeByOutcome, type JudgedFinding, judgeForRun } from "../../mirror/state/findings/verdict.ts"
 import { findDirections } from "../operate/selection.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
-import { checkOffsetMode } from "./checkOffsetMode.ts"
+import { checkOffsetMode } from "../../mirror/session/preview/checkOffsetMode.ts"
 import { aboutFlow, type Finding, makeFinding, makeFindings } from "../../mirror/state/findings/finding.ts"
 import type { FindingCode } from "../../mirror/state/findings/catalog.ts"
 
@@ -218,7 +218,7 @@ const examine = Effect.fnUntraced(function*(
   report("not-checked", ...control.problems)
   report("acl-missing", ...control.missingAcls.filter(stopsFlow).map(describeMissingAcl))
   if (flow.schemas !== null) {
-    const { checkSchemas } = yield* Effect.promise(() => import("./checkSchemas.ts"))
+    const { checkSchemas } = yield* Effect.promise(() => import("../../mirror/session/preview/checkSchemas.ts"))
     const schemas = yield* checkSchemas(config, flow, { clusters, chain, topics })
     changes.push(...schemas.changes)
     report("schemas-unusable", ...schemas.problems)

@@ -1,6 +1,6 @@
 /** What the operator has to do before the clients start on the target. Pure. */
 import type { ResolvedFlow } from "../../config/types.ts"
-import { describeIsolation } from "../isolation.ts"
+import { describeIsolation } from "../../mirror/session/preview/isolation.ts"
 import type { PromotedFlow } from "./report.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 

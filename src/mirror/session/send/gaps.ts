@@ -8,7 +8,7 @@ import { makeDoneLookup } from "../../guarantees/ledgerLifecycle/doneLookup.ts"
 import { buildChain } from "../../records/transforms/build.ts"
 import type { TopicSnapshot } from "../../tasks/failover/snapshot.ts"
 import type { DryRunOption, SendContext } from "../context.ts"
-import { makePreviewStore, makeSourceGapFinder } from "../read/gapPreview.ts"
+import { makePreviewStore, makeSourceGapFinder } from "../preview/gapPreview.ts"
 
 /** The comparison covers only the records that the source still has, so it does not show a gap. */
 export const checkSourceGaps = Effect.fnUntraced(

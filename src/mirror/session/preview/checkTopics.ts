@@ -1,16 +1,16 @@
 /** Finds the topics that a flow could not create, read or write. Changes nothing. */
 import { Effect } from "effect"
-import { findUncreatableTopics } from "../../kafka/admin/createTopics.ts"
-import { findTopics } from "../../kafka/admin/findTopics.ts"
-import type { ConnectedFlow } from "../../mirror/state/topics/connectedFlow.ts"
-import type { TopicMetadata } from "../../kafka/wire/cluster.ts"
-import type { BrokerError } from "../../kafka/wire/errors.ts"
-import { findUnreadableTopics, findUnwritableTopics } from "../../kafka/admin/authorizedOperations.ts"
-import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
-import { isRetriable } from "../../kafka/wire/retry.ts"
-import { listReroutedTopics } from "../../mirror/records/transforms/routed.ts"
-import { partitionName } from "../../kafka/wire/partitionName.ts"
-import { aboutFlow, makeFindings } from "../../mirror/state/findings/finding.ts"
+import { findUncreatableTopics } from "../../../kafka/admin/createTopics.ts"
+import { findTopics } from "../../../kafka/admin/findTopics.ts"
+import type { ConnectedFlow } from "../../state/topics/connectedFlow.ts"
+import type { TopicMetadata } from "../../../kafka/wire/cluster.ts"
+import type { BrokerError } from "../../../kafka/wire/errors.ts"
+import { findUnreadableTopics, findUnwritableTopics } from "../../../kafka/admin/authorizedOperations.ts"
+import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
+import { isRetriable } from "../../../kafka/wire/retry.ts"
+import { listReroutedTopics } from "../../records/transforms/routed.ts"
+import { partitionName } from "../../../kafka/wire/partitionName.ts"
+import { aboutFlow, makeFindings } from "../../state/findings/finding.ts"
 
 interface CheckTopicsOptions extends Pick<ConnectedFlow, "flow" | "clusters" | "chain"> {
   readonly topics: ReadonlyArray<MirroredTopic>

@@ -1,12 +1,12 @@
 /** `check --sample`: shows source records before and after a flow's transforms. */
 import { Effect } from "effect"
 import { isUtf8 } from "node:buffer"
-import { endOffsets, startOffsets } from "../../kafka/admin/listOffsets.ts"
-import { type PartitionRange, readRange } from "../../kafka/group/fetch/rangeReader.ts"
-import { EMPTY_CHAIN } from "../../mirror/records/transforms/chain.ts"
-import type { MirrorRecord, TransformOutcome } from "../../mirror/records/transforms/transform.ts"
-import type { Rec } from "../../kafka/wire/batch/records.ts"
-import { partitionName } from "../../kafka/wire/partitionName.ts"
+import { endOffsets, startOffsets } from "../../../kafka/admin/listOffsets.ts"
+import { type PartitionRange, readRange } from "../../../kafka/group/fetch/rangeReader.ts"
+import { EMPTY_CHAIN } from "../../records/transforms/chain.ts"
+import type { MirrorRecord, TransformOutcome } from "../../records/transforms/transform.ts"
+import type { Rec } from "../../../kafka/wire/batch/records.ts"
+import { partitionName } from "../../../kafka/wire/partitionName.ts"
 import type { CheckContext } from "./checkContext.ts"
 
 /** Text if the bytes are UTF-8. */

@@ -1,6 +1,6 @@
 /** The input shared by the ACL check and the control task check. */
-import type { ConnectedFlow } from "../../mirror/state/topics/connectedFlow.ts"
-import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
+import type { ConnectedFlow } from "../../state/topics/connectedFlow.ts"
+import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
 
 export interface CheckContext extends ConnectedFlow {
   readonly topics: ReadonlyArray<MirroredTopic>

@@ -1,13 +1,13 @@
 /** Dry-runs a flow's control tasks for `check`: the ACLs they lack, and the topic configs and ACLs they would change on the target. */
 import { Effect } from "effect"
-import { needsAclSync, previewAclSync } from "../../mirror/tasks/sync/aclSync.ts"
-import { isDenied } from "../../kafka/wire/denied.ts"
+import { needsAclSync, previewAclSync } from "../../tasks/sync/aclSync.ts"
+import { isDenied } from "../../../kafka/wire/denied.ts"
 import { findMissingAcls } from "./checkAcls.ts"
 import type { CheckContext } from "./checkContext.ts"
-import { describeConfigChange, makeConfigRules } from "../../mirror/state/topics/configs.ts"
-import { readConfigHistories } from "../../mirror/tasks/sync/configHistory.ts"
-import { planConfigs } from "../../mirror/tasks/sync/configPlan.ts"
-import { findManagedTargets } from "../../mirror/state/topics/managedTargets.ts"
+import { describeConfigChange, makeConfigRules } from "../../state/topics/configs.ts"
+import { readConfigHistories } from "../../tasks/sync/configHistory.ts"
+import { planConfigs } from "../../tasks/sync/configPlan.ts"
+import { findManagedTargets } from "../../state/topics/managedTargets.ts"
 
 /** `changes`: one message for each change that `run` would make on the target. `problems`: the checks that could not be completed. */
 export const checkControl = Effect.fnUntraced(function*(context: CheckContext) {

@@ -1,17 +1,17 @@
 /** What the flow's way of writing means for the target: padding with equal offsets, and markers with transactions. */
 import { Clock, Effect } from "effect"
-import { reachableAtTime, reachableEnds, reachableStarts } from "../../kafka/admin/listOffsets.ts"
-import { startOf } from "../../config/flowStart.ts"
-import { offsetModeOf } from "../../config/offsetMode.ts"
-import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
-import { readMirroredOffsets } from "../../mirror/tasks/guards/mirroredOffsets.ts"
-import type { ConnectedFlow } from "../../mirror/state/topics/connectedFlow.ts"
-import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
-import { listTopics } from "../../util/plural.ts"
-import { partitionName } from "../../kafka/wire/partitionName.ts"
-import { describeIsolation } from "../isolation.ts"
+import { reachableAtTime, reachableEnds, reachableStarts } from "../../../kafka/admin/listOffsets.ts"
+import { startOf } from "../../../config/flowStart.ts"
+import { offsetModeOf } from "../../../config/offsetMode.ts"
+import { readCommands } from "../../state/commandRecords/flowCommands.ts"
+import { readMirroredOffsets } from "../../tasks/guards/mirroredOffsets.ts"
+import type { ConnectedFlow } from "../../state/topics/connectedFlow.ts"
+import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
+import { listTopics } from "../../../util/plural.ts"
+import { partitionName } from "../../../kafka/wire/partitionName.ts"
+import { describeIsolation } from "./isolation.ts"
 import { checkEqualOffsets } from "./checkEqual.ts"
-import { aboutFlow, makeFinding, makeFindings } from "../../mirror/state/findings/finding.ts"
+import { aboutFlow, makeFinding, makeFindings } from "../../state/findings/finding.ts"
 
 const HOUR_MS = 3_600_000
 

@@ -1,14 +1,14 @@
 /** The schemas that a flow would copy, and the ids in each topic's newest records that it could not handle. */
 import { Effect } from "effect"
-import { reachableEnds, reachableStarts } from "../../kafka/admin/listOffsets.ts"
-import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
-import { readRange } from "../../kafka/group/fetch/rangeReader.ts"
-import { limitMessages } from "../../mirror/tasks/schemas/flowSchemas.ts"
-import { previewSchemas } from "../../mirror/tasks/schemas/preview.ts"
-import { partitionName } from "../../kafka/wire/partitionName.ts"
-import { openSchemaCheck } from "../../mirror/tasks/schemas/idCheck.ts"
+import { reachableEnds, reachableStarts } from "../../../kafka/admin/listOffsets.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
+import { readRange } from "../../../kafka/group/fetch/rangeReader.ts"
+import { limitMessages } from "../../tasks/schemas/flowSchemas.ts"
+import { previewSchemas } from "../../tasks/schemas/preview.ts"
+import { partitionName } from "../../../kafka/wire/partitionName.ts"
+import { openSchemaCheck } from "../../tasks/schemas/idCheck.ts"
 import type { CheckContext } from "./checkContext.ts"
-import { failAfter } from "../../util/timeout.ts"
+import { failAfter } from "../../../util/timeout.ts"
 
 const SAMPLE_OFFSETS = 100
 const SAMPLE_TIMEOUT_MS = 15_000

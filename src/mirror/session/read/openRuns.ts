@@ -1,12 +1,12 @@
 /** Reads the flow's offset map on first use. A comparison also works without one. */
 import { Effect, Scope } from "effect"
-import { findTopic } from "../../kafka/admin/internalTopic.ts"
-import type { FlowClusters } from "../../mirror/connect.ts"
-import { topicIdOf } from "../../mirror/guarantees/offsets/laneRecords.ts"
-import { targetMapOf } from "../../mirror/guarantees/offsets/offsetMap.ts"
-import { offsetsTopicName, openOffsetsTopic } from "../../mirror/guarantees/offsets/offsetsTopic.ts"
-import { restoreRuns } from "../../mirror/guarantees/offsets/restoreRuns.ts"
-import type { SourceRange, TargetRange } from "./ranges.ts"
+import { findTopic } from "../../../kafka/admin/internalTopic.ts"
+import type { FlowClusters } from "../../connect.ts"
+import { topicIdOf } from "../../guarantees/offsets/laneRecords.ts"
+import { targetMapOf } from "../../guarantees/offsets/offsetMap.ts"
+import { offsetsTopicName, openOffsetsTopic } from "../../guarantees/offsets/offsetsTopic.ts"
+import { restoreRuns } from "../../guarantees/offsets/restoreRuns.ts"
+import type { SourceRange, TargetRange } from "../../../commands/verify/ranges.ts"
 
 export const openRuns = Effect.fnUntraced(function*({ sourceId, target }: FlowClusters, flow: string) {
   const read = Effect.gen(function*() {

@@ -1,30 +1,30 @@
 /** For `offsets: equal`: whether each topic qualifies, and what its padding would cost. */
 import { Clock, Effect } from "effect"
-import { describeTopicConfigs } from "../../kafka/admin/describeConfigs.ts"
-import { endOffsets, startOffsets } from "../../kafka/admin/listOffsets.ts"
-import { fetchPartition } from "../../kafka/group/fetch/fetchPartition.ts"
-import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
-import { readExpirationMs } from "../../mirror/guarantees/equal/append.ts"
-import { findObstacle } from "../../mirror/guarantees/equal/gaps.ts"
+import { describeTopicConfigs } from "../../../kafka/admin/describeConfigs.ts"
+import { endOffsets, startOffsets } from "../../../kafka/admin/listOffsets.ts"
+import { fetchPartition } from "../../../kafka/group/fetch/fetchPartition.ts"
+import { readCommands } from "../../state/commandRecords/flowCommands.ts"
+import { readExpirationMs } from "../../guarantees/equal/append.ts"
+import { findObstacle } from "../../guarantees/equal/gaps.ts"
 import {
   adviseOnOldRecords,
   describeOldRecords,
   describeOvertaken,
   describeTruncatedSource,
   findStartProblem
-} from "../../mirror/guarantees/equal/messages.ts"
-import { listCompacted } from "../../mirror/guarantees/equal/ownedPartitions.ts"
-import { estimatePadding } from "../../mirror/guarantees/equal/padding.ts"
-import { isUnbegun, listPartitions, MISSING, readTargetLogs } from "../../mirror/guarantees/equal/targetLogs.ts"
-import { deliveredBatches } from "../../mirror/records/sources/delivery.ts"
-import type { ConnectedFlow } from "../../mirror/state/topics/connectedFlow.ts"
-import { predictTargetConfigs } from "../../mirror/state/topics/predictConfigs.ts"
-import type { MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
-import { formatBytes } from "../../util/byteSize.ts"
-import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSizeOnTimeout.ts"
-import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
-import { aboutTopic, type Finding, makeFinding } from "../../mirror/state/findings/finding.ts"
-import { toClusterAddress } from "../../mirror/state/commandRecords/adminCommand.ts"
+} from "../../guarantees/equal/messages.ts"
+import { listCompacted } from "../../guarantees/equal/ownedPartitions.ts"
+import { estimatePadding } from "../../guarantees/equal/padding.ts"
+import { isUnbegun, listPartitions, MISSING, readTargetLogs } from "../../guarantees/equal/targetLogs.ts"
+import { deliveredBatches } from "../../records/sources/delivery.ts"
+import type { ConnectedFlow } from "../../state/topics/connectedFlow.ts"
+import { predictTargetConfigs } from "../../state/topics/predictConfigs.ts"
+import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
+import { formatBytes } from "../../../util/byteSize.ts"
+import { FetchSizeOnTimeout } from "../../../kafka/wire/client/fetchSizeOnTimeout.ts"
+import { partitionNameOf } from "../../../kafka/wire/partitionName.ts"
+import { aboutTopic, type Finding, makeFinding } from "../../state/findings/finding.ts"
+import { toClusterAddress } from "../../state/commandRecords/adminCommand.ts"
 
 const SAMPLE_BYTES = 256 * 1024
 const CONCURRENCY = 8

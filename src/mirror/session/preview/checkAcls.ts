@@ -6,15 +6,15 @@
  * topics) are reported by check.ts and checkTopics.ts.
  */
 import { Effect } from "effect"
-import { adminSettings, sourceSettings, targetSettings } from "../../config/clients.ts"
-import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
-import { transactionalIdOf } from "../../txn/ledger/knownTransactions.ts"
-import type { WireError } from "../../kafka/wire/errors.ts"
-import { describePrincipal } from "../../kafka/wire/security/principal.ts"
+import { adminSettings, sourceSettings, targetSettings } from "../../../config/clients.ts"
+import { ledgerTopicName } from "../../../txn/ledger/ledgerTopic.ts"
+import { transactionalIdOf } from "../../../txn/ledger/knownTransactions.ts"
+import type { WireError } from "../../../kafka/wire/errors.ts"
+import { describePrincipal } from "../../../kafka/wire/security/principal.ts"
 import type { CheckContext } from "./checkContext.ts"
-import { controlTopicName } from "../../mirror/state/controlTopic/controlLog.ts"
-import { groupFilter, type SourceGroup, listSourceGroups } from "../../mirror/tasks/sync/selectGroups.ts"
-import { leaderGroupId } from "../../mirror/state/controlTopic/leader.ts"
+import { controlTopicName } from "../../state/controlTopic/controlLog.ts"
+import { groupFilter, type SourceGroup, listSourceGroups } from "../../tasks/sync/selectGroups.ts"
+import { leaderGroupId } from "../../state/controlTopic/leader.ts"
 import {
   type AclSubject,
   type MissingAcl,
@@ -25,12 +25,12 @@ import {
   missingToCreate,
   missingToProduce,
   type RequiredAcl
-} from "../../mirror/tasks/sync/missingAcls.ts"
-import { HEARTBEATS, checkpointsTopic, offsetSyncsTopic } from "../../mirror/state/topics/naming.ts"
-import { historyTopicName } from "../../mirror/guarantees/offsets/historyTopic.ts"
-import { offsetsTopicName } from "../../mirror/guarantees/offsets/offsetsTopic.ts"
-import { ownGroups } from "../../mirror/tasks/sync/internalGroups.ts"
-import { offsetModeOf } from "../../config/offsetMode.ts"
+} from "../../tasks/sync/missingAcls.ts"
+import { HEARTBEATS, checkpointsTopic, offsetSyncsTopic } from "../../state/topics/naming.ts"
+import { historyTopicName } from "../../guarantees/offsets/historyTopic.ts"
+import { offsetsTopicName } from "../../guarantees/offsets/offsetsTopic.ts"
+import { ownGroups } from "../../tasks/sync/internalGroups.ts"
+import { offsetModeOf } from "../../../config/offsetMode.ts"
 
 type MissingAcls = Effect.Effect<ReadonlyArray<MissingAcl>, WireError>
 
