@@ -1,7 +1,5 @@
 /** What `check` reports about a flow's transforms. */
 import type { ResolvedFlow } from "../../config/types.ts"
-import type { TransformChain } from "../../mirror/records/transforms/chain.ts"
-import { describeUnmatched, suggestCorrection } from "../../mirror/records/transforms/unmatchedPaths.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../mirror/state/findings/finding.ts"
 
 /** Warns if records can reach the target without the flow's transforms. */
@@ -14,10 +12,3 @@ export const checkDeadLetterContent = (
   const remedies = [{ text: "To store only its position, set errors.deadletterqueue.content: position" }]
   return [makeFinding("dead-letters-unmasked", aboutFlow(name), message, { remedies })]
 }
-
-/** Warns of the paths that matched nothing. Call it after the chain has transformed a sample. */
-export const checkSampledPaths = ({ name }: ResolvedFlow, chain: TransformChain | null): ReadonlyArray<Finding> =>
-  (chain?.listUnmatched?.() ?? []).map((path) => {
-    const remedies = [{ text: suggestCorrection(path) }, { text: "To try more records, raise --sample" }]
-    return makeFinding("mask-path-unmatched", aboutFlow(name), describeUnmatched(path, "sampled record"), { remedies })
-  })

@@ -11,15 +11,11 @@ import type { PartitionRange, RangeReadOptions } from "../../kafka/group/fetch/r
 import { between, subtract } from "../../util/offsetRanges.ts"
 import { isOutOfRange, type WireError } from "../../kafka/wire/errors.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
-import { connectFlow } from "../../mirror/connect.ts"
-import { readTopicMapping } from "../../mirror/state/topics/readMapping.ts"
 import { loopsBack } from "../../mirror/state/topics/topology.ts"
-import { openCommandChain } from "../../mirror/records/transforms/build.ts"
 import { findUnknownTopics } from "../../mirror/tasks/guards/unknownTopics.ts"
 import { openPrefixes, type Schedule, storePrefixes } from "./incremental.ts"
 import { compareGroup } from "./compare.ts"
 import { loadDeadLetters } from "./loadDeadLetters.ts"
-import { openRuns } from "../../mirror/session/read/openRuns.ts"
 import type { VerifyOptions, VerifyProgress } from "./options.ts"
 import { type Plan, planComparison } from "./plan.ts"
 import { comparesContents, listRepeatable } from "./repeatable.ts"
@@ -29,6 +25,7 @@ import { findDirections, selectFlows } from "../operate/selection.ts"
 import { findUnequal } from "../../mirror/guarantees/equal/equalFlow.ts"
 import { listPartitions } from "../../mirror/guarantees/equal/targetLogs.ts"
 import type { CommandFailure } from "../../mirror/session/errors.ts"
+import { openSession } from "../../mirror/session/flowSession.ts"
 import { describeFinding } from "../../mirror/state/findings/finding.ts"
 
 /** Partitions that are compared at the same time. One that has more than a few offsets to read counts as `LARGE` of them. */
@@ -146,10 +143,11 @@ const verifyFlow = Effect.fnUntraced(function*(
   options: VerifyOptions,
   progress: ReturnType<typeof trackProgress>
 ): Effect.fn.Return<VerifiedFlow, CommandFailure, Scope.Scope> {
-  const clusters = yield* connectFlow(config, flow)
+  const session = yield* openSession({ config, flow })
+  const clusters = yield* session.clusters
   const { source, target } = clusters
-  const chain = yield* openCommandChain(listRepeatable(flow))
-  const { all, found: matched, controlLog, topics: allTopics } = yield* readTopicMapping(config, flow, clusters)
+  const chain = yield* session.openTransforms(listRepeatable(flow))
+  const { all, found: matched, controlLog, topics: allTopics } = yield* session.readMapping
   const isSelected = (topic: string): boolean => options.topics === null || options.topics.test(topic)
   const topics = allTopics.filter((topic) => isSelected(topic.source))
   const names = new Set(all.map(({ name }) => name))
@@ -200,7 +198,7 @@ const verifyFlow = Effect.fnUntraced(function*(
   const comparison: Comparison = {
     ...readers,
     sourceEnd: plan.sourceEnd,
-    findRuns: yield* openRuns(clusters, flow.name),
+    findRuns: yield* session.openRuns,
     otherWriters: plan.otherWriters,
     deadLetters: yield* Effect.cached(loadDeadLetters(flow, readers, sourceIds)),
     toleratesFailures: flow.deadLetter !== null || flow.errorsTolerance === "all",

@@ -8,6 +8,7 @@ import { buildChain, openCommandChain } from "../records/transforms/build.ts"
 import { predictTargetTopic } from "../records/transforms/routed.ts"
 import type { ControlRecords } from "../state/controlTopic/recordKind.ts"
 import { requireKnown } from "../state/findings/observed.ts"
+import type { JudgedFinding } from "../state/findings/verdict.ts"
 import { readTopicMapping } from "../state/topics/readMapping.ts"
 import type { StoredTopic } from "../state/topics/storedTopics.ts"
 import { listApplicationGroups } from "../tasks/failover/groupInventory.ts"
@@ -20,7 +21,9 @@ import { openFlowSender } from "./flowSender.ts"
 import { compareDoubtfulKeys } from "./keys/compareKeys.ts"
 import { openOffsets } from "./offsets/openOffsets.ts"
 import { openReader, openTargetReader } from "./openReader.ts"
+import { type PreviewOptions, previewStart } from "./preview/previewStart.ts"
 import { readMirroredTopics } from "./read/mirroredTopics.ts"
+import { openRuns } from "./read/openRuns.ts"
 import { readDirections } from "./read/openings.ts"
 import { readReadiness } from "./read/readiness.ts"
 import { readRecoveryPoints } from "./read/recoveryPoints.ts"
@@ -54,6 +57,9 @@ const makeSession = (options: SessionOptions, reader: FlowReader) => {
     /** A snapshot of the whole flow, with the findings that the service would report. */
     readReadiness: ({ needsGroups = false } = {}) => readReadiness(reader, needsGroups),
 
+    /** What `run` would refuse, warn of and change. */
+    previewStart: (options: PreviewOptions, findings: Array<JudgedFinding>) => previewStart(reader, options, findings),
+
     // Single parts of a snapshot, for a command that polls them or needs no more.
     readRecords: reader.controlLog.read,
     readMapping: Effect.flatMap(both, (connected) => readTopicMapping(config, flow, connected)),
@@ -84,6 +90,8 @@ const makeSession = (options: SessionOptions, reader: FlowReader) => {
     /** Compares the pending topics that may have missed a tombstone. */
     compareKeys: (topics: TopicSnapshot, records: ControlRecords) => compareDoubtfulKeys(context, topics, records),
 
+    /** Looks up where the offset map has a source partition's copies. */
+    openRuns: Effect.flatMap(both, (connected) => openRuns(connected, flow.name)),
     /** The flow's transforms, or some of them. */
     openTransforms: (transforms = flow.transforms) => openCommandChain(transforms),
     /** The topic to which the transforms route a target topic's records, as far as that is known without a record. */

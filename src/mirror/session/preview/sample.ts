@@ -1,12 +1,15 @@
 /** `check --sample`: shows source records before and after a flow's transforms. */
 import { Effect } from "effect"
 import { isUtf8 } from "node:buffer"
+import type { ResolvedFlow } from "../../../config/types.ts"
 import { endOffsets, startOffsets } from "../../../kafka/admin/listOffsets.ts"
 import { type PartitionRange, readRange } from "../../../kafka/group/fetch/rangeReader.ts"
-import { EMPTY_CHAIN } from "../../records/transforms/chain.ts"
+import { EMPTY_CHAIN, type TransformChain } from "../../records/transforms/chain.ts"
 import type { MirrorRecord, TransformOutcome } from "../../records/transforms/transform.ts"
 import type { Rec } from "../../../kafka/wire/batch/records.ts"
 import { partitionName } from "../../../kafka/wire/partitionName.ts"
+import { describeUnmatched, suggestCorrection } from "../../records/transforms/unmatchedPaths.ts"
+import { aboutFlow, type Finding, makeFinding } from "../../state/findings/finding.ts"
 import type { CheckContext } from "./checkContext.ts"
 
 /** Text if the bytes are UTF-8. */
@@ -87,3 +90,10 @@ export const sampleRecords = Effect.fnUntraced(function*(
   }
   return samples
 })
+
+/** Warns of the paths that matched nothing. Call it after the chain has transformed a sample. */
+export const checkSampledPaths = ({ name }: ResolvedFlow, chain: TransformChain | null): ReadonlyArray<Finding> =>
+  (chain?.listUnmatched?.() ?? []).map((path) => {
+    const remedies = [{ text: suggestCorrection(path) }, { text: "To try more records, raise --sample" }]
+    return makeFinding("mask-path-unmatched", aboutFlow(name), describeUnmatched(path, "sampled record"), { remedies })
+  })

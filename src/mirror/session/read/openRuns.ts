@@ -1,12 +1,16 @@
 /** Reads the flow's offset map on first use. A comparison also works without one. */
 import { Effect, Scope } from "effect"
 import { findTopic } from "../../../kafka/admin/internalTopic.ts"
+import type { SourcePartition } from "../../../kafka/wire/partitionName.ts"
 import type { FlowClusters } from "../../connect.ts"
 import { topicIdOf } from "../../guarantees/offsets/laneRecords.ts"
 import { targetMapOf } from "../../guarantees/offsets/offsetMap.ts"
 import { offsetsTopicName, openOffsetsTopic } from "../../guarantees/offsets/offsetsTopic.ts"
 import { restoreRuns } from "../../guarantees/offsets/restoreRuns.ts"
-import type { SourceRange, TargetRange } from "../../../commands/verify/ranges.ts"
+
+export interface RangeStart extends SourcePartition {
+  readonly from: number
+}
 
 export const openRuns = Effect.fnUntraced(function*({ sourceId, target }: FlowClusters, flow: string) {
   const read = Effect.gen(function*() {
@@ -16,7 +20,7 @@ export const openRuns = Effect.fnUntraced(function*({ sourceId, target }: FlowCl
     return topic
   })
   const opened = yield* Effect.cached(Scope.provide(Effect.orElseSucceed(read, () => null), yield* Effect.scope))
-  return Effect.fnUntraced(function*(from: SourceRange, to: TargetRange) {
+  return Effect.fnUntraced(function*(from: RangeStart, to: RangeStart) {
     const topic = yield* opened
     const entry = topic?.map.sourcePartition(topicIdOf(from.topic, from.topicId), from.partition) ?? null
     const runs = targetMapOf(entry, to.topic, to.partition)?.runs

@@ -62,7 +62,7 @@ const blockTopics = Effect.fnUntraced(function*(direction: SendContext, topics: 
   yield* addBlocks(direction, yield* openSite(direction, "target"), topics)
   const marked = topics.filter(({ target }) => WritableTopicRecord.get(sender.records, [target]) === true)
   yield* sender.write(marked.map(({ target }) => WritableTopicRecord.tombstone([target])))
-})
+}, Effect.scoped)
 
 /**
  * Call it before the flow writes to these topics again. A topic that an application still writes to gets no blocks, because

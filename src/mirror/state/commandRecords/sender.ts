@@ -21,7 +21,6 @@ import { ConfirmationRecord, PendingCommandRecord } from "./controlRecords.ts"
 import type { ControlRecord, ControlRecords } from "../controlTopic/recordKind.ts"
 import { plainError } from "../../../util/plainError.ts"
 import { pollForResult } from "../../../kafka/wire/poll.ts"
-import type { LogError } from "../../../txn/ledger/log.ts"
 
 /** A command was refused, or could not be completed. */
 export class CommandError extends plainError("CommandError") {}

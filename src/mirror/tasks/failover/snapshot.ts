@@ -67,9 +67,9 @@ export const applyScope = (
 export const readTopicSnapshot = Effect.fnUntraced(function*(reader: FlowReader, scope: FailoverScope) {
   const { config, controlLog, flow } = reader
   const records: ControlRecords = new Map(yield* controlLog.read)
-  if (scope.isOpening) {
+  if (scope.isOpening && reader.clusters.isKnown) {
     const opensTopics = [...scope.topics ?? []]
-    const inventory = yield* previewTopicInventory(reader, opensTopics)
+    const inventory = yield* previewTopicInventory(reader.clusters.value, opensTopics)
     return applyScope({ file: config.path, flow: { ...flow, opensTopics }, records, inventory }, scope)
   }
   return applyScope({ file: config.path, flow, records, inventory: yield* readTopicInventory(reader, records) }, scope)

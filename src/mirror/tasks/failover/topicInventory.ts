@@ -7,7 +7,6 @@ import { readCommands } from "../../state/commandRecords/flowCommands.ts"
 import type { LifecycleState } from "../../state/commandRecords/topicStates.ts"
 import type { FlowClusters } from "../../connect.ts"
 import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
-import { requireKnown } from "../../state/findings/observed.ts"
 import { isMirrorState, makeFileFilter, namingOf } from "../../state/topics/naming.ts"
 import { resolveTopics } from "../../state/topics/refreshTopics.ts"
 import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
@@ -133,18 +132,19 @@ export const toNames = (topics: ReadonlyArray<MirroredTopic>): ReadonlyArray<str
   topics.map(({ source }) => source)
 
 /** The topics as a direction will have them once `reverse` has opened it. Its control records do not show that yet. */
-export const previewTopicInventory = Effect.fnUntraced(function*(reader: FlowReader, names: ReadonlyArray<string>) {
-  const { source, target } = yield* requireKnown(reader.clusters)
-  const onTarget = yield* findTopics(target, names)
-  const topics = [...(yield* findTopics(source, names)).values()].map(({ id, name, partitions }): FlowTopic => ({
-    source: name,
-    sourceId: id,
-    target: name,
-    partitions: partitions.length,
-    state: "mirroring",
-    onSource: "present",
-    targetPartitions: onTarget.get(name)?.partitions.length ?? null,
-    isStored: true
-  }))
-  return { topics, others: [] } satisfies TopicInventory
-})
+export const previewTopicInventory = Effect.fnUntraced(
+  function*({ source, target }: FlowClusters, names: ReadonlyArray<string>) {
+    const onTarget = yield* findTopics(target, names)
+    const topics = [...(yield* findTopics(source, names)).values()].map(({ id, name, partitions }): FlowTopic => ({
+      source: name,
+      sourceId: id,
+      target: name,
+      partitions: partitions.length,
+      state: "mirroring",
+      onSource: "present",
+      targetPartitions: onTarget.get(name)?.partitions.length ?? null,
+      isStored: true
+    }))
+    return { topics, others: [] } satisfies TopicInventory
+  }
+)
