@@ -13,6 +13,7 @@ import type { OpenError } from "../../mirror/errors.ts"
 import type { CommandFailure } from "../../mirror/session/errors.ts"
 import type { FlowSender } from "../../mirror/session/flowSender.ts"
 import { type FlowSession, openSession, openTargetSession } from "../../mirror/session/flowSession.ts"
+import { makeAdvisedError, toAdvice } from "../../mirror/state/findings/remedy.ts"
 
 export interface Selection {
   /** Null: every enabled flow, or every flow if none is enabled. */
@@ -93,7 +94,10 @@ export const inFlow = <A, R>(
   { name }: ResolvedFlow,
   work: Effect.Effect<A, CommandFailure, R>
 ): Effect.Effect<A, CommandError, R> =>
-  Effect.mapError(work, ({ message }) => new CommandError({ what: `flow ${name}: ${message}` }))
+  Effect.mapError(work, (error) => {
+    const { message, remedies } = toAdvice(error)
+    return makeAdvisedError(CommandError, { message: `flow ${name}: ${message}`, remedies })
+  })
 
 /** A checked command for one flow. */
 export interface FlowPlan<A> {

@@ -15,6 +15,7 @@ import type { PromoteRequest } from "./report.ts"
 import { filterByPattern, namesGroups, resolveScope } from "./resolveScope.ts"
 import { makeAdvisedError } from "../../mirror/state/findings/remedy.ts"
 import { openSession, openTargetSession } from "../../mirror/session/flowSession.ts"
+import { adviseOnSourceBlocks } from "../../mirror/session/lostTarget.ts"
 
 export interface PromoteCommand extends Pick<Promotion, "config" | "deadlineMs" | "request"> {
   readonly onProgress: (line: string) => void
@@ -139,6 +140,14 @@ const findUnknown = (
   return refuse(`${describeDirection("no topic is")}. ${ifEmpty}`)
 }
 
+/** An operator who has lost the new primary before `reverse` tries `--force` with the old one. */
+const explainWayBack = Effect.fnUntraced(function*({ config, request }: PromoteCommand, refusal: CommandError) {
+  const left = selectFlows(config, request.flow).flatMap(listDirections).filter(({ source }) => source === request.to)
+  let explained = refusal
+  for (const flow of request.force ? left : []) explained = yield* adviseOnSourceBlocks(config, flow, explained)
+  return explained
+})
+
 const CONCURRENCY = 4
 
 /** Fails if the command names something that no flow has. `failures`: the flows that could not be opened. */
@@ -155,5 +164,5 @@ export const openPromotions = Effect.fnUntraced(function*(command: PromoteComman
   const [promotions, failures] = [opened.flatMap((one) => one.promotions), opened.flatMap((one) => one.failures)]
   // What seems unknown may belong to a flow that has failed.
   const unknown = failures.length > 0 ? null : findUnknown(request, flows, promotions)
-  return unknown === null ? { promotions, failures } : yield* unknown
+  return unknown === null ? { promotions, failures } : yield* Effect.flip(explainWayBack(command, unknown))
 })

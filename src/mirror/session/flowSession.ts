@@ -2,7 +2,8 @@
  * A command's only way into a flow: it opens a session, reads snapshots, and sends commands (flowSender.ts). The flow need not be
  * running. The session owns the connections, and opens the control topic, the ledger, the offset map and the transforms as needed.
  */
-import { Effect } from "effect"
+import { Effect, type Scope } from "effect"
+import type { OpenError } from "../errors.ts"
 import { readFlowLedger } from "../guarantees/ledgerLifecycle/otherFlows.ts"
 import { buildChain, openCommandChain } from "../records/transforms/build.ts"
 import { predictTargetTopic } from "../records/transforms/routed.ts"
@@ -19,6 +20,7 @@ import type { GroupPassRequest } from "../tasks/sync/groupPass.ts"
 import type { CommandRun, ReadContext } from "./context.ts"
 import { openFlowSender } from "./flowSender.ts"
 import { compareDoubtfulKeys } from "./keys/compareKeys.ts"
+import { adviseOnSourceBlocks } from "./lostTarget.ts"
 import { openOffsets } from "./offsets/openOffsets.ts"
 import { openReader, openTargetReader } from "./openReader.ts"
 import { type PreviewOptions, previewStart } from "./preview/previewStart.ts"
@@ -107,10 +109,20 @@ const makeSession = (options: SessionOptions, reader: FlowReader) => {
 
 export type FlowSession = ReturnType<typeof makeSession>
 
+const startSession = (options: SessionOptions, connect: Effect.Effect<FlowReader, OpenError, Scope.Scope>) => {
+  const explain = (error: OpenError): Effect.Effect<OpenError> =>
+    error._tag === "ClusterUnusable" && error.end === "target"
+      ? adviseOnSourceBlocks(options.config, options.flow, error)
+      : Effect.succeed(error)
+  return Effect.map(
+    Effect.catch(connect, (error) => Effect.flip(explain(error))),
+    (reader) => makeSession(options, reader)
+  )
+}
+
 /** Fails unless both clusters respond. */
-export const openSession = (options: SessionOptions) =>
-  Effect.map(openReader(options.config, options.flow), (reader) => makeSession(options, reader))
+export const openSession = (options: SessionOptions) => startSession(options, openReader(options.config, options.flow))
 
 /** Needs only the target. The source's parts of a snapshot are unknown, for this `reason`. */
 export const openTargetSession = (options: SessionOptions, reason = "the command does not contact it") =>
-  Effect.map(openTargetReader(options.config, options.flow, reason), (reader) => makeSession(options, reader))
+  startSession(options, openTargetReader(options.config, options.flow, reason))
