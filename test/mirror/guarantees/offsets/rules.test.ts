@@ -1,7 +1,7 @@
 /** The rules that keep a moved consumer from skipping records, after replays, failovers and periods without the map. */
 import { assert, it } from "vitest"
 import { findLowestUnmapped } from "../../../../src/mirror/guarantees/offsets/bounds.ts"
-import { findResumePoint } from "../../../../src/mirror/guarantees/offsets/resume.ts"
+import { findResumePoint, listTargets } from "../../../../src/mirror/guarantees/offsets/resume.ts"
 import { exactRun, looseRun } from "../../../../src/mirror/guarantees/offsets/run.ts"
 import { Runs } from "../../../../src/mirror/guarantees/offsets/runs.ts"
 import { listSearches, planUnorderedSearch } from "../../../../src/mirror/guarantees/offsets/searches.ts"
@@ -15,7 +15,11 @@ import {
   omitRead
 } from "../../../../src/mirror/guarantees/offsets/unreadRecords.ts"
 import { ReplayRecord, ReplayStartRecord } from "../../../../src/mirror/state/commandRecords/controlRecords.ts"
-import { TargetIdRecord } from "../../../../src/mirror/state/topics/controlRecords.ts"
+import {
+  StartPositionRecord,
+  TargetIdRecord,
+  TargetRecreatedRecord
+} from "../../../../src/mirror/state/topics/controlRecords.ts"
 import { between, format } from "../../../../src/util/offsetRanges.ts"
 import { atTarget, makeMap, makeSnapshot, requestAt, TARGET_NAME, TOPIC } from "./snapshots.ts"
 
@@ -65,6 +69,9 @@ const copiedBack = (changes = {}) => {
 }
 const UNREAD_MAP = copiedBack({ isRead: false, maps: [], opening: { done: between(0, 7), targetOffset: 0 } })
 const FAILBACK = { ...copiedBack({ hasCut: true }), isTwoWay: () => true }
+const recreatedAt = (offset: number) => ({
+  records: new Map([TargetRecreatedRecord.make([TOPIC.target, TOPIC.sourceId], [offset])])
+})
 const RECREATED = { records: new Map([TargetIdRecord.make([TOPIC.target, TOPIC.sourceId], EARLIER_ID)]) }
 
 it.each([
@@ -83,6 +90,8 @@ it.each([
   ["it precedes a replay into a new topic", 3, replaying(5, 10, 1, EARLIER_ID), "superseded-copy 0 early"],
   ["it starts at a replay into a new topic", 5, replaying(5, 10, 1, EARLIER_ID), "copy 8"],
   ["the target topic was recreated", 6, { ...RECREATED, rule: "order" }, "recreated-target 0 early"],
+  ["its last copy was in a deleted topic", 10, { ...recreatedAt(10), rule: "order" }, "recreated-target 0 early"],
+  ["its last copy is in the new topic", 10, { ...recreatedAt(9), rule: "order" }, "floor 13"],
   ["the target has deleted its next record", 6, { start: 11 }, "copy 11"],
   ["it is in a gap of an ordered map", 3, { ...WITH_GAP, rule: "order" }, "floor 2 early"],
   ["it is at the start of that gap", 2, { ...WITH_GAP, rule: "order" }, "floor 2"],
@@ -187,3 +196,22 @@ it.each([
   "the offsets that only the target has (case %#)",
   (changes, expected) => assert.deepStrictEqual(listUnmirroredOffsets(snapshotWith(changes), requestAt(0), 1), expected)
 )
+
+it("a consumer misses the records before the flow's start, and those of a deleted target topic", () => {
+  const records = new Map([StartPositionRecord.make([TOPIC.sourceId], [5])])
+  const listMissed = (changes: object) => format(listMissedOffsets(snapshotWith(changes), requestAt(1)))
+  assert.strictEqual(listMissed({ records, runs: [] }), "1-4")
+  assert.strictEqual(listMissed({ records, runs: [exactRun(3, 5, 0)] }), "1-2")
+  assert.strictEqual(listMissed(recreatedAt(4)), "1-3")
+  assert.strictEqual(countRereads(snapshotWith(recreatedAt(4)), requestAt(7), 0), 3)
+})
+
+it.each([
+  [[], ["routed"]],
+  [[exactRun(0, 1, 0)], ["east.t", "routed"]]
+])("a consumer is moved in every topic that has copies (case %#)", (runs, expected) => {
+  const snapshot = snapshotWith({ runs })
+  const targets = [{ topic: "routed", partition: 0, runs: [exactRun(1, 1, 0)] }]
+  snapshot.map.add({ clusterId: "east", sources: [{ topicId: TOPIC.sourceId, partition: 0, covered: [], targets }] })
+  assert.deepStrictEqual(listTargets(snapshot, requestAt(0)).map(({ topic }) => topic), expected)
+})

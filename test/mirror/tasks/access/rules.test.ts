@@ -15,7 +15,7 @@ import {
   TRANSACTIONAL_ID_RESOURCE,
   WRITE
 } from "../../../../src/mirror/tasks/access/acl.ts"
-import { AclIndex } from "../../../../src/mirror/tasks/access/authorizer.ts"
+import { AclIndex, coversPattern } from "../../../../src/mirror/tasks/access/authorizer.ts"
 import { AccessComparison } from "../../../../src/mirror/tasks/access/compareAccess.ts"
 import { CopiedAclRecord, RevokedAclRecord } from "../../../../src/mirror/tasks/access/controlRecords.ts"
 import { listDeletedCopies, planRestore } from "../../../../src/mirror/tasks/access/restorePlan.ts"
@@ -126,4 +126,18 @@ it.each([
   const listCreated = (role: string) => steps.filter((step) => step.role === role).flatMap(({ acls }) => acls)
   assert.deepStrictEqual(listCreated("copy"), parseAcls(expected))
   assert.strictEqual(listCreated("mirror").length > 0, mayBeOpen && mirror !== null)
+})
+
+const onPattern = (name: string): Acl => parseAcl(`+ann READ ${name}`)
+
+it.each([
+  ["orders", "orders", "* ord... orders orders..."],
+  ["ord...", "orders-eu ord... orders orders...", "* orders-eu ord... orders orders..."],
+  ["a...", "audit", "* audit"],
+  ["z...", "zones", "zones *"]
+])("the pattern %s covers %j, and overlaps %j", (name, covered, overlapping) => {
+  const parse = (names: string) => names.split(" ").map(onPattern)
+  const all = parse("zones * orders-eu audit ord... app orders orders...")
+  assert.sameDeepMembers(all.filter((acl) => coversPattern(onPattern(name), acl)), parse(covered))
+  assert.sameDeepMembers(new AclIndex(all).listOverlapping(onPattern(name)), parse(overlapping))
 })

@@ -6,6 +6,7 @@ import { toKnown, toUnknown } from "../../../../src/mirror/state/findings/observ
 import { toGapRecord } from "../../../../src/mirror/state/progress/storedGaps.ts"
 import { findActiveClients, findNewTopics } from "../../../../src/mirror/tasks/failover/activity.ts"
 import { listFindings } from "../../../../src/mirror/tasks/failover/assess.ts"
+import { listLeftBehind } from "../../../../src/mirror/tasks/failover/groupFindings.ts"
 import { findLastKnownAhead } from "../../../../src/mirror/tasks/failover/offsetFindings.ts"
 import { AheadGroupRecord } from "../../../../src/mirror/tasks/sync/controlRecords.ts"
 import { ADDRESS, makeGroup, makeSnapshot, summarize } from "./snapshots.ts"
@@ -272,3 +273,29 @@ it("a topic that appears between two snapshots has an active producer", () =>
   assert.deepStrictEqual(summarize(findNewTopics(makeSnapshot(), makeSnapshot({ topics: { late: {} } }))), [
     "producers-active late"
   ]))
+
+it("a group is left behind if it reads a moving topic, and is excluded or stuck", () => {
+  const exclusion = "not in groups"
+  const groups = [
+    READER,
+    { ...READER, id: "excluded", exclusion },
+    makeGroup({ local: [1] }, { id: "unrelated", exclusion })
+  ]
+  const offsets = makeOffsets({}, { group: "stuck", state: "active" })
+  assert.deepStrictEqual(listLeftBehind(makeSnapshot(), { groups, offsets }).map(({ id }) => id), ["excluded", "stuck"])
+})
+
+it("a group that also reads a reversed topic is not split", () =>
+  assertFindings({
+    others: [{ name: "back", kind: "opposite", reason: "reversed" }],
+    groups: { groups: [makeGroup({ orders: [1], back: [1] })], offsets: makeOffsets({}) }
+  }, []))
+
+it.each([
+  ["consumer", "kafka-consumer-groups.sh", "orders:1"],
+  ["share", "kafka-share-groups.sh", "orders"]
+])("the command for a %s group's extra offset deletes as little as Kafka allows", (kind, tool, topic) => {
+  const groups = { groups: [READER], targetGroups: [makeGroup({ orders: [1, 1] }, { kind })] }
+  const [{ remedies }] = listFindings(makeSnapshot({ groups }))
+  assert.includeMembers(remedies[0].command, [tool, "--delete-offsets", "app", topic])
+})
