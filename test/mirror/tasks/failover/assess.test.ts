@@ -18,13 +18,16 @@ const ONLY_ORDERS = { topics: new Set(["orders"]) }
 const ONLY_REFUNDS = { topics: new Set(["refunds"]) }
 const ONLY_APP = { topics: new Set(), groups: new Set(["app"]) }
 
-it.each(["groups", "configs", "compacted", "stranded"])("the unreadable part %s is a finding", (part) => {
-  const find = (reason: string, sourceOutage: string | null) =>
-    summarize(listFindings({ ...makeSnapshot(), [part]: toUnknown(reason), sourceOutage }))
-  assert.deepStrictEqual(find("denied", null), ["not-checked flow"])
-  assert.deepStrictEqual(find("down", "down"), ["source-not-read flow"])
-  assert.deepStrictEqual(find("denied", "down"), ["source-not-read flow", "not-checked flow"])
-})
+it.each(["groups", "configs", "compacted", "stranded", "unrecoverable"])(
+  "the unreadable part %s is a finding",
+  (part) => {
+    const find = (reason: string, sourceOutage: string | null) =>
+      summarize(listFindings({ ...makeSnapshot(), [part]: toUnknown(reason), sourceOutage }))
+    assert.deepStrictEqual(find("denied", null), ["not-checked flow"])
+    assert.deepStrictEqual(find("down", "down"), ["source-not-read flow"])
+    assert.deepStrictEqual(find("denied", "down"), ["source-not-read flow", "not-checked flow"])
+  }
+)
 
 const UNCREATED = { targetPartitions: null, isStored: false }
 

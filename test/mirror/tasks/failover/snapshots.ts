@@ -63,6 +63,7 @@ export const makeSnapshot = (
     configs: toKnown({ topics: [] }),
     compacted: toKnown([]),
     stranded: toKnown([]),
+    unrecoverable: toKnown([]),
     unequal: { padded: [], warnings: [] },
     ...parts
   }
