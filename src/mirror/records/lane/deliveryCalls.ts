@@ -1,5 +1,5 @@
 /** The transform calls for one delivery: the records that still need a call, and the outcomes that the lane has not copied yet. */
-import { decodeRecords } from "../../../kafka/wire/batch/records.ts"
+import { iterateRecords } from "../../../kafka/wire/batch/records.ts"
 import { contains, overlaps, type RangeSet, rangeSet, subtract } from "../../../util/offsetRanges.ts"
 import { type DeliveredBatch, type Delivery, lastOffsetOf } from "../sources/delivery.ts"
 import type { TransformChain } from "../transforms/chain.ts"
@@ -134,7 +134,7 @@ export class DeliveryCalls {
         if (!spans(this.#ranges, batch)) continue
         // The producer may have rewritten the view's base offset.
         const shift = batch.baseOffset - batch.view.baseOffset
-        for (const record of decodeRecords(batch.view)) {
+        for (const record of iterateRecords(batch.view)) {
           const offset = record.offset + shift
           if (contains(this.#ranges, offset)) yield { ...record, topic, partition, offset }
         }

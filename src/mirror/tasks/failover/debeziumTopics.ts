@@ -8,7 +8,7 @@ import { reachableEnds, reachableStarts, toPartitionCounts, toTopicLogs } from "
 import { fetchLogHeads, type LedRange } from "../../../kafka/group/fetch/logHeads.ts"
 import { type PartitionRange, readRange } from "../../../kafka/group/fetch/rangeReader.ts"
 import { at, bit, splitBatches } from "../../../kafka/wire/batch/recordBatch.ts"
-import { decodeRecords, type Rec } from "../../../kafka/wire/batch/records.ts"
+import { iterateRecords, type Rec } from "../../../kafka/wire/batch/records.ts"
 import type { Cluster, TopicMetadata } from "../../../kafka/wire/cluster.ts"
 import { isDenied } from "../../../kafka/wire/denied.ts"
 import { partitionName, partitionNames } from "../../../kafka/wire/partitionName.ts"
@@ -33,8 +33,8 @@ const FIRST_FIELD_BYTES = 256
 
 /** Null if the first bytes of the log do not show whether it is a history. */
 const judgeHead = (head: Buffer): boolean | null => {
-  const [first] = splitBatches(head).filter(({ isControl }) => !isControl).slice(0, 1)
-    .flatMap((batch) => decodeRecords(batch))
+  const batch = splitBatches(head).find(({ isControl }) => !isControl)
+  const [first] = batch === undefined ? [] : iterateRecords(batch)
   if (first !== undefined) return isHistoryRecord(first)
   const isPlain = head.length >= FIRST_FIELD_BYTES &&
     (head.readInt16BE(at.attributes) & (bit.codec | bit.control)) === 0
