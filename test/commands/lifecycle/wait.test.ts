@@ -47,7 +47,7 @@ describe.concurrent("promote --wait", () => {
         const steps: Array<string> = []
         const request = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }
         const { ok } = yield* promoteService(world.loaded, request, (line) => {
-          const [step] = /accounting|moving the groups/.exec(line) ?? []
+          const [step] = /(?<!still )(accounting|moving the groups)/.exec(line) ?? []
           if (step !== undefined && steps.push(step) === 1) world.append("orders", 0, "late")
         })
         assert.isTrue(ok)
