@@ -35,6 +35,7 @@ const BUDGETS: Readonly<Record<string, Budget>> = {
   unencodedRuns: ["mirror/guarantees/offsets/runTable.ts", "NEWEST", [1, 2]],
   runsPerPiece: ["mirror/guarantees/offsets/splitRecords.ts", "MAX_ITEMS", [1, 3]],
   controlCache: ["mirror/state/controlTopic/recordKind.ts", "MAX_CACHED_CHARACTERS", [500]],
+  recordExpiryMs: ["mirror/tasks/sync/expiredRecords.ts", "EXPIRY_MS", [1000, 10_000]],
   groupsPerBatch: ["mirror/tasks/sync/groupCommit.ts", "GROUPS_PER_BATCH", [1, 2]],
   offsetRenewalMs: ["mirror/tasks/sync/offsetRenewal.ts", "MAX_INTERVAL_MS", [20_000, 60_000]],
   internalGroupsMs: ["mirror/tasks/sync/internalGroups.ts", "REFRESH_MS", [20_000]],

@@ -11,6 +11,7 @@ import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { skipAvoidedBrokers } from "../../kafka/wire/avoidedBrokers.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { groupFilter, type GroupSnapshot, makeGroupRefresh, mayRunOnBoth } from "../tasks/sync/selectGroups.ts"
+import { makeRecordExpiry } from "../tasks/sync/expiredRecords.ts"
 import { reportGroups } from "../tasks/sync/groupMessages.ts"
 import type { GroupOffset } from "../tasks/sync/groupOffset.ts"
 import { makeGroupPass, type RunGroupPass } from "../tasks/sync/groupPass.ts"
@@ -250,11 +251,12 @@ const COMPACTION_CHECK_MS = 60_000
 
 /** Runs even if group sync is off, because lanes write map records whenever there is a map. */
 const compactionTask = (
-  { clusters: { source, target, targetAdmin }, controlLog, flow, topics }: FlowOffsetsOptions,
+  options: FlowOffsetsOptions,
   topic: OffsetsTopic,
   translator: Translator,
   rows: () => ReadonlyArray<GroupOffset>
 ): ControlTask => {
+  const { clusters: { source, target, targetAdmin }, controlLog, flow, topics } = options
   const starts = Effect.gen(function*() {
     const existing = toPartitionCounts(yield* translator.targets)
     return {
@@ -270,7 +272,14 @@ const compactionTask = (
     history: makeBlockWriter(target, targetAdmin, flow.name),
     indexPositions: () => indexPositions(topics(), rows(), controlLog.cached())
   })
-  const pass = Effect.map(Effect.andThen(topic.read, compact), (problems) => ({ changed: 0, problems, notes: [] }))
+  const expireRecords = makeRecordExpiry(options)
+  const pass = Effect.gen(function*() {
+    const isComplete = yield* topic.read
+    const problems = yield* compact
+    // After a failed compaction, the topic may have entries that the map in memory has dropped.
+    if (isComplete && problems.length === 0) yield* expireRecords(topic.map)
+    return { changed: 0, problems, notes: [] }
+  })
   return { name: "offset-map", intervalMs: COMPACTION_CHECK_MS, pass }
 }
 

@@ -56,8 +56,8 @@ export const makeRandomId: Effect.Effect<string> = Effect.map(
 export const nameProcesses = (processes: ReadonlyArray<FlowProcess>): string =>
   listFirst(processes.map(({ who }) => who), MAX_NAMED, "; ")
 
-/** Tombstones for the bookkeeping of this command and of abandoned ones. */
-const cleanUpRecords = (records: ControlRecords, id: string, atMs: number): ReadonlyArray<ControlRecord> => {
+/** Tombstones for the bookkeeping of the command `id` and of abandoned ones. */
+export const listFinishedCommands = (records: ControlRecords, id: string | null, atMs: number): ReadonlyArray<ControlRecord> => {
   const isOver = (other: string): boolean =>
     other === id || atMs - (PendingCommandRecord.get(records, [other]) ?? 0) > ABANDONED_MS
   return [
@@ -154,7 +154,7 @@ export const openSender = Effect.fnUntraced(function*(
     const atMs = yield* Clock.currentTimeMillis
     yield* write([...records, PendingCommandRecord.make([id], atMs)])
     const result: SendResult = yield* awaitConfirmations(id)
-    yield* Effect.ignore(controlLog.write(cleanUpRecords(controlLog.cached(), id, atMs)))
+    yield* Effect.ignore(controlLog.write(listFinishedCommands(controlLog.cached(), id, atMs)))
     return result
   })
 

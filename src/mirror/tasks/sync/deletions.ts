@@ -13,10 +13,9 @@
 import { Effect } from "effect"
 import { deleteTopic } from "../../../kafka/admin/deleteTopic.ts"
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
+import { findUnknownTopics } from "../../../kafka/admin/unknownTopics.ts"
 import type { Cluster, TopicMetadata } from "../../../kafka/wire/cluster.ts"
-import { UNKNOWN_TOPIC_OR_PARTITION } from "../../../kafka/wire/protocol/errorCodes.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
-import { metadata } from "../../../kafka/wire/messages/metadata.ts"
 import { wasRecreated, isTopicId } from "../../../kafka/wire/topicId.ts"
 import { isCutIn, listCuts } from "../../state/commandRecords/cuts.ts"
 import type { WithCommands } from "../../state/commandRecords/follower.ts"
@@ -44,18 +43,6 @@ export interface DeletionOptions {
   readonly topics: () => ReadonlyArray<MirroredTopic>
   readonly onDeleted: (target: string, message: string) => void
 }
-
-/**
- * The topics that the source reports as unknown. Ignores a response from another cluster, since the addresses may have been
- * repointed. Also ignores a response that lists no brokers: a ZooKeeper-mode broker that has just started knows no
- * brokers and no topics.
- */
-const findUnknownTopics = Effect.fnUntraced(function*({ source, sourceId }: DeletionOptions, names: Iterable<string>) {
-  const request = { topics: [...names].map((name) => ({ name })), allowAutoTopicCreation: false }
-  const response = yield* source.retrying(source.request({ kind: "any" }, metadata, request, { minVersion: 4 }))
-  const topics = response.brokers.length === 0 || response.clusterId !== sourceId ? [] : response.topics
-  return new Set(topics.flatMap(({ errorCode, name }) => errorCode === UNKNOWN_TOPIC_OR_PARTITION ? name ?? [] : []))
-})
 
 /** Source topics whose deletion is confirmed, and the facts needed to decide about their targets. */
 interface DeletedTopics {
@@ -167,7 +154,7 @@ export const makeDeleteSync = (options: DeletionOptions): Effect.Effect<TaskRepo
         .map(([topic, ids]) => [topic, new Map([...ids].filter(isFromThisCluster))] as const)
         .filter(([, ids]) => ids.size > 0)
     )
-    const gone = missed.size === 0 ? new Set<string>() : yield* findUnknownTopics(options, missed.keys())
+    const gone = yield* findUnknownTopics(options.source, options.sourceId, missed.keys())
     const topics = new Map([...missed].filter(([topic]) => gone.has(topic) && before.has(topic)))
     before = gone
     if (topics.size === 0) return { changed: 0, problems: [], notes: [] }
