@@ -2,7 +2,8 @@
 import { Effect } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
 import type { WireError } from "../wire/errors.ts"
-import { reachableEnds, type TopicLogs } from "./listOffsets.ts"
+import { partitionName } from "../wire/partitionName.ts"
+import { listRequested, reachableEnds, type TopicLogs } from "./listOffsets.ts"
 
 /** Keyed by `partitionName`; only partitions with a leader. Records between the two offsets cannot be mirrored yet. */
 export interface EndOffsets {
@@ -23,6 +24,52 @@ export const readEndOffsets = Effect.fnUntraced(function*(
   const stable = yield* reachableEnds(source, topics, committed)
   const high = committed ? yield* reachableEnds(source, topics, false) : stable
   return { stable: stable.found, high: high.found, epochs: high.epochs }
+})
+
+export interface EndOffsetPoll<Topic> {
+  /** Of all partitions. */
+  readonly ends: EndOffsets
+  /** The names of the partitions that have not changed, and have no open transaction. */
+  readonly quiet: ReadonlyArray<string>
+  /** Limited to the other partitions. */
+  readonly active: ReadonlyArray<Topic & TopicLogs>
+}
+
+/**
+ * Like `readEndOffsets`, but requests only the high watermark of a partition that has not changed since `before`. On a large
+ * cluster, that is most of them. `maySkip` can keep such a partition active.
+ */
+export const pollEndOffsets = Effect.fnUntraced(function*<Topic extends TopicLogs>(
+  cluster: Cluster,
+  topics: ReadonlyArray<Topic>,
+  { before, committed }: { readonly before: EndOffsets | null; readonly committed: boolean },
+  maySkip: (name: string, end: number) => boolean = () => true
+): Effect.fn.Return<EndOffsetPoll<Topic>, WireError> {
+  if (before === null) return { ends: yield* readEndOffsets(cluster, topics, committed), quiet: [], active: topics }
+  const { epochs, found } = yield* reachableEnds(cluster, topics, false)
+  const quiet: Array<string> = []
+  const active: Array<Topic & TopicLogs> = []
+  for (const topic of topics) {
+    const only: Array<number> = []
+    for (const partition of listRequested(topic)) {
+      const name = partitionName(topic.source, partition)
+      const end = found.get(name)
+      if (end === undefined) continue
+      const isSame = end === before.stable.get(name) && epochs.get(name) === before.epochs.get(name)
+      if (isSame && end === before.high.get(name) && maySkip(name, end)) quiet.push(name)
+      else only.push(partition)
+    }
+    if (only.length > 0) active.push({ ...topic, only })
+  }
+  if (!committed || active.length === 0) return { ends: { stable: found, high: found, epochs }, quiet, active }
+  // A high watermark must be read after its LSO.
+  const latest = yield* readEndOffsets(cluster, active, true)
+  const addQuiet = (key: keyof EndOffsets) => {
+    const all = new Map(latest[key])
+    for (const name of quiet) all.set(name, before[key].get(name) as number)
+    return all
+  }
+  return { ends: { stable: addQuiet("stable"), high: addQuiet("high"), epochs: addQuiet("epochs") }, quiet, active }
 })
 
 /**

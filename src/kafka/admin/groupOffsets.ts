@@ -5,9 +5,9 @@ import { GROUP_ID_NOT_FOUND, NONE } from "../wire/protocol/errorCodes.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
 import { describeShareGroupOffsets } from "../wire/messages/describeShareGroupOffsets.ts"
 import { offsetFetch } from "../wire/messages/offsetFetch.ts"
-import { partitionIndexes, partitionName, type SourcePartition, type TopicPartition } from "../wire/partitionName.ts"
+import { partitionName, type SourcePartition, type TopicPartition } from "../wire/partitionName.ts"
 import type { ResponseOf } from "../wire/protocol/schema.ts"
-import type { TopicLogs } from "./listOffsets.ts"
+import { listRequested, type TopicLogs } from "./listOffsets.ts"
 import { splitIntoChunks } from "./chunkRequests.ts"
 
 export type GroupKind = "consumer" | "share"
@@ -124,7 +124,7 @@ export const readGroupOffsets = (
   const to = { kind: "group", key: groupId } as const
   const read = Effect.gen(function*() {
     if (kind === "share") {
-      const topics = only?.map((t) => ({ topicName: t.source, partitions: partitionIndexes(t.partitions) })) ?? null
+      const topics = only?.map((t) => ({ topicName: t.source, partitions: listRequested(t) })) ?? null
       const response = yield* cluster.request(
         to,
         describeShareGroupOffsets,
@@ -133,7 +133,7 @@ export const readGroupOffsets = (
       )
       return parseShareOffsets(groupId, response.groups[0], isRequired)
     }
-    const topics = only?.map((t) => ({ name: t.source, partitionIndexes: partitionIndexes(t.partitions) })) ?? null
+    const topics = only?.map((t) => ({ name: t.source, partitionIndexes: listRequested(t) })) ?? null
     const versions = { maxVersion: LAST_NAMED_VERSION, minVersion: topics === null ? ALL_TOPICS_VERSION : 1 }
     const response = yield* cluster.request(to, offsetFetch, (version) =>
       version < BATCHED_VERSION

@@ -10,14 +10,19 @@ import type { Cluster, Destination, RequestOptions, TopicMetadata } from "../wir
 import type { WireError } from "../wire/errors.ts"
 import { EARLIEST, LATEST, listOffsets } from "../wire/messages/listOffsets.ts"
 import type { RequestOf, ResponseOf } from "../wire/protocol/schema.ts"
-import { partitionName } from "../wire/partitionName.ts"
+import { partitionIndexes, partitionName } from "../wire/partitionName.ts"
 import { type PartitionsByTopic, sendToLeaders } from "./sendToLeaders.ts"
 
 /** Partitions 0 to `partitions - 1` of the topic named `source`. A mirrored topic has this shape. */
 export interface TopicLogs {
   readonly source: string
   readonly partitions: number
+  /** Limits a request to these of the partitions. */
+  readonly only?: ReadonlyArray<number>
 }
+
+export const listRequested = ({ only, partitions }: TopicLogs): ReadonlyArray<number> =>
+  only ?? partitionIndexes(partitions)
 
 export interface LogOffsets {
   readonly found: ReadonlyMap<string, number>
@@ -42,11 +47,10 @@ export const toTopicLogs = (counts: ReadonlyMap<string, number>) =>
   [...counts].map(([name, partitions]) => ({ source: name, sourceId: "", target: name, partitions }))
 
 const partitionsOf = (topics: ReadonlyArray<TopicLogs>): PartitionsByTopic => {
-  const logs = new Map<string, Array<number>>()
-  for (const { partitions, source } of topics) {
-    const numbers = logs.get(source) ?? []
-    while (numbers.length < partitions) numbers.push(numbers.length)
-    if (numbers.length > 0) logs.set(source, numbers)
+  const logs = new Map<string, ReadonlyArray<number>>()
+  for (const topic of topics) {
+    const [known, numbers] = [logs.get(topic.source), listRequested(topic)]
+    if (numbers.length > 0) logs.set(topic.source, known === undefined ? numbers : [...new Set([...known, ...numbers])])
   }
   return logs
 }

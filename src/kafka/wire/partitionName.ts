@@ -30,7 +30,12 @@ export const partitionName = (topic: string, partition: number): string => {
 }
 
 /** The partition numbers 0 to `count` - 1. */
-export const partitionIndexes = (count: number): Array<number> => Array.from({ length: count }, (_, n) => n)
+export const partitionIndexes = (count: number): Array<number> => {
+  // Periodic tasks call this for every topic, and `Array.from` is much slower than a loop.
+  const indexes: Array<number> = []
+  while (indexes.length < count) indexes.push(indexes.length)
+  return indexes
+}
 
 /** The names of a topic's `count` partitions, indexed by partition number. */
 export const partitionNames = (topic: string, count: number): Array<string> =>

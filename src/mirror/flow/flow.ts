@@ -11,6 +11,7 @@ import { toDoneLookup } from "../guarantees/ledgerLifecycle/doneLookup.ts"
 import { stopIfFatal } from "../guarantees/ledgerLifecycle/ledgerWatch.ts"
 import { observeLag, type ProgressTracker } from "../state/progress/lag.ts"
 import { watchAndStoreLag } from "../state/progress/lastKnownEnds.ts"
+import { shareRefresh } from "../state/topics/sharedRefresh.ts"
 import { firstOffsetToMirror } from "../state/topics/topicIds.ts"
 import { TOPIC_STALLS } from "../status/flowState.ts"
 import type { FlowHandle } from "./flowHandle.ts"
@@ -32,15 +33,20 @@ const LAST_CHECK_TIMEOUT_MS = 1_000
 /** A failed refresh is reported and retried at the next interval. */
 const refreshTopics = Effect.fnUntraced(function*(progress: ProgressTracker) {
   const { flow: { refreshTopicsIntervalMs: intervalMs }, state } = yield* Flow
-  const { topics } = yield* Topics
-  const { follower } = yield* Control
+  const { guards, topics } = yield* Topics
+  const { controlLog, follower, leadership } = yield* Control
+  // Problems, and the topics of a reversed flow, depend on more than the lists of topics.
+  const mayRelyOnLeader = (): boolean =>
+    !leadership.leads() && follower.commands.turns === "" &&
+    topics.blocked.length + guards.listProblems(() => true).length === 0
+  const refresh = shareRefresh({ clusters: yield* Clusters, controlLog }, topics.refresh, mayRelyOnLeader)
   // The first refresh may precede a change of direction.
   let directions = ""
   while (true) {
     const due = Effect.sleep(topics.blocked.length === 0 ? intervalMs : Math.min(intervalMs, RETRY_MISSING_MS))
     yield* Effect.raceFirst(due, follower.until(({ turns }) => turns !== directions))
     directions = follower.commands.turns
-    const changed = yield* Effect.result(topics.refresh)
+    const changed = yield* Effect.result(refresh)
     const problem = changed._tag === "Failure" ? `could not refresh the topics: ${changed.failure.message}` : null
     // After a forced promotion the source may stay down, and the flow has nothing to mirror.
     state.stall(TOPIC_STALLS.refresh, state.isPromoted ? null : problem)

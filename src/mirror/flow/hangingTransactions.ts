@@ -9,7 +9,7 @@ import type { SharedLedger } from "../../txn/ledger/sharedLedger.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { partitionIndexes, partitionName } from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
-import { readEndOffsets } from "../../kafka/admin/endOffsets.ts"
+import { type EndOffsets, pollEndOffsets } from "../../kafka/admin/endOffsets.ts"
 import { toTopicLogs } from "../../kafka/admin/listOffsets.ts"
 import { offsetsTopicName } from "../guarantees/offsets/offsetsTopic.ts"
 import { OpenTransactions } from "../state/progress/openTransactions.ts"
@@ -40,9 +40,11 @@ export const watchHangingTransactions = (options: HangingWatchOptions): Effect.E
   /** A transaction that cannot be ended is found by every poll, but logged only once. */
   const changes = new LogOnChange(log)
   const logOnce: Log = (level, message) => changes.report(message, level, message)
+  let before: EndOffsets | null = null
   const poll = Effect.gen(function*() {
     const logs = new Map([...written(), [ledger.topic.name, 1], [offsetsTopicName(flow), 1]])
-    const ends = yield* readEndOffsets(target, toTopicLogs(logs), true)
+    const { ends } = yield* pollEndOffsets(target, toTopicLogs(logs), { before, committed: true })
+    before = ends
     const stuck = new Map(
       watch.check(ends, yield* nowMs).map(({ end, partition }) => [partition, end])
     )

@@ -57,7 +57,11 @@ export const nameProcesses = (processes: ReadonlyArray<FlowProcess>): string =>
   listFirst(processes.map(({ who }) => who), MAX_NAMED, "; ")
 
 /** Tombstones for the bookkeeping of the command `id` and of abandoned ones. */
-export const listFinishedCommands = (records: ControlRecords, id: string | null, atMs: number): ReadonlyArray<ControlRecord> => {
+export const listFinishedCommands = (
+  records: ControlRecords,
+  id: string | null,
+  atMs: number
+): ReadonlyArray<ControlRecord> => {
   const isOver = (other: string): boolean =>
     other === id || atMs - (PendingCommandRecord.get(records, [other]) ?? 0) > ABANDONED_MS
   return [

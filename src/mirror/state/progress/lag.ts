@@ -3,16 +3,16 @@ import { Clock, Effect } from "effect"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { type RangeSet, union } from "../../../util/offsetRanges.ts"
-import { readEndOffsets, type EndOffsets } from "../../../kafka/admin/endOffsets.ts"
-import { reachableEnds, reachableStarts } from "../../../kafka/admin/listOffsets.ts"
+import { pollEndOffsets, readEndOffsets, type EndOffsets } from "../../../kafka/admin/endOffsets.ts"
+import { listRequested, reachableEnds, reachableStarts, type TopicLogs } from "../../../kafka/admin/listOffsets.ts"
 import { type ProgressMap, readGroupProgress } from "../../../kafka/admin/groupProgress.ts"
-import { type MirroredTopic, listSourcePartitions } from "../topics/selectTopics.ts"
+import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { describeNotReplayed } from "../commandRecords/replays.ts"
 import type { GapRules } from "./gapRules.ts"
 import { isPurged } from "./purges.ts"
 import { type FoundGap, type GapWatch, toFoundGap } from "./sourceGaps.ts"
 import type { Log } from "../../../util/log.ts"
-import type { FlowState } from "../../status/flowState.ts"
+import { type FlowState, isLagStale } from "../../status/flowState.ts"
 import { type EndOffsetSample, toTruncationGap, type Truncation, type TruncationWatch } from "./truncation.ts"
 import {
   partitionName,
@@ -70,11 +70,15 @@ export const endsOf = (parts: ProgressTracker): Effect.Effect<EndOffsets, WireEr
   readEndOffsets(parts.cluster, parts.topics(), parts.committed)
 
 type Offsets = ReadonlyMap<string, number>
+type PolledTopic = MirroredTopic & TopicLogs
+
+const listPolled = (topic: PolledTopic): ReadonlyArray<SourcePartition> =>
+  listRequested(topic).map((partition) => ({ topic: topic.source, topicId: topic.sourceId, partition }))
 
 /** Share mode: reports offsets that the source deleted before the group had acknowledged them. */
 const reportGaps = Effect.fnUntraced(function*(
   parts: ProgressTracker,
-  topics: ReadonlyArray<MirroredTopic>,
+  topics: ReadonlyArray<PolledTopic>,
   found: ProgressMap,
   starts: Offsets
 ) {
@@ -87,7 +91,7 @@ const reportGaps = Effect.fnUntraced(function*(
   // The end offsets are read after the group's offsets, or a log that grew in between would appear to have lost records.
   const high = (yield* reachableEnds(parts.cluster, passed, false)).found
   const gaps: Array<FoundGap> = []
-  for (const at of passed.flatMap(listSourcePartitions)) {
+  for (const at of passed.flatMap(listPolled)) {
     const name = partitionNameOf(at)
     const [logStart, highWatermark, progress] = [starts.get(name), high.get(name), found.get(name)]
     if (logStart === undefined || highWatermark === undefined) continue
@@ -108,14 +112,14 @@ const reportGaps = Effect.fnUntraced(function*(
 /** Reports logs that were truncated. */
 const reportTruncations = Effect.fnUntraced(function*(
   { cluster, doneEnd, onGaps, truncations }: ProgressTracker,
-  topics: ReadonlyArray<MirroredTopic>,
+  topics: ReadonlyArray<PolledTopic>,
   { epochs, high }: EndOffsets,
   found: ProgressMap
 ): Effect.fn.Return<void, WireError> {
   if (truncations === null) return
   const positionOf = (end: EndOffsetSample): number =>
     Math.max(found.get(partitionNameOf(end))?.position ?? 0, doneEnd(end))
-  const ends = topics.flatMap(listSourcePartitions).map((at): EndOffsetSample => ({
+  const ends = topics.flatMap(listPolled).map((at): EndOffsetSample => ({
     ...at,
     highWatermark: high.get(partitionNameOf(at)) ?? -1,
     leaderEpoch: epochs.get(partitionNameOf(at)) ?? -1
@@ -141,18 +145,17 @@ const reportTruncations = Effect.fnUntraced(function*(
  * A topic may have been recreated with fewer partitions since the last topic refresh. A broker takes almost half a minute to
  * describe a share group's offsets if the request names a partition that does not exist.
  */
-const dropMissingPartitions = (topic: MirroredTopic, ends: Offsets): MirroredTopic => ({
+const dropMissingPartitions = (topic: PolledTopic, ends: Offsets): PolledTopic => ({
   ...topic,
   partitions: partitionNames(topic.source, topic.partitions).findLastIndex((name) => ends.has(name)) + 1
 })
 
-/** Updates position and lag in the flow's state and metrics, for every partition that has a leader. */
-export const observeLag = Effect.fnUntraced(function*(parts: ProgressTracker): Effect.fn.Return<void, WireError> {
-  const topics = parts.topics()
-  if (topics.length === 0) return
-  const both = yield* endsOf(parts)
+const updateLag = Effect.fnUntraced(function*(
+  parts: ProgressTracker,
+  topics: ReadonlyArray<PolledTopic>,
+  both: EndOffsets
+): Effect.fn.Return<void, WireError> {
   const { high, stable: ends } = both
-  if (parts.onEnds !== undefined) yield* parts.onEnds(both)
   const starts = (yield* reachableStarts(parts.cluster, topics)).found
   const found = yield* progressOf(parts, topics.map((topic) => dropMissingPartitions(topic, high)))
   const share = parts.mode === "share"
@@ -165,7 +168,7 @@ export const observeLag = Effect.fnUntraced(function*(parts: ProgressTracker): E
   const now = new Map(parts.topics().map(({ source, sourceId }) => [source, sourceId]))
   for (const topic of topics) {
     if (now.get(topic.source) !== topic.sourceId) continue
-    for (let partition = 0; partition < topic.partitions; partition++) {
+    for (const partition of listRequested(topic)) {
       const name = partitionName(topic.source, partition)
       const end = ends.get(name)
       if (end === undefined) continue
@@ -199,4 +202,37 @@ export const observeLag = Effect.fnUntraced(function*(parts: ProgressTracker): E
       parts.onLag(topic.source, partition, state.lag)
     }
   }
+})
+
+/** While its end offset stays, such a partition can get neither lag nor a gap. */
+const isCaughtUp = ({ gaps, mode, state }: ProgressTracker, name: string, end: number): boolean => {
+  const at = state.partitions.get(name)
+  return at?.lag === 0 && at.position === end && (mode !== "share" || gaps.position(name) === end)
+}
+
+/**
+ * Updates position and lag in the flow's state and metrics, for every partition that has a leader. Returns the end offsets. With
+ * those of the previous call as `before`, it leaves the partitions that are still caught up out of all requests but one.
+ */
+export const observeLag = Effect.fnUntraced(function*(
+  parts: ProgressTracker,
+  before: EndOffsets | null = null
+): Effect.fn.Return<EndOffsets | null, WireError> {
+  const { cluster, committed, state } = parts
+  const topics = parts.topics()
+  if (topics.length === 0) return null
+  const maySkip = (name: string, end: number) => isCaughtUp(parts, name, end)
+  const { active, ends, quiet } = yield* pollEndOffsets(cluster, topics, { before, committed }, maySkip)
+  const polledAtMs = yield* Clock.currentTimeMillis
+  for (const name of quiet) {
+    const at = state.partitions.get(name)
+    if (at?.lag !== 0) continue
+    // Only a stale partition has lost its gauge.
+    if (isLagStale(at, polledAtMs)) parts.onLag(at.topic, at.partition, 0)
+    at.polledAtMs = polledAtMs
+    at.advancedAtMs = polledAtMs
+  }
+  if (parts.onEnds !== undefined) yield* parts.onEnds(ends)
+  if (active.length > 0) yield* updateLag(parts, active, ends)
+  return ends
 })

@@ -1,6 +1,7 @@
 /** Polls the lag, and keeps its gauges true: a partition that the source has not reported lately has no lag gauge. */
-import { Clock, Effect, Schedule } from "effect"
+import { Clock, Effect, Result, Schedule } from "effect"
 import type { FlowMetrics } from "../../../metrics/flowMetrics.ts"
+import type { EndOffsets } from "../../../kafka/admin/endOffsets.ts"
 import { skipAvoidedBrokers } from "../../../kafka/wire/avoidedBrokers.ts"
 import { partitionIndexes } from "../../../kafka/wire/partitionName.ts"
 import { observeLag, type ProgressTracker } from "./lag.ts"
@@ -9,6 +10,8 @@ import { LagAges } from "./lagAge.ts"
 export type LagMetrics = Pick<FlowMetrics, "forgetTopic" | "lagSeconds" | "secondsAtRisk" | "unknownLag">
 
 const LAG_INTERVAL_MS = 5_000
+/** Every so many polls include the partitions that are caught up, because an operator may have reset the flow's group. */
+const POLLS_PER_FULL_POLL = 24
 
 /** A partition whose leader never responds must grow stale too. One that is not being mirrored is not stalled. */
 const trackPartitions = ({ state, topics }: ProgressTracker, nowMs: number): void => {
@@ -47,11 +50,13 @@ export const watchLag = (parts: ProgressTracker, metrics: LagMetrics): Effect.Ef
     metrics.secondsAtRisk(state.secondsAtRisk(nowMs))
   })
 
+  let polls = 0
+  let ends: EndOffsets | null = null
   const poll = Effect.gen(function*() {
-    state.lagFailure = yield* Effect.match(skipAvoidedBrokers(observeLag(parts)), {
-      onSuccess: () => parts.cluster.problems()[0]?.message ?? null,
-      onFailure: ({ message }) => message
-    })
+    const before = polls++ % POLLS_PER_FULL_POLL === 0 ? null : ends
+    const result = yield* Effect.result(skipAvoidedBrokers(observeLag(parts, before)))
+    ends = Result.getOrNull(result)
+    state.lagFailure = (Result.isFailure(result) ? result.failure : parts.cluster.problems()[0])?.message ?? null
     // Also after a failure: the records that were waiting keep getting older.
     seconds = yield* ages.update()
   })

@@ -5,7 +5,7 @@
 import { Clock, Effect } from "effect"
 import type { EndOffsets } from "../../../kafka/admin/endOffsets.ts"
 import { partitionNames } from "../../../kafka/wire/partitionName.ts"
-import { readCommands } from "../commandRecords/flowCommands.ts"
+import type { CommandFollower } from "../commandRecords/follower.ts"
 import type { ControlLog } from "../controlTopic/controlLog.ts"
 import type { Leadership } from "../controlTopic/leader.ts"
 import type { ControlRecord } from "../controlTopic/recordKind.ts"
@@ -22,10 +22,16 @@ interface Sample {
   readonly ends: ReadonlyArray<number>
 }
 
+interface LagStore {
+  readonly controlLog: ControlLog
+  readonly follower: Pick<CommandFollower, "commands">
+  readonly leadership: Leadership
+}
+
 /** `watchLag`, which also stores what it last saw. */
 export const watchAndStoreLag = (
   progress: ProgressTracker,
-  { controlLog, leadership }: { readonly controlLog: ControlLog; readonly leadership: Leadership },
+  { controlLog, follower, leadership }: LagStore,
   metrics: LagMetrics
 ): Effect.Effect<never> => {
   const { log, state, topics } = progress
@@ -37,19 +43,19 @@ export const watchAndStoreLag = (
     const names = new Set(current.map(({ source }) => source))
     for (const name of samples.keys()) if (!names.has(name)) samples.delete(name)
     for (const { partitions, source } of current) {
-      const ends = partitionNames(source, partitions).flatMap((name) => found.stable.get(name) ?? [])
-      if (ends.length === partitions) samples.set(source, { atMs, ends })
+      const ends = partitionNames(source, partitions).map((name) => found.stable.get(name))
+      if (ends.every((end) => end !== undefined)) samples.set(source, { atMs, ends })
     }
     if (progress.onEnds !== undefined) yield* progress.onEnds(found)
   })
 
   const store = Effect.gen(function*() {
     const now = yield* Clock.currentTimeMillis
-    const records = controlLog.cached()
-    const commands = readCommands(records)
+    const all = new Map(SourceEndRecord.list(controlLog.cached()).map(([[topic], stored]) => [topic, stored]))
+    const { commands } = follower
     const changes: Array<ControlRecord> = []
     for (const [topic, { atMs, ends }] of samples) {
-      const stored = SourceEndRecord.get(records, [topic])
+      const stored = all.get(topic)
       // Otherwise a slow process would keep writing what the others delete. A forced promotion may find no leader.
       if (!leadership.leads() && (stored !== undefined || commands.may("records", topic))) continue
       const isStale = now - atMs > STALE_MS

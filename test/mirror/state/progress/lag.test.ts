@@ -7,6 +7,7 @@ import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
 import { GapWatch } from "../../../../src/mirror/state/progress/sourceGaps.ts"
 import { awaitGoal, type GoalOptions, STALL_MS } from "../../../../src/mirror/tasks/catchUp/goal.ts"
 import { observeLag, type ProgressTracker } from "../../../../src/mirror/state/progress/lag.ts"
+import { watchLag } from "../../../../src/mirror/state/progress/lagWatch.ts"
 import { FlowState } from "../../../../src/mirror/status/flowState.ts"
 import { describeShareGroupOffsets } from "../../../../src/kafka/wire/messages/describeShareGroupOffsets.ts"
 import { makeFlowState } from "../../status/flowStates.ts"
@@ -46,15 +47,15 @@ const makeWorld = Effect.gen(function*() {
       onTruncated: (reason) => cut.push(reason),
       ...more
     }))
-  const mirrored = (partition: number) =>
+  const mirrored = (partition: number, offset = 1) =>
     Effect.gen(function*() {
       const moving = yield* Effect.forkChild(
-        alterGroupOffsets(cluster, "group", "consumer", [{ topic: "orders", partition, offset: 1, metadata: "" }])
+        alterGroupOffsets(cluster, "group", "consumer", [{ topic: "orders", partition, offset, metadata: "" }])
       )
       yield* TestClock.adjust("2 seconds")
       yield* Fiber.join(moving)
     })
-  return { cut, givenUp, id, mirrored, parts, waits }
+  return { cut, east, givenUp, id, mirrored, parts, waits }
 })
 
 it.effect(
@@ -201,5 +202,41 @@ describe("a run until caught up", () => {
       assert.isDefined(run.pollUnsafe())
       assert.lengthOf(givenUp, 2)
       assert.isAbove(settledMs, 0)
+    }))
+})
+
+describe("a partition that is caught up", () => {
+  it.effect("is in one request of a poll until it gets a record, and a reset of the group is still noticed", () =>
+    Effect.gen(function*() {
+      const { east, mirrored, parts } = yield* makeWorld
+      for (const partition of [0, 1]) yield* mirrored(partition)
+      const requested: Array<string> = []
+      const request: typeof parts.cluster.request = (to, api, value, options) => {
+        requested.push(api.name)
+        return parts.cluster.request(to, api, value, options)
+      }
+      const updated = new Set<number>()
+      const tracker: ProgressTracker = {
+        ...parts,
+        cluster: { ...parts.cluster, request },
+        onLag: (_, partition) => updated.add(partition)
+      }
+      const metrics = { forgetTopic: () => {}, lagSeconds: () => {}, secondsAtRisk: () => {}, unknownLag: () => {} }
+      const listLags = () => [...parts.state.partitions.values()].map(({ lag }) => lag)
+      yield* Effect.forkChild(watchLag(tracker, metrics))
+      yield* TestClock.adjust("2 seconds")
+      requested.length = 0
+      updated.clear()
+      yield* TestClock.adjust("30 seconds")
+      assert.deepStrictEqual(requested, Array(6).fill("ListOffsets"))
+      assert.strictEqual(parts.state.secondsAtRisk(yield* Clock.currentTimeMillis), 0)
+
+      east.append("orders", 1, [{ value: "b" }])
+      yield* TestClock.adjust("5 seconds")
+      assert.deepStrictEqual([listLags(), [...updated]], [[0, 1], [1]])
+
+      yield* mirrored(0, 0)
+      yield* TestClock.adjust("2 minutes")
+      assert.deepStrictEqual(listLags(), [1, 1])
     }))
 })
