@@ -38,6 +38,7 @@ const BUDGETS: Readonly<Record<string, Budget>> = {
   recordExpiryMs: ["mirror/tasks/sync/expiredRecords.ts", "EXPIRY_MS", [1000, 10_000]],
   fullLagPoll: ["mirror/state/progress/lagWatch.ts", "POLLS_PER_FULL_POLL", [3, 1000]],
   skippedRefreshMs: ["mirror/state/topics/sharedRefresh.ts", "MAX_SKIPPED_MS", [12_000, 60_000]],
+  fullGroupPassMs: ["mirror/tasks/sync/unchangedOffsets.ts", "FULL_PASS_MS", [15_000, 60_000]],
   groupsPerBatch: ["mirror/tasks/sync/groupCommit.ts", "GROUPS_PER_BATCH", [1, 2]],
   offsetRenewalMs: ["mirror/tasks/sync/offsetRenewal.ts", "MAX_INTERVAL_MS", [20_000, 60_000]],
   internalGroupsMs: ["mirror/tasks/sync/internalGroups.ts", "REFRESH_MS", [20_000]],

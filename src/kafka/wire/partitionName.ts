@@ -11,8 +11,8 @@ export interface SourcePartition extends TopicPartition {
   readonly topicId: string
 }
 
-/** The cache is cleared when it reaches this many topics. */
-const MAX_CACHED_TOPICS = 20_000
+/** The cache is cleared when it reaches this many topics. A mirrored topic has up to two names and an id. */
+const MAX_CACHED_TOPICS = 30_000
 const cache = new Map<string, Array<string | undefined>>()
 
 /**

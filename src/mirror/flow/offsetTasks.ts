@@ -17,6 +17,7 @@ import type { GroupOffset } from "../tasks/sync/groupOffset.ts"
 import { makeGroupPass, type RunGroupPass } from "../tasks/sync/groupPass.ts"
 import { makeOffsetRenewal, type RenewalScope } from "../tasks/sync/offsetRenewal.ts"
 import { SyncedOffsets } from "../tasks/sync/syncedOffsets.ts"
+import { UnchangedOffsets } from "../tasks/sync/unchangedOffsets.ts"
 import { makeFlowTranslator, type TranslatedFlow } from "./flowTranslator.ts"
 import { type GroupSyncOptions, syncGroups } from "../tasks/sync/groupSync.ts"
 import { selectPermitted } from "../state/commandRecords/flowCommands.ts"
@@ -184,6 +185,8 @@ const groupTask = (
   let others: ReadonlySet<string> = new Set()
   /** Computed once per refresh, not per group: there may be thousands of groups and of control records. */
   let own: ReadonlySet<string> = new Set()
+  // A transform may route the next record to a topic in which a group has no offset yet. Offset syncs use each pass's snapshot.
+  const needsFullPasses = flow.transforms.length > 0 || settings.offsetSyncs
   const sync: GroupSyncOptions = {
     ...clusters,
     translator,
@@ -191,6 +194,7 @@ const groupTask = (
     hasEqualOffsets: offsetModeOf(flow).keepsOffsets,
     includesMoved: false,
     policy: "background",
+    unchanged: needsFullPasses ? undefined : new UnchangedOffsets(clusters.target, () => follower.commands),
     commit: settings.syncGroups,
     topics: () => selectPermitted(follower.commands, "groups", topics()),
     withCommands: follower.withCommands,
@@ -215,6 +219,7 @@ const groupTask = (
     }
     yield* endUnmapped
     const { rows } = yield* syncGroups(sync, snapshot)
+    sync.unchanged?.remember(rows)
     for (const { targetTopic, topic } of rows) syncedTopics.set(targetTopic, topic)
     onRows(rows.filter(({ closed }) => closed !== true))
     return reportGroups(options.config.path, flow, rows, snapshot.unreachable)

@@ -1,5 +1,5 @@
 /** The offset map of a flow, which is the union of its map records. Pure. */
-import { partitionNameOf, type TopicPartition } from "../../../kafka/wire/partitionName.ts"
+import { partitionName, partitionNameOf, type TopicPartition } from "../../../kafka/wire/partitionName.ts"
 import { add, between, EMPTY, intersect, type RangeSet, subtract, union } from "../../../util/offsetRanges.ts"
 import type { MapGeneration, MapRecord, SourceEntry } from "./record.ts"
 import { Runs, runsBelow, runsFrom } from "./runs.ts"
@@ -18,7 +18,8 @@ export interface TargetPartitionMap extends TopicPartition {
   readonly runs: Runs
 }
 
-const sourceKey = (topicId: string, partition: number): string => `${topicId}/${partition}`
+/** Interned, because a translation looks its partition up a dozen times. */
+const sourceKey = partitionName
 const targetKey = (topic: string, partition: number): string => `${topic}/${partition}`
 
 /** The target offsets of a source partition's records in one target partition; null if it has no records there. */

@@ -59,6 +59,7 @@ import {
 import { type GroupSelection, type GroupSnapshot, listGroupsForSync, type SourceGroup } from "./selectGroups.ts"
 import { fetchExactPositions, fetchResetPolicies, resolveStartOffset } from "./sharePositions.ts"
 import type { SyncedOffsets } from "./syncedOffsets.ts"
+import type { UnchangedOffsets } from "./unchangedOffsets.ts"
 
 export interface GroupSyncOptions extends GroupSelection {
   readonly target: Cluster
@@ -77,6 +78,8 @@ export interface GroupSyncOptions extends GroupSelection {
   readonly withCommands?: WithCommands
   /** Whether a group that has had members on the target keeps its offsets there. */
   readonly isIndependent?: (group: SourceGroup) => boolean
+  /** For repeated passes over topics whose records each go to one target topic. */
+  readonly unchanged?: UnchangedOffsets | undefined
 }
 
 export interface GroupSyncResult {
@@ -273,14 +276,22 @@ export const syncGroups = Effect.fnUntraced(function*(
   listing: GroupSnapshot
 ): Effect.fn.Return<GroupSyncResult, WireError> {
   const { failed, sourceOffsets } = yield* readSourceOffsets(options.source, listing)
-  const context = yield* readContext(options, listing, sourceOffsets)
+  const { changed, kept } = options.unchanged === undefined
+    ? { changed: sourceOffsets, kept: [] }
+    : yield* options.unchanged.split(options.topics(), sourceOffsets)
+  const { latest } = options.translator
+  // The rule "samples" gets its precision from regular reads.
+  if (changed.size === 0 && kept.length > 0 && latest !== null && latest.rule !== "samples") {
+    return { rows: [...failed, ...kept], snapshot: latest }
+  }
+  const context = yield* readContext(options, listing, changed)
   const { snapshot } = context
   if (listing.groups.length === 0) return { rows: [], snapshot }
   const { groups: onTarget, unreachable } = yield* listGroupsForSync(options.target, options.policy === "background")
-  const finished = [...failed]
+  const finished = [...failed, ...kept]
   const pending: Array<PendingGroup> = []
   for (const group of listing.groups) {
-    const positions = sourceOffsets.get(group.id)
+    const positions = changed.get(group.id)
     if (positions === undefined) continue
     // There may be thousands of groups, and the lanes share this event loop.
     yield* Effect.yieldNow
