@@ -310,7 +310,7 @@ const makeTransaction = (producer: TransactionalProducer, context: StagingContex
     produce,
     stage: (ranges, _outputs, offsetMapBatches = []) =>
       Effect.gen(function*() {
-        requested.push(...ranges)
+        for (const range of ranges) requested.push(range)
         const outcomes = offsetMapBatches.length === 0 ? [] : yield* produce(offsetMapBatches)
         const fatal = findFatalRejection("kip-1289", outcomes)
         if (fatal !== null) return yield* fatal

@@ -121,7 +121,7 @@ export class LedgerTransaction {
       stage: (ranges, outputs, offsetMapBatches = []) =>
         Effect.sync(() => {
           this.#stage(ranges, offsetMapBatches)
-          this.#outputs.push(...outputs)
+          for (const output of outputs) this.#outputs.push(output)
         }),
       finish: (batches, ranges) => Effect.suspend(() => this.#finish(batches, ranges)),
       addCheck: (check) => void this.#addedChecks.push(check),
@@ -135,7 +135,8 @@ export class LedgerTransaction {
     if (ranges.length > 0 && hasOverlap([...this.#ranges, ...ranges])) {
       this.#abortReason ??= "it holds the same source offsets twice"
     }
-    this.#ranges.push(...ranges)
+    // A compacted topic has two ranges for each record, which can be more than a call takes as arguments.
+    for (const range of ranges) this.#ranges.push(range)
     this.#offsetMapBatches = [...this.#offsetMapBatches, ...offsetMapBatches]
   }
 

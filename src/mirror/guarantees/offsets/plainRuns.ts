@@ -82,7 +82,9 @@ export class PlainRuns {
       this.#numbers = numbersOf(only)
       return
     }
-    const numbers = runs.flatMap(numbersOf)
+    // `flatMap` took half of the time of reading a map.
+    const numbers: Array<number> = []
+    for (const run of runs) numbers.push(...numbersOf(run))
     if (numbers.length <= MAX_ARGUMENTS) this.#numbers.splice(from * WIDTH, (to - from) * WIDTH, ...numbers)
     else this.#numbers = this.#numbers.slice(0, from * WIDTH).concat(numbers, this.#numbers.slice(to * WIDTH))
   }

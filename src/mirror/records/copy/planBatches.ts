@@ -71,7 +71,7 @@ class Groups {
   gap(gaps: ReadonlyArray<OffsetRange>): void {
     if (gaps.length === 0) return
     if (this.#open === null) this.all.push({ kind: "gap", parts: [], gaps: [...gaps], bytes: 0 })
-    else this.#open.gaps.push(...gaps)
+    else for (const gap of gaps) this.#open.gaps.push(gap)
   }
 
   add(kind: "pass" | "decode", part: DeliveredBatch): void {

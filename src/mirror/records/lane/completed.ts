@@ -29,6 +29,10 @@ const mergeAdjacent = (acks: ReadonlyArray<OffsetAck>): ReadonlyArray<OffsetAck>
   return all
 }
 
+/** Merges adjacent ranges of any type. A compacted topic would otherwise have two ranges for each record. */
+export const mergeAsAccepted = (acks: ReadonlyArray<OffsetAck>): ReadonlyArray<OffsetAck> =>
+  acks.length === 1 ? acks : mergeAdjacent(acks.map(({ first, last }) => ({ first, last, type: "accept" })))
+
 /**
  * Groups acknowledgements by delivery, in order, and merges adjacent ranges of the same type. Hundreds of batches then make
  * one range in the ledger, the offset map and the source's acknowledgement.

@@ -30,7 +30,7 @@ import {
 import type { CopyUnit, Output } from "../copy/copyUnit.ts"
 import type { Delivery, OffsetAck } from "../sources/delivery.ts"
 import { observeWrites } from "./observeWrites.ts"
-import { groupByDelivery, type CompletedWork, type CompletedUnit } from "./completed.ts"
+import { groupByDelivery, mergeAsAccepted, type CompletedWork, type CompletedUnit } from "./completed.ts"
 import {
   ABORTED,
   AFTER_REJECTED,
@@ -256,18 +256,17 @@ const requeue = <E>(
 /** A release is never part of a transaction, so this only narrows the type. */
 const stagedType = (type: OffsetAck["type"]): NonNullable<StagedRange["type"]> => type === "release" ? "accept" : type
 
-const stagedRanges = ({ completed }: LaneTransaction): ReadonlyArray<StagedRange> =>
-  groupByDelivery(completed).flatMap(([delivery, acks]) =>
-    sourceRanges(delivery, acks).map((range, n) => ({
-      ...range,
-      type: stagedType(acks[n]?.type ?? "accept")
-    }))
-  )
+/** The types matter only to a transaction that acknowledges the records itself. */
+const stagedRanges = <E>(lane: LaneContext<E>, txn: LaneTransaction): ReadonlyArray<StagedRange> =>
+  groupByDelivery(txn.completed).flatMap(([delivery, typed]) => {
+    const acks = isSelfAcknowledging(lane, txn) ? typed : mergeAsAccepted(typed)
+    return sourceRanges(delivery, acks).map((range, n) => ({ ...range, type: stagedType(acks[n]?.type ?? "accept") }))
+  })
 
 const stage = Effect.fnUntraced(
   function*<E>(lane: LaneContext<E>, txn: LaneTransaction): Effect.fn.Return<void, ProducerError | BindingStopped> {
     const { offsetMapBatches, source } = lane.options
-    const ranges = stagedRanges(txn)
+    const ranges = stagedRanges(lane, txn)
     const staged = txn.transaction.stage(ranges, txn.outputOffsets, offsetMapBatches?.(ranges, txn.written) ?? [])
     if (!isSelfAcknowledging(lane, txn)) return yield* staged
     // The records now belong to the transaction, and the broker would reject a renewal of their locks.
@@ -308,7 +307,7 @@ export const writeLast = Effect.fnUntraced(function*<E>(
   txn: LaneTransaction<PipelinedTransaction>,
   outputs: ReadonlyArray<Output>
 ): Effect.fn.Return<void, ProducerError | BindingStopped> {
-  yield* txn.finishWith(outputs, stagedRanges(txn), lane.options.offsetMapBatches)
+  yield* txn.finishWith(outputs, stagedRanges(lane, txn), lane.options.offsetMapBatches)
   if (txn.hasUnwritten) lane.separateEntryUntilMs = (yield* nowMs) + SEPARATE_ENTRY_MS
 })
 

@@ -92,7 +92,7 @@ const acknowledgeWithRetry = Effect.fnUntraced(function*(
   let open: ReadonlyArray<OffsetAck> = acks
   for (let attempt = 0;; attempt++) {
     const results = yield* consumer.acknowledge(acquired, open)
-    final.push(...results.filter(({ held }) => !held))
+    for (const result of results) if (!result.held) final.push(result)
     const held = results.filter((result) => result.held)
     if (held[0] === undefined) return final
     const { partition, topic } = acquired
