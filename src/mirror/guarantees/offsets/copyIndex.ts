@@ -89,7 +89,7 @@ export const listCopies = (
     const limit = findLimit(records, indexed, at)
     // The copies of earlier records went to a target topic that was deleted.
     const replaced = replacedBelow(records, { target: at.topic, sourceId: entry.topicId }, entry.partition)
-    for (const { high, loose, source, target } of restored(runs).all) {
+    for (const { high, loose, source, target } of restored(runs).scanReaching(from)) {
       const last = Math.min(high, limit - 1)
       if (last < from) continue
       if (loose) found.loose.push({ first: target, last })

@@ -147,6 +147,10 @@ export class Runs {
   slice(from: number, to: number): ReadonlyArray<Run> {
     return this.#runs.slice(from, to)
   }
+  /** Like `all`, without most of the runs that lie below a target offset. */
+  scanReaching(target: number): Iterable<Run> {
+    return this.#runs.scanReaching(target)
+  }
   /** The first run that ends after a source offset. */
   firstFrom(source: number): Run | undefined {
     return this.#runs.at(this.#runs.indexAfter(source))
