@@ -26,8 +26,8 @@ export const readResults = (file: string): Results => JSON.parse(readFileSync(fi
 const outputOf = (command: string, ...args: ReadonlyArray<string>): string =>
   spawnSync(command, args, { cwd: projectRoot, encoding: "utf8" }).stdout?.trim() || "unknown"
 
-export const describeConditions = (args: ReadonlyArray<string>): string => {
-  const command = ["npm run bench", ...args.length > 0 ? ["--", ...args] : []].join(" ")
+export const describeConditions = (args: ReadonlyArray<string>, script = "bench"): string => {
+  const command = [`npm run ${script}`, ...args.length > 0 ? ["--", ...args] : []].join(" ")
   const java = /\d[\d.]*/.exec(outputOf(jdkCommand("java"), "--version"))?.[0] ?? "unknown"
   return [
     `Measured with \`${command}\` on ${cpus().length} cores (${cpus()[0]?.model})`,
