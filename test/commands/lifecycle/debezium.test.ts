@@ -57,6 +57,18 @@ describe.concurrent("a Debezium schema history", () => {
       assert.isTrue(isRecoverable())
     }))
 
+  it.live("is reported as unread while its leader does not respond, and recognized afterwards", () =>
+    Effect.gen(function*() {
+      const west = yield* makeEmbedded({})
+      west.createTopic("ddl")
+      west.append("ddl", 0, [{ value: ENTRY }])
+      const find = findHistoryTopics(yield* west.cluster("mirror"), ["ddl"])
+      west.faults(({ apiName }) => apiName === "ListOffsets" ? { kind: "refuse" } : null)
+      assert.deepStrictEqual(yield* find, { histories: [], unread: ["ddl"] })
+      west.faults(() => null)
+      assert.lengthOf((yield* find).histories, 1)
+    }))
+
   it.live("is recognized among 5,000 topics with few fetches, and each topic is read once", () =>
     Effect.gen(function*() {
       const west = yield* makeEmbedded({})

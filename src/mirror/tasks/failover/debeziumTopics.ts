@@ -15,6 +15,7 @@ import { partitionName, partitionNames } from "../../../kafka/wire/partitionName
 
 const PURPOSE = "debezium"
 const CONCURRENCY = 8
+const LISTING_TIMEOUT = "10 seconds"
 
 const JsonObject = Schema.Record(Schema.String, Schema.Unknown)
 const ORIGIN = { source: JsonObject, position: JsonObject }
@@ -53,13 +54,22 @@ export const readFirstRecord = (cluster: Cluster, range: PartitionRange) =>
     return Effect.map(read, (): Rec | null => first)
   })
 
+/** If the only topics left to judge are on a broker that is down, a listing would retry and hold up the whole check. */
+const listInTime = (listing: ReturnType<typeof reachableEnds>) =>
+  Effect.match(Effect.timeout(listing, LISTING_TIMEOUT), {
+    onSuccess: ({ found }) => found,
+    onFailure: () => new Map<string, number>()
+  })
+
 /** By topic: whether it is a history, or "unread". An empty topic is omitted. */
 const judgeTopics = Effect.fnUntraced(function*(cluster: Cluster, topics: ReadonlyMap<string, TopicMetadata>) {
   const verdicts = new Map<string, boolean | "unread">()
   if (topics.size === 0) return verdicts
   const logs = toTopicLogs(toPartitionCounts(topics))
-  const starts = (yield* reachableStarts(cluster, logs.map((log) => ({ ...log, partitions: 1 })))).found
-  const ends = (yield* reachableEnds(cluster, logs, false)).found
+  const { ends, starts } = yield* Effect.all({
+    starts: listInTime(reachableStarts(cluster, logs.map((log) => ({ ...log, partitions: 1 })))),
+    ends: listInTime(reachableEnds(cluster, logs, false))
+  }, { concurrency: 2 })
   const ranges: Array<LedRange> = []
   for (const { id: topicId, name: topic, partitions } of topics.values()) {
     const from = starts.get(partitionName(topic, 0))
