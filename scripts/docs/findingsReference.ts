@@ -6,9 +6,9 @@ const INTRODUCTION = `# Findings
 <!-- Generated from src/mirror/state/findings/codes by npm run docs. -->
 
 A finding is something that endangers a flow, that a failover would leave behind, or that onceover could not check.
-\`check\`, \`plan\`, \`promote\`, \`reverse\`,
-\`retire\`, \`status\` and the status page all apply the same checks. They print each finding with its code, such as \`[records-on-standby]\`,
-and this page has a section for each code.
+\`check\`, \`plan\`, \`promote\`, \`reverse\`, \`retire\`, \`status\` and the status page each run the checks that concern them. For example,
+\`reverse\` moves no client, so it leaves out \`promote\`'s checks of groups and ACLs. Each finding is printed with its code, such as
+\`[records-on-standby]\`, and this page has a section for each code.
 
 The *primary* is the cluster that the applications use, and the *standby* has the copies. After a failover, the former standby is the *new primary*,
 and the other cluster is the *old primary*. A *stranded* record is one that the old primary has, but that was never mirrored.
