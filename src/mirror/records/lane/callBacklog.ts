@@ -109,7 +109,7 @@ export class CallBacklog<E> {
 
   #pauseBusyPartitions(): Effect.Effect<void> {
     const before = this.#paused
-    const busy = [...this.#waiting, ...this.#calls.queuedPartitions]
+    const busy = [...this.#waiting, ...this.#calls.listSupplied()]
     this.#paused = new Map(busy.map((at) => [partitionNameOf(at), { topic: at.topic, partition: at.partition }]))
     const changed = [...before, ...this.#paused].filter(([key]) => before.has(key) !== this.#paused.has(key))
     return Effect.forEach(changed, ([, at]) => this.#applyPause(at), { discard: true })

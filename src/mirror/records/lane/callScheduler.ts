@@ -24,6 +24,8 @@ const TURN_MS = 200
 const SLICE_MS = 10
 /** How often the lane checks whether unfinished records have been skipped, or mirrored by another lane. */
 const RECHECK_MS = 2_000
+/** For each delivery that a partition has beyond the first, the lane waits this long before it fetches another. */
+const FETCH_BACKOFF_MS = 1_000
 /** The deliveries of a lane share this much memory for their outcomes, but each may use `MIN_OUTCOME_BYTES`. */
 const MAX_OUTCOME_BYTES = 8 * 1024 * 1024
 const MIN_OUTCOME_BYTES = 64 * 1024
@@ -32,6 +34,8 @@ interface PartitionCalls extends TopicPartition {
   /** In offset order. */
   deliveries: ReadonlyArray<DeliveryCalls>
   running: number
+  /** When the lane last received records after all those that it had. */
+  extendedAtMs: number
 }
 
 const firstOffsetOf = ({ ranges }: DeliveryCalls): number => ranges[0]?.first ?? 0
@@ -69,8 +73,16 @@ export class CallScheduler {
     return this.#areAllSlow(monotonicMs(this.#clock)) && this.#queue.values().every(({ running }) => running > 0)
   }
 
-  get queuedPartitions(): Iterable<TopicPartition> {
-    return this.#queue
+  /**
+   * The partitions that need no more records now. Members that kept acquiring while they wait for their turns would cut a
+   * partition into small ranges, each of which takes a commit. They still fetch now and then, to receive redelivered records.
+   */
+  listSupplied(): ReadonlyArray<TopicPartition> {
+    const nowMs = monotonicMs(this.#clock)
+    return [...this.#partitions.values()].filter((partition) =>
+      this.#queue.has(partition) ||
+      nowMs < partition.extendedAtMs + (partition.deliveries.length - 1) * FETCH_BACKOFF_MS
+    )
   }
 
   /** How many records a share group member should acquire at once; null if it need not limit them. */
@@ -160,9 +172,10 @@ export class CallScheduler {
     this.forget(delivery, calls.ranges)
     const key = partitionNameOf(delivery)
     const partition = this.#partitions.get(key) ??
-      { topic: delivery.topic, partition: delivery.partition, deliveries: [], running: 0 }
+      { topic: delivery.topic, partition: delivery.partition, deliveries: [], running: 0, extendedAtMs: 0 }
     this.#partitions.set(key, partition)
     this.#setDeliveries(partition, [...partition.deliveries, calls].sort((a, b) => firstOffsetOf(a) - firstOffsetOf(b)))
+    if (partition.deliveries.at(-1) === calls) partition.extendedAtMs = monotonicMs(this.#clock)
     return calls
   }
 

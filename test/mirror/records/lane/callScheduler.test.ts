@@ -43,7 +43,7 @@ const start = (concurrency: number, callMs: ReadonlyArray<number>, value: Buffer
     do calls.refresh(() => true)
     while (await loop.step(untilMs))
   }
-  return { advance, calls, counts }
+  return { advance, calls, counts, rules }
 }
 
 describe("a lane's calls", () => {
@@ -77,6 +77,17 @@ describe("a lane's calls", () => {
     assert.closeTo(calls.recordLimit() ?? 0, 40, 1)
     await advance(600)
     assert.closeTo(calls.recordLimit() ?? 0, 40 + COUNT, 1)
+  })
+
+  it("pause a partition that has several deliveries waiting for their commits, but not permanently", async () => {
+    const { advance, calls, rules } = start(1, [1])
+    await advance(200)
+    assert.isEmpty(calls.listSupplied())
+    calls.request({ ...makeDelivery(0), token: "second" }, rules)
+    await advance(200)
+    assert.deepStrictEqual([calls.isIdle, calls.listSupplied().length], [true, 1])
+    await advance(1_000)
+    assert.isEmpty(calls.listSupplied())
   })
 
   it("end for records that are mirrored elsewhere, or that the lane has lost", async () => {
