@@ -21,7 +21,7 @@ const SCENARIOS: Readonly<Record<string, Row>> = {
   one: { title: "1 process", records: 1_000, processes: 1, prepare: withDefaults },
   four: {
     title: "4 processes",
-    records: 5_000,
+    records: 6_000,
     processes: 4,
     prepare: withDefaults,
     baseline: "one",

@@ -96,12 +96,9 @@ export const measureScenario = async (session: Session, fill: Fill, scenario: Sc
   await createTopics(session.source, job.sourcePrefix, workload)
   const mirror = await scenario.prepare(session, job)
   await createTopics(session.target, mirror.targetPrefix, workload)
-  const run = async () => {
-    await mirror.start(processes)
-    const sent = await fill(job.sourcePrefix, workload, load)
-    return { sent, ...await watchCommits(session, job, mirror, scenario) }
-  }
-  const { after, before, sent } = await run().catch(async (error: unknown) => {
+  const sent = await fill(job.sourcePrefix, workload, load)
+  const run = mirror.start(processes).then(() => watchCommits(session, job, mirror, scenario))
+  const { after, before } = await run.catch(async (error: unknown) => {
     throw new Error([String(error), ...await mirror.stop()].join("\n"))
   })
   const calls = (await mirror.stop()).reduce((sum, output) => sum + readCalls(output), 0)
