@@ -28,12 +28,21 @@ export class CallRate {
     this.#meanMs += (Math.min(tookMs, ROUND_MS) - this.#meanMs) / this.#calls
   }
 
+  get #roundRecords(): number {
+    return this.#concurrency * (this.#calls === 0 ? INITIAL_RECORDS : ROUND_MS / this.#meanMs)
+  }
+
+  /** True if one round takes a member's share of the record locks. A second delivery would get only the few that are left. */
+  get isLockBound(): boolean {
+    return this.#roundRecords >= MAX_ROUND_RECORDS
+  }
+
   /**
    * How many records the lane should acquire at once; null if it need not limit them. Members commit a partition one after
    * another. If finished records wait for that, the commits are the bottleneck, so each has to cover more records.
    */
   computeLimit(finishedRecords: number): number | null {
-    const round = this.#concurrency * (this.#calls === 0 ? INITIAL_RECORDS : ROUND_MS / this.#meanMs)
+    const round = this.#roundRecords
     if (round >= UNLIMITED_RECORDS) return null
     const limit = Math.min(round + finishedRecords, MAX_ROUNDS * round, MAX_ROUND_RECORDS)
     return Math.max(this.#concurrency, Math.floor(limit))

@@ -24,7 +24,7 @@ const TURN_MS = 200
 const SLICE_MS = 10
 /** How often the lane checks whether unfinished records have been skipped, or mirrored by another lane. */
 const RECHECK_MS = 2_000
-/** For each delivery that a partition has beyond the first, the lane waits this long before it fetches another. */
+/** For each surplus delivery of a partition, the lane waits this long before it fetches another. */
 const FETCH_BACKOFF_MS = 1_000
 /** The deliveries of a lane share this much memory for their outcomes, but each may use `MIN_OUTCOME_BYTES`. */
 const MAX_OUTCOME_BYTES = 8 * 1024 * 1024
@@ -79,9 +79,10 @@ export class CallScheduler {
    */
   listSupplied(): ReadonlyArray<TopicPartition> {
     const nowMs = monotonicMs(this.#clock)
+    const overlap = this.#rate.isLockBound ? 0 : 1
     return [...this.#partitions.values()].filter((partition) =>
       this.#queue.has(partition) ||
-      nowMs < partition.extendedAtMs + (partition.deliveries.length - 1) * FETCH_BACKOFF_MS
+      nowMs < partition.extendedAtMs + (partition.deliveries.length - overlap) * FETCH_BACKOFF_MS
     )
   }
 

@@ -90,6 +90,14 @@ describe("a lane's calls", () => {
     assert.isEmpty(calls.listSupplied())
   })
 
+  it("pause a partition after one delivery if record locks limit the rounds", async () => {
+    const { advance, calls } = start(64, [10])
+    await advance(200)
+    assert.deepStrictEqual([calls.recordLimit(), calls.listSupplied().length], [1_000, 1])
+    calls.forget(makeDelivery(0), makeDelivery(0).ranges)
+    assert.isEmpty(calls.listSupplied())
+  })
+
   it("end for records that are mirrored elsewhere, or that the lane has lost", async () => {
     const { advance, calls, counts } = start(1, [10, 10])
     calls.forget(makeDelivery(0), [{ first: 1, last: 90 }])
