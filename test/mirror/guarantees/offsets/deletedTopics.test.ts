@@ -45,7 +45,9 @@ describe("a topic that was deleted on the source", () => {
           asked.slice(before).filter((text) => text.includes("__onceover_ledger_"))
         // Each check sends several requests, and one may be in flight.
         yield* world.until("more looks", () => asked.length > before + 20 && hanging().length > 2)
-        const last = [...asked.slice(-10), ...hanging().slice(-1)]
+        // Group sync requests last stable offsets. The failover check, which does cover deleted topics, requests other ones.
+        const ofGroupSync = asked.filter((text) => text.includes(`"isolationLevel":1`))
+        const last = [...ofGroupSync.slice(-3), ...hanging().slice(-1)]
         assert.deepStrictEqual(last.filter((text) => text.includes("east.daily")), [])
       }),
     LONG

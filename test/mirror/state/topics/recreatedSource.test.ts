@@ -3,9 +3,8 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { deleteTopic } from "../../../kit/embedded/model/topics.ts"
 import { deleteTopics } from "../../../../src/kafka/wire/messages/deleteTopics.ts"
-import { describeShareGroupOffsets } from "../../../../src/kafka/wire/messages/describeShareGroupOffsets.ts"
 import { fetch } from "../../../../src/kafka/wire/messages/fetch.ts"
-import { offsetFetch } from "../../../../src/kafka/wire/messages/offsetFetch.ts"
+import { LATEST, listOffsets } from "../../../../src/kafka/wire/messages/listOffsets.ts"
 import { shareFetch } from "../../../../src/kafka/wire/messages/shareFetch.ts"
 import { ZERO_UUID } from "../../../../src/kafka/wire/protocol/schema.ts"
 import { type FlowWorld, makeFlowWorld } from "../../flowWorld.ts"
@@ -41,12 +40,14 @@ describe("a recreated source topic", () => {
           yield* world.run
           yield* world.until("the first records", () => world.values("east.orders").length === 3)
           yield* recreate(world, "orders")
-          let looks = 0
-          world.east.faults(({ apiKey }) => {
-            if (apiKey === (mode === "share" ? describeShareGroupOffsets : offsetFetch).key) looks++
+          let requests = 0
+          world.east.faults(({ apiKey, request }) => {
+            const text = apiKey === listOffsets.key ? JSON.stringify(request) : ""
+            if (text.includes(`"isolationLevel":0`) && text.includes(`"timestamp":${LATEST}`)) requests++
             return null
           })
-          yield* world.until("two looks at where the group stands", () => looks >= 3)
+          // A poll of the lag requests the high watermark up to three times.
+          yield* world.until("several polls of the lag", () => requests >= 6)
           assert.deepStrictEqual(world.lines.filter((line) => /log was truncated|failed:/.test(line)), [])
           world.append("orders", 0, "d")
           yield* world.until("the new topic's record", () => world.values("east.orders").length === 4)
