@@ -4,7 +4,7 @@
  */
 import { Effect, FiberSet } from "effect"
 import { findActiveClients, findActiveGroups } from "../../mirror/tasks/failover/activity.ts"
-import { type FailoverSnapshot, movesAnything } from "../../mirror/tasks/failover/snapshot.ts"
+import { movesAnything } from "../../mirror/tasks/failover/snapshot.ts"
 import { listFirst } from "../../util/text.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { drainAndVerify } from "./catchUp.ts"
@@ -15,6 +15,7 @@ import type { Finding } from "../../mirror/state/findings/finding.ts"
 import { requireKnown } from "../../mirror/state/findings/observed.ts"
 import { mustStop } from "../../mirror/state/findings/verdict.ts"
 import { forecastFindings } from "../../mirror/tasks/failover/forecast.ts"
+import type { ListedGroup } from "../../mirror/tasks/failover/groupInventory.ts"
 import { policyOf } from "../runner.ts"
 
 const POLL_MS = 500
@@ -25,18 +26,19 @@ const COMPARE_EVERY_MS = 10_000
 /** Longer than the default of auto.commit.interval.ms. */
 const COMMIT_PERIOD = "6 seconds"
 
-const listCommitting = Effect.fnUntraced(function*(promotion: Promotion, snapshot: FailoverSnapshot) {
-  const before = yield* requireKnown(snapshot.groups)
+const listCommitting = Effect.fnUntraced(function*(promotion: Promotion, before: ReadonlyArray<ListedGroup>) {
   const { activity } = yield* Effect.delay(readActivity(promotion), COMMIT_PERIOD)
-  return findActiveGroups(snapshot.flow.source, before.groups, activity.groups).map(({ subject }) => subject.name)
+  return findActiveGroups(promotion.flow.source, before, activity.groups).map(({ subject }) => subject.name)
 })
 
 /** Returns the findings that will remain once the clients have stopped, and warns of those that may. */
 export const findLasting: Stage = Effect.fnUntraced(function*(promotion, { topics }) {
   const snapshot = yield* promotion.session.readSnapshot(topics.scope)
+  // The promotion fails without the groups, whatever `failover.strict` is.
+  const { groups } = yield* requireKnown(snapshot.groups)
   const stops = (finding: Finding): boolean => mustStop(policyOf(promotion), [finding])
   const refusesGroup = forecastFindings(snapshot).lasting.some((one) => one.subject.kind === "group" && stops(one))
-  const { lasting, likely } = forecastFindings(snapshot, refusesGroup ? yield* listCommitting(promotion, snapshot) : [])
+  const { lasting, likely } = forecastFindings(snapshot, refusesGroup ? yield* listCommitting(promotion, groups) : [])
   for (const { code, message } of likely.filter(stops)) {
     promotion.onWarning(`[${code}] ${message}. If that still holds when the group has stopped, promote refuses`)
   }
