@@ -2,10 +2,12 @@
  * The project's own lint rules, loaded by .oxlintrc.json:
  *
  * - onceover/layers: imports in src go downward only, as the tables below define (docs/design/architecture.md).
+ * - onceover/session: commands reach a flow through its session, and do not assemble its internals (sessionRule.ts).
  * - onceover/edges: only edge files use the real clock, randomness, the console and the environment, so that the rest
  *   runs unchanged in the simulation's virtual time.
  */
 import { dirname, relative, resolve, sep } from "node:path"
+import { findSessionBypass } from "./sessionRule.ts"
 
 const projectRoot = resolve(import.meta.dirname, "../..")
 
@@ -110,13 +112,14 @@ const upward = (from: string, to: string): string | undefined => {
   return `src/${here} may not import src/${there}: imports go downward only, from here to ${may}.`
 }
 
-const layers = {
+/** `findProblems` gets the paths of both files of each relative import. */
+const makeImportRule = (findProblems: (from: string, to: string, node: Node) => ReadonlyArray<string>) => ({
   create: (context: Context) => {
     const check = (node: Node) => {
       const source = (node["source"] as { readonly value?: unknown } | null)?.value
       if (typeof source !== "string" || !source.startsWith(".")) return
-      const message = upward(context.filename, resolve(dirname(context.filename), source))
-      if (message !== undefined) context.report({ node, message })
+      const to = resolve(dirname(context.filename), source)
+      for (const message of findProblems(context.filename, to, node)) context.report({ node, message })
     }
     return {
       ImportDeclaration: check,
@@ -125,7 +128,9 @@ const layers = {
       ImportExpression: check
     }
   }
-}
+})
+
+const layers = makeImportRule((from, to) => [upward(from, to) ?? []].flat())
 
 // Maps: a plain object would know `toString` and `valueOf`, too, and functions may be named so.
 const bannedMembers: ReadonlyMap<string, string> = new Map([
@@ -192,4 +197,19 @@ const edges = {
   }
 }
 
-export default { meta: { name: "onceover" }, rules: { layers, edges } }
+/** The values that a statement takes from a module. Null stands for all of them. */
+const listImportedValues = (node: Node): ReadonlyArray<string | null> => {
+  const isType = (one: Node): boolean => (one["importKind"] ?? one["exportKind"]) === "type"
+  if (isType(node)) return []
+  const specifiers = node["specifiers"] as ReadonlyArray<Node> | undefined
+  if (specifiers === undefined || specifiers.some(({ type }) => type === "ImportNamespaceSpecifier")) return [null]
+  return specifiers.filter((one) => !isType(one)).map((one) => named(one["imported"] ?? one["local"]) ?? null)
+}
+
+const session = makeImportRule((from, to, node) =>
+  folderOf(from) === "commands" && folderOf(to) === "mirror"
+    ? listImportedValues(node).flatMap((name) => findSessionBypass(to, name) ?? [])
+    : []
+)
+
+export default { meta: { name: "onceover" }, rules: { layers, session, edges } }

@@ -8,12 +8,12 @@ import { below, mirrorOrder } from "../../scripts/lint/plugin.ts"
 import { projectRoot } from "../kit/paths.ts"
 
 /** What oxlint says of a file with this text at this place of a project with our rules. Not of ours: a killed run would leave it there. */
-const lint = (place: string, text: string): string => {
+const lint = (place: string, text: string, sources: ReadonlyArray<string> = []): string => {
   const root = realpathSync(mkdtempSync(join(tmpdir(), "onceover-lint-")))
   const folder = join(root, place, "probe")
   try {
-    for (const file of ["package.json", ".oxlintrc.json", "scripts/lint/plugin.ts"]) {
-      cpSync(join(projectRoot, file), join(root, file))
+    for (const file of ["package.json", ".oxlintrc.json", "scripts/lint", ...sources]) {
+      cpSync(join(projectRoot, file), join(root, file), { recursive: true })
     }
     mkdirSync(folder, { recursive: true })
     writeFileSync(join(folder, "probe.ts"), text)
@@ -94,6 +94,24 @@ describe("imports go downward only", () => {
       lint("src/mirror", `import { x } from "../../kafka/wire/bytes.ts"\nexport const y = x\n`),
       /onceover/
     )
+  })
+})
+
+describe("commands reach a flow through its session", () => {
+  it("they may import the session, types and pure code, and no other effect of src/mirror", () => {
+    const snapshot = "mirror/tasks/failover/snapshot.ts"
+    const text = [
+      `import { openSession } from "../../mirror/session/flowSession.ts"`,
+      `import { movesAnything, readSnapshot as read, type readTopicSnapshot } from "../../${snapshot}"`,
+      `export { connectFlow } from "../../mirror/connect.ts"`,
+      `export const load = () => import("../../mirror/service.ts")`
+    ].join("\n")
+    const report = lint("src/commands", text, [`src/${snapshot}`])
+    assert.sameMembers([...report.matchAll(/may not import (.*) from src\/mirror/g)].map((match) => match[1]), [
+      "readSnapshot",
+      "connectFlow",
+      "a whole module"
+    ])
   })
 })
 

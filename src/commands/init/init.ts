@@ -7,9 +7,8 @@ import type { Environment } from "../../config/references.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { checkGroupRead } from "../../kafka/admin/authorizedOperations.ts"
 import { leaderGroupId } from "../../mirror/state/controlTopic/leader.ts"
-import { connectFlow, type FlowClusters } from "../../mirror/connect.ts"
+import type { FlowClusters } from "../../mirror/connect.ts"
 import { shareClusters } from "../../mirror/sharedClusters.ts"
-import { readTopicMapping } from "../../mirror/state/topics/readMapping.ts"
 import { listTopics } from "../../util/plural.ts"
 import { chooseAccess, chooseHeader, chooseMode, chooseReplicas } from "./choices.ts"
 import { referToClientFile } from "./clientFile.ts"
@@ -24,7 +23,8 @@ import {
   toPattern
 } from "./firstFile.ts"
 import { referToSchema } from "./schemaLine.ts"
-import type { OpenError } from "../../mirror/errors.ts"
+import type { OpenError, Unavailable } from "../../mirror/errors.ts"
+import { openSession } from "../../mirror/session/flowSession.ts"
 
 export interface InitRequest {
   readonly purpose: Purpose
@@ -158,7 +158,8 @@ const warnOfAbsentTopics = (
 const fitToClusters = Effect.fnUntraced(
   function*(config: ResolvedConfig, flow: ResolvedFlow, clusters: FlowClusters, named: InitRequest["topics"]) {
     const { source, target } = clusters
-    const selected = (yield* readTopicMapping(config, flow, clusters)).topics
+    const session = yield* openSession({ config, flow, isDraft: true })
+    const selected = (yield* session.readMapping).topics
     const names = selected.map((topic) => topic.source)
     const exclusions = yield* findExclusions(target, flow, selected)
     const excluded = new Set(named === null ? exclusions.flatMap((exclusion) => exclusion.topics) : [])
@@ -193,7 +194,7 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
     return yield* new InitArgumentError({ message: `both clusters have the alias "${alias}"; pass two different ones` })
   }
   const first = yield* loadDraft(draft(alias), request, env)
-  const clusters = yield* connectFlow(first.config, first.flow)
+  const clusters = yield* Effect.flatMap(openSession({ ...first, isDraft: true }), (session) => session.clusters)
   // Files for other clusters, topics or offsets must not get the same topic prefix, internal topics or group.
   const source = request.purpose === "aggregation"
     ? request.source.alias ?? `${alias}-${shortHash(clusters.sourceId)}`
@@ -225,4 +226,5 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
 export const composeFirstFile = (
   request: InitRequest,
   env: Environment
-): Effect.Effect<InitReport, OpenError | InitArgumentError> => shareClusters(Effect.scoped(compose(request, env)))
+): Effect.Effect<InitReport, OpenError | Unavailable | InitArgumentError> =>
+  shareClusters(Effect.scoped(compose(request, env)))

@@ -26,12 +26,12 @@ import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { endOffsets, startOffsets, toPartitionCounts, toTopicLogs } from "../../kafka/admin/listOffsets.ts"
 import { type ProgressMap, readGroupProgress } from "../../kafka/admin/groupProgress.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../mirror/state/topics/selectTopics.ts"
-import { readFlowLedger } from "../../mirror/guarantees/ledgerLifecycle/otherFlows.ts"
 import type { VerifyOptions } from "./options.ts"
 import { findRequiredOffsets, type RequiredOffsets } from "./requiredOffsets.ts"
 import { readCommands, selectPermitted } from "../../mirror/state/commandRecords/flowCommands.ts"
 import { findReplay } from "../../mirror/state/commandRecords/replays.ts"
 import { poll } from "../../kafka/wire/poll.ts"
+import type { FlowSession } from "../../mirror/session/flowSession.ts"
 
 type Offsets = ReadonlyMap<string, number>
 
@@ -45,6 +45,7 @@ export interface SourceBounds {
 }
 
 export interface BoundsRequest extends Pick<ConnectedFlow, "flow" | "clusters"> {
+  readonly session: FlowSession
   readonly controlRecords: ControlRecords
   readonly committed: boolean
   readonly options: Pick<VerifyOptions, "hasFlowRun">
@@ -123,8 +124,8 @@ const selectAwaited = Effect.fnUntraced(function*(request: BoundsRequest, ends: 
 /** Must run before the target's end offsets are read, so that every record that the ledger lists as mirrored is below them. */
 const readRequiredOffsets = (request: BoundsRequest, at: Offsets | null, ends: Offsets): Effect.Effect<SourceBounds> =>
   Effect.gen(function*() {
-    const { clusters: { sourceId, target }, flow, controlRecords, topics } = request
-    const tail = yield* readFlowLedger(target, flow.name)
+    const { clusters: { sourceId }, flow, controlRecords, session, topics } = request
+    const tail = yield* session.readLedger
     const ledger = tail === null || tail === "none" ? null : ledgerViewOf(tail, sourceId)
     const isLedgerComplete = ledger !== null && !ledger.isBypassed()
     const all = topics.flatMap(({ partitions, source: topic, sourceId: topicId }) =>

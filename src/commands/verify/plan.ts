@@ -35,12 +35,14 @@ import { findOpenings } from "../../mirror/state/commandRecords/directions.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { mayReroute } from "../../config/transforms.ts"
+import type { FlowSession } from "../../mirror/session/flowSession.ts"
 import type { MapIds } from "../../mirror/tasks/schemas/idCheck.ts"
 import { comparesContents, listRepeatable } from "./repeatable.ts"
 
 type Offsets = ReadonlyMap<string, number>
 
 export interface PlanRequest extends Pick<ConnectedFlow, "config" | "flow" | "clusters" | "chain"> {
+  readonly session: FlowSession
   readonly controlRecords: ControlRecords
   /** The selected topics. */
   readonly topics: ReadonlyArray<MirroredTopic>

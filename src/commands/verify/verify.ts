@@ -37,8 +37,6 @@ const FETCH_BYTES = 4 * 1024 * 1024
 /** How often a partition is compared again because retention has overtaken the comparison. */
 const MAX_RESTARTS = 3
 
-const loadSchemaIds = Effect.promise(() => import("../../mirror/tasks/schemas/idCheck.ts"))
-
 const trackProgress = (listener: (progress: VerifyProgress) => void) => {
   let now: VerifyProgress = { done: 0, total: 0, waiting: null }
   return {
@@ -162,11 +160,12 @@ const verifyFlow = Effect.fnUntraced(function*(
   }
   const schemas = flow.schemas === null
     ? null
-    : yield* (yield* loadSchemaIds).openSchemaCheck(config, flow, { topics: () => allTopics, chain, clusters })
+    : yield* session.openSchemaCheck({ topics: () => allTopics, chain, clusters })
   const { incremental } = options
   const unsaved = incremental?.unsaved ?? new Map<string, string | null>()
   const prefixes = incremental === undefined ? null : yield* openPrefixes(flow, controlLog.cached(), unsaved)
   const plan = yield* planComparison({
+    session,
     config,
     flow,
     clusters,

@@ -16,6 +16,7 @@ import { listApplicationGroups } from "../tasks/failover/groupInventory.ts"
 import type { FlowReader } from "../tasks/failover/reader.ts"
 import type { FailoverScope } from "../tasks/failover/scope.ts"
 import { readSnapshot, readTopicSnapshot, readUnequal, type TopicSnapshot } from "../tasks/failover/snapshot.ts"
+import type { CopierOptions } from "../tasks/schemas/open.ts"
 import type { GroupPassRequest } from "../tasks/sync/groupPass.ts"
 import type { CommandRun, ReadContext } from "./context.ts"
 import { openFlowSender } from "./flowSender.ts"
@@ -39,9 +40,14 @@ import { listProducers } from "./send/fence.ts"
 import { planRetirement } from "./send/retirement.ts"
 
 /** A command without progress lines needs only `config` and `flow`. */
-export type SessionOptions = Pick<CommandRun, "config" | "flow"> & Partial<CommandRun>
+export type SessionOptions = Pick<CommandRun, "config" | "flow"> & Partial<CommandRun> & {
+  /** The flow is in no file yet, so it has blocked no writes. */
+  readonly isDraft?: boolean
+}
 
 const SILENT = { onStep: () => {}, onWait: () => {}, onWarning: () => {} }
+
+const loadIdCheck = Effect.promise(() => import("../tasks/schemas/idCheck.ts"))
 
 const makeSession = (options: SessionOptions, reader: FlowReader) => {
   const context: ReadContext = { ...SILENT, ...options, reader }
@@ -94,13 +100,16 @@ const makeSession = (options: SessionOptions, reader: FlowReader) => {
 
     /** Looks up where the offset map has a source partition's copies. */
     openRuns: Effect.flatMap(both, (connected) => openRuns(connected, flow.name)),
+    /** Checks and maps the schema ids of records. */
+    openSchemaCheck: (options: CopierOptions) =>
+      Effect.flatMap(loadIdCheck, (loaded) => loaded.openSchemaCheck(config, flow, options)),
     /** The flow's transforms, or some of them. */
     openTransforms: (transforms = flow.transforms) => openCommandChain(transforms),
     /** The topic to which the transforms route a target topic's records, as far as that is known without a record. */
     predictTarget: (name: string) =>
       Effect.map(buildChain(flow.transforms), (chain) => predictTargetTopic(chain, name) ?? name),
 
-    // Only what these return can change a cluster.
+    // What these return changes the flow or its groups.
     openSender: openFlowSender(context),
     openOffsets: ({ mayLackSource = false } = {}) => openOffsets(context, mayLackSource),
     planRetirement: planRetirement(reader)
@@ -111,7 +120,7 @@ export type FlowSession = ReturnType<typeof makeSession>
 
 const startSession = (options: SessionOptions, connect: Effect.Effect<FlowReader, OpenError, Scope.Scope>) => {
   const explain = (error: OpenError): Effect.Effect<OpenError> =>
-    error._tag === "ClusterUnusable" && error.end === "target"
+    error._tag === "ClusterUnusable" && error.end === "target" && !options.isDraft
       ? adviseOnSourceBlocks(options.config, options.flow, error)
       : Effect.succeed(error)
   return Effect.map(
