@@ -58,7 +58,8 @@ export class CatchUp {
         this.#goal = yield* takeGoal(progress)
         for (const message of missing) this.#missed.add(message)
       }
-      if (this.#goal.size === 0) yield* this.#end(yield* lastStep)
+      // Empty topics still need the offset map and a sync of their groups.
+      if (this.#goal.size === 0 && topics.list.length === 0) yield* this.#end(yield* lastStep)
     })
   }
 
