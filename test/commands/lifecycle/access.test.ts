@@ -120,6 +120,27 @@ describe.concurrent("access during a failover", () => {
       assert.deepStrictEqual([writable(), west.allows("late READ topic orders")], ["west", true])
     }))
 
+  it.live("does not take an ACL for deleted if its sync was stopped while the target rejected it", () =>
+    Effect.gen(function*() {
+      const { assess, east, sync, west } = yield* makeWorld
+      east.add("ALLOW late READ topic orders")
+      const syncing = yield* Effect.forkChild(sync())
+      west.reject = () => {
+        syncing.interruptUnsafe()
+        return POLICY_VIOLATION
+      }
+      yield* Fiber.await(syncing)
+      assert.notInclude((yield* assess()).map(({ code }) => code), "acl-copy-deleted")
+    }))
+
+  it.live("promotes topics that were all empty when a job mirrored them", () =>
+    Effect.gen(function*() {
+      const { clusters } = yield* makeAccessWorld(FLOW, ...ACLS)
+      yield* clusters.runAs({}, { untilCaughtUp: true })
+      const request = { flow: null, topics: null, force: false, dryRun: false }
+      assertOk(yield* quietly(promoteService(yield* clusters.config({}), request)))
+    }))
+
   it.live("blocks a new topic before it exists, and keeps a moved application's ACLs when the source drops them", () =>
     Effect.gen(function*() {
       const { clusters, east, promote, sync, west, writable } = yield* makeWorld

@@ -7,6 +7,7 @@ import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import type { BrokerError } from "../../../kafka/wire/errors.ts"
 import { UNKNOWN_SERVER_ERROR } from "../../../kafka/wire/protocol/errorCodes.ts"
 import { isRetriable } from "../../../kafka/wire/retry.ts"
+import { withGracePeriod } from "../../../util/timeout.ts"
 import { CopiedAclRecord } from "./controlRecords.ts"
 import { type Acl, aclKey, isAllow, isDeny } from "./acl.ts"
 import type { AclStep } from "./aclPlan.ts"
@@ -23,6 +24,9 @@ export interface AclSite {
   readonly side: FlowSide
   readonly controlLog: AclLog
 }
+
+/** After half a step, an ACL is recorded but missing, as if another tool had deleted it. */
+const STEP_GRACE_MS = 2_000
 
 /** Whether the ACL was definitely not created. A request that timed out may still take effect. */
 const isRejected = (error: BrokerError): boolean => !isRetriable(error) && error.code !== UNKNOWN_SERVER_ERROR
@@ -71,7 +75,7 @@ export const applySteps = Effect.fnUntraced(function*(site: AclSite, steps: Read
       !mustWait(failed, step.action, acl) && withoutMirror.listOverlapping(acl).length === 0
     )
     if (acls.length === 0) continue
-    const errors = yield* applyStep(site, { ...step, acls })
+    const errors = yield* applyStep(site, { ...step, acls }).pipe(withGracePeriod(STEP_GRACE_MS))
     for (const [acl, { message }] of errors) {
       failed.add(acl)
       if (step.role === "mirror") withoutMirror.add(acl)
