@@ -44,9 +44,9 @@ export const decodeRecords = (batch: BatchView, limit = defaultDecompressionLimi
 }
 
 /** As `decodeRecords`, one record at a time. Use it for users' batches: one can hold millions of records. */
-export function* iterateRecords(batch: BatchView, limit?: number): Generator<Rec, undefined> {
+export function* iterateRecords(batch: BatchView, limit?: number, fromOffset = -Infinity): Generator<Rec, undefined> {
   const cursor = new RawRecords(batch, batch.baseOffset, undefined, limit)
-  while (cursor.next()) yield toRecord(cursor)
+  while (cursor.next()) if (cursor.offset >= fromOffset) yield toRecord(cursor)
 }
 
 const scratch = new Scratch()

@@ -71,7 +71,7 @@ const keep = (decoded: Decoded, offset: number, outcome: TransformOutcome): void
 const copyBytes = (bytes: Buffer): Buffer => Buffer.from(bytes)
 
 /** Copies a failed record, because its scratch buffer is reused before the failure is handled. */
-const copyRecord = (record: MirrorRecord): MirrorRecord => ({
+export const copyRecord = (record: MirrorRecord): MirrorRecord => ({
   ...record,
   key: record.key && copyBytes(record.key),
   value: record.value && copyBytes(record.value),

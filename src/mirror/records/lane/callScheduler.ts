@@ -232,7 +232,8 @@ export class CallScheduler {
   }
 
   #call(partition: PartitionCalls, calls: DeliveryCalls, startMs: number): void {
-    const record = calls.start()
+    const record = calls.start(this.#maxBytes)
+    if (record === undefined) return this.#notify()
     const finish = (outcome: TransformOutcome, slots: number): void => {
       const nowMs = monotonicMs(this.#clock)
       this.#rate.add(slots * (nowMs - startMs))

@@ -1,6 +1,8 @@
 /** The transform calls for one delivery: the records that still need a call, and the outcomes that the lane has not copied yet. */
+import { BatchTooLarge } from "../../../kafka/wire/batch/compression.ts"
 import { iterateRecords } from "../../../kafka/wire/batch/records.ts"
 import { contains, overlaps, type RangeSet, rangeSet, subtract } from "../../../util/offsetRanges.ts"
+import { copyRecord } from "../copy/reencode.ts"
 import { type DeliveredBatch, type Delivery, lastOffsetOf } from "../sources/delivery.ts"
 import type { TransformChain } from "../transforms/chain.ts"
 import type { MirrorRecord, TransformOutcome } from "../transforms/transform.ts"
@@ -15,6 +17,13 @@ export interface CallRules {
 
 /** The approximate memory of an outcome's objects. */
 const OUTCOME_BYTES = 500
+
+/** A batch stays decompressed during its calls only up to this size. */
+const OPEN_BYTES = 1024 * 1024
+
+/** Stands for the next records of a larger batch, which are not read until a call can start. */
+const UNREAD = "unread"
+type NextRecord = MirrorRecord | typeof UNREAD
 
 const sizeOf = (outcome: TransformOutcome): number => {
   if (outcome.kind !== "keep") return OUTCOME_BYTES
@@ -32,11 +41,12 @@ export class DeliveryCalls {
   checkedAtMs = 0
   /** Has no batches, so that it does not keep the fetch buffer alive. */
   readonly #delivery: Delivery
-  readonly #records: Generator<MirrorRecord, undefined>
+  readonly #records: Generator<NextRecord, undefined>
   /** In offset order. Null while the call is in progress. */
   readonly #outcomes = new Map<number, TransformOutcome | null>()
   #ranges: RangeSet
-  #next: MirrorRecord | undefined
+  #next: NextRecord | undefined
+  #windowBytes = OPEN_BYTES
   #running = 0
   #bytes = 0
   #readyAtMs = Infinity
@@ -79,9 +89,12 @@ export class DeliveryCalls {
     return this.#readyAtMs
   }
 
-  /** Returns the record for the next call. Requires `canStart`. */
-  start(): MirrorRecord {
-    const record = this.#next as MirrorRecord
+  /** Returns the record for the next call, or undefined if a large batch turns out to have none. Requires `canStart`. */
+  start(maxBytes: number): MirrorRecord | undefined {
+    this.#windowBytes = Math.max(OPEN_BYTES, maxBytes)
+    while (this.#next === UNREAD) this.#next = this.#records.next().value
+    const record = this.#next
+    if (record === undefined) return undefined
     this.#outcomes.set(record.offset, null)
     this.#running++
     this.#next = this.#records.next().value
@@ -118,7 +131,9 @@ export class DeliveryCalls {
       // No calls were started after this failure, so the retry has to begin anew.
       if (this.rules.ordered && outcome?.kind === "failed" && outcome.retriable) this.#ranges = []
     }
-    if (this.#next !== undefined && !contains(this.#ranges, this.#next.offset)) this.#next = this.#records.next().value
+    if (typeof this.#next === "object" && !contains(this.#ranges, this.#next.offset)) {
+      this.#next = this.#records.next().value
+    }
     this.#readyAtMs = this.#hasFirstOutcome() ? Math.min(this.#readyAtMs, nowMs) : Infinity
   }
 
@@ -126,21 +141,55 @@ export class DeliveryCalls {
     return (this.#outcomes.values().next().value ?? null) !== null
   }
 
-  *#read(batches: ReadonlyArray<DeliveredBatch>): Generator<MirrorRecord, undefined> {
-    const { partition } = this.#delivery
-    const topic = this.rules.targetTopic
+  *#read(batches: ReadonlyArray<DeliveredBatch>): Generator<NextRecord, undefined> {
     try {
       for (const batch of batches) {
-        if (!spans(this.#ranges, batch)) continue
-        // The producer may have rewritten the view's base offset.
-        const shift = batch.baseOffset - batch.view.baseOffset
-        for (const record of iterateRecords(batch.view)) {
-          const offset = record.offset + shift
-          if (contains(this.#ranges, offset)) yield { ...record, topic, partition, offset }
-        }
+        if (spans(this.#ranges, batch)) yield* this.#readBatch(batch)
       }
     } catch (error) {
       this.#decodeError = error
+    }
+  }
+
+  /**
+   * A large batch is decompressed again for each window of its records. That is synchronous, so the process has one such batch
+   * open at a time. A turn (batchDecoder.ts) would last for all the calls, and let a slow one hold up other partitions.
+   */
+  *#readBatch(batch: DeliveredBatch): Generator<NextRecord, undefined> {
+    try {
+      return yield* this.#decode(batch, batch.baseOffset, Math.max(OPEN_BYTES, batch.view.sizeInBytes))
+    } catch (error) {
+      if (!(error instanceof BatchTooLarge)) throw error
+    }
+    const last = lastOffsetOf(batch)
+    let first = batch.baseOffset
+    while (first <= last && overlaps(this.#ranges, { first, last })) {
+      yield UNREAD
+      const window = this.#copyWindow(batch, first)
+      first = (window.at(-1)?.offset ?? last) + 1
+      for (const record of window) if (contains(this.#ranges, record.offset)) yield record
+    }
+  }
+
+  #copyWindow(batch: DeliveredBatch, from: number): ReadonlyArray<MirrorRecord> {
+    const window: Array<MirrorRecord> = []
+    let bytes = 0
+    for (const record of this.#decode(batch, from)) {
+      window.push(copyRecord(record))
+      bytes += sizeOf({ kind: "keep", record })
+      if (bytes >= this.#windowBytes) break
+    }
+    return window
+  }
+
+  *#decode({ baseOffset, view }: DeliveredBatch, from: number, limit?: number): Generator<MirrorRecord, undefined> {
+    const { partition } = this.#delivery
+    const topic = this.rules.targetTopic
+    // The producer may have rewritten the view's base offset.
+    const shift = baseOffset - view.baseOffset
+    for (const record of iterateRecords(view, limit, from - shift)) {
+      const offset = record.offset + shift
+      if (contains(this.#ranges, offset)) yield { ...record, topic, partition, offset }
     }
   }
 }

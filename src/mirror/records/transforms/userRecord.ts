@@ -18,10 +18,11 @@ export const toUser = (record: MirrorRecord): TransformRecord => ({
   headers: record.headers.map((h) => ({ key: h.key.toString("utf8"), value: copyBytes(h.value), [raw]: h.key }))
 })
 
-const asBytes = (value: unknown, field: string): Buffer | null => {
+/** Copies any buffer but the `given` one, because the user may reuse it before the lane has encoded the record. */
+const asBytes = (value: unknown, field: string, given?: Uint8Array | null): Buffer | null => {
   if (value === null) return null
-  if (Buffer.isBuffer(value)) return value
-  if (value instanceof Uint8Array) return Buffer.from(value.buffer, value.byteOffset, value.byteLength)
+  if (value === given && Buffer.isBuffer(value)) return value
+  if (value instanceof Uint8Array) return Buffer.from(value)
   if (typeof value === "string") return Buffer.from(value, "utf8")
   throw new TypeError(`returned a ${typeof value} as ${field}; expected a Buffer, a string or null`)
 }
@@ -77,8 +78,8 @@ export const fromUser = (result: unknown, record: MirrorRecord, given: Transform
     partition: record.partition,
     offset: record.offset,
     timestamp,
-    key: asBytes(next.key ?? null, "the key"),
-    value: asBytes(next.value ?? null, "the value"),
+    key: asBytes(next.key ?? null, "the key", given.key),
+    value: asBytes(next.value ?? null, "the value", given.value),
     headers: next.headers.map(asHeader)
   }
 }

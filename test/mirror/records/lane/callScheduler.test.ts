@@ -71,6 +71,23 @@ describe("a lane's calls", () => {
     assert.deepStrictEqual(counts.started, [16])
   })
 
+  it("get each record of a large batch once, without keeping the decompressed batch alive", async () => {
+    const { advance, calls, rules } = start(1, [])
+    const value = Buffer.alloc(200_000)
+    const batch = encodeBatch(RECORDS.map((record) => ({ ...record, value })), { codec: "gzip" })
+    const delivery = { ...makeDelivery(0), batches: deliveredBatches(splitBatches(batch)) }
+    const seen: Array<unknown> = []
+    const apply: ApplyStep = async (record) => {
+      seen.push([record.offset, record.value?.buffer.byteLength])
+      return null
+    }
+    calls.request(delivery, { ...rules, chain: makeChain([{ name: "drop", apply }]) })
+    calls.forget(delivery, [{ first: 1, last: 9 }])
+    await advance(100)
+    assert.deepStrictEqual(seen, RECORDS.toSpliced(1, 9).map(({ offset }) => [offset, value.length]))
+    assert.isTrue(calls.isDue(delivery))
+  })
+
   it("let a member acquire one round of work, and more while finished records wait for their commit", async () => {
     const { advance, calls } = start(1, [10])
     await advance(500)
