@@ -30,8 +30,8 @@ const mirrorOrders = Effect.gen(function*() {
       const batch = encodeBatch(records.map((record, offset) => ({ ...record, offset })), { codec: "none" })
       appendBatch(logOf(topic), batch, { leaderEpoch: 0, nowMs: Date.now(), logAppendTime: false })
     },
-    verify: (there: Plain = THERE) =>
-      Effect.flatMap(world.config(BACK, [there]), (config) => verifyService(config, ALL, () => undefined))
+    verify: (there: Plain = THERE, ...others: ReadonlyArray<Plain>) =>
+      Effect.flatMap(world.config(BACK, [there, ...others]), (config) => verifyService(config, ALL, () => undefined))
   }
 })
 
@@ -63,8 +63,8 @@ describe("records that inherit the provenance header", () => {
       assert.match(checked?.warnings.join() ?? "", /invoices.*before 0\.4\.0/)
       yield* world.runAs(BACK, ONCE)
 
-      const summarize = (there?: Plain) =>
-        Effect.map(world.verify(there), ({ flows }) =>
+      const summarize = (...others: ReadonlyArray<Plain>) =>
+        Effect.map(world.verify(...others), ({ flows }) =>
           flows[0]?.partitions.map(({ ambiguous, equal, targetTopic }) => [targetTopic, ambiguous, equal]).toSorted())
       assert.deepStrictEqual(yield* summarize(), [["invoices", 2, false], ["orders", 1, false]])
 
@@ -72,7 +72,13 @@ describe("records that inherit the provenance header", () => {
       const masking = { ...THERE, transforms: ["m"], "transforms.m.type": "MaskJson", "transforms.m.fields": "card" }
       assert.deepStrictEqual(yield* summarize(masking), [["invoices", 2, true], ["orders", 1, true]])
 
+      const unrelated = { ...masking, name: "cards", "group.id": "cards", topics: ["cards"] }
+      assert.deepStrictEqual(yield* summarize(THERE, unrelated), [["invoices", 2, false], ["orders", 1, false]])
+
+      // Retention explains nothing that is newer than what east still has.
+      world.east.append("invoices", 0, [{ value: "expired", timestampMs: 1 }, { value: "kept", timestampMs: 2 }])
+      world.east.deleteRecords("invoices", 0, 1)
       world.east.deleteRecords("orders", 0, 2)
-      assert.deepStrictEqual((yield* summarize())?.[1], ["orders", undefined, true])
+      assert.deepStrictEqual(yield* summarize(), [["invoices", 2, false], ["orders", 3, true]])
     }), LONG)
 })

@@ -37,10 +37,13 @@ const takeOne = (counts: Map<number, number>, id: number): boolean => {
   return true
 }
 
-/** Examines as many records as fit in memory. `next` is the offset of the first one that did not fit. */
+/**
+ * Examines as many records as fit in memory. `next` is the offset of the first one that did not fit. `undecided` counts the
+ * unmatched records for which it cannot be determined whether the target has deleted their originals.
+ */
 const findUnmatched = Effect.fnUntraced(function*(comparison: Comparison, source: SourceRange, target: TargetRange) {
   const unmatched = new Map<number, number>()
-  const found = { count: 0, first: Infinity, next: source.to }
+  const found = { count: 0, undecided: 0, first: Infinity, next: source.to }
   yield* readLeftOut(comparison, source, (record) => {
     const id = identifyCopy(record)
     if (unmatched.size < MAX_FINGERPRINTS) unmatched.set(id, (unmatched.get(id) ?? 0) + 1)
@@ -56,19 +59,27 @@ const findUnmatched = Effect.fnUntraced(function*(comparison: Comparison, source
   })
   if (unmatched.size === 0) return found
 
+  const hasOwn = oldestOwnMs < Infinity
+  let beforeFirstMatch: number | undefined
   yield* readLeftOut(comparison, { ...source, to: found.next }, (record) => {
-    const mayHaveExpired = target.from > 0 && record.timestamp <= oldestOwnMs
-    if (mayHaveExpired || !takeOne(unmatched, identifyCopy(record))) return
+    if (!takeOne(unmatched, identifyCopy(record))) {
+      beforeFirstMatch ??= found.count
+      return
+    }
+    const hasExpired = target.from > 0 && hasOwn && record.timestamp <= oldestOwnMs
+    if (hasExpired) return
     found.count++
     found.first = Math.min(found.first, record.offset)
   })
+  // Timestamps need not ascend, so a deleted original can be newer than the first one that is left.
+  if (target.from > 0) found.undecided = hasOwn ? beforeFirstMatch ?? 0 : found.count
   return found
 })
 
 /** A harmless reason why the target could lack an original, or null if there is none. */
-const findHarmlessCause = (source: SourceRange, target: TargetRange): string | null => {
+const findHarmlessCause = (source: SourceRange, target: TargetRange, mayBeDeleted: boolean): string | null => {
   if (target.compacted) return "compaction has removed the originals"
-  if (target.from > 0 || source.acceptsMissingStart) return "the originals were deleted"
+  if (mayBeDeleted || source.acceptsMissingStart) return "the originals were deleted"
   const isUnchanged = source.arrivesUnchanged === true && source.topic === target.topic
   return isUnchanged ? null : "another flow has changed them or their topic"
 }
@@ -78,7 +89,7 @@ export const addAmbiguous = Effect.fnUntraced(
   function*(comparison: Comparison, { sources, wholeTarget }: RangePair, given: VerifiedPartition) {
     let report = given
     for (const source of sources.filter(({ targetTopic }) => targetTopic === wholeTarget.topic)) {
-      const { count, first, next } = yield* findUnmatched(comparison, source, wholeTarget)
+      const { count, first, next, undecided } = yield* findUnmatched(comparison, source, wholeTarget)
       if (next < source.to) {
         const note = `too many records came from the target to find all their originals: continue with --from ${next}`
         report = { ...report, notes: [...report.notes, note] }
@@ -87,7 +98,7 @@ export const addAmbiguous = Effect.fnUntraced(
       const message = `${source.topic} has ${pluralize(count, "ambiguous record")}, from offset ${first} on: ` +
         `the flow leaves them out because their ${PROVENANCE_HEADER} header names the target, but the target lacks them. ` +
         "If an application has passed that header on, produce its records to the target too"
-      const cause = findHarmlessCause(source, wholeTarget)
+      const cause = findHarmlessCause(source, wholeTarget, undecided === count)
       const verdict = cause === null
         ? { equal: false, problem: report.problem ?? message }
         : { notes: [...report.notes, `${message}. If ${cause}, no action is needed`] }

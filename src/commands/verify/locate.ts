@@ -164,8 +164,8 @@ const describeTargetStart = (offset: number): string =>
   `the target starts at source offset ${offset}: earlier records are not compared`
 
 /**
- * For a target that has no copy left to align by: the source offset below which it has deleted the copies. Returns 0 unless
- * something shows that they existed, because a target that never got them looks the same.
+ * For a target that has no copy left to align by: the source offset below which it has deleted the copies. Returns null if
+ * that cannot be determined, because a target that never got them looks the same.
  */
 const findEndOfDeleted = Effect.fnUntraced(function*(search: Search, source: SourceRange, target: TargetRange) {
   const { deletedOffsets = 0 } = target
@@ -173,12 +173,13 @@ const findEndOfDeleted = Effect.fnUntraced(function*(search: Search, source: Sou
   if (target.hashing.offsets === true) return target.from
   const runs = yield* search.comparison.findRuns?.(source, target) ?? Effect.succeed(null)
   if (runs !== null) return runs.inverse.from(target.from)?.offset ?? runs.sourceEnd
-  if (search.shared) return 0
-  // Without an offset map, the flow's progress is trusted if the deleted offsets had room for the records.
-  let records = 0
-  yield* search.scanSource(trimToFlowStart(source), () => void records++, () => records <= deletedOffsets)
-  return records <= deletedOffsets ? source.to : 0
+  // The number of deleted offsets proves nothing: it includes markers, and copies of records that the source has deleted too.
+  return null
 })
+
+const describeUndetermined = ({ to }: SourceRange): string =>
+  "the target has deleted its records, and no offset map shows whether they included the missing ones, so those count as lost. " +
+  `To compare only later records, pass --from ${to}`
 
 /** Moves the start of the source range up to the target's first record. Returns null if the target does not start later. */
 const alignToTargetStart = Effect.fnUntraced(function*(search: Search, source: SourceRange, target: TargetRange) {
@@ -199,7 +200,11 @@ const alignToTargetStart = Effect.fnUntraced(function*(search: Search, source: S
   }
   if (found === null && (probes.length === 0 || search.shared) && source.from < source.to) {
     const end = yield* findEndOfDeleted(search, source, target)
-    if (end > Math.max(source.from, flowStart)) return skipTo(end, describeTargetStart(end))
+    if (end !== null && end > Math.max(source.from, flowStart)) return skipTo(end, describeTargetStart(end))
+    const required = trimToFlowStart(source)
+    if (end === null && probes.length === 0 && (yield* readFirst(search.scanSource, required, 1)).length > 0) {
+      return { source: withNote(required, describeUndetermined(source)), target } as Alignment
+    }
   }
   // If the target has deleted nothing, the records between the flow's start and the target's first record are lost.
   const hasNothingOlder = found === null

@@ -25,7 +25,7 @@ import { OriginReader } from "../../mirror/state/topics/provenanceHeader.ts"
 import { partitionIndexes, partitionName } from "../../kafka/wire/partitionName.ts"
 import { watchOtherWriters } from "../../mirror/state/topics/sharedTargets.ts"
 import { readIdentities } from "../../mirror/state/topics/topicIds.ts"
-import { loopsBack } from "../../mirror/state/topics/topology.ts"
+import { listFlowsFeeding, loopsBack } from "../../mirror/state/topics/topology.ts"
 import { EMPTY_CHAIN } from "../../mirror/records/transforms/chain.ts"
 import { predictTargetTopic } from "../../mirror/records/transforms/routed.ts"
 import { awaitSourceBounds, awaitStableEnds, type SourceBounds } from "./bounds.ts"
@@ -146,7 +146,8 @@ const planSource = (request: PlanRequest, topic: MirroredTopic, partition: numbe
     mapIds: request.mapIds,
     targetClusterId: setsProvenance ? clusters.targetId : null,
     origins: setsProvenance ? new OriginReader(clusters.sourceId, topic.source) : undefined,
-    arrivesUnchanged: setsProvenance && config.flows.every(copiesVerbatim) && loopsBack(config, flow, topic.source),
+    arrivesUnchanged: setsProvenance && loopsBack(config, flow, topic.source) &&
+      listFlowsFeeding(config, flow, topic.source, (other) => other.transforms.some(mayReroute)).every(copiesVerbatim),
     notes: [
       ...(start > logStart
         ? [`compared from offset ${start}, where this direction began`]

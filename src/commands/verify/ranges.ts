@@ -64,7 +64,7 @@ export interface SourceRange extends LogRange {
   readonly targetClusterId: string | null
   /** Present if the flow sets the provenance header. */
   readonly origins?: OriginReader | undefined
-  /** The file has the flows that bring the target's records here, and none of its flows changes a record. */
+  /** The file has the flows that bring the target's records here, and none of them changes a record. */
   readonly arrivesUnchanged?: boolean
   /** Why the range does not cover the whole log. */
   readonly notes: ReadonlyArray<string>

@@ -18,7 +18,7 @@ const compare = Effect.fnUntraced(function*(world: FlowWorld) {
 })
 
 describe("after retention has emptied the target partition, verify", () => {
-  it.live.each([{}, { "offsets": "equal" }, { "offset.map.enabled": false, "delivery.guarantee": "at-least-once" }])(
+  it.live.each([{}, { "offsets": "equal" }])(
     "accepts the deleted copies, but not records that the flow passed over (%j)",
     Effect.fnUntraced(function*(settings) {
       const world = yield* makeWorld(settings)
@@ -38,6 +38,21 @@ describe("after retention has emptied the target partition, verify", () => {
       assert.isAtLeast((yield* compare(world)).lost, 2)
     })
   )
+
+  it.live("does not take the deleted copies of older records for those of newer ones, without an offset map", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld({ "offset.map.enabled": false, "delivery.guarantee": "at-least-once" })
+      world.append("orders", 0, ..."0123456789")
+      yield* world.runAs({}, { untilCaughtUp: true })
+      for (const cluster of [world.east, world.west]) cluster.deleteRecords("orders", 0, 10)
+      assert.isTrue((yield* compare(world)).equal)
+      world.append("orders", 0, "passed", "over")
+      const end = { topic: "orders", partition: 0, offset: 12, metadata: "" }
+      yield* alterGroupOffsets(yield* world.east.cluster("admin"), "flow", "consumer", [end])
+      const found = yield* compare(world)
+      assert.deepInclude(found, { equal: false, lost: 2 })
+      assert.match(found.notes.join(), /no offset map.*--from 12/)
+    }))
 
   it.live("reports a loss if nothing shows that the records were ever mirrored", () =>
     Effect.gen(function*() {

@@ -145,3 +145,34 @@ export const listUpstreamFlows = (config: ResolvedConfig, flow: ResolvedFlow): R
   }
   return others.filter(({ target }) => reached.has(target))
 }
+
+/** The flows that may bring records to a source topic, going back as far as the flow's target. Disabled flows count. */
+export const listFlowsFeeding = (
+  config: ResolvedConfig,
+  flow: ResolvedFlow,
+  topic: string,
+  mayWriteAnywhere: (other: ResolvedFlow) => boolean
+): ReadonlyArray<ResolvedFlow> => {
+  const others = config.flows.filter(({ source, target }) =>
+    target !== flow.target && (source !== flow.source || source === target)
+  )
+  const nodes = [...walk([{ cluster: flow.source, topic }], upstream(config, others))]
+  return others.filter((other) =>
+    nodes.some((node) =>
+      node.cluster === other.target && (mayWriteAnywhere(other) || mayWriteTo(config, other, node.topic))
+    )
+  )
+}
+
+/** For a flow whose two aliases name one cluster: whether a topic's records leave that cluster, and return to the topic. */
+export const isInnerHopOfRing = (config: ResolvedConfig, flow: ResolvedFlow, topic: string): boolean => {
+  const first = targetName(config, flow, topic)
+  if (first === null) return false
+  const aliases = [flow.source, flow.target]
+  const isInside = ({ cluster }: TopicNode): boolean => aliases.includes(cluster)
+  const next = downstream(config, config.flows.filter(({ reverses }) => reverses === undefined))
+  const neighbors: Neighbors = (node) =>
+    isInside(node) ? aliases.flatMap((cluster) => next({ ...node, cluster })) : next(node)
+  const outside = walk([{ cluster: flow.target, topic: first }], neighbors).filter((node) => !isInside(node))
+  return walk(outside, neighbors).some((node) => isInside(node) && node.topic === topic)
+}
