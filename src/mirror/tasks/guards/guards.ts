@@ -4,9 +4,12 @@ import { deletedOrigin } from "./deletedOrigin.ts"
 import { duplicateRoutes } from "./duplicateRoutes.ts"
 import { emptyTarget } from "./emptyTarget.ts"
 import { endlessLoops } from "./endlessLoops.ts"
+import { falseOrigin } from "./falseOrigin.ts"
 import type { Guard } from "./guard.ts"
+import { innerHop } from "./innerHop.ts"
 import { ledgerMismatch } from "./ledgerMismatch.ts"
 import { mergedTopics } from "./mergedTopics.ts"
+import { laterOppositeFlow, oppositeFlow } from "./oppositeFlow.ts"
 import { partitionOrder } from "./partitionOrder.ts"
 import { sharedClusterId } from "./sharedClusterId.ts"
 import { sourceGap } from "./sourceGap.ts"
@@ -24,6 +27,8 @@ const makeAllGuards = (): ReadonlyArray<Guard> => [
   offsetsSwitch,
   sourceGap,
   sharedClusterId,
+  innerHop,
+  oppositeFlow,
   alreadyMirrored,
   deletedOrigin,
   ledgerMismatch,
@@ -31,6 +36,8 @@ const makeAllGuards = (): ReadonlyArray<Guard> => [
   unknownTopics,
   duplicateRoutes,
   endlessLoops,
+  laterOppositeFlow,
+  falseOrigin,
   timestampLimits,
   weakDurability,
   mergedTopics,
@@ -49,11 +56,14 @@ const NOT_FOR_REVERSE_FLOWS = [
   unknownTopics,
   duplicateRoutes,
   endlessLoops,
+  innerHop,
+  oppositeFlow,
+  laterOppositeFlow,
   twoWayGroups
 ]
 
 /** If the target's end offset is the progress, the group's offsets do not matter, and a loop blocks its partition. */
-const ONLY_FOR_GROUP_PROGRESS = [alreadyMirrored, emptyTarget, endlessLoops]
+const ONLY_FOR_GROUP_PROGRESS = [alreadyMirrored, emptyTarget, endlessLoops, oppositeFlow, laterOppositeFlow]
 
 const appliesTo = (flow: ResolvedFlow, guard: Guard): boolean =>
   !(flow.reverses !== undefined && NOT_FOR_REVERSE_FLOWS.includes(guard)) &&

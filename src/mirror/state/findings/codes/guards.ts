@@ -30,7 +30,7 @@ export const GUARD_FINDINGS = {
     severity: "problem",
     isAcceptable: false,
     about:
-      "The target has the id of another cluster whose records the flow mirrors, so the provenance header would make the flow drop them. It refuses to start until the ids differ."
+      "The target has the id of another cluster whose records the flow mirrors, so the provenance header would make the flow drop them. It refuses to start until the ids differ. If the other cluster is in another file, the running flow reports the dropped records."
   },
   "duplicate-routes": {
     severity: "risk",
@@ -54,7 +54,13 @@ export const GUARD_FINDINGS = {
     severity: "risk",
     isAcceptable: false,
     about:
-      "Other flows of the file copy a topic back to its source while the provenance header is disabled. Enable it, or exclude the topic from one flow."
+      "Other flows copy a topic back to its source while the provenance header is disabled. Enable it, or exclude the topic from one flow."
+  },
+  "loop-refused": {
+    severity: "problem",
+    isAcceptable: false,
+    about:
+      "The flow would close a loop, so it refuses to start. Either it has the provenance header disabled while an opposite flow runs, or it copies within one cluster as part of a ring."
   },
   "ledger-unusable": {
     severity: "problem",
