@@ -128,7 +128,7 @@ export class DeliveryCalls {
       this.#outcomes.delete(offset)
       if (outcome === null) this.#running--
       else this.#bytes -= sizeOf(outcome)
-      // No calls were started after this failure, so the retry has to begin anew.
+      // No calls were started after this failure, so the retry has to start over.
       if (this.rules.ordered && outcome?.kind === "failed" && outcome.retriable) this.#ranges = []
     }
     if (typeof this.#next === "object" && !contains(this.#ranges, this.#next.offset)) {
