@@ -34,7 +34,9 @@ const readControlBytes = ({ flow, target }: Deployment): number => {
 
 /** What the processes use together, per second. */
 export const measureUsage = async (deployment: Deployment, services: ReadonlyArray<Onceover>, seconds: number) => {
-  const { meter } = deployment
+  const { meter, source, target } = deployment
+  const readBrokerCpu = () => sum([source, target].flatMap(({ pids }) => pids?.() ?? []).map(cpuSeconds))
+  const brokerCpu = readBrokerCpu()
   const readCpu = () => sum(services.map(({ pid }) => cpuSeconds(pid)))
   const [startMs, cpu, controlBytes] = [performance.now(), readCpu(), readControlBytes(deployment)]
   meter.reset()
@@ -43,6 +45,7 @@ export const measureUsage = async (deployment: Deployment, services: ReadonlyArr
   const apis = [...meter.apis.values()]
   return {
     cores: (readCpu() - cpu) / elapsed,
+    brokerCores: (readBrokerCpu() - brokerCpu) / elapsed,
     requests: sum(apis.map(({ requests }) => requests)) / elapsed,
     bytes: sum(apis.map(({ bytes }) => bytes)) / elapsed,
     controlWritten: (readControlBytes(deployment) - controlBytes) / elapsed,

@@ -27,12 +27,13 @@ export interface ScenarioOptions {
 
 /** A group assigns partitions to new members within two heartbeats. */
 const REBALANCE_MS = 10_000
-/** The last commits are synced meanwhile. */
-const SETTLE_MS = 6_000
+/** The last commits are synced meanwhile, and a process that has become idle collects its garbage once. */
+const SETTLE_MS = 12_000
 const MIN_SYNC_SAMPLE_MS = 12_000
 
-const formatUsage = ({ bytes, cores, requests }: Usage): string =>
-  `${cores.toFixed(3)} cores, ${requests.toFixed(0)} requests/s, ${(bytes / 1e3).toFixed(0)} kB/s`
+const formatUsage = ({ brokerCores, bytes, cores, requests }: Usage): string =>
+  `${cores.toFixed(3)} cores, ${requests.toFixed(0)} requests/s, ${(bytes / 1e3).toFixed(0)} kB/s, ` +
+  `brokers ${brokerCores.toFixed(2)} cores`
 const formatSeconds = (seconds: number): string => `${seconds.toFixed(1)} s`
 const formatPeak = ({ pid }: Onceover): string => `${peakMb(pid).toFixed(0)} MB`
 const formatMetrics = async ({ get }: Onceover): Promise<string> =>
