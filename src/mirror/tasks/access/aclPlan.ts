@@ -96,8 +96,7 @@ const toCopyInputs = (facts: AclFacts, blocks: ReadonlyArray<Acl>): CopyInputs =
       sourceMirror: (listMirrorPrincipals(config, flow, "source") ?? []).map((name) => mapping.get(name) ?? name),
       inherited: new Set(mapPrincipals(mapping, source?.inherited ?? []).map(aclKey)),
       withdrawn: listKeys(RevokedAclRecord),
-      promotedByOthers: ownTopics.filter((name) => neighbors.promoted.has(name)),
-      primaryTopics: ownTopics.filter((name) => !neighbors.standby.has(name) && !name.startsWith("__")),
+      primaryTopics: ownTopics.filter((name) => !neighbors.has(name) && !name.startsWith("__")),
       mayBeOpen: target.mayBeOpen
     }
   }

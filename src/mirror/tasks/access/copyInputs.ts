@@ -13,8 +13,6 @@ export interface FullScope {
   readonly inherited: ReadonlySet<string>
   /** Keys of this flow's copies that were deleted while the target was the primary. */
   readonly withdrawn: ReadonlySet<string>
-  /** The target's topics that other flows have promoted. */
-  readonly promotedByOthers: ReadonlyArray<string>
   /** The target's topics that are no flow's standby, as far as is known. A retired flow leaves no record of its promotion. */
   readonly primaryTopics: ReadonlyArray<string>
   /** The target may have allow.everyone.if.no.acl.found. */

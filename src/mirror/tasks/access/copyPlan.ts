@@ -23,6 +23,12 @@ export interface ExcessiveAllow extends MissingDeny {
   readonly acl: Acl
 }
 
+/** A copy that outlives its original, because the clients of this target topic may need it. */
+export interface KeptAllow {
+  readonly acl: Acl
+  readonly topic: string
+}
+
 export interface CopyPlan {
   /** ACLs to create, every DENY before every ALLOW. */
   readonly missing: ReadonlyArray<Acl>
@@ -32,11 +38,20 @@ export interface CopyPlan {
   readonly forgotten: ReadonlyArray<string>
   readonly withheld: ReadonlyArray<WithheldAllow>
   readonly excessive: ReadonlyArray<ExcessiveAllow>
+  readonly kept: ReadonlyArray<KeptAllow>
   /** One message for each ACL that the target does not get as the source has it. */
   readonly notes: ReadonlyArray<string>
 }
 
-export const NO_COPIES: CopyPlan = { missing: [], revoked: [], forgotten: [], withheld: [], excessive: [], notes: [] }
+export const NO_COPIES: CopyPlan = {
+  missing: [],
+  revoked: [],
+  forgotten: [],
+  withheld: [],
+  excessive: [],
+  kept: [],
+  notes: []
+}
 
 interface Planner {
   readonly inputs: CopyInputs
@@ -50,11 +65,6 @@ export const describeWithheld = ({ acl, reason }: WithheldAllow): string =>
 
 export const describeExcessive = ({ acl, original }: ExcessiveAllow): string =>
   `${describeAcl(acl)} allows what the source denies with ${describeAcl(original)}`
-
-const describeKept = (acl: Acl): string =>
-  `${
-    describeAcl(acl)
-  } is kept although the source no longer has it, because the clients of a promoted topic may need it`
 
 /** A recreated topic may have another name on the target, which the source's prefixes and DENYs do not mean. */
 const findRenamed = ({ inputs }: Planner, acl: Acl): string | null => {
@@ -144,7 +154,7 @@ export const planCopies = (inputs: CopyInputs): CopyPlan => {
 
   const isUnwanted = (acl: Acl): boolean => !(isAllow(acl) ? allows : denies.wanted).has(aclKey(acl))
   const isRevoked = (acl: Acl): boolean =>
-    inputs.isRevoking && isUnwanted(acl) && rules.isManaged(acl) && !rules.isNeededByOthers(acl)
+    inputs.isRevoking && isUnwanted(acl) && rules.isManaged(acl) && rules.findDependentTopic(acl) === undefined
   const existing = inputs.target.filter((acl) => inputs.copied.has(aclKey(acl)))
   const remaining = existing.filter((acl) => isAllow(acl) && !isRevoked(acl))
   const excessive = limitRemaining(planner, remaining)
@@ -152,9 +162,10 @@ export const planCopies = (inputs: CopyInputs): CopyPlan => {
   const outliving = new AclIndex(remaining.filter(isUnwanted))
   const isStillNeeded = (deny: Acl): boolean =>
     outliving.listOverlapping(deny).some((allow) => isLimitedBy(allow, deny))
-  const kept = remaining.filter((acl) =>
-    isUnwanted(acl) && !(isOnTopics(acl) && isOneName(acl)) && (rules.isHandedOver(acl) || rules.isNeededByOthers(acl))
-  )
+  const kept = remaining.filter(isUnwanted).flatMap((acl) => {
+    const topic = rules.findDependentTopic(acl)
+    return topic === undefined ? [] : [{ acl, topic }]
+  })
   const absent = inputs.copied.difference(new Set(existing.map(aclKey)))
   return {
     missing: [...denies.wanted.values(), ...allows.values()].filter((acl) => !rules.isPresent(acl)),
@@ -168,12 +179,12 @@ export const planCopies = (inputs: CopyInputs): CopyPlan => {
     }),
     withheld,
     excessive,
+    kept,
     notes: [
       ...new Set([
         ...denies.notes,
         ...withheld.map(describeWithheld),
-        ...excessive.map(describeExcessive),
-        ...kept.map(describeKept)
+        ...excessive.map(describeExcessive)
       ])
     ]
   }

@@ -10,13 +10,10 @@ import { type Acl, isAllow, isOneName, isOnTopics, omitAcls } from "./acl.ts"
 import { type AclContext, copiesAll, listCopiedAcls } from "./aclState.ts"
 import { getPrincipalMapping, mapPrincipals } from "./principals.ts"
 
-/** The target topics of other flows. */
-export interface NeighborTopics {
-  readonly standby: ReadonlySet<string>
-  readonly promoted: ReadonlySet<string>
-}
+/** The target topics that are known to be another flow's standby. An unreadable control topic adds none, so copies are kept. */
+export type NeighborTopics = ReadonlySet<string>
 
-export const NO_NEIGHBORS: NeighborTopics = { standby: new Set(), promoted: new Set() }
+export const NO_NEIGHBORS: NeighborTopics = new Set()
 
 /** Reads the other flows' control topics only if the source's ACLs lack a copy that may be shared. */
 export const readNeighborTopics = Effect.fnUntraced(
@@ -24,13 +21,14 @@ export const readNeighborTopics = Effect.fnUntraced(
     const copied = copiesAll(flow) ? listCopiedAcls(yield* controlLog.read) : []
     const shared = copied.filter((acl) => isAllow(acl) && !(isOnTopics(acl) && isOneName(acl)))
     if (omitAcls(shared, mapPrincipals(getPrincipalMapping(flow), source)).length === 0) return NO_NEIGHBORS
-    const topics = { standby: new Set<string>(), promoted: new Set<string>() }
-    for (const { records } of yield* readAllControlLogs(clusters.targetAdmin, [flow.name])) {
+    const standby = new Set<string>()
+    for (const { isRead, records } of yield* readAllControlLogs(clusters.targetAdmin, [flow.name])) {
+      if (!isRead) continue
       const { may } = readCommands(records)
       for (const { source: topic, target } of listEverStoredTopics(records)) {
-        if (target !== null) topics[may("acls", topic) ? "standby" : "promoted"].add(target)
+        if (target !== null && may("acls", topic)) standby.add(target)
       }
     }
-    return topics
+    return standby
   }
 )

@@ -11,13 +11,17 @@ import {
   isOneName,
   isOnTopics,
   isWildcard,
+  READ,
   type ResourcePattern,
   toLiteral,
-  TOPIC_RESOURCE
+  TOPIC_RESOURCE,
+  WRITE
 } from "./acl.ts"
 import { AclIndex, coversOperation, coversPattern, patternsOverlap } from "./authorizer.ts"
 import type { CopyInputs } from "./copyInputs.ts"
 import { resemblesProtection } from "./openTarget.ts"
+
+const allowsRecords = (acl: Acl): boolean => isAllow(acl) && (coversOperation(acl, READ) || coversOperation(acl, WRITE))
 
 export class TargetRules {
   readonly #inputs: CopyInputs
@@ -28,10 +32,10 @@ export class TargetRules {
   readonly #ownByName: ReadonlyMap<string, ReadonlyArray<ResourcePattern>>
   readonly #ownPrefixes: ReadonlyArray<ResourcePattern>
   readonly #handedOver: ReadonlyMap<string, ResourcePattern>
-  /** The principals that may use a promoted topic. Their applications may run on the target already. */
-  readonly #moved: ReadonlySet<string>
-  /** The principals that may use any topic whose primary is the target, whichever flow brought it there. */
-  readonly #resident: ReadonlySet<string>
+  /** By principal: a promoted topic that it may use. Its applications may run on the target already. */
+  readonly #moved: ReadonlyMap<string, string>
+  /** By principal: a topic that it may read or write, and whose primary is the target, whichever flow brought it there. */
+  readonly #resident: ReadonlyMap<string, string>
   /** Empty for a super user without ACLs, and if the principal is unknown. */
   readonly #mirrorGrants: ReadonlyArray<Acl>
 
@@ -44,16 +48,24 @@ export class TargetRules {
     this.#ownByName = Map.groupBy(inputs.targetOwn.filter(isOneName), ({ resourceName }) => resourceName)
     this.#ownPrefixes = inputs.targetOwn.filter((pattern) => !isOneName(pattern))
     this.#handedOver = new Map(inputs.handedOver.map((name) => [name, toLiteral(TOPIC_RESOURCE, name)]))
-    this.#moved = this.#listUsers(inputs.handedOver)
-    this.#resident = this.#listUsers(inputs.full?.primaryTopics ?? [])
+    this.#moved = this.#indexUsers(inputs.handedOver, isAllow)
+    this.#resident = this.#indexUsers(
+      inputs.full?.primaryTopics ?? [],
+      (acl) => allowsRecords(acl) && !inputs.mirror?.includes(acl.principal)
+    )
     this.#mirrorGrants = inputs.target.filter((acl) =>
       isAllow(acl) && inputs.mirror?.includes(acl.principal) === true && !resemblesProtection(acl)
     )
   }
 
-  #listUsers(topics: ReadonlyArray<string>): ReadonlySet<string> {
-    const acls = topics.flatMap((name) => this.#index.listCovering(toLiteral(TOPIC_RESOURCE, name)))
-    return new Set(acls.filter(isAllow).map(({ principal }) => principal))
+  #indexUsers(topics: ReadonlyArray<string>, isUse: (acl: Acl) => boolean): ReadonlyMap<string, string> {
+    return new Map(
+      topics.flatMap((name) =>
+        this.#index.listCovering(toLiteral(TOPIC_RESOURCE, name)).filter(isUse).map(({ principal }) =>
+          [principal, name] as const
+        )
+      )
+    )
   }
 
   isPresent(acl: Acl): boolean {
@@ -67,13 +79,18 @@ export class TargetRules {
     return this.#handedOver.values().some((topic) => coversPattern(acl, topic))
   }
 
-  /** Whether applications that have moved with another flow may need this ALLOW, so that it is not revoked. */
-  isNeededByOthers(acl: Acl): boolean {
-    if (!isAllow(acl)) return false
-    const promoted = this.#inputs.full?.promotedByOthers ?? []
-    if (isOnTopics(acl)) return promoted.some((name) => coversPattern(acl, toLiteral(TOPIC_RESOURCE, name)))
-    const isForEveryone = acl.principal === ANY_PRINCIPAL || this.#resident.has(ANY_PRINCIPAL)
-    return this.#resident.has(acl.principal) || (isForEveryone && promoted.length > 0)
+  /** A topic whose primary is the target, and whose clients may need this shared ALLOW, so that it is not revoked. */
+  findDependentTopic(acl: Acl): string | undefined {
+    const { full, handedOver } = this.#inputs
+    if (!isAllow(acl)) return undefined
+    if (isOnTopics(acl)) {
+      const isCovered = (name: string): boolean => coversPattern(acl, toLiteral(TOPIC_RESOURCE, name))
+      return isOneName(acl) ? undefined : handedOver.find(isCovered) ?? full?.primaryTopics.find(isCovered)
+    }
+    const ofAnyone = acl.principal === ANY_PRINCIPAL
+      ? this.#resident.values().next().value
+      : this.#resident.get(ANY_PRINCIPAL)
+    return this.#moved.get(acl.principal) ?? this.#resident.get(acl.principal) ?? ofAnyone
   }
 
   /** Whether an operator deleted this copy while the target was the primary. */

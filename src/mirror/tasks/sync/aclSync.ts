@@ -6,6 +6,7 @@ import { Clock, Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { listTopics, pluralize } from "../../../util/plural.ts"
 import { describeAcl } from "../access/acl.ts"
+import { makeAclCommands } from "../access/aclCommands.ts"
 import { type AclPlan, type AclStep, planAcls } from "../access/aclPlan.ts"
 import { type AclContext, copiesAll, readSourceAcls, readTargetAcls } from "../access/aclState.ts"
 import { applySteps } from "../access/applySteps.ts"
@@ -16,6 +17,9 @@ import { mayBeOpenByDefault } from "../access/resources.ts"
 import { listBlocks } from "../access/writeBlocks.ts"
 import type { WithCommands } from "../../state/commandRecords/follower.ts"
 import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
+import { toClusterAddress } from "../../state/commandRecords/adminCommand.ts"
+import { type Advice, describeFinding } from "../../state/findings/finding.ts"
+import { toAdviceStatus } from "../../state/findings/remedy.ts"
 
 export interface AclSyncOptions extends AclContext {
   /** Keeps commands from changing a topic's state while its ACLs are changed. */
@@ -49,9 +53,23 @@ const describeSteps = (labels: StepLabels, steps: ReadonlyArray<AclStep>): Reado
     return acls.map((acl) => `${label}: ${describeAcl(acl)}`)
   })
 
-const listNotes = ({ copies, unblockable, unprotected }: AclPlan): ReadonlyArray<string> => [
+const adviseOnKept = ({ config, flow }: AclContext, { copies }: AclPlan): ReadonlyArray<Advice> =>
+  copies.kept.map(({ acl, topic }) => {
+    const reason = `the clients of ${topic} on "${flow.target}" may need it`
+    const commands = makeAclCommands(toClusterAddress(config, flow.target), "remove", [acl])
+    return {
+      message: `${describeAcl(acl)} is kept although the source no longer has it, because ${reason}`,
+      remedies: commands.map((command) => ({ text: "To revoke it there too", command }))
+    }
+  })
+
+const listNotes = (
+  { copies, unblockable, unprotected }: AclPlan,
+  kept: ReadonlyArray<Advice>
+): ReadonlyArray<string> => [
   ...unprotected.length === 0 ? [] : [describeUnprotected(unprotected)],
   ...copies.notes,
+  ...kept.map(describeFinding),
   ...Map.groupBy(unblockable, ({ reason }) => reason).entries().map(([reason, same]) =>
     `writes to ${listTopics(same.map(({ topic }) => topic))} are not blocked on the target: ${reason}`
   )
@@ -83,14 +101,18 @@ export const previewAclSync = Effect.fnUntraced(function*(context: AclContext) {
   const acls = yield* readClusterAcls(context)
   if (acls === null) return null
   const plan = planAcls({ ...context, ...acls, records: yield* context.controlLog.read })
-  return [...describeSteps(PREVIEW, plan.steps), ...listNotes(plan)]
+  return [...describeSteps(PREVIEW, plan.steps), ...listNotes(plan, adviseOnKept(context, plan))]
 })
 
 const NO_CHANGES = { changed: 0, done: [], problems: [], notes: [], isPartial: false } as const
 
-const applyPlan = Effect.fnUntraced(function*({ clusters, controlLog, flow, onChange }: AclSyncOptions, plan: AclPlan) {
+const applyPlan = Effect.fnUntraced(function*(options: AclSyncOptions, plan: AclPlan) {
+  const { clusters, controlLog, flow, onChange } = options
+  const kept = adviseOnKept(options, plan)
+  const notes = listNotes(plan, kept)
+  const details = new Map(kept.map((advice) => [describeFinding(advice), toAdviceStatus(advice)]))
   if (flow.control.aclsDryRun) {
-    return { ...NO_CHANGES, notes: [...listNotes(plan), ...describeSteps(DRY_RUN, plan.steps)] }
+    return { ...NO_CHANGES, details, notes: [...notes, ...describeSteps(DRY_RUN, plan.steps)] }
   }
   const { done, problems } = yield* applySteps(
     { cluster: clusters.targetAdmin, side: "target", controlLog },
@@ -101,7 +123,7 @@ const applyPlan = Effect.fnUntraced(function*({ clusters, controlLog, flow, onCh
   if (problems.length === 0) yield* controlLog.write(plan.obsolete)
   // The default mode also runs where the mirror was never meant to change ACLs. Findings name the access that is lost there.
   const isPartial = problems.length > 0 && copiesAll(flow)
-  return { changed: changes.length, done, problems: limitProblems(problems), notes: listNotes(plan), isPartial }
+  return { changed: changes.length, done, problems: limitProblems(problems), notes, details, isPartial }
 })
 
 /** A broker may not list an ACL yet that this or another process has just created. */

@@ -4,7 +4,7 @@ import { Effect } from "effect"
 import { loadConfig } from "../../../../src/config/load.ts"
 import { runCommand } from "../../../cli/runCommand.ts"
 import { initFile } from "../../../cli/initFile.ts"
-import { makeAccessWorld, syncOnce } from "./accessWorld.ts"
+import { makeAccessWorld, runAclCommand, syncOnce } from "./accessWorld.ts"
 
 const GROUP = "ALLOW mailer READ group mailer"
 const OF_MAILER = ["ALLOW mailer READ topic invoices", GROUP, "ALLOW mailer WRITE transactional-id mailer-*"]
@@ -25,7 +25,7 @@ const makeTeams = Effect.fnUntraced(function*(...acls: ReadonlyArray<string>) {
     yield* syncOnce(config)
     return { run, name: config.flows[0]!.name, sync: syncOnce(config) }
   })
-  return { east, west, startTeam }
+  return { clusters, east, west, startTeam }
 })
 
 describe.concurrent("a team's flow", () => {
@@ -48,6 +48,36 @@ describe.concurrent("a team's flow", () => {
       yield* invoices.run("retire", "--flow", invoices.name, "--yes")
       yield* orders.sync
       assert.deepStrictEqual(all.filter((acl) => west.has(acl)), OF_MAILER)
+    }))
+
+  it.live("keeps a shared prefix and everyone's group after the other team has retired its flow", () =>
+    Effect.gen(function*() {
+      const shared = ["ALLOW audit READ topic o*", "ALLOW * READ group audit"]
+      const { clusters, east, startTeam, west } = yield* makeTeams(...shared)
+      const orders = yield* startTeam("orders")
+      clusters.east.createTopic("offers")
+      const offers = yield* startTeam("offers")
+      yield* offers.run("promote")
+      yield* offers.run("retire", "--flow", offers.name, "--yes")
+      for (const acl of shared) east.remove(acl)
+      const { notes } = yield* orders.sync
+      assert.deepStrictEqual(shared.filter((acl) => west.has(acl)), shared)
+      assert.lengthOf(notes.filter((note) => note.includes("the clients of offers")), 2)
+    }))
+
+  it.live("keeps a group only for a principal that reads or writes a topic of the target, and says how to revoke it", () =>
+    Effect.gen(function*() {
+      const { clusters, east, startTeam, west } = yield* makeTeams(SHARED)
+      const orders = yield* startTeam("orders")
+      clusters.west.createTopic("local")
+      west.add("ALLOW billing DESCRIBE topic local", "ALLOW mailer READ topic local")
+      const revoked = [...OF_BILLING, GROUP]
+      for (const acl of revoked) east.remove(acl)
+      const note = (yield* orders.sync).notes.find((one) => one.includes("the clients of local"))!
+      assert.deepStrictEqual(revoked.filter((acl) => west.has(acl)), [GROUP])
+      runAclCommand({ west }, note.split(", run ")[1]!.replaceAll("'", "").split(" "))
+      yield* orders.sync
+      assert.isFalse(west.has(GROUP))
     }))
 
   it.live("revokes a shared copy when the source does and no sooner, while the other team has not moved", () =>
