@@ -2,7 +2,7 @@
 import { IN_FLIGHT } from "../../guarantees/offsets/bounds.ts"
 import { CATALOG, type FindingCode } from "../../state/findings/catalog.ts"
 import type { Finding } from "../../state/findings/finding.ts"
-import { knownOr } from "../../state/findings/observed.ts"
+import { knownOr, toKnown } from "../../state/findings/observed.ts"
 import type { AssessedOffset } from "../sync/groupPass.ts"
 import { listFindings } from "./assess.ts"
 import type { FailoverSnapshot } from "./snapshot.ts"
@@ -17,6 +17,22 @@ export interface FindingForecast {
 /** The findings that only the group's own progress clears. */
 const CLEARED_BY_GROUP: ReadonlySet<FindingCode> = new Set(["commit-metadata", "unread-records"])
 
+/** The findings about offsets that the flow clears when it reaches them. Each may name other offsets of its group too. */
+const CLEARED_BY_FLOW: ReadonlySet<FindingCode> = new Set(["group-not-movable", "group-rereads"])
+
+const isAheadOfFlow = ({ isMirrored, reason, state }: AssessedOffset): boolean =>
+  state !== "active" && state !== "failed" && (!isMirrored || reason === IN_FLIGHT)
+
+const listRemaining = (snapshot: FailoverSnapshot): ReadonlyArray<Finding> => {
+  const { groups } = snapshot
+  if (!groups.isKnown) return listFindings(snapshot)
+  const reached = toKnown({ ...groups.value, offsets: groups.value.offsets.filter((one) => !isAheadOfFlow(one)) })
+  return [
+    ...listFindings(snapshot).filter(({ code }) => !CLEARED_BY_FLOW.has(code)),
+    ...listFindings({ ...snapshot, groups: reached }).filter(({ code }) => CLEARED_BY_FLOW.has(code))
+  ]
+}
+
 /** `committing`: the groups that consume without being members, as a consumer that assigns its own partitions does. */
 export const forecastFindings = (
   snapshot: FailoverSnapshot,
@@ -26,7 +42,6 @@ export const forecastFindings = (
   const listGroups = (test: (offset: AssessedOffset) => boolean) =>
     new Set(offsets.filter(test).map(({ group }) => group))
   const running = new Set([...committing, ...groups.filter(({ empty }) => empty !== true).map(({ id }) => id)])
-  const aheadOfFlow = listGroups(({ isMirrored, reason }) => !isMirrored || reason === IN_FLIGHT)
   const activeOnTarget = listGroups(({ state }) => state === "active")
 
   const predict = ({ code, subject: { kind, name } }: Finding): keyof FindingForecast | "passing" => {
@@ -34,8 +49,8 @@ export const forecastFindings = (
     if (CLEARED_BY_GROUP.has(code)) return ofGroup
     if (CATALOG[code].isTransient !== true) return "lasting"
     if (code === "group-not-movable" && activeOnTarget.has(name)) return "lasting"
-    return kind !== "group" || aheadOfFlow.has(name) ? "passing" : ofGroup
+    return kind !== "group" || code === "group-ahead-of-mirror" ? "passing" : ofGroup
   }
-  const { lasting = [], likely = [] } = Object.groupBy(listFindings(snapshot), predict)
+  const { lasting = [], likely = [] } = Object.groupBy(listRemaining(snapshot), predict)
   return { lasting, likely }
 }
