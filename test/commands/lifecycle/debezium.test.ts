@@ -2,6 +2,12 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { readFileSync, writeFileSync } from "node:fs"
+import { TOPIC_AUTHORIZATION_FAILED } from "../../../src/kafka/wire/protocol/errorCodes.ts"
+import {
+  findUnrecoverable,
+  prepareHistories,
+  readUnrecoverable
+} from "../../../src/mirror/tasks/failover/debeziumRecovery.ts"
 import { findHistoryTopics } from "../../../src/mirror/tasks/failover/debeziumTopics.ts"
 import { initFile } from "../../cli/initFile.ts"
 import { runCommand } from "../../cli/runCommand.ts"
@@ -43,6 +49,21 @@ describe.concurrent("a Debezium schema history", () => {
       assert.deepStrictEqual([isRecoverable(), values("ddl")], [true, ["null", "null", ENTRY, ENTRY]])
     }))
 
+  it.live("is a standby again after resume, unless a client has written to it", () =>
+    Effect.gen(function*() {
+      const { append, isRecoverable, run, west } = yield* makeWorld
+      yield* run("promote")
+      assert.notInclude(yield* run("resume"), "--pass-over")
+      append("ddl", 0, ENTRY)
+      yield* run("run --until-caught-up")
+      yield* run("verify")
+      assert.notInclude(yield* run("check"), "records-on-standby")
+      yield* run("promote")
+      assert.isTrue(isRecoverable())
+      west.append("ddl", 0, [{ value: ENTRY }, { value: null }])
+      assert.include(yield* run("resume"), "--pass-over")
+    }))
+
   it.live("is a finding in another file, whose remedy works even after a forced promotion", () =>
     Effect.gen(function*() {
       const { file, isRecoverable, run } = yield* makeWorld
@@ -64,9 +85,28 @@ describe.concurrent("a Debezium schema history", () => {
       west.append("ddl", 0, [{ value: ENTRY }])
       const find = findHistoryTopics(yield* west.cluster("mirror"), ["ddl"])
       west.faults(({ apiName }) => apiName === "ListOffsets" ? { kind: "refuse" } : null)
-      assert.deepStrictEqual(yield* find, { histories: [], unread: ["ddl"] })
+      assert.deepStrictEqual(yield* find, { histories: [], denied: [], unread: ["ddl"] })
       west.faults(() => null)
       assert.lengthOf((yield* find).histories, 1)
+    }))
+
+  it.live("is reported as not checked until the mirror may READ it", () =>
+    Effect.gen(function*() {
+      const { config, west } = yield* makeWorld
+      const target = yield* west.cluster("mirror")
+      const plain = (yield* config({})).flows[0]!
+      const enabled = (yield* config({ "failover.debezium.enabled": true })).flows[0]!
+      const listCodes = Effect.gen(function*() {
+        const topics = yield* readUnrecoverable(target, plain, [{ source: "ddl", target: "ddl" }], [])
+        return [...findUnrecoverable(plain, topics), ...yield* prepareHistories(target, enabled, ["ddl"])].map((
+          { code }
+        ) => code)
+      })
+      const response = { errorCode: TOPIC_AUTHORIZATION_FAILED, responses: [] }
+      west.faults(({ apiName }) => apiName === "Fetch" ? { kind: "answer", response } : null)
+      assert.deepStrictEqual(yield* listCodes, ["debezium-not-checked", "not-checked"])
+      west.faults(() => null)
+      assert.deepStrictEqual(yield* listCodes, ["debezium-cannot-recover", "debezium-prepared"])
     }))
 
   it.live("is recognized among 5,000 topics with few fetches, and each topic is read once", () =>

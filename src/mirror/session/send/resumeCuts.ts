@@ -5,6 +5,7 @@ import { endOffsets, toPartitionCounts, toTopicLogs } from "../../../kafka/admin
 import type { ResolvedFlow } from "../../../config/types.ts"
 import {
   type Cut,
+  findPassedOver,
   listCuts,
   listOpenCuts,
   makeCutRecord,
@@ -18,11 +19,15 @@ import { PassedCutRecord, PassedOverRecord, PromotedRecord } from "../../state/c
 import { listPartitions, readTargetLogs } from "../../guarantees/equal/targetLogs.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionName, partitionNames } from "../../../kafka/wire/partitionName.ts"
-import { listStoredTopics } from "../../state/topics/storedTopics.ts"
-import { readMirroredTopics } from "../read/mirroredTopics.ts"
+import { listStoredTopics, type StoredTopic } from "../../state/topics/storedTopics.ts"
+import { type MirroredTopics, readMirroredTopics } from "../read/mirroredTopics.ts"
 import { listTopics } from "../../../util/plural.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
 import { refuse } from "../../state/commandRecords/sender.ts"
+import { between } from "../../../util/offsetRanges.ts"
+import { restoreCopies } from "../../guarantees/offsets/restoreSnapshot.ts"
+import { findOpenings } from "../../state/commandRecords/directions.ts"
+import { isAppendedRecord } from "../../tasks/failover/debeziumRecovery.ts"
 
 const CONCURRENCY = 8
 
@@ -42,6 +47,27 @@ const hasOnlyLateCopies = Effect.fnUntraced(
     return logs.every(([{ partition }, log]) =>
       typeof log !== "string" && log.problem === null && (log.start < log.end || log.end <= findCutEnd(cut, partition))
     )
+  }
+)
+
+/** Passes over the empty record that `promote` has appended for Debezium. Null if that would also pass over a client's record. */
+const planPassedHistory = Effect.fnUntraced(
+  function*(target: Cluster, records: ControlRecords, mirrored: MirroredTopics, topic: StoredTopic, cut: Cut) {
+    const { target: name, targetId: id } = cut
+    const at = { topic: name, topicId: id, partition: 0 }
+    const [end, ...otherEnds] = partitionNames(name, mirrored.countPartitions(topic)).map((one) =>
+      mirrored.high.get(one)
+    )
+    if (end === undefined || otherEnds.some((other) => other !== 0)) return null
+    if (!(yield* isAppendedRecord(target, at, end - 1))) return null
+    const first = Math.max(
+      mirrored.starts.get(partitionName(name, 0)) ?? 0,
+      findPassedOver(records, { name, id })[0] ?? 0,
+      findOpenings(records, topic, id)?.[0]?.targetOffset ?? 0
+    )
+    const copies = yield* restoreCopies(mirrored.copies, at, first, end)
+    const { foreign, unknown } = yield* mirrored.classifier.findForeign(copies, at, between(first, end - 1), "bounded")
+    return foreign.length + unknown.length === 0 ? PassedOverRecord.make([name, id], [end]) : null
   }
 )
 
@@ -95,9 +121,14 @@ export const planResumeCuts = Effect.fnUntraced(function*(
         const promotedAt = PromotedRecord.get(records, [topic.source])
         const known = stored.get(topic.source)?.filter(({ version }) => version === promotedAt) ?? []
         for (const cut of known.length > 0 ? known : mirrored.cutsOf(topic, promotedAt ?? nextVersion)) {
-          const hasOwnRecords = offsetModeOf(flow).keepsOffsets && hasGrown(cut, mirrored.high)
+          const hasLaterRecords = offsetModeOf(flow).keepsOffsets && hasGrown(cut, mirrored.high)
             ? !(yield* hasOnlyLateCopies(target, records, cut, mirrored.countPartitions(topic)))
             : yield* mirrored.hasOwnRecords(cut)
+          const passedHistory = hasLaterRecords && !passOver && offsetModeOf(flow).isTransactional
+            ? yield* planPassedHistory(target, records, mirrored, topic, cut)
+            : null
+          if (passedHistory !== null) before.push(passedHistory)
+          const hasOwnRecords = hasLaterRecords && passedHistory === null
           if (hasOwnRecords) withOwnRecords.add(topic.source)
           else if (promotedAt === undefined && !mayBePromoted(topic.source)) continue
           if (known.length === 0) before.push(makeCutRecord(cut))

@@ -8,7 +8,9 @@
 import { Clock, Effect, Option } from "effect"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
+import { findUnreadableTopics } from "../../../kafka/admin/authorizedOperations.ts"
 import { logEndOffset } from "../../../kafka/admin/listOffsets.ts"
+import type { Partition } from "../../../kafka/group/fetch/fetchPartition.ts"
 import { encodeBatch } from "../../../kafka/wire/batch/records.ts"
 import type { Cluster, TopicMetadata } from "../../../kafka/wire/cluster.ts"
 import { makeProducer, produceWithin } from "../../../txn/producer/producer.ts"
@@ -28,21 +30,44 @@ const endsWithMarker = Effect.fnUntraced(function*(cluster: Cluster, { id, name 
   return (yield* readFirstRecord(cluster, { topic: name, topicId: id, partition: 0, from: end - 1, to: end })) === null
 })
 
-/** The histories that end with a marker after a failover. Other checks report a partition that is offline. */
+/** A source topic whose copy is a history that ends with a marker after a failover, or may be one. */
+export interface UnrecoverableTopic {
+  readonly source: string
+  /** The mirror may not read the copy. */
+  readonly isDenied: boolean
+}
+
+/** Other checks report a partition that is offline. */
 export const readUnrecoverable = Effect.fnUntraced(
   function*(target: Cluster, flow: ResolvedFlow, pending: Routes, promoted: Routes) {
-    if (flow.control.preparesDebezium || !offsetModeOf(flow).isTransactional) return []
+    if (!offsetModeOf(flow).isTransactional) return []
     const topics = [...pending, ...promoted]
     const mirroring = new Set(toTargets(pending))
+    const { denied, histories } = flow.control.preparesDebezium
+      ? { denied: yield* findUnreadableTopics(target, toTargets(pending)), histories: [] }
+      : yield* findHistoryTopics(target, toTargets(topics))
     const names = new Set<string>()
-    for (const history of (yield* findHistoryTopics(target, toTargets(topics))).histories) {
+    for (const history of histories) {
       if (mirroring.has(history.name) || (yield* endsWithMarker(target, history))) names.add(history.name)
     }
-    return topics.filter((topic) => names.has(topic.target)).map(({ source }) => source)
+    const reported = names.union(new Set(denied))
+    return topics.filter((topic) => reported.has(topic.target))
+      .map((topic): UnrecoverableTopic => ({ source: topic.source, isDenied: !names.has(topic.target) }))
   }
 )
 
-export const findUnrecoverable = (flow: ResolvedFlow, topics: ReadonlyArray<string>): ReadonlyArray<Finding> =>
+/** Without the setting it is only a note, because a mirror that may only WRITE its target topics is a valid set-up. */
+const reportDenied = (flow: ResolvedFlow, topics: ReadonlyArray<string>): ReadonlyArray<Finding> => {
+  if (topics.length === 0) return []
+  const code = flow.control.preparesDebezium ? "not-checked" : "debezium-not-checked"
+  const message = `could not check ${
+    listTopics(topics)
+  } for Debezium's schema histories: the principal may not READ the copies on "${flow.target}"`
+  const text = "If you use Debezium, grant that ACL. If you have promoted the topics already, then repeat that command"
+  return [makeFinding(code, aboutFlow(flow.name), message, { remedies: [{ text }] })]
+}
+
+const reportHistories = (flow: ResolvedFlow, topics: ReadonlyArray<string>): ReadonlyArray<Finding> =>
   topics.map((topic) => {
     const message =
       `${topic} is a schema history that Debezium cannot recover on "${flow.target}", because its copy ends with a transaction marker`
@@ -51,6 +76,14 @@ export const findUnrecoverable = (flow: ResolvedFlow, topics: ReadonlyArray<stri
     return makeFinding("debezium-cannot-recover", aboutTopic(topic), message, { remedies: [{ text }] })
   })
 
+export const findUnrecoverable = (
+  flow: ResolvedFlow,
+  topics: ReadonlyArray<UnrecoverableTopic>
+): ReadonlyArray<Finding> => [
+  ...reportHistories(flow, topics.filter(({ isDenied }) => !isDenied).map(({ source }) => source)),
+  ...reportDenied(flow, topics.filter(({ isDenied }) => isDenied).map(({ source }) => source))
+]
+
 const appendEmptyRecord = Effect.fnUntraced(function*(cluster: Cluster, topic: string) {
   const producer = yield* makeProducer({ cluster, purpose: "debezium" })
   const record = { offset: 0, timestamp: BigInt(yield* Clock.currentTimeMillis), key: null, value: null, headers: [] }
@@ -58,6 +91,13 @@ const appendEmptyRecord = Effect.fnUntraced(function*(cluster: Cluster, topic: s
   const [outcome] = yield* produceWithin(producer, [batch], WRITE_TIMEOUT_MS)
   if (outcome?.ok === false) return yield* outcome.error
 }, Effect.scoped)
+
+/** Whether the topic is a history that has the empty record of a failover at this offset. */
+export const isAppendedRecord = Effect.fnUntraced(function*(cluster: Cluster, at: Partition, offset: number) {
+  if ((yield* findHistoryTopics(cluster, [at.topic])).histories.length === 0) return false
+  const record = yield* readFirstRecord(cluster, { ...at, from: offset, to: offset + 1 })
+  return record?.key === null && record.value === null
+})
 
 const REPEAT = { text: "Repeat this command before you start Debezium" }
 const READ_COMMITTED = {
@@ -92,9 +132,10 @@ export const prepareHistories = (
   }
   return Effect.matchEffect(findHistoryTopics(target, topics), {
     onFailure: ({ message }) => Effect.succeed(reportUnread(message)),
-    onSuccess: ({ histories, unread }) =>
+    onSuccess: ({ denied, histories, unread }) =>
       Effect.map(Effect.forEach(histories, (history) => prepareHistory(target, flow, history)), (findings) => [
         ...findings.flat(),
+        ...reportDenied(flow, denied),
         ...unread.length === 0 ? [] : reportUnread(`${listTopics(unread)} could not be read`)
       ])
   })

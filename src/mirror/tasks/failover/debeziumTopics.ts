@@ -3,6 +3,7 @@
  * to partition 0 only, as JSON documents without keys.
  */
 import { Effect, Option, Result, Schema } from "effect"
+import { findUnreadableTopics } from "../../../kafka/admin/authorizedOperations.ts"
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
 import { reachableEnds, reachableStarts, toPartitionCounts, toTopicLogs } from "../../../kafka/admin/listOffsets.ts"
 import { fetchLogHeads, type LedRange } from "../../../kafka/group/fetch/logHeads.ts"
@@ -61,9 +62,9 @@ const listInTime = (listing: ReturnType<typeof reachableEnds>) =>
     onFailure: () => new Map<string, number>()
   })
 
-/** By topic: whether it is a history, or "unread". An empty topic is omitted. */
+/** By topic: whether it is a history, or why that is unknown. An empty topic is omitted. */
 const judgeTopics = Effect.fnUntraced(function*(cluster: Cluster, topics: ReadonlyMap<string, TopicMetadata>) {
-  const verdicts = new Map<string, boolean | "unread">()
+  const verdicts = new Map<string, boolean | "unread" | "denied">()
   if (topics.size === 0) return verdicts
   const logs = toTopicLogs(toPartitionCounts(topics))
   const { ends, starts } = yield* Effect.all({
@@ -86,31 +87,40 @@ const judgeTopics = Effect.fnUntraced(function*(cluster: Cluster, topics: Readon
     if (verdict !== null) return Effect.sync(() => verdicts.set(range.topic, verdict))
     return Effect.match(readFirstRecord(cluster, range), {
       onSuccess: (first) => first === null ? verdicts : verdicts.set(range.topic, isHistoryRecord(first)),
-      // A mirror may have been granted only WRITE on its target topics, and must not be denied again at every check.
-      onFailure: (error) => verdicts.set(range.topic, isDenied(error) ? false : "unread")
+      onFailure: (error) => verdicts.set(range.topic, isDenied(error) ? "denied" : "unread")
     })
   }
   yield* Effect.forEach(ranges, judge, { concurrency: CONCURRENCY, discard: true })
   return verdicts
 })
 
-/** By client and topic name. The service checks all the time, but reads each topic only once. */
-const remembered = new WeakMap<Cluster, Map<string, { readonly id: string; readonly isHistory: boolean }>>()
+interface KnownTopic {
+  readonly id: string
+  readonly verdict: boolean | "denied"
+}
 
-/** Returns the histories among these topics, and the names of the topics that could not be read. */
+/** By client and topic name. The service checks all the time, but reads each topic only once. */
+const remembered = new WeakMap<Cluster, Map<string, KnownTopic>>()
+
+/** Returns the histories among these topics, and the names of the topics that could not or may not be read. */
 export const findHistoryTopics = Effect.fnUntraced(function*(cluster: Cluster, names: ReadonlyArray<string>) {
-  const known = remembered.get(cluster) ?? new Map<string, { id: string; isHistory: boolean }>()
+  const known = remembered.get(cluster) ?? new Map<string, KnownTopic>()
   remembered.set(cluster, known)
   const topics = yield* findTopics(cluster, names)
+  const listDenied = () => [...topics.keys()].filter((name) => known.get(name)?.verdict === "denied")
+  // A mirror may have been granted only WRITE on its target topics, and must not be denied again at every check.
+  const stillDenied = new Set(yield* findUnreadableTopics(cluster, listDenied()))
+  for (const name of listDenied()) if (!stillDenied.has(name)) known.delete(name)
   const unknown = new Map(topics.entries().filter(([name, { id }]) => known.get(name)?.id !== id))
   const verdicts = yield* judgeTopics(cluster, unknown)
   for (const [name, { id }] of unknown) {
-    const isHistory = verdicts.get(name)
-    if (typeof isHistory === "boolean") known.set(name, { id, isHistory })
+    const verdict = verdicts.get(name) ?? "unread"
+    if (verdict !== "unread") known.set(name, { id, verdict })
     else known.delete(name)
   }
   return {
-    histories: [...topics.values()].filter(({ name }) => known.get(name)?.isHistory),
+    histories: [...topics.values()].filter(({ name }) => known.get(name)?.verdict === true),
+    denied: listDenied(),
     unread: [...verdicts.keys()].filter((name) => verdicts.get(name) === "unread")
   }
 })

@@ -11,7 +11,7 @@ import { type CompactedTopic, readCompactedTopics } from "../sync/tombstones.ts"
 import { type ConfigComparison, readConfigs } from "./configs.ts"
 import type { SnapshotContext } from "./context.ts"
 import { type GroupInventory, listTopicsOf, type MovingOffsets, readGroupInventory } from "./groupInventory.ts"
-import { readUnrecoverable } from "./debeziumRecovery.ts"
+import { readUnrecoverable, type UnrecoverableTopic } from "./debeziumRecovery.ts"
 import type { FlowReader } from "./reader.ts"
 import { type FailoverScope, isInScope } from "./scope.ts"
 import { readStrandedTails, type StrandedTail } from "./stranded.ts"
@@ -49,7 +49,7 @@ export interface FailoverSnapshot extends TopicSnapshot {
   readonly compacted: Observed<ReadonlyArray<CompactedTopic>>
   readonly stranded: Observed<ReadonlyArray<StrandedTail>>
   /** The schema histories that Debezium could not recover on the target. */
-  readonly unrecoverable: Observed<ReadonlyArray<string>>
+  readonly unrecoverable: Observed<ReadonlyArray<UnrecoverableTopic>>
   /** With `offsets: equal`: the target partitions that do not have the source's offsets. */
   readonly unequal: { readonly padded: ReadonlyArray<string>; readonly warnings: ReadonlyArray<string> }
 }

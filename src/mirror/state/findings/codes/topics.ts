@@ -88,6 +88,12 @@ export const TOPIC_FINDINGS = {
     about:
       "A topic holds a Debezium schema history. Debezium waits for a record at the last offset, which in the copy is a transaction marker, so the connector would not start. Set `failover.debezium.enabled: true`."
   },
+  "debezium-not-checked": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "The mirror may not READ some target topics, so it cannot recognize a Debezium schema history among them. If you use Debezium, grant that ACL."
+  },
   "debezium-prepared": {
     severity: "note",
     isAcceptable: false,
