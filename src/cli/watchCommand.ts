@@ -3,7 +3,7 @@
  * status after the previous one. If the service does not respond, it prints the error and keeps polling, because the service may be
  * restarting.
  */
-import { Effect, Exit } from "effect"
+import { Effect, Exit, Schedule } from "effect"
 import type { StatusDocument } from "../metrics/status.ts"
 import { escapeControls } from "../util/escapeControls.ts"
 import type { Detail } from "./detail.ts"
@@ -81,11 +81,11 @@ export const watchStatus = (
       if (drawn === null) err(`onceover: ${message}\n`)
       else out(renderFrame(message, drawn))
     }
-    yield* Effect.sleep(POLL_INTERVAL)
   })
-  return drawn === null ? Effect.forever(refresh) : Effect.acquireUseRelease(
+  const watch = Effect.andThen(Effect.repeat(refresh, Schedule.spaced(POLL_INTERVAL)), Effect.never)
+  return drawn === null ? watch : Effect.acquireUseRelease(
     Effect.sync(() => out(ENTER)),
-    () => Effect.forever(refresh),
+    () => watch,
     () => Effect.sync(() => out(LEAVE))
   )
 }

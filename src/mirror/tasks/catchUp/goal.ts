@@ -5,6 +5,7 @@ import type { ProgressMap } from "../../../kafka/admin/groupProgress.ts"
 import { type LogOffsets, reachableEnds, reachableStarts } from "../../../kafka/admin/listOffsets.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { partitionName, topicIn } from "../../../kafka/wire/partitionName.ts"
+import { pollForResult } from "../../../kafka/wire/poll.ts"
 import { nowMs } from "../../../kafka/wire/retry.ts"
 import { TailWatch } from "../../state/progress/emptyTail.ts"
 import {
@@ -103,7 +104,7 @@ const findEmptyTails = Effect.fnUntraced(function*(
   return empty
 })
 
-const GOAL_POLL = "200 millis"
+const POLL_MS = 200
 /**
  * Limits the wait for archived records to be mirrored (repair) once a partition is abandoned, because repair would wait for
  * that partition too.
@@ -150,12 +151,12 @@ export const awaitGoal = Effect.fnUntraced(function*<E>(
   parts: ProgressTracker,
   { byLedger, goal, abandonReason, hasOtherProcess, onTruncated, onAbandoned, repaired, finish }: GoalOptions<E>
 ): Effect.fn.Return<void, WireError | E> {
-  let missed: ReadonlyArray<string> = []
   const open = new Set(goal.keys())
   const tails = new TailWatch(parts)
   const cuts = new TruncatedGoals(parts.cluster, parts.committed)
   let moved = { positions: "", atMs: 0 }
-  while (open.size > 0) {
+  /** Null while a partition may still catch up. */
+  const findMissed = Effect.gen(function*() {
     const topics = parts.topics()
     for (const reason of resetRecreatedGoals(topics, goal, open)) onAbandoned(reason)
     for (const reason of yield* cuts.check(topics, goal, open)) onTruncated(reason)
@@ -185,12 +186,9 @@ export const awaitGoal = Effect.fnUntraced(function*<E>(
     const reasons = [...open].flatMap((name) =>
       abandonReason(name, now) ?? tails.unreadableReason(name) ?? (isHeldElsewhere ? describeStall(name) : [])
     )
-    if (open.size > 0 && reasons.length === open.size) {
-      missed = reasons
-      break
-    }
-    if (open.size > 0) yield* Effect.sleep(GOAL_POLL)
-  }
+    return reasons.length === open.size ? reasons : null
+  })
+  const missed = open.size === 0 ? [] : yield* pollForResult(findMissed, POLL_MS)
   const unrepaired = repaired(abandonReason)
   const left = missed.length === 0
     ? yield* unrepaired
