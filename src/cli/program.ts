@@ -48,6 +48,7 @@ import { renderReverse } from "./reverseCommand.ts"
 import { type FlowStopped, Unavailable } from "../mirror/errors.ts"
 import type { Failure } from "./errors.ts"
 import { toAdvice } from "../mirror/state/findings/remedy.ts"
+import type { Remedy } from "../mirror/state/findings/finding.ts"
 import { renderAdvice } from "./findingLines.ts"
 
 /** The process's inputs and outputs, which tests replace. */
@@ -72,8 +73,9 @@ export const EXIT_USAGE = 2
 const oneLine = (text: string): string =>
   text.split("\n").map((line) => line.trim()).filter((line) => line !== "").join("; ")
 
-/** Prints one line on standard error. */
-const printError = (edges: ProcessIo, message: string): void => edges.err(`onceover: ${escapeControls(message)}\n`)
+/** Prints one line on standard error, and any remedies below it. */
+const printError = (edges: ProcessIo, message: string, remedies: ReadonlyArray<Remedy> = []): void =>
+  edges.err(`onceover: ${renderAdvice({ message: escapeControls(message), remedies: escapeStrings(remedies) })}\n`)
 
 /** Prints a command's result. Every string in it is escaped first, so `render` need not do that. */
 const printResult = <A>(edges: ProcessIo, json: boolean, result: A, render: (result: A) => string): void =>
@@ -339,7 +341,7 @@ const offsets = (line: OffsetsLine, edges: ProcessIo) => {
 
 const dispatch = (line: CommandLine, edges: ProcessIo): Effect.Effect<number, ConfigError | UsageError> => {
   const print = (text: string) => Effect.as(Effect.sync(() => edges.out(text)), EXIT_OK)
-  const printStep = (step: string): void => printError(edges, step)
+  const printStep = (step: string, remedies?: ReadonlyArray<Remedy>): void => printError(edges, step, remedies)
   const isOk = ({ ok }: { readonly ok: boolean }): boolean => ok
   switch (line.command) {
     case "help":

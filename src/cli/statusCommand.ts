@@ -247,9 +247,10 @@ const formatFailover = ({ failover }: FlowStatus, detail: Detail): ReadonlyArray
 const renderFlow = (flow: FlowStatus, detail: Detail): string => {
   // A flow is blocked while it runs, so `since` is the time at which it began to run.
   const since = `(${flow.state === "blocked" ? "running since" : "since"} ${flow.since})`
+  const reason = flow.reasonDetail === undefined ? flow.reason : renderAdviceStatus(flow.reasonDetail)
   const lines = [
     // The reason comes last, because it may end with a command.
-    `state      ${flow.state} ${since}${flow.reason === null ? "" : `: ${flow.reason}`}`,
+    `state      ${flow.state} ${since}${reason === null ? "" : `: ${reason}`}`,
     ...formatPartitionRemedies(flow, detail),
     ...formatFailover(flow, detail),
     ...formatLoss(flow),

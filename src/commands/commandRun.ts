@@ -2,6 +2,10 @@
 import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import type { CommandRun } from "../mirror/session/context.ts"
+import type { Remedy } from "../mirror/state/findings/finding.ts"
+
+/** Prints a progress line, and any remedies below it. */
+export type OnProgress = (line: string, remedies?: ReadonlyArray<Remedy>) => void
 
 export interface WatchedRun extends CommandRun {
   /** Repeats the current step, with what it waits for, while the work takes long. */
@@ -14,7 +18,7 @@ const isProgressDue = (seconds: number): boolean => seconds % (seconds > 60 ? 30
 export const beginRun = (
   config: ResolvedConfig,
   flow: ResolvedFlow,
-  onProgress: (line: string) => void
+  onProgress: OnProgress
 ): WatchedRun => {
   let current = { step: "connecting", seconds: 0, detail: "" }
   const warned = new Set<string>()
@@ -32,8 +36,8 @@ export const beginRun = (
     onWait: (what) => {
       current.detail = `: ${what}`
     },
-    onWarning: (message) => {
-      if (!warned.has(message)) onProgress(`flow ${flow.name}: warning: ${message}`)
+    onWarning: (message, remedies) => {
+      if (!warned.has(message)) onProgress(`flow ${flow.name}: warning: ${message}`, remedies)
       warned.add(message)
     },
     watch: (work) => Effect.raceFirst(work, Effect.forever(Effect.delay(tick, 1_000)))

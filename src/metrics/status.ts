@@ -112,6 +112,8 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   guarantee: GuaranteeStatus,
   state: FlowState,
   reason: Schema.NullOr(Schema.String),
+  /** The reason with its remedy set apart, if that is a command. */
+  reasonDetail: Schema.optionalKey(AdviceStatus),
   /** When the flow entered this state, in ISO 8601. */
   since: Schema.String,
   lanes: Schema.Int,

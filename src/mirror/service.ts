@@ -8,6 +8,7 @@
  * - On interruption, open transactions get shutdown.timeout.ms to finish. Records still held after that are released.
  */
 import { Cause, Clock, type Context, Deferred, Duration, Effect, Exit, Fiber, Random, Schedule, Scope } from "effect"
+import { toAdvice, toAdviceStatus } from "./state/findings/remedy.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { makeFlowMetrics } from "../metrics/flowMetrics.ts"
 import { History, recordHistory } from "../metrics/history.ts"
@@ -136,6 +137,8 @@ const supervise = (
       // If every flow failed its first start, the service exits and prints the reasons itself.
       const last = all().every((other) => other.failedFirst === true)
       const error = Cause.squash(exit.cause)
+      const advice = error instanceof Error ? toAdvice(error) : null
+      if (advice !== null && advice.remedies.length > 0) state.advised = { reason, detail: toAdviceStatus(advice) }
       const needsOperator = error instanceof FlowStopped || error instanceof PackageUnavailable
       if (Cause.hasDies(exit.cause) && !needsOperator) yield* Effect.logError(Cause.pretty(exit.cause))
       if (needsOperator) {

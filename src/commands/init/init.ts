@@ -158,7 +158,7 @@ const warnOfAbsentTopics = (
 const fitToClusters = Effect.fnUntraced(
   function*(config: ResolvedConfig, flow: ResolvedFlow, clusters: FlowClusters, named: InitRequest["topics"]) {
     const { source, target } = clusters
-    const session = yield* openSession({ config, flow, isDraft: true })
+    const session = yield* openSession({ config, flow })
     const selected = (yield* session.readMapping).topics
     const names = selected.map((topic) => topic.source)
     const exclusions = yield* findExclusions(target, flow, selected)
@@ -194,7 +194,7 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
     return yield* new InitArgumentError({ message: `both clusters have the alias "${alias}"; pass two different ones` })
   }
   const first = yield* loadDraft(draft(alias), request, env)
-  const clusters = yield* Effect.flatMap(openSession({ ...first, isDraft: true }), (session) => session.clusters)
+  const clusters = yield* Effect.flatMap(openSession(first), (session) => session.clusters)
   // Files for other clusters, topics or offsets must not get the same topic prefix, internal topics or group.
   const source = request.purpose === "aggregation"
     ? request.source.alias ?? `${alias}-${shortHash(clusters.sourceId)}`

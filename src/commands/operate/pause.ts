@@ -100,12 +100,14 @@ const describeEffects = (
   return notes
 }
 
-const openFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
-  const session = yield* openTargetSession({ config, flow })
-  const sender = yield* session.openSender
-  const known = new Set([...listKnownTopics(sender.records)].filter(makeFileFilter(config, flow)))
-  return { flow, sender, known }
-})
+const openFlow = Effect.fnUntraced(
+  function*(config: ResolvedConfig, flow: ResolvedFlow, offersWayBack: boolean = false) {
+    const session = yield* openTargetSession({ config, flow, offersWayBack })
+    const sender = yield* session.openSender
+    const known = new Set([...listKnownTopics(sender.records)].filter(makeFileFilter(config, flow)))
+    return { flow, sender, known }
+  }
+)
 
 const unblockResumed = (flow: ResolvedFlow, sender: FlowSender, isSelected: (topic: string) => boolean) => {
   const { may } = readCommands(sender.records)
@@ -184,8 +186,9 @@ export const setPaused = Effect.fnUntraced(function*(
   command: PauseReport["command"],
   { flow: name, passOver = false, topics }: PauseRequest
 ) {
-  const flows = yield* selectDirections(config, name, topics ?? undefined)
-  const opened = yield* Effect.forEach(flows, (flow) => inFlow(flow, openFlow(config, flow)), {
+  const offersWayBack = command === "resume"
+  const flows = yield* selectDirections(config, name, topics ?? undefined, { offersWayBack })
+  const opened = yield* Effect.forEach(flows, (flow) => inFlow(flow, openFlow(config, flow, offersWayBack)), {
     concurrency: "unbounded"
   })
   const findUnknown = () => topics?.find((topic) => opened.every(({ known }) => !known.has(topic)))

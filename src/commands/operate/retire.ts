@@ -37,7 +37,7 @@ export interface RetireReport {
 }
 
 const planRetirement = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
-  const session = yield* openTargetSession({ config, flow })
+  const session = yield* openTargetSession({ config, flow, offersWayBack: true })
   const { sourceError, ...plan } = yield* session.planRetirement
   const findings = sourceError === null
     ? yield* readRetireFindings(config, flow)

@@ -12,7 +12,12 @@ import { pluralize } from "../../util/plural.ts"
 import type { OpenError } from "../../mirror/errors.ts"
 import type { CommandFailure } from "../../mirror/session/errors.ts"
 import type { FlowSender } from "../../mirror/session/flowSender.ts"
-import { type FlowSession, openSession, openTargetSession } from "../../mirror/session/flowSession.ts"
+import {
+  type FlowSession,
+  openSession,
+  openTargetSession,
+  type SessionOptions
+} from "../../mirror/session/flowSession.ts"
 import { makeAdvisedError, toAdvice } from "../../mirror/state/findings/remedy.ts"
 
 export interface Selection {
@@ -28,8 +33,10 @@ export const selectFlows = (config: ResolvedConfig, name: string | null): Readon
   return enabled.length === 0 ? config.flows : enabled
 }
 
-const readControlRecords = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
-  const session = yield* openTargetSession({ config, flow })
+type WayBackOption = Pick<SessionOptions, "offersWayBack">
+
+const readControlRecords = Effect.fnUntraced(function*(options: SessionOptions) {
+  const session = yield* openTargetSession(options)
   return yield* session.readRecords
 }, Effect.scoped)
 
@@ -37,11 +44,12 @@ const readControlRecords = Effect.fnUntraced(function*(config: ResolvedConfig, f
 export const findDirections = (
   config: ResolvedConfig,
   flow: ResolvedFlow,
-  topics?: ReadonlyArray<string>
+  topics?: ReadonlyArray<string>,
+  options: WayBackOption = {}
 ): Effect.Effect<ReadonlyArray<ResolvedFlow>, OpenError> => {
   const [, reverse] = listDirections(flow)
   if (reverse === undefined) return Effect.succeed([flow])
-  const fromTarget = Effect.map(readControlRecords(config, flow), (records) => {
+  const fromTarget = Effect.map(readControlRecords({ ...options, config, flow }), (records) => {
     const isForward = makeDirectionFilter(flow, records)
     const closed = listClosedTopics(records)
     const isReversed = (topic: string) => hasSelection(flow, records) ? closed.includes(topic) : !isForward(topic)
@@ -51,7 +59,7 @@ export const findDirections = (
   })
   if (topics === undefined) return fromTarget
   // The flow's target is the source of its reversed topics, and may be down or silent. Only their own target is needed.
-  const fromSource = readControlRecords(config, reverse).pipe(
+  const fromSource = readControlRecords({ config, flow: reverse }).pipe(
     Effect.filterOrFail((records) => topics.every(makeDirectionFilter(reverse, records))),
     Effect.as([reverse])
   )
@@ -72,11 +80,16 @@ const narrowToTopics = (
 }
 
 /** Like `selectFlows`, in the direction that the topics have now. */
-export const selectDirections = (config: ResolvedConfig, name: string | null, topics?: ReadonlyArray<string>) =>
+export const selectDirections = (
+  config: ResolvedConfig,
+  name: string | null,
+  topics?: ReadonlyArray<string>,
+  options: WayBackOption = {}
+) =>
   Effect.map(
     Effect.forEach(
       narrowToTopics(config, selectFlows(config, name), topics),
-      (flow) => inFlow(flow, findDirections(config, flow, topics)),
+      (flow) => inFlow(flow, findDirections(config, flow, topics, options)),
       {
         concurrency: "unbounded"
       }

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { toFailures } from "../../mirror/session/errors.ts"
 import { blocksWrites, listBlocks } from "../../mirror/tasks/access/writeBlocks.ts"
-import { formatCommand } from "../../mirror/state/commandRecords/commandText.ts"
+import { makeCommand } from "../../mirror/state/commandRecords/commandText.ts"
 import { readCommands } from "../../mirror/state/commandRecords/flowCommands.ts"
 import type { TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import { isComparable, toNames } from "../../mirror/tasks/failover/topicInventory.ts"
@@ -23,12 +23,15 @@ const unblockUnpromoted = Effect.fnUntraced(function*(promotion: Promotion) {
 
 /** However the attempt ends, a topic that it has not promoted keeps no block on the source, not even a killed attempt's. */
 export const unblockSourceAtEnd: Stage = (promotion) => {
-  const { config, flow, onStep, request } = promotion
+  const { config, flow, onWarning, request } = promotion
   if (request.dryRun) return Effect.succeed({})
   const report = ({ message }: Error) => {
-    const resume = formatCommand("resume", config.path, { flow: flow.name, topic: toNames(promotion.atStart.pending) })
+    const resume = makeCommand("resume", config.path, { flow: flow.name, topic: toNames(promotion.atStart.pending) })
     return Effect.sync(() =>
-      onStep(`writes on "${flow.source}" may still be blocked: ${message}. To allow them, run ${resume}`)
+      onWarning(`writes on "${flow.source}" may still be blocked: ${message}`, [{
+        text: "To allow them",
+        command: resume
+      }])
     )
   }
   return Effect.as(Effect.addFinalizer(() => Effect.catch(unblockUnpromoted(promotion), report)), {})

@@ -8,7 +8,7 @@ import { DirectionRecord } from "../../mirror/state/commandRecords/controlRecord
 import { isInScope } from "../../mirror/tasks/failover/scope.ts"
 import { listScopeTopics, type TopicSnapshot } from "../../mirror/tasks/failover/snapshot.ts"
 import { makeFileFilter } from "../../mirror/state/topics/naming.ts"
-import { beginRun, type WatchedRun } from "../commandRun.ts"
+import { beginRun, type OnProgress, type WatchedRun } from "../commandRun.ts"
 import { selectFlows, unknownTopicError } from "../operate/selection.ts"
 import type { ComparisonCache, Promotion } from "./promotion.ts"
 import type { PromoteRequest } from "./report.ts"
@@ -18,14 +18,14 @@ import { openSession, openTargetSession } from "../../mirror/session/flowSession
 import { adviseOnSourceBlocks } from "../../mirror/session/lostTarget.ts"
 
 export interface PromoteCommand extends Pick<Promotion, "config" | "deadlineMs" | "request"> {
-  readonly onProgress: (line: string) => void
+  readonly onProgress: OnProgress
   /** By flow name. */
   readonly comparisons: Map<string, ComparisonCache>
 }
 
 const connect = (run: WatchedRun, { force }: PromoteRequest) =>
-  force ? openTargetSession(run, "--force does not contact it") : Effect.mapError(
-    openSession(run),
+  force ? openTargetSession({ ...run, offersWayBack: true }, "--force does not contact it") : Effect.mapError(
+    openSession({ ...run, offersWayBack: true }),
     (error) =>
       error._tag === "ClusterUnusable" && error.end === "source"
         ? new CommandError({ what: `${error.message}. If the source is down, use promote --force` })

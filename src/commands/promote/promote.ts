@@ -3,6 +3,7 @@
  * stops it. Every stage can be repeated, so an interrupted run is finished by running it again.
  */
 import { Effect } from "effect"
+import type { OnProgress } from "../commandRun.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { isActiveClient } from "../../mirror/tasks/failover/activity.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
@@ -91,7 +92,7 @@ const promoteOnceStopped = Effect.fnUntraced(function*(command: PromoteCommand, 
 export const promoteService = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   request: PromoteRequest,
-  onProgress: (line: string) => void = () => {}
+  onProgress: OnProgress = () => {}
 ): Effect.fn.Return<PromoteReport, CommandError> {
   const { dryRun, force, waitMs } = request
   const deadlineMs = (yield* nowMs) + (waitMs ?? Infinity)

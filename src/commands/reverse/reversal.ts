@@ -49,7 +49,7 @@ export type ReversalStage = StageOf<PlannedReversal, ReversalOutcome>
 
 export const connectReversal = Effect.fnUntraced(function*(run: WatchedRun, request: ReverseRequest) {
   const connect = Effect.fnUntraced(function*(flow: ResolvedFlow) {
-    const session = yield* openSession({ ...run, flow })
+    const session = yield* openSession({ ...run, flow, offersWayBack: true })
     return { flow, session, clusters: yield* session.clusters, sender: yield* session.openSender }
   })
   const reversal: Reversal = {

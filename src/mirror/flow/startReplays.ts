@@ -30,7 +30,7 @@ import type { Log } from "../../util/log.ts"
 import type { ConnectedFlow } from "../state/topics/connectedFlow.ts"
 import type { MirroredTopic } from "../state/topics/selectTopics.ts"
 import { predictTargetTopic } from "../records/transforms/routed.ts"
-import { formatWords, makeCancelReplay } from "../state/commandRecords/commandText.ts"
+import { makeCancelReplay } from "../state/commandRecords/commandText.ts"
 import {
   describeExpired,
   isClaimed,
@@ -39,6 +39,8 @@ import {
   replayStartKey
 } from "../state/commandRecords/replays.ts"
 import { orderRecords } from "../state/commandRecords/sender.ts"
+import { describeFinding } from "../state/findings/finding.ts"
+import { toAdviceStatus } from "../state/findings/remedy.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 
 export interface StartReplaysOptions extends Pick<ConnectedFlow, "flow" | "clusters" | "chain" | "controlLog"> {
@@ -46,7 +48,7 @@ export interface StartReplaysOptions extends Pick<ConnectedFlow, "flow" | "clust
   readonly file: string
   readonly candidate: BindingCandidate
   readonly topics: ReadonlyArray<MirroredTopic>
-  readonly state: Pick<FlowState, "stall">
+  readonly state: Pick<FlowState, "stall" | "advised">
   readonly log: Log
 }
 
@@ -160,9 +162,16 @@ export const startReplays = Effect.fnUntraced(function*(options: StartReplaysOpt
   for (let pending; (pending = listPending(records, topics)).length > 0; records = yield* controlLog.read) {
     if (yield* hasActiveMembers(source, groupId)) {
       const names = listTopics([...new Set(pending.map(({ topic }) => topic.source))])
-      const cancel = formatWords(makeCancelReplay(file, name, pending[0]?.topic.source ?? ""))
-      const reason =
-        `the replay of ${names} starts when every member has left group ${groupId}. If another deployment uses that group, stop it, or run: ${cancel}`
+      const command = makeCancelReplay(file, name, pending[0]?.topic.source ?? "")
+      const advice = {
+        message: `the replay of ${names} starts when every member has left group ${groupId}`,
+        remedies: [{ text: "If another deployment uses that group, stop it" }, {
+          text: "To cancel the replay instead",
+          command
+        }]
+      }
+      const reason = describeFinding(advice)
+      state.advised = { reason, detail: toAdviceStatus(advice) }
       if (state.stall(STALL, reason)) log("info", reason)
       yield* Effect.sleep(POLL_MS)
     } else yield* tryStart(options)

@@ -1,6 +1,7 @@
 /** What the operations behind a session work with. */
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import type { CommandSender } from "../state/commandRecords/sender.ts"
+import type { Remedy } from "../state/findings/finding.ts"
 import type { FlowReader } from "../tasks/failover/reader.ts"
 
 /** One flow's part of a command, and the progress lines that it prints. */
@@ -12,7 +13,7 @@ export interface CommandRun {
   /** Describes how far the step is. Shown if the step takes long. */
   readonly onWait: (what: string) => void
   /** Prints a warning at once, unless the run has printed it before. */
-  readonly onWarning: (message: string) => void
+  readonly onWarning: (message: string, remedies?: ReadonlyArray<Remedy>) => void
 }
 
 export interface ReadContext extends CommandRun {

@@ -41,8 +41,8 @@ import { planRetirement } from "./send/retirement.ts"
 
 /** A command without progress lines needs only `config` and `flow`. */
 export type SessionOptions = Pick<CommandRun, "config" | "flow"> & Partial<CommandRun> & {
-  /** The flow is in no file yet, so it has blocked no writes. */
-  readonly isDraft?: boolean
+  /** If the target is down, the error says how to allow writes on the source. For the commands that change the primary. */
+  readonly offersWayBack?: boolean
 }
 
 const SILENT = { onStep: () => {}, onWait: () => {}, onWarning: () => {} }
@@ -120,7 +120,7 @@ export type FlowSession = ReturnType<typeof makeSession>
 
 const startSession = (options: SessionOptions, connect: Effect.Effect<FlowReader, OpenError, Scope.Scope>) => {
   const explain = (error: OpenError): Effect.Effect<OpenError> =>
-    error._tag === "ClusterUnusable" && error.end === "target" && !options.isDraft
+    error._tag === "ClusterUnusable" && error.end === "target" && options.offersWayBack === true
       ? adviseOnSourceBlocks(options.config, options.flow, error)
       : Effect.succeed(error)
   return Effect.map(

@@ -107,6 +107,8 @@ export class FlowState {
   readonly taskAges = new TaskAges()
   /** Temporary reasons for a stall, such as an unreachable target, keyed by the component that reported them. */
   readonly #stalls = new Map<string, string>()
+  /** Like a partition's, for the reason that /status shows for the flow. */
+  advised: PartitionState["advised"]
   /** When the source last throttled the flow. */
   sourceThrottle: () => ThrottlePeriod = () => ({ sinceMs: 0, untilMs: 0 })
   /** When the target last throttled the flow. Each run of the flow replaces this function. */

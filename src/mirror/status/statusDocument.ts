@@ -22,12 +22,14 @@ const listPartitions = (state: FlowState, nowMs: number): ReadonlyArray<Partitio
     isLagStale(at, nowMs) ? { ...at, position: null, lag: null, lagSeconds: null } : at
   )
 
-const findReasonDetail = ({ advised, reason }: PartitionState): { readonly reasonDetail?: AdviceStatus } =>
-  advised?.reason === reason ? { reasonDetail: advised.detail } : {}
+const findReasonDetail = (
+  { advised }: PartitionState | FlowState,
+  reason: string | null
+): { readonly reasonDetail?: AdviceStatus } => advised?.reason === reason ? { reasonDetail: advised.detail } : {}
 
 /** Without its command, because other text may follow. */
 const describeBlocked = (at: PartitionState): string =>
-  `${partitionNameOf(at)}: ${findReasonDetail(at).reasonDetail?.message ?? at.reason ?? "blocked"}`
+  `${partitionNameOf(at)}: ${findReasonDetail(at, at.reason).reasonDetail?.message ?? at.reason ?? "blocked"}`
 
 /** Null if one of the values is unknown, or if there are none. */
 const combine = (values: ReadonlyArray<number | null>, add: (a: number, b: number) => number): number | null =>
@@ -91,7 +93,7 @@ export const visibleState = (
   if (state.state !== "running") {
     // A starting flow shows what it is waiting for, such as topics that the target has not created yet.
     const waits = state.state === "starting" && state.stalls.length > 0 ? listFirst(state.stalls, 3, "; ") : null
-    return { state: state.state, reason: state.reason ?? waits }
+    return { state: state.state, reason: waits ?? state.reason }
   }
   const reasons = [...state.stalls, ...state.blocked.map(describeBlocked)]
   const silentMs = nowMs - (state.waitingSinceMs ?? nowMs)
@@ -121,6 +123,11 @@ export const visibleState = (
   return { state: "blocked", reason: listFirst(reasons, 3, "; ") }
 }
 
+export const describeState = (state: FlowState, nowMs: number) => {
+  const visible = visibleState(state, nowMs)
+  return { ...visible, ...findReasonDetail(state, visible.reason) }
+}
+
 /** Samples the values that the web page plots. */
 export const sampleFlows = (handles: ReadonlyArray<ReportedFlow>, nowMs: number): ReadonlyArray<FlowSample> =>
   handles.map(({ metrics, state }) => {
@@ -145,7 +152,7 @@ export const buildStatusDocument = (
       target: state.target,
       mode: state.mode,
       guarantee: known ? state.guarantee : { ...state.guarantee, effective: null, binding: null },
-      ...visibleState(state, service.nowMs),
+      ...describeState(state, service.nowMs),
       since: iso(state.sinceMs),
       lanes: state.lanes,
       totals: metrics.totals(),
@@ -168,7 +175,7 @@ export const buildStatusDocument = (
         latencySeconds: p.latencySeconds,
         state: p.state,
         reason: p.reason,
-        ...findReasonDetail(p)
+        ...findReasonDetail(p, p.reason)
       }))
     }
   })

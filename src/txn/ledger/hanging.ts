@@ -30,7 +30,7 @@ import {
 } from "./leaderRequests.ts"
 import type { ProducerId } from "../../kafka/wire/protocol/bytes.ts"
 import { toConnectionWords } from "../../kafka/wire/clusterAddress.ts"
-import { quoteWord } from "../../util/quoteWord.ts"
+import type { BindingProblem } from "../bindingErrors.ts"
 
 /** Markers are usually written within this time. */
 const MARKER_WAIT_MS = 20
@@ -108,30 +108,44 @@ export const markerEpoch = ({ epoch }: OpenTransaction, version: 1 | 2): number 
  * records' epoch. Under transaction version 2 the ledger ignores such a marker (R1), so the producer's next commit would make
  * the aborted records count as mirrored.
  */
-const abortCommand = ({ address }: Cluster, at: OpenTransaction, version: 1 | 2): string => {
-  const connection = toConnectionWords(address).map(quoteWord).join(" ")
-  const partition = `--topic ${at.topic} --partition ${at.partition}`
-  const producer = `--producer-id ${at.producerId} --producer-epoch ${markerEpoch(at, version)}`
-  return `run exactly this, without --start-offset: kafka-transactions.sh ${connection} abort ${partition} ${producer} --coordinator-epoch ${at.coordinatorEpoch}`
+const adviseAbort = ({ address }: Cluster, at: OpenTransaction, version: 1 | 2): BindingProblem["remedy"] => {
+  const options = Object.entries({
+    "--topic": at.topic,
+    "--partition": at.partition,
+    "--producer-id": at.producerId,
+    "--producer-epoch": markerEpoch(at, version),
+    "--coordinator-epoch": at.coordinatorEpoch
+  })
+  return {
+    text: "Use exactly these options, and never --start-offset. To abort the transaction",
+    command: ["kafka-transactions.sh", ...toConnectionWords(address), "abort", ...options.flat().map(String)]
+  }
 }
 
-/** The rest of the `describeHanging` message if the transaction's outcome is unknown. */
-export const adviseUnknownOutcome = (cluster: Cluster, at: OpenTransaction, version: 1 | 2): string =>
-  `and it is no longer known whether it was committed. If you abort it, consumers never receive its records. To do so, ${
-    abortCommand(cluster, at, version)
-  }`
+/** Completes the `describeHanging` message if the transaction's outcome is unknown. */
+export const adviseUnknownOutcome = (
+  description: string,
+  cluster: Cluster,
+  at: OpenTransaction,
+  version: 1 | 2
+): BindingProblem => ({
+  what:
+    `${description}, and it is no longer known whether it was committed. If you abort it, consumers never receive its records`,
+  remedy: adviseAbort(cluster, at, version)
+})
 
-/** The rest of the `describeHanging` message if the outcome is known but the marker could not be written. */
+/** Completes the `describeHanging` message if the outcome is known but the marker could not be written. */
 export const adviseFailedMarker = (
+  description: string,
   cluster: Cluster,
   at: OpenTransaction,
   version: 1 | 2,
   outcome: CoordinatorDecision["outcome"],
   reason: string
-): string =>
-  `it was ${outcome}, but onceover could not write the marker: ${reason}${
-    outcome === "aborted" ? `. To abort it manually, ${abortCommand(cluster, at, version)}` : ""
-  }`
+): BindingProblem => ({
+  what: `${description}; it was ${outcome}, but onceover could not write the marker: ${reason}`,
+  remedy: outcome === "aborted" ? adviseAbort(cluster, at, version) : undefined
+})
 
 /** Sends the missing marker to the partition's current leader. */
 export const writeMarker = Effect.fnUntraced(function*(

@@ -17,7 +17,7 @@ import {
 import { ConnectionError } from "../../kafka/wire/errors.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
-import { BindingStopped } from "../bindingErrors.ts"
+import { BindingStopped, describeProblem } from "../bindingErrors.ts"
 import type { PartitionGate } from "../producer/partitionGate.ts"
 import { TransactionMustAbort } from "../producer/produceErrors.ts"
 import type { Withheld } from "../producer/produceRequest.ts"
@@ -358,7 +358,7 @@ export class MarkerCheck implements PartitionGate {
     if (outcome === null) {
       return yield* new BindingStopped({
         binding: "ledger",
-        what: `${description}, ${adviseUnknownOutcome(cluster, open, version)}`
+        ...adviseUnknownOutcome(description, cluster, open, version)
       })
     }
     const before = at.unconfirmed
@@ -375,13 +375,13 @@ export class MarkerCheck implements PartitionGate {
       this.#markVerified(at)
       return log("warn", `${description}; it was ${outcome}, and onceover has now written the marker`)
     }
-    const detail = `${description}; ${adviseFailedMarker(cluster, open, version, outcome, written.failure.message)}`
+    const problem = adviseFailedMarker(description, cluster, open, version, outcome, written.failure.message)
     if (!isPermanentRejection(written.failure)) {
-      return yield* this.#postpone({ later: [at] }, { code: NOT_ENOUGH_REPLICAS, detail })
+      return yield* this.#postpone({ later: [at] }, { code: NOT_ENOUGH_REPLICAS, detail: describeProblem(problem) })
     }
     // The marker was rejected, so it is not in the log. An operator has to end the transaction.
     at.unconfirmed = before
-    return yield* new BindingStopped({ binding: "ledger", what: detail })
+    return yield* new BindingStopped({ binding: "ledger", ...problem })
   }
 
   #recordedOutcome({ own, version }: ProducerEpoch): KnownOutcome {

@@ -8,7 +8,7 @@
 import { Effect } from "effect"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import type { BindingStopped } from "../bindingErrors.ts"
+import { type BindingStopped, describeProblem } from "../bindingErrors.ts"
 import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { defaultProducerSettings } from "../producer/producerSettings.ts"
 import { acquireProducerId } from "../producer/initProducerId.ts"
@@ -79,7 +79,7 @@ const endOne = (options: OrphanedTransactionOptions, at: OpenTransaction, transa
       ? state.transactionState === "CompleteCommit" ? "committed" : "aborted"
       : hangingOutcomes.get(name) ?? outcomeInLedger(reader, at)
     const description = describeHanging(cluster, at, transactionalId)
-    if (outcome === null) return log("warn", `${description}, ${adviseUnknownOutcome(cluster, at, VERSION)}`)
+    if (outcome === null) return log("warn", describeProblem(adviseUnknownOutcome(description, cluster, at, VERSION)))
     // Remember the outcome: fencing erases it on the coordinator, and the transaction may hang in other partitions too.
     hangingOutcomes.set(name, outcome)
     const repair = Effect.gen(function*() {
@@ -95,7 +95,9 @@ const endOne = (options: OrphanedTransactionOptions, at: OpenTransaction, transa
     yield* Effect.catch(
       repair,
       ({ message }) =>
-        Effect.sync(() => log("warn", `${description}; ${adviseFailedMarker(cluster, at, VERSION, outcome, message)}`))
+        Effect.sync(() =>
+          log("warn", describeProblem(adviseFailedMarker(description, cluster, at, VERSION, outcome, message)))
+        )
     )
   })
 

@@ -1,6 +1,7 @@
 /** Who may read and write on each cluster while a flow with `sync.acls: all` and a read-only standby fails over. */
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Logger } from "effect"
+import type { OnProgress } from "../../../src/commands/commandRun.ts"
 import { aclKey } from "../../../src/mirror/tasks/access/acl.ts"
 import { setPaused } from "../../../src/commands/operate/pause.ts"
 import { promoteService } from "../../../src/commands/promote/promote.ts"
@@ -201,7 +202,9 @@ describe.concurrent("access during a failover", () => {
         Effect.fnUntraced(function*(step) {
           const { assertOwnAclsKept, assess, east, follow, promote, sync, writable } = yield* makeWorld
           const reached = yield* Deferred.make<void>()
-          const onProgress = (line: string) => {
+          const advised: Array<string | undefined> = []
+          const onProgress: OnProgress = (line, remedies = []) => {
+            advised.push(...remedies.map(({ command }) => command?.[1]))
             if (line !== step) return
             // A killed process cannot clean up.
             east.reject = () => POLICY_VIOLATION
@@ -212,6 +215,7 @@ describe.concurrent("access during a failover", () => {
           yield* sync()
           assert.notStrictEqual(writable(), "east,west", step)
           if (step.endsWith("storing the state")) {
+            assert.deepStrictEqual(advised, ["resume"])
             assert.deepStrictEqual((yield* assess()).map(({ code }) => code), ["primary-blocked"])
             yield* follow((yield* assess())[0])
             assert.deepStrictEqual([writable(), yield* assess()], ["east", []])

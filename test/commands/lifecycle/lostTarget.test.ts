@@ -22,7 +22,7 @@ const listAclCommands = (printed: string) =>
   (printed.match(/(?<=^ +)kafka-acls\.sh .*/gm) ?? []).map((line) => line.replaceAll("'", "").split(" "))
 
 describe("when the new primary is lost", () => {
-  it("each command prints how to allow writes on the old one, and resume restores the standby later", () =>
+  it("each command that changes the primary prints how to allow writes on the old one, and resume restores the standby later", () =>
     inVirtualTime(Effect.gen(function*() {
       const { acls, catchUp, east, follow, run, west } = yield* makePromotedWorld
       west.stopBroker(1)
@@ -30,6 +30,9 @@ describe("when the new primary is lost", () => {
       for (const line of ["resume", "retire", "reverse", "promote --force --to east"]) {
         const { progress } = yield* run(line, 1)
         assert.deepStrictEqual(listAclCommands(progress), [lift.command], progress)
+      }
+      for (const line of ["verify", "plan", "pause"]) {
+        assert.notInclude(JSON.stringify(yield* run(line, 1)), "kafka-acls.sh", line)
       }
       runAclCommand(acls, lift.command)
       assert.isTrue(acls.east.allows(WRITES))

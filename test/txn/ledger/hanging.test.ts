@@ -316,8 +316,9 @@ describe("an omitted marker", () => {
       yield* passing(transaction.finish?.([batch("v0")], [range]) ?? Effect.die("it has no finish"))
       yield* losing(target, [LEDGER], passing(transaction.abort))
       target.faults(({ apiKey, request }) => apiKey === writeTxnMarkers.key ? refused(request, FORBIDDEN) : null)
-      const { message } = yield* Effect.flip(passing(binding.start))
+      const { advice, message } = yield* Effect.flip(passing(binding.start))
       target.faults(() => null)
+      assert.strictEqual(advice.remedies[0]?.command[0], "kafka-transactions.sh")
       const command =
         /it was aborted.* abort --topic (\S+) --partition (\d+) --producer-id (\d+) --producer-epoch (\d+) --coordinator-epoch (\d+)$/
       const [, name = "", ...numbers] = command.exec(message) ?? assert.fail(message)
