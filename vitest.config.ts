@@ -18,12 +18,12 @@ const SLOW = [
   "test/mirror/state/commandRecords/replay.test.ts",
   "test/mirror/tasks/schemas/{copy,flow,polling,translateIds,uncheckedIds}.test.ts",
   "test/mirror/tasks/mm2/{importOffsets,takeOver}.test.ts",
-  "test/mirror/tasks/guards/{alreadyMirrored,targetRenamed}.test.ts",
-  "test/mirror/state/topics/{illegalNames,recreatedSource}.test.ts",
+  "test/mirror/tasks/guards/{alreadyMirrored,refusedStart,targetRenamed}.test.ts",
+  "test/mirror/state/topics/{flowTopics,illegalNames,recreatedSource,topicStart}.test.ts",
   "test/mirror/records/transforms/slowCalls.test.ts",
-  "test/mirror/manyPartitions.test.ts",
+  "test/mirror/{manyPartitions,targetDeleted}.test.ts",
   "test/commands/verify/{bounds,explained}.test.ts",
-  "test/mirror/guarantees/ledgerLifecycle/switch.test.ts",
+  "test/mirror/guarantees/ledgerLifecycle/{startAtLatest,switch}.test.ts",
   "test/mirror/tasks/catchUp/untilCaughtUpLost.test.ts",
   "test/setup/package.test.ts"
 ]

@@ -19,7 +19,7 @@ it.live("a flow without topics times its partitions by the same clock as a flow 
       committed: true,
       topics: () => [{ source: "t", sourceId: "", partitions: 1 }]
     }
-    const guarded = { guards: { incomplete: () => [] }, topics: { blocked: [] }, stopping: () => false }
+    const guarded = { guards: { listProblems: () => [] }, topics: { blocked: [] }, stopping: () => false }
     const catchUp = new CatchUp()
     yield* catchUp.setGoal(...[progress, guarded] as unknown as Parameters<CatchUp["setGoal"]>)
     const blocked = new BlockedPartitions(new FlowState({ ...flow, nowMs: 0 }), () => "it was deleted")
