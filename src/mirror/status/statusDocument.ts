@@ -146,18 +146,21 @@ export const buildStatusDocument = (
   flows: handles.map(({ metrics, state }) => {
     const known = state.guarantee.effective !== "unknown"
     const partitions = listPartitions(state, service.nowMs)
+    const described = describeState(state, service.nowMs)
+    const secondsAtRisk = state.secondsAtRisk(service.nowMs)
     return {
       name: state.name,
       source: state.source,
       target: state.target,
       mode: state.mode,
       guarantee: known ? state.guarantee : { ...state.guarantee, effective: null, binding: null },
-      ...describeState(state, service.nowMs),
+      ...described,
       since: iso(state.sinceMs),
       lanes: state.lanes,
       totals: metrics.totals(),
       lagSeconds: combine(partitions.map((p) => p.lagSeconds), Math.max),
-      secondsAtRisk: state.secondsAtRisk(service.nowMs),
+      // The last poll of the lag may precede whatever blocks the flow.
+      secondsAtRisk: described.state === "blocked" && secondsAtRisk === 0 ? null : secondsAtRisk,
       ...(state.failover === null && state.topicStates.size === 0 ? {} : { failover: state.failover }),
       pausedTopics: state.pausedTopics,
       topics: [...state.topicStates].map(([topic, topicState]) => ({ topic, state: topicState })),

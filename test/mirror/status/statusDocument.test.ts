@@ -27,4 +27,14 @@ describe("/status", () => {
       at.polledAtMs = 30_000
       assert.deepStrictEqual(progressAt(30_000), [202, 30, 0.117, 0.117])
     }))
+
+  it.effect("does not claim that a blocked flow has nothing at risk", () =>
+    Effect.gen(function*() {
+      const { state, statusAt } = yield* makeFlow
+      state.setState("running", null, 0)
+      Object.assign(state.partition("orders", 0, "orders"), { lag: 0, lagSeconds: 0, polledAtMs: 0 })
+      assert.strictEqual(statusAt(5_000).secondsAtRisk, 0)
+      state.stall("refresh", "the source does not respond")
+      assert.deepInclude(statusAt(5_000), { state: "blocked", secondsAtRisk: null })
+    }))
 })
