@@ -88,7 +88,8 @@ const formatLastReport = ({ lastReport }: PromotedFlow): string => {
 const formatFlow = (flow: PromotedFlow, report: PromoteReport, detail: Detail): string => {
   const { alreadyPromoted, endedTransactions: ended, groups, partitions, topics, verified } = flow
   const others = topics.filter((topic) => !alreadyPromoted.includes(topic))
-  const state = flow.promoted ? "promoted" : flow.paused ? "paused" : "not promoted"
+  const unchanged = report.dryRun ? "to promote" : "not promoted"
+  const state = flow.promoted ? "promoted" : flow.paused ? "paused" : unchanged
   const facts = [
     ...(report.force && others.length > 0 ? [formatLastReport(flow)] : []),
     ...(flow.drained ? ["this command ran the flow to drain it"] : []),

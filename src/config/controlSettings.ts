@@ -58,7 +58,7 @@ export const controlSettings = {
     "Renames principals in the copied ACLs. Use it if applications log in to the target under other principals than to the source. No two source principals may be mapped to the same target principal."
   ),
   "standby.read.only": flag.default(false).about(
-    "Whether to keep applications from writing to the standby's mirrored topics. onceover creates a [write block](acls.md#a-read-only-standby), which is a DENY WRITE ACL, for each principal that could otherwise write to such a topic. A planned `promote` moves the write blocks to the old primary. A blocked producer gets the error TOPIC_AUTHORIZATION_FAILED, which Kafka's clients do not retry, so a producer that ignores errors loses its records."
+    "Whether to keep applications from writing to the standby's mirrored topics. onceover creates a [write block](acls.md#a-read-only-standby), which is a DENY WRITE ACL, for each principal that could otherwise write to such a topic. A planned `promote` moves the write blocks to the old primary. A blocked producer gets TOPIC_AUTHORIZATION_FAILED, or CLUSTER_AUTHORIZATION_FAILED if it is idempotent and may write no topic at all. Kafka's clients retry neither, so a producer that ignores errors loses its records."
   ),
   "sync.topic.acls.interval.seconds": seconds.default(60).about(
     "How often the flow compares the ACLs of both clusters and copies the changes to the target."

@@ -134,7 +134,7 @@ const READ_ONLY: Line = [
   "standby.read.only",
   true,
   "Denies applications WRITE on the standby's topics; a planned promote moves these ACLs to the old primary. " +
-  "A blocked producer gets TOPIC_AUTHORIZATION_FAILED, which is not retried: one that ignores errors drops its records."
+  "A blocked producer gets an authorization error, which is not retried: one that ignores errors drops its records."
 ]
 
 const UNKNOWN_PRINCIPAL = "only the brokers know the mirror's principal, so a DENY could stop the mirror"
