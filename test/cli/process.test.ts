@@ -251,6 +251,7 @@ describe("check", () => {
         topics: [],
         rights: [],
         changes: [],
+        runFindings: [],
         problems: [],
         warnings: []
       }]

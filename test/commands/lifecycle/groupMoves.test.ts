@@ -91,7 +91,7 @@ describe.concurrent("promote --group", () => {
         yield* world.catchUp
         assertStoppedBy(yield* runLine(world, "promote --topic orders"))
         const [finding] = assertStoppedBy(yield* runLine(world, "promote --group app --to east"), "step-failed flow")
-        assert.match(finding.message, /reverse .*--flow flow --topic orders$/)
+        assert.match(finding.remedies[0].command.join(" "), /reverse .*--flow flow --topic orders$/)
         assertStoppedBy(yield* runLine(world, "reverse --flow flow --topic orders"))
         assertStoppedBy(yield* runLine(world, "promote --group app --to east"))
       }),

@@ -65,7 +65,7 @@ describe(`a source of Kafka ${versions.kafkaOld}`, () => {
     const config = mirrorConfig(source, target, { topics: ["anything"], "group.protocol": "share" })
     const { code, output } = await runOnceover({ config, args: ["check"] })
     assert.strictEqual(code, 1, output)
-    assert.match(output, /problem .*no share groups.*group\.protocol: consumer/)
+    assert.match(output, /problem: .*no share groups.*group\.protocol: consumer/)
     assert.notInclude(output, "lacks")
   })
 
