@@ -117,7 +117,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   "advises-leaving-every-topic": {
     invariant: 10,
     file: "commands/reverse/strandedFindings.ts",
-    find: /\[topic\], "leave"/,
+    find: /\[topic\], "leave"(?=\)\n)/,
     replace: `null, "leave"`,
     script: "stranded-in-two-topics"
   },
