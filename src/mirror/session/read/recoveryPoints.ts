@@ -1,7 +1,8 @@
 /** Determines from the target alone how far each source partition was mirrored. Changes nothing. */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
-import { type PartitionRange, readRange } from "../../../kafka/group/fetch/rangeReader.ts"
+import { readLastTimestamps } from "../../../kafka/group/fetch/lastTimestamps.ts"
+import type { LedRange } from "../../../kafka/group/fetch/logHeads.ts"
 import { findOpenings } from "../../state/commandRecords/directions.ts"
 import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
 import { SourceEndRecord } from "../../state/progress/controlRecords.ts"
@@ -9,7 +10,6 @@ import { aboutFlow, type Finding, makeFinding } from "../../state/findings/findi
 import { topicIdOf } from "../../guarantees/offsets/laneRecords.ts"
 import { formatTime, listFirst } from "../../../util/text.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
-import type { WireError } from "../../../kafka/wire/errors.ts"
 import { partitionIndexes, partitionName } from "../../../kafka/wire/partitionName.ts"
 import type { StoredTopic } from "../../state/topics/storedTopics.ts"
 import { readMirroredTopics } from "./mirroredTopics.ts"
@@ -27,28 +27,6 @@ export interface RecoveryPoint {
   readonly lagAt: string | null
 }
 
-const CONCURRENCY = 8
-const FETCH_BYTES = 1024 * 1024
-/** How many offsets before the end are read, until one is a record and not a marker or aborted. */
-const WINDOWS = [2, 64, 4_096, 262_144]
-
-const readLastTimestamp = (cluster: Cluster, range: PartitionRange): Effect.Effect<number | null, WireError> =>
-  Effect.gen(function*() {
-    const reading = { cluster, committed: true, purpose: "promote", maxBytes: FETCH_BYTES, onProgress: () => undefined }
-    let timestamp = -1
-    let to = range.to
-    for (const window of WINDOWS) {
-      const from = Math.max(range.from, range.to - window)
-      yield* readRange(reading, { ...range, from, to }, (records) => {
-        timestamp = Number(records.at(-1)?.timestamp ?? -1)
-        return true
-      })
-      if (timestamp >= 0) return timestamp
-      to = from
-    }
-    return null
-  })
-
 export const readRecoveryPoints = (
   target: Cluster,
   flow: ResolvedFlow,
@@ -62,17 +40,14 @@ export const readRecoveryPoints = (
       topics,
       records
     )
-    const findings: Array<Finding> = []
 
     /** `end` excludes records that clients have produced to the target topic since. */
-    const timestampIn = (topic: string, partition: number, end: number) => {
+    const toRange = (topic: string, partition: number, end: number): LedRange => {
       const name = partitionName(topic, partition)
       const [from = 0, to = 0] = [starts.get(name), stable.get(name)]
-      const range = { topic, topicId: metadata.get(topic)?.id ?? "", partition, from, to: Math.min(to, end) }
-      return Effect.catch(readLastTimestamp(target, range), ({ message }) => {
-        findings.push(makeFinding("not-checked", aboutFlow(flow.name), `could not read the last timestamp: ${message}`))
-        return Effect.succeed(null)
-      })
+      const { id: topicId = "", partitions = [] } = metadata.get(topic) ?? {}
+      const leader = partitions.find((one) => one.partition === partition)?.leader ?? -1
+      return { topic, topicId, partition, leader, from, to: Math.min(to, end) }
     }
 
     /** The ledger still covers the records that went to a target topic which has since been deleted or recreated. */
@@ -82,43 +57,50 @@ export const readRecoveryPoints = (
       return isEmpty ? 0 : mirroredEndOf(topic, partition)
     }
 
-    const readPoint = Effect.fnUntraced(function*(topic: StoredTopic, partition: number) {
-      const { source, sourceId } = topic
-      const entry = map.sourcePartition(topicIdOf(source, sourceId), partition)
-      const end = retainedEndOf(topic, partition)
+    const listWritten = (topic: StoredTopic, partition: number): ReadonlyArray<LedRange> => {
+      const entry = map.sourcePartition(topicIdOf(topic.source, topic.sourceId), partition)
       const written = flow.offsets.map ? [...entry?.targets.values() ?? []] : []
       // After a failback, both clusters also have the records that the target's clients wrote.
       const opened = findOpenings(records, topic)?.[partition]?.targetOffset ?? 0
-      const timestamps = written.length > 0 || topic.target === null
-        ? yield* Effect.forEach(written, ({ runs: { lastExact }, ...at }) =>
-          timestampIn(at.topic, at.partition, lastExact < 0 ? Infinity : Math.max(lastExact + 1, opened)))
-        : [yield* timestampIn(topic.target, partition, Infinity)]
-      const known = timestamps.filter((timestamp) =>
-        timestamp !== null
-      )
+      return written.length > 0 || topic.target === null
+        ? written.map(({ runs: { lastExact }, ...at }) =>
+          toRange(at.topic, at.partition, lastExact < 0 ? Infinity : Math.max(lastExact + 1, opened))
+        )
+        : [toRange(topic.target, partition, Infinity)]
+    }
+
+    const toPoint = (topic: StoredTopic, partition: number, timestamps: ReadonlyArray<number>): RecoveryPoint => {
+      const { source } = topic
+      const end = retainedEndOf(topic, partition)
       const sample = SourceEndRecord.get(records, [source])
       const [sourceEnd, lag] = sample?.partitions[partition] ?? []
       return {
         topic: source,
         partition,
         lastOffset: end > 0 ? end - 1 : null,
-        lastTimestamp: formatTime(known.length === 0 ? null : Math.max(...known)),
+        lastTimestamp: formatTime(timestamps.length === 0 ? null : Math.max(...timestamps)),
         // Lanes may have mirrored more since the sample.
         lag: sourceEnd === undefined
           ? null
           : Math.max(0, Math.min(lag ?? Infinity, sourceEnd - mirroredEndOf(topic, partition))),
         lagAt: formatTime(sourceEnd === undefined ? null : sample?.atMs ?? null)
-      } satisfies RecoveryPoint
-    })
+      }
+    }
 
     const all = topics.flatMap((topic) => {
       const count = Math.max(
         countPartitions(topic),
         SourceEndRecord.get(records, [topic.source])?.partitions.length ?? 0
       )
-      return partitionIndexes(count).map((partition) => [topic, partition] as const)
+      return partitionIndexes(count).map((partition) => ({ topic, partition, ranges: listWritten(topic, partition) }))
     })
-    const partitions = yield* Effect.forEach(all, (at) => readPoint(...at), { concurrency: CONCURRENCY })
+    const { errors, timestamps } = yield* readLastTimestamps(target, all.flatMap(({ ranges }) => ranges))
+    const partitions = all.map(({ partition, ranges, topic }) =>
+      toPoint(topic, partition, ranges.flatMap((range) => timestamps.get(range) ?? []))
+    )
+    const findings: Array<Finding> = errors.map(({ message }) =>
+      makeFinding("not-checked", aboutFlow(flow.name), `could not read the last timestamp: ${message}`)
+    )
     const blocked = [...high].flatMap(([name, end]) => (stable.get(name) ?? end) < end ? [name] : [])
     if (blocked.length > 0) {
       const message = `a transaction is open in ${

@@ -14,6 +14,7 @@ import type { Cluster, TopicMetadata } from "../../../kafka/wire/cluster.ts"
 import { isDenied } from "../../../kafka/wire/denied.ts"
 import { partitionName, partitionNames } from "../../../kafka/wire/partitionName.ts"
 
+const HEAD_BYTES = 4 * 1024
 const PURPOSE = "debezium"
 const CONCURRENCY = 8
 const LISTING_TIMEOUT = "10 seconds"
@@ -80,9 +81,9 @@ const judgeTopics = Effect.fnUntraced(function*(cluster: Cluster, topics: Readon
     else if (from === undefined || to === undefined) verdicts.set(topic, "unread")
     else if (from < to) ranges.push({ topic, topicId, partition: 0, leader, from, to })
   }
-  const heads = yield* fetchLogHeads(cluster, PURPOSE, ranges)
+  const heads = yield* fetchLogHeads({ cluster, purpose: PURPOSE, committed: false, headBytes: HEAD_BYTES }, ranges)
   const judge = (range: LedRange) => {
-    const head = heads.get(range.topic) ?? Buffer.alloc(0)
+    const head = heads.get(partitionName(range.topic, 0))?.records ?? Buffer.alloc(0)
     const verdict = Result.getOrNull(Result.try(() => judgeHead(head)))
     if (verdict !== null) return Effect.sync(() => verdicts.set(range.topic, verdict))
     return Effect.match(readFirstRecord(cluster, range), {
