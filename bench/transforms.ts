@@ -12,7 +12,6 @@ import { prepareMirrorMaker, prepareOnceover } from "./transforms/mirrors.ts"
 interface Row extends Scenario {
   /** The scenario that this one is compared with. */
   readonly baseline?: string
-  readonly goal?: string
 }
 
 const withDefaults: Scenario["prepare"] = (session, job) => prepareOnceover(session, job, {})
@@ -24,16 +23,14 @@ const SCENARIOS: Readonly<Record<string, Row>> = {
     records: 6_000,
     processes: 4,
     prepare: withDefaults,
-    baseline: "one",
-    goal: "3.5 times, at most 1.05 calls"
+    baseline: "one"
   },
   raised: {
     title: "2 processes, raised to 6",
     records: 10_000,
     processes: 2,
     raise: { atOffset: 1_600, processes: 4 },
-    prepare: withDefaults,
-    goal: "2.5 times"
+    prepare: withDefaults
   },
   mm2: { title: "MirrorMaker 2", records: 800, processes: 1, prepare: prepareMirrorMaker },
   concurrent: {
@@ -41,8 +38,7 @@ const SCENARIOS: Readonly<Record<string, Row>> = {
     records: 250_000,
     processes: 4,
     prepare: (session, job) => prepareOnceover(session, job, { "transforms.lookup.concurrency": 64 }),
-    baseline: "mm2",
-    goal: "100 times"
+    baseline: "mm2"
   }
 }
 
@@ -70,7 +66,7 @@ const formatRow = (name: string, row: Row): string => {
   const cells = figures === undefined
     ? ["failed", "", "", ""]
     : [formatRate(figures.rate), figures.callsPerRecord.toFixed(3), "yes", formatComparison(row, figures)]
-  return `| ${[row.title, ...cells, row.goal ?? ""].join(" | ")} |`
+  return `| ${[row.title, ...cells].join(" | ")} |`
 }
 
 const deadline = sleep(1_000 * Number(values.seconds), null)
@@ -91,7 +87,7 @@ for (const [name, row] of selected) {
 }
 await session.close()
 
-console.log("\n| one partition, 10 ms lookup | records/s | calls per record | once and in order | speed | goal |")
-console.log("| --- | ---: | ---: | --- | --- | --- |")
+console.log("\n| one partition, 10 ms lookup | records/s | calls per record | once and in order | speed |")
+console.log("| --- | ---: | ---: | --- | --- |")
 for (const [name, row] of selected) console.log(formatRow(name, row))
 process.exit(results.size === selected.length ? 0 : 1)
