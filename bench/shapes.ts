@@ -60,7 +60,7 @@ export interface Shape {
   readonly rounds: number
   /** Published in the README. */
   readonly isHeadline?: boolean
-  /** Runs only if `--shapes` selects it, to keep the default run near 35 minutes. */
+  /** Runs only if `--shapes` selects it, to keep the default run near 45 minutes. */
   readonly optional?: boolean
 }
 
@@ -68,7 +68,7 @@ const OTHER_CODECS: ReadonlyArray<Codec> = ["none", "snappy", "zstd", "gzip"]
 const DEFAULT_BATCH_SIZE = 16_384
 const THREE_RECORDS = 1_720
 const LEDGER_PEERS: ReadonlyArray<Peer> = ["share", "consumer"]
-const HEADLINE = { rounds: 3, isHeadline: true }
+const HEADLINE = { rounds: 5, isHeadline: true }
 
 const backlog = (name: string, codec: Codec, partitions: number, load: Partial<Backlog> = {}): Workload => ({
   name,
@@ -118,17 +118,18 @@ export const SHAPES: ReadonlyArray<Shape> = [
   shape("topics", "backlog, 1,000 topics", { ...backlog("topics", "lz4", 1), topics: 1_000 }),
   shape("steady-25-ms", "steady load, `transaction.max.latency.ms: 25`", steady, {
     variant: "25-ms",
-    peers: ["share"]
+    peers: ["share"],
+    rounds: 3
   }),
   shape("steady-at-least-once", "steady load, at-least-once", steady, { variant: "at-least-once", peers: ["share"] }),
+  ...(["source", "target"] as const).map((far) =>
+    shape(`steady-far-${far}`, `steady load, ${away(far)}`, steady, { far, peers: ["consumer", "mm2"] })
+  ),
   ...[
     shape("steady-10-ms", "steady load, `transaction.max.latency.ms: 10`", steady, {
       variant: "10-ms",
       peers: LEDGER_PEERS
     }),
-    ...(["source", "target"] as const).map((far) =>
-      shape(`steady-far-${far}`, `steady load, ${away(far)}`, steady, { far })
-    ),
     shape("one-partition", "backlog, one partition", backlog("one-partition", "lz4", 1, { records: 600_000 })),
     ...OTHER_CODECS.flatMap((codec) => [
       shape(`16k-${codec}`, `backlog, ${codec}`, fullBatches(codec)),
