@@ -73,6 +73,14 @@ describe("onceover init", () => {
       }))
   }
 
+  it.live("chooses consumer mode once a source broker has more than 2,000 of the partitions", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld
+      world.east.createTopic("wide", { partitions: 2_000 })
+      assert.include((yield* world.init(newPath(), "recovery", "--topic", "wide")).printed, "in share mode")
+      assert.include((yield* world.init(newPath(), "recovery")).printed, "in consumer mode")
+    }))
+
   it.live("points editors to the JSON Schema, if the installation has it", () =>
     Effect.gen(function*() {
       const [world, out] = [yield* makeWorld, newPath()]

@@ -63,18 +63,35 @@ const whyNoShareGroup = Effect.fnUntraced(function*(source: Cluster, flow: Resol
     : `Share mode needs the group config ${denied.key}, which the source does not let onceover set.`
 })
 
+/** A broker keeps state for each partition of a share group, even an idle one. docs/reference/sizing.md has the cost. */
+const MAX_SHARE_PARTITIONS_PER_BROKER = 2_000
+
+const describeBrokerLoad = (partitions: number, brokers: number): string | null =>
+  partitions <= MAX_SHARE_PARTITIONS_PER_BROKER * brokers
+    ? null
+    : `A source broker leads about ${
+      Math.round(partitions / brokers)
+    } of the partitions, and a share group would cost it more CPU time.`
+
+interface SourceView {
+  /** The mirror may not use the flow's group yet, in either mode. */
+  readonly needsGrants: boolean
+  /** The selected partitions that the mirror can see. */
+  readonly partitions: number
+}
+
 const whyNotShareMode = Effect.fnUntraced(
-  function*({ source, target }: FlowClusters, flow: ResolvedFlow, needsGrants: boolean) {
+  function*({ source, target }: FlowClusters, flow: ResolvedFlow, { needsGrants, partitions }: SourceView) {
     if (offsetModeOf(flow).name === "equal") return "Equal offsets need consumer mode."
     return (yield* whyNoShareGroup(source, flow, needsGrants)) ??
+      describeBrokerLoad(partitions, (yield* source.retrying(source.brokers)).length) ??
       describeLockLimit(yield* measureRoundTripMs(source), yield* measureRoundTripMs(target))
   }
 )
 
-/** `needsGrants`: the mirror may not use the flow's group yet, in either mode. */
 export const chooseMode = Effect.fnUntraced(
-  function*(clusters: FlowClusters, flow: ResolvedFlow, needsGrants: boolean) {
-    const obstacle = yield* whyNotShareMode(clusters, flow, needsGrants)
+  function*(clusters: FlowClusters, flow: ResolvedFlow, view: SourceView) {
+    const obstacle = yield* whyNotShareMode(clusters, flow, view)
     const mode: GroupProtocol = obstacle === null ? "share" : "consumer"
     return { mode, reason: obstacle ?? "The source has share groups, so workers can outnumber partitions." }
   }

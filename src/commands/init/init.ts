@@ -165,7 +165,8 @@ const fitToClusters = Effect.fnUntraced(
     const excluded = new Set(named === null ? exclusions.flatMap((exclusion) => exclusion.topics) : [])
     const isSourceClosed = (yield* checkGroupRead(source, flow.groupId)) !== null
     const needsGrants = isSourceClosed || (yield* checkGroupRead(target, leaderGroupId(flow.name))) !== null
-    const { mode, reason } = yield* chooseMode(clusters, flow, isSourceClosed)
+    const partitions = selected.reduce((sum, topic) => sum + (excluded.has(topic.source) ? 0 : topic.partitions), 0)
+    const { mode, reason } = yield* chooseMode(clusters, flow, { needsGrants: isSourceClosed, partitions })
     const parts: ReadonlyArray<FilePart> = [
       named === null ? excludeTopics(flow, exclusions) : warnOfNamedTopics(exclusions),
       isSourceClosed ? NO_PART : warnOfAbsentTopics(named, names, source.principal),
