@@ -69,7 +69,7 @@ describe("the npm package", () => {
     const { version } = JSON.parse(readFileSync(join(inside, "package.json"), "utf8")) as { version: string }
     assert.include(readFileSync(join(inside, "CHANGELOG.md"), "utf8"), `\n## ${version}\n`)
     assert.include(
-      readFileSync(join(projectRoot, "deploy/helm/onceover/Chart.yaml"), "utf8"),
+      readFileSync(join(inside, "deploy/helm/onceover/Chart.yaml"), "utf8"),
       `appVersion: "${version}"`
     )
   })
