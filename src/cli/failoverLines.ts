@@ -21,7 +21,8 @@ const describeReadiness = (findings: ReadonlyArray<ShownFinding>, isDone: boolea
   if (isDone) return open === 0 ? "done" : `done, with ${pluralize(open, "finding")}`
   const stopping = findings.filter(({ outcome }) => outcome === "stops").length
   if (stopping > 0) return `NOT ready: ${pluralize(stopping, "problem")}`
-  return open === 0 ? "ready" : `ready, with ${pluralize(open, "warning")}`
+  const state = findings.some(({ code }) => code === "failover-unplanned") ? "not planned" : "ready"
+  return open === 0 ? state : `${state}, with ${pluralize(open, "warning")}`
 }
 
 /** `isDone`: every topic has failed over already. */

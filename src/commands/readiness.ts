@@ -5,10 +5,12 @@ import { openSession } from "../mirror/session/flowSession.ts"
 import type { JudgedFinding } from "../mirror/state/findings/verdict.ts"
 import { judgeForFlow, toUnchecked } from "../mirror/tasks/failover/readiness.ts"
 import { findIrreversible } from "../mirror/tasks/failover/reversibility.ts"
+import { summarizeUnplanned } from "../mirror/tasks/failover/unplanned.ts"
 
 /** Also reports whether the flow could fail back. A failure is a finding too. */
 export const readFindings = (config: ResolvedConfig, flow: ResolvedFlow): Effect.Effect<ReadonlyArray<JudgedFinding>> =>
   Effect.match(Effect.scoped(Effect.flatMap(openSession({ config, flow }), (session) => session.readReadiness())), {
-    onSuccess: ({ findings }) => [...findings, ...judgeForFlow(flow, findIrreversible(flow))],
+    onSuccess: ({ findings, snapshot }) =>
+      summarizeUnplanned(snapshot, [...findings, ...judgeForFlow(flow, findIrreversible(flow))]),
     onFailure: (error) => judgeForFlow(flow, [toUnchecked(flow, "whether the flow can fail over", error)])
   })

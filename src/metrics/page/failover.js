@@ -16,8 +16,10 @@ export const countOpenFindings = ({ findings }) => findings.filter(({ severity }
 const judge = (failover) => {
   const open = countOpenFindings(failover)
   const isDone = failover.topics.length > 0 && failover.topics.every(({ moved }) => moved)
-  const state = isDone ? "done" : failover.ready ? "ready" : "not ready"
-  if (open === 0) return { text: state, tone: "good" }
+  const isPlanned = !failover.findings.some(({ code }) => code === "failover-unplanned")
+  const unobstructed = isPlanned ? "ready" : "not planned"
+  const state = isDone ? "done" : failover.ready ? unobstructed : "not ready"
+  if (open === 0) return { text: state, tone: isPlanned ? "good" : "" }
   return { text: `${state}, ${counted(open, "finding")}`, tone: failover.ready ? "warn" : "bad" }
 }
 

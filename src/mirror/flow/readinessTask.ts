@@ -5,6 +5,7 @@ import { LogOnChange } from "../../util/logOnChange.ts"
 import { locateClients } from "../tasks/failover/locations.ts"
 import type { FlowReader } from "../tasks/failover/reader.ts"
 import { judgeForFlow, makeReadinessCheck } from "../tasks/failover/readiness.ts"
+import { summarizeUnplanned } from "../tasks/failover/unplanned.ts"
 import { aboutFlow, describeForLog, makeFinding } from "../state/findings/finding.ts"
 import { toKnown } from "../state/findings/observed.ts"
 import { unknownTopics } from "../tasks/guards/unknownTopics.ts"
@@ -33,7 +34,7 @@ const makeCheck = Effect.gen(function*() {
   const findIncomplete = () => judgeForFlow(flow, guards.listProblems((guard) => guard !== unknownTopics))
   return makeReadinessCheck(reader, translator).pipe(
     Effect.map(({ findings, snapshot }) => ({
-      findings: [...snapshot.pending.length === 0 ? [] : findIncomplete(), ...findings],
+      findings: [...snapshot.pending.length === 0 ? [] : findIncomplete(), ...summarizeUnplanned(snapshot, findings)],
       locations: locateClients(snapshot)
     })),
     failAfter(TIMEOUT_MS, `the clusters did not respond within ${TIMEOUT_MS / 1000} s`),

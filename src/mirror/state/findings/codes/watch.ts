@@ -8,6 +8,12 @@ export const WATCH_FINDINGS = {
     about:
       "A mirrored topic has records on the standby that the flow did not write: a producer has moved too early, was left behind, or ran in a test. The primary's consumers never see them. Stop that producer. If you need its records, produce them to the primary. Then run `resume --pass-over`, which lets groups skip those records on the standby. When `promote` compares the clusters, it reports the same records under the code `differences`."
   },
+  "failover-unplanned": {
+    severity: "note",
+    isAcceptable: false,
+    about:
+      "The flow only collects records: it prefixes its topics, and syncs neither group offsets nor ACLs. `check` and the service therefore leave out the warnings about moving applications, unless you set `failover.strict`. `plan` and `promote` report them."
+  },
   "retired-unpromoted": {
     severity: "note",
     isAcceptable: false,
