@@ -4,8 +4,10 @@
  */
 import { adminSettings, sourceSettings, targetSettings } from "../../config/clients.ts"
 import type { OffsetStore } from "../../config/mm2/offsetStores.ts"
+import { movesApplications } from "../../config/purpose.ts"
 import { oppositeOf, whyIrreversible } from "../../config/reverseFlow.ts"
 import type { ClientSettingValues, ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { CONSUMER_OFFSETS } from "../../kafka/admin/clusterIdentity.ts"
 import { controlTopicName } from "../../mirror/state/controlTopic/controlLog.ts"
 import { leaderGroupId } from "../../mirror/state/controlTopic/leader.ts"
 import { historyTopicName } from "../../mirror/guarantees/offsets/historyTopic.ts"
@@ -82,6 +84,7 @@ const grantMirroredTopics = (context: GrantContext): Grants => {
     ...admin("TOPIC", targets, "CREATE", "ALTER", "DESCRIBE_CONFIGS"),
     ...when((flow.reverses ?? flow).control.syncSettings, admin("TOPIC", targets, "ALTER_CONFIGS")),
     ...when(flow.control.syncTopicDeletes, admin("TOPIC", targets, "DELETE")),
+    ...when(flow.control.syncTopicDeletes, reader("TOPIC", [toLiteral(CONSUMER_OFFSETS)], "DESCRIBE")),
     ...writer("TOPIC", targets, ...offsetModeOf(flow).targetOperations)
   ]
 }
@@ -129,10 +132,6 @@ const grantEmittedTopics = ({ admin, flow, reader, writer }: GrantContext): Gran
     ...writer("TOPIC", deadLetters, "READ", "WRITE")
   ]
 }
-
-/** False for a flow that only collects records: no application follows them. */
-const movesApplications = ({ offsets, replicationPolicy }: ResolvedFlow): boolean =>
-  offsets.syncGroups || offsets.checkpoints || replicationPolicy === "identity"
 
 /** Brokers silently omit what a principal may not describe, and `promote` must account for everything. */
 const grantListing = (client: Grantee): Grants => [

@@ -9,6 +9,8 @@ import { wasRecreated } from "../wire/topicId.ts"
 export const SET_CLUSTER_ID =
   "Give each cluster its own id: generate one with kafka-storage.sh random-uuid, and create the cluster with it (CLUSTER_ID in the apache/kafka image, otherwise kafka-storage.sh format --cluster-id). A new id needs empty storage, so choose a cluster whose data you do not need"
 
+export const CONSUMER_OFFSETS = "__consumer_offsets"
+
 const SAMPLED_TOPICS = 100
 /** Brokers learn of a new topic one by one. */
 const PROPAGATION_MS = 500

@@ -1,6 +1,6 @@
 /** The control records that the sync tasks keep between passes. */
 import { Schema } from "effect"
-import { json, OnePart, TwoParts, Offsets } from "../../state/controlTopic/fields.ts"
+import { json, OnePart, TwoParts, Offsets, Text } from "../../state/controlTopic/fields.ts"
 import { defineKind } from "../../state/controlTopic/recordKind.ts"
 
 /** [group id, source topic]: the target partitions in which the group would skip records, each with an offset that skips none. */
@@ -9,6 +9,9 @@ export const AheadGroupRecord = defineKind(
   TwoParts,
   json(Schema.Array(Schema.Tuple([Schema.String, Schema.Number])))
 )
+
+/** [source cluster id]: the id that its topic `__consumer_offsets` had when the flow first saw it (sync/sourceStorage.ts). */
+export const SourceStorageRecord = defineKind("source-storage", OnePart, Text)
 
 /**
  * [compacted source topic]: every tombstone that was written before `atMs` has been mirrored, except those of `deletedKeys`

@@ -29,6 +29,12 @@ import type { ControlRecords } from "../../state/controlTopic/recordKind.ts"
 import { SourceTopicRecord } from "../../state/controlTopic/controlRecords.ts"
 import type { TaskReport } from "../../state/controlTopic/tasks.ts"
 import type { MirroredTopic } from "../../state/topics/selectTopics.ts"
+import { makeSourceStorage } from "./sourceStorage.ts"
+
+const SOURCE_REBUILT =
+  "topic deletes are not synced: the source no longer shows the id that __consumer_offsets had, so it may have been rebuilt, " +
+  "and the target may have the only copies. If the mirror has lost DESCRIBE on that topic, grant it again. " +
+  "Otherwise set sync.topic.deletes: false, and delete the target topics that you do not need"
 
 export interface DeletionOptions {
   /** The flow's name. */
@@ -142,9 +148,11 @@ const deleteTargets = Effect.fnUntraced(function*(options: DeletionOptions, gone
 export const makeDeleteSync = (options: DeletionOptions): Effect.Effect<TaskReport, WireError> => {
   /** Topics that were unknown in the previous pass. */
   let before: ReadonlySet<string> = new Set()
+  const storage = makeSourceStorage(options.source, options.sourceId, options.controlLog)
   const isFromThisCluster = ([, { cluster }]: readonly [id: string, Identity]): boolean => cluster === options.sourceId
   return Effect.gen(function*() {
     const records = yield* options.controlLog.read
+    yield* storage.remember
     const mirrored = new Set(options.topics().map((topic) => topic.source))
     const { may } = readCommands(records)
     const missed = new Map(
@@ -158,6 +166,7 @@ export const makeDeleteSync = (options: DeletionOptions): Effect.Effect<TaskRepo
     const topics = new Map([...missed].filter(([topic]) => gone.has(topic) && before.has(topic)))
     before = gone
     if (topics.size === 0) return { changed: 0, problems: [], notes: [] }
+    if (yield* storage.mayBeRebuilt) return { changed: 0, problems: [SOURCE_REBUILT], notes: [] }
     const outputs = yield* findTargets(options, records, topics)
     const otherFlows = (yield* listFlowsWritingTo(options.targetAdmin)).filter(({ name }) => name !== options.flow)
     const unread = otherFlows.flatMap(({ isRead, name }) => isRead ? [] : [controlTopicName(name)])

@@ -31,4 +31,24 @@ describe("an empty cluster that replaces a lost source", () => {
       }),
     LONG
   )
+
+  it.live("and has its cluster id makes sync.topic.deletes delete nothing", () =>
+    Effect.gen(function*() {
+      const clusters: Record<string, Plain> = {}
+      const world = yield* makeFlowWorld({ "sync.topic.deletes": true }, { clusters })
+      for (const topic of ["__consumer_offsets", "orders", "short"]) world.east.createTopic(topic)
+      world.append("orders", 0, "a", "b")
+      yield* Effect.scoped(Effect.gen(function*() {
+        yield* world.run
+        yield* world.until("the copies", () => world.values("east.orders").length === 2)
+        yield* removeTopic(world.east, "short")
+        yield* world.until("a real deletion", () => !world.west.state.topics.has("east.short"))
+      }))
+      const rebuilt = yield* makeEmbedded({ clusterId: "east-cluster-0000000000", seed: 2 })
+      clusters["east"] = { "bootstrap.servers": (yield* Effect.orDie(serve(rebuilt))).bootstrap }
+      for (const topic of ["__consumer_offsets", "new"]) rebuilt.createTopic(topic)
+      yield* world.run
+      yield* world.until("a decision", () => world.lines.some((line) => /rebuilt|east.orders is deleted/.test(line)))
+      assert.deepStrictEqual(world.values("east.orders"), ["a", "b"])
+    }), LONG)
 })
