@@ -7,6 +7,8 @@ export interface ClusterOptions {
   readonly name: string
   /** Kafka's version; its jars are fetched when they are not there. Default: the pinned one. Kafka 2 gets a ZooKeeper. */
   readonly version?: string
+  /** Default: a random one. Not for Kafka 2 or containers. */
+  readonly clusterId?: string
   readonly brokers?: 1 | 2 | 3
   /** Broker settings that win over the kit's. */
   readonly properties?: Readonly<Record<string, string>>

@@ -3,7 +3,7 @@
  * folder of its own that is gone afterwards.
  *
  * - `startCluster` answers when each broker says that all of them are alive (a Metadata answer, not a time).
- * - Each cluster has a cluster id of its own. Nothing is created in it.
+ * - Each cluster has a cluster id of its own, unless it is given one. Nothing is created in it.
  * - Every broker dies with the process that started it, also when that is killed with SIGKILL (reaper.ts).
  *
  *   const cluster = await startCluster({ name: "source" })
@@ -92,7 +92,7 @@ const layOut = async (kafka: string, clusterId: string, options: ClusterOptions,
 const startProcesses = async (options: ClusterOptions): Promise<KafkaCluster> => {
   const version = options.version ?? versions.kafka
   const kafka = await jarsOf(version)
-  const clusterId = uuid()
+  const clusterId = options.clusterId ?? uuid()
   const laid = await layOut(kafka, clusterId, options, version)
   const reaper = startReaper([laid.folder, ...laid.ports.map(portLock)])
   const watch = (): void => reaper.watch(processes.flatMap((one) => one.pid() ?? []))

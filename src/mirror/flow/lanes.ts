@@ -5,6 +5,8 @@ import type { Binding } from "../../txn/binding.ts"
 import { withGenerationCheck } from "../../txn/ledger/generations.ts"
 import { sameList } from "../../util/sameList.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
+import { ZERO_UUID } from "../../kafka/wire/protocol/schema.ts"
+import { isTopicId } from "../../kafka/wire/topicId.ts"
 import { makeSkips } from "./laneSkips.ts"
 import { runLane } from "../records/lane/lane.ts"
 import type { TargetLookup } from "../records/lane/laneContext.ts"
@@ -21,7 +23,7 @@ import { makeLaneSource } from "./laneSource.ts"
 import { TopicTurns, withTurns } from "../records/lane/topicTurns.ts"
 import { makeLimitReporter } from "../status/brokerLimits.ts"
 import { makeLaneReporter, makeFetchErrorReporter } from "../records/lane/laneReporter.ts"
-import { needsProvenance, withProvenance } from "../state/topics/provenance.ts"
+import { needsProvenance, type TopicIdentities, withProvenance } from "../state/topics/provenance.ts"
 import { Clusters, Control, Flow, Guarantee, Ledger, Monitor, OffsetMap, Routing, Schemas, Topics } from "./services.ts"
 import { openEqualLane } from "./equalLane.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
@@ -55,6 +57,14 @@ export const runLanes = Effect.fnUntraced(
     const targetOf = (topic: string): string => topics.targetOf(topic)
     const onStall = makeFetchErrorReporter(state, targetOf, log)
 
+    const identifyTopics = (topic: string, deliveredId: string, target: string): TopicIdentities => {
+      const id = topics.targets.idOf(target)
+      return {
+        sourceTopicId: isTopicId(deliveredId) ? deliveredId : topics.find(topic)?.sourceId ?? "",
+        target: id === ZERO_UUID || flow.onTargetRecreated === "continue" ? null : { name: target, id }
+      }
+    }
+
     const makeTargetResolver = () => {
       const chain = makeLaneChain()
       return Effect.fnUntraced(
@@ -65,7 +75,9 @@ export const runLanes = Effect.fnUntraced(
           if (problem !== null) return { ok: false, reason: `the target topic is not available: ${problem}` } as const
           const waiting = schemas?.whyBlocked(topic) ?? null
           if (waiting !== null) return { ok: false, reason: waiting } as const
-          const steps = needsProvenance(config, flow, clusters, topic) ? withProvenance(chain, clusters, topic) : chain
+          const steps = needsProvenance(config, flow, clusters, topic)
+            ? withProvenance(chain, clusters, topic, identifyTopics(topic, topicId, resolved.target))
+            : chain
           return { ok: true, rules: { targetTopic: resolved.target, chain: steps } } as const
         }
       )

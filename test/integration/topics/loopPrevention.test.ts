@@ -22,7 +22,7 @@ beforeAll(async () => {
 afterAll(() => north?.stop())
 
 const provenance = (record: AuditRecord): string | null =>
-  record.headers.find(([name]) => name === HEADER)?.[1]?.toString().replace(/^@[0-9a-f]{26},/, "") ?? null
+  record.headers.find(([name]) => name === HEADER)?.[1]?.toString().replace(/@[0-9a-f]{34},/g, "") ?? null
 const sum = (offsets: ReadonlyArray<number>): number => offsets.reduce((all, one) => all + one, 0)
 
 describe("active/active", () => {

@@ -33,23 +33,26 @@ const makeRelabel = ({ chain, targetTopic: topic }: CopyRules): Relabel | null =
       : onEnvelope({ topic, headers, value: isTombstone ? null : PRESENT })
 }
 
+/** Returns false if the record needs the chain's `apply`. */
 const copyRelabelled = (
   records: RawRecords,
   relabel: Relabel,
   loopCheck: LoopCheck | undefined,
   decoded: Decoded
-): void => {
+): boolean => {
   const headers = loopCheck === undefined ? records.headers : loopCheck.admit(records)
+  if (headers === "blocked") return false
   if (headers === null) decoded.looping++
   const envelope = headers === null ? null : relabel(headers, records.isTombstone)
   push(decoded.accept, records.offset)
   if (envelope === null) {
     decoded.filtered++
-    return
+    return true
   }
   const { offsets, writer } = getBatch(decoded, envelope.topic)
   push(offsets, records.offset)
   writer.copy(records, loopCheck?.stamp(records, envelope) ?? envelope.headers)
+  return true
 }
 
 /** Returns false if a record needs the chain's `apply`. The cursor is then unusable. */
@@ -145,10 +148,7 @@ const decodePart = async (
     if (offset < range.first) continue
     if (offset > expected) gaps.push({ first: expected, last: offset - 1 })
     expected = offset + 1
-    if (relabel !== null) {
-      copyRelabelled(records, relabel, chain?.loopCheck, decoded)
-      continue
-    }
+    if (relabel !== null && copyRelabelled(records, relabel, chain?.loopCheck, decoded)) continue
     const known = rules.outcomeAt?.(offset)
     if (known === null) {
       decoded.stoppedAt = offset

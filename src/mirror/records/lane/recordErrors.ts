@@ -27,6 +27,7 @@ import {
   type PendingUnit,
   singleRecord
 } from "./retryQueue.ts"
+import { RecordBlocked } from "../transforms/chain.ts"
 import { RetriesExhausted } from "../transforms/retries.ts"
 import { isRepair } from "../sources/fetchHole.ts"
 import { describeRejection } from "./rejectedRecord.ts"
@@ -261,8 +262,13 @@ export const narrow = <E>(lane: LaneContext<E>, txn: LaneTransaction, item: Pend
   item.rejected.length = 0
 }
 
-export const describeRetry = <E>(lane: LaneContext<E>, delivery: Delivery, failure: CopyFailure): string => {
+/** Returns why the record waits, and reports it as rejected if only the operator can help. */
+export const reportRetry = <E>(lane: LaneContext<E>, delivery: Delivery, failure: CopyFailure): string => {
   const { error, original: { offset }, transform } = failure
+  if (error instanceof RecordBlocked) {
+    lane.options.events.rejected(delivery, offset)
+    return `offset ${offset} cannot be mirrored: ${error.message}`
+  }
   const reason = `transform "${transform}" requested a retry at offset ${offset}: ${error.message}`
   return suggestSkip(lane.options.skips, reason, delivery, offset)
 }
@@ -362,13 +368,14 @@ const handleRetriableFailure = <E>(lane: LaneContext<E>, delivery: Delivery, fai
   if (lane.ordered) return Effect.void
   // Near the delivery limit the group would archive a released record, so the lane retries it itself. A repaired record is
   // already archived and cannot be released.
-  if (!isRepair(delivery) && failure.deliveryCount < lane.options.source.deliveryLimit - 1) {
+  const canRelease = !isRepair(delivery) && failure.deliveryCount < lane.options.source.deliveryLimit - 1
+  if (canRelease && !(failure.error instanceof RecordBlocked)) {
     return acknowledge(lane, delivery, [{ first: offset, last: offset, type: "release" }])
   }
   return hold(lane, {
     kind: "copy",
     delivery: deliveryAt(delivery, offset),
-    reason: describeRetry(lane, delivery, failure)
+    reason: reportRetry(lane, delivery, failure)
   })
 }
 
@@ -390,7 +397,7 @@ export const handleFailures = Effect.fnUntraced(
     yield* hold(lane, {
       kind: "copy",
       delivery: deliveryFrom(delivery, copied.stoppedAt),
-      reason: describeRetry(lane, delivery, last)
+      reason: reportRetry(lane, delivery, last)
     })
   }
 )

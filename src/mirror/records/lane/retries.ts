@@ -25,7 +25,7 @@ import {
   type PendingCopy,
   type PendingUnit
 } from "./retryQueue.ts"
-import { divertFirst, handleFatalFailure, narrow, describeRetry, writeRest } from "./recordErrors.ts"
+import { divertFirst, handleFatalFailure, narrow, reportRetry, writeRest } from "./recordErrors.ts"
 import { splitAtLimit } from "./pollBuffer.ts"
 import { triageDelivery } from "./triage.ts"
 import { transact, type LaneTransaction } from "./transaction.ts"
@@ -133,7 +133,7 @@ const retryCopy = <E>(lane: LaneContext<E>, txn: LaneTransaction, held: PendingC
     for (const failure of copied.failures) {
       const { offset } = failure.original
       const reason = failure.retriable
-        ? describeRetry(lane, delivery, failure)
+        ? reportRetry(lane, delivery, failure)
         : yield* handleFatalFailure(lane, txn, delivery, failure)
       if (reason === null) continue
       const part = failure.retriable && lane.ordered ? deliveryFrom(delivery, offset) : deliveryAt(delivery, offset)

@@ -32,8 +32,11 @@ export interface TransformChain {
 }
 
 export interface LoopCheck {
-  /** Returns the headers that the transforms see, or null if the cursor's record came through the target. */
-  readonly admit: (records: RawRecords) => ReadonlyArray<Header> | null
+  /**
+   * Returns the headers that the transforms see, or null if the cursor's record came through the target. If it is "blocked", the
+   * chain's `apply` returns the reason.
+   */
+  readonly admit: (records: RawRecords) => ReadonlyArray<Header> | null | "blocked"
   /** Returns the headers to write, which are valid until the next call. */
   readonly stamp: (records: RawRecords, transformed: Envelope) => ReadonlyArray<Header>
   /** True if `admit` must see the record as the source has it, so that `inPlace` must not change it. */
@@ -41,6 +44,9 @@ export interface LoopCheck {
   /** Replaces the steps between `admit` and `stamp`. Only those may change a record. */
   readonly mapInner: (change: (inner: TransformChain) => TransformChain) => TransformChain
 }
+
+/** The error of a retriable failure that needs the operator. Its message has the remedies. */
+export class RecordBlocked extends Error {}
 
 export const isRetriable = (error: unknown): error is Error =>
   error instanceof Error && (("retriable" in error && error.retriable === true) || error.name === "RetriableError" ||

@@ -215,7 +215,7 @@ export class FlowTopics {
       })
       const { onSource, paused, problems, topics } = found
       const onTarget = yield* findTopics(clusters.target, topics.map((topic) => topic.target))
-      for (const { name, partitions } of onTarget.values()) this.targets.learn(name, partitions.length)
+      for (const topic of onTarget.values()) this.targets.learn(topic)
       yield* controlLog.write(migrateZeroIdRecords(controlLog.cached(), topics))
       yield* onSelected({ topics, onSource, onTarget, matching: topics.length + problems.length + paused.length })
 

@@ -1,22 +1,24 @@
 /**
  * The format of the provenance header. Its value lists cluster ids, oldest first, separated by commas.
  *
- * Applications pass headers on to records of their own, so a seal before the last id names the record that the header was
- * written for: `ID,@SEAL,ID`. The seal consists of hexadecimal digits:
+ * Applications pass headers on to records of their own, and two clusters can have the same id. So a seal before each id names the
+ * record that was written, and the topic that it came from: `@SEAL,ID,@SEAL,ID`. A seal consists of hexadecimal digits:
  *
  * | digits | content |
  * | --- | --- |
  * | 4 | checksum of the id of the cluster that the record was written to |
  * | 8 | checksum of the topic's name there |
+ * | 8 | checksum of the source topic's id, or zeros if that topic has another name or no id |
  * | 8 | checksum of the key, the value and the other headers |
  * | 6 | the lowest bits of the timestamp |
  *
- * Releases before 0.4.0 take a seal for a cluster id. When they append an id, the seal loses its position and no longer counts.
+ * Releases before 0.4.0 take a seal for a cluster id. They append an id without a seal, so their copy is not sealed.
  */
 import { crc32c } from "../../../kafka/wire/batch/crc32c.ts"
 import type { RawRecords, Time } from "../../../kafka/wire/batch/rawRecords.ts"
 import type { Rec } from "../../../kafka/wire/batch/records.ts"
 import { RecordReader } from "../../../kafka/wire/batch/varint.ts"
+import { isTopicId } from "../../../kafka/wire/topicId.ts"
 import type { Header } from "../../records/transforms/transform.ts"
 
 type HeaderList = ReadonlyArray<Header>
@@ -27,9 +29,12 @@ const SEPARATOR = ","
 const CLUSTER_DIGITS = 4
 const CHECKSUM_DIGITS = 8
 const TIME_DIGITS = 6
-const CONTENT_AT = 1 + CLUSTER_DIGITS + CHECKSUM_DIGITS
+const TOPIC_AT = 1 + CLUSTER_DIGITS
+const TOPIC_ID_AT = TOPIC_AT + CHECKSUM_DIGITS
+const CONTENT_AT = TOPIC_ID_AT + CHECKSUM_DIGITS
 const TIME_AT = CONTENT_AT + CHECKSUM_DIGITS
 const SEAL_BYTES = TIME_AT + TIME_DIGITS
+const NO_TOPIC_ID = "0".repeat(CHECKSUM_DIGITS)
 const HEX_DIGITS = Buffer.from("0123456789abcdef")
 
 export const isProvenance = (header: Header): boolean => header.key.length === KEY.length && header.key.equals(KEY)
@@ -45,7 +50,8 @@ const readEntries = (headers: HeaderList): ReadonlyArray<string> => {
   return entries
 }
 
-const isClusterId = (entry: string): boolean => entry !== "" && !(entry.length === SEAL_BYTES && entry.startsWith("@"))
+const isSeal = (entry: string): boolean => entry.length === SEAL_BYTES && entry.startsWith("@")
+const isClusterId = (entry: string): boolean => entry !== "" && !isSeal(entry)
 
 /** The cluster ids in the header, whichever record it was written for. `OriginReader` checks that. */
 export const readProvenance = (headers: HeaderList): ReadonlyArray<string> => readEntries(headers).filter(isClusterId)
@@ -139,15 +145,33 @@ export class OriginReader {
   }
 }
 
+/** Returns a test for records that name this cluster and this topic as an origin, but came from a topic with another id. */
+export const makeNamesakeTest = (
+  clusterId: string,
+  topic: string,
+  topicId: string
+): (headers: HeaderList) => boolean => {
+  const name = checksumName(topic, CHECKSUM_DIGITS)
+  const believedIds = [checksumName(topicId, CHECKSUM_DIGITS), NO_TOPIC_ID]
+  return (headers) => {
+    const entries = readEntries(headers)
+    const seal = entries[entries.indexOf(clusterId) - 1] ?? ""
+    return isSeal(seal) && seal.startsWith(name, TOPIC_AT) && !believedIds.includes(seal.slice(TOPIC_ID_AT, CONTENT_AT))
+  }
+}
+
 /** Writes the headers of the records that a flow sends to one target topic. */
 export class ProvenanceWriter {
   readonly topic: string
   /** The seal and the source's id. */
   readonly #entries: Buffer
 
-  constructor(sourceId: string, targetId: string, topic: string) {
+  /** `sourceTopicId` is empty if the source topic has another name. */
+  constructor(sourceId: string, targetId: string, topic: string, sourceTopicId: string) {
     this.topic = topic
-    this.#entries = Buffer.from(makeSealPrefix(targetId, topic).padEnd(SEAL_BYTES) + SEPARATOR + sourceId, "latin1")
+    const origin = isTopicId(sourceTopicId) ? checksumName(sourceTopicId, CHECKSUM_DIGITS) : NO_TOPIC_ID
+    const seal = (makeSealPrefix(targetId, topic) + origin).padEnd(SEAL_BYTES)
+    this.#entries = Buffer.from(seal + SEPARATOR + sourceId, "latin1")
   }
 
   /** Returns the headers with the source's id and a new seal. Unless `isKept`, the next call overwrites the result. */
@@ -157,7 +181,7 @@ export class ProvenanceWriter {
     writeHex(value, TIME_AT, TIME_DIGITS, toLowBits(time))
     if (headers.length === 0) return [{ key: KEY, value }]
     if (!headers.some(isProvenance)) return [...headers, { key: KEY, value }]
-    const path = Buffer.from([...readProvenance(headers), ""].join(SEPARATOR), "latin1")
+    const path = Buffer.from([...readEntries(headers).filter((entry) => entry !== ""), ""].join(SEPARATOR), "latin1")
     return [...removeProvenance(headers), { key: KEY, value: Buffer.concat([path, value]) }]
   }
 }

@@ -1,7 +1,7 @@
-/** Caches the partition counts of target topics, and creates or grows a topic on demand, one fiber at a time. */
+/** Caches the ids and partition counts of target topics, and creates or grows a topic on demand, one fiber at a time. */
 import { Effect, Semaphore } from "effect"
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
-import type { Cluster } from "../../../kafka/wire/cluster.ts"
+import type { Cluster, TopicMetadata } from "../../../kafka/wire/cluster.ts"
 import type { BrokerError, WireError } from "../../../kafka/wire/errors.ts"
 import { type CreationHooks, ensureTopics } from "../../../kafka/admin/createTopics.ts"
 
@@ -9,6 +9,7 @@ export type TargetTopics = ReturnType<typeof makeTargetTopics>
 
 export const makeTargetTopics = (target: Cluster, replicationFactor: number, hooks: CreationHooks | null = null) => {
   const counts = new Map<string, number>()
+  const ids = new Map<string, string>()
   const lock = Semaphore.makeUnsafe(1)
   const create = (topic: string, partitions: number) =>
     lock.withPermit(Effect.gen(function*() {
@@ -18,6 +19,7 @@ export const makeTargetTopics = (target: Cluster, replicationFactor: number, hoo
       if (error !== undefined) return error
       const found = yield* findTopics(target, [topic])
       counts.set(topic, found.get(topic)?.partitions.length ?? partitions)
+      ids.set(topic, found.get(topic)?.id ?? "")
       return null
     }))
   return {
@@ -28,9 +30,17 @@ export const makeTargetTopics = (target: Cluster, replicationFactor: number, hoo
     partitionsOf: (topic: string): number => counts.get(topic) ?? 0,
     /** All topics that are known, with their partitions. */
     known: counts as ReadonlyMap<string, number>,
-    /** Records a partition count that a refresh has seen. */
-    learn: (topic: string, partitions: number) => void counts.set(topic, Math.max(partitions, counts.get(topic) ?? 0)),
-    /** Drops the cached count after the target reported the topic as unknown. */
-    forget: (topic: string) => void counts.delete(topic)
+    /** The topic's id as last seen; empty when it is not known. */
+    idOf: (topic: string): string => ids.get(topic) ?? "",
+    /** Records a topic that a refresh has seen. */
+    learn: ({ id, name, partitions }: TopicMetadata): void => {
+      counts.set(name, Math.max(partitions.length, counts.get(name) ?? 0))
+      ids.set(name, id)
+    },
+    /** Drops a topic that the target has reported as unknown. */
+    forget: (topic: string): void => {
+      counts.delete(topic)
+      ids.delete(topic)
+    }
   }
 }

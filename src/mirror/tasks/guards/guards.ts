@@ -4,7 +4,6 @@ import { deletedOrigin } from "./deletedOrigin.ts"
 import { duplicateRoutes } from "./duplicateRoutes.ts"
 import { emptyTarget } from "./emptyTarget.ts"
 import { endlessLoops } from "./endlessLoops.ts"
-import { falseOrigin } from "./falseOrigin.ts"
 import type { Guard } from "./guard.ts"
 import { innerHop } from "./innerHop.ts"
 import { ledgerMismatch } from "./ledgerMismatch.ts"
@@ -37,7 +36,6 @@ const makeAllGuards = (): ReadonlyArray<Guard> => [
   duplicateRoutes,
   endlessLoops,
   laterOppositeFlow,
-  falseOrigin,
   timestampLimits,
   weakDurability,
   mergedTopics,

@@ -55,7 +55,7 @@ describe("a record", () => {
     assert.deepStrictEqual(there.headers, [
       header("x", "1"),
       header("x", null),
-      header(PROVENANCE_HEADER, "A,@bd19e47f9043395a8c97000000,B")
+      header(PROVENANCE_HEADER, "A,@bd19e47f904300000000395a8c97000000,B")
     ])
   })
 
@@ -81,7 +81,7 @@ describe("the seal", () => {
   const copy = hop("A", "B", { ...record(), key: Buffer.from("k"), timestamp: 1_700_000_000_000n }) as MirrorRecord
 
   it("keeps its bytes, because a release that computed others would send copies back", () => {
-    assert.strictEqual(copy.headers[0]?.value?.toString(), "@3e1ae47f9043ef122d7ce56800,A")
+    assert.strictEqual(copy.headers[0]?.value?.toString(), "@3e1ae47f904300000000ef122d7ce56800,A")
   })
 
   it.each<[string, Partial<MirrorRecord>]>([
@@ -131,6 +131,33 @@ describe("the seal", () => {
     buffer.writeInt16BE(LOG_APPEND_TIME, start + at.attributes)
     buffer.writeUInt32BE(crc32c(buffer, start + at.attributes), start + at.crc)
     assert.strictEqual(await countLooping(), 2)
+  })
+})
+
+describe("a record that has the target's cluster id", () => {
+  const leave = (sourceTopic: string, sourceTopicId: string) => {
+    const chain = withProvenance(null, { sourceId: "A", targetId: "B" }, sourceTopic, { sourceTopicId, target: null })
+    return (chain.apply(record()) as { record: MirrorRecord }).record
+  }
+  const judge = (sourceId: string, copy: MirrorRecord, name: string, id: string) => {
+    const chain = withProvenance(null, { sourceId, targetId: "A" }, "t", { sourceTopicId: "", target: { name, id } })
+    return (chain.apply(copy) as TransformOutcome).kind
+  }
+
+  it.each([
+    ["the target topic", "drop", leave("t", "one"), "t", "one"],
+    ["a topic of that name with another id", "failed", leave("t", "one"), "t", "two"],
+    ["a topic without an id", "drop", leave("t", ""), "t", "two"],
+    ["a topic that was renamed on the way out", "drop", leave("u", "one"), "t", "two"],
+    ["a topic that is renamed on the way back", "drop", leave("t", "one"), "u", "two"],
+    ["a released version", "drop", releasedHop("A", "B", record())!, "t", "two"]
+  ])("and came from %s has the outcome %s, after any number of hops", (_, kind, copy, name, id) => {
+    assert.strictEqual(judge("B", copy, name, id), kind)
+    for (const next of [hop, releasedHop]) assert.strictEqual(judge("C", next("B", "C", copy)!, name, id), kind)
+  })
+
+  it("names its topic's id by CRC-32C", () => {
+    assert.match(leave("t", "123456789").headers[0]!.value!.toString(), /^@3e1ae47f9043e3069283/)
   })
 })
 

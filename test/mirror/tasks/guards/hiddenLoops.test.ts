@@ -5,6 +5,7 @@ import { checkService } from "../../../../src/commands/check/check.ts"
 import { makeEmbedded } from "../../../kit/embedded/embedded.ts"
 import { serve } from "../../../kit/embedded/server.ts"
 import { makeFlowWorld } from "../../flowWorld.ts"
+import { removeTopic } from "../../removeTopic.ts"
 
 const LONG = { timeout: 60_000 }
 const ONCE = { untilCaughtUp: true }
@@ -48,20 +49,46 @@ it.live("a flow within one cluster is refused only as part of a ring", () =>
     assert.notInclude(yield* check("hub", "t"), "such a loop")
   }), LONG)
 
-it.live(
-  "a flow out of a hub reports records of another file's cluster that has its target's id",
-  () =>
+it.live.each([
+  { "group.protocol": "consumer" },
+  { "group.protocol": "share", "errors.tolerance": "all" },
+  { "group.protocol": "share", "delivery.guarantee": "at-least-once" }
+])(
+  "a flow out of a hub loses no record of another file's cluster that has its target's id: %o",
+  (settings) =>
     Effect.gen(function*() {
-      const edge = yield* makeEmbedded({ clusterId: "west-cluster-0000000000", kip848: true })
+      const edge = yield* makeEmbedded({ clusterId: "west-cluster-0000000000", kip848: true, seed: 2 })
       const clusters = { edge: { "bootstrap.servers": (yield* serve(edge)).bootstrap } }
-      const world = yield* makeFlowWorld(IDENTITY, { clusters }, { kip848: true })
+      const world = yield* makeFlowWorld({ ...IDENTITY, ...settings }, { clusters }, { kip848: true })
       for (const cluster of [edge, world.east]) cluster.createTopic("orders")
       world.append("orders", 0, "from the hub")
       yield* world.runAs({}, ONCE)
       edge.append("orders", 0, [{ value: "from the edge" }])
       yield* world.runAs(route("in", "edge", "east"), ONCE)
       yield* world.runAs({}, ONCE)
-      assert.match(world.lines.at(-1) ?? "", /^failed: .*drops records of orders.*CLUSTER_ID/s)
-    }),
-  LONG
+      assert.match(world.lines.at(-1) ?? "", /^failed: .*orders-0.*offset 1 cannot be mirrored.*CLUSTER_ID/s)
+
+      yield* world.runAs({ "provenance.header.enabled": false }, ONCE)
+      assert.deepStrictEqual(world.values("orders"), ["from the edge", "from the hub"])
+    })
 )
+
+it.live("the former records of a recreated target topic are left out only if the file accepts that", () =>
+  Effect.gen(function*() {
+    const world = yield* makeFlowWorld({ ...IDENTITY, "group.protocol": "share" })
+    world.east.createTopic("orders")
+    world.append("orders", 0, "first")
+    yield* world.runAs({}, ONCE)
+    world.west.append("orders", 0, [{ value: "from west" }])
+    yield* world.runAs(route("back", "west", "east"), ONCE)
+    yield* removeTopic(world.west, "orders")
+    world.append("orders", 0, "later")
+    yield* Effect.scoped(Effect.gen(function*() {
+      yield* world.run
+      yield* world.until("the block", () => world.lines.some((line) => line.includes("offset 1 cannot be mirrored")))
+    }))
+    assert.deepStrictEqual(world.values("orders"), [])
+
+    yield* world.runAs({ "on.target.recreated": "continue" }, ONCE)
+    assert.deepStrictEqual(world.values("orders"), ["later"])
+  }))

@@ -30,7 +30,7 @@ export const GUARD_FINDINGS = {
     severity: "problem",
     isAcceptable: false,
     about:
-      "The target has the id of another cluster whose records the flow mirrors, so the provenance header would make the flow drop them. It refuses to start until the ids differ. If the other cluster is in another file, the running flow reports the dropped records."
+      "The target has the id of another cluster whose records the flow mirrors, so the provenance header would make the flow drop them. It refuses to start until the ids differ. If the other cluster is in another file, such a record blocks its partition."
   },
   "duplicate-routes": {
     severity: "risk",
