@@ -60,7 +60,7 @@ export interface Shape {
   readonly rounds: number
   /** Published in the README. */
   readonly isHeadline?: boolean
-  /** Runs only if `--shapes` selects it, to keep the default run near 45 minutes. */
+  /** Runs only if `--shapes` selects it, to keep the default run near 40 minutes. */
   readonly optional?: boolean
 }
 
