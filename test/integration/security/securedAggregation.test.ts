@@ -42,9 +42,10 @@ it("an aggregation needs one init and one round of grants, and warns of no failo
   let status = ""
   await until(async () => (status = (await runCli(["status", file])).out).includes("failover-unplanned"), {
     what: () => `the first failover check: ${status}`,
+    everyMs: 1_000,
     timeoutMs: 120_000
   })
   for (const output of [checked, status]) assert.match(output, /failover +not planned$/m, checked + status)
   assert.deepStrictEqual(await consume(west, "admin", "central", "east.orders"), ["first"])
-  assert.include((await runCli(["plan", file])).out, "[not-checked]")
+  assert.include(await onceover(0, "plan", file), "[group-hidden]")
 })

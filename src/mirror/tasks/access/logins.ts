@@ -20,7 +20,8 @@ const MECHANISMS = ["UNKNOWN", "SCRAM-SHA-256", "SCRAM-SHA-512"]
 export const fetchScramUsers = (cluster: Cluster): Effect.Effect<ScramUsers, WireError> =>
   cluster.retrying(Effect.gen(function*() {
     const { errorCode, errorMessage, results } = yield* cluster.request({ kind: "any" }, describeUserScramCredentials, {
-      users: null
+      // An empty list means all users. So does null, but a broker that denies such a request never responds to it.
+      users: []
     })
     if (errorCode !== NONE) {
       return yield* brokerError(describeUserScramCredentials.name, errorCode, `cluster "${cluster.name}"`, errorMessage)
