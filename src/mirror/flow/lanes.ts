@@ -61,6 +61,7 @@ export const runLanes = Effect.fnUntraced(
       const id = topics.targets.idOf(target)
       return {
         sourceTopicId: isTopicId(deliveredId) ? deliveredId : topics.find(topic)?.sourceId ?? "",
+        // An id that is not known yet matches no header, so such a record waits for the next topic refresh.
         target: id === ZERO_UUID || flow.onTargetRecreated === "continue" ? null : { name: target, id }
       }
     }

@@ -2,7 +2,7 @@
  * Records in a header which clusters a record came through, for topics whose name does not show it: those with the same name
  * on both clusters (identity policy, or mapped to their own name), and those that loop back under another name (topology.ts).
  * A record that came through the target is not sent there again, so two-way pairs and rings do not loop. If it came from
- * a namesake of the target topic, the target lacks it, so it blocks its partition until the operator decides.
+ * a namesake, which is a topic with the target topic's name and another id, the target lacks it. It then blocks its partition.
  *
  * provenanceHeader.ts defines the header. Its cost is that batches of these topics are decoded and re-encoded.
  */

@@ -37,7 +37,7 @@ export interface Guard {
   readonly timeoutMs?: number
   /**
    * If true, an error fails the flow's start or topic refresh instead of becoming a `not-checked` finding. Guards that can
-   * report a problem at "refresh" need it, so that an error cannot hide missing records, unless they only take samples.
+   * report a problem at "refresh" need it, so that an error cannot hide missing records.
    */
   readonly required?: boolean
   /** For its problems and risks. Default: "warn". */
