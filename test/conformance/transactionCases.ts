@@ -305,8 +305,16 @@ const version1: ReadonlyArray<Case> = [
   withId("version 1: a partition that was not added is refused", ({ b, id, topic, txn }) =>
     Effect.gen(function*() {
       yield* b.add(txn, id, [[topic, 1]])
-      is(yield* b.send(topic, ["a"], { pid: id.pid, epoch: 0, seq: 0, txn, maxVersion: 11 }), "TRANSACTION_ABORTABLE")
-      is(yield* b.send(topic, ["a"], { pid: id.pid, epoch: 0, seq: 0, txn, maxVersion: 10 }), "INVALID_TXN_STATE")
+      // The broker verifies concurrent producers in one batch, and the version of the batch's first request selects the
+      // error code for all of them (AddPartitionsToTxnManager). So a producer can get the other version's code at first.
+      const sendUntilNot = (otherCode: string, maxVersion: number) =>
+        eventually(
+          b.send(topic, ["a"], { pid: id.pid, epoch: 0, seq: 0, txn, maxVersion }),
+          (code) => code !== otherCode
+        )
+      is(yield* sendUntilNot("INVALID_TXN_STATE", 11), "TRANSACTION_ABORTABLE")
+      is(yield* sendUntilNot("TRANSACTION_ABORTABLE", 10), "INVALID_TXN_STATE")
+      is((yield* b.read(topic)).high, 0)
       yield* b.end(txn, id, false, 4)
     })),
   withId(
