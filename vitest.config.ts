@@ -18,7 +18,7 @@ const SLOW = [
   "test/mirror/state/commandRecords/replay.test.ts",
   "test/mirror/tasks/schemas/{copy,flow,polling,translateIds,uncheckedIds}.test.ts",
   "test/mirror/tasks/mm2/{importOffsets,takeOver}.test.ts",
-  "test/mirror/tasks/guards/{alreadyMirrored,refusedStart,targetRenamed}.test.ts",
+  "test/mirror/tasks/guards/{alreadyMirrored,hiddenLoops,refusedStart,targetRenamed}.test.ts",
   "test/mirror/state/topics/{flowTopics,illegalNames,recreatedSource,topicStart}.test.ts",
   "test/mirror/records/transforms/slowCalls.test.ts",
   "test/mirror/{manyPartitions,targetDeleted}.test.ts",
