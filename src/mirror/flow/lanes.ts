@@ -23,7 +23,7 @@ import { makeLaneSource } from "./laneSource.ts"
 import { TopicTurns, withTurns } from "../records/lane/topicTurns.ts"
 import { makeLimitReporter } from "../status/brokerLimits.ts"
 import { makeLaneReporter, makeFetchErrorReporter } from "../records/lane/laneReporter.ts"
-import { needsProvenance, type TopicIdentities, withProvenance } from "../state/topics/provenance.ts"
+import { describeLeftOut, needsProvenance, type TopicIdentities, withProvenance } from "../state/topics/provenance.ts"
 import { Clusters, Control, Flow, Guarantee, Ledger, Monitor, OffsetMap, Routing, Schemas, Topics } from "./services.ts"
 import { openEqualLane } from "./equalLane.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
@@ -57,13 +57,20 @@ export const runLanes = Effect.fnUntraced(
     const targetOf = (topic: string): string => topics.targetOf(topic)
     const onStall = makeFetchErrorReporter(state, targetOf, log)
 
-    const identifyTopics = (topic: string, deliveredId: string, target: string): TopicIdentities => {
-      const id = topics.targets.idOf(target)
-      return {
-        sourceTopicId: isTopicId(deliveredId) ? deliveredId : topics.find(topic)?.sourceId ?? "",
-        // An id that is not known yet matches no header, so such a record waits for the next topic refresh.
-        target: id === ZERO_UUID || flow.onTargetRecreated === "continue" ? null : { name: target, id }
+    const warnedTopics = new Set<string>()
+    const warnOfLeftOut = (topic: string): void => {
+      if (!warnedTopics.has(topic)) log("warn", describeLeftOut(flow, topic))
+      warnedTopics.add(topic)
+    }
+
+    const identifyTopics = (topic: string, deliveredId: string, name: string): TopicIdentities => {
+      const id = topics.targets.idOf(name)
+      const sourceTopicId = isTopicId(deliveredId) ? deliveredId : topics.find(topic)?.sourceId ?? ""
+      if (flow.onTargetRecreated === "continue") {
+        return { sourceTopicId, target: isTopicId(id) ? { name, id } : null, onLeftOut: () => warnOfLeftOut(topic) }
       }
+      // An id that is not known yet matches no header, so such a record waits for the next topic refresh.
+      return { sourceTopicId, target: id === ZERO_UUID ? null : { name, id } }
     }
 
     const makeTargetResolver = () => {

@@ -10,7 +10,7 @@ import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
 import { SET_CLUSTER_ID } from "../../../kafka/admin/clusterIdentity.ts"
 import { loopsBack } from "./topology.ts"
 import { type TransformChain, EMPTY_CHAIN, LOOPING, RecordBlocked } from "../../records/transforms/chain.ts"
-import type { TransformOutcome } from "../../records/transforms/transform.ts"
+import type { Header, TransformOutcome } from "../../records/transforms/transform.ts"
 import {
   checksumContent,
   checksumEncoded,
@@ -32,6 +32,8 @@ export interface TopicIdentities {
   readonly sourceTopicId: string
   /** Null if the cluster id alone decides whether a record came from the target. */
   readonly target: { readonly name: string; readonly id: string } | null
+  /** If set, a record from a namesake is left out with this report, and does not block its partition. */
+  readonly onLeftOut?: () => void
 }
 
 const WITHOUT_IDS: TopicIdentities = { sourceTopicId: "", target: null }
@@ -48,6 +50,11 @@ const FROM_NAMESAKE: TransformOutcome = {
   ].join(". "))
 }
 
+export const describeLeftOut = (flow: ResolvedFlow, topic: string): string =>
+  `the flow leaves out records of ${topic} that have the cluster id of "${flow.target}" in their ${PROVENANCE_HEADER} header, ` +
+  "but did not come from its current topic (on.target.recreated: continue). " +
+  `Unless that topic was recreated, another cluster has the same id, and the target needs a new one. ${SET_CLUSTER_ID}`
+
 /**
  * Wraps the chain of a source topic: drops looping records and inherited headers before it, and adds the header after it. Like
  * the chain, it never throws.
@@ -62,6 +69,11 @@ export const withProvenance = (
   const chain = given ?? EMPTY_CHAIN
   const origins = new OriginReader(sourceId, sourceTopic)
   const isFromNamesake = topics.target && makeNamesakeTest(targetId, topics.target.name, topics.target.id)
+  const blocksOnReturn = (headers: ReadonlyArray<Header>): boolean => {
+    if (isFromNamesake?.(headers) !== true) return false
+    topics.onLeftOut?.()
+    return topics.onLeftOut === undefined
+  }
   let writer: ProvenanceWriter | null = null
   const getWriter = (topic: string): ProvenanceWriter => {
     if (writer?.topic !== topic) {
@@ -79,7 +91,7 @@ export const withProvenance = (
     ...chain,
     apply: (record) => {
       const { kind, path } = origins.read(record)
-      if (path.includes(targetId)) return isFromNamesake?.(record.headers) === true ? FROM_NAMESAKE : LOOPING
+      if (path.includes(targetId)) return blocksOnReturn(record.headers) ? FROM_NAMESAKE : LOOPING
       const input = kind === "inherited" ? { ...record, headers: removeProvenance(record.headers) } : record
       const outcome = chain.apply(input)
       return outcome instanceof Promise ? outcome.then(stamp) : stamp(outcome)
@@ -88,7 +100,7 @@ export const withProvenance = (
       admit: (records) => {
         if (records.headers.length === 0) return records.headers
         const { kind, path } = origins.readEncoded(records)
-        if (path.includes(targetId)) return isFromNamesake?.(records.headers) === true ? "blocked" : null
+        if (path.includes(targetId)) return blocksOnReturn(records.headers) ? "blocked" : null
         return kind === "inherited" ? removeProvenance(records.headers) : records.headers
       },
       stamp: (records, { headers, topic }) =>

@@ -8,6 +8,7 @@ import { makeFlowWorld } from "../../flowWorld.ts"
 import { removeTopic } from "../../removeTopic.ts"
 
 const LONG = { timeout: 60_000 }
+const LEFT_OUT = /^Warn .*leaves out records of orders.*CLUSTER_ID/s
 const ONCE = { untilCaughtUp: true }
 const IDENTITY = { "replication.policy": "identity", "group.protocol": "consumer", topics: ["orders"] }
 
@@ -79,7 +80,7 @@ it.live("the former records of a recreated target topic are left out only if the
     world.east.createTopic("orders")
     world.append("orders", 0, "first")
     yield* world.runAs({}, ONCE)
-    world.west.append("orders", 0, [{ value: "from west" }])
+    world.west.append("orders", 0, [{ value: "from west" }, { value: "from west too" }])
     yield* world.runAs(route("back", "west", "east"), ONCE)
     yield* removeTopic(world.west, "orders")
     world.append("orders", 0, "later")
@@ -91,4 +92,17 @@ it.live("the former records of a recreated target topic are left out only if the
 
     yield* world.runAs({ "on.target.recreated": "continue" }, ONCE)
     assert.deepStrictEqual(world.values("orders"), ["later"])
+    assert.lengthOf(world.lines.filter((line) => LEFT_OUT.test(line)), 1)
+  }))
+
+it.live("records that return to their own topic cause no warning, even if the file accepts a recreated target", () =>
+  Effect.gen(function*() {
+    const world = yield* makeFlowWorld({ ...IDENTITY, "group.protocol": "share", "on.target.recreated": "continue" })
+    world.west.createTopic("orders")
+    world.west.append("orders", 0, [{ value: "from west" }])
+    yield* world.runAs(route("back", "west", "east"), ONCE)
+    world.append("orders", 0, "later")
+    yield* world.runAs({}, ONCE)
+    assert.deepStrictEqual(world.values("orders"), ["from west", "later"])
+    assert.isEmpty(world.lines.filter((line) => LEFT_OUT.test(line)))
   }))
