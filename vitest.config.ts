@@ -6,6 +6,7 @@
  * `npm run test:engines` runs the project `engines`: real Spark and Flink jobs.
  */
 import { defineConfig } from "vitest/config"
+import { BaseSequencer, type TestSpecification } from "vitest/node"
 
 const SMOKE = ["test/integration/exactlyOnce/killedProcesses.test.ts"]
 const SLOW = [
@@ -19,14 +20,34 @@ const SLOW = [
   "test/mirror/tasks/schemas/{copy,flow,polling,translateIds,uncheckedIds}.test.ts",
   "test/mirror/tasks/mm2/{importOffsets,takeOver}.test.ts",
   "test/mirror/tasks/guards/{alreadyMirrored,hiddenLoops,refusedStart,targetRenamed}.test.ts",
-  "test/mirror/state/topics/{flowTopics,illegalNames,recreatedSource,topicStart}.test.ts",
+  "test/mirror/state/topics/{flowTopics,illegalNames,recreatedSource,topicStart,twoWayTopics}.test.ts",
   "test/mirror/records/transforms/slowCalls.test.ts",
   "test/mirror/{manyPartitions,targetDeleted}.test.ts",
-  "test/commands/verify/{bounds,explained}.test.ts",
+  "test/commands/verify/{bounds,explained,incremental}.test.ts",
   "test/mirror/guarantees/ledgerLifecycle/{startAtLatest,switch}.test.ts",
   "test/mirror/tasks/catchUp/untilCaughtUpLost.test.ts",
+  "test/commands/{advice,offsets,promote}.test.ts",
+  "test/mirror/{brokerLimits,inheritedHeaders}.test.ts",
+  "test/mirror/flow/hangingTransactions.test.ts",
+  "test/mirror/guarantees/equal/{equalOffsets,obstacles}.test.ts",
+  "test/mirror/guarantees/offsets/{rejectedRecords,unmappedPeriods}.test.ts",
+  "test/mirror/state/progress/{deletedByRetention,endOffsets}.test.ts",
+  "test/mirror/tasks/guards/{deletedOrigin,emptyTarget,unknownTopics}.test.ts",
+  "test/share/simulation.test.ts",
   "test/setup/package.test.ts"
 ]
+
+/** Vitest starts the largest files first. The drill's file is small, so it would start last and run alone for minutes. */
+class DrillFirstSequencer extends BaseSequencer {
+  override async sort(files: Array<TestSpecification>): Promise<Array<TestSpecification>> {
+    const sorted = await super.sort(files)
+    const isDrill = ({ moduleId }: TestSpecification): boolean => moduleId.endsWith("/drill.test.ts")
+    return [...sorted.filter(isDrill), ...sorted.filter((file) => !isDrill(file))]
+  }
+}
+
+/** More workers than cores, because many tests mostly wait for the embedded broker's timers. */
+const EMBEDDED_WORKERS = 5
 
 /** Files that do not break or reconfigure brokers share one pair of clusters (test/kit/shared.ts). */
 const onBrokers = {
@@ -42,6 +63,7 @@ export default defineConfig({
   test: {
     allowOnly: false,
     restoreMocks: true,
+    sequence: { sequencer: DrillFirstSequencer },
     teardownTimeout: 30_000,
     projects: [
       {
@@ -49,16 +71,24 @@ export default defineConfig({
           name: "unit",
           include: ["test/**/*.test.ts"],
           exclude: ["test/integration/**", "test/versions/**", "test/engines/**", ...SLOW],
-          // More workers than cores, because many tests mostly wait for the embedded broker's timers.
-          maxWorkers: 5,
+          maxWorkers: EMBEDDED_WORKERS,
           sequence: { groupOrder: 0 },
           testTimeout: 120_000,
           hookTimeout: 60_000
         }
       },
-      { test: { name: "slow", include: SLOW, maxWorkers: 3, sequence: { groupOrder: 2 }, testTimeout: 240_000 } },
-      { test: { ...onBrokers, name: "versions", include: ["test/versions/*.test.ts"], sequence: { groupOrder: 3 } } },
-      { test: { ...onBrokers, name: "engines", include: ["test/engines/*.test.ts"], sequence: { groupOrder: 4 } } },
+      {
+        test: {
+          name: "slow",
+          include: SLOW,
+          maxWorkers: EMBEDDED_WORKERS,
+          sequence: { groupOrder: 2 },
+          testTimeout: 240_000,
+          hookTimeout: 60_000
+        }
+      },
+      { test: { ...onBrokers, name: "versions", include: ["test/versions/*.test.ts"], sequence: { groupOrder: 4 } } },
+      { test: { ...onBrokers, name: "engines", include: ["test/engines/*.test.ts"], sequence: { groupOrder: 5 } } },
       { test: { ...onBrokers, name: "smoke", include: SMOKE, sequence: { groupOrder: 1 } } },
       {
         test: {
@@ -66,7 +96,7 @@ export default defineConfig({
           name: "integration",
           include: ["test/integration/**/*.test.ts"],
           exclude: SMOKE,
-          sequence: { groupOrder: 2 }
+          sequence: { groupOrder: 3 }
         }
       }
     ]

@@ -14,13 +14,15 @@ const assertPasses = async (summary: string, ...args: ReadonlyArray<string | num
 }
 
 describe("the drill", () => {
-  it.each([1, 16, 31])(
+  it.each([1, 6, 11, 16, 21, 26, 31, 36, 41])(
     "finds that the invariants hold from seed %i",
-    (seed) => assertPasses(`15 seeds from ${seed}`, "--seed", seed, "--count", 15)
+    (seed) => assertPasses(`5 seeds from ${seed}`, "--seed", seed, "--count", 5)
   )
 
-  it("finds that the invariants hold in the scripted histories", () =>
-    assertPasses(`${listScripts().length} scripts`, "--script", "all"))
+  it.each([0, 1, 2])("finds that the invariants hold in part %i of the scripted histories", (part) => {
+    const names = listScripts().filter((_, index) => index % 3 === part)
+    return assertPasses(`${names.length} scripts`, "--script", names.join(","))
+  })
 
   it.each(listKnownFailures())("still finds the known failure $name, and no other", async ({ breaks, name, path }) => {
     const { err, out } = await drill("--script", path, "--no-shrink")
