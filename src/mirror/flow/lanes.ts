@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { rereadSecrets, sourceSettings, targetSettings } from "../../config/clients.ts"
 import type { Binding } from "../../txn/binding.ts"
 import { withGenerationCheck } from "../../txn/ledger/generations.ts"
+import { LogOnChange } from "../../util/logOnChange.ts"
 import { sameList } from "../../util/sameList.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { ZERO_UUID } from "../../kafka/wire/protocol/schema.ts"
@@ -57,17 +58,13 @@ export const runLanes = Effect.fnUntraced(
     const targetOf = (topic: string): string => topics.targetOf(topic)
     const onStall = makeFetchErrorReporter(state, targetOf, log)
 
-    const warnedTopics = new Set<string>()
-    const warnOfLeftOut = (topic: string): void => {
-      if (!warnedTopics.has(topic)) log("warn", describeLeftOut(flow, topic))
-      warnedTopics.add(topic)
-    }
-
+    const warnings = new LogOnChange(log)
     const identifyTopics = (topic: string, deliveredId: string, name: string): TopicIdentities => {
       const id = topics.targets.idOf(name)
       const sourceTopicId = isTopicId(deliveredId) ? deliveredId : topics.find(topic)?.sourceId ?? ""
       if (flow.onTargetRecreated === "continue") {
-        return { sourceTopicId, target: isTopicId(id) ? { name, id } : null, onLeftOut: () => warnOfLeftOut(topic) }
+        const onLeftOut = (): void => warnings.report(topic, "warn", describeLeftOut(flow, topic))
+        return { sourceTopicId, target: isTopicId(id) ? { name, id } : null, onLeftOut }
       }
       // An id that is not known yet matches no header, so such a record waits for the next topic refresh.
       return { sourceTopicId, target: id === ZERO_UUID ? null : { name, id } }

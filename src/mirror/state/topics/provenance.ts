@@ -32,11 +32,14 @@ export interface TopicIdentities {
   readonly sourceTopicId: string
   /** Null if the cluster id alone decides whether a record came from the target. */
   readonly target: { readonly name: string; readonly id: string } | null
-  /** If set, a record from a namesake is left out with this report, and does not block its partition. */
+  /** If set, the chain calls this for a record from a namesake, and drops the record instead of blocking its partition. */
   readonly onLeftOut?: () => void
 }
 
 const WITHOUT_IDS: TopicIdentities = { sourceTopicId: "", target: null }
+
+const SHARED_ID_ADVICE =
+  `Unless that topic was recreated, another cluster has the same id, and the target needs a new one. ${SET_CLUSTER_ID}`
 
 const FROM_NAMESAKE: TransformOutcome = {
   kind: "failed",
@@ -44,16 +47,16 @@ const FROM_NAMESAKE: TransformOutcome = {
   retriable: true,
   error: new RecordBlocked([
     `its ${PROVENANCE_HEADER} header has the target's cluster id, but it did not come from the target's topic`,
-    `Unless that topic was recreated, another cluster has the same id, and the target needs a new one. ${SET_CLUSTER_ID}`,
+    SHARED_ID_ADVICE,
     "To leave out the former records of a recreated topic, set on.target.recreated: continue",
     "If none of this flow's topics is ever mirrored from the target, set provenance.header.enabled: false to mirror every record"
   ].join(". "))
 }
 
 export const describeLeftOut = (flow: ResolvedFlow, topic: string): string =>
-  `the flow leaves out records of ${topic} that have the cluster id of "${flow.target}" in their ${PROVENANCE_HEADER} header, ` +
-  "but did not come from its current topic (on.target.recreated: continue). " +
-  `Unless that topic was recreated, another cluster has the same id, and the target needs a new one. ${SET_CLUSTER_ID}`
+  `the flow leaves out records of ${topic}, because it has on.target.recreated: continue. ` +
+  `Their ${PROVENANCE_HEADER} header has the cluster id of "${flow.target}", but they did not come from the target's topic. ` +
+  SHARED_ID_ADVICE
 
 /**
  * Wraps the chain of a source topic: drops looping records and inherited headers before it, and adds the header after it. Like
