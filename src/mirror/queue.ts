@@ -93,7 +93,7 @@ export interface QueueOptions {
 
 type RefetchResult =
   | { readonly kind: "fetched"; readonly fetched: Delivery }
-  /** The log no longer has the first offset. */
+  /** The log no longer has the record at the first offset. */
   | { readonly kind: "missing"; readonly logStart: number }
   | { readonly kind: "failed"; readonly message: string }
 
@@ -139,11 +139,15 @@ const takeOffsets = (delivery: Delivery, count: number): Delivery => {
   return delivery
 }
 
+/** True if the source was truncated, and a later leader has written other records at the delivery's offsets. */
+const isRewritten = ({ leaderEpoch = -1 }: Delivery, { batches }: Delivery): boolean =>
+  leaderEpoch >= 0 && batches.some(({ view }) => view.partitionLeaderEpoch > leaderEpoch)
+
 const fetchAgain = Effect.fnUntraced(function*(log: SourceLog, { delivery, failure }: QueueItem) {
   const { partition, ranges, topic, topicId } = delivery
   const at = { topic, topicId, partition }
   const fetched = yield* log.fetch(at, rangeSet(ranges), failure === null ? REFETCH_BYTES : RETRY_BYTES)
-  if (fetched !== null) return { kind: "fetched", fetched } as const
+  if (fetched !== null && !isRewritten(delivery, fetched)) return { kind: "fetched", fetched } as const
   return { kind: "missing", logStart: yield* log.logStart(at) } as const
 }, Effect.catch(({ message }) => Effect.succeed({ kind: "failed", message } as const)))
 

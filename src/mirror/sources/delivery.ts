@@ -52,6 +52,8 @@ export interface Delivery extends SourcePartition {
   readonly unreadable?: string
   /** The lane has dropped `batches` to save memory. It must fetch them again before it copies any of the offsets. */
   readonly isEvicted?: boolean
+  /** Consumer mode: the leader epoch of the last fetched batch; -1 if unknown. */
+  readonly leaderEpoch?: number
   /** When the records were acquired, in milliseconds of Effect's Clock. */
   readonly acquiredAtMs: number
   /** The duration of the acquisition lock. Absent if there is no lock. */

@@ -203,6 +203,7 @@ export const makeGroupSource = Effect.fnUntraced(function*(
     partition: fetched.partition,
     ranges: [{ first: fetched.first, last: fetched.next - 1, deliveryCount: 1 }],
     batches: deliveredBatches(fetched.batches),
+    leaderEpoch: fetched.leaderEpoch,
     acquiredAtMs: options.nowMs(),
     token: inFlight.add(fetched)
   })
