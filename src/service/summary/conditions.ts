@@ -51,7 +51,7 @@ interface LaggingPartition extends TopicPartition {
   readonly lagSeconds?: number | null
 }
 
-/** Takes the partitions that are neither blocked nor paused, because those have their own headlines. */
+/** Takes the partitions of topics that are neither blocked nor paused, because those have their own headlines. */
 export const findBacklog = (
   partitions: ReadonlyArray<LaggingPartition>,
   throttling: NonNullable<ReportedFlow["throttling"]>
@@ -113,18 +113,20 @@ const findOverdueTasks = ({ taskAges }: FlowState, nowMs: number): ReadonlyArray
 export const reportConditions = (state: FlowState, makeCommand: SummaryFacts["makeCommand"], nowMs: number): void => {
   const { guarantee, partitions, problems, topicStates } = state
   const paused = [...topicStates].flatMap(([topic, topicState]) => topicState === "paused" ? [topic] : [])
-  // A topic that is stalled in another process has its own headline too.
+  // A topic that is blocked or stalled has its own headline. Its other partitions may be blocked in other processes.
   const stalls = state.failover?.findings.filter(({ code }) => code === "partition-stalled") ?? []
-  const stalled = new Set(stalls.map(({ subject }) => subject.name))
-  const lagging = partitions.values().filter((at) =>
-    Boolean(at.lag || at.held) && !isLagStale(at, nowMs) &&
-    (topicStates.get(at.topic) ?? "mirroring") === "mirroring" &&
-    !stalled.has(at.topic) && state.findBlock(at) === undefined
+  const behind = partitions.values().filter((at) => Boolean(at.lag || at.held) && !isLagStale(at, nowMs)).toArray()
+  const explained = new Set([
+    ...stalls.map(({ subject }) => subject.name),
+    ...behind.filter((at) => state.findBlock(at) !== undefined).map(({ topic }) => topic)
+  ])
+  const lagging = behind.filter(({ topic }) =>
+    (topicStates.get(topic) ?? "mirroring") === "mirroring" && !explained.has(topic)
   ).map((at) => ({ ...at, lag: (at.lag ?? 0) + at.held }))
   problems.report(WAITS, findWait(state, nowMs))
   problems.report(SIDELINED, listReachFindings(state, state.reach))
   problems.report(PAUSE, findPauses(paused, makeCommand))
-  problems.report(BACKLOG, findBacklog([...lagging], listThrottling(state, nowMs)))
+  problems.report(BACKLOG, findBacklog(lagging, listThrottling(state, nowMs)))
   problems.report(GUARANTEE, guarantee.effective === "unknown" ? [] : findWeakerGuarantee(guarantee))
   problems.report(OVERDUE, findOverdueTasks(state, nowMs))
 }

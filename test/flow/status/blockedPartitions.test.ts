@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { makeFetchErrorReporter } from "../../../src/mirror/laneReporter.ts"
+import { BACKLOG } from "../../../src/service/summary/conditions.ts"
 import { describeStateAt, watchFlowState } from "./flowStates.ts"
 import { TestClock } from "effect/testing"
 
@@ -42,6 +43,20 @@ describe("a partition that cannot be fetched", () => {
         `warn orders-0 is blocked: cannot be read from the source: denied. This affects ${all}`,
         `info ${all} are no longer blocked`
       ])
+    }))
+
+  it.effect("explains the backlog of its own topic, whose partitions other processes read, but of no other", () =>
+    Effect.gen(function*() {
+      const { state, trouble } = yield* bench
+      const listBacklogsAfter = (topic: string, partition: number) => {
+        Object.assign(state.partition(topic, partition, topic), { lag: 700, lagSeconds: 90, polledAtMs: 0 })
+        describeStateAt(state, 0)
+        return state.problems.listOf(BACKLOG).map(({ message }) => message.split("mostly in ")[1])
+      }
+      trouble("orders", 0, "no right")
+      assert.isEmpty(listBacklogsAfter("orders", 0))
+      assert.isEmpty(listBacklogsAfter("orders", 1))
+      assert.deepStrictEqual(listBacklogsAfter("clicks", 0), ["clicks-0 (700)"])
     }))
 
   it.effect("is logged once if the lane reports the same reason with its cause", () =>
