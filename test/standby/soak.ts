@@ -4,9 +4,11 @@ import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import type { CauseStatus } from "../../src/metrics/summaryStatus.ts"
 import { deny, undeny } from "../kit/acls.ts"
-import { alterTopic } from "../kit/admin.ts"
-import { load } from "../kit/loader.ts"
+import { alterTopic, createTopic, deleteRecords, withAdmin } from "../kit/admin.ts"
+import { commitOffsets, committedOffsets } from "../kit/groups.ts"
+import { type Bootstrap, load, makeRecords } from "../kit/loader.ts"
 import { makeWorkFolder } from "../kit/paths.ts"
+import { until } from "../kit/until.ts"
 import { APPLICATIONS } from "./applications.ts"
 import type { Standby } from "./checks.ts"
 import { startChurn } from "./churn.ts"
@@ -32,6 +34,21 @@ const silence = async (links: ReadonlyArray<Link>) => {
   for (const link of links) link.setSilent(true)
   return () => links.forEach((link) => link.setSilent(false))
 }
+
+/** Adds a topic of 20 records, and a group of the same name at offset 5. Returns once the standby has both. */
+const addLaggingGroup = async ({ east, west }: Site, name: string): Promise<void> => {
+  await createTopic(east, name)
+  await load(east, makeRecords({ topic: name, count: 20, partitions: 1 }))
+  const offsets = [{ topic: name, partition: 0, offset: 5 }]
+  await commitOffsets(east, name, offsets)
+  await until(async () => (await committedOffsets(west, name, offsets)).get(`${name}-0`) === 5, {
+    what: `the group ${name} to be synced`,
+    timeoutMs: 240_000
+  })
+}
+
+const deleteGroup = (cluster: Bootstrap, group: string) =>
+  withAdmin(cluster, (admin) => admin.deleteGroups({ groups: [group] }))
 
 const WRITE_PAYMENTS = [["WRITE", "TOPIC", "payments"]] as const
 
@@ -68,6 +85,22 @@ export const NAMED_FAULTS: ReadonlyArray<NamedFault> = [{
     return () => runCommand("resume", file, "--topic", "payments", "--pass-over")
   },
   cause: /^the failover check reports records-on-standby.*payments/
+}, {
+  name: "records-purged",
+  begin: async (site) => {
+    await addLaggingGroup(site, "purged")
+    await deleteRecords(site.east, "purged", 0, 15)
+    return () => commitOffsets(site.east, "purged", [{ topic: "purged", partition: 0, offset: 15 }])
+  },
+  cause: /^the failover check reports group-reads-deleted.*purged/
+}, {
+  name: "group-deleted",
+  begin: async (site) => {
+    await addLaggingGroup(site, "restarted")
+    await deleteGroup(site.east, "restarted")
+    return () => deleteGroup(site.west, "restarted")
+  },
+  cause: /^the failover check reports group-only-on-target.*restarted/
 }, {
   name: "source-down",
   begin: async ({ east }) => {
@@ -167,8 +200,8 @@ const expectHeadline = async (standby: Standby, { begin, cause, othersLog }: Nam
     ),
     ...othersLog === undefined || countLogged() > loggedBefore ? [] : [`no other process has logged ${othersLog}`]
   ]
-  const heldUntilMs = Date.now() + HOLD_MS
   const end = await begin(site)
+  const heldUntilMs = Date.now() + HOLD_MS
   await journal.eventually("every process that can know the cause has it as its one headline", listWrong)
   await sleep(Math.max(0, heldUntilMs - Date.now()))
   journal.check("that is still so", await listWrong())
