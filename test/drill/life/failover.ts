@@ -5,6 +5,7 @@ import { endTransactions, stopConsumers } from "../applications.ts"
 import { GROUP_RESOURCE } from "../client.ts"
 import type { Invocation } from "../invocation.ts"
 import { runCommand } from "../operator.ts"
+import { QUOTE } from "../oracle/claims.ts"
 import { stopFaults } from "../recovery.ts"
 import type { StepOf } from "../steps.ts"
 import { toValues } from "../view.ts"
@@ -51,7 +52,7 @@ const judgeWarning = Effect.fnUntraced(
   }
 )
 
-const judgeGroupConfig = (world: World, command: Invocation) => {
+const judgeGroupConfig = Effect.fnUntraced(function*(world: World, command: Invocation) {
   const { hasConfiguredGroup, primary, standby } = world.life
   const { name } = world.groups.find(({ kind }) => kind === "share")!
   const moves = world.oracles.some(({ route, sources }) =>
@@ -64,8 +65,14 @@ const judgeGroupConfig = (world: World, command: Invocation) => {
     read(standby),
     (old, now) => GROUP_VALUES.includes(old ?? "") && old !== now
   )
-  return moves && hasConfiguredGroup ? judgeWarning(world, command, name, "group-config-differs", differs) : Effect.void
-}
+  const warning = command.findings().find(({ code, message }) =>
+    code === "group-config-differs" && !message.startsWith(QUOTE)
+  )
+  if (command.isPlannedPromotion && warning !== undefined && (yield* read(primary)) === (yield* read(standby))) {
+    world.fail({ invariant: 5, rule: "promote reported group-config-differs without cause", detail: warning.message })
+  }
+  if (moves && hasConfiguredGroup) yield* judgeWarning(world, command, name, "group-config-differs", differs)
+})
 
 /** The topic's group was deleted, or records were purged before it read them. */
 const judgeReader = Effect.fnUntraced(

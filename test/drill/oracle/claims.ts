@@ -63,7 +63,7 @@ const holdsGroupBack = ({ route, sources, states, targets }: Oracle, { command, 
   message.includes(route.topic) && states.includes("promoted") && command.option("--to") === route.source &&
   [...sources, ...targets].some(({ committed }) => committed.has(command.option("--group") ?? ""))
 
-const QUOTE = "found at the promotion: "
+export const QUOTE = "found at the promotion: "
 
 /** A repeated command quotes the first one, which printed the finding unless it was killed. */
 const wasFoundEarlier = ({ command, direction, name, world }: Claim, code: FindingCode): boolean =>
@@ -105,7 +105,8 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "group-only-on-target": ({ sources, targets }, { name }) =>
     targets.some(({ committed }) => committed.has(name)) && !sources.some(({ committed }) => committed.has(name)),
   "group-reads-deleted": (oracle, { name }) => listPurgedUnread(oracle, name).length > 0,
-  "group-config-differs": (_, { world }) => world.life.hasConfiguredGroup,
+  "group-config-differs": (_, { name, world }) =>
+    world.life.hasConfiguredGroup && world.groups.find(({ kind }) => kind === "share")?.name === name,
   "own-offsets-on-target": ({ route }, { name, world }) =>
     world.oracles.some((back) =>
       back.route.source === route.target &&
