@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Random } from "effect"
+import { vi } from "vitest"
 import { makeCluster } from "../../../../src/kafka/wire/client/clusterClient.ts"
 import { apiVersions } from "../../../../src/kafka/wire/messages/apiVersions.ts"
 import { describeCluster } from "../../../../src/kafka/wire/messages/describeCluster.ts"
@@ -83,12 +84,12 @@ describe("bootstrapping", () => {
     Effect.scoped(Effect.gen(function*() {
       const names = new Set<string>()
       const brokers = () => [{ id: 1, port: frozen.port }, { id: 2, port: alive.port }]
-      const frozen = yield* fakeBroker((
-        request
-      ) => (request.key === metadata.key ? scripted({ brokers })(request) : undefined))
+      // The test ends the setup time of the frozen broker's connection. A short real one could also end the other broker's.
+      const [setupMs, timers] = [23_456, vi.spyOn(globalThis, "setTimeout")]
+      const frozen = yield* fakeBroker(() => void timers.mock.calls.findLast(([, ms]) => ms === setupMs)?.[0]())
       const alive = yield* fakeBroker(scripted({ brokers, other: (request) => described(request, 0, "alive") }))
       const client = yield* clientOf([alive], {
-        "socket.connection.setup.timeout.ms": 50,
+        "socket.connection.setup.timeout.ms": setupMs,
         "request.timeout.ms": 30_000
       })
       yield* client.brokers
