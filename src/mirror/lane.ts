@@ -86,12 +86,12 @@ const mirrorRound = Effect.fnUntraced(function*<E>(lane: Lane<E>) {
   return true
 })
 
-const begin = Effect.fnUntraced(function*<E>({ options, sendCost }: LaneContext<E>) {
+const begin = Effect.fnUntraced(function*<E>({ options }: LaneContext<E>) {
   const { binding, events, limits, onTopicMissing } = options
   const budget = limits?.budget
   if (budget !== undefined) yield* budget.awaitCapacity
   const bound: BoundTransaction = yield* binding.begin
-  return new LaneTransaction(observeWrites(bound, { budget, sendCost, events }), {
+  return new LaneTransaction(observeWrites(bound, { budget, events }), {
     isExactlyOnce: binding.guarantee === "exactly-once",
     onTopicMissing,
     startedAtMs: yield* nowMs

@@ -10,7 +10,6 @@ import { type CallScheduler, INLINE_RUNNER, type TransformRunner } from "./callS
 import type { LaneEvents } from "./laneEvents.ts"
 import type { LaneTransaction, MapRecordBuilder } from "./laneTransaction.ts"
 import { LaneQueue } from "./queue.ts"
-import { SendCost } from "./sendCost.ts"
 import type { Skips } from "./skips.ts"
 import { type TransactionLimits, TransactionSizer } from "./transactionSizer.ts"
 
@@ -75,7 +74,6 @@ export interface LaneContext<E> {
   readonly transforms: TransformRunner
   readonly queue: LaneQueue
   readonly sizer: TransactionSizer
-  readonly sendCost: SendCost
   /**
    * The size limit for merged batches, by source topic. A target with a low max.message.bytes can reject a merged batch whose
    * parts it would accept. The limit is learned from rejections, because reading the config needs another ACL.
@@ -97,7 +95,6 @@ export const makeContext = <E>(options: LaneOptions<E>): Effect.Effect<LaneConte
     transforms,
     queue: new LaneQueue({ ...options, transforms, budget: options.limits?.budget, scope }),
     sizer: new TransactionSizer(options.limits ?? null),
-    sendCost: new SendCost(),
     mergeLimits: new Map(),
     acknowledging,
     scope,

@@ -9,7 +9,6 @@ import type { CopyUnit, Output } from "./copy/copyUnit.ts"
 import type { Delivery, OffsetAck } from "./sources/delivery.ts"
 import type { LaneEvents } from "./laneEvents.ts"
 import type { Attempt } from "./queue.ts"
-import type { SendCost } from "./sendCost.ts"
 import type { TransactionBudget } from "./transactionBudget.ts"
 
 /** An output batch that the target has acknowledged. */
@@ -68,7 +67,6 @@ export const groupByDelivery = (
 
 export interface WriteObservers {
   readonly budget?: TransactionBudget | undefined
-  readonly sendCost?: SendCost
   readonly events?: Pick<LaneEvents, "writeStarted">
 }
 
@@ -78,7 +76,7 @@ export interface WriteObservers {
  */
 export const observeWrites = <T extends BoundTransaction>(
   transaction: T,
-  { budget, events, sendCost }: WriteObservers
+  { budget, events }: WriteObservers
 ): T => {
   const total = { bytes: 0, tookMs: 0 }
   const observe = <A, E>(batches: ReadonlyArray<Outgoing>, write: Effect.Effect<A, E>): Effect.Effect<A, E> =>
@@ -88,11 +86,7 @@ export const observeWrites = <T extends BoundTransaction>(
       total.bytes += bytes
       budget?.charge(bytes, startMs)
       const onEnd = events?.writeStarted(clock.currentTimeMillisUnsafe())
-      const record = Effect.sync(() => {
-        const endMs = monotonicMs(clock)
-        total.tookMs += endMs - startMs
-        sendCost?.record(batches, endMs - startMs, endMs)
-      })
+      const record = Effect.sync(() => total.tookMs += monotonicMs(clock) - startMs)
       return Effect.ensuring(Effect.tap(write, record), Effect.sync(() => onEnd?.()))
     })
   const { commit, finish, produce } = transaction

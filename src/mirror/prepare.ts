@@ -152,16 +152,8 @@ const copyWith = Effect.fnUntraced(
     if (!resolved.ok) return Result.fail({ reason: resolved.reason, isUnreadable: false })
     const skipped = findSkipped(lane, delivery)
     const mergeBytes = lane.mergeLimits.get(delivery.topic) ?? MAX_MERGED_BYTES
-    const batchMs = lane.sendCost.batchMs(yield* nowMs)
     const copy = (chain: TransformChain | null) => {
-      const rules = {
-        ...resolved.rules,
-        chain,
-        ordered: queue.isOrdered,
-        maxFailures: MAX_FAILURES,
-        mergeBytes,
-        batchMs
-      }
+      const rules = { ...resolved.rules, chain, ordered: queue.isOrdered, maxFailures: MAX_FAILURES, mergeBytes }
       if (skipped.length === 0) return tryReading(() => copyPart(delivery, rules))
       transforms.forget(delivery, skipped)
       return tryReading(() => copyAround(delivery, skipped, (part) => copyPart(part, rules)))

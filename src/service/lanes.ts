@@ -1,6 +1,8 @@
 /** Gives each of a flow's lanes its group member, its binding and its reporting, and runs them. */
 import { Effect } from "effect"
 import { compressionOf, rereadSecrets, sourceSettings, targetSettings } from "../config/clients.ts"
+import { parseProducerSettings } from "../txn/producer/producerSettings.ts"
+import { MAX_IN_FLIGHT_PER_PARTITION } from "../txn/producer/sequences.ts"
 import type { Binding } from "../txn/binding.ts"
 import { withGenerationCheck } from "../txn/ledger/generations.ts"
 import { LogOnChange } from "../util/logOnChange.ts"
@@ -74,6 +76,9 @@ export const runLanes = Effect.fnUntraced(
       : new RateLimit(flow.maxBytesPerSecond, flow.tasksMax, yield* makeLimitReporter({ state, metrics }))
     const turns = rateLimit === undefined ? null : new TopicTurns(rateLimit)
     const limits = yield* makeTransactionLimits(flow, targetSettings(config, flow), clusters.target, rateLimit)
+    const { maxInFlight } = yield* parseProducerSettings(targetSettings(config, flow))
+    // With few requests in flight, each batch of a partition costs a large part of a round trip.
+    const hasManyInFlight = maxInFlight > MAX_IN_FLIGHT_PER_PARTITION
     const assignments = makeAssignments(metrics.partitionCount)
     const compression = compressionOf(config, flow)
     const skips = makeSkips(follower, config.path, flow.name)
@@ -115,7 +120,9 @@ export const runLanes = Effect.fnUntraced(
           const steps = needsProvenance(config, flow, clusters, topic)
             ? withProvenance(chain, clusters, topic, identifyTopics(topic, topicId, resolved.target))
             : chain
-          return { ok: true, rules: { targetTopic: nameBeforeRouting(resolved), chain: steps, compression } } as const
+          const isBatchCheap = hasManyInFlight && topics.targets.isUnreplicated(resolved.target)
+          const rules = { targetTopic: nameBeforeRouting(resolved), chain: steps, compression, isBatchCheap }
+          return { ok: true, rules } as const
         }
       )
     }

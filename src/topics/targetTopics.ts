@@ -1,4 +1,4 @@
-/** Caches the ids and partition counts of target topics, and creates or grows a topic on demand, one fiber at a time. */
+/** Caches the metadata of target topics, and creates or grows a topic on demand, one fiber at a time. */
 import { Effect, Semaphore } from "effect"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
@@ -10,6 +10,13 @@ export type TargetTopics = ReturnType<typeof makeTargetTopics>
 export const makeTargetTopics = (target: Cluster, replicationFactor: number, hooks: CreationHooks | null = null) => {
   const counts = new Map<string, number>()
   const ids = new Map<string, string>()
+  const unreplicated = new Set<string>()
+  const learn = ({ id, name, partitions }: TopicMetadata): void => {
+    counts.set(name, Math.max(partitions.length, counts.get(name) ?? 0))
+    ids.set(name, id)
+    if (partitions.every(({ replicas }) => replicas.length === 1)) unreplicated.add(name)
+    else unreplicated.delete(name)
+  }
   const lock = Semaphore.makeUnsafe(1)
   const create = (topic: string, partitions: number) =>
     lock.withPermit(Effect.gen(function*() {
@@ -17,9 +24,12 @@ export const makeTargetTopics = (target: Cluster, replicationFactor: number, hoo
       const errors = yield* ensureTopics(target, [{ name: topic, partitions }], replicationFactor, hooks)
       const error = errors.get(topic)
       if (error !== undefined) return error
-      const found = yield* findTopics(target, [topic])
-      counts.set(topic, found.get(topic)?.partitions.length ?? partitions)
-      ids.set(topic, found.get(topic)?.id ?? "")
+      const found = (yield* findTopics(target, [topic])).get(topic)
+      if (found !== undefined) learn(found)
+      else {
+        counts.set(topic, partitions)
+        ids.delete(topic)
+      }
       return null
     }))
   return {
@@ -32,15 +42,15 @@ export const makeTargetTopics = (target: Cluster, replicationFactor: number, hoo
     known: counts as ReadonlyMap<string, number>,
     /** The topic's id as last seen; empty when it is not known. */
     idOf: (topic: string): string => ids.get(topic) ?? "",
+    /** True if each of the topic's partitions had one replica when it was last seen. */
+    isUnreplicated: (topic: string): boolean => unreplicated.has(topic),
     /** Records a topic that a refresh has seen. */
-    learn: ({ id, name, partitions }: TopicMetadata): void => {
-      counts.set(name, Math.max(partitions.length, counts.get(name) ?? 0))
-      ids.set(name, id)
-    },
+    learn,
     /** Drops a topic that the target has reported as unknown. */
     forget: (topic: string): void => {
       counts.delete(topic)
       ids.delete(topic)
+      unreplicated.delete(topic)
     }
   }
 }

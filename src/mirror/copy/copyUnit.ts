@@ -127,6 +127,6 @@ export interface CopyRules {
   readonly maxFailures?: number
   /** The maximum size of a merged batch, in bytes. 0 disables merging. Default: `MAX_MERGED_BYTES`. */
   readonly mergeBytes?: number
-  /** The milliseconds that sending one batch takes. The higher, the larger the batches that are merged. Default: unbounded. */
-  readonly batchMs?: number
+  /** True if the target takes a batch at little cost, so that only tiny ones are worth merging. */
+  readonly isBatchCheap?: boolean
 }

@@ -17,25 +17,24 @@ import { ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
 /** A batch of at least this stored size is always sent on its own. The Java producer's default batch.size is 16 KB. */
 const LARGE_BYTES: Readonly<Record<Codec, number>> = {
   none: 64 * 1024,
-  lz4: 24 * 1024,
-  snappy: 24 * 1024,
+  lz4: 48 * 1024,
+  snappy: 48 * 1024,
   zstd: 24 * 1024,
   gzip: 8 * 1024
 }
 /**
- * The decompressed bytes that are worth merging to save one millisecond of sending. This is a quarter of what the
- * codecs process in that time, because merging also costs CPU time and memory, and waiting does not.
+ * The decompressed size below which merging a batch takes less CPU time than it saves. A broker handles one request of a
+ * connection at a time, and each waits for a round of follower fetches. That costs the brokers about a millisecond for each batch,
+ * and about a seventh of that without followers.
  */
-const MERGED_BYTES_PER_MS: Readonly<Record<Codec, number>> = {
-  none: Infinity,
-  lz4: 60_000,
-  snappy: 60_000,
-  zstd: 50_000,
-  gzip: 10_000
+const SMALL_BYTES: Readonly<Record<"replicated" | "cheap", Readonly<Record<Codec, number>>>> = {
+  replicated: { none: Infinity, lz4: 128_000, snappy: 128_000, zstd: 96_000, gzip: 24_000 },
+  cheap: { none: Infinity, lz4: 9_000, snappy: 9_000, zstd: 7_500, gzip: 1_500 }
 }
 /** A batch below this stored size counts as small, regardless of its decompressed size. */
 const TINY_BYTES = 2 * 1024
-const MAX_EXPANSION = LARGE_BYTES.none / TINY_BYTES
+/** At this compression ratio, only a tiny batch is small. */
+const MAX_EXPANSION = 64
 /** One batch is decompressed to measure the compression ratio only if the result applies to at least this many batches. */
 const MIN_CANDIDATES = 4
 const TYPICAL_EXPANSION = 2.5
@@ -57,18 +56,17 @@ const measureExpansion = ({ codec, recordBytes, sizeInBytes }: BatchView): numbe
 /**
  * Returns a test for small batches of one partition. The cost of merging depends on the decompressed size, which the batch header
  * does not contain, so one batch is sampled to estimate it for all. Corrupt bytes never make this throw.
- * `batchMs` is the time that sending one batch takes.
  */
 const makeSmallBatchTest = (
   batches: ReadonlyArray<DeliveredBatch>,
-  batchMs: number
+  smallBytes: Readonly<Record<Codec, number>>
 ): (view: BatchView) => boolean => {
   const candidates = batches.filter(({ view }) => needsSample(view))
   const sample = candidates.length < MIN_CANDIDATES ? undefined : candidates[candidates.length >> 1]
   const expansion = sample === undefined ? TYPICAL_EXPANSION : measureExpansion(sample.view)
   return (view) =>
     needsSample(view)
-      ? view.sizeInBytes * expansion < Math.min(LARGE_BYTES.none, batchMs * MERGED_BYTES_PER_MS[view.codec])
+      ? view.sizeInBytes * expansion < smallBytes[view.codec]
       : view.sizeInBytes < LARGE_BYTES[view.codec]
 }
 
@@ -159,12 +157,15 @@ pinHiddenClass(new Groups(0, () => false))
 /** Groups all offsets of the delivery's ranges. */
 export const planBatches = (
   delivery: Delivery,
-  { batchMs = Infinity, chain, compression = "none", mergeBytes = MAX_MERGED_BYTES }: CopyRules
+  { chain, compression = "none", isBatchCheap = false, mergeBytes = MAX_MERGED_BYTES }: CopyRules
 ): ReadonlyArray<BatchGroup> => {
   const decodes = chain !== null
   const groups = new Groups(
     mergeBytes,
-    makeSmallBatchTest(decodes || mergeBytes === 0 ? [] : delivery.batches, batchMs)
+    makeSmallBatchTest(
+      decodes || mergeBytes === 0 ? [] : delivery.batches,
+      SMALL_BYTES[isBatchCheap ? "cheap" : "replicated"]
+    )
   )
   // Adjacent ranges are merged, because one batch may be acquired as several ranges with different delivery counts.
   const ranges = rangeSet(delivery.ranges)

@@ -224,7 +224,7 @@ describe("consecutive small batches", () => {
         return { batches, outputs: units.flatMap(({ outputs }) => outputs.map(({ bytes }) => bytes)) }
       }
       assert.lengthOf((await outputsOf(16_000)).outputs, 1)
-      for (const decompressed of [100_000, 500_000]) {
+      for (const decompressed of [150_000, 500_000]) {
         const { batches, outputs } = await outputsOf(decompressed)
         assert.deepStrictEqual(outputs, batches)
       }
