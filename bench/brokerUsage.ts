@@ -20,15 +20,18 @@ export interface BrokerSample {
   readonly segments: ReadonlyMap<string, Segment>
 }
 
-export const sampleBrokers = ({ folder, pids }: LocalCluster): BrokerSample => {
+export const sumCpuSeconds = (clusters: ReadonlyArray<LocalCluster>): number =>
+  clusters.flatMap(({ pids }) => pids).reduce((sum, pid) => sum + cpuSeconds(pid), 0)
+
+export const sampleBrokers = (cluster: LocalCluster): BrokerSample => {
   const segments = new Map<string, Segment>()
-  for (const { name, parentPath } of readdirSync(folder, { recursive: true, withFileTypes: true })) {
+  for (const { name, parentPath } of readdirSync(cluster.folder, { recursive: true, withFileTypes: true })) {
     const topic = /^(.+)-\d+$/.exec(basename(parentPath))?.[1]
     if (topic === undefined || !/^\d+\.log$/.test(name)) continue
     const path = join(parentPath, name)
     segments.set(path, { topic, bytes: statSync(path, { throwIfNoEntry: false })?.size ?? 0 })
   }
-  return { cpuSeconds: pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0), segments }
+  return { cpuSeconds: sumCpuSeconds([cluster]), segments }
 }
 
 /** Compares segment by segment, so that a segment that was deleted or compacted meanwhile hides no writes. */

@@ -3,6 +3,8 @@
 export interface Throughput {
   readonly mbPerSecond: number
   readonly cpuSecondsPerGb: number
+  /** Of both clusters. Absent if the benchmark did not start the brokers. */
+  readonly brokerSecondsPerGb?: number
   /** The length of the measuring window. */
   readonly seconds: number
   readonly peakMb: number
@@ -33,6 +35,7 @@ export type Figures = Throughput | Latency
 export interface Sample {
   readonly atMs: number
   readonly cpuSeconds: number
+  readonly brokerSeconds?: number
   /** The sum of the target's end offsets. It includes transaction markers, which are spread evenly over a run. */
   readonly offsets: number
 }
@@ -50,9 +53,11 @@ export const computeThroughput = (samples: ReadonlyArray<Sample>, bytes: number)
   }
   const copied = bytes * (last.offsets - first.offsets) / total
   const seconds = (last.atMs - first.atMs) / 1000
+  const brokerSeconds = (last.brokerSeconds ?? Number.NaN) - (first.brokerSeconds ?? Number.NaN)
   return {
     mbPerSecond: copied / 1e6 / seconds,
     cpuSecondsPerGb: (last.cpuSeconds - first.cpuSeconds) / (copied / 1e9),
+    ...!Number.isNaN(brokerSeconds) && { brokerSecondsPerGb: brokerSeconds / (copied / 1e9) },
     seconds
   }
 }

@@ -43,15 +43,8 @@ const makeContenders = (session: Session, { baseline, flow, profileFolder }: Opt
 }
 
 const makeRun = (session: Session, shape: Shape, { program }: Contender, sourcePrefix: string): Run => {
-  const clusters = shape.far === undefined ? session : session.withFar(shape.far)
-  const [source, target] = [clusters.source.bootstrap, clusters.target.bootstrap]
-  return { session, program, job: { ...shape, name: session.uniqueName(), source, target, sourcePrefix } }
-}
-
-const withTarget = async (session: Session, shape: Shape, use: (session: Session) => Promise<void>): Promise<void> => {
-  if (shape.isReplicated !== true) return await use(session)
-  const target = await session.startReplicatedTarget()
-  await use({ ...session, target }).finally(() => target.stop())
+  const route = shape.far === undefined ? session.route : session.withFar(shape.far)
+  return { session, program, job: { ...shape, ...route, name: session.uniqueName(), sourcePrefix } }
 }
 
 export const measureShapes = async (session: Session, options: Options, reporter: Reporter): Promise<void> => {
@@ -79,9 +72,8 @@ export const measureShapes = async (session: Session, options: Options, reporter
   }
 
   const warmed = new Set<Column>()
-  const warmUpFor = async ({ column }: Contender, run: () => Run, shape: Shape, load: Backlog) => {
-    // A replicated target has new brokers.
-    const isFirst = !warmed.has(column) || shape.isReplicated === true
+  const warmUpFor = async ({ column }: Contender, run: () => Run, load: Backlog) => {
+    const isFirst = !warmed.has(column)
     let remainingMs = (isFirst ? WARM_UP_MS.first : WARM_UP_MS.later) * options.warmUpFactor
     warmed.add(column)
     if (remainingMs > 0) reporter.progress(`warming up with ${column}`)
@@ -98,7 +90,7 @@ export const measureShapes = async (session: Session, options: Options, reporter
       ? { sent: [], sourcePrefix: "" }
       : backlogs.get(workload.name) ?? await writeBacklog(workload, load)
     if (load.kind === "backlog") {
-      for (const one of contenders) await warmUpFor(one, () => makeRun(clusters, shape, one, sourcePrefix), shape, load)
+      for (const one of contenders) await warmUpFor(one, () => makeRun(clusters, shape, one, sourcePrefix), load)
     } else if (options.warmUpFactor > 0) {
       // Small requests take other paths than a backlog does, and compiling those would count as the brokers' CPU time.
       for (const one of contenders.difference(warmedForSteady)) {
@@ -131,9 +123,23 @@ export const measureShapes = async (session: Session, options: Options, reporter
     await attempt(`deleting ${workload.name}`, () => deleteNamed(session.source, [written.sourcePrefix]))
   }
 
-  for (const [n, shape] of shapes.entries()) {
-    if (isOverdue()) return reporter.progress(`out of time before ${shape.name}`)
-    await attempt(shape.name, () => withTarget(session, shape, (clusters) => measureShape(shape, clusters)))
-    await cleanUpAfter(shape, shapes.slice(n + 1))
+  const measureOn = async (clusters: Session, some: ReadonlyArray<Shape>): Promise<void> => {
+    // This target's brokers are cold.
+    warmed.clear()
+    warmedForSteady.clear()
+    for (const shape of some) {
+      if (isOverdue()) return reporter.progress(`out of time before ${shape.name}`)
+      await attempt(shape.name, () => measureShape(shape, clusters))
+      await cleanUpAfter(shape, shapes.slice(shapes.indexOf(shape) + 1))
+    }
   }
+
+  const replicated = shapes.filter(({ isReplicated }) => isReplicated === true)
+  if (replicated.length > 0) {
+    await attempt("the replicated target", async () => {
+      const clusters = await session.withReplicatedTarget()
+      await measureOn(clusters, replicated).finally(clusters.close)
+    })
+  }
+  await measureOn(session, shapes.filter((shape) => !replicated.includes(shape)))
 }

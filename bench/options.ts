@@ -13,7 +13,7 @@ export const HELP = `npm run bench -- [OPTIONS]
                       default: ${namesOf(DEFAULT_SHAPES).join(", ")}
                       others: ${namesOf(SHAPES.filter(({ optional }) => optional)).join(", ")}
   --peers NAMES       mirrors to run (default: ${PEERS.join(",")})
-  --rounds N          runs per mirror and shape; the table has their median (default: 1 to 5, by shape)
+  --rounds N          runs per mirror and shape; the table has their median (default: 1 or 3, by shape)
   --minutes N         starts no further run after this time (default: no limit)
   --size FACTOR       scales the backlogs, the duration of steady load and the warm-up (default: 1)
   --no-warm-up        skips the runs that warm up the brokers and the mirrors
@@ -21,7 +21,7 @@ export const HELP = `npm run bench -- [OPTIONS]
   --set KEY=VALUE     sets a flow key for onceover; may be repeated
   --profile FOLDER    writes a V8 CPU profile of each onceover process; select one shape with it
   --source HOST:PORT --target HOST:PORT
-                      uses running brokers instead of starting two, which rules out the far shapes
+                      uses running brokers instead of starting two, which rules out the replicated and the far shapes
   --from FILE         reads the results of an earlier run instead of measuring
   --publish           writes the results into docs/reference/performance.md, and redraws the README's chart
 `

@@ -14,28 +14,34 @@ export const formatFigures = (rounds: ReadonlyArray<Figures>): string => {
     const range = values.length === 1 ? "" : ` (${round(Math.min(...values))}–${round(Math.max(...values))})`
     return `${round(median(values))} ${unit}${range}`
   }
+  /** The mirror's CPU time, and its sum with the brokers' if that was measured. */
+  const withBrokers = (times: ReadonlyArray<readonly [number, number | undefined]>, format: (n: number) => string) => {
+    const sums = times.flatMap(([own, brokers]) => brokers === undefined ? [] : [own + brokers])
+    const own = format(median(times.map(([own]) => own)))
+    return sums.length === 0 ? [own] : [own, `${format(median(sums))} with brokers`]
+  }
   const steady = rounds.filter((one) => "medianMs" in one)
   const backlog = rounds.filter((one) => "mbPerSecond" in one)
   const figures = steady.length > 0
     ? [
       withRange(steady.map(({ medianMs }) => medianMs), "ms"),
       `p99 ${round(median(steady.map(({ p99Ms }) => p99Ms)))} ms`,
-      `${median(steady.map(({ cores }) => cores)).toFixed(2)} cores`
+      ...withBrokers(steady.map(({ brokers, cores }) => [cores, brokers?.cores]), (n) => `${n.toFixed(2)} cores`)
     ]
     : [
       withRange(backlog.map(({ mbPerSecond }) => mbPerSecond), "MB/s"),
-      `${round(median(backlog.map(({ cpuSecondsPerGb }) => cpuSecondsPerGb)))} s/GB`
+      ...withBrokers(backlog.map((one) => [one.cpuSecondsPerGb, one.brokerSecondsPerGb]), (n) => `${round(n)} s/GB`)
     ]
   return [...figures, `${round(Math.max(...rounds.map(({ peakMb }) => peakMb)))} MB`].join(", ")
 }
 
-/** The medians of what a steady load cost the brokers. */
+/** The medians of what the brokers stored under a steady load. */
 export const formatBrokerCost = (rounds: ReadonlyArray<Figures>): string => {
   const costs = rounds.flatMap((one) => "brokers" in one ? [one.brokers] : [])
   if (costs.length === 0) return "-"
   const of = (figure: keyof BrokerCost): number => median(costs.map((cost) => cost[figure]))
   const bytes = `${round(of("targetBytes"))} + ${round(of("internalBytes"))} bytes`
-  return `${of("cores").toFixed(2)} cores, ${of("markers").toFixed(2)} markers, ${bytes}`
+  return `${of("markers").toFixed(2)} markers, ${bytes}`
 }
 
 export const TITLES: Readonly<Record<Peer, string>> = {

@@ -1,6 +1,7 @@
 /** One run: create the target topics, start a mirror, measure it, verify the target, and delete what the run created. */
 import { join } from "node:path"
 import { setTimeout as delay } from "node:timers/promises"
+import { sumCpuSeconds } from "./brokerUsage.ts"
 import { assertSameRecords, type Digest } from "./digest.ts"
 import { computeThroughput, type Latency, type Sample, type Throughput } from "./figures.ts"
 import type { ProbeRequest } from "./latencyProbe.ts"
@@ -58,7 +59,8 @@ const sampleBacklog = ({ job, program, session }: Run, mirror: Mirror, records: 
         firstWrite = Math.min(firstWrite, atMs)
         lastWrite = atMs
       }
-      samples.push({ atMs, offsets, cpuSeconds: cpuSeconds(mirror.pid) })
+      const brokers = session.localClusters.length > 0 && { brokerSeconds: sumCpuSeconds(session.localClusters) }
+      samples.push({ atMs, offsets, cpuSeconds: cpuSeconds(mirror.pid), ...brokers })
       if (offsets >= records && atMs - lastWrite > QUIET_MS && await sumOffsets(true) === offsets) break
       if (atMs - lastWrite > STALL_MS) {
         throw new Error(`stalled at ${offsets} of ${records} records: ${mirror.output()}`)

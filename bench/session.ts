@@ -4,7 +4,8 @@ import { randomBytes } from "node:crypto"
 import { rmSync } from "node:fs"
 import { join } from "node:path"
 import { jdkCommand } from "../test/kit/broker.ts"
-import { type ClusterOptions, startCluster, startClusters } from "../test/kit/kafka.ts"
+import { makeAuthority } from "../test/kit/certificates.ts"
+import { type ClusterOptions, type KafkaCluster, startCluster, startClusters } from "../test/kit/kafka.ts"
 import type { Bootstrap } from "../test/kit/loader.ts"
 import { makeWorkFolder } from "../test/kit/paths.ts"
 import { portLock, releasePorts, takePorts } from "../test/kit/ports.ts"
@@ -26,15 +27,28 @@ export interface Child {
   readonly stop: (signal: NodeJS.Signals) => Promise<void>
 }
 
+/** The bootstrap servers for a mirror. The benchmark's own clients always connect directly, without TLS. */
+export interface Route {
+  readonly source: string
+  readonly target: string
+  /** The client settings for both clusters, if they need any. */
+  readonly security?: Readonly<Record<string, string>>
+}
+
 export interface Session {
   readonly source: Bootstrap
   readonly target: Bootstrap
   /** The source and the target, if the session started them. */
   readonly localClusters: ReadonlyArray<LocalCluster>
-  /** The addresses for a mirror that reaches one of the clusters over a long link. */
-  readonly withFar: (far: "source" | "target") => Pick<Session, "source" | "target">
-  /** Starts a target of three brokers, whose topics have three replicas and `min.insync.replicas=2`. */
-  readonly startReplicatedTarget: () => Promise<Bootstrap & { readonly stop: () => Promise<void> }>
+  /** How a mirror reaches the clusters. */
+  readonly route: Route
+  /** The route for a mirror that reaches one of the clusters over a long link. */
+  readonly withFar: (far: "source" | "target") => Route
+  /**
+   * Starts a target of three brokers, whose topics have three replicas and `min.insync.replicas=2`. Returns this session with
+   * that target, and with TLS between the mirror and both clusters. Closing it stops only that target.
+   */
+  readonly withReplicatedTarget: () => Promise<Session>
   readonly folder: string
   /** A name for topics and groups that no other session uses. */
   readonly uniqueName: () => string
@@ -45,7 +59,19 @@ export interface Session {
 
 /** This listener advertises the port of longLink.ts, so that its clients keep using the link after they bootstrap. */
 const FAR_LISTENER = "FAR"
+const TLS_LISTENER = { name: "TLS", protocol: "SSL" } as const
 const SIDES = ["source", "target"] as const
+
+const makeTlsSettings = (folder: string) => {
+  const { caFile, issue } = makeAuthority(folder, "authority")
+  const { file } = issue({ name: "broker", subjectAltName: "IP:127.0.0.1" })
+  return {
+    broker: { "ssl.keystore.type": "PEM", "ssl.keystore.location": file },
+    client: { "security.protocol": "SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": caFile }
+  }
+}
+
+const toLocalCluster = ({ logDir, pids }: KafkaCluster): LocalCluster => ({ folder: logDir, pids: pids?.() ?? [] })
 
 /** The test kit's brokers are set up to start quickly. This restores the JVM's and Kafka's defaults that matter under load. */
 const brokerOptions = (name: string, properties: ClusterOptions["properties"]): ClusterOptions => ({
@@ -103,14 +129,15 @@ export const openSession = async (
   roundTripMs = ROUND_TRIP_MS
 ): Promise<Session> => {
   const linkPorts = await takePorts(existing === undefined ? 2 : 0)
+  const folder = makeWorkFolder("bench")
+  const reaper = startReaper([folder, ...linkPorts.map(portLock)])
+  const tls = makeTlsSettings(folder)
   const started = await startClusters(linkPorts.map((port, n) => ({
-    ...brokerOptions(SIDES[n] ?? "", properties),
-    listeners: [{ name: FAR_LISTENER, protocol: "PLAINTEXT", advertised: [port] }]
+    ...brokerOptions(SIDES[n] ?? "", { ...tls.broker, ...properties }),
+    listeners: [{ name: FAR_LISTENER, protocol: "PLAINTEXT", advertised: [port] }, TLS_LISTENER]
   })))
   const [source, target] = existing ?? started
   if (source === undefined || target === undefined) throw new Error("the benchmark needs a source and a target")
-  const folder = makeWorkFolder("bench")
-  const reaper = startReaper([folder, ...linkPorts.map(portLock)])
   const sessionName = `bench${randomBytes(3).toString("hex")}`
   const children = new Set<Child>()
   const watch = () =>
@@ -128,16 +155,31 @@ export const openSession = async (
   await spawnChild(process.execPath, [join(import.meta.dirname, "longLink.ts"), JSON.stringify(link)])
     .nextLine("listening")
   const logging = `-Dlog4j2.configurationFile=${join(import.meta.dirname, "log4j2.properties")}`
-  return {
+  const route = { source: source.bootstrap, target: target.bootstrap }
+  const session: Session = {
     source,
     target,
-    localClusters: started.map(({ logDir, pids }) => ({ folder: logDir, pids: pids?.() ?? [] })),
+    localClusters: started.map(toLocalCluster),
+    route,
     withFar: (far) => {
       const port = linkPorts[SIDES.indexOf(far)]
       if (port === undefined) throw new Error(`a far ${far} needs the benchmark's own brokers`)
-      return { source, target, [far]: { bootstrap: `127.0.0.1:${port}` } }
+      return { ...route, [far]: `127.0.0.1:${port}` }
     },
-    startReplicatedTarget: () => startCluster({ ...brokerOptions("replicas", properties), brokers: 3 }),
+    withReplicatedTarget: async () => {
+      const [ownSource] = started
+      if (ownSource === undefined) throw new Error("a replicated target needs the benchmark's own brokers")
+      const options = brokerOptions("replicas", { ...tls.broker, ...properties })
+      const replicated = await startCluster({ ...options, brokers: 3, listeners: [TLS_LISTENER] })
+      const addressOf = ({ listeners }: KafkaCluster): string => listeners[TLS_LISTENER.name] ?? ""
+      return {
+        ...session,
+        target: replicated,
+        localClusters: [ownSource, replicated].map(toLocalCluster),
+        route: { source: addressOf(ownSource), target: addressOf(replicated), security: tls.client },
+        close: replicated.stop
+      }
+    },
     folder,
     uniqueName: () => `${sessionName}${randomBytes(3).toString("hex")}`,
     spawn: spawnChild,
@@ -151,4 +193,5 @@ export const openSession = async (
       reaper.end()
     }
   }
+  return session
 }

@@ -27,6 +27,8 @@ export interface Steady {
   readonly kind: "steady"
   readonly recordsPerSecond: number
   readonly seconds: number
+  /** The cost matters more than the latency, so MirrorMaker 2 is tuned as for a backlog. */
+  readonly isHeavy?: boolean
 }
 
 /** onceover with the ledger in either group mode or with `offsets: equal`, and MirrorMaker 2 with either guarantee. */
@@ -55,7 +57,7 @@ export interface Shape {
   readonly variant: Variant
   /** The cluster that the mirror reaches over a link with `ROUND_TRIP_MS`. */
   readonly far?: "source" | "target"
-  /** The target has three brokers, three replicas and `min.insync.replicas=2`. */
+  /** The target has three brokers, three replicas and `min.insync.replicas=2`, and the mirror uses TLS to both clusters. */
   readonly isReplicated?: boolean
   readonly peers: ReadonlyArray<Peer>
   readonly rounds: number
@@ -67,7 +69,8 @@ const OTHER_CODECS: ReadonlyArray<Codec> = ["none", "snappy", "zstd", "gzip"]
 const DEFAULT_BATCH_SIZE = 16_384
 const THREE_RECORDS = 1_720
 const LEDGER_PEERS: ReadonlyArray<Peer> = ["share", "consumer"]
-const HEADLINE = { rounds: 5 }
+const REPLICATED = { isReplicated: true }
+const HEADLINE: Partial<Shape> = { ...REPLICATED, peers: [...LEDGER_PEERS, "mm2", "mm2-eos"], rounds: 3 }
 
 const backlog = (name: string, codec: Codec, partitions: number, load: Partial<Backlog> = {}): Workload => ({
   name,
@@ -100,44 +103,38 @@ const steady: Workload = {
   partitions: 120,
   load: { kind: "steady", recordsPerSecond: 1_000, seconds: 10 }
 }
+const heavy: Workload = {
+  ...steady,
+  name: "heavy",
+  partitions: 24,
+  load: { kind: "steady", recordsPerSecond: 10_000, seconds: 10, isHeavy: true }
+}
 
 const away = (cluster: string): string => `${cluster} ${ROUND_TRIP_MS} ms away`
 
-/** In the order in which they run, most important first. */
+/** In the order in which they run: the replicated ones first, and then the most important. */
 export const SHAPES: ReadonlyArray<Shape> = [
-  shape("16k-lz4", "backlog", usual, { ...HEADLINE, peers: PEERS }),
-  shape("replicas", "backlog, three replicas", usual, {
-    ...HEADLINE,
-    peers: ["share", "mm2", "mm2-eos"],
-    isReplicated: true
-  }),
-  shape("3rec-lz4", "backlog, 3 records per batch", tinyBatches("lz4"), {
-    ...HEADLINE,
-    peers: ["share", "mm2", "mm2-eos"]
-  }),
+  shape("replicas", "backlog", usual, HEADLINE),
+  shape("replicas-3rec", "backlog, 3 records per batch", tinyBatches("lz4"), HEADLINE),
+  shape("steady-heavy", "steady load of 5 MB/s", heavy, HEADLINE),
   shape("steady", "steady load", steady, { ...HEADLINE, peers: PEERS }),
+  shape("steady-25-ms", "steady load, `transaction.max.latency.ms: 25`", steady, {
+    ...REPLICATED,
+    variant: "25-ms",
+    peers: LEDGER_PEERS
+  }),
+  shape("16k-lz4", "backlog, one replica", usual, { peers: PEERS, rounds: 3 }),
   ...(["source", "target"] as const).map((far) => shape(`far-${far}`, `backlog, ${away(far)}`, usual, { far })),
   shape("provenance", "backlog, provenance header", usual, { variant: "provenance", peers: LEDGER_PEERS }),
   shape("topics", "backlog, 1,000 topics", { ...backlog("topics", "lz4", 1), topics: 1_000 }),
-  shape("steady-25-ms", "steady load, `transaction.max.latency.ms: 25`", steady, {
-    variant: "25-ms",
-    peers: ["share"],
-    rounds: 3
-  }),
-  shape("steady-1-ms", "steady load, `transaction.max.latency.ms: 1`", steady, {
-    variant: "1-ms",
-    peers: [...LEDGER_PEERS, "mm2-eos"],
-    rounds: 3
-  }),
-  shape("steady-at-least-once", "steady load, at-least-once", steady, { variant: "at-least-once", peers: ["share"] }),
   ...(["source", "target"] as const).map((far) =>
     shape(`steady-far-${far}`, `steady load, ${away(far)}`, steady, { far, peers: ["consumer", "mm2"] })
   ),
   ...[
-    shape("steady-10-ms", "steady load, `transaction.max.latency.ms: 10`", steady, {
-      variant: "10-ms",
-      peers: LEDGER_PEERS
-    }),
+    ...(["1-ms", "10-ms", "at-least-once"] as const).map((variant) =>
+      shape(`steady-${variant}`, `steady load, one replica, ${variant}`, steady, { variant, peers: LEDGER_PEERS })
+    ),
+    shape("3rec-lz4", "backlog, 3 records per batch, one replica", tinyBatches("lz4")),
     shape("one-partition", "backlog, one partition", backlog("one-partition", "lz4", 1, { records: 600_000 })),
     ...OTHER_CODECS.flatMap((codec) => [
       shape(`16k-${codec}`, `backlog, ${codec}`, fullBatches(codec)),

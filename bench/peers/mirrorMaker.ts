@@ -37,8 +37,13 @@ const LONG_LINK_TUNING: Settings = {
   "producer.override.max.request.size": 16_777_216
 }
 
+const withPrefixes = (prefixes: ReadonlyArray<string>, settings: Settings): Settings =>
+  Object.fromEntries(
+    prefixes.flatMap((prefix) => Object.entries(settings).map(([key, value]) => [prefix + key, value]))
+  )
+
 const connectorConfig = (
-  { far, name, source, sourcePrefix, target, workload }: Job,
+  { far, name, security = {}, source, sourcePrefix, target, workload }: Job,
   exactlyOnce: boolean
 ): Settings => ({
   "connector.class": "org.apache.kafka.connect.mirror.MirrorSourceConnector",
@@ -48,6 +53,7 @@ const connectorConfig = (
   "target.cluster.bootstrap.servers": target,
   // Records are written by the worker's producer, which ignores the connector's target cluster.
   "producer.override.bootstrap.servers": target,
+  ...withPrefixes(["source.cluster.", "target.cluster.", "producer.override."], security),
   topics: `${sourcePrefix}[0-9]+`,
   "replication.factor": 1,
   // It does nothing but copy records, which favors it.
@@ -55,15 +61,14 @@ const connectorConfig = (
   "sync.topic.configs.enabled": false,
   "sync.topic.acls.enabled": false,
   "producer.override.compression.type": workload.codec,
-  // Under steady load the defaults are better: the tuning would add its linger to the latency.
-  ...workload.load.kind === "backlog" && throughputTuning(workload),
+  // Under a light load the defaults are better: the tuning would add its linger to the latency.
+  ...(workload.load.kind === "backlog" || workload.load.isHeavy === true) && throughputTuning(workload),
   ...far !== undefined && LONG_LINK_TUNING,
   ...exactlyOnce && {
     "exactly.once.support": "required",
     "source.consumer.isolation.level": "read_committed",
     // The connector's offsets are part of its transactions, so the worker must read them from the same cluster.
-    "consumer.override.bootstrap.servers": target,
-    "admin.override.bootstrap.servers": target
+    ...withPrefixes(["consumer.override.", "admin.override."], { "bootstrap.servers": target, ...security })
   }
 })
 

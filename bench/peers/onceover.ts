@@ -61,11 +61,14 @@ export const runInit = async (
   job: Job
 ): Promise<ConfigFile> => {
   const file = join(session.folder, `${job.name}.yaml`)
+  const clientFile = join(session.folder, `${job.name}.properties`)
+  writeFileSync(clientFile, Object.entries(job.security ?? {}).map(([key, value]) => `${key}=${value}\n`).join(""))
   await promisify(execFile)(join(checkout, "bin/onceover"), [
     "init",
     "--for=migration",
     `--source=${job.source}`,
     `--target=${job.target}`,
+    ...job.security === undefined ? [] : [`--source-config=${clientFile}`, `--target-config=${clientFile}`],
     `--source-alias=${job.name}`,
     "--target-alias=target",
     `--topic=${job.sourcePrefix}0`,

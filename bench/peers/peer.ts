@@ -1,14 +1,11 @@
 /** The interface of a mirror under measurement. */
 import type { ReadRequest } from "../readTarget.ts"
-import type { Child } from "../session.ts"
+import type { Child, Route } from "../session.ts"
 import type { Shape } from "../shapes.ts"
 
-export interface Job extends Pick<Shape, "far" | "variant" | "workload"> {
+export interface Job extends Route, Pick<Shape, "far" | "variant" | "workload"> {
   /** Unique to this run. It is the source's alias, and names the run's groups and internal topics. */
   readonly name: string
-  /** The bootstrap servers for the mirror. The benchmark's own clients always connect directly. */
-  readonly source: string
-  readonly target: string
   /** The source topics are this prefix followed by a number. */
   readonly sourcePrefix: string
 }

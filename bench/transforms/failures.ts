@@ -77,7 +77,7 @@ const runBursts = async (session: Session, options: FailureOptions, setup: FlowS
   const [topic, deadLetters] = [`${name}-0`, `${name}-dead`]
   await createTopic(session.source, topic, { partitions })
   await createTopic(session.target, topic, { partitions, configs: { "max.message.bytes": String(MAX_MESSAGE_BYTES) } })
-  const { source, target } = isFar ? session.withFar("target") : session
+  const route = isFar ? session.withFar("target") : session.route
   const workload: Workload = {
     name,
     codec: "lz4",
@@ -85,7 +85,7 @@ const runBursts = async (session: Session, options: FailureOptions, setup: FlowS
     partitions,
     load: { kind: "backlog", records: 0, batchSize: 0 }
   }
-  const job = { name, source: source.bootstrap, target: target.bootstrap, sourcePrefix: `${name}-`, workload }
+  const job = { name, ...route, sourcePrefix: `${name}-`, workload }
   const { clusters, flows: [written] } = await runInit(session, { ...options, peer: "share" }, {
     ...job,
     variant: "plain"
