@@ -75,7 +75,7 @@ export const NAMED_FAULTS: ReadonlyArray<NamedFault> = [{
   name: "copy-compacted",
   begin: async ({ file, west }) => {
     await alterTopic(west, "orders", { "cleanup.policy": "compact" })
-    return () => runCommand("verify", file, "--topic", "orders")
+    return () => runCommand("verify", file, "--topics", "orders")
   },
   cause: /^the failover check reports copy-changed.*orders/
 }, {
