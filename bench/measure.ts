@@ -32,7 +32,9 @@ interface WrittenBacklog {
  * Unmeasured mirroring, so that the brokers and every mirror have compiled their hot code. A mirror warms up again for each
  * shape, because the codec or the path may be new to it.
  */
-const WARM_UP_MS = { first: 10_000, later: 2_000 }
+const WARM_UP_MS = { first: 10_000, later: 2_000, most: 120_000 }
+/** On a slow machine, the compilers of five JVMs take half of its CPU time for minutes. Above this, the warm-up goes on. */
+const WARM_COMPILER_CORES = 0.2
 
 const makeContenders = (session: Session, { baseline, flow, profileFolder }: Options, peer: Peer): Array<Contender> => {
   if (peer === "mm2" || peer === "mm2-eos") return [{ column: peer, program: mirrorMaker(session, peer === "mm2-eos") }]
@@ -74,11 +76,16 @@ export const measureShapes = async (session: Session, options: Options, reporter
   const warmed = new Set<Column>()
   const warmUpFor = async ({ column }: Contender, run: () => Run, load: Backlog) => {
     const isFirst = !warmed.has(column)
-    let remainingMs = (isFirst ? WARM_UP_MS.first : WARM_UP_MS.later) * options.warmUpFactor
+    const leastMs = (isFirst ? WARM_UP_MS.first : WARM_UP_MS.later) * options.warmUpFactor
+    const mostMs = isFirst ? WARM_UP_MS.most * options.warmUpFactor : leastMs
     warmed.add(column)
-    if (remainingMs > 0) reporter.progress(`warming up with ${column}`)
     await attempt(`warm-up with ${column}`, async () => {
-      while (remainingMs > 0) remainingMs -= Math.max(2_000, await warmUp(run(), load, remainingMs))
+      for (let doneMs = 0, isCold = true; doneMs < (isCold ? mostMs : leastMs);) {
+        const { compilerCores, writingMs } = await warmUp(run(), load, leastMs)
+        reporter.progress(`warmed up with ${column}; the JVMs compiled on ${compilerCores.toFixed(2)} cores`)
+        doneMs += Math.max(2_000, writingMs)
+        isCold = compilerCores > WARM_COMPILER_CORES
+      }
     })
   }
 

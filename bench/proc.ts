@@ -1,5 +1,5 @@
 /** The CPU time and memory of a process, from Linux's /proc. */
-import { readFileSync, writeFileSync } from "node:fs"
+import { readdirSync, readFileSync, writeFileSync } from "node:fs"
 
 const TICKS_PER_SECOND = 100
 
@@ -13,6 +13,18 @@ export const parseCpuSeconds = (stat: string): number => {
 export const parsePeakMb = (status: string): number => Number(/^VmHWM:\s+(\d+) kB/m.exec(status)?.[1]) * 1024 / 1e6
 
 export const cpuSeconds = (pid: number): number => parseCpuSeconds(readFileSync(`/proc/${pid}/stat`, "utf8"))
+
+/** The part of a JVM's CPU time that its compiler threads took. */
+export const compilerSeconds = (pid: number): number =>
+  readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => {
+    try {
+      const stat = readFileSync(`/proc/${pid}/task/${thread}/stat`, "utf8")
+      return /^\d+ \(C\d Compiler/.test(stat) ? sum + parseCpuSeconds(stat) : sum
+    } catch {
+      // The thread has ended.
+      return sum
+    }
+  }, 0)
 
 export const peakMb = (pid: number): number => parsePeakMb(readFileSync(`/proc/${pid}/status`, "utf8"))
 

@@ -6,7 +6,7 @@ import { assertSameRecords, type Digest } from "./digest.ts"
 import { computeThroughput, type Latency, type Sample, type Throughput } from "./figures.ts"
 import type { ProbeRequest } from "./latencyProbe.ts"
 import type { Job, Mirror, Program } from "./peers/peer.ts"
-import { cpuSeconds, peakMb, resetPeak } from "./proc.ts"
+import { compilerSeconds, cpuSeconds, peakMb, resetPeak } from "./proc.ts"
 import type { ReadRequest } from "./readTarget.ts"
 import { VALUE_BYTES } from "./records.ts"
 import type { Session } from "./session.ts"
@@ -86,13 +86,23 @@ const readTarget = async ({ job, program, session }: Run, mirror: Mirror): Promi
   return (await Promise.all([read(0, half), read(half, topics * partitions)])).flat()
 }
 
-/** Mirrors the backlog for at most `limitMs` without measuring. Returns how long the mirror was writing. */
-export const warmUp = (run: Run, { records }: Backlog, limitMs: number): Promise<number> =>
+export interface WarmUp {
+  readonly writingMs: number
+  /** What the JVMs of the brokers and the mirror spent on compiling meanwhile. */
+  readonly compilerCores: number
+}
+
+/** Mirrors the backlog for at most `limitMs` without measuring. */
+export const warmUp = (run: Run, { records }: Backlog, limitMs: number): Promise<WarmUp> =>
   withMirror(run, async (mirror) => {
+    const pids = [mirror.pid, ...run.session.localClusters.flatMap((cluster) => cluster.pids)]
+    const readCompiling = () => pids.reduce((sum, pid) => sum + compilerSeconds(pid), 0)
+    const [startedAtMs, before] = [performance.now(), readCompiling()]
     const samples = await sampleBacklog(run, mirror, records, limitMs)
+    const compilerCores = (readCompiling() - before) * 1000 / (performance.now() - startedAtMs)
     const first = samples.find(({ offsets }) => offsets > 0)
     const last = samples.find(({ offsets }) => offsets === samples.at(-1)?.offsets)
-    return (last?.atMs ?? 0) - (first?.atMs ?? 0)
+    return { writingMs: (last?.atMs ?? 0) - (first?.atMs ?? 0), compilerCores }
   })
 
 export const measureBacklog = (run: Run, { records }: Backlog, sent: ReadonlyArray<Digest>): Promise<Throughput> =>
