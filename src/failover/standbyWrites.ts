@@ -76,10 +76,19 @@ const CONCURRENCY = 4
 /** Per partition. */
 const REMEMBERED_RANGES = 1_024
 
+interface Checked {
+  readonly end: number
+  readonly foreign: RangeSet
+}
+
+const UNCHECKED: Checked = { end: 0, foreign: EMPTY }
+
+const keyOf = (at: IdentifiedPartition): string => `${at.topicId} ${partitionNameOf(at)}`
+
 /** Each offset is classified once, so a partition that has not grown costs nothing. */
 export class StandbyWatch {
   readonly #classifier: TargetClassifier
-  readonly #checked = new Map<string, { readonly end: number; readonly foreign: RangeSet }>()
+  readonly #checked = new Map<string, Checked>()
 
   constructor(target: Cluster) {
     this.#classifier = new TargetClassifier(target, { assumesMarkers: true })
@@ -90,24 +99,29 @@ export class StandbyWatch {
     topics: ReadonlyArray<MirroredTopic>
   ): Effect.Effect<ReadonlyArray<StandbyWrite>> {
     const ranges = snapshot.transactional ? listWatchedRanges(snapshot, topics) : []
+    const grown = ranges.filter((range) => snapshot.isMapComplete && this.#findUnchecked(range) < range.to)
     const check = (range: WatchedRange) => this.#check(snapshot, range)
-    return Effect.map(
-      Effect.forEach(ranges, check, { concurrency: CONCURRENCY }),
-      (found) => found.filter(({ offsets }) => offsets.length > 0)
-    )
+    return Effect.map(Effect.forEach(grown, check, { concurrency: CONCURRENCY, discard: true }), () =>
+      ranges.flatMap(({ at, from, partition, topic }) => {
+        const { foreign } = this.#recall(at)
+        const offsets = foreign.length === 0 ? foreign : intersect(foreign, between(from, Infinity))
+        return offsets.length === 0 ? [] : [{ topic, partition, offsets }]
+      }))
   }
 
-  #check({ copies, isMapComplete }: TranslationSnapshot, { at, from, partition, to, topic }: WatchedRange) {
-    return Effect.gen({ self: this }, function*() {
-      const key = JSON.stringify(at)
-      let known = this.#checked.get(key) ?? { end: 0, foreign: EMPTY }
-      const start = Math.max(from, known.end)
-      if (isMapComplete && start < to) {
-        const { foreign, unknown } = yield* this.#classify(copies, at, start, to)
-        known = { end: unknown[0]?.first ?? to, foreign: union(known.foreign, foreign).slice(-REMEMBERED_RANGES) }
-        this.#checked.set(key, known)
-      }
-      return { topic, partition, offsets: intersect(known.foreign, between(from, Infinity)) }
+  #recall(at: IdentifiedPartition): Checked {
+    return this.#checked.get(keyOf(at)) ?? UNCHECKED
+  }
+
+  #findUnchecked({ at, from }: WatchedRange): number {
+    return Math.max(from, this.#recall(at).end)
+  }
+
+  #check({ copies }: TranslationSnapshot, range: WatchedRange) {
+    const { at, to } = range
+    return Effect.map(this.#classify(copies, at, this.#findUnchecked(range), to), ({ foreign, unknown }) => {
+      const all = union(this.#recall(at).foreign, foreign).slice(-REMEMBERED_RANGES)
+      this.#checked.set(keyOf(at), { end: unknown[0]?.first ?? to, foreign: all })
     })
   }
 

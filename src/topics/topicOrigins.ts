@@ -99,6 +99,7 @@ export const planOriginRecords = (
       ? []
       : [{ cluster: clusters.sourceId, topic: source, id: sourceId }]
     const path = [...origins.get(source) ?? [], ...own]
+    if (path.length === 0) return []
     const [key, value] = TopicOriginsRecord.make([target], path)
-    return path.length === 0 || controlLog.cached().get(key) === value ? [] : [[key, value]]
+    return controlLog.cached().get(key) === value ? [] : [[key, value]]
   })

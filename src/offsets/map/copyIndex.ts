@@ -47,12 +47,11 @@ export const indexCopies = (map: OffsetMap, records: ControlRecords, history = N
 
 /** The offset below which the runs apply: 0 if they went to a deleted topic. Superseded copies precede their replay's. */
 const findLimit = (records: ControlRecords, { entry, isSuperseded }: IndexedRuns, at: IdentifiedPartition): number => {
+  const targetId = TargetIdRecord.get(records, [at.topic, entry.topicId]) ?? at.topicId
+  if (!isSuperseded && !wasRecreated(targetId, at.topicId)) return Infinity
   const key = [entry.topicId, String(entry.partition)] as const
   const start = ReplayStartRecord.get(records, [...key, String(generationOf(entry))])
-  if (!isSuperseded) {
-    const targetId = TargetIdRecord.get(records, [at.topic, entry.topicId]) ?? at.topicId
-    return wasRecreated(targetId, at.topicId) && start?.targetId !== at.topicId ? 0 : Infinity
-  }
+  if (!isSuperseded) return start?.targetId === at.topicId ? Infinity : 0
   const latest = ReplayRecord.get(records, key)
   const request = [latest, latest?.replaced].find((one) => one?.generation === generationOf(entry))
   const wasDeleted = request ? request.earlierTargetId !== at.topicId : false

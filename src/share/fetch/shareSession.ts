@@ -59,7 +59,8 @@ export class ShareSession {
     const add: Array<TopicIdPartition> = []
     const forget: Array<TopicIdPartition> = []
     for (const [key, partition] of wanted) if (!this.#partitions.has(key)) add.push(partition)
-    for (const [key, partition] of this.#partitions) {
+    const isAllWanted = this.#partitions.size + add.length === wanted.size
+    for (const [key, partition] of isAllWanted ? [] : this.#partitions) {
       if (!wanted.has(key) && !acknowledged.has(key)) forget.push(partition)
     }
     return { epoch: this.#epoch, add, forget }

@@ -31,26 +31,23 @@ const SAME_RUN_MS = 30_000
 
 type Entry = Readonly<Record<string, unknown>>
 
-/** The fields in which responses list their topics, partitions, groups or transactions, and the fields that name those. */
-const LISTS = [
-  "responses",
-  "topics",
-  "partitions",
-  "partitionResponses",
-  "groups",
-  "transactionStates",
-  "resultsByTopicV3AndBelow",
-  "resultsByPartition"
-]
+/** The fields in which responses list their partitions or transactions. Those entries have no such list themselves. */
+const INNER_LISTS = ["partitions", "partitionResponses", "transactionStates", "resultsByPartition"]
+/** With those that list topics and groups. */
+const LISTS = ["responses", "topics", "groups", "resultsByTopicV3AndBelow", ...INNER_LISTS]
+/** The fields that name an entry. */
 const NAMES = ["name", "topic", "topicId", "partitionIndex", "partition", "index"]
 
 /** Names the parts of a response for which the broker is not the leader or the coordinator. */
-const listDenials = (entry: Entry): Array<string> | null => {
+const listDenials = (entry: Entry, lists: ReadonlyArray<string> = LISTS): Array<string> | null => {
   const code = entry["errorCode"] ?? entry["partitionErrorCode"]
   let denials = code === NOT_LEADER_OR_FOLLOWER || code === NOT_COORDINATOR ? [""] : null
-  for (const list of LISTS) {
-    for (const child of (entry[list] ?? []) as ReadonlyArray<Entry>) {
-      const found = listDenials(child)
+  for (const list of lists) {
+    const children = entry[list] as ReadonlyArray<Entry> | null | undefined
+    if (children === undefined || children === null) continue
+    const childLists = INNER_LISTS.includes(list) ? [] : LISTS
+    for (const child of children) {
+      const found = listDenials(child, childLists)
       if (found !== null) (denials ??= []).push(...found)
     }
   }
