@@ -101,12 +101,15 @@ export class StandbyWatch {
     const ranges = snapshot.transactional ? listWatchedRanges(snapshot, topics) : []
     const grown = ranges.filter((range) => snapshot.isMapComplete && this.#findUnchecked(range) < range.to)
     const check = (range: WatchedRange) => this.#check(snapshot, range)
-    return Effect.map(Effect.forEach(grown, check, { concurrency: CONCURRENCY, discard: true }), () =>
-      ranges.flatMap(({ at, from, partition, topic }) => {
-        const { foreign } = this.#recall(at)
-        const offsets = foreign.length === 0 ? foreign : intersect(foreign, between(from, Infinity))
-        return offsets.length === 0 ? [] : [{ topic, partition, offsets }]
-      }))
+    return Effect.map(
+      Effect.forEach(grown, check, { concurrency: CONCURRENCY, discard: true }),
+      () =>
+        ranges.flatMap(({ at, from, partition, topic }) => {
+          const { foreign } = this.#recall(at)
+          const offsets = foreign.length === 0 ? foreign : intersect(foreign, between(from, Infinity))
+          return offsets.length === 0 ? [] : [{ topic, partition, offsets }]
+        })
+    )
   }
 
   #recall(at: IdentifiedPartition): Checked {
