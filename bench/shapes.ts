@@ -118,15 +118,15 @@ export const SHAPES: ReadonlyArray<Shape> = [
   shape("replicas-3rec", "backlog, 3 records per batch", tinyBatches("lz4"), HEADLINE),
   shape("steady-heavy", "steady load of 5 MB/s", heavy, HEADLINE),
   shape("steady", "steady load", steady, { ...REPLICATED, peers: PEERS }),
-  shape("steady-25-ms", "steady load, `transaction.max.latency.ms: 25`", steady, {
-    ...REPLICATED,
-    variant: "25-ms",
-    peers: LEDGER_PEERS
-  }),
   shape("16k-lz4", "backlog, one replica", usual, { peers: PEERS }),
   ...(["source", "target"] as const).map((far) => shape(`far-${far}`, `backlog, ${away(far)}`, usual, { far })),
   shape("provenance", "backlog, provenance header", usual, { variant: "provenance", peers: LEDGER_PEERS }),
   shape("topics", "backlog, 1,000 topics", { ...backlog("topics", "lz4", 1), topics: 1_000 }),
+  shape("steady-one-replica", "steady load, one replica", steady, { peers: PEERS }),
+  shape("steady-25-ms", "steady load, one replica, `transaction.max.latency.ms: 25`", steady, {
+    variant: "25-ms",
+    peers: LEDGER_PEERS
+  }),
   ...(["source", "target"] as const).map((far) =>
     shape(`steady-far-${far}`, `steady load, ${away(far)}`, steady, { far, peers: ["consumer", "mm2"] })
   ),

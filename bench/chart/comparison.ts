@@ -40,44 +40,48 @@ interface RowSpec {
   readonly columns: Readonly<Partial<Record<Mirror, string>>>
 }
 
-const near = (row: string, label: string): RowSpec => ({
+const near = (row: string, ...label: ReadonlyArray<string>): RowSpec => ({
   row,
-  label: [label],
+  label,
   columns: { onceover: TITLES.share, mm2: TITLES.mm2, "mm2-eos": TITLES["mm2-eos"] }
 })
 
 /** For a distant cluster, `onceover init` chooses consumer mode. */
 const far = (load: string, label: string): RowSpec => ({
   row: `${load}, ${label}`,
-  label: [label, "(consumer mode)"],
+  label: [label, "one replica, consumer mode"],
   columns: { ...near(load, label).columns, onceover: TITLES.consumer }
 })
+
+const REPLICATED = "three replicas, TLS"
 
 const SECTIONS: ReadonlyArray<{ title: string; rows: ReadonlyArray<RowSpec>; measures: ReadonlyArray<Measure> }> = [
   {
     title: "A backlog",
     rows: [
-      near("backlog", "full batches"),
-      near("backlog, 3 records per batch", "3 records per batch"),
-      near("backlog, three replicas", "three replicas"),
+      near("backlog", "full batches", REPLICATED),
+      near("backlog, 3 records per batch", "3 records per batch", REPLICATED),
+      near("backlog, one replica", "full batches", "one replica"),
       far("backlog", "source 80 ms away"),
       far("backlog", "target 80 ms away")
     ],
     measures: [
       { title: "Throughput", unit: "MB/s", better: "higher" },
-      { title: "CPU time", unit: "s/GB", better: "lower" }
+      { title: "CPU time", unit: "s/GB with brokers", better: "lower" }
     ]
   },
   {
     title: "A steady load",
     rows: [
-      near("steady load", "nearby clusters"),
+      near("steady load of 5 MB/s", "5 MB/s", REPLICATED),
+      near("steady load", "0.5 MB/s", REPLICATED),
+      near("steady load, one replica", "0.5 MB/s", "one replica"),
       far("steady load", "source 80 ms away"),
       far("steady load", "target 80 ms away")
     ],
     measures: [
       { title: "Median latency", unit: "ms", better: "lower" },
-      { title: "CPU", unit: "cores", better: "lower" }
+      { title: "CPU", unit: "cores with brokers", better: "lower" }
     ]
   },
   {

@@ -3,10 +3,10 @@ import { type Bar, type Mirror, MIRRORS, type Panel, type Section } from "./comp
 
 const WIDTH = 860
 const MARGIN = 20
-const LABEL_WIDTH = 170
-const PANEL_WIDTH = 335
+const LABEL_WIDTH = 190
+const PANEL_WIDTH = 325
 /** The rest of a panel is for the number after the longest bar. */
-const PLOT_WIDTH = 235
+const PLOT_WIDTH = 225
 const BAR_STEP = 15
 const BAR_HEIGHT = 12
 const ROW_GAP = 12

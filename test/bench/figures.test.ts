@@ -15,6 +15,12 @@ describe("figures of a run", () => {
     assert.deepStrictEqual(computeThroughput(run, 2e9), { mbPerSecond: 750, cpuSecondsPerGb: 2 / 1.5, seconds: 2 })
   })
 
+  it("count the brokers' CPU time in the same window", () => {
+    const run = samples([0, 0, 0], [1, 1, 25], [2, 2, 75], [3, 3, 100])
+      .map((one) => ({ ...one, brokerSeconds: 50 + one.cpuSeconds ** 2 }))
+    assert.strictEqual(computeThroughput(run, 1e9).brokerSecondsPerGb, 6)
+  })
+
   it("are rejected if the window has no progress", () => {
     for (const run of [samples([0, 0, 0]), samples([0, 0, 0], [1, 1, 60], [2, 1, 60], [3, 2, 100])]) {
       assert.throws(() => computeThroughput(run, 1e9), /too short/)

@@ -11,8 +11,9 @@ describe("benchmark options", () => {
   it("leave out the shapes that have none of the selected mirrors", () => {
     const { shapes } = parseOptions(["--peers", "equal", "--rounds", "2"])
     assert.deepStrictEqual(shapes.map(({ name, peers, rounds }) => [name, peers, rounds]), [
+      ["steady", ["equal"], 2],
       ["16k-lz4", ["equal"], 2],
-      ["steady", ["equal"], 2]
+      ["steady-one-replica", ["equal"], 2]
     ])
   })
 
@@ -43,7 +44,7 @@ describe("benchmark options", () => {
   })
 
   it.each([
-    [["--shapes", "16"], /--shapes has no "16"; choose from 16k-lz4/],
+    [["--shapes", "16"], /--shapes has no "16"; choose from replicas/],
     [["--peers", ""], /--peers has no ""/],
     [["--rounds", "1.5"], /--rounds must be a positive whole number/],
     [["--minutes", "soon"], /--minutes must be a positive number/],

@@ -7,7 +7,7 @@ import { SHAPES } from "../../bench/shapes.ts"
 import { projectRoot } from "../kit/paths.ts"
 
 const backlog = (column: Column, mbPerSecond: number, cpuSecondsPerGb: number, peakMb = 100): Measurement => ({
-  shape: "16k-lz4",
+  shape: "replicas",
   column,
   figures: { mbPerSecond, cpuSecondsPerGb, peakMb, seconds: 5 }
 })
@@ -40,12 +40,20 @@ describe("the benchmark's tables", () => {
     )
   })
 
+  it("add the brokers' CPU time to the mirror's in each round", () => {
+    const rounds = [[1, 30], [2, 10], [3, 20]].map(([own, brokerSecondsPerGb]) => {
+      const { figures, ...run } = backlog("share", 100, own)
+      return { ...run, figures: { ...figures, brokerSecondsPerGb } }
+    })
+    assert.strictEqual(linesOf(...rounds)[1], "| backlog | 100 MB/s (100–100), 2.0 s/GB, 23 s/GB with brokers, 100 MB |")
+  })
+
   it("have the brokers' cost only where it was measured", () => {
     const { figures, ...run } = steady("share", 20, 0.2)
     const brokers = { cores: 0.5, markers: 0.7, targetBytes: 450, internalBytes: 90 }
     assert.deepStrictEqual(linesOf({ ...run, figures: { ...figures, brokers } }, steady("mm2", 9, 0.1)).slice(-2), [
       "|  | share mode |",
-      "| brokers under steady load | 0.50 cores, 0.70 markers, 450 + 90 bytes |"
+      "| brokers under steady load | 0.70 markers, 450 + 90 bytes |"
     ])
   })
 
