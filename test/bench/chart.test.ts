@@ -13,7 +13,9 @@ describe("the README's chart", () => {
   it("is current (npm run docs)", () => assert.strictEqual(readFileSync(CHART, "utf8"), renderChart(page)))
 
   it("takes each figure from its cell, and marks the ones in which onceover loses", () => {
-    const [backlog] = readComparison(replaceCell(page, OWN_BACKLOG, "1.5 MB/s (1.0–2.5), 0.10 s/GB, 0.25 s/GB with brokers, 199 MB"))
+    const [backlog] = readComparison(
+      replaceCell(page, OWN_BACKLOG, "1.5 MB/s (1.0–2.5), 0.10 s/GB, 0.25 s/GB with brokers, 199 MB")
+    )
     assert.deepStrictEqual(backlog?.panels.map(({ groups: [first] }) => [first?.bars[0], first?.isLost]), [
       [{ mirror: "onceover", text: "1.5", value: 1.5, range: [1, 2.5] }, true],
       [{ mirror: "onceover", text: "0.25", value: 0.25, range: null }, false]

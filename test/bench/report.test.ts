@@ -45,7 +45,10 @@ describe("the benchmark's tables", () => {
       const { figures, ...run } = backlog("share", 100, own)
       return { ...run, figures: { ...figures, brokerSecondsPerGb } }
     })
-    assert.strictEqual(linesOf(...rounds)[1], "| backlog | 100 MB/s (100–100), 2.0 s/GB, 23 s/GB with brokers, 100 MB |")
+    assert.strictEqual(
+      linesOf(...rounds)[1],
+      "| backlog | 100 MB/s (100–100), 2.0 s/GB, 23 s/GB with brokers, 100 MB |"
+    )
   })
 
   it("have the brokers' cost only where it was measured", () => {
