@@ -51,8 +51,9 @@ export const makeFlowWorld = (
     /** Added to the settings of the two in-memory clusters. */
     readonly clusterSettings?: { readonly east: Plain; readonly west: Plain }
   } = {},
-  { brokers = 1, kip848 = false, maxRequestBytes = 100 * 1024 * 1024, transactionVersion = 2 }: {
+  { brokers = 1, kip848 = false, maxRequestBytes = 100 * 1024 * 1024, targetBrokers = 1, transactionVersion = 2 }: {
     readonly brokers?: number
+    readonly targetBrokers?: number
     /** The source offers the consumer group protocol that needs no librdkafka. */
     readonly kip848?: boolean
     /** The target's socket.request.max.bytes. */
@@ -62,7 +63,11 @@ export const makeFlowWorld = (
 ): Effect.Effect<FlowWorld, never, Scope.Scope> =>
   Effect.gen(function*() {
     const east = yield* makeEmbedded({ clusterId: "east-cluster-0000000000", brokers, kip848 })
-    const west = yield* makeEmbedded({ clusterId: "west-cluster-0000000000", transactionVersion })
+    const west = yield* makeEmbedded({
+      clusterId: "west-cluster-0000000000",
+      brokers: targetBrokers,
+      transactionVersion
+    })
     const [source, target] = [yield* Effect.orDie(serve(east)), yield* Effect.orDie(serve(west, { maxRequestBytes }))]
     const configOf = (more: Plain, others: ReadonlyArray<Plain> = []) =>
       load({
