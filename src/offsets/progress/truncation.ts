@@ -71,19 +71,22 @@ export const hasSameTopicId = (
 
 /**
  * Whether a sample is from this topic's current leader; null if that could not be determined. A deposed leader that is cut off
- * from the controller keeps reporting its old end offset, with its old epoch.
+ * from the controller keeps reporting its old end offset, with its old epoch. Null also if the log now reaches `lostEnd`, because
+ * polls overlap, and a slow one delivers its sample after a later one's.
  */
-const isCurrentSample = Effect.fnUntraced(function*(cluster: Cluster, sample: HighWatermarkSample) {
+const isCurrentSample = Effect.fnUntraced(function*(cluster: Cluster, sample: HighWatermarkSample, lostEnd: number) {
   yield* cluster.confirmBrokers
   const isSameTopic = yield* hasSameTopicId(cluster, sample)
-  if (isSameTopic !== true || sample.leaderEpoch < 0) return isSameTopic
+  if (isSameTopic !== true) return isSameTopic
   const { partition, topic } = sample
-  const { epochs } = yield* reachableEnds(
+  const { epochs, found } = yield* reachableEnds(
     cluster,
     [{ source: topic, partitions: partition + 1, only: [partition] }],
     false
   )
-  return (epochs.get(partitionNameOf(sample)) ?? Infinity) <= sample.leaderEpoch ? true : null
+  const name = partitionNameOf(sample)
+  if ((found.get(name) ?? Infinity) >= lostEnd) return null
+  return sample.leaderEpoch < 0 || (epochs.get(name) ?? Infinity) <= sample.leaderEpoch ? true : null
 }, (checking) => Effect.orElseSucceed(checking, () => null))
 
 export class TruncationWatch {
@@ -113,7 +116,8 @@ export class TruncationWatch {
         // Before KIP-207 a new leader's high watermark can briefly lag. The epoch's end offset cannot.
         const at = end === null || end === Infinity ? now.highWatermark : end
         if (at >= before.highWatermark) continue
-        const isCurrent = yield* isCurrentSample(this.#cluster, now)
+        // After a change of leader, the log may have grown back since its truncation.
+        const isCurrent = yield* isCurrentSample(this.#cluster, now, changed ? Infinity : before.highWatermark)
         // Keep the old sample, so that the next check tries again.
         if (isCurrent === null) this.#seen.set(name, before)
         if (isCurrent !== true) continue
@@ -135,7 +139,7 @@ export class TruncationWatch {
       if (position <= highWatermark || (this.#reported.get(name) ?? -1) >= position) return null
       const again = this.#above.get(name) === position
       this.#above.set(name, position)
-      if (!again || (yield* isCurrentSample(this.#cluster, end)) !== true) return null
+      if (!again || (yield* isCurrentSample(this.#cluster, end, position)) !== true) return null
       this.#reported.set(name, position)
       return { topic, partition, at: highWatermark, before: position }
     })
