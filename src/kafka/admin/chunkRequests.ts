@@ -49,7 +49,7 @@ const ITEM_CODES: ReadonlySet<number> = new Set([NONE, TOPIC_ALREADY_EXISTS, UNK
 /** A quota also accepts some items and not others, so a retriable error counts only if the whole request has failed. */
 const mayConcernSize = (result: ItemResult | undefined, hasAllFailed: boolean): boolean => {
   if (result === undefined) return true
-  // Before the error is built, because its stack trace costs more than a whole item.
+  // Most items succeed. Building an error for each would capture thousands of stack traces.
   if (ITEM_CODES.has(result.errorCode)) return false
   const error = brokerError("", result.errorCode, "")
   return !isDenied(error) && (hasAllFailed || !isRetriable(error))

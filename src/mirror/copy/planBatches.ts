@@ -33,7 +33,7 @@ const SMALL_BYTES: Readonly<Record<"replicated" | "cheap", Readonly<Record<Codec
 }
 /** A batch below this stored size counts as small, regardless of its decompressed size. */
 const TINY_BYTES = 2 * 1024
-/** At this compression ratio, only a tiny batch is small. */
+/** Sampling stops at this compression ratio, at which every batch above TINY_BYTES exceeds SMALL_BYTES. */
 const MAX_EXPANSION = 64
 /** One batch is decompressed to measure the compression ratio only if the result applies to at least this many batches. */
 const MIN_CANDIDATES = 4

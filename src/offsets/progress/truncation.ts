@@ -71,8 +71,8 @@ export const hasSameTopicId = (
 
 /**
  * Whether a sample is from this topic's current leader; null if that could not be determined. A deposed leader that is cut off
- * from the controller keeps reporting its old end offset, with its old epoch. Null also if the log now reaches `lostEnd`, because
- * polls overlap, and a slow one delivers its sample after a later one's.
+ * from the controller keeps reporting its old end offset, with its old epoch. The result is also null if the log now reaches
+ * `lostEnd`, the offset that it seemed to have lost. The sample was then only outdated: a slow poll can end after a later one.
  */
 const isCurrentSample = Effect.fnUntraced(function*(cluster: Cluster, sample: HighWatermarkSample, lostEnd: number) {
   yield* cluster.confirmBrokers

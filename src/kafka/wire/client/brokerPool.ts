@@ -33,7 +33,7 @@ type Entry = Readonly<Record<string, unknown>>
 
 /** The fields in which responses list their partitions or transactions. Those entries have no such list themselves. */
 const INNER_LISTS = ["partitions", "partitionResponses", "transactionStates", "resultsByPartition"]
-/** With those that list topics and groups. */
+/** All list fields of a response: those, and the ones that list topics and groups. */
 const LISTS = ["responses", "topics", "groups", "resultsByTopicV3AndBelow", ...INNER_LISTS]
 /** The fields that name an entry. */
 const NAMES = ["name", "topic", "topicId", "partitionIndex", "partition", "index"]
