@@ -34,6 +34,13 @@ const describeOffsets = (delivery: Delivery, offsets: RangeSet, singular: string
     ? `${partitionNameOf(delivery)} offset ${format(offsets)} ${singular}`
     : `${partitionNameOf(delivery)} offsets ${format(offsets)} ${plural}`
 
+/**
+ * Leader changes, broker restarts and deleted topics all make the source deliver records again. That deserves a warning only if
+ * it duplicates them. Expired locks and partitions that stay unreadable have their own warnings.
+ */
+export const chooseRedeliveryLevel = ({ guarantee }: FlowState): "info" | "warn" =>
+  guarantee.effective === "exactly-once" ? "info" : "warn"
+
 export const makeLaneReporter = (
   state: FlowState,
   metrics: FlowMetrics,
@@ -100,7 +107,7 @@ export const makeLaneReporter = (
       }
       state.problems.announce(
         "mirrored records were not acknowledged",
-        "warn",
+        chooseRedeliveryLevel(state),
         partitionNameOf(delivery),
         `${partitionNameOf(delivery)}: ${
           pluralize(summary.refused, "record was", "records were")

@@ -52,6 +52,8 @@ export interface LaneSourceOptions {
   /** Consumer mode: counts the partitions assigned to all lanes of the flow. */
   readonly assignments: Assignments
   readonly log: Log
+  /** Share mode: see `chooseRedeliveryLevel`. */
+  readonly redeliveryLevel: () => "info" | "warn"
   /** Reports why a partition cannot be fetched, or null when it recovers. */
   readonly onStall: OnFetchError
   /** Consumer mode: start offsets that override the group's committed offsets. */
@@ -73,7 +75,7 @@ const MAX_POLL_BYTES = 8 * 1024 * 1024
 /** Under max.bytes.per.second a lane reads only a second ahead, or one topic's records would delay the others. */
 const bufferBytes = (flow: ResolvedFlow): number => Math.min(laneBufferBytes(flow), flow.maxBytesPerSecond ?? Infinity)
 
-const reportShareEvent = ({ log, onStall }: LaneSourceOptions) => (event: ShareEvent): void => {
+const reportShareEvent = ({ log, onStall, redeliveryLevel }: LaneSourceOptions) => (event: ShareEvent): void => {
   switch (event.kind) {
     case "joined":
       return log(
@@ -86,16 +88,19 @@ const reportShareEvent = ({ log, onStall }: LaneSourceOptions) => (event: ShareE
       return log("debug", `The share group assigned ${pluralize(event.partitions, "partition")}`)
     case "sessionLost":
       return log(
-        event.heldLost > 0 ? "warn" : "debug",
+        event.heldLost > 0 ? redeliveryLevel() : "debug",
         `Lost the share session with broker ${event.broker}; ${
           pluralize(event.heldLost, "record")
         } will be redelivered: ${event.why}`
       )
     case "lost":
       return log(
-        "warn",
+        event.hasMoved === true ? redeliveryLevel() : "warn",
         `${event.topic}-${event.partition}: offsets ${format(event.ranges)} will be redelivered: ${event.why}`,
-        { kind: "records had to be redelivered", subject: partitionNameOf(event) }
+        {
+          kind: event.hasMoved === true ? "records were left to another leader" : "records had to be redelivered",
+          subject: partitionNameOf(event)
+        }
       )
     case "renewed":
       return log("debug", `Renewed the locks of ${pluralize(event.records, "record")} on broker ${event.broker}`)

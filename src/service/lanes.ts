@@ -28,7 +28,7 @@ import { type LaneMember, type LaneSourceError, makeLaneSource } from "./laneSou
 import type { Source } from "../mirror/sources/delivery.ts"
 import { TopicTurns, withTurns } from "../mirror/topicTurns.ts"
 import { makeLimitReporter } from "../flow/status/brokerLimits.ts"
-import { makeLaneReporter, makeFetchErrorReporter } from "../mirror/laneReporter.ts"
+import { chooseRedeliveryLevel, makeLaneReporter, makeFetchErrorReporter } from "../mirror/laneReporter.ts"
 import {
   describeDoubt,
   mayBeRecreated,
@@ -173,6 +173,7 @@ export const runLanes = Effect.fnUntraced(
         recordLimit: calls?.recordLimit,
         assignments,
         log,
+        redeliveryLevel: () => chooseRedeliveryLevel(state),
         onStall,
         listener: equal,
         ...(startAt === null ? {} : { startAt }),

@@ -24,8 +24,8 @@ export type ShareEvent =
   | { readonly kind: "fenced"; readonly why: string }
   | { readonly kind: "assigned"; readonly partitions: number }
   | { readonly kind: "sessionLost"; readonly broker: number; readonly why: string; readonly heldLost: number }
-  /** Locks were lost. The broker will redeliver these records to any member. */
-  | PartitionEvent<"lost", { ranges: ReadonlyArray<OffsetRange>; why: string }>
+  /** Locks were lost. The broker will redeliver these records to any member. `hasMoved`: it no longer leads the partition. */
+  | PartitionEvent<"lost", { ranges: ReadonlyArray<OffsetRange>; why: string; hasMoved?: true }>
   | { readonly kind: "renewed"; readonly broker: number; readonly records: number }
   /** The broker does not renew locks, so a target slower than the lock duration causes duplicates. */
   | { readonly kind: "renewalUnavailable"; readonly broker: number; readonly why: string }

@@ -9,6 +9,7 @@ import { partitionName, type SourcePartition, type TopicPartition } from "../wir
 import type { ResponseOf } from "../wire/protocol/schema.ts"
 import { listRequested, type TopicLogs } from "./listOffsets.ts"
 import { splitIntoChunks } from "./chunkRequests.ts"
+import { describeNamedShareOffsets } from "./shareOffsetsRequest.ts"
 
 export type GroupKind = "consumer" | "share"
 
@@ -46,12 +47,6 @@ const ALL_TOPICS_VERSION = 2
 const REQUIRE_STABLE_VERSION = 7
 /** The first version that accepts several groups (KIP-709). */
 const BATCHED_VERSION = 8
-
-/**
- * A broker can take half a minute to describe a share group's offsets in a topic that is being deleted. On the shared
- * connection, every other request would wait for that response.
- */
-const SHARE_OFFSETS = { purpose: "share-offsets" }
 
 export interface GroupOffsetsQuery {
   /** Default: every topic that the group knows. */
@@ -124,13 +119,9 @@ export const readGroupOffsets = (
   const to = { kind: "group", key: groupId } as const
   const read = Effect.gen(function*() {
     if (kind === "share") {
-      const topics = only?.map((t) => ({ topicName: t.source, partitions: listRequested(t) })) ?? null
-      const response = yield* cluster.request(
-        to,
-        describeShareGroupOffsets,
-        { groups: [{ groupId, topics }] },
-        SHARE_OFFSETS
-      )
+      const response = yield* only === undefined
+        ? cluster.request(to, describeShareGroupOffsets, { groups: [{ groupId, topics: null }] })
+        : describeNamedShareOffsets(cluster, groupId, only)
       return parseShareOffsets(groupId, response.groups[0], isRequired)
     }
     const topics = only?.map((t) => ({ name: t.source, partitionIndexes: listRequested(t) })) ?? null
@@ -190,7 +181,7 @@ const fetchBatch = Effect.fnUntraced(function*(
   const to = { kind: "broker", id: broker } as const
   const groups = ids.map((groupId) => ({ groupId, topics: null }))
   const results: ReadonlyArray<readonly [string, Positions | BrokerError]> = kind === "share"
-    ? (yield* cluster.request(to, describeShareGroupOffsets, { groups }, SHARE_OFFSETS)).groups
+    ? (yield* cluster.request(to, describeShareGroupOffsets, { groups })).groups
       .map((group) => [group.groupId, parseShareOffsets(group.groupId, group)])
     : (yield* cluster.request(to, offsetFetch, { groups, requireStable }, {
       maxVersion: LAST_NAMED_VERSION,

@@ -14,7 +14,7 @@ import { findGap, type FoundGap, toFoundGap } from "../gaps/sourceGaps.ts"
 import type { Log } from "../../util/log.ts"
 import { type FlowState, isLagStale, type PartitionState } from "../../flow/status/flowState.ts"
 import { type HighWatermarkSample, toTruncationGap, type Truncation, type TruncationWatch } from "./truncation.ts"
-import { partitionName, partitionNameOf, partitionNames, type SourcePartition } from "../../kafka/wire/partitionName.ts"
+import { partitionName, partitionNameOf, type SourcePartition } from "../../kafka/wire/partitionName.ts"
 
 /** What watches a flow's source for as long as the flow runs. */
 export interface SourceMonitor {
@@ -127,15 +127,6 @@ const reportTruncations = Effect.fnUntraced(function*(
   }
 })
 
-/**
- * A topic may have been recreated with fewer partitions since the last topic refresh. A broker takes almost half a minute to
- * describe a share group's offsets if the request names a partition that does not exist.
- */
-const dropMissingPartitions = (topic: PolledTopic, ends: Offsets): PolledTopic => ({
-  ...topic,
-  partitions: partitionNames(topic.source, topic.partitions).findLastIndex((name) => ends.has(name)) + 1
-})
-
 const storeAccount = (state: PartitionState, facts: PartitionFacts, polledAtMs: number): void => {
   const { held, lag, position } = accountFor(facts)
   if (lag === 0 || facts.end - lag !== state.end - (state.lag ?? Infinity)) {
@@ -156,8 +147,7 @@ const updateLag = Effect.fnUntraced(function*(
 ): Effect.fn.Return<void, WireError> {
   const { checkedPositions, cluster, groupId, mode } = parts
   const starts = (yield* reachableStarts(cluster, topics)).found
-  const existing = topics.map((topic) => dropMissingPartitions(topic, ends.high))
-  const found = yield* readGroupProgress(mode, cluster, groupId, existing)
+  const found = yield* readGroupProgress(mode, cluster, groupId, topics)
   const watched = new Set(topics.filter(({ source }) => parts.gapRules?.isWatched(source) ?? true))
   yield* reportTruncations(parts, [...watched], ends, found)
   if (mode === "share") yield* reportGaps(parts, [...watched], found, starts)

@@ -95,7 +95,7 @@ export const handleAckResult = (
   result: "ok" | "moved" | "again",
   nowMs: number
 ): void => {
-  if (result === "moved") losePartition(core, link, at, "the partition has another leader")
+  if (result === "moved") losePartition(core, link, at, "the broker no longer leads the partition")
   if (result === "again") {
     link.failures++
     link.retryAtMs = nowMs + backoffMs(core.options, link.failures)
@@ -104,7 +104,7 @@ export const handleAckResult = (
 
 const losePartition = (core: ShareConsumerState, link: BrokerLink, at: TopicIdPartition, why: string): void => {
   for (const { hold, ranges } of link.acquired.loseAll(why, at)) {
-    core.emit({ kind: "lost", topic: hold.topic, partition: hold.partition, ranges, why })
+    core.emit({ kind: "lost", topic: hold.topic, partition: hold.partition, ranges, why, hasMoved: true })
   }
   link.acks.lose(why, partitionKey(at))
   core.reroute({ topic: core.topicName(at.topicId), partition: at.partition, leader: null, endpoint: null })

@@ -52,6 +52,11 @@ const pauseLink = Effect.fnUntraced(function*(core: ShareConsumerState, link: Br
   link.failures++
   link.retryAtMs = (yield* nowMs) + backoffMs(core.options, link.failures)
   onBrokerFailure(core, link, error)
+  // The broker may be gone for good, or a topic may be. With an authorizer, Kafka 4.4.0 fails every request that names a
+  // deleted topic.
+  for (const { partition, topicId } of link.wanted.values()) {
+    core.reroute({ topic: core.topicName(topicId), partition, leader: null, endpoint: null })
+  }
 })
 
 /** Handles a request that got no response, or an unreadable one. */
@@ -65,10 +70,6 @@ export const handleRequestFailure = Effect.fnUntraced(
     const unsent = own || (error._tag === "ConnectionError" && error.outcome === "unsent")
     yield* loseSession(core, link, error.message, acks, unsent ? "lost" : "unknown")
     yield* pauseLink(core, link, error)
-    // The broker may be down permanently, so refresh the leaders of its partitions.
-    for (const { partition, topicId } of link.wanted.values()) {
-      core.reroute({ topic: core.topicName(topicId), partition, leader: null, endpoint: null })
-    }
   }
 )
 

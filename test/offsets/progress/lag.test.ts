@@ -8,7 +8,6 @@ import { awaitGoal, type GoalOptions, STALL_MS } from "../../../src/offsets/catc
 import { observeLag, type ProgressTracker } from "../../../src/offsets/progress/lag.ts"
 import { watchLag } from "../../../src/offsets/progress/lagWatch.ts"
 import { FlowState } from "../../../src/flow/status/flowState.ts"
-import { describeShareGroupOffsets } from "../../../src/kafka/wire/messages/describeShareGroupOffsets.ts"
 import { makeFlowState } from "../../flow/status/flowStates.ts"
 
 /** Two partitions with a record each, and a group that has read none. */
@@ -113,20 +112,15 @@ it.live("the lag of a topic that is deleted during the lag request is not report
     assert.deepStrictEqual([told, [...parts.state.partitions.keys()]], [[], []])
   }))
 
-it.effect("asks for no offsets in a partition that the source no longer has", () =>
+it.effect("polls a share group without delay although a topic has fewer partitions than the flow expects", () =>
   Effect.gen(function*() {
     const { parts } = yield* makeWorld
-    const asked: Array<number> = []
-    const request = (to, api, body, options) => {
-      if (api === describeShareGroupOffsets) asked.push(...body.groups[0].topics[0].partitions)
-      return parts.cluster.request(to, api, body, options)
-    }
-    const cluster = Object.assign(Object.create(parts.cluster), { request })
     const topics = () => parts.topics().map((topic) => ({ ...topic, partitions: 3 }))
-    const observing = yield* Effect.forkChild(observeLag({ ...parts, cluster, topics, mode: "share" }))
-    yield* TestClock.adjust("1 minute")
+    const observing = yield* Effect.forkChild(observeLag({ ...parts, topics, mode: "share" }))
+    yield* TestClock.adjust("10 seconds")
+    assert.isDefined(observing.pollUnsafe())
     yield* Fiber.join(observing)
-    assert.deepStrictEqual([...new Set(asked)], [0, 1])
+    assert.deepStrictEqual([...parts.state.partitions.values()].map(({ lag }) => lag), [1, 1])
   }))
 
 describe("a run until caught up", () => {

@@ -64,9 +64,15 @@ const describeGroups = ({ brokerId, request, state }: Call<DescribeRequest>) => 
 /** How long Kafka 4.4.0 looks for a share coordinator. It then reports no error, and -1 for every offset. */
 const SHARE_COORDINATOR_WAIT_MS = 32_000
 
+/** The share coordinator rejects such a partition, and the broker retries for as long. */
+const namesMissingPartition = ({ request, state }: Call<DescribeRequest>): boolean =>
+  request.groups.flatMap(({ topics }) => topics ?? []).some(({ partitions, topicName }) =>
+    partitions.some((partition) => partition >= (state.topics.get(topicName)?.partitions.length ?? Infinity))
+  )
+
 export const describeShareGroupOffsetsHandler = handler(describeShareGroupOffsets, (call) => {
   const needsCoordinator = call.request.groups.some(({ topics }) => topics !== null && topics.length > 0)
-  return needsCoordinator && !canStartCoordinator(call.state, "share")
+  return namesMissingPartition(call) || (needsCoordinator && !canStartCoordinator(call.state, "share"))
     ? new Waiting(call.nowMs + SHARE_COORDINATOR_WAIT_MS, (_, isLast) => isLast ? describeGroups(call) : null)
     : describeGroups(call)
 })
