@@ -8,18 +8,20 @@ import { projectRoot } from "./paths.ts"
 import { within } from "./until.ts"
 
 const binary = join(projectRoot, ".tools/kfake")
-let built: Promise<unknown> | undefined
 
-/** Starts one broker. It does not offer the APIs in `without`. */
+/** The first build downloads and compiles for minutes, so await it outside of any hook's timeout. */
+export const buildKfake = (): Promise<unknown> =>
+  promisify(execFile)("go", ["build", "-buildvcs=false", "-o", binary, "."], {
+    cwd: join(import.meta.dirname, "kfake")
+  })
+    .catch((cause) => {
+      throw new Error("Could not build kfake. It needs Go 1.26 or later.", { cause })
+    })
+
+/** Starts one broker, after `buildKfake`. It does not offer the APIs in `without`. */
 export const startKfake = async (
   without: ReadonlyArray<{ readonly key: number }> = []
 ): Promise<Pick<KafkaCluster, "bootstrap" | "stop">> => {
-  built ??= promisify(execFile)("go", ["build", "-buildvcs=false", "-o", binary, "."], {
-    cwd: join(import.meta.dirname, "kfake")
-  }).catch((cause) => {
-    throw new Error("Could not build kfake. It needs Go 1.26 or later.", { cause })
-  })
-  await built
   const child = spawn(binary, without.map(({ key }) => String(key)), { stdio: ["pipe", "pipe", "inherit"] })
   const exited = once(child, "exit")
   const [address] = await within(once(child.stdout, "data"), { what: "kfake's address", timeoutMs: 30_000 })

@@ -1,11 +1,12 @@
 /** franz-go's kfake. Its producer ids use all 63 bits, and it does not report the defaults of a share group. */
 import { describe, it } from "vitest"
-import { startKfake } from "../kit/kfake.ts"
+import { buildKfake, startKfake } from "../kit/kfake.ts"
 import { load, makeRecords } from "../kit/loader.ts"
 import { assertExact, judge, mirrorUntilCaughtUp } from "../kit/mirror.ts"
 import { sharedClusters, unique } from "../kit/shared.ts"
 import { createTopic, migrate, useCluster } from "./scenario.ts"
 
+await buildKfake()
 const { source, target } = sharedClusters()
 
 describe.each(["share", "consumer"])("kfake in %s mode", (protocol) => {
