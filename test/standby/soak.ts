@@ -111,6 +111,7 @@ export const NAMED_FAULTS: ReadonlyArray<NamedFault> = [{
 }]
 
 const SAMPLE_MS = 2_000
+const SAVE_LOGS_MS = 10_000
 const MIN_READY_SHARE = 0.99
 const BASELINE_MINUTES = 10
 /** Longer than a stalled partition takes to become a finding, so that a second headline has the time to appear. */
@@ -232,11 +233,15 @@ export const soakStandby = async (prometheusProgram: string, { faults, minutes, 
     ["healthy", () => watchHealthy(standby, minutes)],
     ...faults.map((fault) => [fault.name, () => expectHeadline(standby, fault)] as const)
   ]
+  const saveLogs = async (): Promise<void> =>
+    processes.forEach(({ output }, n) => writeFileSync(join(folder, `process-${n + 1}.log`), output()))
+  const saver = repeat(saveLogs, SAVE_LOGS_MS, onError)
   for (const [name, run] of phases) {
     journal.phase = name
     await run().catch((error: unknown) => journal.check("the phase runs to its end", [String(error)]))
-    processes.forEach(({ output }, n) => writeFileSync(join(folder, `process-${n + 1}.log`), output()))
   }
+  await saver.stop()
+  await saveLogs()
   await Promise.all([...processes.map(({ dispose }) => dispose()), site.east.stop(), site.west.stop()])
   for (const violation of journal.violations) console.log(`VIOLATED in ${violation}`)
   return journal.violations.length === 0 ? 0 : 1
