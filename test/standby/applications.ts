@@ -109,20 +109,25 @@ export const startConsumer = async (
 
 /** Reads the standby's copy of the topic, and the group's offsets there. It neither joins the group nor commits. */
 export const watchCopy = async ({ bootstrap }: KafkaCluster, { group, topic }: Application, onError: OnError) => {
-  const consumer = await openConsumer({
-    "bootstrap.servers": bootstrap,
-    "group.id": group,
-    "enable.auto.commit": false
-  })
+  const open = () => openConsumer({ "bootstrap.servers": bootstrap, "group.id": group, "enable.auto.commit": false })
+  const consumer = await open()
   const partitions = PARTITIONS.map((partition) => ({ topic, partition }))
   consumer.assign(partitions.map((at) => ({ ...at, offset: 0 })))
+  let offsetReader: Promise<Consumer> | null = null
+  const fetchCommitted = async (): Promise<ReadonlyArray<PartitionOffset>> => {
+    const reader = await (offsetReader ??= open())
+    return call("committed", (done) => reader.committed(partitions, 5_000, done as never))
+  }
+  /** After a broker's pause, a librdkafka consumer that is no member may never reach its coordinator again. */
+  const dropReader = (error: unknown): never => {
+    void offsetReader?.then((reader) => reader.disconnect(), () => {})
+    offsetReader = null
+    throw error
+  }
   return {
     ...keepReading(consumer, onError),
     readCommitted: async (): Promise<ReadonlyArray<number>> => {
-      const found = await call<ReadonlyArray<PartitionOffset>>(
-        "committed",
-        (done) => consumer.committed(partitions, 5_000, done as never)
-      )
+      const found = await fetchCommitted().catch(dropReader)
       return PARTITIONS.map((n) => found.find(({ partition }) => partition === n)?.offset ?? 0)
     }
   }
