@@ -9,7 +9,7 @@ import type { ResumeRequest } from "../offsets/map/bounds.ts"
 import { findResumePoint, listTargets, type ResumePoint } from "../offsets/map/resume.ts"
 import { findSourceStart, type TranslationSnapshot } from "../offsets/map/snapshot.ts"
 import type { Translator } from "../offsets/map/translator.ts"
-import { countOffsetsBeforeUnread, countRereads } from "../offsets/map/unreadRecords.ts"
+import { countOffsetsBeforeUnread } from "../offsets/map/unreadRecords.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { translateMetadata } from "./applicationMetadata.ts"
 import { type CommitPlan, type CommitPolicy, planCommit } from "./groupCommit.ts"
@@ -152,22 +152,10 @@ const checkAdvance = Effect.fnUntraced(function*(
   return amend(offset, { unmirroredRecords, reason }, policy === "background" ? null : commit)
 })
 
-/**
- * Copies that commit while a snapshot is read are in its map, but above its floor. A group that has read their originals would
- * seem to read them again, unless a later snapshot is used. Background sync leaves that to its next pass.
- */
-const isSnapshotBehind = ({ policy, snapshot }: PassContext, { request, row }: PlannedOffset): boolean =>
-  policy !== "background" && snapshot.rule === "transactions" && row.targetPosition !== null &&
-  countRereads(snapshot, request, row.targetPosition) > 0 && findResumePoint(snapshot, request, []).bound === "floor"
-
 /** An offset in a merged range of the map becomes exact with the range's history block. */
-const refineOffset = (
-  context: PassContext,
-  offset: PlannedOffset,
-  isOutdated: boolean
-): Effect.Effect<PlannedOffset> => {
+const refineOffset = (context: PassContext, offset: PlannedOffset): Effect.Effect<PlannedOffset> => {
   const { request, row, source } = offset
-  if ((row.exact && !isOutdated) || row.targetPosition === null) return Effect.succeed(offset)
+  if (row.exact || row.targetPosition === null) return Effect.succeed(offset)
   const found = context.translator.lookUp(context.snapshot, request)
   return Effect.map(found, (point) => amend(offset, describePoint(context, source, point)))
 }
@@ -187,14 +175,12 @@ const boundRereads = (
 
 /** Gives a translated offset its state, and the commit that the policy asks for. */
 export const compareOffset = Effect.fnUntraced(function*(
-  first: PassContext,
+  context: PassContext,
   coarse: PlannedOffset,
   there: TargetGroup
 ): Effect.fn.Return<PlannedOffset, WireError> {
-  const isOutdated = isSnapshotBehind(first, coarse)
-  const context = isOutdated ? { ...first, snapshot: yield* first.latestSnapshot } : first
   const { policy, snapshot, translator } = context
-  const offset = yield* refineOffset(context, coarse, isOutdated)
+  const offset = yield* refineOffset(context, coarse)
   const { request, row, source } = offset
   const name = partitionNameOf(request.target)
   const found = there.positions.get(name)

@@ -40,6 +40,7 @@ const FIRST_DELAY_MS = 10_000
 const INTERVAL_MS = 30_000
 /** The flow has started a new topic, or dropped a deleted one, after about this time. */
 const RECHECK_DELAY_MS = 5_000
+const MAX_CHECKS = 3
 const TICK_MS = 2_000
 const MAX_HEARTBEAT_AGE_MS = 2.5 * HEARTBEAT_INTERVAL_MS
 /** How long the control topic may go unread, or a write to it unacknowledged. */
@@ -69,25 +70,22 @@ const addFindings = (flow: ResolvedFlow, verdict: ReadinessVerdict, findings: Re
 })
 
 /**
- * A check that meets a topic which the flow is just starting or dropping reads a state that is about to pass, such as a target
- * topic that does not exist yet. Its findings then count only if a second check has them too.
+ * A check reads the clusters piece by piece while topics and groups come and go, so it may see a state that never existed or is
+ * about to pass. A check with a new finding is therefore repeated, until one has no new finding or the attempts are used up.
  */
 export const confirmFindings = Effect.fnUntraced(function*(
   check: Effect.Effect<CheckResult>,
-  listTopics: () => Iterable<string>
+  known: CheckResult["findings"],
+  hasOutage: (nowMs: number) => boolean
 ) {
-  const checkOnce = Effect.gen(function*() {
-    const known = new Set(listTopics())
+  const seen = new Set(known.map(identifyFinding))
+  for (let attempt = 1;; attempt++) {
     const result = yield* check
-    const found = result.locations?.topics.flatMap(({ state, topic }) => state === "reversed" ? [] : [topic]) ?? known
-    return { result, isSettled: known.symmetricDifference(new Set(found)).size === 0 }
-  })
-  const first = yield* checkOnce
-  if (first.isSettled || first.result.findings.every(({ severity }) => severity === "note")) return first.result
-  const { isSettled, result } = yield* Effect.delay(checkOnce, RECHECK_DELAY_MS)
-  const seen = new Set(first.result.findings.map(identifyFinding))
-  const confirmed = result.findings.filter((one) => one.severity === "note" || seen.has(identifyFinding(one)))
-  return isSettled ? result : { ...result, findings: confirmed }
+    const added = result.findings.filter((one) => one.severity !== "note" && !seen.has(identifyFinding(one)))
+    if (added.length === 0 || attempt === MAX_CHECKS || hasOutage(yield* Clock.currentTimeMillis)) return result
+    for (const finding of added) seen.add(identifyFinding(finding))
+    yield* Effect.sleep(RECHECK_DELAY_MS)
+  }
 })
 
 /** Serves from the start or a command until the next command, which outdates every result. Its times are monotonic. */
@@ -125,9 +123,10 @@ class ReadinessWatch {
     let checked: ReadinessVerdict | null = null
     let isWarm = false
 
-    const confirmed = confirmFindings(check, () => state.topicStates.keys())
+    const previous = (): ReadinessVerdict => checked ?? readVerdict(controlLog.cached())
+    const confirmed = Effect.suspend(() => confirmFindings(check, previous().findings, hasOutage))
     const runCheck = Effect.zipWith(confirmed, Clock.currentTimeMillis, (result, atMs) => {
-      checked = applyCheck(checked ?? readVerdict(controlLog.cached()), result, hasOutage(atMs))
+      checked = applyCheck(previous(), result, hasOutage(atMs))
       hasChecked.notify()
     })
     const judge = Effect.map(Clock.currentTimeMillis, (atMs): ReadinessVerdict | null => {

@@ -107,22 +107,34 @@ it("a stored finding keeps its cause, and a field that a later release adds to i
   assert.deepStrictEqual(readVerdict(new Map([[key, later]])).findings, [finding])
 })
 
-describe("a check that meets a topic which the flow has not started yet", () => {
-  const toResult = (topics: ReadonlyArray<string>, ...names: ReadonlyArray<string>) => ({
+describe("a check with a new finding", () => {
+  const toResult = (...names: ReadonlyArray<string>) => ({
     atMs: 0,
     findings: names.map((name) => makeFinding("target-topic-missing", name)),
-    locations: { topics: topics.map((topic) => ({ topic, state: "mirroring" })), groups: [] }
+    locations: { topics: [], groups: [] }
   })
-  const listFound = Effect.fnUntraced(function*(...results) {
-    const fiber = yield* Effect.forkChild(confirmFindings(Effect.sync(() => results.shift()), () => ["a"]))
-    yield* TestClock.adjust("5 seconds")
-    return (yield* Fiber.join(fiber)).findings.map(({ subject }) => subject.name)
+  const listFound = Effect.fnUntraced(function*(results, { hasOutage = false, known = toResult() } = {}) {
+    const check = Effect.sync(() => toResult(...results.shift()))
+    const fiber = yield* Effect.forkChild(confirmFindings(check, known.findings, () => hasOutage))
+    yield* TestClock.adjust("10 seconds")
+    const { findings } = yield* Fiber.join(fiber)
+    assert.isEmpty(results)
+    return findings.map(({ subject }) => subject.name)
   })
 
-  it.effect("is repeated, and keeps only what lasts, even if the second check meets another new topic", () =>
+  it.effect("is repeated, and only a finding that lasts is reported", () =>
     Effect.gen(function*() {
-      assert.deepStrictEqual(yield* listFound(toResult(["a", "b"], "b"), toResult(["a"])), [])
-      assert.deepStrictEqual(yield* listFound(toResult(["a", "b"], "a", "b"), toResult(["a", "c"], "a", "c")), ["a"])
-      assert.deepStrictEqual(yield* listFound(toResult(["a"], "a")), ["a"], "an undisturbed check counts at once")
+      assert.deepStrictEqual(yield* listFound([["b"], []]), [])
+      assert.deepStrictEqual(yield* listFound([["a"], ["a"]]), ["a"])
+      assert.deepStrictEqual(yield* listFound([["a", "b"], ["a", "c"], ["a"]]), ["a"])
+    }))
+
+  it.effect("counts at the third attempt, even if each has other findings", () =>
+    Effect.map(listFound([["a"], ["b"], ["c"]]), (found) => assert.deepStrictEqual(found, ["c"])))
+
+  it.effect("counts at once during an outage, or if its findings are known", () =>
+    Effect.gen(function*() {
+      assert.deepStrictEqual(yield* listFound([["a"]], { hasOutage: true }), ["a"])
+      assert.deepStrictEqual(yield* listFound([["a"]], { known: toResult("a", "b") }), ["a"])
     }))
 })
