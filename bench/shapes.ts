@@ -61,7 +61,7 @@ export interface Shape {
   readonly isReplicated?: boolean
   readonly peers: ReadonlyArray<Peer>
   readonly rounds: number
-  /** Runs only if `--shapes` selects it, to keep the default run near 40 minutes. */
+  /** Runs only if `--shapes` selects it, to keep the default run near an hour. */
   readonly optional?: boolean
 }
 

@@ -33,7 +33,7 @@ close([
   tests({
     name: `${name} tests`,
     args: chosen ? args : suite.projects.map((project) => `--project=${project}`),
-    timeout: minutes(70),
+    timeout: minutes(100),
     chosen
   })
 ])
