@@ -52,8 +52,8 @@ const pauseLink = Effect.fnUntraced(function*(core: ShareConsumerState, link: Br
   link.failures++
   link.retryAtMs = (yield* nowMs) + backoffMs(core.options, link.failures)
   onBrokerFailure(core, link, error)
-  // The broker may be gone for good, or a topic may be. With an authorizer, Kafka 4.4.0 fails every request that names a
-  // deleted topic.
+  // The broker may be down permanently, or a topic may have been deleted. With an authorizer, Kafka 4.4.0 fails every request
+  // that names a deleted topic.
   for (const { partition, topicId } of link.wanted.values()) {
     core.reroute({ topic: core.topicName(topicId), partition, leader: null, endpoint: null })
   }
