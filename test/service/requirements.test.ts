@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger } from "effect"
 import { readFileSync } from "node:fs"
+import { findCoordinatorFault } from "../../src/kafka/admin/coordinatorFaults.ts"
 import { apiVersions } from "../../src/kafka/wire/messages/apiVersions.ts"
 import { describeConfigs } from "../../src/kafka/wire/messages/describeConfigs.ts"
 import { produce } from "../../src/kafka/wire/messages/produce.ts"
@@ -70,6 +71,18 @@ describe.concurrent("a coordinator whose topic needs more brokers", () => {
         yield* world.until("the records", () => world.values("east.orders").length === 2)
       }).pipe(Effect.scoped, Effect.provide(Logger.layer([]))))
   }
+
+  it.live("is named although the first response comes after the probe's time", () =>
+    Effect.gen(function*() {
+      const { west } = yield* makeWorld()
+      west.configure("broker", "", { "offsets.topic.replication.factor": "3" })
+      let lookups = 0
+      west.faults(({ apiName }) =>
+        apiName === "FindCoordinator" && lookups++ === 0 ? { kind: "delay", requestMs: 0, responseMs: 4_000 } : null
+      )
+      const fault = yield* findCoordinatorFault(yield* west.cluster("test"), "group", "flow")
+      assert.strictEqual(fault?.cause, "too-few-brokers")
+    }))
 
   it.live("does not matter if the flow does not use it", () =>
     Effect.gen(function*() {

@@ -57,6 +57,7 @@ export const DEFAULT_REPLICAS = 3
 /** How long a coordinator gets to disprove the broker config, and how long it gets if its silence is the only evidence. */
 const SHORT_PROBE_MS = 3_000
 const LONG_PROBE_MS = 8_000
+const PROBE_RETRIES = 3
 /** From Kafka 3.7, which added this version, a broker requires at most as many in-sync replicas as a partition has. */
 const CAPPED_MIN_ISR_PRODUCE_VERSION = 10
 
@@ -85,7 +86,12 @@ const isShareCoordinatorSilent = Effect.fnUntraced(function*(cluster: Cluster, g
 /** Makes the brokers create the coordinator's topic if they can, as any client's first request does. A denial proves nothing. */
 const isSilent = Effect.fnUntraced(function*(cluster: Cluster, kind: CoordinatorKind, key: string, timeoutMs: number) {
   const to = { kind: kind === "share" ? "group" : kind, key } as const
-  const isMissing = yield* Effect.match(cluster.negotiate(to, findCoordinator, { timeoutMs }), {
+  // A probe that got no response at all proves nothing: the link may be slow, or this process busy.
+  const probe = Effect.retry(cluster.negotiate(to, findCoordinator, { timeoutMs }), {
+    times: PROBE_RETRIES,
+    while: (error) => error._tag === "ConnectionError" && error.kind === "timeout"
+  })
+  const isMissing = yield* Effect.match(probe, {
     onSuccess: () => false,
     onFailure: (error) => error._tag === "BrokerError" && error.code === COORDINATOR_NOT_AVAILABLE
   })
