@@ -52,7 +52,7 @@ export interface LaneSourceOptions {
   /** Consumer mode: counts the partitions assigned to all lanes of the flow. */
   readonly assignments: Assignments
   readonly log: Log
-  /** Share mode: see `chooseRedeliveryLevel`. */
+  /** Share mode: the log level for records that are redelivered after a lost session or a leader change. */
   readonly redeliveryLevel: () => "info" | "warn"
   /** Reports why a partition cannot be fetched, or null when it recovers. */
   readonly onStall: OnFetchError
@@ -98,7 +98,9 @@ const reportShareEvent = ({ log, onStall, redeliveryLevel }: LaneSourceOptions) 
         event.hasMoved === true ? redeliveryLevel() : "warn",
         `${event.topic}-${event.partition}: offsets ${format(event.ranges)} will be redelivered: ${event.why}`,
         {
-          kind: event.hasMoved === true ? "records were left to another leader" : "records had to be redelivered",
+          kind: event.hasMoved === true
+            ? "records were redelivered after a leader change"
+            : "records had to be redelivered",
           subject: partitionNameOf(event)
         }
       )

@@ -4,7 +4,7 @@
  */
 import type { KafkaCluster } from "../kit/kafka.ts"
 import { openLoader } from "../kit/loader.ts"
-import { call, connect, type Consumer, KafkaConsumer, type Message } from "../kit/rdkafka.ts"
+import { call, connect, type Consumer, disconnect, KafkaConsumer, type Message } from "../kit/rdkafka.ts"
 import { login } from "../kit/scram.ts"
 import { repeat } from "./journal.ts"
 
@@ -118,9 +118,9 @@ export const watchCopy = async ({ bootstrap }: KafkaCluster, { group, topic }: A
     const reader = await (offsetReader ??= open())
     return call("committed", (done) => reader.committed(partitions, 5_000, done as never))
   }
-  /** After a broker's pause, a librdkafka consumer that is no member may never reach its coordinator again. */
+  /** After a broker was paused, a librdkafka consumer that has not joined its group may time out on every OffsetFetch. */
   const dropReader = (error: unknown): never => {
-    void offsetReader?.then((reader) => reader.disconnect(), () => {})
+    void offsetReader?.then(disconnect, () => {})
     offsetReader = null
     throw error
   }

@@ -45,7 +45,7 @@ export const describeNamedShareOffsets = (
   const second = Effect.sleep(REPEAT_AFTER).pipe(
     Effect.flatMap(() => cluster.topics(topics.map(({ source }) => source))),
     Effect.flatMap((metadata) => send(SECOND_CONNECTION, listExisting(topics, metadata))),
-    // The first request's outcome tells more about a broker that is down.
+    // If this request fails, keep waiting for the first one, which may still succeed.
     Effect.catch(() => Effect.never)
   )
   const raced = Effect.raceFirst(

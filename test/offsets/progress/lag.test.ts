@@ -112,7 +112,7 @@ it.live("the lag of a topic that is deleted during the lag request is not report
     assert.deepStrictEqual([told, [...parts.state.partitions.keys()]], [[], []])
   }))
 
-it.effect("polls a share group without delay although a topic has fewer partitions than the flow expects", () =>
+it.effect("polls a share group before its lag goes stale, although a topic has fewer partitions than the flow expects", () =>
   Effect.gen(function*() {
     const { parts } = yield* makeWorld
     const topics = () => parts.topics().map((topic) => ({ ...topic, partitions: 3 }))

@@ -64,7 +64,7 @@ const describeGroups = ({ brokerId, request, state }: Call<DescribeRequest>) => 
 /** How long Kafka 4.4.0 looks for a share coordinator. It then reports no error, and -1 for every offset. */
 const SHARE_COORDINATOR_WAIT_MS = 32_000
 
-/** The share coordinator rejects such a partition, and the broker retries for as long. */
+/** The share coordinator rejects a partition that its topic lacks, and the broker retries for SHARE_COORDINATOR_WAIT_MS. */
 const namesMissingPartition = ({ request, state }: Call<DescribeRequest>): boolean =>
   request.groups.flatMap(({ topics }) => topics ?? []).some(({ partitions, topicName }) =>
     partitions.some((partition) => partition >= (state.topics.get(topicName)?.partitions.length ?? Infinity))
