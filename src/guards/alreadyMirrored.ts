@@ -10,7 +10,8 @@
  * - No ledger shows the origin of the records. If they are copies of the source's, as after MirrorMaker, the flow is refused
  *   too. Otherwise that is a warning.
  *
- * Read order: group offsets, then target end offsets, then the ledger.
+ * Read order: group offsets, then target end offsets, then the ledger. They are read again after the records, because another
+ * process of the flow may have started meanwhile and written the copies.
  */
 import { Effect } from "effect"
 import { findTopics } from "../kafka/admin/findTopics.ts"
@@ -270,12 +271,15 @@ const describeCopiedBack = ({ source, target }: ResolvedFlow, topics: Topics): s
     listPairs(topics)
   }) and duplicate them. Set auto.offset.reset: latest to mirror only new records`
 
-/** `unexplained` names the target topics whose records have no known origin. */
-export const checkAlreadyMirrored = Effect.fnUntraced(function*(facts: StartingFlow) {
+interface Verdict {
+  readonly findings: ReadonlyArray<Finding>
+  /** The target topics whose records have no known origin. */
+  readonly unexplained: ReadonlyArray<string>
+}
+
+const judgeSuspects = Effect.fnUntraced(function*(facts: StartingFlow, suspects: Suspects) {
   const { clusters: { target }, flow } = facts
   const findings: Array<Finding> = []
-  const suspects = yield* findSuspects(facts)
-  if (suspects === null) return { findings, unexplained: [] }
   const refuses = flow.onAlreadyMirrored === "fail" && flow.transforms.length === 0
   const about = aboutFlow(flow.name)
   const remedies = [{ text: "Set on.already.mirrored: continue to accept the duplicates" }]
@@ -317,6 +321,21 @@ export const checkAlreadyMirrored = Effect.fnUntraced(function*(facts: StartingF
   if (others.length > 0) findings.push(makeFinding("duplicates-possible", about, describeUnexplained(flow, others)))
   return { findings, unexplained: unexplained.map((topic) => topic.target) }
 })
+
+export const checkAlreadyMirrored = Effect.fnUntraced(
+  function*(facts: StartingFlow): Effect.fn.Return<Verdict, WireError> {
+    let suspects = yield* findSuspects(facts)
+    while (suspects !== null) {
+      const judged = suspects
+      const verdict = yield* judgeSuspects(facts, judged)
+      if (verdict.findings.length === 0) return verdict
+      // A failure here must not lift a refusal.
+      suspects = yield* Effect.orElseSucceed(findSuspects({ ...facts, topics: judged.topics }), () => judged)
+      if (suspects?.topics.length === judged.topics.length) return verdict
+    }
+    return { findings: [], unexplained: [] }
+  }
+)
 
 export const alreadyMirrored: Guard = {
   task: "already mirrored",

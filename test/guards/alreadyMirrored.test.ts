@@ -1,10 +1,12 @@
 /** A new flow whose target topics already have records, on in-memory clusters. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Logger } from "effect"
+import { Effect, Fiber, Logger } from "effect"
 import { alterGroupOffsets } from "../../src/kafka/admin/groups.ts"
 import { startService } from "../../src/service/service.ts"
 import { deleteTopics } from "../../src/kafka/wire/messages/deleteTopics.ts"
 import { fetch } from "../../src/kafka/wire/messages/fetch.ts"
+import { listGroups } from "../../src/kafka/wire/messages/listGroups.ts"
+import { listOffsets } from "../../src/kafka/wire/messages/listOffsets.ts"
 import { ZERO_UUID } from "../../src/kafka/wire/protocol/schema.ts"
 import type { Plain } from "../kit/configFile.ts"
 import { type FlowWorld, makeFlowWorld, valuesOf } from "../service/flowWorld.ts"
@@ -323,6 +325,40 @@ describe("target records of unknown origin", () => {
           assert.deepStrictEqual(yield* checked(world, {}), SILENT)
           assert.deepStrictEqual(yield* ran(world, {}), [])
           assert.deepStrictEqual(world.values("east.orders"), ["a", "b"])
+        }),
+      LONG
+    )
+
+    it.live(
+      `are not copies of an earlier mirror if another process of the flow writes them during the check (${mode})`,
+      () =>
+        Effect.gen(function*() {
+          const world = yield* makeFlowWorld({ "group.protocol": mode })
+          const record = { value: "a", timestampMs: 2_000 }
+          world.east.createTopic("orders")
+          world.east.append("orders", 0, [record])
+          world.west.createTopic("east.orders")
+          world.west.append("east.orders", 0, [{ value: "before", timestampMs: 1_000 }])
+          // The guard reads the flow's offsets, then the target's end offsets, then the groups, and then samples the records.
+          let [hasReadTarget, isHeld] = [false, false]
+          world.west.faults(({ apiKey, request }) => {
+            hasReadTarget ||= apiKey === listOffsets.key && JSON.stringify(request).includes("east.orders")
+            return null
+          })
+          world.east.faults(({ apiKey }) => {
+            if (apiKey !== listGroups.key || !hasReadTarget) return null
+            isHeld = true
+            return { kind: "loseRequest", then: "close" }
+          })
+          const starting = yield* Effect.forkScoped(ran(world, {}))
+          yield* world.until("the guard has read the offsets", () => isHeld)
+
+          world.west.append("east.orders", 0, [record])
+          const source = yield* world.east.cluster("other")
+          yield* alterGroupOffsets(source, "flow", mode, [{ topic: "orders", partition: 0, offset: 1, metadata: "" }])
+          world.east.faults(() => null)
+          assert.deepStrictEqual(yield* Fiber.join(starting), [])
+          assert.deepStrictEqual(world.values("east.orders"), ["a", "before"])
         }),
       LONG
     )
