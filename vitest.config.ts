@@ -1,8 +1,8 @@
 /**
  * `npm run test:unit` runs the project `unit`: tests without sockets, processes and mocks (scripts/unitTests.ts).
  * `npm test` adds `component` (the other quick tests without real brokers) and `smoke` (exactly-once on real brokers, with kills).
- * `npm run test:long` runs `flows` (the component tests of whole flows and commands), `slow` (simulations, process tests) and
- * `integration` (the other tests on real brokers).
+ * `npm run test:long` runs `flows` (whole flows and commands, simulations, process tests), `mocked` (those of them that replace a
+ * module) and `integration` (the other tests on real brokers).
  * `npm run test:full` runs all six.
  * `npm run test:versions` runs the project `versions`: other Kafka versions and other brokers.
  * `npm run test:engines` runs the project `engines`: real Spark and Flink jobs.
@@ -11,7 +11,7 @@ import { globSync } from "node:fs"
 import { availableParallelism } from "node:os"
 import { defineConfig } from "vitest/config"
 import { BaseSequencer, type TestSpecification } from "vitest/node"
-import { selectUnitTests } from "./scripts/unitTests.ts"
+import { selectUnitTests, selectUnmockedTests } from "./scripts/unitTests.ts"
 
 const SMOKE = ["test/integration/exactlyOnce/{killedProcesses,frozenProcesses,switchedModes}.test.ts"]
 const SLOW = [
@@ -51,7 +51,8 @@ const COMPONENT = QUICK.filter((file) => !UNIT.includes(file))
 /** These take most of the component tests' time. The lane is the core of the mirror, so its tests stay in `npm test`. */
 const FLOW_FOLDERS =
   /^test\/(commands|service|failover|mirrormaker|guards|sync|schemas|acls|offsets|topics|flow|mirror\/\w+)\//
-const FLOWS = COMPONENT.filter((file) => FLOW_FOLDERS.test(file))
+const LONG = [...COMPONENT.filter((file) => FLOW_FOLDERS.test(file)), ...globSync(SLOW, { cwd: import.meta.dirname })]
+const FLOWS = selectUnmockedTests(import.meta.dirname, LONG)
 
 /** Vitest starts the largest files first. The drill's files are small, so they would start last and run alone for minutes. */
 class DrillFirstSequencer extends BaseSequencer {
@@ -71,6 +72,8 @@ const onEmbedded = {
   testTimeout: 120_000,
   hookTimeout: 60_000
 }
+
+const longOnEmbedded = { ...onEmbedded, sequence: { groupOrder: 3 }, testTimeout: 240_000 }
 
 /** Files that do not break or reconfigure brokers share one pair of clusters (test/kit/shared.ts). */
 const onBrokers = {
@@ -95,25 +98,25 @@ export default defineConfig({
           include: [...UNIT],
           // Starting a process and loading Effect takes longer than the tests of most files.
           isolate: false,
-          setupFiles: ["test/kit/freshModules.ts"],
+          setupFiles: ["test/kit/freshModules.ts", "test/kit/freshMetrics.ts"],
           maxWorkers: availableParallelism(),
           sequence: { groupOrder: 0 },
           testTimeout: 120_000,
           hookTimeout: 60_000
         }
       },
-      { test: { ...onEmbedded, name: "component", include: COMPONENT.filter((file) => !FLOWS.includes(file)) } },
-      { test: { ...onEmbedded, name: "flows", include: FLOWS } },
+      { test: { ...onEmbedded, name: "component", include: COMPONENT.filter((file) => !LONG.includes(file)) } },
       {
         test: {
-          name: "slow",
-          include: SLOW,
-          maxWorkers: EMBEDDED_WORKERS,
-          sequence: { groupOrder: 3 },
-          testTimeout: 240_000,
-          hookTimeout: 60_000
+          ...longOnEmbedded,
+          name: "flows",
+          include: [...FLOWS],
+          // Loading and compiling the product takes each new process several seconds of CPU time.
+          isolate: false,
+          setupFiles: ["test/kit/freshMetrics.ts"]
         }
       },
+      { test: { ...longOnEmbedded, name: "mocked", include: LONG.filter((file) => !FLOWS.includes(file)) } },
       { test: { ...onBrokers, name: "versions", include: ["test/versions/*.test.ts"], sequence: { groupOrder: 5 } } },
       { test: { ...onBrokers, name: "engines", include: ["test/engines/*.test.ts"], sequence: { groupOrder: 6 } } },
       { test: { ...onBrokers, name: "smoke", include: SMOKE, sequence: { groupOrder: 2 } } },

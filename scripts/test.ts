@@ -8,10 +8,10 @@ import { close, type Count, minutes, run, tests } from "./stages.ts"
 const SUITES: Readonly<Record<string, { readonly checks: boolean; readonly projects: ReadonlyArray<string> }>> = {
   unit: { checks: false, projects: ["unit"] },
   quick: { checks: true, projects: ["unit", "component", "smoke"] },
-  long: { checks: false, projects: ["flows", "slow", "integration"] },
+  long: { checks: false, projects: ["flows", "mocked", "integration"] },
   versions: { checks: false, projects: ["versions"] },
   engines: { checks: false, projects: ["engines"] },
-  full: { checks: true, projects: ["unit", "component", "smoke", "flows", "slow", "integration"] }
+  full: { checks: true, projects: ["unit", "component", "smoke", "flows", "mocked", "integration"] }
 }
 
 const check = (name: string, command: string, ...args: ReadonlyArray<string>): Count =>

@@ -1,4 +1,4 @@
-/** Tells unit tests from component tests by what they import, so that no list of files has to be maintained. */
+/** Sorts test files by what they import, so that no list of files has to be maintained. */
 import { readFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 
@@ -15,13 +15,13 @@ const COMPONENT_IMPORTS: ReadonlySet<string> = new Set([
 ])
 
 const IMPORT = /^(?:import |export (?=[*{]))(?!type )(?:[^"]*? from )?"([^"]+)"/gm
-/** Mocks and stubs can outlive the file that made them. */
+/** Mocks and stubs can outlive the file that made them, as the hooks of node:module do. */
 const REPLACES_GLOBALS = /\bvi\.(?!fn\b)\w+\(/
 
 interface TestModule {
   /** Packages, and paths from the project's root. */
   readonly imports: ReadonlyArray<string>
-  readonly isComponent: boolean
+  readonly replacesGlobals: boolean
 }
 
 const readModule = (root: string, file: string): TestModule => {
@@ -29,7 +29,7 @@ const readModule = (root: string, file: string): TestModule => {
   const imports = [...text.matchAll(IMPORT)].map(([, name = ""]) =>
     name.startsWith(".") ? join(dirname(file), name) : name
   )
-  return { imports, isComponent: REPLACES_GLOBALS.test(text) || imports.some((name) => COMPONENT_IMPORTS.has(name)) }
+  return { imports, replacesGlobals: REPLACES_GLOBALS.test(text) || imports.includes("node:module") }
 }
 
 /** The files and packages that a file loads, directly or through other files of the project. */
@@ -43,17 +43,32 @@ export const listImports = (root: string, file: string): ReadonlySet<string> => 
   return reached
 }
 
-/** Follows each file's imports within test/. Paths are relative to `root`. */
-export const selectUnitTests = (root: string, files: ReadonlyArray<string>): ReadonlyArray<string> => {
+/** Leaves out each file that is excluded, or imports an excluded file of test/. Paths are relative to `root`. */
+const selectTests = (
+  root: string,
+  files: ReadonlyArray<string>,
+  isExcluded: (module: TestModule) => boolean
+): ReadonlyArray<string> => {
   const modules = new Map<string, TestModule>()
   return files.filter((test) => {
     const reached = new Set([test])
     for (const file of reached) {
       const module = modules.get(file) ?? readModule(root, file)
       modules.set(file, module)
-      if (module.isComponent) return false
+      if (isExcluded(module)) return false
       for (const name of module.imports) if (name.startsWith("test/")) reached.add(name)
     }
     return true
   })
 }
+
+export const selectUnitTests = (root: string, files: ReadonlyArray<string>): ReadonlyArray<string> =>
+  selectTests(
+    root,
+    files,
+    ({ imports, replacesGlobals }) => replacesGlobals || imports.some((name) => COMPONENT_IMPORTS.has(name))
+  )
+
+/** The files that can share a process and its modules. */
+export const selectUnmockedTests = (root: string, files: ReadonlyArray<string>): ReadonlyArray<string> =>
+  selectTests(root, files, ({ replacesGlobals }) => replacesGlobals)
