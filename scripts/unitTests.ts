@@ -15,7 +15,7 @@ const COMPONENT_IMPORTS: ReadonlySet<string> = new Set([
 ])
 
 const IMPORT = /^(?:import |export (?=[*{]))(?!type )(?:[^"]*? from )?"([^"]+)"/gm
-/** Mocks and stubs can outlive the file that made them, as the hooks of node:module do. */
+/** Mocks and stubs can outlive the file that made them. So can hooks that are registered with node:module. */
 const REPLACES_GLOBALS = /\bvi\.(?!fn\b)\w+\(/
 
 interface TestModule {
@@ -43,7 +43,7 @@ export const listImports = (root: string, file: string): ReadonlySet<string> => 
   return reached
 }
 
-/** Leaves out each file that is excluded, or imports an excluded file of test/. Paths are relative to `root`. */
+/** Keeps a file unless `isExcluded` holds for it or for a helper that it loads from test/. Paths are relative to `root`. */
 const selectTests = (
   root: string,
   files: ReadonlyArray<string>,

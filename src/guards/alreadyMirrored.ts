@@ -10,8 +10,9 @@
  * - No ledger shows the origin of the records. If they are copies of the source's, as after MirrorMaker, the flow is refused
  *   too. Otherwise that is a warning.
  *
- * Read order: group offsets, then target end offsets, then the ledger. They are read again after the records, because another
- * process of the flow may have started meanwhile and written the copies.
+ * Read order: group offsets, then target end offsets, then the ledger. Before it reports a finding, the guard reads these again,
+ * because another process of the flow may have started meanwhile and written the records that look like copies. It does not use
+ * `isProvisional`, which would repeat the slow sampling of records for every true refusal.
  */
 import { Effect } from "effect"
 import { findTopics } from "../kafka/admin/findTopics.ts"
@@ -271,7 +272,7 @@ const describeCopiedBack = ({ source, target }: ResolvedFlow, topics: Topics): s
     listPairs(topics)
   }) and duplicate them. Set auto.offset.reset: latest to mirror only new records`
 
-interface Verdict {
+interface AlreadyMirroredResult {
   readonly findings: ReadonlyArray<Finding>
   /** The target topics whose records have no known origin. */
   readonly unexplained: ReadonlyArray<string>
@@ -323,15 +324,15 @@ const judgeSuspects = Effect.fnUntraced(function*(facts: StartingFlow, suspects:
 })
 
 export const checkAlreadyMirrored = Effect.fnUntraced(
-  function*(facts: StartingFlow): Effect.fn.Return<Verdict, WireError> {
+  function*(facts: StartingFlow): Effect.fn.Return<AlreadyMirroredResult, WireError> {
     let suspects = yield* findSuspects(facts)
     while (suspects !== null) {
       const judged = suspects
-      const verdict = yield* judgeSuspects(facts, judged)
-      if (verdict.findings.length === 0) return verdict
-      // A failure here must not lift a refusal.
+      const result = yield* judgeSuspects(facts, judged)
+      if (result.findings.length === 0) return result
+      // If this read fails, the findings stand.
       suspects = yield* Effect.orElseSucceed(findSuspects({ ...facts, topics: judged.topics }), () => judged)
-      if (suspects?.topics.length === judged.topics.length) return verdict
+      if (suspects?.topics.length === judged.topics.length) return result
     }
     return { findings: [], unexplained: [] }
   }
