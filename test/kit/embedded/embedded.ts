@@ -5,7 +5,7 @@
  * What it keeps as Kafka 4.4.0 does is what test/conformance holds against both. What it does not do:
  * - Durability: everything is in memory; a broker that stops and starts keeps its data because nothing is lost, not
  *   because it was written down. There is one log a partition: replicas are names, never behind, never divergent.
- * - Retention and compaction by themselves (DeleteRecords works; `punchHole` makes the gaps that compaction leaves),
+ * - Retention and compaction by themselves (DeleteRecords works; `compact` and `punchHole` make the gaps that compaction leaves),
  *   tiered storage, segments.
  * - ACLs, SASL, TLS, quotas, delegation tokens, telemetry.
  * - Follower fetching (but see `makeFetchHandler`), Streams groups.

@@ -5,8 +5,9 @@
 import { encodeBatch, type Rec } from "../../../src/kafka/wire/batch/records.ts"
 import type { Codec } from "../../../src/kafka/wire/batch/recordBatch.ts"
 import type { Driver } from "./link.ts"
+import { type Backup, restoreBackup, takeBackup, writePendingMarkers } from "./model/backup.ts"
 import { loseMarker, repeatMarker, tryMarker } from "./model/markers.ts"
-import { appendBatch, deleteBefore, type Log, punchHole } from "./model/partitionLog.ts"
+import { appendBatch, compact, deleteBefore, type Log, punchHole, rebuildEpochs } from "./model/partitionLog.ts"
 import { type ResourceKind, settingsOf } from "./model/settings.ts"
 import { sharePartitionKey } from "./model/shareGroup.ts"
 import { moveSharePartition, recordStates, type RecordState } from "./model/sharePartition.ts"
@@ -42,6 +43,17 @@ export interface Operations {
   readonly append: (topic: string, partition: number, records: ReadonlyArray<AppendedRecord>, codec?: Codec) => number
   /** Takes the batches inside these offsets out, as compaction may. */
   readonly punchHole: (topic: string, partition: number, first: number, last: number) => void
+  /** Removes the batches in which a later record has replaced every key. The last batch stays, as the active segment does. */
+  readonly compact: (topic: string, partition: number) => void
+  /** A new replica copies the log and leads it. It knows only the leader epochs that still have a batch. */
+  readonly reassign: (topic: string, partition: number) => void
+  /** Stops all brokers, copies their disks, and starts them again. */
+  readonly backUp: () => Backup
+  /**
+   * Stops all brokers, and starts them on the disks of a backup. They elect leaders in the same epochs as after the backup, so the
+   * new records get the offsets and the epoch of the lost ones.
+   */
+  readonly restore: (backup: Backup) => void
   readonly deleteRecords: (topic: string, partition: number, before: number) => void
   /** Another replica leads from now on (this one, or the next that runs). */
   readonly moveLeader: (topic: string, partition: number, to?: number) => void
@@ -123,6 +135,21 @@ export const operationsOn = (driver: Driver): Operations => {
     for (const [key, value] of Object.entries(settings)) settingsOf(state, kind, name).set(key, value)
     wake()
   }
+  const whileStopped = <A>(work: () => A): A => {
+    writePendingMarkers(state, nowMs())
+    const running = runningBrokers(state)
+    for (const broker of running) {
+      broker.running = false
+      dropSessionsOfBroker(state, broker.id)
+      dropFetchSessions(state, broker.id)
+    }
+    elect()
+    engine.closeAll(() => true, "the cluster has stopped", nowMs())
+    const result = work()
+    for (const broker of running) broker.running = true
+    elect()
+    return then(result)
+  }
   return {
     state,
     wake,
@@ -140,6 +167,16 @@ export const operationsOn = (driver: Driver): Operations => {
       return then(appendBatch(log, bytes, { leaderEpoch, nowMs: sentMs, logAppendTime: false }))
     },
     punchHole: (topic, partition, first, last) => then(punchHole(found(state, topic, partition).log, first, last)),
+    compact: (topic, partition) => then(compact(found(state, topic, partition).log)),
+    reassign: (name, index) => {
+      const partition = found(state, name, index)
+      rebuildEpochs(partition.log)
+      partition.leader = nextReplica(state, partition)
+      partition.leaderEpoch++
+      then(moveShares(state, state.topics.get(name) as Topic, partition))
+    },
+    backUp: () => whileStopped(() => takeBackup(state)),
+    restore: (backup) => whileStopped(() => restoreBackup(state, backup, nowMs())),
     deleteRecords: (topic, partition, before) => then(deleteBefore(found(state, topic, partition).log, before)),
     moveLeader: (name, index, to) => {
       const partition = found(state, name, index)

@@ -206,6 +206,27 @@ export const punchHole = (log: Log, first: number, last: number): void => {
   log.batches = log.batches.filter((batch) => batch.base < first || batch.last > last)
 }
 
+/** Keeps the last batch, and those with the latest record of a key. Transactions and records without a key are left alone. */
+export const compact = (log: Log): void => {
+  const seen = new Set<string>()
+  const hasLatest = ({ view }: StoredBatch): boolean => {
+    if (view.isTransactional) return true
+    const keys = decodeRecords(view).map(({ key }) => key?.toString("hex"))
+    const isKept = keys.some((key) => key === undefined || !seen.has(key))
+    for (const key of keys) if (key !== undefined) seen.add(key)
+    return isKept
+  }
+  log.batches = log.batches.toReversed().filter(hasLatest).reverse()
+}
+
+/** A follower learns where an epoch begins from the first batch that it fetches of it. */
+export const rebuildEpochs = (log: Log): void => {
+  log.epochs = []
+  for (const { base, view: { partitionLeaderEpoch: epoch } } of log.batches) {
+    if (epoch !== log.epochs.at(-1)?.epoch) log.epochs.push({ epoch, startOffset: base })
+  }
+}
+
 /** An unclean leader election: the batches from `offset` on are lost, and the producers' state is rebuilt from the rest. */
 export const truncate = (log: Log, offset: number): void => {
   const kept = log.batches.filter(({ last }) => last < offset)
