@@ -28,6 +28,14 @@ const withoutBrokers = {
 /** Files that do not break or reconfigure brokers share one pair of clusters (test/kit/shared.ts). */
 const onBrokers = { globalSetup: ["test/kit/globalSetup.ts"], pool: "forks", maxWorkers: 3 }
 
+const listOnBrokers = (suffix: string) => `test/integration/**/*${suffix}.test.ts`
+
+const release = { include: ["test/**/*.release.test.ts"], exclude: ON_BROKERS }
+const releaseOnBrokers = { include: [listOnBrokers("")], exclude: [listOnBrokers(".smoke"), listOnBrokers(".long")] }
+
+/** CI runs a slice of these for each commit. */
+export const RELEASE_FILES = [release, releaseOnBrokers]
+
 export default defineConfig({
   test: {
     allowOnly: false,
@@ -36,19 +44,18 @@ export default defineConfig({
       defineProject("quick", 1, {
         ...withoutBrokers,
         include: ["test/**/*.test.ts"],
-        exclude: [...ON_BROKERS, "**/*.{live,isolated,long}.test.ts"]
+        exclude: [...ON_BROKERS, "**/*.{live,isolated,long,release,fresh}.test.ts"]
       }),
       defineProject("live", 1, { ...withoutBrokers, include: ["test/**/*.live.test.ts"] }),
       defineProject("isolated", 1, { include: ["test/**/*.isolated.test.ts"], maxWorkers: withoutBrokers.maxWorkers }),
-      defineProject("smoke", 2, { ...onBrokers, include: ["test/integration/**/*.smoke.test.ts"] }),
+      defineProject("smoke", 2, { ...onBrokers, include: [listOnBrokers(".smoke")] }),
       defineProject("long", 3, { ...withoutBrokers, include: ["test/**/*.long.test.ts"] }),
-      defineProject("integration", 4, {
-        ...onBrokers,
-        include: ["test/integration/**/*.test.ts"],
-        exclude: ["**/*.smoke.test.ts"]
-      }),
-      defineProject("versions", 5, { ...onBrokers, include: ["test/versions/*.test.ts"] }),
-      defineProject("engines", 6, { ...onBrokers, include: ["test/engines/*.test.ts"] })
+      defineProject("long-on-brokers", 4, { ...onBrokers, include: [listOnBrokers(".long")] }),
+      defineProject("release", 5, { ...withoutBrokers, ...release }),
+      defineProject("fresh", 5, { ...withoutBrokers, include: ["test/**/*.fresh.test.ts"] }),
+      defineProject("release-on-brokers", 6, { ...onBrokers, ...releaseOnBrokers }),
+      defineProject("versions", 7, { ...onBrokers, include: ["test/versions/*.test.ts"] }),
+      defineProject("engines", 8, { ...onBrokers, include: ["test/engines/*.test.ts"] })
     ]
   }
 })

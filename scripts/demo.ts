@@ -22,7 +22,13 @@ import { makeRecords } from "../test/kit/records.ts"
 import { scriptOptions } from "../test/kit/scriptOptions.ts"
 import { abortedTransactions, killInTransaction } from "../test/kit/transactions.ts"
 import { until } from "../test/kit/until.ts"
-import { type Auditor, JAVA_AUDITOR, JAVASCRIPT_AUDITOR, openProducer, produceAborted } from "./demo/clients.ts"
+import {
+  type Auditor,
+  JAVA_AUDITOR,
+  JAVASCRIPT_AUDITOR,
+  openProducer,
+  produceAborted
+} from "../test/kit/portableClients.ts"
 import { type DemoClusters, type DemoKafka, startDemoClusters } from "./demo/clusters.ts"
 import { number, printVerdict } from "./demo/table.ts"
 

@@ -3,7 +3,7 @@
 # shell, npm, a JDK (17 or newer) and Maven. Each step is skipped when done; what is done needs no network. Safe to
 # run twice at once, as root or not. Installs system packages only for building the native add-on, and says so.
 # --without-kafka: leaves out Kafka's brokers, and with them Java and Maven.
-# --for-demo: leaves out the add-on and the older Kafka, so it compiles nothing and installs no system package.
+# --for-demo, --for-quick-tests: leave out the add-on and the older Kafka, so the setup compiles nothing and installs no system package.
 # --for-embedded-demo: the same without Kafka.
 # --for-unit-tests: only Node and the packages.
 # --for-build: only Node and the packages that build dist/.
@@ -229,7 +229,7 @@ case ${1:-} in
   --for-unit-tests)
     packages
     ;;
-  --for-demo)
+  --for-demo | --for-quick-tests)
     require_java
     # Maven and npm download at the same time.
     kafka_jars kafka &

@@ -104,7 +104,9 @@ export const tests = ({ args, chosen, name, timeout }: TestRun): Count => {
   const readIdleShare = watchIdleShare()
   const ended = run(name, "vitest", [
     "run",
-    "--reporter=default",
+    // It prints only the tests that fail, with their logs.
+    "--reporter=minimal",
+    `--reporter=${join(root, "scripts/progressReporter.ts")}`,
     "--reporter=json",
     `--outputFile.json=${results}`,
     ...args

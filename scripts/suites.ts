@@ -1,11 +1,63 @@
-/** The suites of the npm scripts, each with its projects in vitest.config.ts. */
+/** The suites of the npm scripts, each with its projects in vitest.config.ts, and the slices of the release suite. */
+import { spawnSync } from "node:child_process"
+import { globSync } from "node:fs"
+import { RELEASE_FILES } from "../vitest.config.ts"
+import { root } from "./stages.ts"
 
-export const SUITES: Readonly<Record<string, { readonly checks: boolean; readonly projects: ReadonlyArray<string> }>> =
-  {
-    unit: { checks: false, projects: ["quick"] },
-    quick: { checks: true, projects: ["quick", "live", "isolated", "smoke"] },
-    long: { checks: false, projects: ["long", "integration"] },
-    versions: { checks: false, projects: ["versions"] },
-    engines: { checks: false, projects: ["engines"] },
-    full: { checks: true, projects: ["quick", "live", "isolated", "smoke", "long", "integration"] }
-  }
+/** The container test that CI always runs. The others belong to the release suite. */
+const GUARANTEES = "testcontainers/guarantees.test.ts"
+
+const isContainerTest = (file: string): boolean => file.startsWith("testcontainers/")
+
+const listContainerTests = (): ReadonlyArray<string> => globSync("testcontainers/*.test.ts", { cwd: root })
+
+/** The release suite without its fresh seeds, which would give one commit different tests in each run. */
+export const listReleaseFiles = (): ReadonlyArray<string> =>
+  [
+    ...RELEASE_FILES.flatMap(({ exclude, include }) => globSync(include, { cwd: root, exclude })),
+    ...listContainerTests().filter((file) => file !== GUARANTEES)
+  ].toSorted()
+
+/** A file is left out of 50 commits in a row with a chance of 4%. */
+export const SLICE_COUNT = 16
+
+/** Neighboring files go to different slices, so each slice has several subjects. */
+export const chooseSlice = (files: ReadonlyArray<string>, commit: string): ReadonlyArray<string> => {
+  const slice = Number.parseInt(commit.slice(0, 8), 16) % SLICE_COUNT
+  return files.filter((_, index) => index % SLICE_COUNT === slice)
+}
+
+const listSliceFiles = (): ReadonlyArray<string> => {
+  const { status, stdout } = spawnSync("git", ["rev-parse", "HEAD"], { cwd: root, encoding: "utf8" })
+  if (status !== 0) throw new Error("the commit hash chooses the slice, so run this in a git clone")
+  return chooseSlice(listReleaseFiles(), stdout.trim())
+}
+
+export interface Suite {
+  /** Whether it begins with the static checks. */
+  readonly checks?: boolean
+  readonly projects: ReadonlyArray<string>
+  /** Default: all files of the projects. */
+  readonly listFiles?: () => ReadonlyArray<string>
+  readonly listContainerFiles?: () => ReadonlyArray<string>
+}
+
+const QUICK = ["quick", "live", "isolated", "smoke"]
+const LONG = ["long", "long-on-brokers"]
+const RELEASE = ["release", "release-on-brokers"]
+
+export const SUITES: Readonly<Record<string, Suite>> = {
+  unit: { projects: ["quick"] },
+  quick: { checks: true, projects: QUICK },
+  long: { projects: LONG, listContainerFiles: () => [GUARANTEES] },
+  release: { projects: [...RELEASE, "fresh"], listContainerFiles: () => listReleaseFiles().filter(isContainerTest) },
+  slice: {
+    projects: RELEASE,
+    listFiles: () => listSliceFiles().filter((file) => !isContainerTest(file)),
+    listContainerFiles: () => listSliceFiles().filter(isContainerTest)
+  },
+  full: { checks: true, projects: [...QUICK, ...LONG, ...RELEASE, "fresh"], listContainerFiles: listContainerTests },
+  containers: { projects: [], listContainerFiles: listContainerTests },
+  versions: { projects: ["versions"] },
+  engines: { projects: ["engines"] }
+}

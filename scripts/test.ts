@@ -1,10 +1,11 @@
 /**
  * test.ts SUITE [VITEST ARGUMENTS]: runs a suite and ends with one line "N passed, N failed". Each static check counts as
- * one test, and a failed stage does not skip the next. Arguments replace the suite's choice of tests, as in
- * `npm test -- test/kafka/wire`, and leave out the static checks.
+ * one test, and a failed stage does not skip the next. Arguments narrow the suite, as in `npm test -- test/kafka/wire`, and
+ * leave out the static checks.
  */
+import { testOnContainers } from "./containers.ts"
 import { close, type Count, minutes, run, tests } from "./stages.ts"
-import { SUITES } from "./suites.ts"
+import { type Suite, SUITES } from "./suites.ts"
 
 const check = (name: string, command: string, ...args: ReadonlyArray<string>): Count =>
   run(name, command, args, minutes(5)) ? { passed: 1, failed: 0 } : { passed: 0, failed: 1 }
@@ -20,12 +21,28 @@ const [name = "", ...args] = process.argv.slice(2)
 const suite = SUITES[name]
 if (suite === undefined) throw new Error(`unknown suite "${name}": use ${Object.keys(SUITES).join(", ")}`)
 const chosen = args.length > 0
-close([
-  ...suite.checks && !chosen ? runChecks() : [],
-  tests({
+
+const runProjects = ({ listFiles, projects }: Suite): Count => {
+  const files = listFiles?.() ?? []
+  if (files.length > 0) console.log(`The files of this run:\n  ${files.join("\n  ")}`)
+  return tests({
     name: `${name} tests`,
-    args: chosen ? args : suite.projects.map((project) => `--project=${project}`),
+    args: [...projects.map((project) => `--project=${project}`), ...files, ...args],
     timeout: minutes(100),
     chosen
   })
+}
+
+/** Arguments go to the projects, if the suite has any. */
+const runContainers = ({ listContainerFiles, projects }: Suite): ReadonlyArray<Count> => {
+  if (chosen && projects.length > 0) return []
+  const files = chosen ? args : listContainerFiles?.() ?? []
+  if (files.length === 0) return []
+  return [testOnContainers({ name: `${name} tests on containers`, args: files, timeout: minutes(15), chosen })]
+}
+
+close([
+  ...suite.checks === true && !chosen ? runChecks() : [],
+  ...suite.projects.length > 0 ? [runProjects(suite)] : [],
+  ...runContainers(suite)
 ])

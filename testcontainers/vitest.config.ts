@@ -1,8 +1,4 @@
-/**
- * The tests that `npm run test:containers` runs: whole mirrors whose members come, go and die, as they are, with the brokers in
- * containers (test/kit/kafka.ts), and the faults of a network, which only containers can have. Named one by one: a test that
- * reads a broker's files, or wants an older Kafka, stays with processes.
- */
+/** The tests that `npm run test:containers` runs, with the brokers in containers (test/kit/kafka.ts). */
 import { join } from "node:path"
 import { defineConfig } from "vitest/config"
 
@@ -10,10 +6,7 @@ export default defineConfig({
   root: join(import.meta.dirname, ".."),
   test: {
     name: "containers",
-    include: [
-      "test/integration/exactlyOnce/scaling.test.ts",
-      "testcontainers/*.test.ts"
-    ],
+    include: ["testcontainers/*.test.ts"],
     globalSetup: ["test/kit/globalSetup.ts"],
     allowOnly: false,
     restoreMocks: true,

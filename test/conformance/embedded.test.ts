@@ -1,4 +1,4 @@
-/** The conformance cases on the embedded cluster; test/integration/kit/conformance.test.ts runs them on Kafka. */
+/** The conformance cases on the embedded cluster; test/integration/kit/conformance.long.test.ts runs them on Kafka. */
 import { describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { makeEmbedded } from "../kit/embedded/embedded.ts"

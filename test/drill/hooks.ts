@@ -31,7 +31,7 @@ const REPLACED: Readonly<Record<string, string>> = {
 }
 
 /** Throws if the patch does not match exactly once. */
-const readSource = ({ file, find }: Patch, text = readFileSync(new URL(SRC + file), "utf8")): string => {
+export const readSource = ({ file, find }: Patch, text = readFileSync(new URL(SRC + file), "utf8")): string => {
   const matches = text.match(new RegExp(find, "g"))?.length ?? 0
   if (matches !== 1) throw new Error(`${find} matches src/${file} ${matches} times. Update canaries.ts or budgets.ts.`)
   return text

@@ -13,10 +13,9 @@ import {
   connect,
   type Consumer,
   disconnect,
-  KafkaConsumer,
   type Message,
   TO_THE_END
-} from "./rdkafka.ts"
+} from "./rdkafkaCalls.ts"
 import type { Bootstrap } from "./loader.ts"
 import { unique } from "./names.ts"
 import type { AuditRecord } from "./records.ts"
@@ -86,6 +85,7 @@ export const readTopics = async (
   topics: ReadonlyArray<string>,
   options: ReadOptions = {}
 ): Promise<ReadonlyArray<AuditRecord>> => {
+  const { KafkaConsumer } = await import("./rdkafka.ts")
   const consumer = new KafkaConsumer({
     "bootstrap.servers": cluster.bootstrap,
     "group.id": unique("auditor"),
@@ -111,6 +111,7 @@ export const readTopics = async (
 
 /** Names of topics that a pattern matches. */
 export const topicNames = async (cluster: Bootstrap, pattern: RegExp): Promise<ReadonlyArray<string>> => {
+  const { KafkaConsumer } = await import("./rdkafka.ts")
   const consumer = new KafkaConsumer({ "bootstrap.servers": cluster.bootstrap, "group.id": unique("auditor") }, {})
   await connect(consumer)
   try {

@@ -9,7 +9,7 @@
  *
  * Gotcha: this client cannot write a header whose value is null or whose key is not UTF-8; javaLoader.ts can.
  */
-import { call, type ClientProperties, connect, disconnect, Producer, type Sender, toError } from "./rdkafka.ts"
+import { call, type ClientProperties, connect, disconnect, type Sender, toError } from "./rdkafkaCalls.ts"
 import type { LoadRecord } from "./records.ts"
 import { until, within } from "./until.ts"
 
@@ -99,6 +99,7 @@ const send = async (producer: Sender, records: Iterable<LoadRecord>): Promise<Re
 }
 
 export const openLoader = async (cluster: Bootstrap, options: LoaderOptions = {}): Promise<Loader> => {
+  const { Producer } = await import("./rdkafka.ts")
   const producer = new Producer(settings(cluster, options), {})
   await connect(producer)
   producer.setPollInterval(5)

@@ -6,7 +6,7 @@ import { makeCluster } from "../../src/kafka/wire/client/clusterClient.ts"
 import { endOffsets } from "./admin.ts"
 import { readTopics } from "./auditor.ts"
 import { compare, type Comparison, describeComparison } from "./compare.ts"
-import { type Bootstrap, makeRecords, openLoader } from "./loader.ts"
+import { type Bootstrap, type LoadRecord, makeRecords, openLoader } from "./loader.ts"
 import type { FlowState, Onceover } from "./onceover.ts"
 import { until } from "./until.ts"
 
@@ -29,6 +29,8 @@ export interface FeedSpec {
   readonly chunk?: number
   /** The most to wait for the mirror, milliseconds. Default 120 000. */
   readonly timeoutMs?: number
+  /** The feed closes it. Default: librdkafka's producer. */
+  readonly producer?: { send: (records: Iterable<LoadRecord>) => Promise<unknown>; close: () => Promise<void> }
 }
 
 /** Records on and on, round robin over the partitions, never more than `ahead` before what the target topic has. */
@@ -38,7 +40,7 @@ export const startFeed = async (
   spec: FeedSpec
 ): Promise<Feed> => {
   const { ahead = 2_000, chunk = 100, partitions, targetTopic, timeoutMs = 120_000, topic } = spec
-  const loader = await openLoader(source)
+  const loader = spec.producer ?? await openLoader(source)
   let sent = 0
   let going = true
   const arrived = async () => (await endOffsets(target, targetTopic)).reduce((sum, end) => sum + end, 0)
@@ -143,12 +145,13 @@ export const untilMirrored = async (
   target: Bootstrap,
   places: { readonly topic: string; readonly targetTopic: string },
   mirrors: ReadonlyArray<Onceover> = [],
-  timeoutMs = 120_000
+  timeoutMs = 120_000,
+  read = readTopics
 ): Promise<Comparison> => {
   let last: Comparison | undefined
   await until(async () => {
-    const wanted = await readTopics(source, [places.topic])
-    const got = await readTopics(target, [places.targetTopic])
+    const wanted = await read(source, [places.topic])
+    const got = await read(target, [places.targetTopic])
     last = compare(wanted, got, { topic: () => places.targetTopic })
     return last.lost.length === 0
   }, {

@@ -174,21 +174,25 @@ describe("the setup says in one sentence what to do", () => {
     )
   }
 
-  it(
-    "but wants neither the add-on nor an older Kafka for the demo, which does not import the add-on",
-    withProject((folder) => {
-      writeFileSync(join(folder, "node_modules/@confluentinc/kafka-javascript/index.js"), "throw new Error()")
-      mkdirSync(join(folder, ".tools/kafka", versions.kafka, "libs"), { recursive: true })
-      const { code, out } = setup(folder, [], { node, npm, java: java("17.0.15") }, "--for-demo")
-      assert.strictEqual(code, 0)
-      assert.deepStrictEqual(out.match(/^(Kafka|add-on) +\S+/gm)?.map((line) => line.split(/ +/)), [[
-        "Kafka",
-        `${versions.kafka},`
-      ]])
-      assert.notInclude([...listImports(projectRoot, "scripts/demo.ts")], "@confluentinc/kafka-javascript")
-      assert.include([...listImports(projectRoot, "scripts/kafka-archive.ts")], "@confluentinc/kafka-javascript")
-    })
+  it.each(["--for-demo", "--for-quick-tests"])(
+    "but wants neither the add-on nor an older Kafka %s",
+    (purpose) =>
+      withProject((folder) => {
+        writeFileSync(join(folder, "node_modules/@confluentinc/kafka-javascript/index.js"), "throw new Error()")
+        mkdirSync(join(folder, ".tools/kafka", versions.kafka, "libs"), { recursive: true })
+        const { code, out } = setup(folder, [], { node, npm, java: java("17.0.15") }, purpose)
+        assert.strictEqual(code, 0)
+        assert.deepStrictEqual(out.match(/^(Kafka|add-on) +\S+/gm)?.map((line) => line.split(/ +/)), [[
+          "Kafka",
+          `${versions.kafka},`
+        ]])
+      })()
   )
+
+  it("and the demo does not import the add-on", () => {
+    assert.notInclude([...listImports(projectRoot, "scripts/demo.ts")], "@confluentinc/kafka-javascript")
+    assert.include([...listImports(projectRoot, "test/kit/rdkafka.ts")], "@confluentinc/kafka-javascript")
+  })
 
   it(
     "with a Java that is too old",

@@ -2,6 +2,7 @@
 import { globSync, readdirSync } from "node:fs"
 import { join } from "node:path"
 import { assert, it } from "vitest"
+import { chooseSlice, listReleaseFiles, SLICE_COUNT, SUITES } from "../../scripts/suites.ts"
 import config from "../../vitest.config.ts"
 import { projectRoot } from "../kit/paths.ts"
 
@@ -17,4 +18,17 @@ it("npm test has tests for every folder of src, the simulation and the drill", (
   const folders = readdirSync(join(projectRoot, "src"), { withFileTypes: true }).filter((one) => one.isDirectory())
   const names = [...folders.map(({ name }) => name), "simulation", "drill"]
   assert.deepStrictEqual(names.filter((name) => !quick.some((file) => file.startsWith(`test/${name}/`))), [])
+})
+
+it("CI runs each repeatable test for every commit, or in exactly one slice", () => {
+  const listSuite = (name: string) =>
+    config.test.projects.filter(({ test }) => SUITES[name].projects.includes(test.name)).flatMap(listFiles)
+  const commits = Array.from({ length: SLICE_COUNT }, (_, n) => n.toString(16).padStart(8, "0").padEnd(40, "f"))
+  const slices = commits.map((commit) => chooseSlice(listReleaseFiles(), commit))
+  const inCi = [...listSuite("quick"), ...listSuite("long"), ...SUITES.long.listContainerFiles(), ...slices.flat()]
+  const repeatable = listSuite("full").filter((file) => !file.endsWith(".fresh.test.ts"))
+  const onContainers = globSync("testcontainers/*.test.ts", { cwd: projectRoot })
+  assert.deepStrictEqual(inCi.toSorted(), [...repeatable, ...onContainers].toSorted())
+  // Without a file, vitest would run the whole suite.
+  for (const slice of slices) assert.isNotEmpty(slice.filter((file) => listSuite("slice").includes(file)))
 })

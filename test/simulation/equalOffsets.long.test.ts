@@ -3,7 +3,6 @@ import * as scripts from "./equalOffsets.ts"
 import { importWithCanary } from "./mutations.ts"
 import { type EqualPlan, makePlan, type Plan } from "./plan.ts"
 import { report } from "./report.ts"
-import { CHUNK, chunks, runSeeds } from "./runSeeds.ts"
 import * as simulation from "./simulation.ts"
 
 const binding = "equal-offsets"
@@ -13,8 +12,6 @@ const simulationWith = (canary: string) =>
   importWithCanary<typeof simulation>(canary, new URL("./simulation.ts", import.meta.url))
 
 describe("with equal offsets, every record has its source offset or its partition is reported", () => {
-  it.each(chunks(30))("ten seeds from %i", (from) => runSeeds("consumer", from, CHUNK, binding))
-
   it.each(
     [
       ["E1", "takes a foreign record for its own", "foreignWhileIdle", {}, /shifted|has no committed output/],

@@ -1,5 +1,5 @@
 /** Runs seeds as tests. A failure's message is the full report, including the command that reproduces it. */
-import { assert } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import { type BindingKind, makePlan, type Mode } from "./plan.ts"
 import { report } from "./report.ts"
 import { simulate } from "./simulation.ts"
@@ -14,7 +14,22 @@ export const runSeeds = async (mode: Mode, from: number, count: number, binding?
   }
 }
 
+const CLAIMS: ReadonlyArray<readonly [claim: string, Mode, BindingKind?]> = [
+  ["share mode mirrors every record exactly once", "share"],
+  ["consumer mode mirrors every record exactly once and in order", "consumer"],
+  ["KIP-1289 mirrors every record exactly once", "kip-1289"],
+  ["with equal offsets, every record has its source offset or its partition is reported", "consumer", "equal-offsets"]
+]
+
 /** The seeds per test, few enough to keep each test short on a busy machine. */
-export const CHUNK = 10
-export const chunks = (count: number): ReadonlyArray<number> =>
-  Array.from({ length: count / CHUNK }, (_, n) => n * CHUNK + 1)
+const CHUNK = 15
+
+/** Tests each mode and binding with `count` seeds. */
+export const testSeeds = (first: number, count: number): void => {
+  for (const [claim, mode, binding] of CLAIMS) {
+    for (let from = first; from < first + count; from += CHUNK) {
+      const size = Math.min(CHUNK, first + count - from)
+      it(`${claim}, under ${size} seeds of faults from ${from}`, () => runSeeds(mode, from, size, binding))
+    }
+  }
+}

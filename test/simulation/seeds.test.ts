@@ -1,4 +1,4 @@
-/** A few seeds for `npm test`, after those of the long tests. */
+/** A few seeds for `npm test`, after those of the other suites. */
 import { it } from "@effect/vitest"
 import { runSeeds } from "./runSeeds.ts"
 

@@ -35,7 +35,7 @@ const RESTRICTIONS = [
   "--security-opt=no-new-privileges",
   "--workdir=/etc/onceover",
   "--network=host",
-  // scripts/testContainers.ts removes what a killed run has left.
+  // scripts/containers.ts removes what a killed run has left.
   `--label=onceover.run=${process.pid}`
 ]
 

@@ -1,4 +1,4 @@
-/** A schema history must end with a record wherever Debezium starts. test/integration/failover/runbook.test.ts runs Debezium itself. */
+/** A schema history must end with a record wherever Debezium starts. test/integration/failover/runbook.long.test.ts runs Debezium itself. */
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import { readFileSync, writeFileSync } from "node:fs"

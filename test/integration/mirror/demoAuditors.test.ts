@@ -1,6 +1,6 @@
-/** The demo's verdict rests on its auditors, so they must read what librdkafka reads under read_committed. */
+/** The verdicts of the demo and of `npm test` rest on these auditors, so they must read what librdkafka reads under read_committed. */
 import { assert, it } from "vitest"
-import { JAVA_AUDITOR, JAVASCRIPT_AUDITOR, produceAborted } from "../../../scripts/demo/clients.ts"
+import { JAVA_AUDITOR, JAVASCRIPT_AUDITOR, produceAborted } from "../../kit/portableClients.ts"
 import { createTopic, untilSettled } from "../../kit/admin.ts"
 import { type AuditRecord, readTopics } from "../../kit/auditor.ts"
 import { makeRecords, openLoader } from "../../kit/loader.ts"

@@ -1,7 +1,6 @@
 /** The ledger binding on real brokers: what readers in read_committed see when lanes meet, stop half-way and are fenced. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
-import { afterAll, beforeAll } from "vitest"
 import type { Binding, SourceRange } from "../../../src/txn/binding.ts"
 import { ledger, type LedgerOptions } from "../../../src/txn/ledger/ledgerBinding.ts"
 import { ensureLedgerTopic, ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
@@ -13,9 +12,7 @@ import { makeCluster } from "../../../src/kafka/wire/client/clusterClient.ts"
 import { describeConfigs } from "../../../src/kafka/wire/messages/describeConfigs.ts"
 import { createTopic } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
-import { type KafkaCluster, startCluster } from "../../kit/kafka.ts"
 import { awaitApplied } from "../../kit/metadataLog.ts"
-import { versions } from "../../kit/paths.ts"
 import { sharedClusters, unique } from "../../kit/shared.ts"
 import { until } from "../../kit/until.ts"
 import { encodeBatch } from "../../kit/batches.ts"
@@ -76,7 +73,7 @@ const leaveEntry = (
     return producer
   })
 
-const suite = (name: string, target: Target) => {
+export const testFencingAndRecovery = (name: string, target: Target) => {
   interface Setting {
     readonly flow: string
     readonly topic: string
@@ -305,15 +302,3 @@ const suite = (name: string, target: Target) => {
       }).pipe(Effect.scoped))
   })
 }
-
-suite("transactions of version 2", sharedClusters().target)
-
-const older: Target = { bootstrap: "" }
-let cluster: KafkaCluster | null = null
-beforeAll(async () => {
-  cluster = await startCluster({ name: "older", version: versions.kafkaOld })
-  older.bootstrap = cluster.bootstrap
-})
-afterAll(() => cluster?.stop())
-
-suite("transactions of version 1", older)

@@ -1,16 +1,13 @@
 /**
- * `npm run test:containers`: the tests of whole mirrors on containers, and the faults that only containers can have
- * (testcontainers/README.md), closed by one line "N passed, N failed".
+ * Runs tests with the brokers in containers (testcontainers/README.md).
  *
- * - Where no Docker engine runs and none may be brought up, nothing is run: one line says so, and the exit code is 0.
+ * - Where no Docker engine runs and none may be brought up, nothing is run, and one line says so.
  * - What a killed run has left is removed first, what this one leaves is removed last: by label, and only what belongs
  *   to a run whose process is gone.
- *
- * Arguments go to vitest: `npm run test:containers -- testcontainers/network.test.ts`.
  */
 import { spawnSync } from "node:child_process"
 import { join } from "node:path"
-import { close, minutes, root, tests } from "./stages.ts"
+import { type Count, minutes, root, type TestRun, tests } from "./stages.ts"
 
 const label = "onceover.run"
 
@@ -57,7 +54,7 @@ const script = (name: string): { readonly status: number | null; readonly said: 
   return { status, said: stdout.trim() }
 }
 
-const runTests = (args: ReadonlyArray<string>): void => {
+const runTests = (run: TestRun): Count => {
   sweep()
   const network = `onceover-${process.pid}`
   // On loopback only: these brokers require no password.
@@ -76,27 +73,20 @@ const runTests = (args: ReadonlyArray<string>): void => {
   process.env["TESTCONTAINERS_RYUK_DISABLED"] = "true"
   const config = join(root, "testcontainers/vitest.config.ts")
   try {
-    close([
-      tests({
-        name: "tests on containers",
-        args: ["--config", config, ...args],
-        timeout: minutes(15),
-        chosen: args.length > 0
-      })
-    ])
+    return tests({ ...run, args: ["--config", config, ...run.args] })
   } finally {
     sweep()
   }
 }
 
-const main = (): void => {
+export const testOnContainers = (run: TestRun): Count => {
   const engine = script("engine.sh")
-  if (engine.status === 3) return console.log(`No container test was run: ${engine.said.replace(/^engine\s+/, "")}`)
+  if (engine.status === 3) {
+    console.log(`No container test was run: ${engine.said.replace(/^engine\s+/, "")}`)
+    return { passed: 0, failed: 0 }
+  }
   console.log(engine.said)
   const image = engine.status === 0 ? script("image.sh") : engine
   if (image !== engine) console.log(image.said)
-  if (image.status === 0) runTests(process.argv.slice(2))
-  else close([{ passed: 0, failed: 1 }])
+  return image.status === 0 ? runTests(run) : { passed: 0, failed: 1 }
 }
-
-main()

@@ -8,10 +8,7 @@ import {
 import { makeCluster } from "../../../src/kafka/wire/client/clusterClient.ts"
 import { createTopic } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
-import { type KafkaCluster, startCluster } from "../../kit/kafka.ts"
-import { versions } from "../../kit/paths.ts"
-import { sharedClusters, unique } from "../../kit/shared.ts"
-import { afterAll, beforeAll } from "vitest"
+import { unique } from "../../kit/shared.ts"
 import { encodeBatch } from "../../kit/batches.ts"
 
 interface Target {
@@ -29,7 +26,7 @@ const outgoing = (topic: string, partition: number, value: string, bytes = value
     headers: []
   }], { codec: "none" })
 })
-const suite = (name: string, target: Target) => {
+export const testTransactions = (name: string, target: Target) => {
   const transactional = (options: Partial<TransactionalOptions> = {}) =>
     Effect.gen(function*() {
       const cluster = yield* makeCluster("target", { "bootstrap.servers": target.bootstrap })
@@ -197,15 +194,3 @@ const suite = (name: string, target: Target) => {
       }).pipe(Effect.scoped))
   })
 }
-
-suite("version 2 of transactions", sharedClusters().target)
-
-const older: Target = { bootstrap: "" }
-let cluster: KafkaCluster | null = null
-beforeAll(async () => {
-  cluster = await startCluster({ name: "older", version: versions.kafkaOld })
-  older.bootstrap = cluster.bootstrap
-})
-afterAll(() => cluster?.stop())
-
-suite("version 1 of transactions, on a Kafka that has no other", older)

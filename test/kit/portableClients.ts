@@ -1,13 +1,13 @@
-/** The demo's producer and auditors. None shares code with onceover, and none needs an add-on that must be compiled. */
+/** The producer and auditors of the demo and of `npm test`. None shares code with onceover, and none needs an add-on that must be compiled. */
 import { Connection, FetchIsolationLevels, fetchV12, IS_CONTROL, IS_TRANSACTIONAL, Producer } from "@platformatic/kafka"
 import { execFile } from "node:child_process"
 import { readdirSync } from "node:fs"
 import { delimiter, join } from "node:path"
 import { promisify } from "node:util"
-import { listTopics } from "../../test/kit/admin.ts"
-import type { Bootstrap } from "../../test/kit/loader.ts"
-import { projectRoot, versions } from "../../test/kit/paths.ts"
-import type { AuditRecord, LoadRecord } from "../../test/kit/records.ts"
+import { listTopics } from "./admin.ts"
+import type { Bootstrap } from "./loader.ts"
+import { projectRoot, versions } from "./paths.ts"
+import type { AuditRecord, LoadRecord } from "./records.ts"
 
 const toMessages = (records: Iterable<LoadRecord>) =>
   [...records].map(({ headers = [], key, partition, topic, value }) => ({
@@ -73,7 +73,7 @@ export const JAVA_AUDITOR: Auditor = {
     const classPath = readdirSync(libs).filter((jar) => CLIENT_JARS.test(jar)).map((jar) => join(libs, jar)).join(
       delimiter
     )
-    const args = [...flags, "-cp", classPath, join(import.meta.dirname, "ReadTopics.java"), bootstrap, ...topics]
+    const args = [...flags, "-cp", classPath, join(import.meta.dirname, "java/ReadTopics.java"), bootstrap, ...topics]
     const { stdout } = await promisify(execFile)(java, args, { maxBuffer: 2 ** 28, timeout: 300_000 })
     return stdout.split("\n").filter((line) => line !== "").map(parseLine)
   }

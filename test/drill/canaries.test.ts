@@ -1,0 +1,11 @@
+/** The release suite runs the canaries. A refactoring that leaves one without its code fails here first. */
+import { assert, it } from "vitest"
+import { CANARIES } from "./canaries.ts"
+import { readSource } from "./hooks.ts"
+import { listScripts } from "./scripts.ts"
+
+it.each(Object.entries(CANARIES))("the canary %s changes the source, and has its script", (_, canary) => {
+  const source = readSource(canary)
+  assert.notStrictEqual(source.replace(canary.find, canary.replace), source)
+  assert.include(listScripts(), canary.script)
+})

@@ -1,0 +1,11 @@
+import { describe, it } from "@effect/vitest"
+import { FRESH_SEED } from "../kit/freshSeed.ts"
+import { assertPasses } from "./runDrill.ts"
+
+describe("the drill", () => {
+  it(`finds that the invariants hold from seed ${FRESH_SEED}`, () =>
+    assertPasses(`30 seeds from ${FRESH_SEED}`, "--seed", FRESH_SEED, "--count", 30))
+
+  it(`finds that the theme neighbors does no damage from seed ${FRESH_SEED}`, () =>
+    assertPasses(`10 seeds from ${FRESH_SEED}`, "--theme", "neighbors", "--seed", FRESH_SEED, "--count", 10))
+})

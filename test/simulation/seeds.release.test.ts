@@ -1,0 +1,3 @@
+import { testSeeds } from "./runSeeds.ts"
+
+testSeeds(16, 45)
