@@ -1,6 +1,7 @@
 /** What an operator did with a release. capture.ts runs these on the release's code, and the tests on today's. */
 import { Effect } from "effect"
 import { join } from "node:path"
+import { removeTopic } from "../service/removeTopic.ts"
 import type { OperatorWorld } from "./operatorWorld.ts"
 
 /** Mirrors a, b and c. Group "app" has read all three, and group "slow" the first. */
@@ -156,6 +157,33 @@ const route = Effect.fnUntraced(function*(world: OperatorWorld) {
   yield* world.onceover("check FILE --json")
 })
 
+/** Another team uses "payments" on west. The promotion gives "orders" its source's LogAppendTime. */
+const promoteBesideOthers = Effect.fnUntraced(function*(world: OperatorWorld) {
+  const { east, onceover, west } = world
+  east.embedded.createTopic("orders", { settings: { "message.timestamp.type": "LogAppendTime" } })
+  east.produce("abc")
+  yield* east.consume("app", "b")
+  yield* onceover("run FILE --until-caught-up")
+  for (const { embedded } of [east, west]) embedded.createTopic("payments")
+  west.embedded.append("payments", 0, [{ value: "w" }])
+  east.embedded.append("payments", 0, [{ value: "e" }])
+  yield* onceover("run FILE --until-caught-up", 1)
+  yield* onceover("check FILE --json", 1)
+  yield* onceover("verify FILE --topic orders --json")
+  yield* onceover("promote FILE --topic orders --json")
+  west.produce("d")
+  yield* onceover("resume FILE --topic orders", 1)
+})
+
+/** Someone deletes the copy, and the flow fills it again. */
+const refill = Effect.fnUntraced(function*(world: OperatorWorld) {
+  yield* mirror(world)
+  yield* removeTopic(world.west.embedded, "orders")
+  yield* world.onceover("check FILE --json")
+  yield* world.onceover("run FILE --until-caught-up")
+  yield* world.onceover("promote FILE --dry-run --json")
+})
+
 const ROUTING = {
   transforms: "route,own",
   "transforms.route.type": "RegexRouter",
@@ -188,6 +216,8 @@ const MASKING = {
 
 const READ_ONLY_STANDBY = { "sync.acls": "all", "standby.read.only": true, "failover.strict": true }
 
+const WRITTEN_BY_INIT = { "on.target.in.use": "fail", "on.target.recreated": "refill" }
+
 export const HISTORIES = {
   promoted: { flow: { "group.protocol": "consumer" }, play: promote },
   reversed: { flow: { "group.protocol": "share" }, play: reverse },
@@ -203,5 +233,7 @@ export const HISTORIES = {
   copiesDeleted: { flow: { "group.protocol": "consumer" }, play: deleteCopies },
   twoWay: { flow: PREFIXED, opposite: PREFIXED, play: mirrorBothWays },
   twoWayPromoted: { flow: PREFIXED, opposite: PREFIXED, play: promoteOneWay },
-  routed: { flow: { "group.protocol": "consumer", ...ROUTING }, play: route }
+  routed: { flow: { "group.protocol": "consumer", ...ROUTING }, play: route },
+  besideOthers: { flow: { "group.protocol": "share", ...WRITTEN_BY_INIT }, play: promoteBesideOthers },
+  refilled: { flow: { "group.protocol": "share", ...WRITTEN_BY_INIT }, play: refill }
 }

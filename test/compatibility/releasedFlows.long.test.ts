@@ -8,13 +8,14 @@ import { decodeMapRecord, encodeMapRecord } from "../../src/offsets/map/record.t
 import { readOrigin } from "../../src/mirror/copy/deadLetters.ts"
 import { decodeEntry, encodeEntry } from "../../src/txn/ledger/entry.ts"
 import { decodeRecords } from "../../src/kafka/wire/batch/records.ts"
+import { settingsOf } from "../kit/embedded/model/settings.ts"
 import { HISTORIES, LONG_VALUE } from "./histories.ts"
 import { makeOperatorWorld } from "./operatorWorld.ts"
 import { restoreCluster, type StoredCluster, toBatch } from "./storedClusters.ts"
 
 type HistoryName = keyof typeof HISTORIES
 
-const RELEASES = ["8c9d472c", "cd385628", "392b55f0", "22f6dbb6", "6f998e4d"]
+const RELEASES = ["8c9d472c", "cd385628", "392b55f0", "22f6dbb6", "6f998e4d", "5647b7b3"]
 
 const listReleasesSince = (release: string): ReadonlyArray<string> => RELEASES.slice(RELEASES.indexOf(release))
 
@@ -90,7 +91,9 @@ describe.concurrent("commands keep their exit codes and --json fields", () => {
       "deadLettersReplayed",
       "copiesDeleted",
       "twoWayPromoted",
-      "routed"
+      "routed",
+      "besideOthers",
+      "refilled"
     ] as const
   )(
     "in the history %s",
@@ -262,4 +265,25 @@ describe.concurrent.each(listReleasesSince("22f6dbb6"))("after an upgrade from %
         assert.strictEqual(west.unread("app"), "qr")
       })
   )
+})
+
+describe.concurrent.each(listReleasesSince("5647b7b3"))("after an upgrade from %s,", (release) => {
+  it.live("another team's topic stays untouched, and a promoted one keeps its LogAppendTime", () =>
+    Effect.gen(function*() {
+      const { east, onceover, west } = yield* restore(release, "besideOthers")
+      east.produce("x")
+      yield* onceover("resume FILE --topic orders", 1)
+      yield* onceover("run FILE --until-caught-up", 1)
+      assert.deepStrictEqual([west.read(), west.unread("app"), west.read(0, "payments")], ["abcd", "cd", "w"])
+      const configs = settingsOf(west.embedded.state, "topic", "orders")
+      assert.strictEqual(configs.get("message.timestamp.type"), "LogAppendTime")
+    }))
+
+  it.live("a refilled copy is not filled again, and its groups move", () =>
+    Effect.gen(function*() {
+      const { east, onceover, west } = yield* restore(release, "refilled")
+      east.produce("d")
+      yield* onceover("promote FILE")
+      assert.deepStrictEqual([west.read(), west.unread("app"), west.unread("slow")], ["abcd", "d", "bcd"])
+    }))
 })

@@ -4,13 +4,15 @@ import { Effect } from "effect"
 import { readFileSync } from "node:fs"
 import { listSurface } from "./surface.ts"
 
+const RELEASES = ["0.1.0", "0c39e05", "8c9d472c", "cd385628", "392b55f0", "22f6dbb6", "6f998e4d", "5647b7b3"]
+
 it.live(
   "every command, flag, config key, metric, finding code, route, /status field and export of a release still exists",
   () =>
     Effect.gen(function*() {
-      const released = ["0.1.0", "0c39e05", "8c9d472c", "cd385628", "392b55f0", "22f6dbb6", "6f998e4d"].flatMap((
-        release
-      ) => readFileSync(new URL(`${release}/surface.txt`, import.meta.url), "utf8").trimEnd().split("\n"))
+      const released = RELEASES.flatMap((release) =>
+        readFileSync(new URL(`${release}/surface.txt`, import.meta.url), "utf8").trimEnd().split("\n")
+      )
       const today = new Set(yield* listSurface)
       assert.isAbove(released.length, 300)
       assert.deepStrictEqual(released.filter((name) => !today.has(name)), [])
