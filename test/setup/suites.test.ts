@@ -24,11 +24,12 @@ it("CI runs each repeatable test for every commit, or in exactly one slice", () 
   const listSuite = (name: string) =>
     config.test.projects.filter(({ test }) => SUITES[name].projects.includes(test.name)).flatMap(listFiles)
   const commits = Array.from({ length: SLICE_COUNT }, (_, n) => n.toString(16).padStart(8, "0").padEnd(40, "f"))
-  const slices = commits.map((commit) => chooseSlice(listReleaseFiles(), commit))
+  const [release, local] = [listReleaseFiles(), listSuite("slice")]
+  const slices = commits.map((commit) => chooseSlice(release, commit))
   const inCi = [...listSuite("quick"), ...listSuite("long"), ...SUITES.long.listContainerFiles(), ...slices.flat()]
   const repeatable = listSuite("full").filter((file) => !file.endsWith(".fresh.test.ts"))
   const onContainers = globSync("testcontainers/*.test.ts", { cwd: projectRoot })
   assert.deepStrictEqual(inCi.toSorted(), [...repeatable, ...onContainers].toSorted())
   // Without a file, vitest would run the whole suite.
-  for (const slice of slices) assert.isNotEmpty(slice.filter((file) => listSuite("slice").includes(file)))
+  for (const slice of slices) assert.isNotEmpty(slice.filter((file) => local.includes(file)))
 })
