@@ -25,6 +25,8 @@ const withoutBrokers = {
   maxWorkers: 4
 }
 
+const isolated = { maxWorkers: withoutBrokers.maxWorkers }
+
 /** Files that do not break or reconfigure brokers share one pair of clusters (test/kit/shared.ts). */
 const onBrokers = { globalSetup: ["test/kit/globalSetup.ts"], pool: "forks", maxWorkers: 3 }
 
@@ -47,9 +49,14 @@ export default defineConfig({
         exclude: [...ON_BROKERS, "**/*.{live,isolated,long,release,fresh}.test.ts"]
       }),
       defineProject("live", 1, { ...withoutBrokers, include: ["test/**/*.live.test.ts"] }),
-      defineProject("isolated", 1, { include: ["test/**/*.isolated.test.ts"], maxWorkers: withoutBrokers.maxWorkers }),
+      defineProject("isolated", 1, { ...isolated, include: ["test/**/*.isolated.test.ts"] }),
       defineProject("smoke", 2, { ...onBrokers, include: [listOnBrokers(".smoke")] }),
-      defineProject("long", 3, { ...withoutBrokers, include: ["test/**/*.long.test.ts"] }),
+      defineProject("long", 3, {
+        ...withoutBrokers,
+        include: ["test/**/*.long.test.ts"],
+        exclude: [...ON_BROKERS, "**/*.isolated.long.test.ts"]
+      }),
+      defineProject("long-isolated", 3, { ...isolated, include: ["test/**/*.isolated.long.test.ts"] }),
       defineProject("long-on-brokers", 4, { ...onBrokers, include: [listOnBrokers(".long")] }),
       defineProject("release", 5, { ...withoutBrokers, ...release }),
       defineProject("fresh", 5, { ...withoutBrokers, include: ["test/**/*.fresh.test.ts"] }),

@@ -43,7 +43,7 @@ export interface Suite {
 }
 
 const QUICK = ["quick", "live", "isolated", "smoke"]
-const LONG = ["long", "long-on-brokers"]
+const LONG = ["long", "long-isolated", "long-on-brokers"]
 const RELEASE = ["release", "release-on-brokers"]
 
 export const SUITES: Readonly<Record<string, Suite>> = {

@@ -87,7 +87,7 @@ const escapeJsonLine = (line: string): string => `${escapeControls(line.trimEnd(
 /** pino-pretty parses each line again, so the values themselves must be escaped. */
 const escapeValues = (line: string): string => `${JSON.stringify(escapeStrings<unknown>(JSON.parse(line)))}\n`
 
-const logTo = (options: LogOptions, output: DestinationStream): Pino =>
+export const logTo = (options: LogOptions, output: DestinationStream): Pino =>
   pino({
     level: options.level,
     base: { pid: process.pid },

@@ -31,6 +31,12 @@ vi.mock(
   async (original) => replace(await original(), "readText", (path) => Effect.sync(() => readFileSync(path, "utf8")))
 )
 
+// Vitest keeps what a test writes to the console, and prints it if the test fails. It cannot do that for a file descriptor.
+vi.mock("../../src/cli/logging.ts", async (original) => {
+  const logging = await original()
+  return { ...logging, makePino: (options) => logging.logTo(options, { write: (line) => console.log(line.trimEnd()) }) }
+})
+
 vi.mock("../../src/service/instanceId.ts", async (original) =>
   replace(
     await original(),
