@@ -6,12 +6,7 @@ import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import type { CommandError } from "../flow/commands/sender.ts"
 import type { FlowClusters } from "../flow/connect.ts"
-import {
-  type ControlLog,
-  controlTopicName,
-  flowOfControlTopic,
-  openReadOnlyControlLog
-} from "../flow/control/controlLog.ts"
+import { type ControlLog } from "../flow/control/controlLog.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { CopiedAclRecord } from "./controlRecords.ts"
 import type { Naming } from "../topics/naming.ts"
@@ -20,6 +15,7 @@ import { AclError, fetchAcls } from "./aclRequests.ts"
 import { mayBeOpenByDefault, readClientResources } from "./resources.ts"
 import type { AclRoute } from "./topicCopies.ts"
 import { listBlocks, resemblesBlock } from "./writeBlocks.ts"
+import { readOtherFlows } from "../topics/otherFlows.ts"
 
 /** The control log of a running flow, or of a command. */
 export interface AclLog extends Pick<ControlLog, "problem"> {
@@ -59,28 +55,16 @@ export const copiesAll = ({ control }: ResolvedFlow): boolean => control.syncAcl
 export const listCopiedAcls = (records: ControlRecords): ReadonlyArray<Acl> =>
   CopiedAclRecord.list(records).flatMap(([[key]]) => aclOfKey(key) ?? [])
 
-const listTopicNames = (cluster: Cluster) =>
-  Effect.map(cluster.retrying(cluster.allTopics), (all) => all.map(({ name }) => name))
-
-const readRecords = Effect.fnUntraced(function*(cluster: Cluster, flow: string) {
-  const log = yield* openReadOnlyControlLog(cluster, flow)
-  return { records: yield* log.read, problem: log.problem() }
-}, Effect.scoped)
-
 /** What the flows that write to the source have created there. */
 const readInboundAcls = Effect.fnUntraced(function*(source: Cluster, flow: ResolvedFlow, mayHaveBlocks: boolean) {
-  const topics = mayHaveBlocks || copiesAll(flow) ? yield* listTopicNames(source) : []
+  if (!mayHaveBlocks && !copiesAll(flow)) return { blocks: [], inherited: [] }
   const { name } = oppositeOf(flow)
-  const opposite = topics.includes(controlTopicName(name)) ? [yield* readRecords(source, name)] : []
-  for (const { problem } of opposite) if (problem !== null) return yield* new AclError({ what: problem })
-  const otherNames = mayHaveBlocks ? topics.flatMap((topic) => flowOfControlTopic(topic) ?? []) : []
-  const others = yield* Effect.forEach(
-    otherNames.filter((other) => other !== name),
-    (other) => readRecords(source, other)
-  )
+  const { flows, unread } = yield* readOtherFlows(source)
+  const needed = unread.find((other) => other.name === name || (mayHaveBlocks && other.cause === "unavailable"))
+  if (needed !== undefined) return yield* new AclError({ what: needed.reason })
   return {
-    blocks: [...opposite, ...others].flatMap(({ records }) => listBlocks(records, "target")),
-    inherited: opposite.flatMap(({ records }) => listCopiedAcls(records))
+    blocks: flows.flatMap(({ records }) => listBlocks(records, "target")),
+    inherited: flows.flatMap((other) => other.name === name ? listCopiedAcls(other.records) : [])
   }
 })
 

@@ -4,7 +4,6 @@
  */
 import { Effect } from "effect"
 import { readCommands } from "../flow/commands/flowCommands.ts"
-import { readAllControlLogs } from "../flow/control/allControlLogs.ts"
 import { fetchOffsetsOfGroups } from "../kafka/admin/groupOffsets.ts"
 import { listAllGroups } from "../kafka/admin/groups.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
@@ -28,6 +27,7 @@ import { expandToNames } from "./fullCopies.ts"
 import { getPrincipalMapping, listMirrorPrincipals, mapPrincipals } from "./principals.ts"
 import { listTransactionalIds } from "./resources.ts"
 import { listForeignTargets } from "../topics/ownership.ts"
+import { failIfUnavailable, readOtherFlows } from "../topics/otherFlows.ts"
 
 /** A group or transactional id of the target. */
 export interface TargetClient {
@@ -37,7 +37,7 @@ export interface TargetClient {
 }
 
 export interface TargetActivity {
-  /** The target topics that are another flow's standby. An unreadable control topic adds none. */
+  /** The target topics that are another flow's standby. A denied control topic adds none. */
   readonly standby: ReadonlySet<string>
   /** The target topics that another flow has promoted. */
   readonly promoted: ReadonlySet<string>
@@ -46,10 +46,10 @@ export interface TargetActivity {
 
 export const NO_ACTIVITY: TargetActivity = { standby: new Set(), promoted: new Set(), clients: [] }
 
-const readOtherFlows = Effect.fnUntraced(function*(target: Cluster, flow: string) {
+const readOtherStandbys = Effect.fnUntraced(function*(target: Cluster, flow: string) {
   const [standby, promoted] = [new Set<string>(), new Set<string>()]
-  for (const { isRead, records } of yield* readAllControlLogs(target, [flow])) {
-    if (!isRead) continue
+  const { flows } = yield* Effect.flatMap(readOtherFlows(target, { except: [flow] }), failIfUnavailable)
+  for (const { records } of flows) {
     const { may } = readCommands(records)
     const foreign = listForeignTargets(records)
     for (const { source, target: topic } of listEverStoredTopics(records)) {
@@ -109,5 +109,5 @@ export const readTargetActivity = Effect.fnUntraced(function*(
   if (risky.length === 0) return NO_ACTIVITY
   const groups = yield* readGroups(targetAdmin, new AclIndex(risky))
   const clients = [...groups, ...yield* readTransactionalIds(targetAdmin)]
-  return { ...yield* readOtherFlows(targetAdmin, flow.name), clients } satisfies TargetActivity
+  return { ...yield* readOtherStandbys(targetAdmin, flow.name), clients } satisfies TargetActivity
 })

@@ -16,6 +16,7 @@ import { OpenCluster } from "./sharedClusters.ts"
 import { chooseProtocol, type RebalanceProtocol } from "../kafka/group/membership/protocol.ts"
 import type { Log } from "../util/log.ts"
 import type { ClientSettings } from "../kafka/wire/settings.ts"
+import { keepControlTopics } from "./control/otherControlTopics.ts"
 
 export interface FlowClusters {
   readonly source: Cluster
@@ -57,7 +58,7 @@ export type TargetClusters = Pick<FlowClusters, "target" | "targetAdmin">
 const openClient = (config: ResolvedConfig, flow: ResolvedFlow, end: "source" | "target", select: SelectSettings) =>
   OpenCluster.use((open) =>
     nameCluster(flow, end, open(flow[end], select(config, flow), rereadSecrets(config, flow, select)))
-  )
+  ).pipe(Effect.tap(keepControlTopics))
 
 const openTarget = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
   const target = yield* openClient(config, flow, "target", targetSettings)

@@ -9,7 +9,6 @@ import { startOf } from "../config/flowStart.ts"
 import { listTopics } from "../util/plural.ts"
 import { ZERO_UUID } from "../kafka/wire/protocol/schema.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
-import { listFlowsWritingTo } from "../offsets/ledger/otherFlows.ts"
 import { needsProvenance } from "../topics/provenance.ts"
 import { OriginReader, PROVENANCE_HEADER } from "../topics/provenanceHeader.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
@@ -17,6 +16,7 @@ import { findCopy, openLogs, readFrom, SEARCH_CONCURRENCY } from "../topics/copi
 import type { Facts } from "./facts.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
 import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
+import { readOtherFlows } from "../topics/otherFlows.ts"
 
 /**
  * Finds the topics whose oldest records name a target that lacks them. They came from an earlier target topic of the same name,
@@ -31,10 +31,7 @@ const findMissingOrigins = Effect.fnUntraced(
     const names = filtered.map(({ source }) => source)
     const sources = yield* openLogs(clusters.source, names, { sampling: true })
     const targets = yield* openLogs(clusters.target, names, { sampling: true })
-    const routes = Map.groupBy(
-      (yield* listFlowsWritingTo(clusters.source)).flatMap((other) => other.routes),
-      ({ target }) => target
-    )
+    const { routes, unread } = yield* readOtherFlows(clusters.source)
     const ambiguous = new Set<string>()
     const isDeleted = Effect.fnUntraced(function*({ source: name }: MirroredTopic) {
       const logs = targets.get(name) ?? []
@@ -45,7 +42,7 @@ const findMissingOrigins = Effect.fnUntraced(
       const source = sources.get(name)?.find(({ stable, start }) => stable > start)
       if (source === undefined) return false
       // A header without a seal may be inherited. It is, if the flows show that no lost topic was mirrored to this one.
-      const isIntact = routes.size > 0 &&
+      const isIntact = routes.size > 0 && (inbound.length > 0 || unread.length === 0) &&
         inbound.every(({ sourceId }) => sourceId !== ZERO_UUID && sourceId === logs[0]?.topicId)
       const origins = new OriginReader(clusters.sourceId, name)
       const leftOut = (yield* readFrom(source, 0)).filter((record) =>

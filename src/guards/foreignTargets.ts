@@ -2,8 +2,7 @@
  * Reports the target topics that the flow does not own (topics/ownership.ts). A flow that has run leaves such a topic out, and
  * mirrors the others. A new flow is refused if the topics show that the whole file is a mistake.
  */
-import { Effect } from "effect"
-import { openReadOnlyControlLog } from "../flow/control/controlLog.ts"
+import { Effect, Result } from "effect"
 import { aboutFlow, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { checkHasHadRecords } from "../kafka/admin/hasHadRecords.ts"
 import {
@@ -18,11 +17,15 @@ import { listEverStoredTopics } from "../topics/storedTopics.ts"
 import { listKnownTopics } from "../topics/targetEvidence.ts"
 import type { Facts } from "./facts.ts"
 import type { Guard } from "./guard.ts"
+import { readControlTopic } from "../flow/control/otherControlTopics.ts"
+import { failIfUnavailable } from "../topics/otherFlows.ts"
 
 /** A flow keeps its control topic on its target. One on the source shows that the flow has run the other way. */
 const findOwnControlTopic = Effect.fnUntraced(function*({ clusters, flow }: Facts) {
   if (clusters.sourceId === clusters.targetId) return []
-  const records = yield* (yield* openReadOnlyControlLog(clusters.source, flow.name)).read
+  const read = yield* readControlTopic(clusters.source, flow.name)
+  if (Result.isFailure(read)) return yield* Effect.as(failIfUnavailable({ unread: [read.failure] }), [])
+  const records = read.success
   if (!listEverStoredTopics(records).some(({ clusterId }) => clusterId === clusters.targetId)) return []
   const message =
     `flow ${flow.name} has mirrored in the opposite direction before, from the cluster that is now "${flow.target}". The source and the target may be swapped`
@@ -32,7 +35,7 @@ const findOwnControlTopic = Effect.fnUntraced(function*({ clusters, flow }: Fact
     { text: "To add a flow in the opposite direction, give it another name and group.id" }
   ]
   return [makeFinding("clusters-swapped", aboutFlow(flow.name), message, { remedies })]
-}, Effect.scoped)
+})
 
 /** With an unused source, the flow would only take the target's empty topics from the applications that they were made for. */
 const isSourceUnused = Effect.fnUntraced(function*({ claims, clusters, topics }: Facts) {

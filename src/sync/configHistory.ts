@@ -1,19 +1,19 @@
 /** Reads what the config sync must know about the earlier directions of a flow's topics. */
 import { Effect } from "effect"
 import { reachableEnds, reachableStarts } from "../kafka/admin/listOffsets.ts"
-import { oppositeOf } from "../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
 import { findOpenings } from "../flow/commands/directions.ts"
 import type { FlowClusters } from "../flow/connect.ts"
-import { openReadOnlyControlLog } from "../flow/control/controlLog.ts"
 import { ConfigBaselineRecord } from "../topics/controlRecords.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { DirectionRecord } from "../flow/commands/controlRecords.ts"
 import { type ConfigBaseline, type ConfigHistory, swapSides } from "../topics/configBaseline.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
+import { knownOr } from "../flow/findings/observed.ts"
+import { readOppositeRecords } from "../topics/otherFlows.ts"
 
 /** How often the topic was reversed, including the `reverse` that is about to open it. */
 export const countTurns = (flow: ResolvedFlow, records: ControlRecords, topic: string): number => {
@@ -21,10 +21,6 @@ export const countTurns = (flow: ResolvedFlow, records: ControlRecords, topic: s
   const isOpening = direction?.isOpen !== true && flow.opensTopics?.includes(topic) === true
   return (direction?.turn ?? 0) + Number(isOpening)
 }
-
-/** The opposite direction's control topic is on this direction's source. */
-export const readOppositeRecords = (flow: ResolvedFlow, source: Cluster): Effect.Effect<ControlRecords, WireError> =>
-  Effect.scoped(Effect.flatMap(openReadOnlyControlLog(source, oppositeOf(flow).name), (log) => log.read))
 
 /** The topics whose target has records from before this direction began. A partition without a leader may have some. */
 export const findEarlierRecords = Effect.fnUntraced(function*(
@@ -64,12 +60,12 @@ export const readConfigHistories = Effect.fnUntraced(function*(
   }))
   const reversed = topics.filter(({ turn }) => turn > 0)
   const isOutdated = reversed.some(({ own, turn }) => own?.turn !== turn)
-  const opposite = isOutdated ? yield* readOppositeRecords(flow, source) : new Map<string, string>()
+  const opposite = isOutdated ? knownOr(yield* readOppositeRecords(flow, source), null) : null
   const withEarlierRecords = yield* findEarlierRecords(target, records, reversed)
   return new Map(topics.map((topic) => [topic.target, {
     turn: topic.turn,
     isReverseFlow: flow.reverses !== undefined,
-    baseline: chooseNewest(topic.turn, topic.own, ConfigBaselineRecord.get(opposite, [topic.target])),
+    baseline: chooseNewest(topic.turn, topic.own, ConfigBaselineRecord.get(opposite ?? new Map(), [topic.target])),
     hasEarlierRecords: withEarlierRecords.has(topic)
   }]))
 })

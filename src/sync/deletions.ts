@@ -17,11 +17,10 @@ import { findTopics } from "../kafka/admin/findTopics.ts"
 import { findUnknownTopics } from "../kafka/admin/unknownTopics.ts"
 import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
-import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
+import { isTopicId } from "../kafka/wire/topicId.ts"
 import { isCutIn, listCuts } from "../flow/commands/cuts.ts"
 import type { WithCommands } from "../flow/commands/follower.ts"
 import { readCommands } from "../flow/commands/flowCommands.ts"
-import { listFlowsWritingTo, type OtherFlow } from "../offsets/ledger/otherFlows.ts"
 import type { Naming } from "../topics/naming.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
 import { type ControlLog, controlTopicName } from "../flow/control/controlLog.ts"
@@ -34,6 +33,7 @@ import { CONSUMER_OFFSETS } from "../kafka/admin/clusterIdentity.ts"
 import { metadata } from "../kafka/wire/messages/metadata.ts"
 import { TOPIC_AUTHORIZATION_FAILED } from "../kafka/wire/protocol/errorCodes.ts"
 import { SourceStorageRecord } from "./controlRecords.ts"
+import { listWriters, type OtherFlows, readOtherFlows } from "../topics/otherFlows.ts"
 
 // Detects a source that was rebuilt under its old cluster id. The id of `__consumer_offsets` tells the two apart, because that
 // topic lasts as long as the cluster's storage.
@@ -98,7 +98,7 @@ interface DeletedTopics {
   /** Target topics that the flow has written to, according to its control topic. */
   readonly writers: ReturnType<typeof listStoredRoutes>
   readonly existing: ReadonlyMap<string, TopicMetadata>
-  readonly otherFlows: ReadonlyArray<OtherFlow>
+  readonly otherFlows: OtherFlows
 }
 
 /** Finds the target topics of the deleted topics, and fetches their metadata. */
@@ -140,12 +140,8 @@ const makeDecider = (options: DeletionOptions, { records, otherFlows, existing, 
       return { shouldDelete: false, why: `it may be the only copy of another cluster's ${topic}` }
     }
     if (others.length > 0) return { shouldDelete: false, why: null }
-    const sharing = otherFlows.find((other) =>
-      other.routes.some(({ sourceId, target, targetId }) =>
-        target === name && !ids.has(sourceId) && !wasRecreated(targetId, now.id)
-      )
-    )
-    if (sharing !== undefined) return { shouldDelete: false, why: `flow ${sharing.name} has also mirrored to it` }
+    const sharing = listWriters(otherFlows, now).find(({ sourceId }) => !ids.has(sourceId))
+    if (sharing !== undefined) return { shouldDelete: false, why: `flow ${sharing.flow} has also mirrored to it` }
     const [code] = options.unpredictable
     if (code !== undefined && routed.has(name)) {
       return { shouldDelete: false, why: `your code in transform ${code} may have sent other topics' records to it` }
@@ -214,8 +210,8 @@ export const makeDeleteSync = (options: DeletionOptions): Effect.Effect<TaskRepo
     if (topics.size === 0) return { changed: 0, problems: [], notes: [] }
     if (yield* storage.mayBeRebuilt) return { changed: 0, problems: [SOURCE_REBUILT], notes: [] }
     const outputs = yield* findTargets(options, records, topics)
-    const otherFlows = (yield* listFlowsWritingTo(options.targetAdmin)).filter(({ name }) => name !== options.flow)
-    const unread = otherFlows.flatMap(({ isRead, name }) => isRead ? [] : [controlTopicName(name)])
+    const otherFlows = yield* readOtherFlows(options.targetAdmin, { except: [options.flow] })
+    const unread = otherFlows.unread.map(({ name }) => controlTopicName(name))
     if (unread.length > 0) {
       const why = `${unread.join(", ")} cannot be read, and may show that another flow mirrors to the same topics`
       const problem =

@@ -19,7 +19,8 @@ import type { SourceGroup } from "./selectGroups.ts"
 import { leaderGroupId } from "../flow/control/leader.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listLedgerGroups } from "../offsets/ledger/knownGroups.ts"
-import { listFlowsWritingTo } from "../offsets/ledger/otherFlows.ts"
+import { readOtherFlows } from "../topics/otherFlows.ts"
+import { listStoredRoutes } from "../topics/targetIds.ts"
 
 /**
  * The ids of onceover's own groups on the flow's source, including those of other configured flows with the same
@@ -42,10 +43,12 @@ export const groupsOfMirrors = (
   target: Cluster,
   topics: ReadonlyArray<Pick<MirroredTopic, "sourceId">>
 ): Effect.Effect<ReadonlySet<string>, WireError> =>
-  Effect.map(listFlowsWritingTo(target), (flows) => {
+  Effect.map(readOtherFlows(target), ({ flows }) => {
     const ids = new Set(topics.map(({ sourceId }) => sourceId))
-    const same = flows.filter(({ routes }) => routes.some(({ sourceId }) => ids.has(sourceId)))
-    return new Set(same.flatMap(({ groups }) => groups))
+    const same = flows.filter(({ records }) =>
+      listStoredRoutes(records, ["target", "routed"]).some(({ sourceId }) => ids.has(sourceId))
+    )
+    return new Set(same.flatMap(({ records }) => listLedgerGroups(records)))
   })
 
 /**

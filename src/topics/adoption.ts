@@ -11,13 +11,12 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
 import { hasSelection, makeDirectionFilter } from "../flow/commands/directions.ts"
 import type { FlowClusters } from "../flow/connect.ts"
-import { controlTopicName, openReadOnlyControlLog } from "../flow/control/controlLog.ts"
+import { controlTopicName } from "../flow/control/controlLog.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { DirectionRecord, PromotedRecord } from "../flow/commands/controlRecords.ts"
 import { OwnTopicsRecord } from "./controlRecords.ts"
 import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import { checkHasHadRecords, type HasHadRecords } from "../kafka/admin/hasHadRecords.ts"
-import { type FlowRecords, readAllControlLogs } from "../flow/control/allControlLogs.ts"
 import { isHeartbeatTopic } from "./naming.ts"
 import { listSourcePartitions, type MirroredTopic } from "./selectTopics.ts"
 import { listStoredRoutes } from "./targetIds.ts"
@@ -27,6 +26,8 @@ import { readRange } from "../kafka/group/fetch/rangeReader.ts"
 import { sum } from "../util/sum.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { listCuts } from "../flow/commands/cuts.ts"
+import { knownOr } from "../flow/findings/observed.ts"
+import { type OtherFlows, readNeighbors, readOppositeRecords, toOtherFlows } from "./otherFlows.ts"
 
 // Finds the topics of a primary that clients have written to since they were promoted.
 
@@ -82,23 +83,19 @@ export interface AdoptionFacts {
   readonly onPrimary: ReadonlyMap<string, ListedTopic>
   readonly onStandby: ReadonlyMap<string, ListedTopic>
   /** The other flows that write to either cluster. */
-  readonly otherFlows: ReadonlyArray<FlowRecords>
+  readonly otherFlows: OtherFlows
 }
 
 /** By topic id: the flow that writes the topic. */
-export const indexWriters = (flows: AdoptionFacts["otherFlows"]): ReadonlyMap<string, string> =>
-  new Map(
-    flows.flatMap(({ name, records }) =>
-      listStoredRoutes(records, ["target", "routed"]).map(({ targetId }) => [targetId, name] as const)
-    )
-  )
+export const indexWriters = ({ routes }: OtherFlows): ReadonlyMap<string, string> =>
+  new Map([...routes.values()].flat().map(({ flow, targetId }) => [targetId, flow]))
 
 /** Returns a function that tells why a topic of the primary is not adopted, or null if it is. Pure. */
 export const makeAdoptionRule = (
   { flow, onPrimary, onStandby, oppositeRecords, otherFlows, records }: AdoptionFacts
 ) => {
   const writers = indexWriters(otherFlows)
-  const unread = otherFlows.find(({ isRead }) => !isRead)
+  const [unread] = otherFlows.unread
   const ownNames = flow.reverses === undefined ? [] : OwnTopicsRecord.get(oppositeRecords, [])
   const own = ownNames === undefined ? null : new Set(ownNames)
   /** By the id of a topic on the primary: the topic on the standby that it was mirrored to or from. */
@@ -128,11 +125,6 @@ export const makeAdoptionRule = (
   }
 }
 
-export const readOtherFlows = Effect.fnUntraced(function*(flow: ResolvedFlow, { source, target }: BothClusters) {
-  const own = [flow.name, oppositeOf(flow).name]
-  return [...yield* readAllControlLogs(source, own), ...yield* readAllControlLogs(target, own)]
-})
-
 const readListedTopics = Effect.fnUntraced(function*(cluster: Cluster, names: ReadonlyArray<string>) {
   const found = yield* findTopics(cluster, names)
   const check = yield* checkHasHadRecords(cluster, [...found.keys()])
@@ -142,11 +134,6 @@ const readListedTopics = Effect.fnUntraced(function*(cluster: Cluster, names: Re
 /** Each direction has its own heartbeats and dead letters, which no application needs on the other cluster. */
 export const isApplicationTopic = (flow: ResolvedFlow, topic: string): boolean =>
   !isHeartbeatTopic(flow, topic) && topic !== flow.deadLetter?.topic
-
-const readOppositeRecords = Effect.fnUntraced(function*(flow: ResolvedFlow, { source }: BothClusters) {
-  const log = yield* openReadOnlyControlLog(source, oppositeOf(flow).name)
-  return { oppositeRecords: yield* log.read, problem: log.problem() }
-}, Effect.scoped)
 
 /** Returns a test for the topics that the opposite direction has, or that an unfinished `reverse` is handing over. */
 const makeOppositeFilter = (flow: ResolvedFlow, records: ControlRecords, oppositeRecords: ControlRecords) => {
@@ -175,12 +162,14 @@ const readAdoptionRule = Effect.fnUntraced(function*(
   const onPrimary = yield* readListedTopics(clusters.source, topics.map(({ source }) => source))
   const onStandby = yield* readListedTopics(clusters.target, topics.map(({ target }) => target))
   const facts = { ...known, flow, onPrimary, onStandby }
-  const otherFlows = topics.length === 0 ? [] : yield* readOtherFlows(flow, clusters)
+  const otherFlows = topics.length === 0
+    ? toOtherFlows({ flows: [], unread: [] })
+    : yield* readNeighbors(flow, clusters)
   const rule = makeAdoptionRule({ ...facts, otherFlows })
   const adoptsAny = hasSelection(flow, known.records) && topics.some((topic) => rule(topic) === null)
-  if (otherFlows.length === 0 || !adoptsAny) return rule
+  if (otherFlows.flows.length === 0 || !adoptsAny) return rule
   yield* Effect.sleep(OTHER_FLOW_DELAY)
-  return makeAdoptionRule({ ...facts, otherFlows: yield* readOtherFlows(flow, clusters) })
+  return makeAdoptionRule({ ...facts, otherFlows: yield* readNeighbors(flow, clusters) })
 })
 
 /** Whether the clients of any topic use this direction's source. */
@@ -215,7 +204,8 @@ export const readAdoption = Effect.fnUntraced(function*(
   if (!isInUse(flow, records)) {
     return flow.reverses === undefined ? yield* readStandbyTopics(clusters, records, candidates) : NO_ADOPTION
   }
-  const { oppositeRecords, problem } = yield* readOppositeRecords(flow, clusters)
+  const opposite = yield* readOppositeRecords(flow, clusters.source)
+  const oppositeRecords = knownOr(opposite, new Map<string, string>())
   const isOpposite = makeOppositeFilter(flow, records, oppositeRecords)
   const unmirrored = candidates
     .filter(({ source }) => !isOpposite(source) || PromotedRecord.get(oppositeRecords, [source]) !== undefined)
@@ -223,7 +213,7 @@ export const readAdoption = Effect.fnUntraced(function*(
   const orphans = unmirrored.filter((topic) => rule(topic)?.kind === "partner deleted")
   const written = yield* findWrittenTopics(clusters.source, { records, oppositeRecords }, orphans)
   const explain = (topic: MirroredTopic): WithheldReason | null => {
-    if (problem !== null) return { kind: "unknown", why: problem }
+    if (!opposite.isKnown) return { kind: "unknown", why: opposite.reason }
     if (rule(topic)?.kind === "partner deleted") {
       return { kind: "partner deleted", isWritten: written.has(topic.source) }
     }

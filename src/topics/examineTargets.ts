@@ -7,20 +7,16 @@ import { offsetModeOf } from "../config/offsetMode.ts"
 import { isDenied } from "../kafka/wire/denied.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { ProtocolError } from "../kafka/wire/protocol/bytes.ts"
-import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
+import { isTopicId } from "../kafka/wire/topicId.ts"
 import { SEARCH_CONCURRENCY } from "./copies.ts"
 import { isHeartbeatTopic } from "./naming.ts"
 import { OWNED, type Ownership } from "./ownership.ts"
 import { type CopySample, NO_SAMPLE, sampleCopies } from "./sampleCopies.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
-import {
-  type ExaminingFlow,
-  listKnownTopics,
-  type OtherRoute,
-  readTargetEvidence,
-  type TargetEvidence
-} from "./targetEvidence.ts"
+import { type ExaminingFlow, listKnownTopics, readTargetEvidence, type TargetEvidence } from "./targetEvidence.ts"
 import { loopsBack } from "./topology.ts"
+import { failIfUnavailable, findUnavailable, listWriters, type OtherRoute } from "./otherFlows.ts"
+import { controlTopicName } from "../flow/control/controlLog.ts"
 
 /** A source topic, and one of its target topics that exists. */
 export interface ExistingRoute extends MirroredTopic {
@@ -60,8 +56,8 @@ const wouldRepeat = Effect.fnUntraced(function*(one: Case) {
   return known?.has(source) !== true && hasBacklog(source) && !(yield* hasProgress(one))
 })
 
-const listWriters = ({ evidence, route: { target, targetId } }: Case) =>
-  Effect.map(evidence.writers, (all) => all.get(target)?.filter((one) => !wasRecreated(one.targetId, targetId)) ?? [])
+const listOtherWriters = ({ evidence, route: { target, targetId } }: Case) =>
+  Effect.map(evidence.writers, (others) => listWriters(others, { name: target, id: targetId }))
 
 const nameFlow = ({ flow, groupId }: OtherRoute) => ({ by: flow, ...groupId !== undefined && { groupId } })
 
@@ -71,11 +67,13 @@ const acceptHeartbeats: Rule = ({ flow, route }) =>
 
 const findPromotion: Rule = Effect.fnUntraced(function*(one) {
   const { evidence, route } = one
-  const promoting = (yield* listWriters(one)).find(({ isPromoted }) => isPromoted)
+  const promoting = (yield* listOtherWriters(one)).find(({ isPromoted }) => isPromoted)
   if (promoting !== undefined) return decide({ use: "promoted", ...nameFlow(promoting) })
-  const unavailable = yield* evidence.unavailableControlTopic
-  if (unavailable === null || (yield* evidence.targetHasHadRecords)(route.target) === "never") return null
-  return yield* new ProtocolError({ what: `${unavailable} may show that it was promoted, and cannot be read now` })
+  const unavailable = findUnavailable(yield* evidence.writers)
+  if (unavailable === undefined || (yield* evidence.targetHasHadRecords)(route.target) === "never") return null
+  return yield* new ProtocolError({
+    what: `${controlTopicName(unavailable.name)} may show that it was promoted, and cannot be read now`
+  })
 })
 
 /** The flow has mirrored the topic, but its control records do not say so. They may have held a promotion. */
@@ -99,7 +97,7 @@ const findLostRecords: Rule = Effect.fnUntraced(function*(one) {
 /** Another flow mirrors the same source topic there, as this one did before it was renamed. */
 const findPredecessor: Rule = Effect.fnUntraced(function*(one) {
   const { evidence, flow, hasBacklog, route, sample } = one
-  const same = (yield* listWriters(one)).filter(({ sourceId }) => sourceId === route.sourceId)
+  const same = (yield* listOtherWriters(one)).filter(({ sourceId }) => sourceId === route.sourceId)
   const isOwned = same.some(({ findOwnership }) =>
     findOwnership({ name: route.target, id: route.targetId })?.use === "owned"
   )
@@ -119,8 +117,10 @@ const findPredecessor: Rule = Effect.fnUntraced(function*(one) {
 /** Another flow mirrors the target topic to the source topic, so the target has the originals. */
 const findOppositeFlow: Rule = Effect.fnUntraced(function*(one) {
   const { config, evidence, flow, route, sample } = one
-  const opposite = (yield* evidence.feeders).get(route.source)
+  const feeders = yield* evidence.feeders
+  const opposite = feeders.routes.get(route.source)
     ?.find(({ sourceId }) => isTopicId(sourceId) && sourceId === route.targetId)
+  if (opposite === undefined) yield* failIfUnavailable(feeders)
   const isDeclared = loopsBack(config, flow, route.source, opposite === undefined ? "enabled flows" : "all flows")
   if (opposite === undefined && !isDeclared) return null
   if (opposite === undefined && (yield* evidence.targetHasHadRecords)(route.target) === "never") return null
@@ -136,7 +136,7 @@ const findOppositeFlow: Rule = Effect.fnUntraced(function*(one) {
 /** Another flow mirrors another source topic there. */
 const findFanIn: Rule = Effect.fnUntraced(function*(one) {
   const { route: { sourceId, target: name, targetId: id } } = one
-  const other = (yield* listWriters(one)).find((writer) =>
+  const other = (yield* listOtherWriters(one)).find((writer) =>
     writer.sourceId !== sourceId && writer.findOwnership({ name, id })?.use === "owned"
   )
   return other === undefined ? null : decide({ use: "shared", by: other.flow })

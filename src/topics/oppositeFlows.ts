@@ -5,18 +5,28 @@
  * The evidence is on the flow's source: the other flow's control topic has its routes, and its leader group shows whether it runs,
  * and with which settings. A stopped flow counts only against a topic that this flow has not mirrored yet, because it may never
  * run again. If it does, its own start is refused.
+ *
+ * A pair is unsound unless both flows add the header. For such a pair, the state of the other flow decides:
+ *
+ * | the other flow's route  | a topic that is new to this flow         | a topic that this flow mirrors |
+ * | ----------------------- | ---------------------------------------- | ------------------------------ |
+ * | running and mirroring   | loops                                    | loops                          |
+ * | running, paused or due  | loops                                    | goes on                        |
+ * | stopped                 | loops, unless the file accepts copies    | goes on                        |
+ * | unavailable             | waits                                    | goes on                        |
+ * | denied                  | waits if the running flow may select it  | goes on                        |
  */
-import { Effect, Option } from "effect"
+import { Effect, Option, Result } from "effect"
 import { startOf } from "../config/flowStart.ts"
 import { offsetModeOf } from "../config/offsetMode.ts"
-import { compilePatterns } from "../config/pattern.ts"
+import { compilePatterns, parsePattern } from "../config/pattern.ts"
 import { oppositeOf } from "../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import { findEarlierPauses, readCommands } from "../flow/commands/flowCommands.ts"
-import { flowOfControlTopic, openReadOnlyControlLog } from "../flow/control/controlLog.ts"
+import { flowOfControlTopic } from "../flow/control/controlLog.ts"
 import { readRunningSettings } from "../flow/control/otherProcesses.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
-import { SOURCE_CLUSTER_ID, type SharedSettings } from "../flow/control/sharedSettings.ts"
+import { readList, SOURCE_CLUSTER_ID, type SharedSettings } from "../flow/control/sharedSettings.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
@@ -24,6 +34,8 @@ import { FlowProfileRecord } from "./controlRecords.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { listEverStoredTopics } from "./storedTopics.ts"
 import { findTargetId, listStoredRoutes } from "./targetIds.ts"
+import { readControlTopic, type UnreadFlow } from "../flow/control/otherControlTopics.ts"
+import { isCreatedByFlow } from "./topicIds.ts"
 
 type SearchingFlow = Pick<ConnectedFlow, "clusters" | "controlLog" | "flow">
 type FlowProfile = NonNullable<ReturnType<typeof FlowProfileRecord.get>>
@@ -34,11 +46,12 @@ export interface FlowLoop {
   readonly isRunning: boolean
   /** The topics of this flow that the other flow mirrors back. */
   readonly topics: ReadonlyArray<MirroredTopic>
+  /** Set if it only may do so, because its control topic could not be read. */
+  readonly unread?: UnreadFlow
 }
 
 /** The search must not hold up a topic refresh while a broker of the source is silent. */
 const GROUP_TIMEOUT = "1 second"
-const READ_TIMEOUT = "5 seconds"
 const CONCURRENCY = 8
 
 /** A transform may drop the copies, so only a flow without any is certain to loop. */
@@ -99,13 +112,34 @@ const listOpenRoutes = (records: ControlRecords): ReadonlyArray<OppositeRoute> =
   })
 }
 
-/** Empty if the control topic cannot be read. */
-const readRecords = ({ clusters }: SearchingFlow, name: string): Effect.Effect<ControlRecords> =>
-  Effect.flatMap(openReadOnlyControlLog(clusters.source, name), (log) => log.read).pipe(
-    Effect.scoped,
-    Effect.timeout(READ_TIMEOUT),
-    Effect.orElseSucceed((): ControlRecords => new Map())
-  )
+/** Whether a running flow's settings let it mirror a topic under the same name. A long list of topics is known only by its hash. */
+const makeSettingsFilter = (settings: SharedSettings | null): (topic: MirroredTopic) => boolean => {
+  if (settings?.["replication.policy"] !== "identity") return () => false
+  const patterns = readList(settings, "topics")
+  // A pattern that has the list's separator falls into parts, which need not be valid.
+  const include = patterns?.every((pattern) => parsePattern(pattern).ok) === true ? compilePatterns(patterns) : null
+  return ({ source, target }) => source === target && (include?.test(target) ?? true)
+}
+
+/** The new topics that must wait for a flow's control topic. Only a target topic that exists can be mirrored back. */
+const findUndecided = Effect.fnUntraced(function*(
+  { clusters, controlLog }: SearchingFlow,
+  topics: ReadonlyArray<MirroredTopic>,
+  unread: UnreadFlow,
+  settings: SharedSettings | null
+) {
+  // A denial may last, so it needs more than a possibility.
+  const mayBeSelected = unread.cause === "unavailable" ? () => true : makeSettingsFilter(settings)
+  const own = controlLog.cached()
+  const fresh = topics.filter((topic) => !hasRoute(own, topic) && mayBeSelected(topic))
+  const onTarget = yield* findTopics(clusters.target, fresh.map(({ target }) => target))
+  const undecided = fresh.filter(({ target }) => {
+    const existing = onTarget.get(target)
+    return existing !== undefined && !isCreatedByFlow(own, existing)
+  })
+  const loop: FlowLoop = { name: unread.name, isRunning: settings !== null, topics: undecided, unread }
+  return undecided.length === 0 ? [] : [loop]
+})
 
 const findLoopWith = Effect.fnUntraced(function*(
   searching: SearchingFlow,
@@ -132,7 +166,9 @@ const findLoopWith = Effect.fnUntraced(function*(
     isRunning ? Option.isSome(response) || !hasRoute(own, topic) : isUnaware(topic)
   const candidates = topics.filter((topic) => may("records", topic.source) && mayLoop(topic))
   if (candidates.length === 0) return []
-  const records = yield* readRecords(searching, name)
+  const read = yield* readControlTopic(clusters.source, name)
+  if (Result.isFailure(read)) return yield* findUndecided(searching, candidates, read.failure, settings)
+  const records = read.success
   const profile = FlowProfileRecord.get(records, [])
   if (!lacksHeader && (isOtherWithoutHeader ?? profile?.passesOnCopies) !== true) return []
   const routes = Map.groupBy(listOpenRoutes(records), ({ target }) => target)
@@ -165,6 +201,14 @@ export const findLoops = (
     { concurrency: CONCURRENCY }
   ).pipe(Effect.map((found): ReadonlyArray<FlowLoop> => found.flat()))
 }
+
+/** For a loop that could not be ruled out. */
+export const describeUndecided = (flow: ResolvedFlow, { cause, name, reason }: UnreadFlow, what: string): string =>
+  `flow ${name} may mirror ${what} back from "${flow.target}", and ${reason}. ${
+    cause === "unavailable"
+      ? "The flow keeps trying"
+      : "Check that the source and the target are not swapped, and grant READ on that topic"
+  }`
 
 /** `what` names the topics. */
 export const describeLoop = (flow: ResolvedFlow, { isRunning, name }: FlowLoop, what: string): string =>

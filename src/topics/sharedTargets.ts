@@ -9,16 +9,17 @@
  * Flows of other configuration files are not detected. A disabled flow counts: it may have run before, or run in
  * another process.
  */
-import { Effect, type Scope } from "effect"
+import { Effect, Result } from "effect"
 import { isRouter } from "../config/transforms.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
-import { openReadOnlyControlLog } from "../flow/control/controlLog.ts"
 import { listStoredRoutes } from "./targetIds.ts"
 import { mayWriteTo } from "./topology.ts"
+import { readControlTopic } from "../flow/control/otherControlTopics.ts"
+import { failIfUnavailable } from "./otherFlows.ts"
 
 /**
  * Whether another flow writes a different source topic to `target`. `sourceId` is the id of the topic that this flow
@@ -31,32 +32,31 @@ export type FindSharedTargets = (topics: ReadonlyMap<string, TopicMetadata>) => 
 /** How long a topic refresh may take. */
 const REFRESH_MS = 60_000
 
-export const watchOtherWriters = Effect.fnUntraced(function*(
-  config: ResolvedConfig,
-  flow: ResolvedFlow,
-  target: Cluster
-): Effect.fn.Return<FindSharedTargets, never, Scope.Scope> {
-  const others = yield* Effect.forEach(
-    config.flows.filter((other) => other.name !== flow.name && other.target === flow.target),
-    (other) => Effect.map(openReadOnlyControlLog(target, other.name), (controlLog) => ({ other, controlLog }))
-  )
+export const watchOtherWriters = (config: ResolvedConfig, flow: ResolvedFlow, target: Cluster): FindSharedTargets => {
+  const others = config.flows.filter((other) => other.name !== flow.name && other.target === flow.target)
   /** The current id of each target topic, and when it last changed. */
   const ids = new Map<string, { readonly id: string; readonly sinceMs: number }>()
   return Effect.fnUntraced(function*(topics) {
     const writers = new Map<string, Array<{ readonly sourceId: string; readonly cluster: string }>>()
+    const unread = new Set<string>()
     const atMs = yield* nowMs
     for (const [name, { id }] of topics) {
       const before = ids.get(name)
       if (before === undefined) ids.set(name, { id, sinceMs: -Infinity })
       else if (wasRecreated(before.id, id)) ids.set(name, { id, sinceMs: atMs })
     }
-    for (const { controlLog, other } of others) {
+    for (const other of others) {
       // A router's pattern cannot be inverted, so only the control records show where such a flow writes.
       const mayWrite = (name: string): boolean => other.transforms.some(isRouter) || mayWriteTo(config, other, name)
       if (!topics.keys().some(mayWrite)) continue
-      for (
-        const { sourceId, target: name, targetId } of listStoredRoutes(yield* controlLog.read, ["target", "routed"])
-      ) {
+      const read = yield* readControlTopic(target, other.name)
+      if (Result.isFailure(read)) {
+        yield* failIfUnavailable({ unread: [read.failure] })
+        // A flow whose control topic exists has run, and may have written every topic that its names allow.
+        if (read.failure.cause === "denied") topics.keys().filter(mayWrite).forEach((name) => unread.add(name))
+        continue
+      }
+      for (const { sourceId, target: name, targetId } of listStoredRoutes(read.success, ["target", "routed"])) {
         const current = topics.get(name)
         if (current === undefined || !mayWrite(name)) continue
         // A running flow records a recreated target topic's new id at its next topic refresh. Until then, its route
@@ -67,7 +67,8 @@ export const watchOtherWriters = Effect.fnUntraced(function*(
       }
     }
     return (name: string, ownId: string) =>
+      unread.has(name) ||
       writers.get(name)?.some(({ cluster, sourceId }) => cluster !== flow.source || wasRecreated(sourceId, ownId)) ===
         true
   })
-})
+}

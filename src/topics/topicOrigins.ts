@@ -6,12 +6,13 @@ import { Effect } from "effect"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
 import { isRerouted } from "../mirror/transforms/routed.ts"
-import { readAllControlLogs } from "../flow/control/allControlLogs.ts"
 import { controlTopicName } from "../flow/control/controlLog.ts"
 import type { ControlRecord } from "../flow/control/recordKind.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import { TopicOriginsRecord } from "./controlRecords.ts"
 import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
+import type { UnreadFlow } from "../flow/control/otherControlTopics.ts"
+import { readOtherFlows } from "./otherFlows.ts"
 
 type NamedFlow = Pick<ConnectedFlow, "clusters" | "controlLog" | "flow" | "naming">
 type Origins = NonNullable<ReturnType<typeof TopicOriginsRecord.get>>
@@ -51,16 +52,17 @@ const listUnprefixedNames = (topic: string, separator: string): ReadonlyArray<st
 
 /** The topics whose name is a prefix before the name of a topic of the target. The flow's own target topics do not count. */
 const findUndecided = Effect.fnUntraced(
-  function*({ clusters, flow, naming }: NamedFlow, names: ReadonlyArray<string>, unreadFlow: string) {
+  function*({ clusters, flow, naming }: NamedFlow, names: ReadonlyArray<string>, unread: UnreadFlow) {
     const listOriginals = (topic: string) =>
       listUnprefixedNames(topic, flow.replicationPolicySeparator || ".")
         .filter((name) => !naming.verdict(name).mirrored || naming.targetName(name) !== name)
     const onTarget = yield* findTopics(clusters.target, names.flatMap(listOriginals))
+    const remedy = unread.cause === "unavailable" ? "Wait until its broker responds" : "Grant the principal READ on it"
     return names.flatMap((topic): ReadonlyArray<TopicProblem> => {
       const original = listOriginals(topic).find((name) => onTarget.has(name))
       const reason = `it may be a copy of ${original} on "${flow.target}", and the topic ${
-        controlTopicName(unreadFlow)
-      } on "${flow.source}", which would show that, cannot be read. Grant the principal READ on it, or ${MIRROR_ANYWAY}`
+        controlTopicName(unread.name)
+      } on "${flow.source}", which would show that, cannot be read. ${remedy}, or ${MIRROR_ANYWAY}`
       return original === undefined ? [] : [{ topic, reason }]
     })
   }
@@ -73,16 +75,16 @@ export const lookUpOrigins = Effect.fnUntraced(function*(connected: NamedFlow, t
   // Within one cluster, a flow may be meant to copy another flow's copies.
   const isInner = clusters.sourceId === clusters.targetId && clusters.sharesId !== true
   // A reverse flow has its own rules for the topics that other flows write (adoption.ts).
-  const flows = names.length === 0 || flow.reverses !== undefined ? [] : yield* readAllControlLogs(clusters.source)
+  const isNeeded = names.length > 0 && flow.reverses === undefined
+  const { flows, unread: [unread] } = isNeeded ? yield* readOtherFlows(clusters.source) : { flows: [], unread: [] }
   const origins = new Map(
     names.map((name) => [name, flows.flatMap(({ records }) => TopicOriginsRecord.get(records, [name]) ?? [])])
   )
-  const unread = flows.find(({ isRead }) => !isRead)
   const unknown = names.filter((name) => origins.get(name)?.length === 0)
   return {
     origins,
     copies: isInner ? [] : yield* findCopies(connected, origins),
-    undecided: isInner || unread === undefined ? [] : yield* findUndecided(connected, unknown, unread.name)
+    undecided: isInner || unread === undefined ? [] : yield* findUndecided(connected, unknown, unread)
   } satisfies OriginLookup
 })
 

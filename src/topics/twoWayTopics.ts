@@ -17,11 +17,10 @@ import { orIfDenied } from "../kafka/wire/denied.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { isRetriable } from "../kafka/wire/retry.ts"
 import { partitionIndexes, partitionName } from "../kafka/wire/partitionName.ts"
-import { flowOfControlTopic } from "../flow/control/controlLog.ts"
 import { OriginReader } from "./provenanceHeader.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
-import { listStoredRoutes } from "./targetIds.ts"
 import { loopsBack } from "./topology.ts"
+import { findUnavailable, readOtherFlows } from "./otherFlows.ts"
 
 /** Takes the topic's name on the source. */
 export type IsTwoWay = (topic: string) => boolean
@@ -36,8 +35,6 @@ interface Evidence {
   /** Source topics that a mirror writes to. */
   readonly written: Set<string>
   readonly sampled: Set<string>
-  /** The next offset to read, by the control topic's name and id. */
-  readonly controlOffsets: Map<string, number>
 }
 
 const SAMPLED_PARTITIONS = 4
@@ -48,19 +45,18 @@ const CONCURRENCY = 16
 const evidenceByFlow = new WeakMap<ResolvedFlow, Evidence>()
 
 const getEvidence = (flow: ResolvedFlow): Evidence => {
-  const evidence = evidenceByFlow.get(flow) ?? { written: new Set(), sampled: new Set(), controlOffsets: new Map() }
+  const evidence = evidenceByFlow.get(flow) ?? { written: new Set(), sampled: new Set() }
   evidenceByFlow.set(flow, evidence)
   return evidence
 }
 
 /**
- * Reads each partition from `from(end offset)` to its end. A topic that the principal may not read is skipped.
+ * Reads each partition's last offsets. A topic that the principal may not read is skipped.
  * Returns false if a partition has no reachable leader.
  */
 const readTail = Effect.fnUntraced(function*(
   cluster: Cluster,
   topic: MirroredTopic,
-  from: (end: number) => number,
   onRecord: (record: Rec) => void
 ) {
   const starts = yield* reachableStarts(cluster, [topic])
@@ -69,7 +65,13 @@ const readTail = Effect.fnUntraced(function*(
   for (const partition of partitionIndexes(topic.partitions)) {
     const name = partitionName(topic.source, partition)
     const [start = 0, to = 0] = [starts.found.get(name), ends.found.get(name)]
-    const range = { topic: topic.source, topicId: topic.sourceId, partition, from: Math.max(start, from(to)), to }
+    const range = {
+      topic: topic.source,
+      topicId: topic.sourceId,
+      partition,
+      from: Math.max(start, to - SAMPLED_OFFSETS),
+      to
+    }
     yield* readRange(reading, range, (records) => {
       records.forEach(onRecord)
       return true
@@ -78,24 +80,11 @@ const readTail = Effect.fnUntraced(function*(
   return ![...starts.missing.values(), ...ends.missing.values()].some(isRetriable)
 }, (read) => orIfDenied(read, true))
 
-/** Returns false if one of them has no reachable leader. */
-const readControlTopics = Effect.fnUntraced(function*(
-  source: Cluster,
-  { controlOffsets, written }: Evidence
-) {
-  let isComplete = true
-  for (const { id, name } of (yield* source.retrying(source.allTopics)).values()) {
-    if (flowOfControlTopic(name) === null) continue
-    const log = `${name} ${id}`
-    const topic = { source: name, sourceId: id, target: name, partitions: 1 }
-    const wasRead = yield* readTail(source, topic, () => controlOffsets.get(log) ?? 0, ({ key, offset, value }) => {
-      const records = new Map(key === null || value === null ? [] : [[key.toString(), value.toString()]])
-      for (const { target } of listStoredRoutes(records, ["target", "routed"])) written.add(target)
-      controlOffsets.set(log, offset + 1)
-    })
-    isComplete &&= wasRead
-  }
-  return isComplete
+/** Returns false if a control topic is unavailable. */
+const readRoutes = Effect.fnUntraced(function*(source: Cluster, { written }: Evidence) {
+  const others = yield* readOtherFlows(source)
+  for (const target of others.routes.keys()) written.add(target)
+  return findUnavailable(others) === undefined
 })
 
 const sampleHeaders = Effect.fnUntraced(function*(
@@ -105,7 +94,7 @@ const sampleHeaders = Effect.fnUntraced(function*(
 ) {
   const origins = new OriginReader(yield* source.clusterId, topic.source)
   const firstPartitions = { ...topic, partitions: Math.min(topic.partitions, SAMPLED_PARTITIONS) }
-  const isComplete = yield* readTail(source, firstPartitions, (end) => end - SAMPLED_OFFSETS, (record) => {
+  const isComplete = yield* readTail(source, firstPartitions, (record) => {
     if (origins.read(record).path.includes(targetId)) written.add(topic.source)
   })
   if (isComplete) sampled.add(topic.source)
@@ -123,7 +112,7 @@ export const findTwoWayTopics = Effect.fnUntraced(function*(
   const isTwoWay: IsTwoWay = (topic) =>
     loopsBack(config, flow, topic) && (written.has(topic) || loopsBack(config, flow, topic, "enabled flows"))
   const undecided = topics.filter(({ source }) => loopsBack(config, flow, source) && !isTwoWay(source))
-  const hasRoutes = undecided.length === 0 || (yield* readControlTopics(clusters.source, evidence))
+  const hasRoutes = undecided.length === 0 || (yield* readRoutes(clusters.source, evidence))
   yield* Effect.forEach(
     undecided.filter(({ source }) => !written.has(source) && !sampled.has(source)),
     (topic) => sampleHeaders(clusters, topic, evidence),

@@ -8,6 +8,7 @@ import { findWaitingReplays, judgeOppositeFlow } from "../../src/commands/revers
 import type { ReversalInventory } from "../../src/commands/session/read/reversalInventory.ts"
 import { planReversal } from "../../src/commands/reverse/plan.ts"
 import { load, minimal } from "../kit/configFile.ts"
+import { toOtherFlows } from "../../src/topics/otherFlows.ts"
 
 const flow = (await Effect.runPromise(load(minimal({}, { name: "flow", "replication.policy": "identity" })))).config!
   .flows[0]!
@@ -25,7 +26,7 @@ const plan = (changes: Partial<ReversalInventory> = {}, named: ReadonlyArray<str
     flow,
     records: new Map([PROMOTED, Kinds.OwnTopicsRecord.make([], [])]),
     oppositeRecords: new Map(),
-    otherFlows: [],
+    otherFlows: toOtherFlows({ flows: [], unread: [] }),
     onSource: listOn("east", "orders"),
     onTarget: listOn("west", "orders", "refunds"),
     stored: [{ source: "orders", sourceId: "east-orders", clusterId: "east", target: "orders" }],
@@ -48,11 +49,10 @@ const plan = (changes: Partial<ReversalInventory> = {}, named: ReadonlyArray<str
 const summarize = (findings: ReadonlyArray<Finding>) => findings.map(({ code, subject }) => `${code} ${subject.name}`)
 
 const writing = (topic: string) => ({
-  otherFlows: [{
-    name: "hub",
-    isRead: true,
-    records: new Map([Kinds.TargetIdRecord.make([topic, "north"], `west-${topic}`)])
-  }]
+  otherFlows: toOtherFlows({
+    flows: [{ name: "hub", records: new Map([Kinds.TargetIdRecord.make([topic, "north"], `west-${topic}`)]) }],
+    unread: []
+  })
 })
 
 describe("the plan of a reversal", () => {
@@ -82,7 +82,7 @@ describe("the plan of a reversal", () => {
     assert.deepStrictEqual(summarize(plan(writing("refunds")).findings), ["other-flow-topic refunds"])
     assert.isEmpty(plan(writing("refunds"), ["refunds"]).fresh)
     assert.include(summarize(plan(writing("orders")).findings), "topic-irreversible orders")
-    const otherFlows = [{ name: "hub", isRead: false, records: new Map() }]
+    const otherFlows = toOtherFlows({ flows: [], unread: [{ name: "hub", cause: "denied", reason: "denied" }] })
     assert.deepStrictEqual(summarize(plan({ otherFlows }).findings), ["topic-not-reversed refunds"])
   })
 

@@ -10,7 +10,6 @@ import { listMirrorPrincipals } from "../../acls/principals.ts"
 import type { FlowClusters } from "../../flow/connect.ts"
 import { describeFinding } from "../../flow/findings/finding.ts"
 import type { UnmetRequirement } from "../../flow/requirements.ts"
-import { listFlowsWritingTo } from "../../offsets/ledger/otherFlows.ts"
 import { shareGroupConfigs } from "../../offsets/ledger/start/prepareShareGroup.ts"
 import { prepareGroup } from "../../share/groupConfig.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
@@ -24,6 +23,7 @@ import { type FilePart, type Line, NO_PART } from "./firstFile.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import type { BindingChoice } from "../../txn/binding.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
+import { failIfUnavailable, readOtherFlows } from "../../topics/otherFlows.ts"
 
 const ROUND_TRIP_SAMPLES = 8
 
@@ -157,19 +157,20 @@ export const chooseHeader = Effect.fnUntraced(function*(
   topics: ReadonlyArray<string>
 ): Effect.fn.Return<FilePart, WireError> {
   if (whyIrreversible(flow) !== null) return NO_PART
-  const selected = new Set(topics)
-  const inbound = (yield* listFlowsWritingTo(source)).find(({ name, routes }) =>
-    name !== oppositeOf(flow).name && routes.some(({ target }) => selected.has(target))
-  )
+  const others = yield* Effect.flatMap(readOtherFlows(source, { except: [oppositeOf(flow).name] }), failIfUnavailable)
+  const [inbound] = topics.flatMap((topic) => others.routes.get(topic) ?? [])
   if (inbound === undefined) {
     const comment = "Records arrive unchanged, and onceover reverse needs no header. " +
       "Turn it on before the first run if another flow will mirror these topics back, as in an active/active pair or a ring."
-    return { lines: [[HEADER, false, comment]], warnings: [] }
+    const warnings = others.unread.slice(0, 1).map(({ reason }) =>
+      `if another flow mirrors into the source's topics, set ${HEADER}: true. That could not be checked, because ${reason}`
+    )
+    return { lines: [[HEADER, false, comment]], warnings }
   }
   return {
-    lines: [[HEADER, true, `Flow ${inbound.name} mirrors into the source's topics, so records could loop.`]],
+    lines: [[HEADER, true, `Flow ${inbound.flow} mirrors into the source's topics, so records could loop.`]],
     warnings: [
-      `flow ${inbound.name} mirrors into the source's topics. To fail back, run onceover reverse with that flow's file instead. ` +
+      `flow ${inbound.flow} mirrors into the source's topics. To fail back, run onceover reverse with that flow's file instead. ` +
       `To mirror both ways at once, both flows need ${HEADER}: true`
     ]
   }

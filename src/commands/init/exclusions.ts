@@ -4,7 +4,6 @@ import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { listAllGroups } from "../../kafka/admin/groups.ts"
 import { compilePatterns } from "../../config/pattern.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
-import { listFlowsWritingTo } from "../../offsets/ledger/otherFlows.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { listTopics } from "../../util/plural.ts"
 import { listFirst } from "../../util/text.ts"
@@ -14,6 +13,7 @@ import { CommentedList, type FilePart, NO_PART, toPattern } from "./firstFile.ts
 import type { WireError } from "../../kafka/wire/errors.ts"
 import type { TargetClaims } from "../../topics/claimTargets.ts"
 import type { Ownership } from "../../topics/ownership.ts"
+import { readOtherFlows } from "../../topics/otherFlows.ts"
 
 // The topics and groups that describe one cluster and stay with it. Its brokers and monitors never stop writing to them.
 
@@ -90,12 +90,12 @@ const findOccupied = Effect.fnUntraced(
   function*(target: Cluster, flow: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>, claims: TargetClaims) {
     const foreign = new Map(claims.leftOut.map(({ ownership, topic }) => [topic.source, ownership]))
     const existing = yield* findTopics(target, topics.map((topic) => topic.target))
-    const flows = yield* listFlowsWritingTo(target)
+    const { routes } = yield* readOtherFlows(target)
     const whyOccupied = ({ source, target: topic }: MirroredTopic): string | null => {
       const ownership = foreign.get(source)
-      const writers = flows.filter(({ routes }) => routes.some((route) => route.target === topic))
-      const isOwn = !existing.has(topic) || writers.some(({ name }) => name === flow.name)
-      if (writers[0] !== undefined && !isOwn && ownership?.use !== "promoted") return describeOtherFlow(writers[0].name)
+      const writers = routes.get(topic) ?? []
+      const isOwn = !existing.has(topic) || writers.some((writer) => writer.flow === flow.name)
+      if (writers[0] !== undefined && !isOwn && ownership?.use !== "promoted") return describeOtherFlow(writers[0].flow)
       return ownership === undefined ? null : describeUse(ownership)
     }
     return [...Map.groupBy(topics, whyOccupied)].flatMap(([reason, same]): ReadonlyArray<TopicExclusion> => {

@@ -54,7 +54,7 @@ export interface PauseReport {
 
 type Command = Pick<PauseReport, "command"> & { readonly passOver: boolean }
 
-const listKnownTopics = (records: ControlRecords): ReadonlySet<string> =>
+const listNameableTopics = (records: ControlRecords): ReadonlySet<string> =>
   new Set([...SourceTopicRecord.list(records).map(([[topic]]) => topic), ...readCommands(records).namedTopics])
     .difference(new Set(listClosedTopics(records)))
 
@@ -71,7 +71,7 @@ const NO_CUTS: ResumeCuts = { before: [], after: [], withOwnRecords: [] }
 
 const listInState = (records: ControlRecords, states: ReadonlyArray<TopicState>): ReadonlyArray<string> => {
   const { stateOf } = readCommands(records)
-  return [...listKnownTopics(records)].filter((topic) => states.includes(toTopicState(stateOf(topic)))).sort()
+  return [...listNameableTopics(records)].filter((topic) => states.includes(toTopicState(stateOf(topic)))).sort()
 }
 
 const describeEffects = (
@@ -108,7 +108,7 @@ const openFlow = Effect.fnUntraced(
   function*(config: ResolvedConfig, flow: ResolvedFlow, offersWayBack: boolean = false) {
     const session = yield* startSending(yield* openTargetSession({ config, flow, offersWayBack }))
     const { sender } = session
-    const known = new Set([...listKnownTopics(sender.records)].filter(makeFileFilter(config, flow)))
+    const known = new Set([...listNameableTopics(sender.records)].filter(makeFileFilter(config, flow)))
     return { flow, session, sender, known }
   }
 )
@@ -155,7 +155,7 @@ const planPause = Effect.fnUntraced(function*(
       if (isPlanOutdated) cuts = yield* planCuts(records)
       promoted = listInState(records, ["promoted"]).filter(isSelected)
       yield* sender.write(cuts.before)
-      const unselected = own === null ? [...listKnownTopics(records)].filter((topic) => !isInFile(topic)) : []
+      const unselected = own === null ? [...listNameableTopics(records)].filter((topic) => !isInFile(topic)) : []
       return planStates(records, { command, topics: own ?? [], isWholeFlow: own === null, unselected }, version)
     }))
     const sent = yield* sender.send([...changes, ...cuts.after])

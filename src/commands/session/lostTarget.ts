@@ -4,13 +4,11 @@
  */
 import { Effect } from "effect"
 import { sourceSettings } from "../../config/clients.ts"
-import { oppositeOf } from "../../config/reverseFlow.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { listTopics } from "../../util/plural.ts"
 import { OpenCluster } from "../../flow/sharedClusters.ts"
 import { toClusterAddress } from "../../flow/commands/adminCommand.ts"
 import { makeCommand } from "../../flow/commands/commandText.ts"
-import { openReadOnlyControlLog } from "../../flow/control/controlLog.ts"
 import type { Advice } from "../../flow/findings/finding.ts"
 import { inOrder, toAdvice } from "../../flow/findings/remedy.ts"
 import { makeFileFilter } from "../../topics/naming.ts"
@@ -19,6 +17,8 @@ import { makeAclCommands } from "../../acls/aclCommands.ts"
 import { fetchAcls } from "../../acls/aclRequests.ts"
 import { listBlocks, resemblesBlock } from "../../acls/writeBlocks.ts"
 import { toSteps } from "../../failover/aclRemedies.ts"
+import { knownOr } from "../../flow/findings/observed.ts"
+import { readOppositeRecords } from "../../topics/otherFlows.ts"
 
 /** The source may be down too. */
 const TIMEOUT = "10 seconds"
@@ -29,8 +29,8 @@ const listPossibleBlocks = Effect.fnUntraced(function*(config: ResolvedConfig, f
   const denies = (yield* fetchAcls(source))?.filter((acl) => resemblesBlock(acl) && isInFile(acl.resourceName)) ?? []
   if (denies.length === 0) return []
   // After `reverse`, the source has the records of its blocks, and `promote --force` removes them.
-  const opposite = yield* openReadOnlyControlLog(source, oppositeOf(flow).name)
-  return omitAcls(denies, listBlocks(yield* opposite.read, "target"))
+  const opposite = yield* readOppositeRecords(flow, source)
+  return omitAcls(denies, listBlocks(knownOr(opposite, new Map()), "target"))
 }, Effect.scoped)
 
 /** Adds the commands that make the flow's source writable again, if it seems to block writes. Needs only the source. */

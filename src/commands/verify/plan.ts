@@ -377,7 +377,7 @@ export const planComparison = (request: PlanRequest): Effect.Effect<Plan, WireEr
     const names = topics.map((topic) => topic.source)
     const configs = yield* readConfigs(source, names, unreadableConfigs)
     const targets = yield* planTargets(request, [...targetNames], configs, unreadableConfigs)
-    const isShared = yield* Effect.flatMap(watchOtherWriters(config, flow, target), (find) => find(targets.metadata))
+    const isShared = yield* watchOtherWriters(config, flow, target)(targets.metadata)
     const laterEnds = yield* endOffsets(source, topics, committed)
     const starts = yield* startOffsets(source, topics)
     const facts: SourceFacts = {

@@ -76,11 +76,10 @@ export const flowOfControlTopic = (topic: string): string | null => flowOfTopic(
 /** Shows whether the topic accepts this process's records, and changes nothing. */
 export const PROBE: ControlRecord = [JSON.stringify(["write-probe"]), null]
 
-const MAX_BYTES = 1024 * 1024
+export const CONTROL_FETCH = { maxWaitMs: 250, maxBytes: 1024 * 1024 }
 const WRITE_TIMEOUT_MS = 30_000
 /** A read stops after this many consecutive empty fetches. */
 const MAX_EMPTY_FETCHES = 20
-const MAX_WAIT_MS = 250
 /**
  * Bounds the ListOffsets request of `poll`, which would keep being retried if the topic was deleted. `poll` then falls
  * back to `read`, which detects that.
@@ -108,6 +107,30 @@ const BATCH_BYTES = 500_000
 /** An upper bound of the encoded size. */
 const sizeOf = ([key, value]: ControlRecord): number => 32 + Buffer.byteLength(key) + Buffer.byteLength(value ?? "")
 
+/** Passes the records from `position.next` to the offset `end` to `onRecord`, and advances the position after each fetch. */
+export const readToEnd = Effect.fnUntraced(function*(
+  cluster: Cluster,
+  log: InternalTopic,
+  { end, name }: { readonly end: number; readonly name: string },
+  position: { readonly topicId: string; next: number },
+  onRecord: (record: ControlRecord) => void
+): Effect.fn.Return<void, WireError> {
+  let idle = 0
+  while (position.next < end) {
+    if (idle === MAX_EMPTY_FETCHES) {
+      return yield* confirmCompacted(cluster, { topic: name, partition: 0 }, position.next)
+    }
+    const fetched = yield* log.read(position.topicId, position.next)
+    if (fetched === null) position.next = yield* log.start
+    const batches = fetched?.batches ?? []
+    idle = batches.length === 0 ? idle + 1 : 0
+    const records = yield* tryDecode(() => batches.flatMap((batch) => batch.isControl ? [] : decodeRecords(batch)))
+    // Advance by the last batch's offset, not the last record's: compaction can leave a batch empty.
+    position.next = Math.max(position.next, (batches.at(-1)?.lastOffset ?? -1) + 1)
+    for (const { key, value } of records) if (key !== null) onRecord([key.toString(), value?.toString() ?? null])
+  }
+})
+
 class ControlTopic {
   readonly #options: ControlLogOptions
   readonly #producer: Producer
@@ -115,8 +138,7 @@ class ControlTopic {
   readonly #log: InternalTopic
   /** Has its own connection, because a broker responds to a connection's requests in order. */
   readonly #longPoll: InternalTopic
-  #topicId = ""
-  #next = -1
+  readonly #position = { topicId: "", next: -1 }
   #contents = new ControlCache()
   /** Allows one read at a time. Concurrent reads could apply an older batch after a newer one. */
   readonly #reading = Semaphore.makeUnsafe(1)
@@ -137,16 +159,15 @@ class ControlTopic {
       cluster: options.target,
       name: this.#name,
       purpose,
-      maxWaitMs: MAX_WAIT_MS,
-      maxBytes: MAX_BYTES,
+      ...CONTROL_FETCH,
       run: (request) => options.target.retrying(request, { topic: this.#name })
     })
     this.#longPoll = internalTopic({
       cluster: options.target,
       name: this.#name,
       purpose: `${purpose}-wait`,
+      ...CONTROL_FETCH,
       maxWaitMs: LONG_POLL_MS,
-      maxBytes: MAX_BYTES,
       run: (request) => request
     })
   }
@@ -179,43 +200,35 @@ class ControlTopic {
     )
   }
 
-  /** Reads from `#next` to the current end offset. */
+  /** Reads to the current end offset. */
   get #catchUp(): Effect.Effect<void, WireError> {
-    return Effect.gen({ self: this }, function*() {
-      const end = yield* this.#log.end
-      let idle = 0
-      while (this.#next < end) {
-        if (idle === MAX_EMPTY_FETCHES) {
-          return yield* confirmCompacted(this.#options.target, { topic: this.#name, partition: 0 }, this.#next)
-        }
-        const fetched = yield* this.#log.read(this.#topicId, this.#next)
-        if (fetched === null) this.#next = yield* this.#log.start
-        const batches = fetched?.batches ?? []
-        idle = batches.length === 0 ? idle + 1 : 0
-        const records = yield* tryDecode(() => batches.flatMap((batch) => batch.isControl ? [] : decodeRecords(batch)))
-        // Advance by the last batch's offset, not the last record's: compaction can leave a batch empty.
-        this.#next = Math.max(this.#next, (batches.at(-1)?.lastOffset ?? -1) + 1)
-        for (const { key, value } of records) {
-          if (key !== null) this.#cache([[key.toString(), value?.toString() ?? null]])
-        }
-      }
-    })
+    return Effect.flatMap(
+      this.#log.end,
+      (end) =>
+        readToEnd(
+          this.#options.target,
+          this.#log,
+          { name: this.#name, end },
+          this.#position,
+          (record) => this.#cache([record])
+        )
+    )
   }
 
   #refresh(create: boolean): Effect.Effect<void, WireError> {
     return Effect.gen({ self: this }, function*() {
       const topic = yield* this.#topic(create && this.#options.readOnly !== true)
       if (topic === undefined) {
-        this.#next = -1
+        this.#position.next = -1
         return
       }
-      const isNew = this.#next < 0 || wasRecreated(this.#topicId, topic.id)
-      this.#topicId = topic.id
+      const isNew = this.#position.next < 0 || wasRecreated(this.#position.topicId, topic.id)
+      this.#position.topicId = topic.id
       if (isNew) {
         // If the topic was recreated, the cached records are still valid: write them to the new topic.
         const before = this.cached
         this.#contents = new ControlCache()
-        this.#next = yield* this.#log.start
+        this.#position.next = yield* this.#log.start
         yield* this.#catchUp
         const lost = [...before].filter(([key]) => !this.cached.has(key))
         if (lost.length > 0) yield* this.#append(lost)
@@ -256,8 +269,10 @@ class ControlTopic {
   get poll(): Effect.Effect<ControlRecords, WireError> {
     return Effect.gen({ self: this }, function*() {
       if (this.#problems.has("read")) return this.cached
-      const end = this.#next < 0 ? Option.none() : yield* Effect.option(Effect.timeout(this.#log.end, POLL_TIMEOUT_MS))
-      if (!Option.contains(end, this.#next)) return yield* this.read
+      const end = this.#position.next < 0
+        ? Option.none()
+        : yield* Effect.option(Effect.timeout(this.#log.end, POLL_TIMEOUT_MS))
+      if (!Option.contains(end, this.#position.next)) return yield* this.read
       this.readAtMs = yield* nowMs
       // The permit keeps the caller from seeing a recreated topic's records half restored.
       return yield* this.#reading.withPermit(Effect.sync(() => this.cached))
@@ -267,11 +282,11 @@ class ControlTopic {
   get awaitUnread(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function*() {
       while (true) {
-        const isReadable = !this.#problems.has("read") && this.#next >= 0
+        const isReadable = !this.#problems.has("read") && this.#position.next >= 0
         const fetched = isReadable
-          ? yield* Effect.orElseSucceed(this.#longPoll.read(this.#topicId, this.#next), () => null)
+          ? yield* Effect.orElseSucceed(this.#longPoll.read(this.#position.topicId, this.#position.next), () => null)
           : null
-        if (fetched?.batches.some(({ lastOffset }) => lastOffset >= this.#next) === true) return
+        if (fetched?.batches.some(({ lastOffset }) => lastOffset >= this.#position.next) === true) return
         yield* Effect.sleep(fetched === null ? UNREADABLE_RETRY_MS : EMPTY_RETRY_MS)
       }
     })
@@ -315,7 +330,7 @@ class ControlTopic {
 
   #write(entries: ReadonlyArray<ControlRecord>): Effect.Effect<void, WireError> {
     return Effect.gen({ self: this }, function*() {
-      if (this.#next < 0) yield* this.#attempt("read", this.#refresh(true))
+      if (this.#position.next < 0) yield* this.#attempt("read", this.#refresh(true))
       const isWritten = !this.#problems.has("read") && (yield* this.#attempt("write", this.#append(entries)))
       // Only the log shows which proposal came first.
       const kept = entries.filter(([key, value]) => value === null || !VersionRecord.isKey(key))
@@ -337,7 +352,7 @@ class ControlTopic {
   }
 }
 
-/** For another flow's control topic, or a command that changes nothing. Logs no warning. */
+/** For a command that changes nothing. Logs no warning. otherControlTopics.ts reads the topics of other flows. */
 export const openReadOnlyControlLog = (target: Cluster, flow: string) =>
   makeControlLog({ target, flow, log: () => {}, readOnly: true })
 

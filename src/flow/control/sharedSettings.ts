@@ -55,6 +55,12 @@ export const sharedSettings = (flow: ResolvedFlow, sourceId: string): SharedSett
   return Object.fromEntries(values.map(([name, value]) => [name, shorten(formatValue(value))]))
 }
 
+/** The items of a list setting. Null if it is hashed or missing. */
+export const readList = (settings: SharedSettings, name: string): ReadonlyArray<string> | null => {
+  const value = settings[name]
+  return value === undefined || value.startsWith(DIGEST) ? null : value.split(", ")
+}
+
 const quote = (value: string): string => value === "" ? "not set" : `"${value}"`
 
 /** Describes the settings that differ. Ignores keys that only one of two onceover versions knows. */

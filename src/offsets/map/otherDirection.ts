@@ -18,7 +18,11 @@ import { nowMs } from "../../kafka/wire/retry.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import { findOpenings, type Opening } from "../../flow/commands/directions.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import { listFlowsWritingTo, type OtherFlow } from "../ledger/otherFlows.ts"
+import { listCuts } from "../../flow/commands/cuts.ts"
+import type { FlowRecords } from "../../flow/control/otherControlTopics.ts"
+import { StartPositionRecord } from "../../topics/controlRecords.ts"
+import { readOtherFlows } from "../../topics/otherFlows.ts"
+import { listStoredRoutes } from "../../topics/targetIds.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { topicIdOf } from "./laneRecords.ts"
 import { ANY_CLUSTER, targetMapOf } from "./offsetMap.ts"
@@ -79,13 +83,24 @@ const toCopiedBack = (pair: TopicPair, topic: string, partition: number): Copied
   }
 }
 
+/** What is kept of a flow between two searches. */
+const toOtherFlow = ({ name, records }: FlowRecords) => ({
+  name,
+  routes: listStoredRoutes(records, ["target", "routed"]),
+  /** By source topic id: where auto.offset.reset started each partition. Empty for the earliest offsets. */
+  startOffsets: new Map(
+    StartPositionRecord.list(records).map(([[id], start]) => [id, typeof start === "string" ? [] : start])
+  ),
+  cutTopics: new Set(listCuts(records).map(({ target }) => target))
+})
+
 /** Keeps the other flows' maps open, so that each `read` fetches only their new records. */
 export class OtherDirection {
   /** Null while the source is down. Only the openings are known then, because they are in this flow's control topic. */
   readonly #source: Cluster | null
   readonly #scope: Scope.Scope
   readonly #maps = new Map<string, OffsetsTopic>()
-  #flows: ReadonlyArray<OtherFlow> = []
+  #flows: ReadonlyArray<ReturnType<typeof toOtherFlow>> = []
   #searchedAtMs = -Infinity
   #pairs: ReadonlyMap<string, TopicPair> = new Map()
 
@@ -124,7 +139,10 @@ export class OtherDirection {
       if (
         this.#source !== null && candidates.length > 0 && (isUnknown || now - this.#searchedAtMs >= SEARCH_INTERVAL_MS)
       ) {
-        this.#flows = yield* listFlowsWritingTo(this.#source)
+        const { flows, unread } = yield* readOtherFlows(this.#source)
+        // What was last read of a flow still holds for the records that it had copied by then.
+        const stale = this.#flows.filter(({ name }) => unread.some((flow) => flow.name === name))
+        this.#flows = [...flows.map(toOtherFlow), ...stale]
         this.#searchedAtMs = now
       }
       const routes = Map.groupBy(

@@ -27,8 +27,8 @@ import { listStoredRoutes } from "../../topics/targetIds.ts"
 import { isCreatedByFlow } from "../../topics/topicIds.ts"
 import { loopsBack } from "../../topics/topology.ts"
 import { findStoredGap } from "../gaps/storedGaps.ts"
-import { listFlowsWritingTo } from "../ledger/otherFlows.ts"
 import { listUnpredictable } from "../../mirror/transforms/routed.ts"
+import { findReader, findWriter, readOtherFlows } from "../../topics/otherFlows.ts"
 
 const TIMEOUT_MS = 10_000
 
@@ -120,17 +120,16 @@ export const readReplacements = Effect.fnUntraced(
     )
     if (unshared.length === 0) return NO_REPLACEMENTS
     const copies = yield* findTopics(target, unshared.map((topic) => topic.target))
-    const others = (yield* listFlowsWritingTo(target)).filter(({ name }) => name !== flow.name)
-    const written = new Set(others.flatMap(({ routes }) => routes.map(({ targetId }) => targetId)))
+    const others = yield* readOtherFlows(target, { except: [flow.name], countsHidden: true })
     // A flow of another file that mirrors the copy back shows that clients write to it.
-    const back = (yield* listFlowsWritingTo(source)).filter(({ name }) => name !== oppositeOf(flow).name)
-    const mirroredBack = new Set(back.flatMap(({ routes }) => routes.map(({ sourceId }) => sourceId)))
+    const back = yield* readOtherFlows(source, { except: [oppositeOf(flow).name], countsHidden: true })
     const findOwnership = indexOwnership(records)
     const logStarts = (yield* reachableStarts(source, unshared)).found
     return new Map(unshared.flatMap((topic) => {
       const copy = copies.get(topic.target)
       if (copy === undefined || findOwnership(copy)?.use !== "owned") return []
-      if (written.has(copy.id) || mirroredBack.has(copy.id)) return []
+      const users = [findWriter(others, copy), findReader(back, copy.id)]
+      if (users.some((user) => !user.isKnown || user.value !== null)) return []
       const steps = listSteps(context, topic, listIrreplaceable(context, topic, copy, logStarts, findings))
       return [[topic.source, steps] as const]
     }))

@@ -12,8 +12,8 @@ import { StartPositionRecord } from "../../../topics/controlRecords.ts"
 import { TombstoneCheckRecord } from "../../../sync/controlRecords.ts"
 import { needsKeyComparison, reportDeletedKeys } from "../../../failover/keyFindings.ts"
 import { aboutTopic, makeFinding } from "../../../flow/findings/finding.ts"
-import { listFlowsWritingTo } from "../../../offsets/ledger/otherFlows.ts"
-import { readOppositeRecords } from "../../../sync/configHistory.ts"
+import { findWriter, readOppositeRecords, readOtherFlows } from "../../../topics/otherFlows.ts"
+import { knownOr } from "../../../flow/findings/observed.ts"
 import { type CompactedTopic, type KeyedFlow, readCompactedTopics } from "../../../sync/tombstones.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import type { Rec } from "../../../kafka/wire/batch/records.ts"
@@ -26,6 +26,7 @@ import { isComparable } from "../../../failover/topicInventory.ts"
 import type { ReadContext } from "../context.ts"
 import { crc32 } from "node:zlib"
 import type { WireError } from "../../../kafka/wire/errors.ts"
+import { ZERO_UUID } from "../../../kafka/wire/protocol/schema.ts"
 
 // Finds the keys of a compacted partition that have a value on the target, but are deleted on the source.
 
@@ -114,7 +115,7 @@ interface KeyContext extends KeyedFlow {
   readonly records: ControlRecords
   /** The opposite direction's control records. */
   readonly opposite: ControlRecords
-  readonly listWriters: ReturnType<typeof listFlowsWritingTo>
+  readonly otherFlows: ReturnType<typeof readOtherFlows>
 }
 
 export const readKeyContext = Effect.fnUntraced(
@@ -123,8 +124,10 @@ export const readKeyContext = Effect.fnUntraced(
     const context: KeyContext = {
       ...parts,
       records,
-      opposite: topics.some(({ check }) => check.turn > 0) ? yield* readOppositeRecords(flow, source) : new Map(),
-      listWriters: yield* Effect.cached(listFlowsWritingTo(target))
+      opposite: topics.some(({ check }) => check.turn > 0)
+        ? knownOr(yield* readOppositeRecords(flow, source), new Map())
+        : new Map(),
+      otherFlows: yield* Effect.cached(readOtherFlows(target, { except: [flow.name] }))
     }
     return context
   }
@@ -204,10 +207,15 @@ const comparePartitions = Effect.fnUntraced(
 )
 
 /** Another flow's keys are not on this flow's source, and would be taken for deleted ones. */
-const assertOnlyWriter = Effect.fnUntraced(function*({ flow, listWriters }: KeyContext, { target }: MirroredTopic) {
-  const other = (yield* listWriters)
-    .find(({ name, routes }) => name !== flow.name && routes.some((route) => route.target === target))
-  if (other !== undefined) return yield* new CommandError({ what: `flow ${other.name} also writes to ${target}` })
+const assertOnlyWriter = Effect.fnUntraced(function*({ otherFlows }: KeyContext, { target }: MirroredTopic) {
+  // Without an id, every route to the name counts.
+  const writer = findWriter(yield* otherFlows, { name: target, id: ZERO_UUID })
+  if (!writer.isKnown) {
+    return yield* new CommandError({ what: `another flow may also write to ${target}: ${writer.reason}` })
+  }
+  if (writer.value !== null) {
+    return yield* new CommandError({ what: `flow ${writer.value.flow} also writes to ${target}` })
+  }
 })
 
 /** `deleted`: by partition. `check`: the result, to be stored. */

@@ -8,7 +8,7 @@ import { CommandError, refuse } from "../../../flow/commands/sender.ts"
 import { toTopicState } from "../../../flow/commands/topicStates.ts"
 import { requireKnown } from "../../../flow/findings/observed.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
-import { readOppositeRecords } from "../../../sync/configHistory.ts"
+import { readOppositeRecords } from "../../../topics/otherFlows.ts"
 import { TombstoneCheckRecord } from "../../../sync/controlRecords.ts"
 import { type CompactedTopic, hasSameKeys, type KeyedFlow, readCompactedTopics } from "../../../sync/tombstones.ts"
 import type { SendContext } from "../context.ts"
@@ -19,6 +19,7 @@ import { makeProducer, produceWithin } from "../../../txn/producer/producer.ts"
 import { encodeBatch } from "../../../kafka/wire/batch/records.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionName } from "../../../kafka/wire/partitionName.ts"
+import { knownOr } from "../../../flow/findings/observed.ts"
 
 // Writes tombstones to the primary, for keys that it no longer has. They change no value there, and reach the standby like
 // any other record. An application could give such a key a new value at any time, so the topic must not grow meanwhile.
@@ -85,7 +86,7 @@ const connectOpposite = Effect.fnUntraced(
     return {
       flow: opposite,
       clusters: yield* connectFlow(config, opposite),
-      records: yield* readOppositeRecords(flow, clusters.source),
+      records: knownOr(yield* readOppositeRecords(flow, clusters.source), new Map<string, string>()),
       mirrored: { ...mirrored, sourceId: primary.id, partitions: primary.partitions.length }
     }
   }

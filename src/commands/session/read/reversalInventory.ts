@@ -6,12 +6,11 @@ import { startOffsets } from "../../../kafka/admin/listOffsets.ts"
 import { type Cut, listCurrentCuts } from "../../../flow/commands/cuts.ts"
 import { readCommands } from "../../../flow/commands/flowCommands.ts"
 import { isPromoted } from "../../../flow/commands/topicStates.ts"
-import type { FlowRecords } from "../../../flow/control/allControlLogs.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import { TargetRecreatedRecord } from "../../../topics/controlRecords.ts"
 import { readSourceEnds, type SourceEnds } from "../../../failover/sourceEnds.ts"
 import { isRetained } from "../../../guards/mirroredOffsets.ts"
-import { isApplicationTopic, type ListedTopic, readOtherFlows } from "../../../topics/adoption.ts"
+import { isApplicationTopic, type ListedTopic } from "../../../topics/adoption.ts"
 import { makeFileFilter } from "../../../topics/naming.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
@@ -21,6 +20,7 @@ import { listStoredTopics, type StoredTopic } from "../../../topics/storedTopics
 import type { FlowReader } from "../../../failover/reader.ts"
 import type { TopicSnapshot } from "../../../failover/snapshot.ts"
 import { readMirroredTopics } from "./mirroredTopics.ts"
+import { failIfUnavailable, type OtherFlows, readNeighbors } from "../../../topics/otherFlows.ts"
 
 /** A promoted topic as the old source has it, with its latest cut. */
 export interface CutTopic extends MirroredTopic {
@@ -30,7 +30,7 @@ export interface CutTopic extends MirroredTopic {
 /** Plain data about the direction that closes. It has only the topics that the file selects. */
 export interface ReversalInventory extends Pick<TopicSnapshot, "file" | "flow" | "records"> {
   readonly oppositeRecords: ControlRecords
-  readonly otherFlows: ReadonlyArray<FlowRecords>
+  readonly otherFlows: OtherFlows
   readonly onSource: ReadonlyMap<string, ListedTopic & { readonly partitions: number }>
   readonly onTarget: ReversalInventory["onSource"]
   /** The topics that this direction has stored, also deleted ones. */
@@ -106,7 +106,7 @@ export const readInventory = Effect.fnUntraced(
       flow,
       records,
       oppositeRecords: new Map(request.oppositeRecords),
-      otherFlows: yield* readOtherFlows(flow, clusters),
+      otherFlows: yield* Effect.flatMap(readNeighbors(flow, clusters), failIfUnavailable),
       onSource: yield* listSelected(clusters.source, stored.map(({ source }) => source), isSelected),
       onTarget: yield* listSelected(clusters.target, stored.flatMap(({ target }) => target ?? []), isSelected),
       stored,

@@ -1,0 +1,160 @@
+/**
+ * Says which other flows write, read or have promoted a topic, from their control topics. Changes nothing.
+ *
+ * A flow keeps its control topic on its target. So a cluster's control topics show all flows that write to it, and those that read
+ * a topic are found only on the cluster that they mirror it to.
+ *
+ * A flow that was found counts, whatever else is unread. That there is none is known only if every control topic was read.
+ */
+import { Effect, Result } from "effect"
+import { oppositeOf } from "../config/reverseFlow.ts"
+import type { ResolvedFlow } from "../config/types.ts"
+import { listOpenCuts } from "../flow/commands/cuts.ts"
+import { findEarlierPauses, readCommands } from "../flow/commands/flowCommands.ts"
+import { toTopicState } from "../flow/commands/topicStates.ts"
+import type { FlowClusters } from "../flow/connect.ts"
+import { LedgerGroupRecord } from "../flow/control/controlRecords.ts"
+import {
+  type ControlTopics,
+  type FlowRecords,
+  listHiddenFlows,
+  readControlTopic,
+  readControlTopics,
+  type UnreadFlow
+} from "../flow/control/otherControlTopics.ts"
+import type { ControlRecords } from "../flow/control/recordKind.ts"
+import { type Observed, toKnown, toUnknown } from "../flow/findings/observed.ts"
+import type { Cluster } from "../kafka/wire/cluster.ts"
+import type { WireError } from "../kafka/wire/errors.ts"
+import { ProtocolError } from "../kafka/wire/protocol/bytes.ts"
+import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
+import { indexOwnership, type Ownership, type TargetRef } from "./ownership.ts"
+import { listEverStoredTopics } from "./storedTopics.ts"
+import { listStoredRoutes } from "./targetIds.ts"
+
+/** Another flow's route from a source topic to a target topic, including those that a transform chooses. */
+export interface OtherRoute {
+  readonly flow: string
+  readonly groupId: string | undefined
+  readonly sourceId: string
+  readonly target: string
+  readonly targetId: string
+  readonly isPromoted: boolean
+  /** The clients of the route's source topic have moved to its target topic, and no operator has undone that. */
+  readonly hasOpenCut: boolean
+  readonly findOwnership: (target: TargetRef) => Ownership | null
+}
+
+export interface OtherFlows extends ControlTopics {
+  /** The routes of the flows that were read, by target topic name. */
+  readonly routes: ReadonlyMap<string, ReadonlyArray<OtherRoute>>
+}
+
+const listRoutes = ({ name, records }: FlowRecords): ReadonlyArray<OtherRoute> => {
+  const { stateOf } = readCommands(records)
+  const mayBePromoted = findEarlierPauses(records)
+  const promoted = new Set(
+    listEverStoredTopics(records)
+      .filter(({ source }) => toTopicState(stateOf(source)) === "promoted" || mayBePromoted(source))
+      .map(({ sourceId }) => sourceId)
+  )
+  const cut = new Set(listOpenCuts(records).map(({ topicId }) => topicId))
+  const common = {
+    flow: name,
+    groupId: LedgerGroupRecord.list(records).at(-1)?.[0][0],
+    findOwnership: indexOwnership(records)
+  }
+  return listStoredRoutes(records, ["target", "routed"]).map((route) => ({
+    ...route,
+    ...common,
+    isPromoted: promoted.has(route.sourceId),
+    hasOpenCut: cut.has(route.sourceId)
+  }))
+}
+
+export const toOtherFlows = ({ flows, unread }: ControlTopics): OtherFlows => {
+  let routes: OtherFlows["routes"] | undefined
+  return {
+    flows,
+    unread,
+    get routes() {
+      return routes ??= Map.groupBy(flows.flatMap(listRoutes), ({ target }) => target)
+    }
+  }
+}
+
+export interface OtherFlowsOptions {
+  /** The flows that the caller does not count as others. */
+  readonly except?: ReadonlyArray<string>
+  /**
+   * Whether flows count as unread if the principal could not even see their control topics. Advice to delete a topic needs that.
+   * Work that a flow must also do with minimal ACLs cannot have it.
+   */
+  readonly countsHidden?: boolean
+}
+
+/** The flows that write to a cluster, as of now. */
+export const readOtherFlows = Effect.fnUntraced(function*(
+  cluster: Cluster,
+  { countsHidden = false, except }: OtherFlowsOptions = {}
+): Effect.fn.Return<OtherFlows, WireError> {
+  const { flows, unread } = yield* readControlTopics(cluster, except)
+  return toOtherFlows({ flows, unread: [...unread, ...countsHidden ? yield* listHiddenFlows(cluster) : []] })
+})
+
+/** The flows that write to either cluster of a flow, besides its own two directions. */
+export const readNeighbors = Effect.fnUntraced(function*(
+  flow: ResolvedFlow,
+  { source, target }: Pick<FlowClusters, "source" | "target">
+): Effect.fn.Return<OtherFlows, WireError> {
+  const own = [flow.name, oppositeOf(flow).name]
+  const both = [yield* readControlTopics(source, own), yield* readControlTopics(target, own)]
+  return toOtherFlows({ flows: both.flatMap(({ flows }) => flows), unread: both.flatMap(({ unread }) => unread) })
+})
+
+/** The routes to the topic that has this name and id now. */
+export const listWriters = ({ routes }: OtherFlows, { id, name }: TargetRef): ReadonlyArray<OtherRoute> =>
+  routes.get(name)?.filter(({ targetId }) => !wasRecreated(targetId, id)) ?? []
+
+const observeRoute = ({ unread: [unread] }: OtherFlows, found: OtherRoute | undefined): Observed<OtherRoute | null> =>
+  found !== undefined || unread === undefined ? toKnown(found ?? null) : toUnknown(unread.reason)
+
+export const findWriter = (
+  others: OtherFlows,
+  topic: TargetRef,
+  counts: (route: OtherRoute) => boolean = () => true
+): Observed<OtherRoute | null> => observeRoute(others, listWriters(others, topic).find(counts))
+
+export const findPromoter = (others: OtherFlows, topic: TargetRef): Observed<OtherRoute | null> =>
+  findWriter(others, topic, ({ isPromoted }) => isPromoted)
+
+/** A flow that mirrors the topic with this id to the cluster of `others`. */
+export const findReader = (others: OtherFlows, topicId: string): Observed<OtherRoute | null> =>
+  observeRoute(
+    others,
+    others.routes.values().flatMap((routes) => routes).find(({ sourceId }) =>
+      isTopicId(sourceId) && sourceId === topicId
+    )
+  )
+
+/** A control topic that a later read may return. */
+export const findUnavailable = ({ unread }: Pick<ControlTopics, "unread">): UnreadFlow | undefined =>
+  unread.find(({ cause }) => cause === "unavailable")
+
+/** For work that is tried again, and that goes on without the control topics that are denied. */
+export const failIfUnavailable = <T extends Pick<ControlTopics, "unread">>(others: T): Effect.Effect<T, WireError> => {
+  const unavailable = findUnavailable(others)
+  return unavailable === undefined
+    ? Effect.succeed(others)
+    : Effect.fail(new ProtocolError({ what: unavailable.reason }))
+}
+
+/** The opposite direction's control topic is on this direction's source. The records are unknown only if it is denied. */
+export const readOppositeRecords = Effect.fnUntraced(
+  function*(flow: ResolvedFlow, source: Cluster): Effect.fn.Return<Observed<ControlRecords>, WireError> {
+    const read = yield* readControlTopic(source, oppositeOf(flow).name)
+    if (Result.isSuccess(read)) return toKnown(read.success)
+    yield* failIfUnavailable({ unread: [read.failure] })
+    return toUnknown(read.failure.reason)
+  }
+)
