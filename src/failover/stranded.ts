@@ -16,6 +16,7 @@ import { findOpenings } from "../flow/commands/directions.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { aboutTopic, type Finding, makeFinding, type Remedy } from "../flow/findings/finding.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
+import { listWriters, readOtherFlows } from "../topics/otherFlows.ts"
 
 export interface StrandedCount extends TopicPartition {
   /** The first offset past the cut that the log still has. */
@@ -82,6 +83,18 @@ export const countStranded = Effect.fnUntraced(function*(
   )
 })
 
+/** Leaves out the topics that another flow has restored from the promoted copy, after the old primary had lost them. */
+const omitRestored = Effect.fnUntraced(
+  function*<T extends MirroredTopic & { readonly cut: Cut }>(source: Cluster, topics: ReadonlyArray<T>) {
+    const isRecreated = ({ cut, sourceId }: T): boolean => wasRecreated(cut.topicId, sourceId)
+    if (!topics.some(isRecreated)) return topics
+    const others = yield* readOtherFlows(source)
+    const isRestored = ({ cut, source: name, sourceId: id }: T): boolean =>
+      listWriters(others, { name, id }).some(({ sourceId }) => sourceId === cut.targetId)
+    return topics.filter((topic) => !isRecreated(topic) || !isRestored(topic))
+  }
+)
+
 /** `predicted`: the cuts of promoted topics that have none stored. */
 export const readStrandedTails = Effect.fnUntraced(
   function*(
@@ -95,7 +108,8 @@ export const readStrandedTails = Effect.fnUntraced(
       const cut = cuts.get(topic.source)
       return cut === undefined ? [] : [{ ...topic, cut }]
     })
-    const found = (yield* countStranded(source, promoted, records, SNAPSHOT_LIMIT)).filter((one) => one.records > 0)
+    const kept = yield* omitRestored(source, promoted)
+    const found = (yield* countStranded(source, kept, records, SNAPSHOT_LIMIT)).filter((one) => one.records > 0)
     if (found.length === 0) return []
     const compacted = new Set(yield* findCompacted([source], [...new Set(found.map(({ topic }) => topic))]))
     return found.map((count): StrandedTail => ({ ...count, isCompacted: compacted.has(count.topic) }))

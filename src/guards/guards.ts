@@ -19,6 +19,7 @@ import { makeTargetRenamed } from "./targetRenamed.ts"
 import { timestampLimits } from "./timestampLimits.ts"
 import { twoWayGroups } from "./twoWayGroups.ts"
 import { unknownTopics } from "./unknownTopics.ts"
+import { unreadFlows } from "./unreadFlows.ts"
 import { weakDurability } from "./weakDurability.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import { offsetsSwitch } from "./offsetsSwitch.ts"
@@ -35,6 +36,7 @@ const makeAllGuards = (): ReadonlyArray<Guard> => [
   deletedOrigin,
   ledgerMismatch,
   ignoredStart,
+  unreadFlows,
   emptyTarget,
   foreignTargets,
   unknownTopics,
@@ -61,7 +63,8 @@ const NOT_FOR_REVERSE_FLOWS = [
   duplicateRoutes,
   endlessLoops,
   innerHop,
-  twoWayGroups
+  twoWayGroups,
+  unreadFlows
 ]
 
 /** If the target's end offset is the progress, the group's offsets do not matter, and a loop blocks its partition. */

@@ -119,7 +119,8 @@ export const isWritable = (config: ResolvedConfig, flow: ResolvedFlow, ownership
   const { by, use } = ownership
   if (use === "owned") return true
   if (holdsCopies(ownership)) return false
-  // A file that sends two sources to one topic says what the operator wants.
+  // A file that sends two sources to one topic, or mirrors a topic both ways, says what the operator wants.
+  if (use === "two-way" && flow.control.provenance) return true
   const isFanIn = use === "shared" && config.flows.some(({ name, target }) => name === by && target === flow.target)
   return isFanIn || flow.onTargetInUse === "continue"
 }

@@ -1,6 +1,6 @@
 /** The findings about a flow as a whole, and about the steps of a command. */
 import type { FindingDefinitions } from "../definition.ts"
-import { FAILURE, STATE, UNREAD } from "../kinds.ts"
+import { FAILURE, RUN, STATE, UNREAD } from "../kinds.ts"
 
 export const FLOW_FINDINGS = {
   "step-failed": {
@@ -18,6 +18,12 @@ export const FLOW_FINDINGS = {
     follows: ["source", "target"],
     about:
       "onceover could not read something that it compares, usually because its principal lacks an ACL. The message says what and why. Grant the ACL, or compare that part yourself."
+  },
+  "other-flows-not-checked": {
+    ...RUN,
+    severity: "note",
+    about:
+      "The mirror lacks READ on the `__onceover_control_*` topics of a cluster. The flow runs, but it cannot check what other flows do with its topics, and advises no deletion. If flows of other files use the cluster, [grant that ACL](loops.md#what-a-flow-knows-of-other-flows)."
   },
   "internal-topic-unsafe": {
     ...STATE,

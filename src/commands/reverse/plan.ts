@@ -4,9 +4,9 @@ import { hasSelection, hasSelectionMoved, isAdopted } from "../../flow/commands/
 import { PromotedRecord } from "../../flow/commands/controlRecords.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { indexWriters, makeAdoptionRule } from "../../topics/adoption.ts"
-import { adviseFreshCopy, describeWithheld, makeReverseCommand } from "../../topics/withheldTopics.ts"
+import { describeWithheld, makeReverseCommand } from "../../topics/withheldTopics.ts"
 import type { CutTopic, ReversalInventory } from "../session/read/reversalInventory.ts"
-import { reportIrreversible, type SortedTopics, sortTopics } from "./sortTopics.ts"
+import { adviseOnDiverged, reportOtherWriter, reportIrreversible, type SortedTopics, sortTopics } from "./sortTopics.ts"
 import { getTurn, isSelectionUnopened, listAwaitingReplay, listUnopened } from "../../flow/commands/turns.ts"
 import { makeCommand } from "../../flow/commands/commandText.ts"
 import { isCreatedByFlow } from "../../topics/topicIds.ts"
@@ -177,13 +177,13 @@ const isUnusedOnSource = ({ onSource }: ReversalInventory, topic: string): boole
   (onSource.get(topic)?.hasHadRecords ?? "never") === "never"
 
 const findFreshCopyObstacle = (inventory: ReversalInventory, topic: string): ReadonlyArray<Finding> => {
-  const { file, flow, onSource, onTarget, otherFlows } = inventory
+  const { flow, onSource, onTarget, otherFlows } = inventory
   const writers = indexWriters(otherFlows)
   const writer = writers.get(onTarget.get(topic)?.id ?? "") ?? writers.get(onSource.get(topic)?.id ?? "")
-  if (writer !== undefined) return [reportIrreversible(topic, `flow ${writer} also writes to it`)]
+  if (writer !== undefined) return [reportOtherWriter(topic, writer)]
   if (isUnusedOnSource(inventory, topic)) return []
   const why = `"${flow.source}" has other records under that name`
-  return [reportIrreversible(topic, why, adviseFreshCopy(file, oppositeOf(flow), topic))]
+  return [reportIrreversible(topic, why, adviseOnDiverged(inventory, topic))]
 }
 
 /** With `--topic`. */

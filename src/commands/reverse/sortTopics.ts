@@ -44,6 +44,22 @@ export const reportIrreversible = (
 ): Finding =>
   makeFinding(code, aboutTopic(topic), `${topic} cannot be reversed, because ${why}`, { remedies: [remedy] })
 
+/** The other flow may have lost its source, and then never runs again. */
+export const reportOtherWriter = (topic: string, writer: string): Finding => {
+  const retire = {
+    text: `If flow ${writer} will not run again, run onceover retire with its file, and repeat this command`
+  }
+  return { ...reportIrreversible(topic, `flow ${writer} also writes to it`), remedies: [retire, SECOND_FLOW] }
+}
+
+/** A fresh copy deletes the old primary's topic, which a flow that could not be read may write. */
+export const adviseOnDiverged = ({ file, flow, otherFlows }: ReversalInventory, topic: string): Remedy => {
+  const [unread] = otherFlows.unread
+  return unread === undefined
+    ? adviseFreshCopy(file, oppositeOf(flow), topic)
+    : { text: `Another flow may write the topic, and ${unread.reason}. Grant READ on it, and repeat this command` }
+}
+
 const describeTruncation = ({ ends, flow }: ReversalInventory, { sourceOffsets, topic }: Cut): string | undefined =>
   sourceOffsets.flatMap((offset, partition) => {
     const name = partitionName(topic, partition)
@@ -73,7 +89,7 @@ const makeAssessor = (inventory: ReversalInventory) => {
     })
     const diverge = (code: Finding["code"], why: string): Prospect => ({
       kind: "diverged",
-      finding: reportIrreversible(name, why, adviseFreshCopy(file, oppositeOf(flow), name), code)
+      finding: reportIrreversible(name, why, adviseOnDiverged(inventory, name), code)
     })
     if (here === undefined) return { kind: "deleted" }
     if (there === undefined) {
@@ -87,7 +103,7 @@ const makeAssessor = (inventory: ReversalInventory) => {
     if ((target ?? name) !== name) return refuse("it has another name on the target")
     if (!isTopicId(here.id) || !isTopicId(there.id)) return refuse("a cluster has no topic ids")
     const writer = writers.get(here.id) ?? writers.get(there.id)
-    if (writer !== undefined) return refuse(`flow ${writer} also writes to it`)
+    if (writer !== undefined) return { kind: "irreversible", finding: reportOtherWriter(name, writer) }
     if (cut?.topicId !== here.id || cut.targetId !== there.id || !isPair(cut)) {
       return here.hasHadRecords === "never" ? { kind: "deleted" } : diverge("topic-recreated", "it was recreated")
     }

@@ -18,6 +18,7 @@ import { isTopicId } from "../../kafka/wire/topicId.ts"
 import { CONTROL_FETCH, controlTopicName, flowOfControlTopic, readToEnd } from "./controlLog.ts"
 import { ControlCache } from "./orderedRecords.ts"
 import type { ControlRecords } from "./recordKind.ts"
+import { allows, READ, readTopicOperations } from "../../kafka/admin/authorizedOperations.ts"
 
 export interface FlowRecords {
   readonly name: string
@@ -198,3 +199,12 @@ export const listHiddenFlows = (cluster: Cluster): Effect.Effect<ReadonlyArray<U
         reason: `${cluster.principal} lacks READ on the topics ${controlTopicName("")}* on "${cluster.name}"`
       } satisfies UnreadFlow
     ]))
+
+/** Whether the principal can see every control topic, and read those among `listed`. It takes one request, and reads none of them. */
+export const mayReadControlTopics = (cluster: Cluster, listed: ReadonlyArray<string>) => {
+  const names = [controlTopicName(PROBED_FLOW), ...listed.filter((topic) => flowOfControlTopic(topic) !== null)]
+  return Effect.map(
+    readTopicOperations(cluster, names),
+    (found) => found.every(({ operations }) => operations !== null && allows(operations, READ))
+  )
+}

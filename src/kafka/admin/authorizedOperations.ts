@@ -14,7 +14,7 @@ import { describeGroups } from "../wire/messages/describeGroups.ts"
 import { metadata } from "../wire/messages/metadata.ts"
 
 /** Kafka's AclOperation codes: the bit of each in a set of operations. */
-const READ = 3
+export const READ = 3
 const WRITE = 4
 const DESCRIBE = 8
 /** The operations were not requested or not reported. */
