@@ -48,7 +48,11 @@ const reportHeld = (sides: Sides, topic: ComparedTopic, { pairs }: ConfigPlan, c
     `${topic.source}: ${describeValues(sides, name, pairs.get(name))}. It is not synced, because ${
       HOLD_REASONS[cause]
     }`,
-    { remedies: [apply, revert] }
+    {
+      remedies: cause === "deletes records"
+        ? [revert, { ...apply, text: `If you do not need those records, then to change it on "${sides.flow.target}"` }]
+        : [apply, revert]
+    }
   )
 }
 

@@ -15,15 +15,17 @@ import type { FlowTopics } from "../topics/flowTopics.ts"
 import { type ManagedTargets, findManagedTargets } from "../topics/managedTargets.ts"
 import { makeReplacedFilter } from "../topics/ownership.ts"
 import type { Log } from "../util/log.ts"
+import type { SelectIntact } from "../offsets/onlyCopies.ts"
 
 export interface ControlParts extends ConnectedFlow {
   readonly follower: Pick<CommandFollower, "commands" | "withCommands">
   readonly topics: FlowTopics
+  readonly selectIntact: SelectIntact
   readonly log: Log
 }
 
 export const makeControlTasks = (parts: ControlParts): ReadonlyArray<ControlTask> => {
-  const { clusters, config, flow, log, naming, controlLog, follower, topics } = parts
+  const { clusters, config, flow, log, naming, controlLog, follower, selectIntact, topics } = parts
   const { withCommands } = follower
   const { control } = flow
   const onChange = (message: string): void => log("info", message)
@@ -48,6 +50,7 @@ export const makeControlTasks = (parts: ControlParts): ReadonlyArray<ControlTask
             rules: topics.rules,
             histories: yield* readConfigHistories(flow, clusters, controlLog.cached(), synced),
             isReplaced: makeReplacedFilter(controlLog.cached()),
+            selectIntact,
             store: controlLog.write,
             withCommands,
             onChange
@@ -80,6 +83,7 @@ export const makeControlTasks = (parts: ControlParts): ReadonlyArray<ControlTask
         unpredictable: listUnpredictable(flow),
         controlLog,
         withCommands,
+        selectIntact,
         topics: () => topics.list,
         onDeleted: (target, message) => {
           topics.targets.forget(target)

@@ -60,6 +60,8 @@ import {
 import { hasSelection, listClosedTopics } from "../flow/commands/directions.ts"
 import { blockNewTopics } from "../acls/changeBlocks.ts"
 import { protectNewTopics } from "../acls/newTopics.ts"
+import { planOnlyCopyRecords } from "../offsets/onlyCopies.ts"
+import { assertSameSource, planSourceChange } from "../topics/sourceCluster.ts"
 
 const makeFlow = Effect.fnUntraced(function*(config: ResolvedConfig, handle: FlowHandle) {
   const { groupId, groupProtocol, source } = handle.flow
@@ -201,6 +203,8 @@ const prepareTopics = Effect.gen(function*() {
   }
   state.routeName = (name) => routeName(flow, name)
   const connected = { config, flow, clusters, chain, naming, controlLog }
+  yield* assertSameSource(connected, controlLog.cached())
+  yield* controlLog.write(planSourceChange(controlLog.cached(), clusters.sourceId))
   const findSourceGap = watchSourceGaps(monitor)
   const guards = new FlowGuards({ ...connected, binding: candidate.name, findSourceGap }, { state })
   const topics = new FlowTopics({
@@ -210,13 +214,14 @@ const prepareTopics = Effect.gen(function*() {
     isLeader: leadership.leads,
     beforeCreating: (created, routes) =>
       Effect.andThen(blockNewTopics(connected, created), protectNewTopics(connected, routes)),
+    planRecords: (selected, onTarget) => planOnlyCopyRecords(clusters.target, controlLog.cached(), selected, onTarget),
     onSelected: (selection) => guards.refresh(selection),
     onForget: forget
   })
   const selection = yield* topics.preview
   const guardRecords = yield* guards.start(selection)
 
-  // Nothing above has changed either cluster, except to store a source gap.
+  // Nothing above has changed either cluster, except to store a source gap, or to forget an unused source.
   // The ownership is stored first, because the offsets that this start gives the group would look like earlier progress.
   yield* controlLog.write(selection.claims?.records ?? [])
   const { targetAdmin } = clusters

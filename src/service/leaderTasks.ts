@@ -7,7 +7,7 @@ import { watchTombstones } from "../sync/tombstones.ts"
 import { watchClients } from "./clientWatch.ts"
 import { makeControlTasks } from "./controlTasks.ts"
 import { watchReadiness } from "./readinessTask.ts"
-import { Clusters, Control, Flow, Ledger, OffsetMapping, Routing, Topics } from "./services.ts"
+import { Clusters, Control, Flow, Ledger, OffsetMapping, Routing, Topics, Truncations } from "./services.ts"
 import { CONTROL_TOPIC } from "../failover/readiness/serviceFindings.ts"
 
 /** Keeps a control topic that the target rejects in the status and the metrics of each process that it affects. */
@@ -29,7 +29,8 @@ export const runLeaderTasks = Effect.gen(function*() {
   const { ledger, repairs } = yield* Ledger
   const runAll = (all: ReadonlyArray<ControlTask>): Effect.Effect<never> =>
     runTasks(all, { state, changed: topics.changed, onPass: metrics.controlChanges })
-  const syncTasks = makeControlTasks({ ...run, clusters, chain, naming, controlLog, follower, topics })
+  const selectIntact = (yield* Truncations)?.selectIntact ?? Effect.succeed
+  const syncTasks = makeControlTasks({ ...run, clusters, chain, naming, controlLog, follower, selectIntact, topics })
   const clearGroupMetrics = Effect.sync(() => metrics.groups([]))
   // Of the topics that a transform chooses per record, only those that this process has written are known.
   const written = (): ReadonlyMap<string, number> =>

@@ -1,6 +1,7 @@
-/** Reads what the config sync must know about the earlier directions of a flow's topics. */
+/** Reads what the config sync must know about the past of a flow's topics. */
 import { Effect } from "effect"
 import { reachableEnds, reachableStarts } from "../kafka/admin/listOffsets.ts"
+import { findOnlyCopies } from "../offsets/onlyCopies.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
@@ -62,10 +63,11 @@ export const readConfigHistories = Effect.fnUntraced(function*(
   const isOutdated = reversed.some(({ own, turn }) => own?.turn !== turn)
   const opposite = isOutdated ? knownOr(yield* readOppositeRecords(flow, source), null) : null
   const withEarlierRecords = yield* findEarlierRecords(target, records, reversed)
+  const onlyCopies = yield* findOnlyCopies(target, records, mirrored)
   return new Map(topics.map((topic) => [topic.target, {
     turn: topic.turn,
     isReverseFlow: flow.reverses !== undefined,
     baseline: chooseNewest(topic.turn, topic.own, ConfigBaselineRecord.get(opposite ?? new Map(), [topic.target])),
-    hasEarlierRecords: withEarlierRecords.has(topic)
+    isOnlyCopy: withEarlierRecords.has(topic) || onlyCopies.has(topic.target)
   }]))
 })

@@ -16,20 +16,28 @@ import type { TaskReport } from "../flow/control/tasks.ts"
 import { advanceBaseline, type ConfigHistory } from "../topics/configBaseline.ts"
 import { type ConfigChange, describeConfigChange } from "../topics/configs.ts"
 import type { TargetRef } from "../topics/ownership.ts"
-import { CLEANUP_POLICY, TOPIC_LIMITS } from "../topics/topicLimits.ts"
+import { CLEANUP_POLICY, deletesMore, TOPIC_LIMITS } from "../topics/topicLimits.ts"
 import { makeChangeRecord } from "./changedCopies.ts"
 import { type ConfigPlan, type ConfigPlanOptions, describeHeldChanges, planConfigs } from "./configPlan.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
+import { findTopics } from "../kafka/admin/findTopics.ts"
+import { wasRecreated } from "../kafka/wire/topicId.ts"
+import type { SelectIntact } from "../offsets/onlyCopies.ts"
 
 export interface ConfigSyncOptions<E = WireError> extends ConfigPlanOptions {
   /** Limits the changes to the topics whose state permits them. Default: all do. */
   readonly withCommands?: WithCommands
   /** Whether a target topic has replaced the flow's copy. Its configs are left alone. Default: none has. */
   readonly isReplaced?: (target: TargetRef) => boolean
+  /** Checks the source's logs of these topics now, and returns those that were not truncated. Default: none was. */
+  readonly selectIntact?: SelectIntact
   /** Stores the baselines of `histories`, and which copies a config may have damaged. */
   readonly store?: (records: ReadonlyArray<ControlRecord>) => Effect.Effect<void, E>
   readonly onChange: (message: string) => void
 }
+
+const shortensRetention = ({ changes, pairs }: ConfigPlan): boolean =>
+  changes.some(({ from, name, to }) => deletesMore(name, to ?? pairs.get(name)?.source.value ?? null, from))
 
 /** A message for each change that the target did not accept. */
 export type ConfigRejections = ReadonlyMap<ConfigChange, string>
@@ -148,9 +156,31 @@ const omitReplaced = Effect.fnUntraced(function*<E>(
   })
 })
 
+/**
+ * The configs that were read may be those of a recreated or restored source topic, which the flow has yet to notice. Such a topic is
+ * left to the next pass, whose history shows whether the target has the only copy.
+ */
+const omitUnnoticed = Effect.fnUntraced(function*<E>(
+  { selectIntact = Effect.succeed, source, topics }: ConfigSyncOptions<E>,
+  plans: ReadonlyArray<ConfigPlan>
+): Effect.fn.Return<ReadonlyArray<ConfigPlan>, WireError> {
+  const shortened = new Set(plans.filter(shortensRetention).map(({ topic }) => topic))
+  const routes = topics().filter(({ target }) => shortened.has(target))
+  if (routes.length === 0) return plans
+  const current = yield* findTopics(source, routes.map((route) => route.source))
+  const intact = new Set(
+    yield* selectIntact(routes.filter((route) => {
+      const id = current.get(route.source)?.id
+      return id !== undefined && !wasRecreated(route.sourceId, id)
+    }))
+  )
+  const doubtful = new Set(routes.filter((route) => !intact.has(route)).map(({ target }) => target))
+  return plans.filter(({ topic }) => !doubtful.has(topic))
+})
+
 export const syncTopicConfigs = Effect.fn("syncSettings")(function*<E = never>(options: ConfigSyncOptions<E>) {
   const { plans: planned, unreadable } = yield* planConfigs(options)
-  const plans = yield* omitReplaced(options, planned)
+  const plans = yield* omitReplaced(options, yield* omitUnnoticed(options, planned))
   const report = yield* options.withCommands?.(({ may }) => {
     const kept = new Set(options.topics().flatMap(({ source, target }) => may("configs", source) ? [] : [target]))
     return applyPlans(options, plans.filter(({ topic }) => !kept.has(topic)))

@@ -6,12 +6,14 @@
  * - The topic is in the state "mirroring", and the target topic was never promoted.
  * - The source reported the topic as unknown in two consecutive passes. An authorization error does not count.
  * - The cluster that reported it is the one that had the topic. If a lost source was replaced, the target has the only copy.
+ * - The target topic had no records that the source topic lacked (offsets/onlyCopies.ts).
+ * - The source has not just lost the end of a log. A restore from a backup also loses the topics that were created after it.
  * - The topic is not paused. After a failover, the target topic is the one in use.
  * - No other topic, of this flow or another, is or was mirrored to the same target topic. While any flow's control topic
  *   is unreadable, nothing is deleted.
  * - If a router names the target topic, no transform runs the user's code, which may send other topics' records there too.
  */
-import { Effect } from "effect"
+import { Clock, Effect } from "effect"
 import { deleteTopic } from "../kafka/admin/deleteTopic.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { findUnknownTopics } from "../kafka/admin/unknownTopics.ts"
@@ -34,6 +36,7 @@ import { metadata } from "../kafka/wire/messages/metadata.ts"
 import { TOPIC_AUTHORIZATION_FAILED } from "../kafka/wire/protocol/errorCodes.ts"
 import { SourceStorageRecord } from "./controlRecords.ts"
 import { listWriters, type OtherFlows, readOtherFlows } from "../topics/otherFlows.ts"
+import { findOnlyCopies, listTruncations, type SelectIntact } from "../offsets/onlyCopies.ts"
 
 // Detects a source that was rebuilt under its old cluster id. The id of `__consumer_offsets` tells the two apart, because that
 // topic lasts as long as the cluster's storage.
@@ -74,6 +77,9 @@ const SOURCE_REBUILT =
   "and the target may have the only copies. If the mirror has lost DESCRIBE on that topic, grant it again. " +
   "Otherwise set sync.topic.deletes: false, and delete the target topics that you do not need"
 
+const SOURCE_UNCHECKED =
+  "topic deletes wait until the flow has checked the source's logs, because a restore from a backup can lose whole topics"
+
 export interface DeletionOptions {
   /** The flow's name. */
   readonly flow: string
@@ -87,6 +93,7 @@ export interface DeletionOptions {
   readonly controlLog: ControlLog
   readonly withCommands: WithCommands
   readonly topics: () => ReadonlyArray<MirroredTopic>
+  readonly selectIntact?: SelectIntact
   readonly onDeleted: (target: string, message: string) => void
 }
 
@@ -99,6 +106,8 @@ interface DeletedTopics {
   readonly writers: ReturnType<typeof listStoredRoutes>
   readonly existing: ReadonlyMap<string, TopicMetadata>
   readonly otherFlows: OtherFlows
+  /** By target topic: why an accident may have left it with the only copy. */
+  readonly accidents: ReadonlyMap<string, string>
 }
 
 /** Finds the target topics of the deleted topics, and fetches their metadata. */
@@ -121,10 +130,36 @@ const findTargets = Effect.fnUntraced(function*(
   return { existing, writers: [...written, ...empty] }
 })
 
+/** For this long after a truncation, a missing topic may have been lost in the same accident. */
+const ACCIDENT_MS = 24 * 3_600_000
+
+const findAccidents = Effect.fnUntraced(function*(
+  target: Cluster,
+  records: ControlRecords,
+  { topics, writers }: Pick<DeletedTopics, "topics" | "writers">
+) {
+  const wallMs = yield* Clock.currentTimeMillis
+  const recent = listTruncations(records).find(({ foundAtMs }) => wallMs - foundAtMs < ACCIDENT_MS)
+  const targetsOf = Map.groupBy(writers, ({ sourceId }) => sourceId)
+  // Each name's last topic is the one that was deleted on purpose.
+  const routes = [...topics].flatMap(([source, ids]) => {
+    const sourceId = [...ids.keys()].at(-1) ?? ""
+    return [...ids.keys()].flatMap((id) => targetsOf.get(id) ?? [])
+      .map((route) => ({ source, sourceId, target: route.target, partitions: 0 }))
+  })
+  if (recent !== undefined) {
+    const why = `the source has also lost records of ${recent.topic}, so it may have been restored from a backup`
+    return new Map(routes.map((route) => [route.target, why]))
+  }
+  const onlyCopies = yield* findOnlyCopies(target, records, routes)
+  return new Map(onlyCopies.keys().map((name) => [name, "it has records that the deleted topic did not have"]))
+})
+
 /** Whether to delete a target topic. `why` is null if there is nothing to report: it is gone, or the flow still uses it. */
 type Decision = { readonly shouldDelete: true } | { readonly shouldDelete: false; readonly why: string | null }
 
-const makeDecider = (options: DeletionOptions, { records, otherFlows, existing, topics, writers }: DeletedTopics) => {
+const makeDecider = (options: DeletionOptions, gone: DeletedTopics) => {
+  const { accidents, existing, otherFlows, records, topics, writers } = gone
   const targets = new Set(options.topics().map((topic) => topic.target))
   const left = new Map([...readIdentities(records).values()].flatMap((ids) => [...ids]))
   const ids = new Set([...topics.values()].flatMap((some) => [...some.keys()]))
@@ -146,6 +181,8 @@ const makeDecider = (options: DeletionOptions, { records, otherFlows, existing, 
     if (code !== undefined && routed.has(name)) {
       return { shouldDelete: false, why: `your code in transform ${code} may have sent other topics' records to it` }
     }
+    const accident = accidents.get(name)
+    if (accident !== undefined) return { shouldDelete: false, why: accident }
     return isCreatedByFlow(records, now)
       ? { shouldDelete: true }
       : { shouldDelete: false, why: "this flow did not create it, and it may hold other producers' records" }
@@ -209,7 +246,11 @@ export const makeDeleteSync = (options: DeletionOptions): Effect.Effect<TaskRepo
     before = gone
     if (topics.size === 0) return { changed: 0, problems: [], notes: [] }
     if (yield* storage.mayBeRebuilt) return { changed: 0, problems: [SOURCE_REBUILT], notes: [] }
+    const others = options.topics()
+    const intact = yield* options.selectIntact?.(others) ?? Effect.succeed(others)
+    if (intact.length < others.length) return { changed: 0, problems: [], notes: [SOURCE_UNCHECKED] }
     const outputs = yield* findTargets(options, records, topics)
+    const accidents = yield* findAccidents(options.targetAdmin, options.controlLog.cached(), { ...outputs, topics })
     const otherFlows = yield* readOtherFlows(options.targetAdmin, { except: [options.flow] })
     const unread = otherFlows.unread.map(({ name }) => controlTopicName(name))
     if (unread.length > 0) {
@@ -221,6 +262,7 @@ export const makeDeleteSync = (options: DeletionOptions): Effect.Effect<TaskRepo
     return yield* options.withCommands((commands) =>
       deleteTargets(options, {
         ...outputs,
+        accidents,
         topics: new Map([...topics].filter(([topic]) => commands.may("deletion", topic))),
         records: options.controlLog.cached(),
         otherFlows

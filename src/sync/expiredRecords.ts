@@ -103,6 +103,7 @@ const listTopicKeys = (records: ControlRecords, topics: ReadonlyArray<FormerTopi
     ...select(UnreadOffsetsRecord, 0, ids),
     ...select(RedeliveredRecord, 0, ids),
     ...select(Topics.ConfigBaselineRecord, 0, targets),
+    ...select(Topics.OnlyCopyRecord, 0, targets),
     ...select(Topics.CreatedTopicRecord, 0, targets),
     ...select(Topics.TopicOriginsRecord, 0, targets),
     ...select(Topics.StartPositionRecord, 0, ids),

@@ -21,8 +21,8 @@ export interface ConfigHistory {
   readonly isReverseFlow: boolean
   /** Null if no sync has stored one, as under an earlier release. */
   readonly baseline: ConfigBaseline | null
-  /** The target has records from before this direction began. The source may never have had them. */
-  readonly hasEarlierRecords: boolean
+  /** The target may have records that the source lacks (offsets/onlyCopies.ts), or has some from before this direction began. */
+  readonly isOnlyCopy: boolean
 }
 
 /** A change that waits for the operator. */
@@ -83,18 +83,19 @@ export const selectChanges = (
   history: ConfigHistory | undefined,
   defaults: ConfigValues = new Map()
 ): { readonly changes: ReadonlyArray<ConfigChange>; readonly held: ReadonlyArray<HeldChange> } => {
-  if (history === undefined || history.turn === 0) return { changes: wanted, held: [] }
+  if (history === undefined) return { changes: wanted, held: [] }
   const changes: Array<ConfigChange> = []
   const held: Array<HeldChange> = []
   for (const change of wanted) {
     const { from, name, to } = change
     const pair = pairs.get(name)
-    if (pair === undefined || pair.source.value === from) continue
-    const origin = findOrigin(history, name, pair)
-    if (history.isReverseFlow && (origin === "unchanged" || isDurability(name))) continue
-    const deletes = deletesMore(name, to ?? defaults.get(name) ?? pair.source.value, from)
+    const isReversed = history.turn > 0
+    if (isReversed && (pair === undefined || pair.source.value === from)) continue
+    const origin = isReversed && pair !== undefined ? findOrigin(history, name, pair) : "source changed"
+    if (isReversed && history.isReverseFlow && (origin === "unchanged" || isDurability(name))) continue
+    const deletes = deletesMore(name, to ?? defaults.get(name) ?? pair?.source.value ?? null, from)
     if (origin === "target changed" || origin === "origin unknown") held.push({ ...change, cause: origin })
-    else if (deletes && history.hasEarlierRecords) held.push({ ...change, cause: "deletes records" })
+    else if (deletes && history.isOnlyCopy) held.push({ ...change, cause: "deletes records" })
     else changes.push(change)
   }
   return { changes, held }

@@ -82,6 +82,19 @@ export const ConfigBaselineRecord = defineKind(
   }))
 )
 
+/**
+ * [target topic]: the topic with this id may have the only copy of its records below `ends`. Those offsets were read after all of
+ * the `causes` (offsets/onlyCopies.ts).
+ */
+export const OnlyCopyRecord = defineKind(
+  "only-copy",
+  OnePart,
+  json(Schema.Struct({ id: Text, causes: Schema.Array(Text), ends: Offsets }))
+)
+
+/** []: the id of the source cluster, if its brokers have no topic ids (sourceCluster.ts). */
+export const SourceClusterRecord = defineKind("source-cluster", Schema.Tuple([]), Text)
+
 /** []: the topics that the target had at the first promotion of a failover, and that the flow had never written. */
 export const OwnTopicsRecord = defineKind("own-topics", Schema.Tuple([]), json(Schema.Array(Text)))
 

@@ -17,7 +17,7 @@ import { applyRouting, isRerouted, nameBeforeRouting, type RoutedTopic } from ".
 import { sourcesByTarget } from "./destinations.ts"
 import { readIdentities, migrateZeroIdRecords } from "./topicIds.ts"
 import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
-import type { TopicSelection } from "./refreshTopics.ts"
+import type { RefreshTopicsOptions, TopicSelection } from "./refreshTopics.ts"
 import { claimTopics, makeCreationHooks, resolveTopics, refreshTopics, type RefreshResult } from "./refreshTopics.ts"
 import { makeConfigRules, type ConfigRules } from "./configs.ts"
 import { compareTargetIds, hasStoredId, toTopicRoute } from "./targetIds.ts"
@@ -48,7 +48,7 @@ class TopicIndex {
   }
 }
 
-export interface FlowTopicsOptions extends ConnectedFlow {
+export interface FlowTopicsOptions extends ConnectedFlow, Pick<RefreshTopicsOptions, "planRecords"> {
   /** Runs in each refresh, after the target topics are created and before the flow subscribes to new ones. */
   readonly onSelected: (selection: TopicSelection) => Effect.Effect<void, WireError>
   /**

@@ -5,6 +5,7 @@ import { openReadOnlyControlLog } from "../flow/control/controlLog.ts"
 import { resolveTopics } from "./refreshTopics.ts"
 import { namingOf } from "./naming.ts"
 import type { FlowClusters } from "../flow/connect.ts"
+import { assertSameSource } from "./sourceCluster.ts"
 
 /** Changes nothing. `isTakenOver` selects the topics that a take-over from MirrorMaker 2 will give to the flow. */
 export const readTopicMapping = Effect.fnUntraced(function*(
@@ -14,7 +15,7 @@ export const readTopicMapping = Effect.fnUntraced(function*(
   isTakenOver?: (topic: string) => boolean
 ) {
   const controlLog = yield* openReadOnlyControlLog(clusters.target, flow.name)
-  yield* controlLog.read
+  yield* assertSameSource({ config, flow, clusters }, yield* controlLog.read)
   const naming = namingOf(config, flow, clusters)
   return { naming, controlLog, ...yield* resolveTopics({ config, flow, clusters, naming, controlLog, isTakenOver }) }
 })

@@ -34,6 +34,7 @@ import { type MirroredTopic, selectTopics, type TopicProblem } from "./selectTop
 import { hasSelectionMoved, makeDirectionFilter } from "../flow/commands/directions.ts"
 import { readAdoption } from "./adoption.ts"
 import { lookUpOrigins, planOriginRecords } from "./topicOrigins.ts"
+import { planSourceCluster } from "./sourceCluster.ts"
 import type { WithheldTopic } from "./withheldTopics.ts"
 import { claimTargets, type ForeignTopic, type TargetClaims, withdrawClaims } from "./claimTargets.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
@@ -67,6 +68,11 @@ export interface RefreshTopicsOptions extends ConnectedFlow {
   /** Whether this process is the flow's leader. Only the leader picks names on which processes could disagree. */
   readonly isLeader: () => boolean
   readonly creation: CreationHooks
+  /** Further control records that must be stored before a lane writes to these topics. */
+  readonly planRecords?: (
+    topics: ReadonlyArray<MirroredTopic>,
+    onTarget: ReadonlyMap<string, TopicMetadata>
+  ) => Effect.Effect<ReadonlyArray<ControlRecord>, WireError>
   /** Called with the topic mapping before any topic is created. */
   readonly onMapping: (topics: ReadonlyArray<MirroredTopic>) => void
 }
@@ -355,6 +361,8 @@ export const refreshTopics = Effect.fn("topicPass")(function*(
     ...claims.records,
     ...yield* makeStartRecords(options, ready, unclaimed),
     ...planOriginRecords(options, listUnpaused(ready), lookup),
+    ...planSourceCluster(options.controlLog.cached(), options.clusters.sourceId, listUnpaused(ready)),
+    ...yield* options.planRecords?.(listUnpaused(ready), before) ?? Effect.succeed([]),
     // A flow without topics stores nothing.
     ...hasState ? planProfile(options.flow, options.controlLog.cached(), options.isFirst) : [],
     ...identityRecords

@@ -104,6 +104,14 @@ describe("the control records of commands", () => {
     )
   })
 
+  it("keep the bytes of an only copy, and of a source without topic ids", () => {
+    assert.deepStrictEqual(Kinds.OnlyCopyRecord.make(["orders"], { id: "id", causes: ["topic old"], ends: [3, 0] }), [
+      `["only-copy","orders"]`,
+      `{"id":"id","causes":["topic old"],"ends":[3,0]}`
+    ])
+    assert.deepStrictEqual(Kinds.SourceClusterRecord.make([], "id"), [`["source-cluster"]`, "id"])
+  })
+
   it("keep the bytes of the dead-letter topic's start", () => {
     assert.deepStrictEqual(Kinds.DeadLetterStartRecord.make(["id"], { flowStart: [2, 0], ledgerStart: [7, 0] }), [
       `["dead-letter-start","id"]`,

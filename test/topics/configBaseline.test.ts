@@ -11,7 +11,7 @@ import {
 import { diffConfigs, makeConfigRules } from "../../src/topics/configs.ts"
 
 const rules = makeConfigRules({ settingsExclude: [], settingsPinned: new Map(), useDefaultsFrom: "target" })
-const FIRST: ConfigHistory = { turn: 0, isReverseFlow: false, baseline: null, hasEarlierRecords: false }
+const FIRST: ConfigHistory = { turn: 0, isReverseFlow: false, baseline: null, isOnlyCopy: false }
 
 /** The values on east and west. One in parentheses is the cluster's default. */
 type Values = readonly [east: string, west: string]
@@ -25,10 +25,10 @@ const describeConfig = (name: string, text: string) => [{
 }]
 
 /** What the reverse flow does to east. A second pass, from the stored baseline, must hold the same changes. */
-const syncBack = (name: string, before: Values | null, now: Values, hasEarlierRecords = true): string => {
+const syncBack = (name: string, before: Values | null, now: Values, isOnlyCopy = true): string => {
   const earlier = before && pairConfigs(describeConfig(name, before[0]), describeConfig(name, before[1]))
   const baseline = earlier && swapSides(advanceBaseline(FIRST, earlier, [], []))
-  const history = { turn: 1, isReverseFlow: true, baseline, hasEarlierRecords }
+  const history = { turn: 1, isReverseFlow: true, baseline, isOnlyCopy }
   const [east, west] = [describeConfig(name, now[0]), describeConfig(name, now[1])]
   const [wanted, pairs] = [diffConfigs(west, east, "orders", rules), pairConfigs(west, east)]
   const { changes, held } = selectChanges(wanted, pairs, history)

@@ -10,7 +10,7 @@ import { itVirtual } from "../kit/virtualTime.ts"
 
 describe("an empty cluster that replaces a lost source", () => {
   itVirtual(
-    "makes sync.topic.deletes delete only target topics that came from the new cluster",
+    "is refused, so that sync.topic.deletes deletes nothing",
     () =>
       Effect.gen(function*() {
         const clusters: Record<string, Plain> = {}
@@ -20,12 +20,9 @@ describe("an empty cluster that replaces a lost source", () => {
         yield* world.runAs({}, { untilCaughtUp: true })
         const recreated = yield* makeEmbedded({ clusterId: "other-cluster-000000000", seed: 2 })
         clusters["east"] = { "bootstrap.servers": (yield* Effect.orDie(serve(recreated))).bootstrap }
-        for (const topic of ["payments", "short"]) recreated.createTopic(topic)
+        recreated.createTopic("payments")
         yield* world.run
-        yield* world.until("its topics are mirrored", () => world.west.state.topics.has("east.short"))
-        yield* removeTopic(recreated, "short")
-        // orders has been absent for longer.
-        yield* world.until("what was its own is gone", () => !world.west.state.topics.has("east.short"))
+        yield* world.until("the refusal", () => world.lines.some((line) => /^failed: .*other-cluster/.test(line)))
         assert.deepStrictEqual(world.values("east.orders"), ["a", "b"])
       })
   )

@@ -22,7 +22,7 @@ export const CONFIG_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: "topic" },
     about:
-      "After `reverse`, a topic has a shorter retention or another cleanup policy on the primary than on the standby. Copying that config could delete older records that only the standby has, so onceover waits until those records have expired. If you do not need them, apply it with the printed command."
+      "A topic config of the primary would delete records that only the standby has. The topic was recreated, truncated or restored on the primary, or clients have written to it on the standby, as they have before a `reverse`. It now has a shorter retention or another cleanup policy on the primary, and onceover waits until they have expired. The first printed command gives the primary the standby's value. If you do not need the records, run the second."
   },
   "config-pending": {
     ...STATE,

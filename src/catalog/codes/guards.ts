@@ -34,6 +34,12 @@ export const GUARD_FINDINGS = {
     about:
       "The source has the flow's control topic, which a flow keeps on its target. The addresses of the two clusters may be swapped, so the flow refuses to start."
   },
+  "source-cluster-changed": {
+    ...RUN,
+    severity: "problem",
+    about:
+      "The source has another cluster id than the cluster whose records the flow has mirrored. The address is wrong, or the cluster was replaced, and the target may have the only copy. The flow refuses to start, and so does each command that needs the source. Correct the address, or fail over with `promote --force`. To append the new cluster's records instead, `retire` the flow, and start it with `on.target.in.use: continue`."
+  },
   "origin-deleted": {
     ...RUN,
     severity: "problem",

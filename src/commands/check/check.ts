@@ -12,6 +12,7 @@ import { aboutFlow, type Finding, makeFinding, makeFindings } from "../../flow/f
 import { openSession } from "../session/flowSession.ts"
 import { type PreviewOptions, previewStart } from "../session/preview/previewStart.ts"
 import { sourceSettings, targetSettings } from "../../config/clients.ts"
+import { findFindingIn } from "../../flow/findings/remedy.ts"
 
 // What `check` reports about a flow's transforms.
 
@@ -153,8 +154,10 @@ const checkFlow = (
       [...checkClientSettings(config, flow), ...checkDeadLetterContent(flow)]
       : [makeFinding("nothing-to-mirror", aboutFlow(name), "the flow is disabled (enabled: false)")]
   )]
-  const reportFailure = ({ message }: Error) => {
-    runFindings.push(...judgeForRun([makeFinding("step-failed", aboutFlow(name), message)]))
+  const reportFailure = (error: Error) => {
+    runFindings.push(
+      ...judgeForRun([findFindingIn(error) ?? makeFinding("step-failed", aboutFlow(name), error.message)])
+    )
     return Effect.succeed(empty)
   }
   const examined = enabled

@@ -8,6 +8,7 @@ import { toKnown, toUnknown } from "../../flow/findings/observed.ts"
 import { groupsOfMirrors } from "../../sync/internalGroups.ts"
 import { listStoredTopics } from "../../topics/storedTopics.ts"
 import { makeOriginTranslation, openGroupPass } from "./offsets/openFlow.ts"
+import { assertSameSource } from "../../topics/sourceCluster.ts"
 
 const makeReader = Effect.fnUntraced(function*(
   config: ResolvedConfig,
@@ -37,9 +38,13 @@ const makeReader = Effect.fnUntraced(function*(
   return reader
 })
 
-/** Fails unless both clusters respond. */
-export const openReader = (config: ResolvedConfig, flow: ResolvedFlow) =>
-  Effect.flatMap(connectFlow(config, flow), (clusters) => makeReader(config, flow, clusters, toKnown(clusters)))
+/** Fails unless both clusters respond, and the source is the one that the flow has mirrored. */
+export const openReader = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
+  const clusters = yield* connectFlow(config, flow)
+  const reader = yield* makeReader(config, flow, clusters, toKnown(clusters))
+  yield* assertSameSource({ config, flow, clusters }, yield* reader.controlLog.read)
+  return reader
+})
 
 /** Sends no request to the source, whose parts of a snapshot are then unknown for this `reason`. */
 export const openTargetReader = (config: ResolvedConfig, flow: ResolvedFlow, reason: string) =>

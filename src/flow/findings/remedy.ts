@@ -3,7 +3,7 @@ import type { AdviceStatus, RemedyLine } from "../../metrics/failoverStatus.ts"
 import { escapeControls } from "../../util/escapeControls.ts"
 import { findSettingsFile } from "../commands/adminCommand.ts"
 import { formatWords } from "../commands/commandText.ts"
-import { type Advice, describeFinding, followsCommand, NEXT_STEP, type Remedy } from "./finding.ts"
+import { type Advice, describeFinding, type Finding, followsCommand, NEXT_STEP, type Remedy } from "./finding.ts"
 
 /** Makes one remedy of several steps. */
 export const inOrder = (...steps: ReadonlyArray<Remedy>): ReadonlyArray<Remedy> =>
@@ -55,3 +55,7 @@ export const makeAdvisedError = <E extends object>(Type: new(fields: { what: str
 /** An error's message, apart from its remedies. */
 export const toAdvice = (error: Pick<Error, "message"> & { readonly advice?: Advice }): Advice =>
   error.advice ?? { message: error.message, remedies: [] }
+
+/** The finding that `makeAdvisedError` was given, if it was given one. */
+export const findFindingIn = (error: Pick<Error, "message"> & { readonly advice?: Advice | Finding }): Finding | null =>
+  error.advice !== undefined && "code" in error.advice ? error.advice : null

@@ -23,10 +23,9 @@ import { sourcesByTarget } from "../../topics/destinations.ts"
 import { indexOwnership } from "../../topics/ownership.ts"
 import { canRefill } from "../../topics/refillGate.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../topics/selectTopics.ts"
-import { listStoredRoutes } from "../../topics/targetIds.ts"
 import { isCreatedByFlow } from "../../topics/topicIds.ts"
 import { loopsBack } from "../../topics/topology.ts"
-import { findStoredGap } from "../gaps/storedGaps.ts"
+import { findOnlyCopies } from "../onlyCopies.ts"
 import { listUnpredictable } from "../../mirror/transforms/routed.ts"
 import { findReader, findWriter, readOtherFlows } from "../../topics/otherFlows.ts"
 
@@ -56,16 +55,13 @@ const listIrreplaceable = (
 ): ReadonlyArray<string> => {
   const partitions = listSourcePartitions(topic)
   const hasExpired = partitions.some((at) => logStarts.get(partitionNameOf(at)) !== 0)
-  const wasTruncated = partitions.some((at) => findStoredGap(records, at, "truncated") !== undefined)
-  const hasPredecessor = listStoredRoutes(records, ["target", "routed"])
-    .some(({ sourceId, targetId }) => targetId === copy.id && sourceId !== topic.sourceId)
   const hasForeign = ({ code, records: count, subject }: Finding): boolean =>
     subject.name === topic.source && count !== null && CATALOG[code].countsForeignRecords === true
   const wasWritten = !isCreatedByFlow(records, copy) || findPassedOver(records, copy).length > 0 ||
     findOpenings(records, topic, copy.id) !== null || findings.some(hasForeign) ||
     listCutsWithRecords(records).some(({ targetId }) => targetId === copy.id)
   return [
-    ...hasExpired || wasTruncated || hasPredecessor ? [`records that "${flow.source}" no longer has`] : [],
+    ...hasExpired ? [`records that "${flow.source}" no longer has`] : [],
     ...wasWritten ? [`records that clients have written on "${flow.target}"`] : []
   ]
 }
@@ -124,10 +120,12 @@ export const readReplacements = Effect.fnUntraced(
     // A flow of another file that mirrors the copy back shows that clients write to it.
     const back = yield* readOtherFlows(source, { except: [oppositeOf(flow).name], countsHidden: true })
     const findOwnership = indexOwnership(records)
+    const onlyCopies = yield* findOnlyCopies(target, records, unshared)
     const logStarts = (yield* reachableStarts(source, unshared)).found
     return new Map(unshared.flatMap((topic) => {
       const copy = copies.get(topic.target)
       if (copy === undefined || findOwnership(copy)?.use !== "owned") return []
+      if (onlyCopies.get(copy.name) === "lost") return []
       const users = [findWriter(others, copy), findReader(back, copy.id)]
       if (users.some((user) => !user.isKnown || user.value !== null)) return []
       const steps = listSteps(context, topic, listIrreplaceable(context, topic, copy, logStarts, findings))

@@ -342,6 +342,19 @@ export class TruncationWatch {
     })
   }
 
+  /** Checks the topics' logs now, and returns the topics whose logs are all intact. */
+  readonly selectIntact = Effect.fnUntraced(
+    { self: this },
+    function*(this: TruncationWatch, topics: ReadonlyArray<MirroredTopic>) {
+      const partitions = topics.filter((topic) => this.#isWatched(topic))
+        .flatMap((topic) => partitionIndexes(topic.partitions).map((partition) => ({ topic, partition })))
+      for (const at of partitions) this.#watchOf(at).isChecked = false
+      if (partitions.length > 0) yield* this.#check(partitions)
+      const doubtful = partitions.filter((at) => !this.#watchOf(at).isChecked || this.#watchOf(at).found !== null)
+      return [...new Set(topics).difference(new Set(doubtful.map(({ topic }) => topic)))]
+    }
+  )
+
   /** Stores how far each log has reached, so that the next start needs no comparison of records to find a truncation. */
   get storeEnds(): Effect.Effect<void, WireError> {
     return Effect.suspend(() =>

@@ -22,6 +22,8 @@ const [HOUR, WEEK, YEAR] = ["3600000", "604800000", "31536000000"]
 const POLICY_VIOLATION = 44
 /** The order of a config finding's remedies. */
 const [APPLY, REVERT] = [0, 1]
+/** A change that would delete records has the safe remedy first. */
+const [KEEP, SHORTEN] = [0, 1]
 
 type Report = { readonly flows: ReadonlyArray<ReportedFindings> }
 
@@ -139,7 +141,7 @@ describe("topic configs", () => {
         )
         assert.deepStrictEqual(configsOf(world.east), { "segment.ms": YEAR })
         world.alterAsPrinted(conflict!, REVERT)
-        world.alterAsPrinted(shorter!, APPLY)
+        world.alterAsPrinted(shorter!, SHORTEN)
         assertNotStopped(yield* world.reverse)
         world.west.configure("topic", "orders", { "cleanup.policy": "compact", "flush.ms": HOUR })
         yield* world.run
@@ -162,7 +164,7 @@ describe("topic configs", () => {
         const findings = findingsOf(yield* world.reverse)
         world.alterAsPrinted(findings.find(({ code }) => code === "config-conflict")!, APPLY)
         const [shorter] = assertStoppedBy(yield* world.reverse, "config-deletes-records orders")
-        world.alterAsPrinted(shorter!, REVERT)
+        world.alterAsPrinted(shorter!, KEEP)
         assertNotStopped(yield* world.reverse)
         assertNotStopped(yield* world.promote({ to: "east" }))
         for (const cluster of [world.east, world.west]) {

@@ -23,7 +23,7 @@ import { makeWorkFolder } from "../../kit/paths.ts"
 const pipeline = await Effect.runPromise(loadPipeline)
 
 /** Each record's value is one letter, and only partition 0 is used. */
-const startCluster = Effect.fnUntraced(
+export const startCluster = Effect.fnUntraced(
   function*(name: string, seed: number, brokers: number, transactionVersion: 1 | 2 = 2) {
     const cluster = yield* makeEmbedded({
       clusterId: `recovery-${name}`,
@@ -134,6 +134,12 @@ export const makeRecoveryWorld = Effect.fnUntraced(
       },
       /** Changes the flow's settings for the next command or service. */
       configure: (changes: Plain) => Effect.map(editFile(changes), (edited) => void (config = edited)),
+      /** Gives the alias "east" the address of this cluster. */
+      pointSourceAt: ({ bootstrap }: { readonly bootstrap: string }) =>
+        Effect.suspend(() => {
+          written.clusters.east["bootstrap.servers"] = bootstrap
+          return Effect.map(editFile({}), (edited) => void (config = edited))
+        }),
       /** Adds a flow from west to east, with the settings of the first. */
       addOppositeFlow: Effect.gen(function*() {
         written.flows.push({ ...written.flows[0], name: "back", "group.id": "back", source: "west", target: "east" })

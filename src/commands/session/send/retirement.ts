@@ -26,6 +26,7 @@ import { listBlocks } from "../../../acls/writeBlocks.ts"
 import type { CommandWords } from "../../../flow/commands/commandText.ts"
 import { toClusterAddress } from "../../../flow/commands/adminCommand.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
+import { findOtherSource } from "../../../topics/sourceCluster.ts"
 
 // The write blocks that outlive a retired flow. They still protect the standby, so the operator decides when they go.
 
@@ -69,9 +70,13 @@ const planGroup = (cluster: Cluster, name: string) =>
       group === null ? [] : [{ kind: "group", name, cluster: cluster.name, run: deleteGroup(cluster, name) }]
   )
 
-const planSource = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
+const planSource = Effect.fnUntraced(function*({ config, controlLog, flow, target }: FlowReader) {
   const source = yield* (yield* OpenCluster)(flow.source, sourceSettings(config, flow))
-  yield* source.clusterId
+  const clusters = { sourceId: yield* source.clusterId, target }
+  // Another cluster's group of that name is not the flow's.
+  if ((yield* findOtherSource({ config, flow, clusters }, yield* controlLog.read)) !== null) {
+    return { hasReverseFlow: false, isActive: false, deletions: [] }
+  }
   const hasReverseFlow = (yield* source.retrying(source.allTopics))
     .some(({ name }) => name === controlTopicName(oppositeOf(flow).name))
   return {
@@ -103,7 +108,7 @@ export const planRetirement = Effect.fnUntraced(function*(reader: FlowReader) {
   const processes = yield* listProcesses(target, flow.name)
   if (processes !== null && processes.length > 0) return yield* stillRunning(nameProcesses(processes))
   // After a disaster the source never returns, so the target's part must not depend on it.
-  const source = yield* Effect.result(planSource(config, flow))
+  const source = yield* Effect.result(planSource(reader))
   const problems: Array<string> = []
   if (source._tag === "Failure") {
     if (processes === null) return yield* Effect.fail(source.failure)

@@ -18,13 +18,16 @@ import type { AclSite } from "../../../acls/applySteps.ts"
 import type { FlowSide } from "../../../acls/principals.ts"
 import type { SendContext } from "../context.ts"
 import { listForeignTargets } from "../../../topics/ownership.ts"
+import { assertSameSource } from "../../../topics/sourceCluster.ts"
 
 /** A command's reads and writes fail if the control topic is unusable, so there is no problem left to ask for. */
 export const toAclLog = ({ read, write }: CommandSender): AclLog => ({ read, write, problem: () => null })
 
 /** Connects to the source if the session has not. */
 const openSite = Effect.fnUntraced(function*({ config, flow, reader, sender }: SendContext, side: FlowSide) {
-  const both = reader.clusters.isKnown ? Effect.succeed(reader.clusters.value) : connectFlow(config, flow)
+  const both = reader.clusters.isKnown
+    ? Effect.succeed(reader.clusters.value)
+    : Effect.tap(connectFlow(config, flow), (clusters) => assertSameSource({ config, flow, clusters }, sender.records))
   const cluster = side === "target" ? reader.targetAdmin : (yield* both).source
   return { cluster, side, controlLog: toAclLog(sender) } satisfies AclSite
 })

@@ -1,0 +1,103 @@
+/**
+ * Binds a flow to the source cluster whose records it has mirrored. Another cluster behind the same alias is a wrong address or a
+ * replacement. Either way, its topics and groups must not change the target, which may have the only copy.
+ */
+import { Effect } from "effect"
+import { makeCommand } from "../flow/commands/commandText.ts"
+import { DirectionRecord } from "../flow/commands/controlRecords.ts"
+import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
+import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
+import { FlowStopped } from "../flow/errors.ts"
+import { aboutFlow, type Finding, makeFinding } from "../flow/findings/finding.ts"
+import { inOrder, makeAdvisedError } from "../flow/findings/remedy.ts"
+import { checkHasHadRecords } from "../kafka/admin/hasHadRecords.ts"
+import { isTopicId } from "../kafka/wire/topicId.ts"
+import { listTargetNames, listUnpredictable } from "../mirror/transforms/routed.ts"
+import type { ConnectedFlow } from "./connectedFlow.ts"
+import { RoutedTargetIdRecord, SourceClusterRecord, TargetIdRecord } from "./controlRecords.ts"
+import { isHeartbeatTopic } from "./naming.ts"
+import type { MirroredTopic } from "./selectTopics.ts"
+import { listNamedTopics, planForgetting } from "./storedTopics.ts"
+
+interface BoundFlow extends Pick<ConnectedFlow, "config" | "flow"> {
+  readonly clusters: Pick<ConnectedFlow["clusters"], "sourceId" | "target">
+}
+
+/** Releases up to 0.7.0 went on with any cluster, so a flow may have stored several. */
+const listSourceClusters = (records: ControlRecords): ReadonlySet<string> =>
+  new Set([
+    ...SourceTopicRecord.list(records).flatMap(([, { cluster }]) => cluster ?? []),
+    ...SourceClusterRecord.list(records).map(([, id]) => id)
+  ])
+
+const isOtherCluster = (records: ControlRecords, sourceId: string): boolean => {
+  const stored = listSourceClusters(records)
+  return stored.size > 0 && !stored.has(sourceId)
+}
+
+/** False only if no target topic has ever had a record. The user's code may have written to any topic. */
+const mayHaveMirrored = Effect.fnUntraced(function*({ clusters, config, flow }: BoundFlow, records: ControlRecords) {
+  const topics = listNamedTopics(config, flow, records).filter(({ source }) => !isHeartbeatTopic(flow, source))
+  if (listUnpredictable(flow).length > 0 || DirectionRecord.list(records).length > 0) return true
+  const names = topics.flatMap(listTargetNames)
+  const hasHadRecords = yield* checkHasHadRecords(clusters.target, names)
+  return names.some((name) => hasHadRecords(name) !== "never")
+})
+
+const reportOtherCluster = ({ clusters, config: { path }, flow }: BoundFlow, records: ControlRecords): Finding => {
+  const { source, target } = flow
+  const name = (flow.reverses ?? flow).name
+  const message =
+    `"${source}" is now the cluster ${clusters.sourceId}, but flow ${flow.name} has mirrored the cluster ${
+      [...listSourceClusters(records)].join(" and ")
+    }. "${target}" may have the only copy of those records, so the flow does not use the other cluster`
+  return makeFinding("source-cluster-changed", aboutFlow(flow.name), message, {
+    remedies: [
+      { text: `If the address is wrong, correct the bootstrap.servers of "${source}"` },
+      {
+        text: `If the earlier cluster is lost, and the applications are to move to "${target}"`,
+        command: makeCommand("promote", path, { flow: name, to: target, force: true })
+      },
+      ...inOrder(
+        {
+          text: "To append the new cluster's records instead, and never to fail over from the earlier one",
+          command: makeCommand("retire", path, { flow: name, yes: true })
+        },
+        {
+          text:
+            `Then start the flow with on.target.in.use: continue. The topics on "${target}" keep their records and configs`
+        }
+      )
+    ]
+  })
+}
+
+/** Null unless the flow has mirrored records of another cluster than its source is now. */
+export const findOtherSource = Effect.fnUntraced(function*(bound: BoundFlow, records: ControlRecords) {
+  const isRefused = isOtherCluster(records, bound.clusters.sourceId) && (yield* mayHaveMirrored(bound, records))
+  return isRefused ? reportOtherCluster(bound, records) : null
+})
+
+export const assertSameSource = (bound: BoundFlow, records: ControlRecords) =>
+  Effect.flatMap(
+    findOtherSource(bound, records),
+    (finding) => finding === null ? Effect.void : Effect.fail(makeAdvisedError(FlowStopped, finding))
+  )
+
+/** For a flow that `assertSameSource` has passed. It forgets an earlier cluster, so that no topic counts as recreated. */
+export const planSourceChange = (records: ControlRecords, sourceId: string): ReadonlyArray<ControlRecord> =>
+  !isOtherCluster(records, sourceId) ? [] : [
+    ...[TargetIdRecord, RoutedTargetIdRecord].flatMap((kind) => kind.list(records).map(([key]) => kind.tombstone(key))),
+    ...planForgetting(records, () => true),
+    SourceClusterRecord.tombstone([])
+  ]
+
+/** A topic's identity has its cluster's id, but brokers without topic ids leave no identity. */
+export const planSourceCluster = (
+  records: ControlRecords,
+  sourceId: string,
+  topics: ReadonlyArray<MirroredTopic>
+): ReadonlyArray<ControlRecord> =>
+  topics.some((topic) => !isTopicId(topic.sourceId)) && !listSourceClusters(records).has(sourceId)
+    ? [SourceClusterRecord.make([], sourceId)]
+    : []

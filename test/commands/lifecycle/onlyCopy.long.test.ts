@@ -1,0 +1,176 @@
+/** While the standby has records that the primary lacks, neither the flow nor its advice deletes them. */
+import { inVirtualTime } from "../../kit/virtualTime.ts"
+import { assert, describe, it } from "@effect/vitest"
+import { Effect, type Scope } from "effect"
+import { describeTopicConfigs, valuesOf } from "../../../src/kafka/admin/describeConfigs.ts"
+import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
+import { OnlyCopyRecord } from "../../../src/topics/controlRecords.ts"
+import type { Plain } from "../../kit/configFile.ts"
+import { listCodes, makeRecoveryWorld, type World } from "./recoveryWorld.ts"
+
+const HOUR = "3600000"
+const WEEK = "604800000"
+/** The config sync then precedes the topic refresh. */
+const EAGER_SYNC = { "sync.topic.configs.interval.seconds": 1, "refresh.topics.interval.seconds": 10 }
+
+const test = <E>(body: (world: World) => Effect.Effect<void, E, Scope.Scope>, settings: Plain = {}) =>
+  inVirtualTime(Effect.flatMap(makeRecoveryWorld(["logs"], { name: "standby", ...EAGER_SYNC, ...settings }), body))
+
+const readConfig = Effect.fnUntraced(function*({ west }: World, name: string, topic = "orders") {
+  const described = yield* describeTopicConfigs(yield* west.cluster("test"), [topic])
+  return valuesOf(described.get(topic).settings).get(name)
+})
+
+const runFor = (world: World, seconds: number, meanwhile = () => {}) =>
+  Effect.scoped(Effect.gen(function*() {
+    yield* world.start
+    yield* Effect.sleep("3 seconds")
+    meanwhile()
+    yield* Effect.sleep(seconds * 1_000)
+  }))
+
+const recreate = ({ east }: World, letters: string, settings: Record<string, string> = {}): void => {
+  east.remove("orders")
+  east.createTopic("orders", { settings })
+  east.write("orders", letters)
+}
+
+const listAdvice = ({ findings }) => findings.flatMap(({ remedies }) => remedies.map(({ text }) => text)).join("\n")
+
+describe("a source topic that is recreated with other configs", () => {
+  it("leaves a compacted copy compacted, until the operator decides", () =>
+    test(Effect.fnUntraced(function*(world) {
+      const { east, run, west } = world
+      east.configure("topic", "orders", { "cleanup.policy": "compact" })
+      yield* runFor(world, 25, () => recreate(world, "d"))
+      assert.deepStrictEqual([west.read("orders"), yield* readConfig(world, "cleanup.policy")], ["abcd", "compact"])
+      const [keep, drop] = (yield* run("check")).find("config-deletes-records", "orders").remedies
+      assert.includeMembers([...keep.command], [east.bootstrap, "cleanup.policy=compact"])
+      assert.includeMembers([...drop.command], [west.bootstrap, "--delete-config"])
+      yield* run("promote --dry-run", 1)
+      east.configure("topic", "orders", { "cleanup.policy": "compact" })
+      assert.notInclude(listCodes(yield* run("check")), "config-deletes-records")
+    })))
+
+  it("gets its shorter retention once the old records have expired, and every other config at once", () =>
+    test(Effect.fnUntraced(function*(world) {
+      yield* world.catchUp
+      recreate(world, "de", { "retention.ms": HOUR, "segment.ms": HOUR })
+      yield* runFor(world, 2)
+      assert.deepStrictEqual([yield* readConfig(world, "retention.ms"), yield* readConfig(world, "segment.ms")], [
+        WEEK,
+        HOUR
+      ])
+      yield* runFor(world, 2, () => world.west.expireBefore("orders", "d"))
+      assert.strictEqual(yield* readConfig(world, "retention.ms"), HOUR)
+    })))
+
+  it("is held too if an earlier release has seen the recreation, also by a promote", () =>
+    test(Effect.fnUntraced(function*(world) {
+      yield* world.catchUp
+      recreate(world, "d")
+      yield* world.catchUp
+      const log = yield* makeControlLog({ target: yield* world.west.cluster("old"), flow: "standby", log: () => {} })
+      yield* log.write([OnlyCopyRecord.tombstone(["orders"])])
+      world.east.configure("topic", "orders", { "retention.ms": HOUR })
+      ;(yield* world.run("promote", 1)).find("config-deletes-records", "orders")
+      yield* runFor(world, 2)
+      assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
+    })))
+
+  it("is held by a promote that sees it before the flow does", () =>
+    test(Effect.fnUntraced(function*(world) {
+      yield* world.catchUp
+      recreate(world, "d", { "retention.ms": HOUR })
+      yield* world.run("promote", 1)
+      assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
+    })))
+
+  it("is held in a reversed flow, even before that has run", () =>
+    test(Effect.fnUntraced(function*(world) {
+      const { east, run, west } = world
+      yield* world.catchUp
+      yield* run("promote")
+      yield* run("reverse")
+      recreate({ ...world, east: west }, "d", { "retention.ms": HOUR })
+      yield* runFor(world, 2)
+      assert.deepStrictEqual([east.read("orders"), yield* readConfig({ ...world, west: east }, "retention.ms")], [
+        "abcd",
+        WEEK
+      ])
+    })))
+
+  it("gets no advice to delete its damaged copy", () =>
+    test(Effect.fnUntraced(function*(world) {
+      yield* world.catchUp
+      recreate(world, "d")
+      yield* world.catchUp
+      for (const topic of ["orders", "logs"]) world.west.write(topic, "x")
+      const advice = listAdvice(yield* world.run("promote", 1))
+      assert.include(advice, "delete logs on")
+      assert.notInclude(advice, "delete orders on")
+    })))
+
+  it("keeps its copy when it is deleted again, although deletions are synced", () =>
+    test(
+      Effect.fnUntraced(function*(world) {
+        yield* world.catchUp
+        recreate(world, "d")
+        yield* runFor(world, 40, () => ["orders", "logs"].forEach(world.east.remove))
+        assert.deepStrictEqual([world.west.read("orders"), world.west.has("logs")], ["abcd", false])
+      }),
+      { "sync.topic.deletes": true }
+    ))
+})
+
+describe("a source that is restored from a backup", () => {
+  it("neither shortens the copy's retention, nor deletes the copy of a later topic", () =>
+    test(
+      Effect.fnUntraced(function*(world) {
+        const { east, west } = world
+        east.configure("topic", "orders", { "retention.ms": HOUR })
+        const backup = east.backUp()
+        east.configure("topic", "orders", { "retention.ms": WEEK })
+        east.write("orders", "def")
+        east.write("later", "xyz")
+        yield* runFor(world, 60, () => east.restore(backup))
+        assert.deepStrictEqual([yield* readConfig(world, "retention.ms"), west.read("later")], [WEEK, "xyz"])
+        ;(yield* world.run("check")).find("config-deletes-records", "orders")
+      }),
+      { "sync.topic.deletes": true }
+    ))
+})
+
+describe("records that clients have written on the standby", () => {
+  it("keep the retention that they had there, after resume --pass-over", () =>
+    test(Effect.fnUntraced(function*(world) {
+      for (const topic of ["orders", "logs"]) world.east.configure("topic", topic, { "retention.ms": HOUR })
+      yield* world.catchUp
+      yield* world.run("promote")
+      for (const topic of ["orders", "logs"]) world.west.configure("topic", topic, { "retention.ms": WEEK })
+      world.west.write("orders", "x")
+      yield* world.run("resume --pass-over")
+      yield* runFor(world, 2)
+      assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
+      assert.strictEqual(yield* readConfig(world, "retention.ms", "logs"), HOUR)
+    })))
+})
+
+describe("an ordinary copy", () => {
+  it("gets the retention that its owner lowers, without a warning, also if the source has expired more", () =>
+    test(Effect.fnUntraced(function*(world) {
+      yield* runFor(world, 2, () => {
+        world.east.configure("topic", "orders", { "retention.ms": HOUR })
+        world.east.expireBefore("orders", "c")
+      })
+      assert.strictEqual(yield* readConfig(world, "retention.ms"), HOUR)
+      assert.isEmpty((yield* world.run("promote")).findings.filter(({ severity }) => severity !== "note"))
+    })))
+
+  it("follows a source topic that was recreated before its first record", () =>
+    test(Effect.fnUntraced(function*(world) {
+      recreate(world, "")
+      yield* runFor(world, 25, () => recreate(world, "de", { "cleanup.policy": "compact" }))
+      assert.deepStrictEqual([world.west.read("orders"), yield* readConfig(world, "cleanup.policy")], ["de", "compact"])
+    })))
+})

@@ -1,0 +1,77 @@
+/** The file's source address leads to another cluster, which has a topic and a group of the same names. */
+import { inVirtualTime } from "../../kit/virtualTime.ts"
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import type { Plain } from "../../kit/configFile.ts"
+import { listCodes, makeRecoveryWorld, startCluster } from "./recoveryWorld.ts"
+
+const makeWorld = Effect.fnUntraced(function*(settings: Plain = {}) {
+  const world = yield* makeRecoveryWorld([], settings)
+  const staging = yield* startCluster("staging", 3, 1)
+  staging.createTopic("orders", { settings: { "retention.ms": "3600000" } })
+  staging.write("orders", "XY")
+  yield* staging.consumeThrough("app", "orders", "Y")
+  yield* world.east.consumeThrough("app", "orders", "a")
+  return { ...world, staging }
+})
+
+const BOTH_IDS = /cluster recovery-staging, but .* cluster recovery-east/
+
+describe("a flow that has mirrored records", () => {
+  it("refuses another source cluster in run and in every command, and goes on with its own", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, pointSourceAt, run, staging, west } = yield* makeWorld()
+      yield* catchUp
+      yield* pointSourceAt(staging)
+      assert.match((yield* Effect.flip(catchUp)).message, BOTH_IDS)
+      assert.include(listCodes({ findings: (yield* run("check", 1)).flows[0].runFindings }), "source-cluster-changed")
+      for (
+        const line of [
+          "promote",
+          "reverse",
+          "verify",
+          "offsets translate --all-groups --commit",
+          "replay --topic orders --from earliest --yes"
+        ]
+      ) {
+        const { json, progress } = yield* run(line, 1)
+        assert.match(JSON.stringify(json) + progress, BOTH_IDS, line)
+      }
+      assert.deepStrictEqual([west.read("orders"), west.unread("app", "orders")], ["abc", "bc"])
+      yield* pointSourceAt(east)
+      east.write("orders", "d")
+      yield* run("promote")
+      assert.strictEqual(west.unread("app", "orders"), "bcd")
+    })))
+
+  it("can still be failed over, and appends the other cluster's records once it is retired", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, configure, follow, pointSourceAt, run, staging, west } = yield* makeWorld()
+      yield* catchUp
+      yield* pointSourceAt(staging)
+      const { remedies } = (yield* run("check", 1)).flows[0].runFindings.at(-1)
+      yield* follow({ remedies })
+      assert.strictEqual(west.unread("app", "orders"), "bc")
+      yield* follow({ remedies: remedies.slice(2) })
+      yield* configure({ "on.target.in.use": "continue" })
+      yield* catchUp
+      assert.deepStrictEqual([west.read("orders"), west.unread("app", "orders")], ["abcXY", "bcXY"])
+    })))
+})
+
+describe("a flow that has mirrored nothing", () => {
+  it("may be pointed elsewhere, and is then bound to that cluster", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, log, pointSourceAt, west } = yield* makeWorld({ "on.topic.recreated": "pause" })
+      const empty = yield* startCluster("empty", 4, 1)
+      empty.createTopic("orders")
+      yield* pointSourceAt(empty)
+      yield* catchUp
+      yield* pointSourceAt(east)
+      yield* catchUp
+      assert.strictEqual(west.read("orders"), "abc")
+      assert.notMatch(log.join("\n"), /recreated/)
+      yield* pointSourceAt(empty)
+      assert.match((yield* Effect.flip(catchUp)).message, /cluster recovery-empty, but/)
+    })))
+})
