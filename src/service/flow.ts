@@ -2,7 +2,7 @@
 import { Clock, Deferred, Effect, type Result } from "effect"
 import { startOf } from "../config/flowStart.ts"
 import type { ResolvedConfig } from "../config/types.ts"
-import type { WireError } from "../kafka/wire/errors.ts"
+import { TopicDeleted, type WireError } from "../kafka/wire/errors.ts"
 import { doneEnd } from "../txn/ledger/positions.ts"
 import type { SharedLedger } from "../txn/ledger/sharedLedger.ts"
 import type { CatchUp } from "./catchUp.ts"
@@ -43,6 +43,18 @@ import { findHiddenTopics, reportHiddenTopic } from "../offsets/progress/hiddenT
 const RETRY_MISSING_MS = 10_000
 const POSITION_TIMEOUT_MS = 5_000
 const LAST_CHECK_TIMEOUT_MS = 1_000
+/** Each attempt selects the topics again, so only another deletion makes it fail. */
+const MAX_DELETION_RETRIES = 5
+
+/** Repeats a step at once if one of its topics was deleted meanwhile. That is no failure of the flow. */
+const retryAfterDeletion = <A, E, R>(step: Effect.Effect<A, E, R>, mayRetry = () => true): Effect.Effect<A, E, R> =>
+  Effect.retry(step, {
+    times: MAX_DELETION_RETRIES,
+    while: (error: E) =>
+      error instanceof TopicDeleted && mayRetry()
+        ? Effect.as(Effect.logInfo(`topic ${error.subject} was deleted; selecting the topics again`), true)
+        : Effect.succeed(false)
+  })
 
 /** A failed refresh is reported and retried at the next interval. */
 const refreshTopics = Effect.fnUntraced(function*(progress: ProgressTracker) {
@@ -65,7 +77,9 @@ const refreshTopics = Effect.fnUntraced(function*(progress: ProgressTracker) {
     yield* Effect.raceAllFirst([due, needsRefresh.await, follower.until(({ turns }) => turns !== directions)])
     directions = follower.commands.turns
     isOverdue = needsRefresh.closeUnsafe() || isOverdue
-    const changed: Result.Result<boolean, WireError> = yield* Effect.result(isOverdue ? topics.refresh : refresh)
+    const changed: Result.Result<boolean, WireError> = yield* Effect.result(
+      retryAfterDeletion(isOverdue ? topics.refresh : refresh)
+    )
     isOverdue &&= changed._tag === "Failure"
     // After a forced promotion the source may stay down, and the flow has nothing to mirror.
     const errors = changed._tag === "Failure" && !state.isPromoted ? [changed.failure] : []
@@ -214,4 +228,8 @@ export const runFlow = (
   config: ResolvedConfig,
   handle: FlowHandle
 ): Effect.Effect<void, FlowError> =>
-  run.pipe(Effect.provide(startLayer(config, handle), { local: true }), Effect.mapError(stopIfFatal))
+  retryAfterDeletion(
+    Effect.provide(run, startLayer(config, handle), { local: true }),
+    // The service restarts a flow that has been running, and resets its status.
+    () => handle.state.state !== "running"
+  ).pipe(Effect.mapError(stopIfFatal))

@@ -20,6 +20,8 @@ import { ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
 import { openLedger } from "../txn/ledger/sharedLedger.ts"
 import { makeProducer } from "../txn/producer/producer.ts"
 import { listTopics } from "../util/plural.ts"
+import { TopicDeleted } from "../kafka/wire/errors.ts"
+import { UNKNOWN_TOPIC_OR_PARTITION } from "../kafka/wire/protocol/errorCodes.ts"
 import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { ReplayClaimRecord, ReplayStartRecord } from "../flow/commands/controlRecords.ts"
@@ -127,6 +129,8 @@ const tryStart = Effect.fnUntraced(function*(options: StartReplaysOptions) {
 
   const positions = generations.map(({ from, partition, topic }) => ({ topic, partition, offset: from, metadata: "" }))
   const results = yield* alterGroupOffsets(source, flow.groupId, flow.groupProtocol.value, positions)
+  const deleted = positions.find((at) => results.get(partitionNameOf(at))?.code === UNKNOWN_TOPIC_OR_PARTITION)
+  if (deleted !== undefined) return yield* new TopicDeleted(deleted.topic)
   const error = results.values().find((result) => result !== null)
   if (error !== undefined) {
     if (!isGroupActiveError(error)) return yield* new ReplayNotStarted({ what: error.message })

@@ -29,6 +29,7 @@ import type { ResponseOf } from "../wire/protocol/schema.ts"
 import { nowMs, isRetriable } from "../wire/retry.ts"
 import { type ItemResult, matchByName, requestInParts, splitIntoChunks } from "./chunkRequests.ts"
 import { type ConfigValues, describeBrokerConfigs, type TopicConfig, valuesOf } from "./describeConfigs.ts"
+import { DELETION_CHECK_MS } from "./unknownTopics.ts"
 
 export const MIN_ISR = "min.insync.replicas"
 export const UNCLEAN_ELECTION = "unclean.leader.election.enable"
@@ -328,22 +329,29 @@ const findTooSmall = (cluster: Cluster, topics: ReadonlyArray<TopicSpec>) =>
   )
 
 /** Waits a limited time for leaders. A partition that still has none is reported by the lane that writes to it. */
-const awaitLeaders = (cluster: Cluster, topics: ReadonlyArray<TopicSpec>): Effect.Effect<void, WireError> => {
+const awaitLeaders = Effect.fnUntraced(function*(cluster: Cluster, topics: ReadonlyArray<TopicSpec>, replicas: number) {
+  const deletionCheckAtMs = (yield* nowMs) + DELETION_CHECK_MS
+  let deleted: ReadonlySet<string> | null = null
   const check = Effect.gen(function*() {
     const found = yield* cluster.topics(topics.map(({ name }) => name))
+    if (deleted === null && (yield* nowMs) >= deletionCheckAtMs) {
+      // Only the controller can distinguish a topic that is deleted again from one that the brokers have yet to learn of.
+      const outcomes = yield* requestCreate(cluster, topics.filter(({ name }) => !found.has(name)), replicas, true)
+      deleted = new Set([...outcomes].flatMap(([name, { error }]) => error === null ? [name] : []))
+    }
     for (const { name, partitions } of topics) {
       const led = found.get(name)?.partitions.filter(({ leader }) => leader >= 0).length ?? 0
-      if (led >= partitions) continue
+      if (led >= partitions || deleted?.has(name) === true) continue
       return yield* new BrokerError({ api: "Metadata", code: LEADER_NOT_AVAILABLE, subject: name, detail: null })
     }
   })
-  return cluster.retrying(check, { timeoutMs: LEADERS_TIMEOUT_MS }).pipe(
+  yield* cluster.retrying(check, { timeoutMs: LEADERS_TIMEOUT_MS }).pipe(
     Effect.catchIf(
       (error) => error._tag === "BrokerError" && error.code === LEADER_NOT_AVAILABLE,
       (error) => Effect.logWarning(`Stopped waiting for the leaders of new partitions: ${error.message}`)
     )
   )
-}
+})
 
 /** Callers treat a hook's veto like that of a broker's policy. Its message names no request, because none was sent. */
 class CreationVeto extends BrokerError {
@@ -413,6 +421,6 @@ export const ensureTopics = Effect.fn("ensureTopics")(function*(
   const stillSmall = new Set((yield* findTooSmall(cluster, toRecheck)).map(({ name }) => name))
   for (const [name, error] of failed) if (stillSmall.has(name)) errors.set(name, error)
   const changed = [...missing, ...small].filter(({ name }) => !errors.has(name))
-  if (changed.length > 0) yield* awaitLeaders(cluster, changed)
+  if (changed.length > 0) yield* awaitLeaders(cluster, changed, replicas)
   return errors
 })

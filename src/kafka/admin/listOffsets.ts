@@ -2,7 +2,7 @@
  * Lists the start and end offsets of partitions. Results are keyed by `partitionName`.
  *
  * The `reachable...` functions return the offsets that are available now and an error for each other partition. The
- * others return all offsets or fail, and retry within `default.api.timeout.ms`.
+ * others return all offsets or fail, and retry within `default.api.timeout.ms` unless a topic is deleted.
  */
 import { Effect } from "effect"
 import { isAvoidedBroker, SkipsAvoidedBrokers } from "../wire/avoidedBrokers.ts"
@@ -12,6 +12,7 @@ import { EARLIEST, LATEST, listOffsets } from "../wire/messages/listOffsets.ts"
 import type { RequestOf, ResponseOf } from "../wire/protocol/schema.ts"
 import { partitionIndexes, partitionName } from "../wire/partitionName.ts"
 import { type PartitionsByTopic, sendToLeaders } from "./sendToLeaders.ts"
+import { failIfDeleted } from "./unknownTopics.ts"
 
 /** Partitions 0 to `partitions - 1` of the topic named `source`. A mirrored topic has this shape. */
 export interface TopicLogs {
@@ -141,13 +142,13 @@ const listAll = (
   cluster: Cluster,
   logs: PartitionsByTopic,
   query: OffsetQuery
-): Effect.Effect<ReadonlyMap<string, number>, WireError> =>
-  cluster.retrying(
-    Effect.flatMap(listReachable(cluster, logs, query), ({ found, missing }) => {
-      const [reason] = missing.values()
-      return reason === undefined ? Effect.succeed(found) : Effect.fail(reason)
-    })
-  )
+): Effect.Effect<ReadonlyMap<string, number>, WireError> => {
+  const list = Effect.flatMap(listReachable(cluster, logs, query), ({ found, missing }) => {
+    const [reason] = missing.values()
+    return reason === undefined ? Effect.succeed(found) : Effect.fail(reason)
+  })
+  return failIfDeleted(cluster, [...logs.keys()], cluster.retrying(list))
+}
 
 type Topics = ReadonlyArray<TopicLogs>
 

@@ -9,7 +9,7 @@
  */
 import { Schema } from "effect"
 import type { ProtocolError } from "./protocol/bytes.ts"
-import { OFFSET_OUT_OF_RANGE } from "./protocol/errorCodes.ts"
+import { OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_OR_PARTITION } from "./protocol/errorCodes.ts"
 import { type ErrorClass, kafkaError } from "./protocol/kafkaErrors.ts"
 
 export class BrokerError extends Schema.TaggedError<BrokerError>()("BrokerError", {
@@ -34,6 +34,13 @@ export class BrokerError extends Schema.TaggedError<BrokerError>()("BrokerError"
 
 export const brokerError = (api: string, code: number, subject: string, detail: string | null = null): BrokerError =>
   new BrokerError({ api, code, subject, detail })
+
+/** No broker knows the topic any more. Only a caller that selects its topics again has a reason to retry. */
+export class TopicDeleted extends BrokerError {
+  constructor(topic: string) {
+    super({ api: "Metadata", code: UNKNOWN_TOPIC_OR_PARTITION, subject: topic, detail: "no broker has this topic" })
+  }
+}
 
 export const isOutOfRange = (error: WireError): boolean =>
   error._tag === "BrokerError" && error.code === OFFSET_OUT_OF_RANGE

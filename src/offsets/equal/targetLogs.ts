@@ -3,6 +3,7 @@
  * with its one producer id, and with the source offset as the sequence. Changes nothing.
  */
 import { Effect } from "effect"
+import { failIfDeleted } from "../../kafka/admin/unknownTopics.ts"
 import { reachableEnds, reachableStarts, toPartitionCounts, toTopicLogs } from "../../kafka/admin/listOffsets.ts"
 import { tryDecode } from "../../kafka/admin/internalTopic.ts"
 import { splitBatches } from "../../kafka/wire/batch/recordBatch.ts"
@@ -68,7 +69,7 @@ const indexStarts = (records: ControlRecords) =>
 /** The header of the batch that has this offset. */
 const readHeader = Effect.fnUntraced(function*(cluster: Cluster, at: EqualPartition, topicId: string, offset: number) {
   const { partition, target: topic } = at
-  const { leader: id } = yield* cluster.leader(topic, partition)
+  const { leader: id } = yield* failIfDeleted(cluster, [topic], cluster.leader(topic, partition))
   const [leader, size] = [{ kind: "broker", id } as const, { maxBytes: 1, maxWaitMs: 0 }]
   const { records } = yield* fetchOnePartition(cluster, leader, { topic, topicId, partition }, offset, size, REQUEST)
   const [batch] = yield* tryDecode(() => splitBatches(records ?? Buffer.alloc(0)))

@@ -1,5 +1,6 @@
 /** Fetches one partition at an offset, without a group, and returns the batches that a consumer would see. */
 import { Effect } from "effect"
+import { failIfDeleted } from "../../admin/unknownTopics.ts"
 import { confirmCompacted } from "../../admin/emptyFetch.ts"
 import { tryDecode } from "../../admin/internalTopic.ts"
 import { type RangeSet, rangeSet } from "../../../util/offsetRanges.ts"
@@ -75,7 +76,7 @@ export const fetchPartition = Effect.fnUntraced(function*(
   at: IdentifiedPartition,
   offset: number
 ): Effect.fn.Return<PartitionFetchResult, WireError> {
-  const { leader } = yield* options.cluster.leader(at.topic, at.partition)
+  const { leader } = yield* failIfDeleted(options.cluster, [at.topic], options.cluster.leader(at.topic, at.partition))
   const maxBytes = line.of(options.maxBytes)
   const sentMs = yield* nowMs
   const fetched = yield* Effect.tapError(

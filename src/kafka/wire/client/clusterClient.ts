@@ -5,7 +5,7 @@ import type { PackageUnavailable } from "../../../util/lazyRequire.ts"
 import { isAvoidedBroker, SkipsAvoidedBrokers } from "../avoidedBrokers.ts"
 import type { BrokerNode, Cluster } from "../cluster.ts"
 import { explainDenial } from "../denied.ts"
-import type { WireError } from "../errors.ts"
+import { TopicDeleted, type WireError } from "../errors.ts"
 import { isRetriable, nowMs, retryWithin } from "../retry.ts"
 import { describePrincipal, UNNAMED_PRINCIPAL } from "../security/principal.ts"
 import { parseSecurity, requireLoginPackage } from "../security/security.ts"
@@ -61,7 +61,8 @@ const makeRetrying =
       if (topic !== undefined && isStale) client.cache.expire(topic)
     })
     const retried = SkipsAvoidedBrokers.use((skips) => {
-      const shouldRetry = (error: WireError) => isRetriable(error) && !(skips && isAvoidedBroker(error))
+      const shouldRetry = (error: WireError) =>
+        isRetriable(error) && !(error instanceof TopicDeleted) && !(skips && isAvoidedBroker(error))
       return retryWithin(effect, { ...client.backoff, timeoutMs, beforeRetry, shouldRetry })
     })
     // The next call must notice if another broker has taken over.
