@@ -11,6 +11,7 @@ import type { LaneEvents } from "./laneEvents.ts"
 import type { LaneTransaction, MapRecordBuilder } from "./laneTransaction.ts"
 import { LaneQueue } from "./queue.ts"
 import type { WaitReason } from "./queueItem.ts"
+import type { ShareLimits } from "./shareLimits.ts"
 import type { Skips } from "./skips.ts"
 import { type TransactionLimits, TransactionSizer } from "./transactionSizer.ts"
 
@@ -43,8 +44,8 @@ export interface LaneOptions<E> {
   readonly binding: Binding
   /** The size limits of a transaction. Without them, each poll is one transaction. */
   readonly limits?: TransactionLimits
-  /** Whether a transaction may have only few records of each partition of this source topic (shareLimits.ts). */
-  readonly limitsTransactions?: ((topic: string) => boolean) | undefined
+  /** Which records get small batches and transactions. Default: none. */
+  readonly shareLimits?: ShareLimits | undefined
   /** Present if the flow has a user's transform. */
   readonly calls?: CallScheduler | undefined
   /** Ensures that the source partition has a target partition. */

@@ -16,6 +16,7 @@ import type { CallScheduler } from "./callScheduler.ts"
 import { CALL_BACKOFF } from "./deliveryCalls.ts"
 import type { CopyProblem, CopyResult, LaneContext } from "./laneContext.ts"
 import { narrowItem, postponeItem, type WaitReason, type QueueItem } from "./queueItem.ts"
+import { SHARE_MERGE_RECORDS, SHARE_TRANSACTION_RECORDS } from "./shareLimits.ts"
 import { copyAround, suggestSkip } from "./skips.ts"
 
 /** An item to write. Its outputs and failures cover its delivery, and no failure is retriable. */
@@ -31,6 +32,10 @@ const UNDECIDED: WaitReason = {
 
 /** About this many failed records go into one write, which bounds the memory and the bytes of their dead-letter records. */
 const MAX_FAILURES = 5_000
+
+/** Failed records whose dead letters do not fit the transaction would be transformed again. */
+const chooseMaxFailures = <E>({ options: { shareLimits } }: LaneContext<E>): number =>
+  shareLimits?.limitsDeadLetters() === true ? SHARE_TRANSACTION_RECORDS : MAX_FAILURES
 
 export interface TriagedDelivery {
   /** The offsets that are already mirrored. */
@@ -144,16 +149,20 @@ const findSkipped = <E>({ options: { skips } }: LaneContext<E>, delivery: Delive
 
 const copyWith = Effect.fnUntraced(
   function*<E>(lane: LaneContext<E>, delivery: Delivery, copyPart: CopyPart): Effect.fn.Return<CopyResult, WireError> {
-    const { options: { interceptCopy, resolveTarget }, queue, transforms } = lane
+    const { options: { interceptCopy, resolveTarget, shareLimits }, queue, transforms } = lane
     // Offsets without a batch would count as empty, and their records would be lost.
     if (delivery.isEvicted === true) return yield* Effect.die(new Error("a lane took records that it has evicted"))
     if (delivery.unreadable !== undefined) return Result.fail(describeUnreadable(delivery.unreadable))
     const resolved = yield* resolveTarget(delivery.topic, delivery.partition, delivery.topicId)
     if (!resolved.ok) return Result.fail({ reason: resolved.reason, isUnreadable: false })
     const skipped = findSkipped(lane, delivery)
-    const mergeBytes = lane.mergeLimits.get(delivery.topic) ?? MAX_MERGED_BYTES
+    const limits = {
+      maxFailures: chooseMaxFailures(lane),
+      mergeBytes: lane.mergeLimits.get(delivery.topic) ?? MAX_MERGED_BYTES,
+      mergeRecords: (shareLimits?.listLimitedTargets(delivery).length ?? 0) > 0 ? SHARE_MERGE_RECORDS : Infinity
+    }
     const copy = (chain: TransformChain | null) => {
-      const rules = { ...resolved.rules, chain, ordered: queue.isOrdered, maxFailures: MAX_FAILURES, mergeBytes }
+      const rules = { ...resolved.rules, ...limits, chain, ordered: queue.isOrdered }
       if (skipped.length === 0) return tryReading(() => copyPart(delivery, rules))
       transforms.forget(delivery, skipped)
       return tryReading(() => copyAround(delivery, skipped, (part) => copyPart(part, rules)))
@@ -284,9 +293,10 @@ export const prepareWork = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, 
   const waiting: Array<QueueItem> = []
   /** If order is kept, the partitions that have an item in `waiting`. */
   const stopped = new Set<string>()
+  const maxFailures = chooseMaxFailures(lane)
   let failures = 0
   for (const taken of items) {
-    if (failures >= MAX_FAILURES || (stopped.size > 0 && stopped.has(partitionNameOf(taken.delivery)))) {
+    if (failures >= maxFailures || (stopped.size > 0 && stopped.has(partitionNameOf(taken.delivery)))) {
       waiting.push(taken)
       continue
     }

@@ -39,7 +39,7 @@ import {
   restoreItem
 } from "./queueItem.ts"
 import { Sequencer } from "./sequencer.ts"
-import { PartitionAllowance } from "./shareLimits.ts"
+import { PartitionAllowance, type ShareLimits } from "./shareLimits.ts"
 import { splitAtLimit, type TransactionBudget } from "./transactionBudget.ts"
 
 /**
@@ -89,7 +89,7 @@ export interface QueueOptions {
   readonly events: Pick<LaneEvents, "blocked" | "unblocked">
   readonly transforms: TransformRunner
   readonly budget: TransactionBudget | undefined
-  readonly limitsTransactions?: ((topic: string) => boolean) | undefined
+  readonly shareLimits?: ShareLimits | undefined
   readonly scope: Scope.Scope
 }
 
@@ -168,7 +168,7 @@ export class LaneQueue {
   constructor(options: QueueOptions) {
     const { events, scope, source: { mode, ordering } } = options
     this.#options = options
-    this.#allowance = new PartitionAllowance(options.limitsTransactions)
+    this.#allowance = new PartitionAllowance(options.shareLimits)
     this.isOrdered = mode === "consumer" || ordering !== undefined
     this.sequencer = ordering === undefined
       ? null
@@ -191,7 +191,7 @@ export class LaneQueue {
     /** The deliveries of `ready`, each reduced to what its partition may add to the transaction. */
     const offered: Array<Delivery> = []
     let limit = isAdding ? Infinity : null
-    if (!isAdding) this.#allowance.beginTransaction()
+    this.#allowance.beginOffers(isAdding)
     if (this.#refetches.size > 0) yield* this.#finishRefetches(now)
     for (const partition of this.#partitions.values()) {
       if (ready.length >= MAX_PARTITIONS) break
@@ -296,7 +296,7 @@ export class LaneQueue {
         else if (this.#isReady(item, now)) {
           waitMs = 0
           // A limited partition may need many transactions for its records, and the others must be polled meanwhile.
-          if (this.#allowance.isLimited(at)) continue
+          if (this.#allowance.isLimited(item.delivery)) continue
           // Only a first abort has no backoff.
           hasFresh ||= item.failure === null && (aborts === null || aborts.retryAtMs === aborts.sinceMs)
         }
@@ -331,7 +331,7 @@ export class LaneQueue {
     const isFull = (partition: Partition): boolean =>
       partition.items.length > 0 &&
       (isOver || (this.isOrdered && this.#hasFailed(partition)) || partition.items.some(isEvicted) ||
-        this.#allowance.hasEnough(partition.at, partition.items))
+        this.#allowance.hasEnough(partition.items))
     return this.#partitions.values().filter(isFull).map(({ at }) => at).toArray()
   }
 

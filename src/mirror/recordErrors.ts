@@ -20,6 +20,7 @@ import type { MirrorRecord } from "./transforms/transform.ts"
 import type { LaneContext } from "./laneContext.ts"
 import { type BlockReason, FIRST_BACKOFF_MS, type WaitReason } from "./queueItem.ts"
 import { adviseOnRejection } from "./rejectedRecord.ts"
+import { SHARE_MERGE_RECORDS } from "./shareLimits.ts"
 import { suggestSkip } from "./skips.ts"
 import { describeFinding } from "../flow/findings/finding.ts"
 import type { FindingCause } from "../metrics/failoverStatus.ts"
@@ -108,7 +109,7 @@ const encodeLetters = Effect.fnUntraced(
     delivery: Delivery,
     all: ReadonlyArray<DeadLetter>
   ): Effect.fn.Return<Replacement> {
-    const { deadLetter, ensureOutput, skips } = lane.options
+    const { deadLetter, ensureOutput, shareLimits, skips } = lane.options
     const [first] = all
     if (first === undefined) return []
     let why = "there is no dead-letter topic"
@@ -118,7 +119,13 @@ const encodeLetters = Effect.fnUntraced(
         ensureOutput(topic, delivery.topic, partition),
         ({ message }) => Effect.succeed(message)
       )
-      if (problem === null) return groupIntoBatches(all).map((letters) => ({ ...deadLetter(letters), letters }))
+      if (problem === null) {
+        const batches = groupIntoBatches(
+          all,
+          shareLimits?.limitsDeadLetters() === true ? SHARE_MERGE_RECORDS : Infinity
+        )
+        return batches.map((letters) => ({ ...deadLetter(letters), letters }))
+      }
       why = `the target has no topic ${topic}: ${problem}`
     }
     const reason = `${yield* explainLetter(lane, delivery, first)}; ${why}`
@@ -161,7 +168,7 @@ const handleRejectedLetters = Effect.fnUntraced(function*<E>(
   const [first] = letters
   if (error._tag === "RecordRefused" && letters.length > 1 && deadLetter !== null) {
     const halves = [letters.slice(0, letters.length >> 1), letters.slice(letters.length >> 1)]
-    return halves.flatMap(groupIntoBatches).map((half) => ({ ...deadLetter(half), letters: half }))
+    return halves.flatMap((half) => groupIntoBatches(half)).map((half) => ({ ...deadLetter(half), letters: half }))
   }
   const { offset } = first.record
   const cause = yield* explainLetter(lane, delivery, first)

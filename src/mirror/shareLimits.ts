@@ -1,10 +1,11 @@
 /**
- * Keeps a copy readable for share groups, which lock whole batches and have few locks for each partition. A topic that no
- * share group reads has neither limit.
+ * Keeps a copy readable for share groups, which lock whole batches and have few locks for each partition. The limits apply only
+ * to records that a share group has yet to read (service/shareReaders.ts).
  */
-import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
+import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { endOf } from "../util/offsetRanges.ts"
 import { sum } from "../util/sum.ts"
+import type { Output } from "./copy/copyUnit.ts"
 import { type DeliveredBatch, type Delivery, deliveryBelow, firstOffsetOf, lastOffsetOf } from "./sources/delivery.ts"
 
 /**
@@ -14,7 +15,7 @@ import { type DeliveredBatch, type Delivery, deliveryBelow, firstOffsetOf, lastO
 export const SHARE_MERGE_RECORDS = 100
 
 /**
- * The most records of one partition in a transaction. Kafka 4.4.0 counts aborted records against a group's locks until a member
+ * The most records of one target partition in a transaction. Kafka 4.4.0 counts aborted records against a group's locks until a member
  * acknowledges a later offset. So a group with read_committed never passes a run of them that takes all its locks, 2,000 by
  * default. A lane that dies may leave two transactions open, whose records form one run.
  */
@@ -22,6 +23,22 @@ export const SHARE_TRANSACTION_RECORDS = 900
 
 /** A partition is not fetched while it has records for more transactions than this. */
 const MAX_WAITING_TRANSACTIONS = 5
+
+/** Where the limits apply. */
+export interface ShareLimits {
+  /** The target topics in which a share group has yet to read some of these records. */
+  readonly listLimitedTargets: (delivery: Delivery) => ReadonlyArray<string>
+  /** Whether a share group reads the dead-letter topic. */
+  readonly limitsDeadLetters: () => boolean
+  /** Without transactions, only batches are limited. */
+  readonly isTransactional: boolean
+}
+
+const NO_SHARE_LIMITS: ShareLimits = {
+  listLimitedTargets: () => [],
+  limitsDeadLetters: () => false,
+  isTransactional: false
+}
 
 /** At least the number of the batch's records that belong to the delivery. */
 const countWithin = (delivery: Delivery, batch: DeliveredBatch): number => {
@@ -32,53 +49,89 @@ const countWithin = (delivery: Delivery, batch: DeliveredBatch): number => {
 
 const countRecords = (delivery: Delivery): number => sum(delivery.batches.map((batch) => countWithin(delivery, batch)))
 
-/** Counts the records that each limited partition has in a lane's open transaction. */
+/** The part of a delivery that fits a transaction which has `taken` records already. */
+const fitDelivery = (delivery: Delivery, taken: number): Delivery => {
+  let total = taken
+  for (const batch of delivery.batches) {
+    const count = countWithin(delivery, batch)
+    if (total + count > SHARE_TRANSACTION_RECORDS) {
+      // Splitting a batch decodes it, so only one that fits no transaction is split.
+      const start = Math.max(batch.baseOffset, firstOffsetOf(delivery))
+      return deliveryBelow(delivery, total === 0 ? start + SHARE_TRANSACTION_RECORDS : start)
+    }
+    total += count
+  }
+  return delivery
+}
+
+const increase = (counts: Map<string, number>, key: string, by: number): void =>
+  void counts.set(key, (counts.get(key) ?? 0) + by)
+
+/** Counts the records that a lane's open transaction has in each limited target partition. */
 export class PartitionAllowance {
-  readonly #isLimited: (topic: string) => boolean
+  readonly #limits: ShareLimits
   readonly #taken = new Map<string, number>()
+  /** Also counts what `fit` has returned, because several source partitions may have the same target. */
+  #offered = new Map<string, number>()
 
-  constructor(isLimited: (topic: string) => boolean = () => false) {
-    this.#isLimited = isLimited
+  constructor(limits: ShareLimits = NO_SHARE_LIMITS) {
+    this.#limits = limits.isTransactional ? limits : NO_SHARE_LIMITS
   }
 
-  isLimited({ topic }: TopicPartition): boolean {
-    return this.#isLimited(topic)
+  isLimited(delivery: Delivery): boolean {
+    return this.#limits.listLimitedTargets(delivery).length > 0
   }
 
-  beginTransaction(): void {
-    this.#taken.clear()
+  /** Call before the `fit` of each partition. `isAdding`: the transaction already has records. */
+  beginOffers(isAdding: boolean): void {
+    if (!isAdding) this.#taken.clear()
+    this.#offered = new Map(this.#taken)
   }
 
-  /** The first of one partition's deliveries that still fit. The last one may be only a part. */
+  /** The first of one source partition's deliveries that still fit. The last one may be only a part. */
   fit(deliveries: ReadonlyArray<Delivery>): ReadonlyArray<Delivery> {
-    const [first] = deliveries
-    if (first === undefined || !this.isLimited(first)) return deliveries
-    let taken = this.#taken.get(partitionNameOf(first)) ?? 0
     for (const [n, delivery] of deliveries.entries()) {
-      for (const batch of delivery.batches) {
-        const count = countWithin(delivery, batch)
-        if (taken + count <= SHARE_TRANSACTION_RECORDS) {
-          taken += count
-          continue
-        }
-        // Splitting a batch decodes it, so only one that fits no transaction is split.
-        const start = Math.max(batch.baseOffset, firstOffsetOf(delivery))
-        const part = deliveryBelow(delivery, taken === 0 ? start + SHARE_TRANSACTION_RECORDS : start)
-        return [...deliveries.slice(0, n), ...part.ranges.length === 0 ? [] : [part]]
-      }
+      const targets = this.#listTargets(delivery)
+      if (targets.length === 0) continue
+      const part = fitDelivery(delivery, Math.max(...targets.map((name) => this.#offered.get(name) ?? 0)))
+      for (const name of targets) increase(this.#offered, name, countRecords(part))
+      if (part !== delivery) return [...deliveries.slice(0, n), ...part.ranges.length === 0 ? [] : [part]]
     }
     return deliveries
   }
 
   add(delivery: Delivery): void {
-    if (!this.isLimited(delivery)) return
-    const name = partitionNameOf(delivery)
-    this.#taken.set(name, (this.#taken.get(name) ?? 0) + countRecords(delivery))
+    for (const name of this.#listTargets(delivery)) increase(this.#taken, name, countRecords(delivery))
   }
 
   /** Whether a partition has so many records waiting that more would only take the memory of other partitions. */
-  hasEnough(at: TopicPartition, waiting: ReadonlyArray<{ readonly delivery: Delivery }>): boolean {
-    return this.isLimited(at) &&
-      sum(waiting.map(({ delivery }) => countRecords(delivery))) > MAX_WAITING_TRANSACTIONS * SHARE_TRANSACTION_RECORDS
+  hasEnough(waiting: ReadonlyArray<{ readonly delivery: Delivery }>): boolean {
+    return sum(waiting.map(({ delivery }) => this.isLimited(delivery) ? countRecords(delivery) : 0)) >
+      MAX_WAITING_TRANSACTIONS * SHARE_TRANSACTION_RECORDS
+  }
+
+  /** A transform never changes a record's partition. */
+  #listTargets(delivery: Delivery): ReadonlyArray<string> {
+    return this.#limits.listLimitedTargets(delivery).map((topic) => partitionName(topic, delivery.partition))
+  }
+}
+
+/**
+ * Returns a function that admits further batches to a transaction that has `written` these. It counts only dead-letter records,
+ * because the queue cannot foresee them.
+ */
+export const makeLetterAllowance = (
+  limits: ShareLimits = NO_SHARE_LIMITS,
+  written: ReadonlyArray<{ readonly output: Pick<Output, "partition" | "recordCount" | "topic"> }>
+): (batch: Output) => boolean => {
+  if (!limits.isTransactional || !limits.limitsDeadLetters()) return () => true
+  const taken = new Map<string, number>()
+  for (const { output } of written) increase(taken, partitionNameOf(output), output.recordCount)
+  return (batch) => {
+    if (batch.letters === undefined) return true
+    const before = taken.get(partitionNameOf(batch)) ?? 0
+    if (before > 0 && before + batch.recordCount > SHARE_TRANSACTION_RECORDS) return false
+    increase(taken, partitionNameOf(batch), batch.recordCount)
+    return true
   }
 }

@@ -20,6 +20,7 @@ import type { DivertedRecord, LaneTransaction } from "./laneTransaction.ts"
 import type { Work } from "./prepare.ts"
 import { narrowItem, postponeItem, type WaitReason, type QueueItem } from "./queueItem.ts"
 import { divertFailures, handleRejection, isProblem } from "./recordErrors.ts"
+import { makeLetterAllowance } from "./shareLimits.ts"
 
 /** Once a write has made progress, it starts no round after this time, so that its transaction does not time out. */
 const MAX_WRITE_MS = 2_000
@@ -91,13 +92,17 @@ const makeFailuresPart = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, wo
 const isDeadLetters = ({ letters }: Output): boolean => letters !== undefined
 
 /** A partition's batches for the next round: either dead letters or outputs, because the producer orders only one topic's. */
-const selectBatches = (partition: PartitionWrite, isOrdered: boolean): ReadonlyArray<SelectedBatch> => {
+const selectBatches = (
+  partition: PartitionWrite,
+  isOrdered: boolean,
+  admit: (batch: Output) => boolean
+): ReadonlyArray<SelectedBatch> => {
   const selected: Array<SelectedBatch> = []
   for (const part of partition.parts) {
     if (part.problem !== null && isOrdered) break
     for (const batch of part.problem === null ? part.batches : []) {
       const isSameKind = isDeadLetters(batch) === isDeadLetters(selected[0]?.batch ?? batch)
-      if (selected.length >= partition.window || !isSameKind) return selected
+      if (selected.length >= partition.window || !isSameKind || !admit(batch)) return selected
       selected.push({ partition, part, batch })
     }
   }
@@ -138,7 +143,8 @@ const writeInRounds = Effect.fnUntraced(function*<E>(
   const closed = new Map<string, ProduceFailure>()
   let hasProgressed = false
   while (!txn.mustAbort && !(hasProgressed && (yield* nowMs) >= untilMs)) {
-    const selected = partitions.flatMap((partition) => selectBatches(partition, lane.queue.isOrdered))
+    const admit = makeLetterAllowance(lane.options.shareLimits, txn.written)
+    const selected = partitions.flatMap((partition) => selectBatches(partition, lane.queue.isOrdered, admit))
     if (selected.length === 0) return
     const doomed = closed.size === 0 ? [] : selected.filter(({ batch }) => closed.has(partitionNameOf(batch)))
     for (const one of doomed) {

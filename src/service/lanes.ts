@@ -51,7 +51,6 @@ import {
   Topics,
   Truncations
 } from "./services.ts"
-import { SHARE_MERGE_RECORDS } from "../mirror/shareLimits.ts"
 import { watchShareReaders } from "./shareReaders.ts"
 import { openEqualLane } from "./equalLane.ts"
 import { offsetModeOf } from "../config/offsetMode.ts"
@@ -76,7 +75,7 @@ export const runLanes = Effect.fnUntraced(
     const monitor = yield* Monitor
     const schemas = yield* Schemas
     const truncations = yield* Truncations
-    const shareReaders = yield* watchShareReaders
+    const { awaitFirstResult, readers } = yield* watchShareReaders
     const rateLimit = flow.maxBytesPerSecond === null
       ? undefined
       : new RateLimit(flow.maxBytesPerSecond, flow.tasksMax, yield* makeLimitReporter({ state, metrics }))
@@ -130,8 +129,7 @@ export const runLanes = Effect.fnUntraced(
             : chain
           const isBatchCheap = hasManyInFlight && topics.targets.isUnreplicated(resolved.target)
           const rules = { targetTopic: nameBeforeRouting(resolved), chain: steps, compression, isBatchCheap }
-          const mergeRecords = shareReaders.isRead(topic) ? SHARE_MERGE_RECORDS : Infinity
-          return { ok: true, rules: { ...rules, mergeRecords } } as const
+          return { ok: true, rules } as const
         }
       )
     }
@@ -213,15 +211,18 @@ export const runLanes = Effect.fnUntraced(
       const offsetMapBatches = offsetMap.newMapRecordBuilder()
       const events = makeLaneReporter(state, metrics, targetOf, log)
       const isTransactional = equal === undefined && binding.guarantee === "exactly-once"
-      yield* shareReaders.awaitFirstResult
+      yield* awaitFirstResult
       yield* (equal?.runLane ?? runLane)({
         source: yield* decorateSource(source, name, equal),
         binding: beforeTriage(ledger === null ? binding : withGenerationCheck(binding, ledger), follower.afterFetch),
         limits,
-        limitsTransactions: isTransactional ? shareReaders.isRead : undefined,
+        shareLimits: readers.toLimits(isTransactional),
         calls,
         resolveTarget: makeTargetResolver(),
-        ensureOutput,
+        ensureOutput: (topic, sourceTopic, partition) => {
+          readers.learnRoute(sourceTopic, topic)
+          return ensureOutput(topic, sourceTopic, partition)
+        },
         onTopicMissing: (topic) => outputs.onMissing(topic),
         deadLetter: outputs.deadLetterBuilder(n, recordsAtStart),
         ...(offsetMapBatches === null ? {} : { offsetMapBatches }),

@@ -1,72 +1,66 @@
-/**
- * Finds the topics that applications' share groups read, on the source or already on the target. The lanes write those in smaller
- * batches and transactions (mirror/shareLimits.ts). Each process polls by itself, so that it knows before its first write.
- */
+/** Polls the applications' share groups for the lanes. Each process polls by itself, so that it knows before its first write. */
 import { Deferred, Effect, Schedule } from "effect"
-import { movesApplications } from "../config/purpose.ts"
-import { oppositeOf } from "../config/reverseFlow.ts"
-import { fetchOffsetsOfGroups } from "../kafka/admin/groupOffsets.ts"
-import { listReachableGroups } from "../kafka/admin/groups.ts"
-import { skipAvoidedBrokers } from "../kafka/wire/avoidedBrokers.ts"
-import type { Cluster } from "../kafka/wire/cluster.ts"
-import { isDenied } from "../kafka/wire/denied.ts"
-import { ownGroups } from "../sync/internalGroups.ts"
-import { groupFilter } from "../sync/selectGroups.ts"
+import type { FlowProblem, ProblemOwner } from "../flow/status/problems.ts"
+import { type ClusterRole, ShareReaders } from "../sync/shareReaders.ts"
 import { Clusters, Control, Flow, Topics } from "./services.ts"
 
 const REFRESH_MS = 30_000
-/** A broker that does not respond delays the start of the lanes by this much at most. */
+/** The interval of the report, and of the poll while a cluster's groups are unknown. */
+const CHECK_MS = 5_000
+/** A broker that does not respond delays the start of the lanes by this much at most. They then limit every record. */
 const FIRST_RESULT_TIMEOUT_MS = 2_000
 
-/** `isComplete` is false if a broker or a group could not be read, so that other topics may have share groups too. */
-const readSharedTopics = Effect.fnUntraced(function*(cluster: Cluster, isSelected: (group: string) => boolean) {
-  if (((yield* cluster.features).get("share.version") ?? 0) === 0) return { topics: [], isComplete: true }
-  const { groups, unreachable } = yield* listReachableGroups(cluster, "share")
-  const selected = [...groups.values()].filter(({ id, kind }) => kind === "share" && isSelected(id))
-  const results = [...(yield* fetchOffsetsOfGroups(cluster, selected)).values()]
-  return {
-    topics: results.flatMap((found) => "_tag" in found ? [] : [...found.values()].map(({ topic }) => topic)),
-    isComplete: unreachable.size === 0 && results.every((found) => !("_tag" in found) || isDenied(found))
-  }
-}, skipAvoidedBrokers)
+const OWNER: ProblemOwner = {
+  name: "share groups",
+  shownAs: "task",
+  describeEnd: (subjects, _count, { id }) =>
+    id === undefined ? `share group ${subjects} no longer slows the flow` : `the share groups of "${id}" are known now`
+}
 
-const watchCluster = Effect.fnUntraced(function*(cluster: Cluster, isSelected: (group: string) => boolean) {
-  const topics = new Set<string>()
-  const tried = yield* Deferred.make<void>()
-  yield* readSharedTopics(cluster, isSelected).pipe(
-    Effect.map((found) => {
-      if (found.isComplete) topics.clear()
-      for (const topic of found.topics) topics.add(topic)
-    }),
-    // Other tasks report a cluster that fails.
-    Effect.catch(({ message }) => Effect.logDebug(`could not list the share groups of "${cluster.name}": ${message}`)),
-    Effect.andThen(Deferred.succeed(tried, undefined)),
-    Effect.repeat(Schedule.spaced(REFRESH_MS)),
-    Effect.forkScoped
-  )
-  return { topics, tried }
+const reportUnread = (alias: string): FlowProblem => ({
+  severity: "note",
+  id: alias,
+  graceMs: 2 * CHECK_MS,
+  message: `could not read all share groups of "${alias}". Until it can, the flow mirrors more slowly, ` +
+    "in batches and transactions that are small enough for a share group"
 })
 
 /** Polls until the scope closes. */
 export const watchShareReaders = Effect.gen(function*() {
-  const { config, flow } = yield* Flow
-  const { source, target } = yield* Clusters
-  const { controlLog } = yield* Control
+  const { config, flow, state } = yield* Flow
+  const { controlLog, follower } = yield* Control
   const { topics } = yield* Topics
-  const mirrors = new Set(config.flows.flatMap((one) => [one.groupId, oppositeOf(one).groupId]))
-  const listOwn = () => ownGroups(config, flow, controlLog.cached()).union(mirrors)
-  const isSelected = groupFilter(flow.offsets.groups, flow.offsets.groupsExclude, listOwn)
-  // The source's groups will read the copies only if they move.
-  const onSource = movesApplications(flow) ? yield* watchCluster(source, isSelected) : null
-  const onTarget = yield* watchCluster(target, isSelected)
-  const watched = onSource === null ? [onTarget] : [onSource, onTarget]
-  return {
-    awaitFirstResult: Effect.forEach(watched, ({ tried }) => Deferred.await(tried)).pipe(
-      Effect.timeoutOption(FIRST_RESULT_TIMEOUT_MS),
-      Effect.asVoid
-    ),
-    /** Takes the name of a source topic. */
-    isRead: (topic: string): boolean =>
-      onSource?.topics.has(topic) === true || (onTarget.topics.size > 0 && onTarget.topics.has(topics.targetOf(topic)))
-  }
+  const readers = new ShareReaders({
+    config,
+    flow,
+    clusters: yield* Clusters,
+    records: () => controlLog.cached(),
+    commands: () => follower.commands,
+    topics: () => topics.list
+  })
+  const watch = Effect.fnUntraced(function*(role: ClusterRole) {
+    const tried = yield* Deferred.make<void>()
+    yield* readers.refresh(role).pipe(
+      Effect.andThen(Deferred.succeed(tried, undefined)),
+      Effect.andThen(() => Effect.sleep(readers.unread.has(role) ? CHECK_MS : REFRESH_MS)),
+      Effect.forever,
+      Effect.forkScoped
+    )
+    return tried
+  })
+  const report = Effect.sync(() => {
+    const backlogs = state.partitions.values().flatMap(({ lag, partition, position, topic }) =>
+      lag === null || position === null ? [] : [{ topic, partition, position, end: position + lag }]
+    )
+    const unread = [...readers.unread].map((role) => reportUnread(flow[role]))
+    state.problems.report(OWNER, [...unread, ...readers.findSlowingGroups(backlogs)])
+  })
+  const firstTries = yield* Effect.forEach(readers.roles, watch)
+  yield* Effect.addFinalizer(() => Effect.sync(() => state.problems.withdraw(OWNER)))
+  yield* Effect.forkScoped(Effect.repeat(report, Schedule.spaced(CHECK_MS)))
+  const awaitFirstResult = Effect.forEach(firstTries, Deferred.await).pipe(
+    Effect.timeoutOption(FIRST_RESULT_TIMEOUT_MS),
+    Effect.asVoid
+  )
+  return { readers, awaitFirstResult }
 })

@@ -37,6 +37,12 @@ export const CHECK_FINDINGS = {
     severity: "risk",
     about: "onceover cannot set a config of its share group. Grant the ACL, or set the config yourself."
   },
+  "share-group-slows": {
+    ...RUN,
+    severity: "note",
+    about:
+      "An application's share group has yet to read a backlog, so the flow mirrors those records in [small batches and transactions](clients.md#share-groups). That is slower, and ends with the backlog. If the group will never read the copies, add it to `groups.exclude`, which also ends the sync of its offsets."
+  },
   "advertised-address": {
     ...RUN,
     severity: "risk",

@@ -131,12 +131,16 @@ const estimateBytes = ({ record: { headers, key, value } }: DeadLetter): number 
     CONTEXT_BYTES + (key?.length ?? 0) + (value?.length ?? 0)
   )
 
-export const groupIntoBatches = (letters: ReadonlyArray<DeadLetter>): ReadonlyArray<DeadLetters> => {
+export const groupIntoBatches = (
+  letters: ReadonlyArray<DeadLetter>,
+  maxRecords = Infinity
+): ReadonlyArray<DeadLetters> => {
   const batches: Array<[DeadLetter, ...Array<DeadLetter>]> = []
   let room = 0
   for (const letter of letters) {
     const bytes = estimateBytes(letter)
-    if (bytes <= room) batches.at(-1)?.push(letter)
+    const open = batches.at(-1)
+    if (open !== undefined && bytes <= room && open.length < maxRecords) open.push(letter)
     else {
       batches.push([letter])
       room = BATCH_BYTES

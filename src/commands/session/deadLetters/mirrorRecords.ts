@@ -1,5 +1,6 @@
 /** Fetches dead-lettered records from the source, transforms them outside any transaction, and passes them to the writer. */
 import { Effect } from "effect"
+import { splitIntoChunks } from "../../../kafka/admin/chunkRequests.ts"
 import { tryDecode } from "../../../kafka/admin/internalTopic.ts"
 import { logStartOffset } from "../../../kafka/admin/listOffsets.ts"
 import { fetchPartition } from "../../../kafka/group/fetch/fetchPartition.ts"
@@ -15,6 +16,9 @@ import type { DeadLetteredOffsets } from "../../../offsets/progress/deadLettered
 import { needsProvenance, withProvenance } from "../../../topics/provenance.ts"
 import { nameBeforeRouting } from "../../../mirror/transforms/routed.ts"
 import { readTopicMapping } from "../../../topics/readMapping.ts"
+import { readCommands } from "../../../flow/commands/flowCommands.ts"
+import { SHARE_MERGE_RECORDS } from "../../../mirror/shareLimits.ts"
+import { ShareReaders } from "../../../sync/shareReaders.ts"
 import type { CommandFailure } from "../errors.ts"
 import { type DeadLetterReplay, inspectTarget } from "./refusals.ts"
 import { type LateCopy, openWriter } from "./writer.ts"
@@ -94,9 +98,23 @@ const openSteps = Effect.fnUntraced(function*(replay: DeadLetterReplay) {
   return (records: ReadonlyArray<Rec>) => translate?.(steps, records) ?? Effect.succeed(steps)
 })
 
+/** The copies follow what any group has read, and a transform may choose any topic. So every share group counts. */
+const chooseBatchRecords = Effect.fnUntraced(function*(replay: DeadLetterReplay) {
+  const { mirrored, records } = replay
+  const readers = new ShareReaders({
+    ...replay,
+    records: () => records,
+    commands: () => readCommands(records),
+    topics: () => [mirrored]
+  })
+  yield* readers.refreshAll
+  return readers.mayHaveGroups ? SHARE_MERGE_RECORDS : TRANSACTION_RECORDS
+})
+
 export const openRecordMirror = Effect.fnUntraced(function*(replay: DeadLetterReplay) {
   const prepareSteps = yield* openSteps(replay)
   const write = yield* openWriter(replay)
+  const batchRecords = yield* chooseBatchRecords(replay)
   const targets = new Map<string, Effect.Success<ReturnType<typeof inspectTarget>>>()
 
   /** A transform may choose any topic. */
@@ -151,7 +169,8 @@ export const openRecordMirror = Effect.fnUntraced(function*(replay: DeadLetterRe
   return Effect.fnUntraced(function*(at: DeadLetteredOffsets, listener: OutcomeListener) {
     for (let offsets = at.offsets; offsets.length > 0;) {
       const { records, rest } = yield* fetchSome(replay, at, offsets)
-      yield* writeAccepted(at, yield* transform(at.partition, records, listener), listener)
+      const copies = yield* transform(at.partition, records, listener)
+      for (const batch of splitIntoChunks(copies, () => 1, batchRecords)) yield* writeAccepted(at, batch, listener)
       offsets = rest
     }
   })

@@ -31,6 +31,7 @@ import { describeMissingAcl } from "../../../acls/missingAcls.ts"
 import { stopsFlow } from "./checkAcls.ts"
 import { checkControl } from "./checkControl.ts"
 import { checkOffsetMode } from "./checkOffsetMode.ts"
+import { checkShareReaders } from "./checkShareReaders.ts"
 import { checkTopics } from "./checkTopics.ts"
 import { makePreviewStore, makeSourceGapFinder } from "../gaps.ts"
 import { checkMasks, sampleRecords } from "./sample.ts"
@@ -172,6 +173,7 @@ export const previewStart = Effect.fnUntraced(function*(
   const offsetMode = yield* checkOffsetMode(connected, topics, choice.effective)
   changes.push(...offsetMode.changes)
   add(offsetMode.findings)
+  add(yield* checkShareReaders(connected, topics))
   add(yield* checkMasks({ ...connected, topics }, masks, sample))
   const samples = sample === undefined ? null : yield* sampleRecords({ ...connected, topics }, sample)
   const unpredictable = listUnpredictable(flow)
