@@ -49,6 +49,17 @@ export interface Acceptance<Code> {
   readonly synonyms?: ReadonlyArray<Code>
 }
 
+/** What is known about several findings of one code. */
+export interface CauseFacts {
+  /** "12 topics", or "1 group" */
+  readonly subjects: string
+  /** "156 records", or "records" if a count is unknown. */
+  readonly records: string
+  /** The aliases of the direction that the report is about. For `reverse`, that is the direction that opens. */
+  readonly source: string
+  readonly target: string
+}
+
 interface FindingDetails extends FindingTraits {
   /** A risk that follows from what the file or a user has chosen, so it stops nothing even under `failover.strict`. */
   readonly isChosen?: true
@@ -58,7 +69,12 @@ interface FindingDetails extends FindingTraits {
   readonly countsForeignRecords?: true
   /** What the commands print in place of "ready" while a flow has this finding. */
   readonly readiness?: string
-  /** The situation, its consequence and the remedy, in whole sentences, for docs/reference/findings.md. */
+  /** Sentences that replace the messages of several findings, if those differ only in names and counts. The first is the headline. */
+  readonly summarize?: (facts: CauseFacts) => ReadonlyArray<string>
+  /**
+   * The situation, its consequence and the remedy, in whole sentences, for docs/reference/findings.md. Without `summarize`, the
+   * first sentence is the headline, so keep it short.
+   */
   readonly about: string
 }
 

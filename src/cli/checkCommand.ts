@@ -98,11 +98,11 @@ const renderFlow = (flow: Flow, detail: Detail): string => {
   const lines = [
     `group      ${flow.groupId} (${flow.mode})`,
     ...guaranteeLines(flow.guarantee, "none"),
-    ...renderFindings(flow.runFindings, detail, "own"),
+    ...renderFindings(flow.runFindings, detail, "own", flow),
     ...labelLines("ACL", flow.rights.map(describeMissingAcl)),
     ...labelLines("ACL", lacksAcls(flow) ? ["to get every grant at once, run this command with --print-acls"] : []),
     ...labelLines("change", flow.changes),
-    ...(flow.findingDetails === undefined ? [] : renderReadiness(flow.findingDetails, detail)),
+    ...(flow.findingDetails === undefined ? [] : renderReadiness(flow.findingDetails, detail, flow)),
     "",
     renderTopics(flow, detail),
     ...(flow.routingTransforms ?? []).map((name) =>
@@ -118,8 +118,9 @@ const summarize = ({ flows, ok }: CheckReport, detail: Detail): string => {
   if (!ok) return `Not every flow would run. Fix the problems ${detail === "brief" ? "below" : "above"}.`
   const verdict = flows.every(({ enabled }) => enabled) ? "Every flow would run." : "Every enabled flow would run."
   const isHeldUp = flows.some(({ findingDetails = [] }) => findingDetails.some(({ outcome }) => outcome === "stops"))
-  return isHeldUp
-    ? `${verdict} A failover would stop for the problems ${detail === "brief" ? "below" : "above"}.`
+  if (isHeldUp) return `${verdict} A failover would stop for the problems ${detail === "brief" ? "below" : "above"}.`
+  return detail === "brief"
+    ? `${verdict}\nRead any warnings below. If the service is not running yet, start it with onceover run.`
     : verdict
 }
 

@@ -161,6 +161,8 @@ export interface Reporter<Request, Code, Report> {
   readonly render: (report: Report, detail: Detail) => string
   /** Replaces the audience, for a report that must not be shortened as usual. */
   readonly chooseAudience?: (usual: Audience, report: Report) => Audience
+  /** A runbook has the operator read every row of this report, so it is never cut to two screens. */
+  readonly isReadWhole?: (report: Report) => boolean
   /** Decides the exit code. */
   readonly isOk: (report: Report) => boolean
 }
@@ -192,7 +194,13 @@ export const runReporter = Effect.fnUntraced(function*<Request extends FlowReque
     const report = yield* reporter.execute(code, config, request, io)
     const usual = findAudience(args, io)
     const audience = reporter.chooseAudience?.(usual, report) ?? usual
-    printResult(io, json, report, (escaped) => fitReport((detail) => reporter.render(escaped, detail), audience))
+    const mayCut = reporter.isReadWhole?.(report) !== true
+    printResult(
+      io,
+      json,
+      report,
+      (escaped) => fitReport((detail) => reporter.render(escaped, detail), audience, mayCut)
+    )
     return reporter.isOk(report)
   })
   const level = reporter.usesLogLevel === true && config.log.level !== "info" ? config.log.level : "warn"

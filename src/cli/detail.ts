@@ -10,6 +10,7 @@ import { table } from "./table.ts"
 export type Detail = "brief" | "short" | "full"
 
 const BRIEF_ITEMS = 5
+const COLUMNS = 120
 
 export const describeRest = (count: number, what = "more"): string =>
   `and ${count.toLocaleString("en-US")} ${what} (--all lists them)`
@@ -24,9 +25,9 @@ export const shortenLines = (lines: ReadonlyArray<string>, detail: Detail, limit
   return shown.length === lines.length ? lines : [...shown, describeRest(lines.length - shown.length)]
 }
 
-/** "a, b, c and 5 more" */
+/** "a, b, c and 5 more". Without a limit, a list that fits in one row is complete. */
 export const listNames = (names: ReadonlyArray<string>, detail: Detail, limit?: number): string => {
-  const shown = takeShown(names, detail, limit)
+  const shown = limit === undefined && names.join(", ").length <= COLUMNS ? names : takeShown(names, detail, limit)
   return shown.join(", ") + (shown.length === names.length ? "" : ` ${describeRest(names.length - shown.length)}`)
 }
 
@@ -68,7 +69,6 @@ export const layOutReport = (verdict: string, sections: ReadonlyArray<string>, d
 
 /** Two screens of 50 rows. */
 const MAX_ROWS = 100
-const COLUMNS = 120
 const MAX_LINE_LENGTH = 6 * COLUMNS
 /** An entry is left out rather than cut below this, so that a finding keeps its remedy. */
 const MIN_ENTRY_ROWS = 10
@@ -128,15 +128,15 @@ const fitLines = (lines: Lines, rows: number): Lines => {
 /** "all": the operator has added `--all`. "pipe": the report is complete if it fits. "terminal": it is always brief. */
 export type Audience = "all" | "pipe" | "terminal"
 
-/** Renders a report that fits, however many flows, topics or groups there are. */
-export const fitReport = (render: (detail: Detail) => string, audience: Audience): string => {
+/** Renders a report that fits, however many flows, topics or groups there are. Unless `mayCut`, it may exceed two screens. */
+export const fitReport = (render: (detail: Detail) => string, audience: Audience, mayCut = true): string => {
   const fits = (text: string): boolean => countRows(text.split("\n")) <= MAX_ROWS
   if (audience !== "terminal") {
     const full = render("full")
     if (audience === "all" || fits(full)) return full
   }
   const text = render(audience === "terminal" ? "brief" : "short")
-  if (fits(text)) return text
+  if (!mayCut || fits(text)) return text
   const lines = fitLines(text.trimEnd().split("\n").map(cutLine), MAX_ROWS - 2)
   return `${lines.join("\n")}\n`
 }

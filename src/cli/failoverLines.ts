@@ -1,5 +1,6 @@
 /** Renders a flow's readiness to fail over, for `check`, and how far its clients have moved. */
 import { findDefinition } from "../catalog/catalog.ts"
+import type { ClusterAliases } from "../flow/findings/grouping.ts"
 import type { FailoverStatus } from "../metrics/failoverStatus.ts"
 import { pluralize } from "../util/plural.ts"
 import type { Detail } from "./detail.ts"
@@ -27,8 +28,9 @@ const describeReadiness = (findings: ReadonlyArray<ShownFinding>): string => {
 
 export const renderReadiness = (
   findings: ReadonlyArray<ShownFinding>,
-  detail: Detail
+  detail: Detail,
+  aliases: ClusterAliases
 ): ReadonlyArray<string> => [
   `failover   ${describeReadiness(findings)}`,
-  ...renderFindings(findings, detail, "forecast").map(indent)
+  ...renderFindings(findings, detail, "forecast", aliases).map(indent)
 ]

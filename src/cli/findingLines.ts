@@ -1,9 +1,26 @@
 /** Renders findings for a terminal, the same way in every command. */
-import { adviseOnAllow, describeJudged, type FindingUse, type JudgedFinding } from "../flow/findings/verdict.ts"
-import { describeRest, type Detail, takeShown } from "./detail.ts"
-import { toAdviceStatus } from "../flow/findings/remedy.ts"
+import {
+  adviseOnAllow,
+  describeAcceptance,
+  describeJudged,
+  type FindingUse,
+  type JudgedFinding
+} from "../flow/findings/verdict.ts"
+import { describeRest, type Detail, listNames, takeShown } from "./detail.ts"
+import {
+  type ClusterAliases,
+  explainGroup,
+  type FindingGroup,
+  groupFindings,
+  listSubjects,
+  makeHeadline,
+  mergeRemedies,
+  NAMED_SUBJECTS
+} from "../flow/findings/grouping.ts"
+import { listFirst } from "../util/text.ts"
+import { layOutRemedies, toAdviceStatus } from "../flow/findings/remedy.ts"
 import type { Advice } from "../flow/findings/finding.ts"
-import type { AdviceStatus } from "../metrics/failoverStatus.ts"
+import type { AdviceStatus, RemedyLine } from "../metrics/failoverStatus.ts"
 import { indent } from "./table.ts"
 
 /** The code is any string, because `status` may read a newer service's findings. */
@@ -17,11 +34,10 @@ const SHOWN_PER_CODE = 2
 const toLabel = ({ outcome, severity }: ShownFinding): (typeof LABELS)[number] =>
   outcome === "stops" ? "problem" : severity === "note" ? "note" : "warning"
 
+export const renderRemedyLine = ({ kind, text }: RemedyLine): string => kind === "command" ? indent(text) : text
+
 export const renderAdviceStatus = ({ code, message, remedyLines }: AdviceStatus): string =>
-  [
-    code === undefined ? message : `[${code}] ${message}`,
-    ...remedyLines.map(({ kind, text }) => indent(kind === "command" ? indent(text) : text))
-  ].join("\n")
+  [code === undefined ? message : `[${code}] ${message}`, ...remedyLines.map(renderRemedyLine).map(indent)].join("\n")
 
 /** A message, with its remedies on the lines below it. */
 export const renderAdvice = (advice: Advice): string => renderAdviceStatus(toAdviceStatus(advice))
@@ -33,30 +49,78 @@ const renderFinding = (finding: ShownFinding, use: FindingUse): string => {
   return [`${toLabel(finding)}: ${renderAdvice(finding)}`, ...adviseOnAllow(finding, use).map(indent)].join("\n")
 }
 
-const renderCode = (
-  code: string,
-  findings: ReadonlyArray<ShownFinding>,
+const describeHidden = (count: number, code: string): ReadonlyArray<string> =>
+  count === 0 ? [] : [indent(describeRest(count, `more findings of the kind ${code}`))]
+
+/** One explanation with the subjects, if the code has one. Otherwise the messages may differ in their reasons, so they are listed. */
+const describeGroup = (
+  group: FindingGroup<ShownFinding>,
   detail: Detail,
-  use: FindingUse
+  aliases: ClusterAliases | null
 ): ReadonlyArray<string> => {
-  const shown = takeShown(findings, detail, SHOWN_PER_CODE)
-  const hidden = findings.length - shown.length
-  return [
-    ...shown.map((finding) => renderFinding(finding, use)),
-    ...(hidden === 0 ? [] : [`  ${describeRest(hidden, `more findings of the kind ${code}`)}`])
-  ]
+  const [first] = group
+  const start = `${toLabel(first)}: [${first.code}]`
+  const explanation = aliases && explainGroup(group, aliases)
+  if (explanation === null) {
+    const shown = takeShown(group, detail, SHOWN_PER_CODE)
+    return [
+      ...shown.map(({ message }) => `${start} ${message}`),
+      ...describeHidden(group.length - shown.length, first.code)
+    ]
+  }
+  const subjects = detail === "full"
+    ? group.map(({ message }) => `- ${message}`)
+    : [`${first.subject.kind}s: ${listNames(listSubjects(group), detail, NAMED_SUBJECTS)}`]
+  return [`${start} ${explanation.join(". ")}`, ...subjects.map(indent)]
 }
 
-/** One entry for each finding, the most severe first. A brief report shows every code, but only a few findings of each. */
+const renderGroup = (
+  group: FindingGroup<ShownFinding>,
+  detail: Detail,
+  use: FindingUse,
+  aliases: ClusterAliases | null
+): ReadonlyArray<string> => {
+  const [first] = group
+  if (group.length === 1) return [renderFinding(first, use)]
+  const advice = first.outcome === "allowed"
+    ? [`(${describeAcceptance(first)})`]
+    : [...layOutRemedies(mergeRemedies(group)).map(renderRemedyLine), ...adviseOnAllow(first, use)]
+  return [...describeGroup(group, detail, aliases), ...advice.map(indent)]
+}
+
+/**
+ * One entry for each cause, the most severe first. A brief report shows every code, but only a few causes of each. `aliases` is
+ * null if the findings are about both directions.
+ */
 export const renderFindings = (
   findings: ReadonlyArray<ShownFinding>,
   detail: Detail,
-  use: FindingUse
+  use: FindingUse,
+  aliases: ClusterAliases | null
 ): ReadonlyArray<string> =>
   LABELS.flatMap((label) => {
-    const byCode = Map.groupBy(findings.filter((finding) => toLabel(finding) === label), ({ code }) => code)
-    return [...byCode].flatMap(([code, ofCode]) => renderCode(code, ofCode, detail, use))
+    const ofLabel = findings.filter((finding) => toLabel(finding) === label)
+    return [...Map.groupBy(ofLabel, ({ code, outcome }) => `${code} ${outcome}`).values()].flatMap((ofCode) => {
+      const groups = groupFindings(ofCode)
+      const shown = takeShown(groups, detail, SHOWN_PER_CODE)
+      return [
+        ...shown.flatMap((group) => renderGroup(group, detail, use, aliases)),
+        ...describeHidden(ofCode.length - shown.flat().length, ofCode[0]?.code ?? "")
+      ]
+    })
   })
+
+type JudgedFlow = ClusterAliases & { readonly findingDetails: ReadonlyArray<ShownFinding> }
+
+/** The line below a brief report's verdict that says in words what stops the command. There is none if nothing does. */
+export const nameProblems = (flows: ReadonlyArray<JudgedFlow>): ReadonlyArray<string> => {
+  const headlines = flows.flatMap((flow) => {
+    const stopping = flow.findingDetails.filter(({ outcome }) => outcome === "stops")
+    return [...Map.groupBy(stopping, ({ code, subject }) => `${code} ${subject.kind}`).values()]
+      .flatMap(([first, ...rest]) => first === undefined ? [] : [makeHeadline([first, ...rest], flow)])
+  })
+  return headlines.length === 0 ? [] : [`Why: ${listFirst([...new Set(headlines)], 2, "; ")}.`]
+}
 
 /** The path is the same in a clone and in the installed package. The status page names it too (src/metrics/page/index.html). */
 export const REFERENCE_HINT = "Each code in brackets is explained in docs/reference/findings.md, in onceover's package."

@@ -102,7 +102,7 @@ const formatSteps = (flow: PlannedFlow, detail: Detail): string => {
 
 const formatFlow = (flow: PlannedFlow, now: string, detail: Detail): string => {
   const sections = [
-    renderFindings(flow.findingDetails, detail, "forecast").join("\n"),
+    renderFindings(flow.findingDetails, detail, "forecast", flow).join("\n"),
     flow.groups.length === 0 ? "" : formatGroups(flow, detail),
     flow.topics.length === 0 ? "" : formatTopics(flow, now, detail),
     formatSteps(flow, detail)

@@ -3,16 +3,17 @@ import type { PromotedFlow, PromoteReport, PromoteRequest } from "../commands/pr
 import type { RecoveryPoint } from "../commands/session/read/recoveryPoints.ts"
 import type { VerifiedFlow } from "../commands/verify/report.ts"
 import { parsePattern } from "../config/pattern.ts"
-import { ACCEPTABLE_CODES } from "../catalog/catalog.ts"
+import { ACCEPTABLE_CODES, CATALOG, isAboutService } from "../catalog/catalog.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
 import { pluralize } from "../util/plural.ts"
+import { sum } from "../util/sum.ts"
 import { listFirst } from "../util/text.ts"
 import { ALL_OPTION, ALLOW_OPTION, FLOW_OPTION, JSON_OPTION, type Options, reject, TOPICS_OPTION } from "./arguments.ts"
 import { defineReportCommand, printError } from "./command.ts"
-import { type Detail, layOutReport, listNames, renderTable } from "./detail.ts"
+import { type Detail, layOutReport, listNames, takeShown } from "./detail.ts"
 import { countOpenFindings } from "./failoverLines.ts"
-import { pointToReference, renderFindings } from "./findingLines.ts"
-import { indent } from "./table.ts"
+import { nameProblems, pointToReference, renderFindings, type ShownFinding } from "./findingLines.ts"
+import { indent, table } from "./table.ts"
 import { renderVerify } from "./verifyCommand.ts"
 
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000 }
@@ -61,26 +62,59 @@ const formatGroups = (
 ): string => {
   const left = new Set(leftBehind.map(({ id }) => id))
   const listed = groups.flatMap(({ id }) => left.has(id) ? [] : [id])
-  const names = listed.length === 0 ? "" : `: ${listNames(listed, detail)}`
+  // After a forced failover, a group that is not listed has no offsets.
+  const names = listed.length === 0 ? "" : `: ${listNames(listed, force ? "full" : detail)}`
   const count = pluralize(listed.length, "group")
   if (force) return `${count} with synced offsets on "${target}"${names}`
   return `${count} ${groupsMoved ? "moved" : "to move"} to "${target}"${names}`
 }
 
+const toPartitionRow = (
+  { lag, lagAt, lastOffset, lastTimestamp, partition, topic }: RecoveryPoint
+): ReadonlyArray<string> => [
+  partitionName(topic, partition),
+  String(lastOffset ?? (lastTimestamp === null ? "none" : "unknown")),
+  lastTimestamp ?? "",
+  String(lag ?? "unknown"),
+  lagAt ?? ""
+]
+
+const findEarliest = (times: ReadonlyArray<string | null>): string | undefined =>
+  times.filter((time) => time !== null).sort((a, b) => Date.parse(a) - Date.parse(b))[0]
+
+/** The earliest of the partitions' times, because any record after its own partition's time may be missing. */
+const describeLastMirrored = (partitions: ReadonlyArray<RecoveryPoint>): string => {
+  const untimed = partitions.filter(({ lastTimestamp }) => lastTimestamp === null)
+  if (untimed.some(({ lastOffset }) => lastOffset !== null)) return "unknown"
+  const earliest = findEarliest(partitions.map(({ lastTimestamp }) => lastTimestamp))
+  if (earliest === undefined) return "no records"
+  return untimed.length === 0 ? earliest : `${earliest}; no records in ${pluralize(untimed.length, "partition")}`
+}
+
+const toTopicRow = (topic: string, partitions: ReadonlyArray<RecoveryPoint>): ReadonlyArray<string> => {
+  const lags = partitions.flatMap(({ lag }) => lag ?? [])
+  const isKnown = lags.length === partitions.length
+  return [
+    topic,
+    describeLastMirrored(partitions),
+    isKnown ? String(sum(lags)) : "unknown",
+    isKnown ? findEarliest(partitions.map(({ lagAt }) => lagAt)) ?? "" : ""
+  ]
+}
+
+/** The producers' owners need every topic, whatever its lag, so a long table has a row for each topic in place of each partition. */
 const formatPartitions = (partitions: ReadonlyArray<RecoveryPoint>, detail: Detail): string =>
-  renderTable(partitions, detail, {
-    head: ["partition", "last mirrored offset", "its timestamp", "last known lag", "as of"],
-    toRow: ({ lag, lagAt, lastOffset, lastTimestamp, partition, topic }) => [
-      partitionName(topic, partition),
-      String(lastOffset ?? (lastTimestamp === null ? "none" : "unknown")),
-      lastTimestamp ?? "",
-      String(lag ?? "unknown"),
-      lagAt ?? ""
-    ],
-    right: [1, 3],
-    urgency: ({ lag }) => lag ?? 1,
-    describeHealthy: (count) => `${pluralize(count, "partition")} had no lag`
-  })
+  takeShown(partitions, detail).length === partitions.length
+    ? table(
+      ["partition", "last mirrored offset", "its timestamp", "last known lag", "as of"],
+      partitions.map(toPartitionRow),
+      new Set([1, 3])
+    )
+    : table(
+      ["topic", "mirrored up to", "last known lag", "as of"],
+      [...Map.groupBy(partitions, ({ topic }) => topic)].map(([topic, ofTopic]) => toTopicRow(topic, ofTopic)),
+      new Set([2])
+    )
 
 /** Whether all that the command names in this flow has moved. */
 const isDone = ({ groupMove, promoted, topics }: PromotedFlow): boolean =>
@@ -115,7 +149,36 @@ const formatLastReport = ({ lastReport }: PromotedFlow): string => {
   if (lastReport === null) return "the service has stored no findings, so nothing is known of the standby's readiness"
   const { ageSeconds, at, groupsSyncedAt } = lastReport
   const age = ageSeconds === null ? "" : ` (${ageSeconds} s ago)`
-  return `the service last reported at ${at}${age}; groups were last synced at ${groupsSyncedAt ?? "an unknown time"}`
+  const synced = groupsSyncedAt === null
+    ? "groups were last synced at an unknown time"
+    : `every group was synced at ${groupsSyncedAt} or later`
+  return `the service last reported at ${at}${age}; ${synced}`
+}
+
+/**
+ * A forced promotion repeats each thing that the service could not do without the source. `source-not-read` covers them, and the
+ * report has their times. A stall with another cause, such as a denied request, stays.
+ */
+const listOutageSymptoms = ({ findingDetails }: PromotedFlow): ReadonlyArray<ShownFinding> => {
+  const broker = findingDetails.find(({ code }) => code === "lag-unknown")?.cause?.broker
+  if (broker === undefined || !findingDetails.some(({ code }) => code === "source-not-read")) return []
+  return findingDetails.filter(({ cause, code, subject }) =>
+    isAboutService(code) && subject.kind === "flow" && cause?.broker === broker
+  )
+}
+
+/** Once the clients have left a cluster, its own topics can no longer be added to the flow, so the note about them does not apply. */
+const listApplicable = ({ findingDetails, promoted }: PromotedFlow): ReadonlyArray<ShownFinding> =>
+  findingDetails.filter(({ code }) => !promoted || code !== "own-topic")
+
+const formatFindings = (flow: PromotedFlow, detail: Detail): ReadonlyArray<string> => {
+  const symptoms = detail === "full" ? [] : listOutageSymptoms(flow)
+  return [
+    ...renderFindings(listApplicable(flow).filter((one) => !symptoms.includes(one)), detail, "own", flow),
+    ...symptoms.length === 0 ? [] : [
+      `${pluralize(symptoms.length, "more warning")} only because "${flow.source}" is unreachable (--all lists them)`
+    ]
+  ]
 }
 
 const formatFlow = (flow: PromotedFlow, report: PromoteReport, detail: Detail): string => {
@@ -144,7 +207,7 @@ const formatFlow = (flow: PromotedFlow, report: PromoteReport, detail: Detail): 
     ),
     ...(partitions.length === 0 ? [] : ["", formatPartitions(partitions, detail), ""])
   ]
-  const findings = renderFindings(flow.findingDetails, detail, "own")
+  const findings = formatFindings(flow, detail)
   const lines = detail === "full" ? [...facts, ...findings] : [...findings, ...facts]
   return `${flow.name}  ${flow.source} -> ${flow.target}  ${formatVerdict(flow, report)}\n${
     indent(lines.join("\n").trimEnd())
@@ -152,7 +215,7 @@ const formatFlow = (flow: PromotedFlow, report: PromoteReport, detail: Detail): 
 }
 
 /** What is true now, and what to do next. */
-const formatSummary = ({ dryRun, flows, force, ok }: PromoteReport): string => {
+const formatSummary = ({ dryRun, flows, force, ok }: PromoteReport, detail: Detail): string => {
   const warnings = countOpenFindings(flows.flatMap(({ findingDetails }) => findingDetails))
   if (dryRun && ok && (force || warnings > 0)) {
     const who = force ? "--force" : "The command"
@@ -161,10 +224,10 @@ const formatSummary = ({ dryRun, flows, force, ok }: PromoteReport): string => {
   if (dryRun) return `Dry run: nothing was changed. ${ok ? "No" : "A"} problem was found.`
   const promoted = flows.filter(isDone)
   const targets = [...new Set(promoted.map((flow) => `"${destinationOf(flow)}"`))].join(", ")
-  const next = "Fix the problems above, and run promote again."
+  const next = `Fix the problems ${detail === "brief" ? "below" : "above"}, and run promote again.`
   if (promoted.length === 0) {
     const moved = flows.some(({ groupsMoved }) => groupsMoved)
-      ? "Only the groups above were moved"
+      ? "Only the listed groups were moved"
       : "No group was moved"
     return `NOT promoted. ${moved}, and every topic keeps its state. Do not start the clients on the target. ${next}`
   }
@@ -176,11 +239,27 @@ const formatSummary = ({ dryRun, flows, force, ok }: PromoteReport): string => {
   if (!ok) return `Not finished, but these flows are promoted: ${promoted.map(({ name }) => name).join(", ")}. ${next}`
   return [
     force
-      ? "Promoted by force. Records after the last mirrored offsets may be missing, and groups may read records again."
+      ? "Promoted by force. Records after the last mirrored ones may be missing, and groups may read records again."
       : "Promoted.",
     `onceover no longer changes these topics or their groups' offsets on ${targets}.`,
-    `Start the clients on ${targets}.`
+    `Start the clients on ${targets}, the consumers first.`
   ].join(" ")
+}
+
+/** What a terminal shows below the verdict, so that the first lines say why, and what to do. */
+const explainVerdict = ({ dryRun, flows, force, ok }: PromoteReport): ReadonlyArray<string> => {
+  if (!dryRun) {
+    return force && ok ? ["Give the table below to the producers' owners."] : nameProblems(flows)
+  }
+  if (ok) {
+    const check = force ? "Check below that every group that you need is listed. " : ""
+    return [`${check}To promote, stop the clients, and run the command without --dry-run.`]
+  }
+  const stopping = flows.flatMap(({ findingDetails }) => findingDetails).filter(({ outcome }) => outcome === "stops")
+  const advice = stopping.every(({ code }) => CATALOG[code].kind === "active-client")
+    ? "That is expected while the clients run. When you move them, use --wait, which waits until they have stopped."
+    : "Follow the remedies below, and run the command again."
+  return [...nameProblems(flows), advice]
 }
 
 /** Empty unless clients are to move. */
@@ -191,8 +270,9 @@ const formatChecklist = ({ dryRun, flows }: PromoteReport): string => {
 
 export const renderPromote = (report: PromoteReport, detail: Detail = "full"): string => {
   const flows = report.flows.map((flow) => formatFlow(flow, report, detail))
-  const hint = pointToReference(report.flows.flatMap(({ findingDetails }) => findingDetails))
-  return layOutReport(formatSummary(report), [...flows, ...hint], detail) + formatChecklist(report)
+  const hint = pointToReference(report.flows.flatMap(listApplicable))
+  const verdict = [formatSummary(report, detail), ...detail === "brief" ? explainVerdict(report) : []]
+  return layOutReport(verdict.join("\n"), [...flows, ...hint], detail) + formatChecklist(report)
 }
 
 export const promoteCommand = defineReportCommand({
@@ -230,5 +310,6 @@ export const promoteCommand = defineReportCommand({
   execute: ({ promoteService }, config, request, io) =>
     promoteService(config, request, (step, remedies) => printError(io, step, remedies)),
   render: renderPromote,
+  isReadWhole: ({ force }) => force,
   isOk: ({ ok }) => ok
 })

@@ -21,7 +21,7 @@ const describeRetire = (
   `flow ${flow}: ${resources.length === 0 ? "nothing to delete" : deleted ? "deleted" : "would delete"}`,
   ...resources.map(({ cluster, kind, name }) => `  ${kind} ${name} on "${cluster}"`),
   ...problems.map((problem) => `  ${problem}`),
-  ...renderFindings(findingDetails, detail, "own").map(indent),
+  ...renderFindings(findingDetails, detail, "own", null).map(indent),
   ...pointToReference(findingDetails),
   "Mirrored topics are kept. If the flow is started again, it starts as a new flow and may duplicate their records.",
   ...(deleted ? [] : [adviseOnRetire(findingDetails)])

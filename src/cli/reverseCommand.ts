@@ -7,11 +7,32 @@ import {
 } from "../commands/reverse/report.ts"
 import { ACCEPTABLE_CODES } from "../catalog/catalog.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
+import { sum } from "../util/sum.ts"
 import { ALL_OPTION, ALLOW_OPTION, FLOW_OPTION, JSON_OPTION, TOPICS_OPTION } from "./arguments.ts"
 import { defineReportCommand, printError } from "./command.ts"
-import { type Detail, layOutReport, listNames, shortenLines } from "./detail.ts"
-import { pointToReference, renderAdvice, renderFindings } from "./findingLines.ts"
+import { type Detail, layOutReport, listNames, takeShown } from "./detail.ts"
+import { nameProblems, pointToReference, renderAdvice, renderFindings, type ShownFinding } from "./findingLines.ts"
 import { indent, table } from "./table.ts"
+
+/** The operator chooses for each topic, so a long table has a row for each topic in place of each partition, and loses none. */
+const tabulateStranded = (stranded: ReversedFlow["stranded"], detail: Detail): string =>
+  takeShown(stranded, detail).length === stranded.length
+    ? table(
+      ["partition", "from offset", "records"],
+      stranded.map((
+        { offset, partition, records, topic }
+      ) => [partitionName(topic, partition), String(offset), String(records)]),
+      new Set([1, 2])
+    )
+    : table(
+      ["topic", "partitions", "records"],
+      [...Map.groupBy(stranded, ({ topic }) => topic)].map(([topic, partitions]) => [
+        topic,
+        String(partitions.length),
+        String(sum(partitions.map(({ records }) => records)))
+      ]),
+      new Set([1, 2])
+    )
 
 const formatStranded = (
   { reversed, source, stranded, target }: ReversedFlow,
@@ -24,17 +45,12 @@ const formatStranded = (
       : report.stranded === "mirror"
       ? `stranded, and copied to "${source}" after its newer records:`
       : `stranded, and left on "${target}" only:`,
-    ...shortenLines(
-      table(
-        ["partition", "from offset", "records"],
-        stranded.map((
-          { offset, partition, records, topic }
-        ) => [partitionName(topic, partition), String(offset), String(records)]),
-        new Set([1, 2])
-      ).split("\n"),
-      detail
-    ).map((line) => indent(line))
+    indent(tabulateStranded(stranded, detail))
   ]
+
+/** The verdict of a reversal that has succeeded has this finding, with its remedy. */
+const isInVerdict = ({ dryRun, ok }: ReverseReport, { code }: ShownFinding): boolean =>
+  ok && !dryRun && code === "flow-partly-reversed"
 
 const formatFlow = (flow: ReversedFlow, report: ReverseReport, detail: Detail): string => {
   const { adoptedTopics, findingDetails, name, problems, processes, repeated, reversed, source, target, topics } = flow
@@ -51,31 +67,48 @@ const formatFlow = (flow: ReversedFlow, report: ReverseReport, detail: Detail): 
     ...reversed && !repeated && processes.length === 0
       ? ["no process is running; mirroring begins when one starts"]
       : [],
-    ...renderFindings(findingDetails, detail, "own")
+    ...renderFindings(findingDetails.filter((one) => !isInVerdict(report, one)), detail, "own", flow)
   ]
   return `${name}  ${source} -> ${target}  ${verdict}\n${indent(lines.join("\n"))}`
 }
 
-const formatSummary = ({ dryRun, flows, next, ok }: ReverseReport): string => {
+const formatSummary = (report: ReverseReport): string => {
+  const { dryRun, flows, next, ok } = report
   if (dryRun) return `Dry run: nothing was changed. ${ok ? "No" : "A"} problem was found.`
   if (!ok) return "NOT reversed. The clients stay where they are. Fix the problems, and run reverse again."
   const done = flows.every(({ repeated, reversed }) => repeated || !reversed) ? "Nothing was changed." : "Reversed."
-  const rest = flows.flatMap(({ findingDetails }) => findingDetails).filter(({ code }) =>
-    code === "flow-partly-reversed"
-  )
+  const rest = flows.flatMap(({ findingDetails }) => findingDetails).filter((one) => isInVerdict(report, one))
   if (rest.length > 0) {
     const advice = rest.map(({ message, remedies }) => renderAdvice({ message, remedies }))
     return `${done} The clients stay where they are. However, ${advice.join("\n")}`
   }
   if (next.length === 0) return done
   const commands = next.map((command) => indent(`${command} --wait`)).join("\n")
-  return `${done} The clients stay where they are. To move them back, run the following, and stop them when it waits for them:\n${commands}`
+  const standbys = [...new Set(flows.filter(({ topics }) => topics.length > 0).map(({ target }) => `"${target}"`))]
+    .join(", ")
+  return `${done} The clients stay where they are, and ${standbys} is their standby.\n` +
+    `If you want to move the clients there, run the following, and stop them when it waits for them:\n${commands}`
+}
+
+/** What a terminal shows below the verdict, so that the first lines say why, and what to do. */
+const explainVerdict = ({ dryRun, flows, ok }: ReverseReport): ReadonlyArray<string> => {
+  if (ok) return dryRun ? ["To reverse, run the command without --dry-run."] : []
+  const needsChoice = flows.some(({ findingDetails }) =>
+    findingDetails.some(({ code }) => code === "stranded-records" || code === "stranded-in-compacted")
+  )
+  const advice = needsChoice
+    ? "Decide what becomes of these stranded records: read the notes below, and then resolve the problems in their order."
+    : "Follow the remedies below."
+  return [...nameProblems(flows), advice]
 }
 
 export const renderReverse = (report: ReverseReport, detail: Detail = "full"): string => {
   const flows = report.flows.map((flow) => formatFlow(flow, report, detail))
-  const hint = pointToReference(report.flows.flatMap(({ findingDetails }) => findingDetails))
-  return layOutReport(formatSummary(report), [...flows, ...hint], detail)
+  const hint = pointToReference(
+    report.flows.flatMap(({ findingDetails }) => findingDetails).filter((one) => !isInVerdict(report, one))
+  )
+  const verdict = [formatSummary(report), ...detail === "brief" ? explainVerdict(report) : []]
+  return layOutReport(verdict.join("\n"), [...flows, ...hint], detail)
 }
 
 export const reverseCommand = defineReportCommand({
@@ -101,5 +134,6 @@ export const reverseCommand = defineReportCommand({
   mayRunFlow: true,
   execute: ({ reverseService }, config, request, io) => reverseService(config, request, (step) => printError(io, step)),
   render: renderReverse,
+  isReadWhole: ({ flows }) => flows.some(({ stranded }) => stranded.length > 0),
   isOk: ({ ok }) => ok
 })

@@ -6,7 +6,9 @@ import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { hasStrayUserInfo, HIDDEN, holdsSecret } from "../kafka/wire/settings.ts"
 import { type FlowStatus, StatusDocument } from "../metrics/status.ts"
 import type { AnswerStatus, CauseStatus, SummaryStatus } from "../metrics/summaryStatus.ts"
+import { MAX_USUAL_LAG_SECONDS } from "../service/summary/conditions.ts"
 import { inferSummary } from "../service/summary/earlierRelease.ts"
+import { hasNoTopics } from "../service/summary/facts.ts"
 import { escapeControls, escapeDocument, escapeStrings } from "../util/escapeControls.ts"
 import { plainError } from "../util/plainError.ts"
 import { pluralize } from "../util/plural.ts"
@@ -34,7 +36,7 @@ import {
   takeShown
 } from "./detail.ts"
 import { describeMoved } from "./failoverLines.ts"
-import { pointToReference, renderAdviceStatus, renderFindings } from "./findingLines.ts"
+import { pointToReference, renderAdviceStatus, renderFindings, renderRemedyLine } from "./findingLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { applyNoProxyToFetch } from "../util/httpProxy.ts"
 import { indent } from "./table.ts"
@@ -148,15 +150,16 @@ const renderCause = (cause: CauseStatus, detail: Detail, wallMs: number): string
 
 const renderAnswer = (name: string, { details, verdict }: AnswerStatus): string => label(name, [verdict, ...details])
 
+const renderNextSteps = ({ nextSteps }: SummaryStatus): string => label("next", nextSteps.map(renderRemedyLine))
+
 const renderSummary = (summary: SummaryStatus, detail: Detail, wallMs: number): ReadonlyArray<string> => {
-  const { causes, failover, loss, nextSteps } = summary
+  const { causes, failover, loss } = summary
   const shown = takeShown(causes, detail)
   return [
     ...shown.map((cause) => renderCause(cause, detail, wallMs)),
     ...shown.length === causes.length ? [] : [label("", [describeRest(causes.length - shown.length)])],
     renderAnswer("at risk", loss),
-    renderAnswer("failover", failover),
-    label("next", nextSteps.map(({ kind, text }) => kind === "command" ? `  ${text}` : text))
+    renderAnswer("failover", failover)
   ]
 }
 
@@ -183,6 +186,12 @@ const rate = (n: number): string => n > 0 && n < 10 ? String(Number(n.toPrecisio
 const seconds = (n: number | null): string =>
   n === null ? "?" : n < 1 ? `${Math.max(1, Math.round(n * 1000))} ms` : `${n < 60 ? n.toFixed(1) : number(n)} s`
 
+type Partition = FlowStatus["partitions"][number]
+
+/** A latency is that of the last mirrored batch. Once a backlog is mirrored, or records stop, it says nothing about the present. */
+const hasCurrentLatency = ({ lag, latencySeconds, rate }: Partition): boolean =>
+  rate > 0 && (lag !== 0 || (latencySeconds ?? 0) <= MAX_USUAL_LAG_SECONDS)
+
 /** The topics that are not in the state "mirroring". Older services list them only as paused. */
 const listStopped = ({ pausedTopics = [], topics = [] }: FlowStatus): ReadonlyMap<string, string> =>
   new Map([
@@ -192,9 +201,11 @@ const listStopped = ({ pausedTopics = [], topics = [] }: FlowStatus): ReadonlyMa
 
 const formatPartitionState = (
   stopped: ReadonlyMap<string, string>,
-  { lastKnownLag, reason, reasonDetail, state, topic }: FlowStatus["partitions"][number]
+  { lastKnownLag, reason, reasonDetail, state, topic }: Partition,
+  detail: Detail
 ): string =>
-  reason !== null
+  // In an outage, every partition has the reason that the summary gives.
+  reason !== null && (detail === "full" || lastKnownLag === undefined)
     ? `${state}: ${reasonDetail?.message ?? reason}`
     : state === "running"
     ? stopped.get(topic) ?? (lastKnownLag === undefined ? state : "unknown")
@@ -203,12 +214,20 @@ const formatPartitionState = (
 const BLOCKED_RANK = 2 ** 48
 
 /** An unknown lag is not healthy. In an outage, the last known lag counts, whichever process has the partition. */
-const rankPartition = ({ lag, lastKnownLag, state }: FlowStatus["partitions"][number]): number =>
+const rankPartition = ({ lag, lastKnownLag, state }: Partition): number =>
   lastKnownLag === undefined ? (state === "blocked" ? BLOCKED_RANK : 0) + (lag ?? 0.5) : lastKnownLag + 0.5
 
 const formatPartitions = (flow: FlowStatus, detail: Detail): string => {
   if (flow.partitions.length === 0) return "no partitions"
   const stopped = listStopped(flow)
+  if (
+    takeShown(flow.partitions, detail).length < flow.partitions.length &&
+    flow.partitions.every(({ lastKnownLag }) => lastKnownLag === 0)
+  ) {
+    return `the lag of ${
+      number(flow.partitions.length)
+    } partitions is unknown, and was 0 when last known (--all lists them)`
+  }
   return renderTable(flow.partitions.toSorted((a, b) => rankPartition(b) - rankPartition(a)), detail, {
     head: ["partition", "target topic", "position", "lag", "records/s", "latency", "state"],
     toRow: (p) => [
@@ -217,8 +236,8 @@ const formatPartitions = (flow: FlowStatus, detail: Detail): string => {
       number(p.position),
       p.lastKnownLag === undefined ? number(p.lag) : `was ${number(p.lastKnownLag)}`,
       rate(p.rate),
-      seconds(p.latencySeconds),
-      formatPartitionState(stopped, p)
+      hasCurrentLatency(p) || p.latencySeconds === null ? seconds(p.latencySeconds) : "-",
+      formatPartitionState(stopped, p, detail)
     ],
     right: [2, 3, 4, 5],
     urgency: rankPartition,
@@ -228,7 +247,7 @@ const formatPartitions = (flow: FlowStatus, detail: Detail): string => {
 
 /** Summarizes a flow's rate and lag. The latency is that of its slowest active partition. */
 const formatProgress = (flow: FlowStatus): string => {
-  const latencies = flow.partitions.filter((p) => p.rate > 0).flatMap((p) => p.latencySeconds ?? [])
+  const latencies = flow.partitions.filter(hasCurrentLatency).flatMap((p) => p.latencySeconds ?? [])
   const latency = latencies.length === 0 ? "" : `, latency ${seconds(Math.max(...latencies))}`
   const age = (flow.lagSeconds ?? 0) > 0 ? ` (${seconds(flow.lagSeconds ?? null)})` : ""
   const lags = flow.partitions.flatMap((p) => p.lag ?? [])
@@ -275,18 +294,25 @@ const formatMasks = ({ masks = [] }: FlowStatus, detail: Detail): ReadonlyArray<
     detail
   ).map((line) => `masks      ${line}`)
 
+/** `isOutOfDate`: its offsets were all synced, but too long ago for its figures to hold. */
+type JudgedGroup = NonNullable<FlowStatus["groups"]>[number] & { readonly isOutOfDate: boolean }
+
 /** In /status, a group's `ready` covers only its offsets. The failover check may know of another obstacle. */
-const judgeGroups = ({ failover, groups = [] }: FlowStatus): NonNullable<FlowStatus["groups"]> => {
+const judgeGroups = ({ failover, groups = [] }: FlowStatus): ReadonlyArray<JudgedGroup> => {
   const stopped = new Set(
     failover?.findings.flatMap(({ outcome, subject }) =>
       outcome === "stops" && subject.kind === "group" ? [subject.name] : []
     )
   )
-  return groups.map((one) => ({ ...one, ready: one.ready && !stopped.has(one.group) }))
+  return groups.map((one) => ({
+    ...one,
+    ready: one.ready && !stopped.has(one.group),
+    isOutOfDate: !one.ready && Object.keys(one.partitions).join() === "synced"
+  }))
 }
 
 /** Groups that are not ready come first, and then those that would read the most again. */
-const formatGroups = (groups: NonNullable<FlowStatus["groups"]>, detail: Detail): ReadonlyArray<string> =>
+const formatGroups = (groups: ReadonlyArray<JudgedGroup>, detail: Detail): ReadonlyArray<string> =>
   groups.length === 0 ? [] : [
     "",
     renderTable(
@@ -296,8 +322,8 @@ const formatGroups = (groups: NonNullable<FlowStatus["groups"]>, detail: Detail)
         head: ["group", "ready to fail over", "records read again", "partitions"],
         toRow: (group) => [
           group.group,
-          group.ready ? "yes" : "no",
-          number(group.behindRecords),
+          group.ready ? "yes" : group.isOutOfDate ? "out of date" : "no",
+          group.isOutOfDate ? `was ${number(group.behindRecords)}` : number(group.behindRecords),
           Object.entries(group.partitions).map(([state, count]) => `${number(count)} ${state}`).join(", ")
         ],
         right: [2],
@@ -307,34 +333,40 @@ const formatGroups = (groups: NonNullable<FlowStatus["groups"]>, detail: Detail)
     )
   ]
 
-const formatTask = (
-  { reasonDetails, reasons, state, task }: NonNullable<FlowStatus["control"]>[number],
-  detail: Detail
-): ReadonlyArray<string> => {
-  const shown = shortenLines(reasonDetails?.map(renderAdviceStatus) ?? reasons, detail, 2)
-  return shown.length === 0 ? [`${task}: ${state}`] : shown.map((reason) => `${task}: ${state}: ${reason}`)
+type Task = NonNullable<FlowStatus["control"]>[number]
+
+/** The summary has a task's problems, and the failover check may have its notes. */
+const listOwnReasons = ({ failover }: FlowStatus, { reasonDetails, reasons, state }: Task): ReadonlyArray<string> => {
+  if (state === "problem") return []
+  const shown = new Set(failover?.findings.map(({ message }) => message))
+  return reasonDetails?.filter(({ message }) => !shown.has(message)).map(renderAdviceStatus) ?? reasons
 }
 
-/** The summary has the tasks' problems. In a brief report, the tasks that have nothing else to report share a line. */
-const formatControl = ({ control = [] }: FlowStatus, detail: Detail): ReadonlyArray<string> => {
-  const quiet = control.filter(({ reasons, state }) =>
-    state === "problem" || (detail === "brief" && reasons.length === 0)
+/** In a brief report, the tasks that report the same share a line. */
+const formatControl = (flow: FlowStatus, detail: Detail): ReadonlyArray<string> => {
+  const reports = (flow.control ?? []).flatMap((one) => {
+    const { state, task } = one
+    const reasons = shortenLines(listOwnReasons(flow, one), detail, 2)
+    return (reasons.length === 0 ? [state] : reasons.map((reason) => `${state}: ${reason}`)).map((text) => ({
+      task,
+      text
+    }))
+  })
+  const lines = Map.groupBy(
+    reports,
+    ({ task, text }) => detail === "brief" || text === "problem" ? text : `${task} ${text}`
   )
-  return [
-    ...control.filter((task) => !quiet.includes(task)).flatMap((task) => formatTask(task, detail)),
-    ...[...Map.groupBy(quiet, ({ state }) => state)].map(([state, tasks]) =>
-      `${tasks.map(({ task }) => task).join(", ")}: ${state}`
-    )
-  ].map((text) => `control    ${text}`)
+  return [...lines.values()].map((same) => `control    ${same.map(({ task }) => task).join(", ")}: ${same[0]?.text}`)
 }
 
 /** The summary has the verdict, and every finding that is not a note. */
-const formatFailover = ({ failover }: FlowStatus, detail: Detail): ReadonlyArray<string> => {
+const formatFailover = (flow: FlowStatus, detail: Detail): ReadonlyArray<string> => {
+  const { failover } = flow
   if (!failover) return []
   const hasBegun = [...failover.topics, ...failover.groups].some(({ moved }) => moved)
   return [
     ...(hasBegun ? [`moved      ${describeMoved(failover)}`] : []),
-    ...renderFindings(failover.findings.filter(({ severity }) => severity === "note"), detail, "forecast")
+    ...renderFindings(failover.findings.filter(({ severity }) => severity === "note"), detail, "forecast", flow)
   ]
 }
 
@@ -343,9 +375,18 @@ const OWN_FIGURES =
 
 type SummarizedFlow = FlowStatus & { readonly summary: SummaryStatus }
 
-const renderFlow = (flow: SummarizedFlow, detail: Detail, wallMs: number): string => {
+/** After `reverse`, both directions see an outage, but only one of them can fail over. */
+const hasTopics = (flow: FlowStatus): boolean => !hasNoTopics(flow)
+
+/** The first flow's next step is at the top of the screen. */
+const renderFlow = (flow: SummarizedFlow, detail: Detail, wallMs: number, isFirst: boolean): string => {
+  const heading = `${flow.name}  ${flow.source} -> ${flow.target}`
+  if (detail !== "full" && !isFirst && !hasTopics(flow) && flow.summary.causes.length === 0) {
+    return `${heading}  has no topics in this direction`
+  }
   const lines = [
     ...renderSummary(flow.summary, detail, wallMs),
+    ...isFirst ? [] : [renderNextSteps(flow.summary)],
     "",
     ...renderSymptoms(flow.summary, detail),
     `state      ${flow.state} (since ${flow.since})`,
@@ -369,14 +410,11 @@ const renderFlow = (flow: SummarizedFlow, detail: Detail, wallMs: number): strin
     "",
     formatPartitions(flow, detail)
   ]
-  return `${flow.name}  ${flow.source} -> ${flow.target}\n${indent(lines.join("\n"))}`
+  return `${heading}\n${indent(lines.join("\n"))}`
 }
 
-const rankFlow = ({ summary: { causes: [worst] } }: SummarizedFlow): number =>
-  worst === undefined ? 0 : worst.severity === "warning" ? 1 : 2
-
-/** After `reverse`, both directions see an outage, but only one of them can fail over. */
-const hasTopics = ({ topics }: SummarizedFlow): boolean => topics?.length !== 0
+const rankFlow = ({ summary: { causes: [worst], isPromoted } }: SummarizedFlow): number =>
+  worst === undefined ? Number(isPromoted) : worst.severity === "warning" ? 2 : 3
 
 export const renderStatus = (document: StatusDocument, detail: Detail = "full"): string => {
   const { service, startedAt, uptimeSeconds } = document
@@ -385,16 +423,22 @@ export const renderStatus = (document: StatusDocument, detail: Detail = "full"):
     escapeStrings({ ...flow, summary: flow.summary ?? inferSummary(document, flow) })
   )
     .toSorted((a, b) => rankFlow(b) - rankFlow(a) || Number(hasTopics(b)) - Number(hasTopics(a)))
-  const news = flows.flatMap(({ name, summary }) => announceFlow(name, summary))
+  const [headline = "Every flow is running.", ...others] = flows.flatMap(({ name, summary }) =>
+    announceFlow(name, summary)
+  )
   const top = [
-    ...news.length === 0 ? ["Every flow is running."] : news,
+    headline,
+    ...flows.slice(0, 1).map(({ summary }) => renderNextSteps(summary)),
+    ...others,
     escapeStrings(`${service.name} ${service.version}, up for ${number(uptimeSeconds)} s`)
   ]
   const hint = pointToReference(flows.flatMap(({ control = [], failover }) => [
     ...failover?.findings ?? [],
     ...control.flatMap(({ reasonDetails = [] }) => reasonDetails)
   ]))
-  return `${[top.join("\n"), ...flows.map((flow) => renderFlow(flow, detail, wallMs)), ...hint].join("\n\n")}\n`
+  return `${
+    [top.join("\n"), ...flows.map((flow, n) => renderFlow(flow, detail, wallMs, n === 0)), ...hint].join("\n\n")
+  }\n`
 }
 
 // With --watch, the command redraws a terminal and restores it on exit. Otherwise it prints each status after the previous one. If the

@@ -23,7 +23,7 @@ export const findActiveGroups = (
       ? []
       : (positions ?? []).map(({ offset, partition, topic }) => JSON.stringify([id, topic, partition, offset]))
   const known = new Set(before.flatMap(listCommits))
-  const remedies = [{ text: "Stop its consumers" }]
+  const remedies = [{ text: "Stop the consumers" }]
   return now.filter((group) => group.empty === false || listCommits(group).some((commit) => !known.has(commit)))
     .map(({ id }) =>
       makeFinding("consumers-active", aboutGroup(id), `group ${id} is still active on "${alias}"`, { remedies })

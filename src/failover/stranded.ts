@@ -158,7 +158,7 @@ export const findStrandedRecords = (
       aboutTopic(topic),
       `"${flow.source}" has records that were not mirrored before the promotion: ${where} (${
         isExact ? "" : "at least "
-      }${count} in all). Stop its producers`,
+      }${count} in all). If a producer still writes there, stop it`,
       {
         records: isExact ? count : null,
         remedies: adviseOnStranded(file, flow, topic, ofTopic.some(({ isCompacted }) => isCompacted))

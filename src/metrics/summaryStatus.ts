@@ -36,6 +36,8 @@ export const SummaryStatus = Schema.Struct({
   /** What to do about the first cause. */
   nextSteps: AdviceStatus.fields.remedyLines,
   /** Every topic has failed over. */
-  isPromoted: Schema.Boolean
+  isPromoted: Schema.Boolean,
+  /** The notes of the failover check, one for each cause. Absent if there are none, and in older versions. */
+  notes: Schema.optionalKey(Schema.Array(AdviceStatus))
 })
 export type SummaryStatus = typeof SummaryStatus.Type

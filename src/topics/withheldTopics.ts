@@ -37,7 +37,7 @@ export const describeWithheld = (file: string, flow: NamedDirection, { reason, t
     makeFinding(code, aboutTopic(topic), `${topic} is not mirrored from "${source}" to "${target}": ${why}`, {
       remedies
     })
-  const mirror = { text: "To mirror it", command: makeReverseCommand(file, flow, { topic }) }
+  const mirror = { text: `If "${target}" needs a copy`, command: makeReverseCommand(file, flow, { topic }) }
   switch (reason.kind) {
     case "own": {
       const why = `"${source}" ${reason.isCertain ? "had" : "may have had"} it before the failover`

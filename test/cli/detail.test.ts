@@ -14,13 +14,13 @@ it("shows every kind of finding, the most severe first, and counts the rest of e
     ...numbers.map((n) => makeFinding("not-checked", aboutTopic(`t${n}`), `t${n} was not read`)),
     makeFinding("step-failed", aboutFlow("f"), "west is down")
   ])
-  assert.deepStrictEqual(renderFindings(findings, "brief", "own"), [
+  assert.deepStrictEqual(renderFindings(findings, "brief", "own", null), [
     "problem: [step-failed] west is down",
     "warning: [not-checked] t0 was not read",
     "warning: [not-checked] t1 was not read",
     "  and 148 more findings of the kind not-checked (--all lists them)"
   ])
-  assert.lengthOf(renderFindings(findings, "full", "own"), 151)
+  assert.lengthOf(renderFindings(findings, "full", "own", null), 151)
 })
 
 it("starts a brief table with the urgent rows, and counts the others", () => {

@@ -19,7 +19,7 @@ import { makeFlowWorld } from "../service/flowWorld.ts"
 const render = (code: FindingCode, remedies: ReadonlyArray<Remedy>, name = "app"): ReadonlyArray<string> => {
   const finding = makeFinding(code, aboutGroup(name), `${name} differs`, { remedies })
   const judged = judgeFindings({ isStrict: true, allowed: [] }, [finding])
-  return renderFindings(escapeStrings(judged), "full", "own").join("\n").split("\n")
+  return renderFindings(escapeStrings(judged), "full", "own", null).join("\n").split("\n")
 }
 
 const WEST = { alias: "west", bootstrap: "west-1:9093", isPlaintext: false }

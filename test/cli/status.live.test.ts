@@ -304,8 +304,8 @@ it("fits 150 topics on a screen, with the verdict, the findings and the highest 
   const migration = { ...document, flows: [MIGRATING] }
   const text = renderStatus(migration, "brief")
   assert.isBelow(text.split("\n").length, 37)
-  assert.include(text.split("\n").slice(0, 16), "  next       Stop their producer.")
-  assert.match(text, /^Flow migration needs attention: the failover check reports records-on-standby for 4 topics\./)
+  assert.strictEqual(text.split("\n")[1], "next       Stop their producer.")
+  assert.match(text, /^Flow migration needs attention: a mirrored topic has records on the standby .* \(4 topics\)\./)
   assert.include(text, "[records-on-standby] events-70 has records on")
   assert.lengthOf(text.split("docs/reference/findings.md"), 2)
   assert.include(text, "at risk    3,915 records in 27 partitions, the oldest 3 s old")

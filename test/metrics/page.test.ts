@@ -1,7 +1,7 @@
 /** The page's scales and number formats. `npm run test:page` tests the page in a browser. */
 import { assert, describe, it } from "@effect/vitest"
 import { areaPath, linePath, runs, summary, ticks } from "../../src/metrics/page/scale.js"
-import { brief, bytes, count, latency, counted, rate, span } from "../../src/metrics/page/format.js"
+import { brief, bytes, count, hasCurrentLatency, latency, counted, rate, span } from "../../src/metrics/page/format.js"
 
 describe("a plot's scale", () => {
   it("has 3 to 6 round ticks from 0 to at least the maximum, with a step of at least 1", () => {
@@ -74,4 +74,11 @@ describe("number formats", () => {
       "1,200 partitions"
     ])
   })
+})
+
+it("shows a latency only while records flow, and not that of a finished backlog", () => {
+  const isShown = (rate: number, lag: number, latencySeconds: number) =>
+    hasCurrentLatency({ rate, lag, latencySeconds })
+  assert.deepStrictEqual([isShown(5, 0, 0.2), isShown(5, 900, 3_000)], [true, true])
+  assert.deepStrictEqual([isShown(0, 0, 0.2), isShown(5, 0, 3_000)], [false, false])
 })

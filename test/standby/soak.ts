@@ -69,22 +69,21 @@ export const NAMED_FAULTS: ReadonlyArray<NamedFault> = [{
     await deny(west, "mirror", WRITE_PAYMENTS)
     return () => undeny(west, "mirror", WRITE_PAYMENTS)
   },
-  cause:
-    /^(\d partitions? (is|are) blocked.*AUTHORIZATION_FAILED|the failover check reports partition-stalled.*payments)/
+  cause: /^(\d partitions? (is|are) blocked.*AUTHORIZATION_FAILED|.*\[partition-stalled\].*payments)/
 }, {
   name: "copy-compacted",
   begin: async ({ file, west }) => {
     await alterTopic(west, "orders", { "cleanup.policy": "compact" })
     return () => runCommand("verify", file, "--topics", "orders")
   },
-  cause: /^the failover check reports copy-changed.*orders/
+  cause: /\[copy-changed\].*orders/
 }, {
   name: "write-to-standby",
   begin: async ({ file, west }) => {
     await load(west, [{ topic: "payments", partition: 0, value: "stray" }])
     return () => runCommand("resume", file, "--topic", "payments", "--pass-over")
   },
-  cause: /^the failover check reports records-on-standby.*payments/
+  cause: /\[records-on-standby\].*payments/
 }, {
   name: "records-purged",
   begin: async (site) => {
@@ -92,7 +91,7 @@ export const NAMED_FAULTS: ReadonlyArray<NamedFault> = [{
     await deleteRecords(site.east, "purged", 0, 15)
     return () => commitOffsets(site.east, "purged", [{ topic: "purged", partition: 0, offset: 15 }])
   },
-  cause: /^the failover check reports group-reads-deleted.*purged/
+  cause: /\[group-reads-deleted\].*purged/
 }, {
   name: "group-deleted",
   begin: async (site) => {
@@ -100,7 +99,7 @@ export const NAMED_FAULTS: ReadonlyArray<NamedFault> = [{
     await deleteGroup(site.east, "restarted")
     return () => deleteGroup(site.west, "restarted")
   },
-  cause: /^the failover check reports group-only-on-target.*restarted/
+  cause: /\[group-only-on-target\].*restarted/
 }, {
   name: "source-down",
   begin: async ({ east }) => {
@@ -129,7 +128,8 @@ const readFlows = async ({ journal, processes, site }: Standby): Promise<Readonl
 
 const isReady = ({ failover, state }: Flow): boolean => state === "running" && failover?.ready === true
 
-const describeCause = ({ evidence, headline }: CauseStatus): string => `${headline}: ${evidence?.message ?? ""}`
+const describeCause = ({ evidence, headline }: CauseStatus): string =>
+  `${headline}: [${evidence?.code ?? ""}] ${evidence?.message ?? ""}`
 
 const listCauses = ({ summary }: Flow): ReadonlyArray<string> => summary?.causes.map(describeCause) ?? []
 

@@ -8,6 +8,7 @@ export const GROUP_FINDINGS = {
     severity: "problem",
     accept: { flag: false, file: false },
     isForFailover: true,
+    summarize: ({ subjects }) => [`the consumers of ${subjects} are still running`],
     about:
       "A group has members on the old primary, or still commits there, so its offsets are not final. Stop its consumers, or use `promote --wait`."
   },

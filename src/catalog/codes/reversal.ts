@@ -6,6 +6,9 @@ export const REVERSAL_FINDINGS = {
   "own-topic": {
     ...STATE,
     severity: "note",
+    summarize: ({ source, subjects, target }) => [
+      `"${target}" gets no copy of ${subjects} that "${source}" may have had before the failover`
+    ],
     about:
       "The new primary had this topic before the failover, and the flow never wrote it. It is not copied to the standby, although `topics` selects it. To mirror it, run `reverse --topic`."
   },
@@ -33,7 +36,7 @@ export const REVERSAL_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: "missing-records" },
     about:
-      "The primary has a topic that the file selects, but no direction mirrors it, for example because `reverse --topic` named only other topics, or because the standby's topic was deleted while clients still write to the primary's. A failback would leave its records behind. Run `reverse --topic` for it."
+      "The primary has a topic that the file selects, but no direction mirrors it. That happens, for example, because `reverse --topic` named only other topics, or because the standby's topic was deleted while clients still write to the primary's. A failback would leave its records behind. Run `reverse --topic` for it."
   },
   "standby-only-topic": {
     ...STATE,
@@ -100,6 +103,9 @@ export const REVERSAL_FINDINGS = {
     ...STATE,
     severity: "problem",
     accept: { flag: false, file: "missing-records" },
+    summarize: ({ records, source, subjects, target }) => [
+      `"${target}" has ${records} of ${subjects} that never reached "${source}"`
+    ],
     about:
       "The old primary has records that never reached the new one. Choose `--stranded mirror` to copy them after the newer records, or `--stranded leave` to keep them on the old primary only."
   },
@@ -107,30 +113,49 @@ export const REVERSAL_FINDINGS = {
     ...STATE,
     severity: "problem",
     accept: { flag: false, file: "missing-records" },
+    summarize: ({ records, source, subjects, target }) => [
+      `"${target}" has ${records} of ${subjects} that cannot be copied to "${source}"`,
+      "The topics may be compacted, so a late copy could replace a key's newer value"
+    ],
     about:
       "A compacted topic has stranded records. Their copies would follow newer records, so compaction would keep a key's older value. Reverse that topic with `--topic` and `--stranded leave`, and then the others."
   },
   "stranded-expired": {
     ...STATE,
     severity: "note",
+    summarize: ({ records, source, subjects, target }) => [
+      `"${target}" has deleted up to ${records} of ${subjects} that never reached "${source}"`
+    ],
     about:
       "The old primary has deleted offsets that were never mirrored, usually because its retention ran out during the outage. Any records at those offsets are lost. The count may be too high, because not every offset holds a record. The remaining stranded records can still be copied."
   },
   "stranded-read": {
     ...STATE,
     severity: "note",
+    summarize: ({ source, subjects, target }) => [
+      `${subjects} read stranded records on "${target}"`,
+      `With --stranded mirror, they read up to this many again on "${source}"`
+    ],
     about:
       "A group read stranded records on the old primary before the failover. `--stranded mirror` copies them to the new primary, where the group processes them a second time. The count comes from the group's committed offsets."
   },
   "stranded-output": {
     ...STATE,
     severity: "note",
+    summarize: ({ source }) => [
+      "does an application that consumes also write its results to one of these topics? If none does, ignore this note",
+      `Otherwise it writes them again on "${source}" when it reads the copies of its input, so copying its results too duplicates them`
+    ],
     about:
-      "Several topics have stranded records, and a group read some of them before the failover. If that application writes its results to this topic, copying both topics duplicates the results, because the application processes the copied input again. Choose for each topic: first run `reverse --topic OUTPUT --stranded leave` for each topic that holds only such results, and then `reverse --stranded mirror` for the rest."
+      "Several topics have stranded records, and a group read some of them before the failover. If that application writes its results to this topic, copying both topics duplicates the results, because the application processes the copied input again. onceover cannot determine which application writes a topic, so it asks. If none of your consumers produces, ignore the note. Otherwise, first run `reverse --topic OUTPUT --stranded leave` for each topic that holds only such results, and then `reverse --stranded mirror` for the rest."
   },
   "stranded-unread": {
     ...STATE,
     severity: "note",
+    summarize: ({ subjects }) => [
+      `${subjects} did not read all the stranded records`,
+      "With --stranded leave, they skip this many"
+    ],
     about:
       "A group has not read some stranded records. With `--stranded leave` they stay on the old primary, and a failback moves the group past them. The count comes from the group's committed offsets."
   },

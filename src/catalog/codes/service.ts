@@ -9,7 +9,7 @@ export const SERVICE_FINDINGS = {
     accept: { flag: false, file: "missing-records" },
     follows: ["source"],
     about:
-      "The source has not reported the offsets of some partitions for 20 seconds, so the target may lack any number of their records. A broker is down or silent, or rejects onceover's login. Fix that or, if the source is lost, run `promote --force`."
+      "The source has stopped reporting the offsets of some partitions. That has lasted for 20 seconds, so the target may lack any number of their records. A broker is down or silent, or rejects onceover's login. Fix that or, if the source is lost, run `promote --force`."
   },
   "partition-stalled": {
     ...STALL,
@@ -33,7 +33,7 @@ export const SERVICE_FINDINGS = {
     accept: { flag: false, file: "group" },
     follows: ["source", "target"],
     about:
-      "The sync of group offsets, of one group, of topic configs, of ACLs or of schemas has not succeeded for three of its intervals plus 30 seconds, or the flow cannot start a selected topic. The target lacks the changes since then. Fix the cause that the leader's status names, and the sync resumes by itself."
+      "The standby is no longer kept up to date. The sync of group offsets, of one group, of topic configs, of ACLs or of schemas has not succeeded for three of its intervals plus 30 seconds, or the flow cannot start a selected topic. The target lacks the changes since then. Fix the cause that the leader's status names, and the sync resumes by itself."
   },
   "leader-missing": {
     ...SERVICE,

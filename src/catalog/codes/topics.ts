@@ -7,6 +7,7 @@ export const TOPIC_FINDINGS = {
     ...ACTIVE_CLIENT,
     severity: "problem",
     accept: { flag: false, file: false },
+    summarize: ({ subjects }) => [`producers are still active in ${subjects} of the old primary`],
     about:
       "A topic still grows on the old primary, or has an open transaction there. Its next records would not be mirrored. Stop the producers, or use `promote --wait`."
   },
@@ -100,8 +101,12 @@ export const TOPIC_FINDINGS = {
     ...STRANDED,
     severity: "problem",
     accept: { flag: false, file: "missing-records" },
+    summarize: ({ records, source, subjects, target }) => [
+      `"${source}" has ${records} of ${subjects} that never reached "${target}"`,
+      `If a producer still writes to "${source}", stop it`
+    ],
     about:
-      "The old primary has records of a promoted topic that were never mirrored. They were in flight at an outage, or a producer still writes there. Stop the producer. Then run `reverse` with `--stranded mirror` to copy the records, or with `--stranded leave` to go on without them."
+      "The old primary has records of a promoted topic that were never mirrored. They were in flight at an outage, or a producer still writes there. Stop any such producer. Then run `reverse` with `--stranded mirror` to copy the records, or with `--stranded leave` to go on without them."
   },
   "target-topic-missing": {
     ...STATE,

@@ -63,7 +63,11 @@ export const listChecklist = (
       isTransactional && (dryRun || !isAbortedKnown) && groups.some(({ kind }) => kind === "share"),
       `share groups need the group config share.isolation.level=read_committed on "${target}"`
     ],
-    [isTransactional, `${MARKER_RISK}. onceover recognizes them only by their default client.id`],
+    // On the way back, the clients have run on a cluster with markers already.
+    [
+      isTransactional && flow.reverses === undefined,
+      `${MARKER_RISK}. onceover recognizes them only by their default client.id`
+    ],
     [renamed.length > 0, describeNames(promoted)],
     [
       unpredictable.length > 0,

@@ -6,7 +6,6 @@ import { findDefinition, FINDING_CODES } from "../../catalog/catalog.ts"
 import { type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
 import { dateFinding, type ReadinessVerdict, readVerdict, recallFindings } from "../../failover/readiness/verdict.ts"
 import { LeaderHeartbeatRecord, type VerdictFinding } from "../../failover/readiness/verdictRecords.ts"
-import { OPEN_TRANSACTIONS } from "../../offsets/progress/openTransactions.ts"
 import { formatTime } from "../../util/text.ts"
 import type { Stage } from "./promotion.ts"
 
@@ -16,7 +15,7 @@ const usesKafkaTool = ({ command }: Remedy): boolean => command !== undefined &&
 /** A code of a later release is reported as something that this one cannot check. */
 const toFinding = ({ cause, code, message, records, remedies, subject }: VerdictFinding): Finding =>
   makeFinding(FINDING_CODES.find((known) => known === code) ?? "not-checked", subject, message, {
-    ...cause?.task === OPEN_TRANSACTIONS.name && { cause },
+    ...cause && { cause },
     records,
     remedies: remedies.filter(usesKafkaTool)
   })

@@ -9,7 +9,8 @@ import { Effect } from "effect"
 import { CATALOG } from "../../catalog/catalog.ts"
 import { oppositeOf, whyIrreversible } from "../../config/reverseFlow.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
-import { formatCommand } from "../../flow/commands/commandText.ts"
+import { formatCommand, toOptionWords } from "../../flow/commands/commandText.ts"
+import type { Finding } from "../../flow/findings/finding.ts"
 import { reportFindings } from "../../flow/findings/verdict.ts"
 import { listTopics } from "../../util/plural.ts"
 import { beginRun } from "../commandRun.ts"
@@ -104,9 +105,23 @@ const CHANGES: ReadonlyArray<ReversalPhase> = [
   [carryChangesBack, openDirection, confirmOpening]
 ]
 
+/** If these topics have stranded records, the others are likely to have some too, and `reverse` refuses without a choice. */
+const adviseCopyingRest = ({ stranded }: ReverseRequest, finding: Finding): Finding =>
+  stranded === null || finding.code !== "flow-partly-reversed" ? finding : {
+    ...finding,
+    remedies: finding.remedies.map(({ command = [], text }) => ({
+      text: `${text}, and copy any other stranded records`,
+      command: [...command, ...toOptionWords({ stranded: "mirror" })]
+    }))
+  }
+
 /** The command applies the pending config changes itself, so only a dry run reports them. */
 const collectFindings = ({ plan, request }: PlannedReversal, { findings, snapshot }: ReversalOutcome) =>
-  [...plan.findings, ...findings, ...snapshot === undefined ? [] : listFindings(snapshot)]
+  [
+    ...plan.findings.map((finding) => adviseCopyingRest(request, finding)),
+    ...findings,
+    ...snapshot === undefined ? [] : listFindings(snapshot)
+  ]
     .filter(({ code }) => request.dryRun || CATALOG[code].resolvedBy !== "reverse")
 
 const runner = makeRunner(collectFindings)

@@ -34,7 +34,8 @@ const repeatWith = ({ file, request }: StrandedFacts, topic: ReverseRequest["top
   makeCommand("reverse", file, { flow: request.flow, topic, stranded, allow: request.allow ?? null })
 
 const adviseLeaving = (facts: StrandedFacts, topic: string): Remedy => ({
-  text: `To keep the stranded records on "${facts.flow.source}" only, where no group reads them after a failback`,
+  text:
+    `To leave a topic's stranded records on "${facts.flow.source}" only, where no group reads them after a failback`,
   command: repeatWith(facts, [topic], "leave")
 })
 
@@ -44,20 +45,18 @@ const listPossibleWriters = ({ compacted, oldReaders }: StrandedFacts, output: s
 
 /** Kafka does not record which application wrote a record, so only the operator knows whether this is a pipeline. */
 const reportPossibleOutput = (facts: StrandedFacts, topic: string, records: number): ReadonlyArray<Finding> => {
+  const { dryRun, stranded } = facts.request
   const writers = listPossibleWriters(facts, topic)
-  if (writers.length === 0 || facts.request.stranded === "leave" || facts.compacted.includes(topic)) return []
-  const who = listFirst(writers.map((one) => `${one.group} (${one.topic})`))
+  const isDecided = stranded === "leave" || (stranded === "mirror" && !dryRun)
+  if (writers.length === 0 || isDecided || facts.compacted.includes(topic)) return []
+  const who = listFirst([...new Set(writers.map(({ group }) => group))])
   const message =
     `the stranded records of ${topic} may be the output of a group that has read stranded records: ${who}. If its input is copied, the group produces that output again on "${facts.flow.target}", so copying ${topic} too duplicates it`
-  const text = `If ${topic} has only such output, then before you copy the input`
-  const remedies = [{ text, command: repeatWith(facts, [topic], "leave") }]
+  // This is a guess, and a command that followed from it would lose records.
+  const remedies = [{
+    text: "Only for a topic that holds nothing but such results, first run reverse with --topic TOPIC --stranded leave"
+  }]
   return [makeFinding("stranded-output", aboutTopic(topic), message, { records, remedies })]
-}
-
-/** Whether copying the stranded records of all topics could do harm. */
-const needsChoicePerTopic = ({ compacted, counts, oldReaders }: StrandedFacts, topic: string): boolean => {
-  const hasOthers = counts.some((one) => one.topic !== topic && one.records > 0)
-  return compacted.length > 0 || (hasOthers && (!oldReaders.isKnown || oldReaders.value.some(({ read }) => read > 0)))
 }
 
 const reportStranded = (facts: StrandedFacts, topic: string, records: number): ReadonlyArray<Finding> => {
@@ -69,11 +68,16 @@ const reportStranded = (facts: StrandedFacts, topic: string, records: number): R
   if (request.stranded === "leave") return []
   if (compacted.includes(topic)) {
     const why = "The topic may be compacted, so a late copy could replace a key's newer value"
-    return report("stranded-in-compacted", `${what}. ${why}`, adviseLeaving(facts, topic))
+    const text =
+      `Produce again on "${target}" any of those values that the applications still need. Then, to leave the stranded records on "${source}" only`
+    return report("stranded-in-compacted", `${what}. ${why}`, { ...adviseLeaving(facts, topic), text })
   }
   if (request.stranded === "mirror") return []
-  const command = repeatWith(facts, needsChoicePerTopic(facts, topic) ? [topic] : request.topics, "mirror")
-  const copy = { text: "To copy them there, after the newer records", command }
+  const command = repeatWith(facts, request.topics, "mirror")
+  const text = compacted.length === 0
+    ? `To copy them to "${target}", after the newer records`
+    : `To copy them to "${target}", after the newer records, once you have reversed the compacted topics`
+  const copy = { text, command }
   return report("stranded-records", what, copy, adviseLeaving(facts, topic))
 }
 

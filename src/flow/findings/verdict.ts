@@ -77,9 +77,12 @@ export const adviseOnAllow = (
   use: FindingUse
 ): ReadonlyArray<string> => outcome === "stops" && allow !== null ? [`${TO_ACCEPT[use]} --allow ${allow}`] : []
 
+export const describeAcceptance = ({ allow }: Pick<JudgedFinding, "allow">): string =>
+  allow === BY_FILE ? `accepted in ${BY_FILE}` : `--allow ${allow}`
+
 export const describeJudged = (finding: Omit<JudgedFinding, "code">, use: FindingUse): string =>
   finding.outcome === "allowed"
-    ? `${finding.message} (${finding.allow === BY_FILE ? `accepted in ${BY_FILE}` : `--allow ${finding.allow}`})`
+    ? `${finding.message} (${describeAcceptance(finding)})`
     : [describeFinding(finding), ...adviseOnAllow(finding, use)].join(". ")
 
 /** Judges for `run`, which has no `--allow`. A problem stops it only if it is found before the flow starts. */

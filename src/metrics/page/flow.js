@@ -5,10 +5,11 @@ import { makeMigration } from "./migration.js"
 import { makePartitions } from "./partitions.js"
 import { makePlot } from "./plot.js"
 import { makeSummary } from "./summary.js"
-import { brief, bytes, count, latency, counted, rate, span } from "./format.js"
+import { brief, bytes, count, hasCurrentLatency, latency, counted, NO_LATENCY, rate, span } from "./format.js"
 import { makeAdviceItem } from "./advice.js"
 
 /** @import { StatusInput } from "../status.ts" */
+/** @import { AdviceStatus } from "../failoverStatus.ts" */
 /** @import { HistoryDocument } from "../history.ts" */
 /** @typedef {StatusInput["flows"][number]} Flow */
 /** @typedef {{ readonly node: HTMLElement, readonly show: (flow: Flow, wallMs: number) => void, readonly plot: (history: HistoryDocument, wallMs: number) => void }} View */
@@ -112,7 +113,7 @@ const makeGuarantee = () => {
 const listReasons = ({ reasonDetails, reasons }) =>
   reasonDetails ?? reasons.map((message) => ({ message, remedyLines: [] }))
 
-/** Renders the states of the control tasks. The summary has their problems. */
+/** Renders the states of the control tasks. The summary has their problems, and the failover check may have their notes. */
 const makeControl = () => {
   const [states, adoptions] = [element("p"), element("ul")]
   const node = element("div", { class: "control quiet" }, [states, adoptions])
@@ -121,11 +122,16 @@ const makeControl = () => {
   )
   return {
     node,
-    show: (/** @type {NonNullable<Flow["control"]>} */ tasks) => {
+    show: (/** @type {Flow} */ { control: tasks = [], failover }) => {
+      const shown = new Set(failover?.findings.map(({ message }) => message))
       const labels = tasks.map(({ state, task }) => `${task} ${state === "elsewhere" ? "by another process" : state}`)
       node.hidden = tasks.length === 0
       setText(states, `Control tasks: ${labels.join(", ")}`)
-      drawAdoptions(tasks.filter(({ state, task }) => task === "new topics" && state === "ok").flatMap(listReasons))
+      drawAdoptions(
+        tasks.filter(({ state, task }) => task === "new topics" && state === "ok").flatMap(listReasons).filter((
+          { message }
+        ) => !shown.has(message))
+      )
     }
   }
 }
@@ -134,16 +140,10 @@ const makeControl = () => {
 const makeNotes = () => {
   const [toggle, list] = [element("summary"), element("ul")]
   const node = element("details", { class: "notes" }, [toggle, list])
-  const show = whenChanged((/** @type {NonNullable<Flow["failover"]>["findings"]} */ notes) => {
+  const show = whenChanged((/** @type {ReadonlyArray<AdviceStatus>} */ notes) => {
     node.hidden = notes.length === 0
     setText(toggle, counted(notes.length, "failover note"))
-    list.replaceChildren(
-      ...notes.map(({ code, message, outcome, remedyLines = [], text }) =>
-        makeAdviceItem(
-          outcome === "allowed" ? { code, message: text, remedyLines: [] } : { code, message, remedyLines }
-        )
-      )
-    )
+    list.replaceChildren(...notes.map(makeAdviceItem))
   })
   return { node, show }
 }
@@ -179,14 +179,14 @@ const describeLag = ({ lagSeconds, partitions }) => {
   const unknown = partitions.filter((p) => p.lag === null).length
   if (unknown > 0) return `in ${counted(unknown, "partition")}`
   if (partitions.length === 0) return ""
+  if (partitions.every((p) => p.lag === 0)) return "records"
   const age = lagSeconds ? `, the oldest ${latency(lagSeconds)} old` : ""
   return `records, in ${counted(partitions.filter((p) => p.lag).length, "partition")}${age}`
 }
 
-/** Returns the latency of the slowest active partition. @param {Flow} flow */
+/** Returns the latency of the slowest partition that has a current one. @param {Flow} flow */
 const latencyOf = (flow) => {
-  const moving = flow.partitions.filter((p) => p.rate > 0)
-  const known = (moving.length > 0 ? moving : flow.partitions).flatMap((p) => p.latencySeconds ?? [])
+  const known = flow.partitions.filter(hasCurrentLatency).flatMap((p) => p.latencySeconds ?? [])
   return known.length === 0 ? null : Math.max(...known)
 }
 
@@ -244,13 +244,15 @@ export const makeFlow = ({ mode, name }) => {
       showLimits(flow, limits)
       groups.show(flow)
       guarantee.show(flow.guarantee)
-      notes.show(flow.failover?.findings.filter(({ severity }) => severity === "note") ?? [])
+      notes.show(flow.summary?.notes ?? [])
       migration.show(flow)
-      control.show(flow.control ?? [])
+      control.show(flow)
       const t = flow.totals
       tiles.rate.set(`${rate(throughput(flow))}/s`, bytesPerSecond)
       tiles.lag.set(brief(lagOf(flow)), describeLag(flow))
-      tiles.latency.set(latency(latencyOf(flow)), "of the last mirrored batch")
+      const slowest = latencyOf(flow)
+      if (slowest === null) tiles.latency.set(NO_LATENCY, "no new records are being mirrored")
+      else tiles.latency.set(latency(slowest), "of the last mirrored batch")
       tiles.mirrored.set(brief(t.recordsMirrored), `records, ${bytes(t.bytesMirrored)}`)
       tiles.transactions.set(brief(t.transactionsCommitted), `committed, ${count(t.transactionsAborted)} aborted`)
       tiles.duplicates.set(brief(t.duplicatesPrevented), "redelivered records skipped")

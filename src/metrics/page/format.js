@@ -44,6 +44,18 @@ export const latency = (seconds) => {
   return span(seconds)
 }
 
+/** As in the service's summary, a flow keeps up if its records wait for less than this. */
+const MAX_USUAL_LAG_SECONDS = 60
+
+export const NO_LATENCY = "–"
+
+/**
+ * A latency is that of the last mirrored batch. Once a backlog is mirrored, or records stop, it says nothing about the present.
+ * @param {{ readonly lag: number | null, readonly latencySeconds: number | null, readonly rate: number }} partition
+ */
+export const hasCurrentLatency = ({ lag, latencySeconds, rate: perSecond }) =>
+  perSecond > 0 && (lag !== 0 || (latencySeconds ?? 0) <= MAX_USUAL_LAG_SECONDS)
+
 /** @param {number} ms */
 export const clock = (ms) => new Date(ms).toLocaleTimeString([], { hour12: false })
 

@@ -4,27 +4,34 @@ import { makeSearchTable } from "./searchTable.js"
 
 /** @import { StatusInput } from "../status.ts" */
 /** @typedef {StatusInput["flows"][number]} Flow */
-/** @typedef {NonNullable<Flow["groups"]>} Groups */
+/**
+ * `isOutOfDate`: its offsets were all synced, but too long ago for its figures to hold.
+ * @typedef {NonNullable<Flow["groups"]>[number] & { readonly isOutOfDate: boolean }} JudgedGroup
+ */
 
 const COLUMNS = ["Group", "Ready to fail over", "Records read again", "Partitions"]
 
-/** @param {Groups[number]} group */
-const toRow = ({ behindRecords, group, partitions, ready }) => [
+/** @param {JudgedGroup} group */
+const toRow = ({ behindRecords, group, isOutOfDate, partitions, ready }) => [
   [group],
-  [ready ? "yes" : "no"],
-  [count(behindRecords)],
+  [ready ? "yes" : isOutOfDate ? "out of date" : "no"],
+  [isOutOfDate ? `was ${count(behindRecords)}` : count(behindRecords)],
   [Object.entries(partitions).map(([state, n]) => `${count(n)} ${state}`).join(", ")]
 ]
 
 /**
  * A group's `ready` covers only its offsets, and a finding about the group can still stop `promote`.
  * @param {Flow} flow
- * @returns {Groups}
+ * @returns {ReadonlyArray<JudgedGroup>}
  */
 const judgeGroups = ({ failover, groups = [] }) => {
   const stopping = (failover?.findings ?? []).filter(({ outcome }) => outcome === "stops")
   const held = new Set(stopping.flatMap(({ subject }) => subject.kind === "group" ? [subject.name] : []))
-  return groups.map((one) => ({ ...one, ready: one.ready && !held.has(one.group) }))
+  return groups.map((one) => ({
+    ...one,
+    ready: one.ready && !held.has(one.group),
+    isOutOfDate: !one.ready && Object.keys(one.partitions).join() === "synced"
+  }))
 }
 
 /** @param {string} flow */

@@ -1,6 +1,6 @@
 /** Renders a flow's partitions as a sortable, filterable table. Rows are reused across refreshes. */
 import { element, setAttribute, setChildren, setText } from "./dom.js"
-import { count, latency, counted, rate } from "./format.js"
+import { count, hasCurrentLatency, latency, counted, NO_LATENCY, rate } from "./format.js"
 
 /** @import { StatusInput } from "../status.ts" */
 /** @typedef {StatusInput["flows"][number]["partitions"][number] & { topicState?: string | undefined }} Partition */
@@ -53,8 +53,8 @@ const COLUMNS = [
   {
     title: "Latency",
     style: "number wide",
-    text: (p) => latency(p.latencySeconds),
-    order: number((p) => p.latencySeconds)
+    text: (p) => hasCurrentLatency(p) ? latency(p.latencySeconds) : NO_LATENCY,
+    order: number((p) => hasCurrentLatency(p) ? p.latencySeconds : null)
   },
   {
     title: "State",

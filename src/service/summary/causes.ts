@@ -3,7 +3,15 @@ import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
 import type { CauseStatus } from "../../metrics/summaryStatus.ts"
 import { formatTime, listFirst } from "../../util/text.ts"
 import { isCutOff, isIsolated, listUnusable, type SummarizedProblem, type SummaryFacts } from "./facts.ts"
-import type { Symptom } from "./symptoms.ts"
+import { type Symptom, toFinding } from "./symptoms.ts"
+import {
+  explainGroup,
+  identifyCause,
+  listSubjects,
+  mergeRemedies,
+  NAMED_SUBJECTS
+} from "../../flow/findings/grouping.ts"
+import { layOutRemedies } from "../../flow/findings/remedy.ts"
 import { BROKER_RESTART_MS, type FlowEnd } from "../../flow/status/brokerProblems.ts"
 import { nameSubject } from "../../flow/status/problems.ts"
 import { SIDELINED } from "./conditions.ts"
@@ -84,7 +92,7 @@ const toMessage = (message: string): AdviceStatus => ({ message, remedyLines: []
 const condense = (ofKind: ReadonlyArray<Symptom>): ReadonlyArray<AdviceStatus> => {
   const [first] = ofKind
   if (first === undefined) return []
-  const headline = first.makeHeadline(ofKind.length)
+  const headline = first.makeHeadline(ofKind.length, ofKind.map(({ problem }) => problem))
   if (first.problem.owner.shownAs === "partition") {
     const names = listFirst(ofKind.flatMap(({ problem }) => nameSubject(problem) ?? []))
     return [toMessage(`${headline} (${names}): ${first.problem.message}`)]
@@ -138,16 +146,46 @@ const toOwnFault = (
   }
 }
 
+/**
+ * The first symptom's advice covers the others of its kind that have the same remedies, so those are not repeated. A summary from
+ * the catalog covers their messages too.
+ */
+const listAdvice = (
+  { flow }: SummaryFacts,
+  first: Symptom,
+  all: ReadonlyArray<Symptom>
+): ReadonlyArray<AdviceStatus> => {
+  const { advice: laidOut, code, subject } = first.problem
+  const ofKind = laidOut !== undefined
+    ? []
+    : all.filter(({ kind, problem }) =>
+      kind === first.kind && problem.code === code && problem.subject?.kind === subject?.kind
+    )
+  const [own, ...others] = ofKind.map(({ problem }) => toFinding(flow, problem))
+  if (first.advice === null || own === undefined || others.length === 0) {
+    return all.flatMap(({ advice }) => advice ?? [])
+  }
+  const cause = identifyCause(own)
+  const covered = new Set(ofKind.filter(({ problem }) => identifyCause(toFinding(flow, problem)) === cause))
+  const remedyLines = layOutRemedies(mergeRemedies([own, ...others.filter((one) => identifyCause(one) === cause)]))
+  const explanation = explainGroup([own, ...others], flow)
+  const subjects = `${own.subject.kind}s: ${listFirst(listSubjects([own, ...others]), NAMED_SUBJECTS)}`
+  const message = explanation === null ? first.advice.message : [subjects, ...explanation.slice(1)].join(". ")
+  const rest = all.filter((one) => one !== first || explanation !== null).flatMap((one) =>
+    one.advice === null ? [] : [covered.has(one) ? { ...one.advice, remedyLines: [] } : one.advice]
+  )
+  return [{ ...first.advice, message, remedyLines }, ...rest]
+}
+
 /** `first` gives the headline, and `all` begins with it. */
 const toCause = (facts: SummaryFacts, first: Symptom, all: ReadonlyArray<Symptom>): Cause => {
-  const subjects = new Set(
-    all.filter(({ kind }) => kind === first.kind).map(({ problem }) => nameSubject(problem) ?? problem.cause?.process)
-  )
-  const [evidence = null, ...symptoms] = all.flatMap(({ advice }) => advice ?? [])
+  const problems = all.filter(({ kind }) => kind === first.kind).map(({ problem }) => problem)
+  const subjects = new Set(problems.map((problem) => nameSubject(problem) ?? problem.cause?.process))
+  const [evidence = null, ...symptoms] = listAdvice(facts, first, all)
   return {
     end: null,
     severity: all.some(({ severity }) => severity === "problem") ? "problem" : "warning",
-    headline: first.makeHeadline(subjects.size),
+    headline: first.makeHeadline(subjects.size, problems),
     ...dateCause(facts, findEarliest(all.map(findOnset))),
     evidence,
     symptoms

@@ -43,7 +43,7 @@ export const findPauses = (
   paused.map((topic) => ({
     subject: aboutTopic(topic),
     message: `nothing is mirrored from ${topic}`,
-    remedies: [{ text: `To mirror ${topic} again`, command: makeCommand("resume", { topic }) }]
+    remedies: [{ text: "To resume mirroring", command: makeCommand("resume", { topic }) }]
   }))
 
 interface LaggingPartition extends TopicPartition {

@@ -56,8 +56,12 @@ export const isPromoted = ({ topics = [] }: ReportedFlow): boolean =>
 
 export const isRunning = ({ state }: ReportedFlow): boolean => state === "running" || state === "blocked"
 
-/** No topic matches yet, the opposite direction mirrors them all, or the process has not read them. */
-export const hasNoTopics = ({ topics }: ReportedFlow): boolean => topics?.length === 0
+/**
+ * No topic matches yet, the opposite direction mirrors them all, or the process has not read them. A flow that has just started
+ * lists its partitions before its topics.
+ */
+export const hasNoTopics = ({ partitions, topics }: ReportedFlow): boolean =>
+  topics?.length === 0 && partitions.length === 0
 
 export const isIdle = (flow: ReportedFlow): boolean => isRunning(flow) && hasNoTopics(flow)
 
@@ -67,6 +71,12 @@ export const mirrorsNoTopic = ({ flow, problems }: SummaryFacts): boolean =>
 
 export const hasFinding = ({ failover }: ReportedFlow, wanted: string): boolean =>
   failover?.findings.some(({ code }) => code === wanted) === true
+
+export const STRANDED = "records-past-cut"
+
+/** The findings about promoted topics that have records on the source which were never mirrored. */
+export const listStranded = ({ failover }: ReportedFlow) =>
+  failover?.findings.filter(({ code }) => code === STRANDED) ?? []
 
 export const countOf = (count: number, one: string, several?: string): string =>
   pluralize(count.toLocaleString("en-US"), one, several)

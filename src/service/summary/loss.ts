@@ -9,6 +9,7 @@ import {
   isIdle,
   isPromoted,
   isRunning,
+  listStranded,
   mirrorsNoTopic,
   type ReportedFlow,
   type SummaryFacts
@@ -49,7 +50,9 @@ const recallLoss = ({ flow, lastLags, wallMs }: SummaryFacts, obstacle: string):
     : "the whole flow"
   return {
     severity: "warning",
-    verdict: `${describeLags(lastLags.map(({ lag }) => lag))} when last known, and any later ones`,
+    verdict: lastLags.every(({ lag }) => lag === 0)
+      ? "every record written since the last known lag, which was 0"
+      : `${describeLags(lastLags.map(({ lag }) => lag))} when last known, and every record written since`,
     details: [
       `That was the lag of ${scope} at ${formatMoment(atMs, wallMs)}.`,
       `It is unknown now, because ${obstacle}.`
@@ -87,10 +90,20 @@ const measureLoss = ({ flow }: SummaryFacts): AnswerStatus => {
   }
 }
 
-const describePromoted = ({ partitions, source, target }: ReportedFlow): AnswerStatus => {
+const describePromoted = (flow: ReportedFlow): AnswerStatus => {
+  const { partitions, source, target } = flow
   const lags = partitions.flatMap(({ lastKnownLag }) => lastKnownLag ?? [])
   const stranded = `When "${source}" last responded, "${target}" lacked ${describeLags(lags)}. It may lack later ones.`
   const details = [...lags.length === 0 ? [] : [stranded], `New records exist only on "${target}".`]
+  const topics = listStranded(flow).length
+  if (topics > 0) {
+    const verdict = `the stranded records of ${countOf(topics, "topic")}`
+    return {
+      severity: "warning",
+      verdict,
+      details: [`Only "${source}" has them, until its retention deletes them.`, ...details]
+    }
+  }
   return { severity: "unknown", verdict: "nothing more: every topic is promoted", details }
 }
 

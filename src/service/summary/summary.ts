@@ -1,8 +1,16 @@
 /** Answers an operator's first questions about a flow: what is wrong, what a failover would lose, whether it would work, and what to run. Pure. */
-import type { RemedyLine } from "../../metrics/failoverStatus.ts"
+import type { AdviceStatus, RemedyLine } from "../../metrics/failoverStatus.ts"
 import type { SummaryStatus } from "../../metrics/summaryStatus.ts"
 import type { Remedy } from "../../flow/findings/finding.ts"
-import { inOrder, layOutRemedies } from "../../flow/findings/remedy.ts"
+import {
+  explainGroup,
+  groupFindings,
+  listSubjects,
+  mergeRemedies,
+  NAMED_SUBJECTS
+} from "../../flow/findings/grouping.ts"
+import { listFirst } from "../../util/text.ts"
+import { inOrder, layOutRemedies, toAdviceStatus } from "../../flow/findings/remedy.ts"
 import { type Cause, dateCause, diagnose } from "./causes.ts"
 import {
   hasFinding,
@@ -11,7 +19,10 @@ import {
   isIsolated,
   isPromoted,
   isDown,
+  listStranded,
   listUnusable,
+  STRANDED,
+  type ReportedFlow,
   type SummaryFacts
 } from "./facts.ts"
 import { describeLoss } from "./loss.ts"
@@ -42,6 +53,9 @@ const adviseOnOutage = (facts: SummaryFacts, end: "source" | "target"): Readonly
 
 const adviseWithoutCause = ({ flow, makeCommand }: SummaryFacts): ReadonlyArray<Remedy> => {
   if (isPromoted(flow)) return [{ text: "To see what is left to do", command: makeCommand("plan") }]
+  if (flow.failover === null || (flow.failover === undefined && flow.topics?.length === 0 && !isIdle(flow))) {
+    return [{ text: "The flow has not checked yet whether it could fail over. Check its status again in a minute" }]
+  }
   if (!flow.failover || isIdle(flow) || hasFinding(flow, "failover-unplanned")) {
     return [{ text: "Nothing needs to be done" }]
   }
@@ -53,12 +67,20 @@ const listNextSteps = (facts: SummaryFacts, first: Cause | undefined): ReadonlyA
   if (first === undefined) return layOutRemedies(adviseWithoutCause(facts))
   if (first.end !== null) return layOutRemedies(adviseOnOutage(facts, first.end))
   const own = first.evidence?.remedyLines ?? []
-  return own.length > 0
-    ? own
-    : layOutRemedies([{
-      text: "To test the file and both clusters",
-      command: facts.makeCommand("check", { flow: null })
-    }])
+  if (own.length > 0) return own
+  const text = facts.flow.state === "starting"
+    ? "Wait for the flow to start. If it does not, then to test the file and both clusters"
+    : "To test the file and both clusters"
+  return layOutRemedies([{ text, command: facts.makeCommand("check", { flow: null }) }])
+}
+
+/** The topics need different choices, and the dry run of `reverse` has what the operator must know to make them. */
+const adviseOnStranded = ({ flow, makeCommand }: SummaryFacts, cause: Cause): Cause => {
+  const isReversible = listStranded(flow).some(({ remedies }) => remedies[0]?.command?.[1] === "reverse")
+  if (cause.evidence?.code !== STRANDED || !isReversible) return cause
+  const text = `To decide what becomes of those records, and then make "${flow.source}" the standby`
+  const remedyLines = layOutRemedies([{ text, command: makeCommand("reverse", { "dry-run": true }) }])
+  return { ...cause, evidence: { ...cause.evidence, remedyLines } }
 }
 
 /** After a failover, the old primary's outage stops no record. It only leaves the new primary without a standby. */
@@ -85,11 +107,30 @@ const restateAfterFailover = (facts: SummaryFacts, cause: Cause): Cause => {
   }
 }
 
+/** The status page cannot group findings itself. */
+const listNotes = (flow: ReportedFlow): ReadonlyArray<AdviceStatus> => {
+  const notes = flow.failover?.findings.filter(({ severity }) => severity === "note") ?? []
+  const accepted = notes.filter(({ outcome }) => outcome === "allowed")
+  return [
+    ...groupFindings(notes.filter(({ outcome }) => outcome !== "allowed")).map((group) => {
+      const explanation = group.length === 1 ? null : explainGroup(group, flow)
+      const message = explanation === null
+        ? listFirst(group.map((one) => one.message), NAMED_SUBJECTS, "; ")
+        : `${explanation.join(". ")}: ${listFirst(listSubjects(group), NAMED_SUBJECTS)}`
+      return toAdviceStatus({ code: group[0].code, message, remedies: mergeRemedies(group) })
+    }),
+    ...accepted.map(({ code, text }) => toAdviceStatus({ code, message: text, remedies: [] }))
+  ]
+}
+
 export const summarizeFlow = (facts: SummaryFacts): SummaryStatus => {
   const { causes: found, findings } = diagnose(facts, listSymptoms(facts))
   const hasFailedOver = isPromoted(facts.flow)
-  const causes = found.map((cause) => hasFailedOver ? restateAfterFailover(facts, cause) : cause)
+  const causes = found.map((cause) =>
+    hasFailedOver ? restateAfterFailover(facts, adviseOnStranded(facts, cause)) : cause
+  )
     .toSorted((a, b) => Number(a.severity === "warning") - Number(b.severity === "warning"))
+  const notes = listNotes(facts.flow)
   return {
     // The first cause's remedy is in `nextSteps`.
     causes: causes.map(({ end: _end, evidence, ...cause }, n) => ({
@@ -99,6 +140,7 @@ export const summarizeFlow = (facts: SummaryFacts): SummaryStatus => {
     loss: describeLoss(facts),
     failover: describeProspect(facts, findings),
     nextSteps: listNextSteps(facts, causes[0]),
-    isPromoted: hasFailedOver
+    isPromoted: hasFailedOver,
+    ...notes.length > 0 && { notes }
   }
 }

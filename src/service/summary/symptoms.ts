@@ -3,6 +3,8 @@ import { findDefinition } from "../../catalog/catalog.ts"
 import { kafkaError } from "../../kafka/wire/protocol/kafkaErrors.ts"
 import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
 import type { CauseStatus } from "../../metrics/summaryStatus.ts"
+import { aboutFlow } from "../../flow/findings/finding.ts"
+import { type GroupedFinding, makeHeadline } from "../../flow/findings/grouping.ts"
 import { FLOW_ENDS, type FlowEnd } from "../../flow/status/brokerProblems.ts"
 import { nameSubject, isNote } from "../../flow/status/problems.ts"
 import { toProblemStatus } from "../../flow/status/statusDocument.ts"
@@ -13,7 +15,8 @@ export interface Symptom {
   readonly problem: SummarizedProblem
   /** Symptoms of one kind share a headline. */
   readonly kind: string
-  readonly makeHeadline: (count: number) => string
+  /** Takes the number of subjects, and the problems of this kind, which begin with this one. */
+  readonly makeHeadline: (count: number, problems: ReadonlyArray<SummarizedProblem>) => string
   readonly severity: CauseStatus["severity"]
   /** Null if the headline says it all. */
   readonly advice: AdviceStatus | null
@@ -40,14 +43,20 @@ const presentState = ({ state }: ReportedFlow): Presentation => ({
   traits: state === "retrying" ? ["lag-unknown", "control-topic-unusable"] : []
 })
 
-const presentFinding = (problem: SummarizedProblem): Presentation => {
-  const { code = "", foundAt, severity, subject } = problem
-  const noun = subject?.kind ?? "flow"
+export const toFinding = (
+  { name }: ReportedFlow,
+  { code = "", message, records = null, remedies = [], subject = aboutFlow(name) }: SummarizedProblem
+): GroupedFinding => ({ code, message, records, remedies, subject })
+
+const presentFinding = (flow: ReportedFlow, problem: SummarizedProblem): Presentation => {
+  const { foundAt, severity } = problem
+  const finding = toFinding(flow, problem)
+  const { code, subject } = finding
   const follows = listOutages(code)
   return {
-    kind: `finding ${code} ${noun}`,
-    makeHeadline: (count) =>
-      `the failover check reports ${code}${noun === "flow" ? "" : ` for ${countOf(count, noun)}`}`,
+    kind: `finding ${code} ${subject.kind}`,
+    makeHeadline: (_count, [, ...others]) =>
+      makeHeadline([finding, ...others.map((one) => toFinding(flow, one))], flow),
     severity: severity === "problem" ? "problem" : "warning",
     // A finding that an earlier check has left precedes the outage.
     follows: foundAt === undefined ? follows : [],
@@ -65,7 +74,9 @@ const presentTask = (task: string): Presentation => ({
 
 const presentCondition = ({ guarantee }: ReportedFlow, problem: SummarizedProblem): Presentation => {
   const { cause, message, owner: { name } } = problem
-  const warn = (makeHeadline: Symptom["makeHeadline"]) => ({ kind: name, makeHeadline, severity: "warning" } as const)
+  const warn = (
+    describe: Symptom["makeHeadline"]
+  ) => ({ kind: name, makeHeadline: describe, severity: "warning" } as const)
   switch (name) {
     case OVERDUE.name:
       return presentTask(cause?.task ?? name)
@@ -103,7 +114,7 @@ const present = (flow: ReportedFlow, problem: SummarizedProblem): Presentation =
         traits: [toStalledTrait(problem)]
       }
     case "failover":
-      return presentFinding(problem)
+      return presentFinding(flow, problem)
     case "task":
       return presentTask(name)
     default:

@@ -31,7 +31,7 @@ test("a sync that fails for many groups has one headline, and a few lines that c
   yield* consume("b")
   const { summary } = yield* untilVerdict(false, ({ failover }) => failover.findings.length >= groups.length)
   assert.deepStrictEqual(summary.causes.map(({ headline }) => headline), [
-    "the failover check reports sync-stalled for 40 groups"
+    "the standby is no longer kept up to date (40 groups)"
   ])
   world.west.faults(() => null)
   yield* untilVerdict(true)
@@ -100,9 +100,10 @@ const FAULTS = {
     rejectWrites(west, "orders", codes.TOPIC_AUTHORIZATION_FAILED)
     east.write("orders", "d")
   },
-  "the failover check reports copy-changed for 1 topic": ({ west }) =>
+  "something other than the mirror may have damaged a copy (1 topic)": ({ west }) =>
     west.configure("topic", "orders", { "cleanup.policy": "compact" }),
-  "the failover check reports records-on-standby for 1 topic": ({ west }) => west.write("orders", "x")
+  "a mirrored topic has records on the standby that the flow did not write (1 topic)": ({ west }) =>
+    west.write("orders", "x")
 }
 
 for (const [expected, inject] of Object.entries(FAULTS)) {

@@ -104,9 +104,10 @@ describe("reverse", () => {
       yield* run("promote --force")
       const refused = yield* run("reverse", 1)
       assert.lengthOf(refused.findings.filter(({ code }) => code === "stranded-output"), 1)
-      yield* follow(refused.find("stranded-records", "orders"))
-      yield* follow(refused.find("stranded-output", "invoices"))
-      yield* run("reverse")
+      assert.isFalse(refused.find("stranded-output", "invoices").remedies.some(({ command }) => command !== undefined))
+      const left = yield* run("reverse --topic invoices --stranded leave")
+      const copied = yield* follow(left.findings.find(({ code }) => code === "flow-partly-reversed")!)
+      assert.notInclude(listCodes(copied), "stranded-output")
       assert.deepStrictEqual([west.unread("app", "orders"), west.read("invoices")], ["stu", "abc"])
     })))
 

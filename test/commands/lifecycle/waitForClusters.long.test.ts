@@ -51,10 +51,10 @@ test("shows what was last known while the source is down, and mirrors when it is
   const { causes, failover, loss, nextSteps } = flow()!.summary!
   assert.deepStrictEqual(causes.map(({ headline }) => headline), [
     `the source "east" is unreachable`,
-    "the failover check reports records-on-standby for 1 topic"
+    "a mirrored topic has records on the standby that the flow did not write (1 topic)"
   ])
   assert.isBelow(Date.parse(causes[0]!.since!), Date.parse(since) - 55_000, "the outage is older than the process")
-  assert.match(loss.verdict, /^no records when last known/)
+  assert.match(loss.verdict, /the last known lag, which was 0$/)
   assert.strictEqual(failover.verdict, "only with --force, and despite 1 finding")
   assert.match(nextSteps.at(-1)!.text, /^onceover promote \S+ --to west --force --dry-run$/)
   const text = yield* metrics
@@ -112,7 +112,7 @@ test("knows the last lag although the flow has had a topic that was deleted befo
   const { flow } = yield* startProcess(world)
   yield* world.until(() => Boolean(flow()!.failover))
   const { details, verdict } = flow()!.summary!.loss
-  assert.match(verdict, /^no records when last known/)
+  assert.match(verdict, /the last known lag, which was 0$/)
   assert.match(details[0]!, /^That was the lag of all but trial at /)
 })
 

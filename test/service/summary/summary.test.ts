@@ -75,7 +75,7 @@ describe("a flow's summary", () => {
       own("task", "settings", [{ message: "rejected" }], OUTAGE_MS - 3_600_000)
     ))
     assert.deepStrictEqual(causes.slice(1).map(({ headline, since }) => [headline, since]), [
-      ["the failover check reports records-on-standby for 1 topic", foundAt],
+      ["a mirrored topic has records on the standby that the flow did not write (1 topic)", foundAt],
       ["the task \"settings\" has a problem", new Date(OUTAGE_MS - 3_600_000).toISOString()]
     ])
     assert.strictEqual(failover.verdict, "only with --force, and despite 1 finding")
@@ -96,7 +96,7 @@ describe("a flow's summary", () => {
     const offersForce = (facts: SummaryFacts) => JSON.stringify(summarizeFlow(facts)).includes("--force")
     assert.isFalse([rejected, unread, withOutage(2), withOutage(3, "login"), CUT_OFF].some(offersForce))
     assert.isTrue([withOutage(3), withOutage(3, "silent")].every(offersForce))
-    assert.deepStrictEqual(listHeadlines(rejected), ["the failover check reports lag-unknown"])
+    assert.deepStrictEqual(listHeadlines(rejected), ["the source has stopped reporting the offsets of some partitions"])
   })
 
   it("blames the process that cannot reach a cluster, there and in the others", () => {

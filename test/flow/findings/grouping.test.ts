@@ -1,0 +1,67 @@
+import { assert, it } from "@effect/vitest"
+import { CATALOG, FINDING_CODES } from "../../../src/catalog/catalog.ts"
+import { UsageError } from "../../../src/cli/arguments.ts"
+import { parseCommandLine } from "../../../src/cli/commandLine.ts"
+import { renderFindings } from "../../../src/cli/findingLines.ts"
+import { makeCommand } from "../../../src/flow/commands/commandText.ts"
+import { aboutFlow, aboutTopic, makeFinding } from "../../../src/flow/findings/finding.ts"
+import { groupFindings, makeHeadline, mergeRemedies } from "../../../src/flow/findings/grouping.ts"
+import { judgeFindings } from "../../../src/flow/findings/verdict.ts"
+
+const ALIASES = { source: "east", target: "west" }
+
+const report = (topic: string, ...commands: ReadonlyArray<string>) =>
+  makeFinding("topic-stranded", aboutTopic(topic), `${topic} is late`, {
+    remedies: commands.map((command) => ({ text: `To ${command}`, command: makeCommand(command, "/f", { topic }) }))
+  })
+
+it.each(["pause", "promote", "resume", "reverse"])("one %s command names every topic of a cause", (command) => {
+  // The last two names could be taken for other words of the command.
+  const topics = ["orders", "-odd", command]
+  const commands = groupFindings(topics.map((topic) => report(topic, command))).flatMap(mergeRemedies)
+  assert.lengthOf(commands, 1)
+  const line = parseCommandLine(commands[0]!.command!.slice(1))
+  assert.notInstanceOf(line, UsageError)
+  assert.deepNestedInclude(line, { "request.topics": topics })
+})
+
+it("keeps findings apart if their remedies differ, or their command takes one topic", () => {
+  assert.lengthOf(groupFindings([report("a", "resume"), report("b", "promote")]), 2)
+  assert.lengthOf(groupFindings([report("a", "replay"), report("b", "replay")]), 2)
+})
+
+it("prints the remedies once, and only the safest for all topics", () => {
+  const findings = judgeFindings(
+    { isStrict: true, allowed: [] },
+    ["a", "b"].map((topic) => report(topic, "resume", "reverse"))
+  )
+  assert.deepStrictEqual(renderFindings(findings, "brief", "own", ALIASES), [
+    "problem: [topic-stranded] a is late",
+    "problem: [topic-stranded] b is late",
+    "  Option 1: To resume, run:",
+    "    onceover resume /f --topic a --topic b",
+    "  Option 2: To reverse, run:",
+    "    onceover reverse /f --topic TOPIC",
+    "  To go on all the same, add --allow topic-stranded"
+  ])
+})
+
+it("gives no total if one count is unknown", () => {
+  const toFinding = (topic: string, records: number | null) =>
+    makeFinding("records-past-cut", aboutTopic(topic), "", { records })
+  const headlines = [5, null].map((records) => makeHeadline([toFinding("a", 1_000), toFinding("b", records)], ALIASES))
+  assert.deepStrictEqual(headlines, [
+    `"east" has 1,005 records of 2 topics that never reached "west"`,
+    `"east" has records of 2 topics that never reached "west"`
+  ])
+})
+
+it("has a headline of one sentence for every code, and uses the message of a later release's code", () => {
+  for (const code of FINDING_CODES.filter((one) => CATALOG[one].severity !== "note")) {
+    assert.match(makeHeadline([makeFinding(code, aboutFlow("f"), "")], ALIASES), /^(?!.*(\. |`)).{15,}[^.]$/, code)
+  }
+  assert.strictEqual(
+    makeHeadline([{ ...makeFinding("backlog", aboutFlow("f"), "it is new"), code: "new" }], ALIASES),
+    "it is new"
+  )
+})
