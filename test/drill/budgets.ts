@@ -18,7 +18,7 @@ const BUDGETS: Readonly<Record<string, Budget>> = {
     [{ entries: 1, bytes: 1e6 }, { entries: 4, bytes: 1e6 }, { entries: 2000, bytes: 200 }]
   ],
   snapshotRanges: ["txn/ledger/snapshots.ts", "RANGES_PER_RECORD", [1, 3]],
-  controlFetchBytes: ["flow/control/controlLog.ts", "MAX_BYTES", [2000]],
+  controlFetch: ["flow/control/controlLog.ts", "CONTROL_FETCH", [{ maxWaitMs: 250, maxBytes: 2000 }]],
   offsetsPerCommit: ["kafka/admin/chunkRequests.ts", "OFFSETS_PER_COMMIT", [1, 2]],
   aclsPerRequest: ["acls/aclRequests.ts", "ACLS_PER_REQUEST", [1, 2]],
   standbyRanges: ["failover/standbyWrites.ts", "REMEMBERED_RANGES", [1, 2]],

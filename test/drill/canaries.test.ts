@@ -1,5 +1,6 @@
 /** The release suite runs the canaries. A refactoring that leaves one without its code fails here first. */
 import { assert, it } from "vitest"
+import { BUDGET_PATCHES } from "./budgets.ts"
 import { CANARIES } from "./canaries.ts"
 import { readSource } from "./hooks.ts"
 import { listScripts } from "./scripts.ts"
@@ -8,4 +9,8 @@ it.each(Object.entries(CANARIES))("the canary %s changes the source, and has its
   const source = readSource(canary)
   assert.notStrictEqual(source.replace(canary.find, canary.replace), source)
   assert.include(listScripts(), canary.script)
+})
+
+it("each budget has its constant, without which no history starts", () => {
+  for (const patch of BUDGET_PATCHES) assert.doesNotThrow(() => readSource(patch))
 })
