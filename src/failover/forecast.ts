@@ -38,14 +38,14 @@ export const forecastFindings = (
   const listGroups = (test: (offset: AssessedOffset) => boolean) =>
     new Set(offsets.filter(test).map(({ group }) => group))
   const running = new Set([...committing, ...groups.filter(({ empty }) => empty !== true).map(({ id }) => id)])
-  const activeOnTarget = listGroups(({ state }) => state === "active")
+  const rejected = listGroups(({ obstacle, state }) => state === "active" || obstacle !== undefined)
 
   const predict = ({ code, subject: { kind, name } }: Finding): keyof FindingForecast | "passing" => {
     const ofGroup = running.has(name) ? "likely" : "lasting"
     const { clearedBy } = CATALOG[code]
     if (clearedBy === "reading") return ofGroup
     if (clearedBy === "remedy") return "lasting"
-    if (code === "group-not-movable" && activeOnTarget.has(name)) return "lasting"
+    if (code === "group-not-movable" && rejected.has(name)) return "lasting"
     return kind !== "group" || clearedBy === "mirroring" ? "passing" : ofGroup
   }
   const { lasting = [], likely = [] } = Object.groupBy(listRemaining(snapshot), predict)

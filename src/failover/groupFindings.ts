@@ -2,6 +2,8 @@
 import { listFirst } from "../util/text.ts"
 import { makeCommand } from "../flow/commands/commandText.ts"
 import { aboutFlow, aboutGroup, type Finding, makeFinding } from "../flow/findings/finding.ts"
+import { knownOr } from "../flow/findings/observed.ts"
+import { readMovedGroups } from "../flow/commands/movedGroups.ts"
 import { BY_DEFAULT, type GroupInventory, type ListedGroup, listTopicsOf, makeExclusion } from "./groupInventory.ts"
 import { assessGroupDifferences } from "./groupDifferences.ts"
 import { assessGroupMoves } from "./groupMoves.ts"
@@ -148,6 +150,24 @@ export const findUnsyncedGroups = ({ flow, pending, sourceOutage }: FailoverSnap
   return [makeFinding("groups-not-synced", aboutFlow(flow.name), message)]
 }
 
+/** Before an outage: the groups to which a forced failover could not give their offsets. */
+export const findGroupsWithoutSync = (snapshot: FailoverSnapshot): ReadonlyArray<Finding> => {
+  const { flow, groups, records } = snapshot
+  if (flow.offsets.syncGroups || !flow.offsets.map) return []
+  const moved = readMovedGroups(records)
+  const ids = listAffectedGroups(snapshot, knownOr(groups, null)?.groups ?? [])
+    .filter(({ exclusion, id }) => exclusion === null && !moved.has(id)).map(({ id }) => id)
+  if (ids.length === 0) return []
+  const message = `the flow does not sync group offsets, so after an outage of "${flow.source}", ${
+    ids.length === 1 ? "group" : "the groups"
+  } ${listFirst(ids)} would start on "${flow.target}" at auto.offset.reset or at old offsets`
+  const remedies = [
+    { text: "Set sync.group.offsets.enabled: true" },
+    { text: "Or add the groups that need no offsets there to groups.exclude" }
+  ]
+  return [makeFinding("groups-not-synced", aboutFlow(flow.name), message, { remedies })]
+}
+
 export const assessGroups = (snapshot: TopicSnapshot, inventory: GroupInventory): ReadonlyArray<Finding> => {
   const affected = listAffectedGroups(snapshot, inventory.groups)
   const offsets = Map.groupBy(inventory.offsets, ({ group }) => group)
@@ -160,6 +180,8 @@ export const assessGroups = (snapshot: TopicSnapshot, inventory: GroupInventory)
     ...inventory.originMoves.flatMap((move) => assessOriginMove(snapshot.flow, move, inventory.targetAddress)),
     ...findLeftoverOffsets(snapshot, moving),
     ...assessGroupDifferences(snapshot.flow, inventory.targetAddress, inventory.differences),
-    ...[...offsets].flatMap(([group, ofGroup]) => assessOffsets(snapshot, group, ofGroup))
+    ...[...offsets].flatMap(([group, ofGroup]) =>
+      assessOffsets({ ...snapshot, targetAddress: inventory.targetAddress }, group, ofGroup)
+    )
   ]
 }

@@ -9,6 +9,7 @@ import type { Cluster } from "../kafka/wire/cluster.ts"
 import { isDenied } from "../kafka/wire/denied.ts"
 import { readMovedGroups } from "../flow/commands/movedGroups.ts"
 import type { DeletedTopicCopy } from "../offsets/map/deletedTopics.ts"
+import type { CommitMode } from "../sync/groupCommit.ts"
 import type { AssessedOffset } from "../sync/groupPass.ts"
 import { ownGroups } from "../sync/internalGroups.ts"
 import { groupFilter, listSourceGroups } from "../sync/selectGroups.ts"
@@ -125,9 +126,9 @@ const readStaleOffsets = Effect.fnUntraced(
   }
 )
 
-/** With `commit`, it also commits the translated offsets on the target. */
+/** `commit` applies to the translated offsets that move. */
 export const readGroupInventory = Effect.fnUntraced(
-  function*(reader: FlowReader, source: Cluster, moving: MovingOffsets, commit: boolean) {
+  function*(reader: FlowReader, source: Cluster, moving: MovingOffsets, commit: CommitMode) {
     const { compared, groupTopics, groups, topics } = moving
     const requests = [{ topics, groups: null }, { topics: groupTopics.difference(topics), groups }]
       .filter((request) => reader.flow.offsets.map && request.topics.size > 0 && request.groups?.size !== 0)
@@ -148,7 +149,7 @@ export const readGroupInventory = Effect.fnUntraced(
     const offsets = passes.flatMap((pass) => pass.offsets).filter(({ closed }) => closed !== true)
     const inventory: GroupInventory = {
       groups: applications,
-      originMoves: commit ? yield* commitOriginMoves(reader, originMoves) : originMoves,
+      originMoves: yield* commitOriginMoves(reader, originMoves, commit),
       movedOffsets: yield* readMovedOffsets(reader, listed),
       overtakenOffsets: yield* readOvertakenOffsets(reader, topics),
       staleOffsets: yield* readStaleOffsets(reader, compared),

@@ -18,8 +18,19 @@ import type { FailoverSnapshot } from "./snapshot.ts"
 /** [group id]: the library that mishandles markers, as of the last time that the group had members on the source. */
 export const MarkerClientRecord = defineKind("marker-client", OnePart, json(Schema.Struct({ library: Text })))
 
-/** Each has the way out that the application's owner can take. */
-const MISHANDLING = [
+/** Versions before 2.2 have no read_committed. */
+const UPGRADE_PYTHON = "Move the application to kafka-python 2.2.4 or later"
+
+interface MishandlingLibrary {
+  readonly library: string
+  readonly clientId: RegExp
+  /** The way out that the application's owner can take. */
+  readonly remedy: string
+  /** If a sound library has the same client id: the message's words up to the one that mishandles markers. */
+  readonly doubt?: string
+}
+
+const MISHANDLING: ReadonlyArray<MishandlingLibrary> = [
   {
     library: "kafka-go",
     clientId: /\(github\.com\/segmentio\/kafka-go\)$/,
@@ -28,16 +39,22 @@ const MISHANDLING = [
   {
     library: "kafka-python before 2.0.6",
     clientId: /^kafka-python-([01]\.|2\.0\.[0-5](?!\d))/,
-    // Earlier versions have no read_committed.
-    remedy: "Upgrade it to kafka-python 2.2 or later"
+    remedy: UPGRADE_PYTHON
+  },
+  {
+    // This fork of kafka-python 2.0.2 kept the default client id, and its version numbers were later used by the original too.
+    library: "kafka-python-ng or an early kafka-python 2.1 or 2.2",
+    clientId: /^kafka-python-2\.(1\.0|2\.[0-3])(?!\d)/,
+    remedy: UPGRADE_PYTHON,
+    doubt: "Their client ids are the same. The former"
   }
-] as const
+]
 
 /** The default ids of the libraries that skip markers. The first is Java's. */
 const SKIPPING = /^(consumer-.+-\d+$|rdkafka$|kgo$|sarama$|kafkajs$|aiokafka-\d|kafka-python-\d)/
 
 export const MARKER_RISK =
-  "kafka-go, and kafka-python before 2.0.6, hand transaction markers to the application as records"
+  "kafka-go, kafka-python-ng, and kafka-python before 2.0.6 hand transaction markers to the application as records"
 
 export interface GroupClients {
   /** By group id: the library that mishandles markers. */
@@ -90,10 +107,12 @@ export const planClientRecords = (
 
 /** A flow keeps its markers once it has written them, so another mode helps only before its first run. */
 const reportMishandling = ({ target }: ResolvedFlow, group: string, library: string): Finding => {
-  const message = `group ${group} reads with ${library}, which hands each transaction marker on "${target}" to the ` +
+  const known = MISHANDLING.find((one) => one.library === library)
+  const which = known?.doubt === undefined ? ", which" : `. ${known.doubt}`
+  const message = `group ${group} reads with ${library}${which} hands each transaction marker on "${target}" to the ` +
     "application as a record of six zero bytes"
   const remedies = [
-    ...MISHANDLING.filter((one) => one.library === library).map(({ remedy }) => ({ text: remedy })),
+    ...known === undefined ? [] : [{ text: known.remedy }],
     { text: "Or let the application skip those records" },
     { text: "Or, before its topics are first mirrored, choose offsets: equal or delivery.guarantee: at-least-once" }
   ]

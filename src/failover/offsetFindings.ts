@@ -3,11 +3,14 @@ import { pluralize } from "../util/plural.ts"
 import { sum } from "../util/sum.ts"
 import { listFirst } from "../util/text.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
+import type { ClusterAddress } from "../kafka/wire/clusterAddress.ts"
+import type { ResolvedFlow } from "../config/types.ts"
+import { makeGroupCommand } from "../flow/commands/adminCommand.ts"
 import { makeCommand } from "../flow/commands/commandText.ts"
 import { AheadGroupRecord } from "../sync/controlRecords.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { DirectionRecord } from "../flow/commands/controlRecords.ts"
-import { aboutGroup, type Finding, makeFinding } from "../flow/findings/finding.ts"
+import { aboutGroup, type Finding, makeFinding, type Remedy } from "../flow/findings/finding.ts"
 import { IN_FLIGHT } from "../offsets/map/bounds.ts"
 import type { AssessedOffset } from "../sync/groupPass.ts"
 import type { TopicSnapshot } from "./snapshot.ts"
@@ -15,33 +18,57 @@ import { toNames } from "./topicInventory.ts"
 
 type Offsets = ReadonlyArray<AssessedOffset>
 
-type OffsetRule = (
-  at: Pick<TopicSnapshot, "file" | "flow" | "records">,
-  group: string,
-  offsets: Offsets
-) => ReadonlyArray<Finding>
+interface OffsetContext extends Pick<TopicSnapshot, "file" | "flow" | "records"> {
+  readonly targetAddress: ClusterAddress
+}
+
+type OffsetRule = (at: OffsetContext, group: string, offsets: Offsets) => ReadonlyArray<Finding>
 
 const listPartitions = (offsets: Offsets): string => listFirst([...new Set(offsets.map(partitionNameOf))])
 
 const STUCK_STATES: ReadonlySet<string> = new Set(["active", "unmapped", "unbegun", "failed"])
 
-/** Whether the offset cannot be committed on the target. */
-export const isStuck = ({ state }: AssessedOffset): boolean => STUCK_STATES.has(state)
+/** Whether the offset needs a commit that the target does not get. A group that runs ahead there needs none. */
+export const isStuck = ({ ahead, state }: AssessedOffset): boolean =>
+  STUCK_STATES.has(state) && (state !== "active" || ahead === null)
 
-const adviseOnStuck = (stuck: Offsets): string => {
-  if (stuck.some(({ state }) => state === "active")) return "Stop its consumers there"
-  if (stuck.some(({ reason }) => reason === IN_FLIGHT)) return "Let the flow run until it has mirrored them"
-  return "Fix that, or set its offsets yourself"
+/** For a group that was started on the target without `promote --group`. Its members keep their offsets. */
+export const adviseOnUnannouncedMove = (file: string, { name, target }: ResolvedFlow, group: string): Remedy => ({
+  text: `If its application has moved to "${target}", to record the move`,
+  command: makeCommand("promote", file, { flow: name, group, to: target, allow: ["group-ahead", "group-not-movable"] })
+})
+
+const adviseOnStuck = (
+  { file, flow, targetAddress }: OffsetContext,
+  group: string,
+  stuck: Offsets
+): ReadonlyArray<Remedy> => {
+  if (stuck.some(({ obstacle }) => obstacle === "type")) {
+    const kind = stuck.some((offset) => offset.kind === "share") ? "consumer" : "share"
+    const command = makeGroupCommand(kind, targetAddress, { delete: true, group })
+    return [
+      { text: `If no application uses the group on "${flow.target}", to delete it there`, command },
+      { text: "Otherwise, give one of the two applications another group id" }
+    ]
+  }
+  if (stuck.some(({ obstacle }) => obstacle === "acl")) return [{ text: "Grant that ACL, which a commit needs" }]
+  if (stuck.some(({ state }) => state === "active")) {
+    return [{ text: "Stop its consumers there" }, adviseOnUnannouncedMove(file, flow, group)]
+  }
+  const isInFlight = stuck.some(({ reason }) => reason === IN_FLIGHT)
+  return [{
+    text: isInFlight ? "Let the flow run until it has mirrored them" : "Fix that, or set its offsets yourself"
+  }]
 }
 
-const findStuck: OffsetRule = ({ flow }, group, offsets) =>
+const findStuck: OffsetRule = (at, group, offsets) =>
   [...Map.groupBy(offsets.filter(isStuck), ({ reason, state }) => reason ?? state)].map(([reason, stuck]) => {
     const where = stuck.some(({ topic }) => topic === "") ? "" : ` in ${listPartitions(stuck)}`
     return makeFinding(
       "group-not-movable",
       aboutGroup(group),
-      `group ${group} cannot be moved to "${flow.target}"${where}: ${reason}`,
-      { remedies: [{ text: adviseOnStuck(stuck) }] }
+      `group ${group} cannot be moved to "${at.flow.target}"${where}: ${reason}`,
+      { remedies: adviseOnStuck(at, group, stuck) }
     )
   })
 
@@ -73,22 +100,33 @@ const findUnread: OffsetRule = ({ flow }, group, offsets) => {
   )]
 }
 
+/** Null unless each of these early offsets has a count. */
+export const countReadAgain = (early: ReadonlyArray<Pick<AssessedOffset, "readAgain">>): number | null =>
+  early.every(({ readAgain }) => readAgain > 0) ? sum(early.map(({ readAgain }) => readAgain)) : null
+
+const ONLY_START_OFFSET =
+  "it has finished them, but they follow its start offset, which is all that Kafka lets a share group take along"
+
 const findRereads: OffsetRule = ({ flow }, group, offsets) => {
   const early = offsets.filter(({ exact, readAgain, targetPosition }) =>
     targetPosition !== null && (!exact || readAgain > 0)
   )
   if (early.length === 0) return []
-  const records = early.every(({ readAgain }) => readAgain > 0) ? sum(early.map(({ readAgain }) => readAgain)) : null
-  const verb = early.every(({ exact }) => exact) ? "will read" : "may read"
+  const records = countReadAgain(early)
+  const hasFinished = early.some(({ finishedAgain = 0 }) => finishedAgain > 0)
+  const verb = early.every(({ exact }) => exact) && !hasFinished ? "will read" : "may read"
   const what = records === null ? "may read some records" : `${verb} ${pluralize(records, "record")}`
   // If a group is ahead on the target, `reason` describes that, and not why it reads records again.
   const explained = early.find(({ ahead, reason }) => ahead === null && reason !== null)
-  const why = explained?.reason ?? "the records have another order there"
+  const why = explained?.reason ?? (hasFinished ? ONLY_START_OFFSET : "the records have another order there")
+  const text = hasFinished
+    ? `Let it finish its remaining records on "${flow.source}" first`
+    : `If the group lags, let it catch up on "${flow.source}" first`
   return [makeFinding(
     "group-rereads",
     aboutGroup(group),
     `group ${group} ${what} of ${listPartitions(early)} again on "${flow.target}": ${why}`,
-    { records, remedies: [{ text: `If the group lags, let it catch up on "${flow.source}" first` }] }
+    { records, remedies: [{ text }] }
   )]
 }
 
@@ -101,16 +139,28 @@ const findAhead: OffsetRule = ({ file, flow, records: stored }, group, offsets) 
   if (skipping.length === 0) return []
   const records = sum(skipping.map(({ ahead }) => ahead?.records ?? 0))
   const skipped = `${pluralize(records, "record")} of ${listPartitions(skipping)}`
-  const doubt = skipping.every((offset) => mayPrecedeFailover(stored, offset))
-    ? `. Unless it was reset, it has probably read them on "${flow.target}" before the failover, and would repeat them after a rewind`
-    : ""
+  const report = (message: string, ...remedies: ReadonlyArray<Remedy>) => [
+    makeFinding("group-ahead", aboutGroup(group), `group ${group} ${message}`, { records, remedies })
+  ]
+  const recordMove = adviseOnUnannouncedMove(file, flow, group)
+  if (skipping.some(({ state }) => state === "active")) {
+    const message = `runs on "${flow.target}", where it has passed ${skipped} that it has not read on "${flow.source}"`
+    return report(message, recordMove, { text: `If its members on "${flow.target}" are a test, stop them` })
+  }
   const command = makeCommand("offsets translate", file, { flow: flow.name, group, commit: true, rewind: true })
-  return [makeFinding(
-    "group-ahead",
-    aboutGroup(group),
-    `group ${group} has later offsets on "${flow.target}" than on "${flow.source}", and would skip ${skipped}${doubt}`,
-    { records, remedies: [{ text: `To rewind it while it has no members on "${flow.target}"`, command }] }
-  )]
+  const rewind = { text: `To rewind it while it has no members on "${flow.target}"`, command }
+  const message = `has later offsets on "${flow.target}" than on "${flow.source}", and would skip ${skipped}`
+  if (skipping.every((offset) => mayPrecedeFailover(stored, offset))) {
+    const doubt =
+      `Unless it was reset, it has probably read them on "${flow.target}" before the failover, and would repeat them after a rewind`
+    return report(`${message}. ${doubt}`, rewind)
+  }
+  if (!skipping.some(({ ahead }) => ahead?.hasRunThere)) return report(message, rewind)
+  return report(
+    `has run on "${flow.target}", and has later offsets there. Unless its application has read them there, it would skip ${skipped}`,
+    { ...rewind, text: "If that was a test, or the group was reset, to rewind it" },
+    recordMove
+  )
 }
 
 /** Without the source: the groups that were ahead when group sync last compared them. */

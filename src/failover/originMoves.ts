@@ -10,7 +10,7 @@ import { readMovedGroups } from "../flow/commands/movedGroups.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { mayMirrorTopic, writesRenamedCopy } from "../topics/topology.ts"
 import { OriginCommitRecord } from "../sync/controlRecords.ts"
-import { commitGroup, toActiveFailure } from "../sync/groupCommit.ts"
+import { type CommitMode, openCommits, toActiveFailure } from "../sync/groupCommit.ts"
 import { GROUP_CONCURRENCY } from "../sync/groupPositions.ts"
 import {
   isOnlySynced,
@@ -74,10 +74,11 @@ const makeCommitRecords = (records: ControlRecords, { commits, group }: OriginMo
 
 /** Returns the moves, with a rejected commit as the obstacle. */
 export const commitOriginMoves = Effect.fnUntraced(
-  function*({ controlLog, target }: FlowReader, moves: ReadonlyArray<OriginMove>) {
-    yield* controlLog.write(moves.flatMap((move) => makeCommitRecords(controlLog.cached(), move)))
+  function*({ controlLog, target }: FlowReader, moves: ReadonlyArray<OriginMove>, mode: CommitMode) {
+    if (mode === true) yield* controlLog.write(moves.flatMap((move) => makeCommitRecords(controlLog.cached(), move)))
+    const commitOffsets = yield* openCommits(target, mode)
     const commit = (move: OriginMove) =>
-      Effect.map(commitGroup(target, { id: move.group, kind: move.kind }, move.commits), (outcomes): OriginMove => ({
+      Effect.map(commitOffsets({ id: move.group, kind: move.kind }, move.commits), (outcomes): OriginMove => ({
         ...move,
         obstacle: outcomes.values().find((failure) => failure !== null)?.reason ?? move.obstacle
       }))

@@ -13,6 +13,7 @@ import { AbsenceWatch } from "./absentRecords.ts"
 import type { DoneLookup } from "../offsets/gaps/logStartCheck.ts"
 import { findPendingCopies } from "./accessFindings.ts"
 import { listFindings } from "./assess.ts"
+import { findGroupsWithoutSync } from "./groupFindings.ts"
 import { recallMishandlingIn } from "./markerClients.ts"
 import type { FlowReader } from "./reader.ts"
 import { RefillWatch } from "./refills.ts"
@@ -95,6 +96,7 @@ export const makeReadinessCheck = (
     const findings = [
       ...listLastingFindings(snapshot),
       ...findPendingCopies(snapshot.access),
+      ...findGroupsWithoutSync(snapshot),
       ...recallMishandlingIn(snapshot),
       ...yield* checkStandby(snapshot, earlier)
     ]

@@ -13,6 +13,8 @@ export interface FailoverScope {
   readonly hasOtherFlows: boolean
   /** `reverse` is about to open this direction for `topics`. No client moves, so groups, access and gaps are left out. */
   readonly isOpening?: boolean
+  /** The command is about to commit the offsets, so the snapshot shows whether the target would accept them. */
+  readonly validatesCommits?: boolean
   /** The command has compared the keys of compacted topics, and reports the result itself. */
   readonly areKeysCompared?: boolean
   /** The command has compared the records of the topics that move, and reports the result itself. */

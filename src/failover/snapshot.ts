@@ -112,7 +112,8 @@ export const readSnapshot = Effect.fnUntraced(function*(reader: FlowReader, scop
   const listed = yield* readTopicSnapshot(reader, scope)
   const groups = scope.isOpening ? toUnknown("no group moves") : yield* observeFrom(
     clusters,
-    ({ source }) => readGroupInventory(reader, source, listMovingOffsets(listed), false)
+    ({ source }) =>
+      readGroupInventory(reader, source, listMovingOffsets(listed), scope.validatesCommits ? "validate" : false)
   )
   const topics = listUsedTopics({ ...listed, groups }).filter(isComparable)
   const context: SnapshotContext = { ...reader, flow: listed.flow, records: listed.records, topics }

@@ -15,7 +15,7 @@ import { translateMetadata } from "./applicationMetadata.ts"
 import { type CommitPlan, type CommitPolicy, planCommit } from "./groupCommit.ts"
 import { type GroupAhead, type GroupOffset, toBlankOffset } from "./groupOffset.ts"
 import type { LogEndOffsets, SourceGroup } from "./selectGroups.ts"
-import { maxPosition } from "./sharePositions.ts"
+import { maxPosition, type ReadPosition } from "./sharePositions.ts"
 import type { SyncedOffsets } from "./syncedOffsets.ts"
 
 /** Shared by all groups of one pass. */
@@ -44,6 +44,8 @@ export interface TargetGroup {
   readonly id: string
   readonly exists: boolean
   readonly hasMembers: boolean
+  /** Always false for a share group, whose listing does not show that. */
+  readonly hasHadMembers: boolean
   readonly positions: Positions
   /** Fetched after `positions`, or a share group's position could be underestimated and the group rewound. */
   readonly ends: LogEndOffsets
@@ -52,7 +54,7 @@ export interface TargetGroup {
 export interface PlannedOffset {
   readonly row: GroupOffset
   readonly request: ResumeRequest
-  readonly source: GroupPosition
+  readonly source: ReadPosition
   readonly commit: CommitPlan["commit"]
 }
 
@@ -115,7 +117,9 @@ const findAhead = Effect.fnUntraced(function*(
   // The group could not read on the source either what that has deleted.
   const next = Math.max(position, findSourceStart(covering, request) ?? 0)
   const records = yield* translator.countSkipped(covering, { ...request, position: next }, current)
-  return records === 0 ? null : { records, writer: wasReset && !there.hasMembers ? "onceover" : "unknown" }
+  if (records === 0) return null
+  const writer = wasReset && !there.hasMembers ? "onceover" : "unknown"
+  return { records, writer, hasRunThere: there.hasMembers || there.hasHadMembers }
 })
 
 const describeAhead = ({ records, writer }: GroupAhead): string => {
@@ -173,6 +177,17 @@ const boundRereads = (
     return Math.max(listed, unlisted) + translator.countPending(snapshot, request)
   })
 
+/** Counts the finished records that a share group gets again. Its offset on the target, `current`, may be past some of them. */
+const countFinishedAgain = (
+  { snapshot, translator }: PassContext,
+  { request, source }: PlannedOffset,
+  current: number
+) => {
+  const { finished = 0 } = source
+  if (finished === 0) return Effect.succeed(0)
+  return Effect.map(translator.countSkipped(snapshot, request, current), (passed) => Math.max(0, finished - passed))
+}
+
 /** Gives a translated offset its state, and the commit that the policy asks for. */
 export const compareOffset = Effect.fnUntraced(function*(
   context: PassContext,
@@ -199,6 +214,11 @@ export const compareOffset = Effect.fnUntraced(function*(
   const rereads = policy === "background" && !row.firstOffset
     ? yield* boundRereads(context, request, Math.max(translated.offset, current?.offset ?? 0), point.exact)
     : 0
-  const planned = amend(offset, { ...point, ...onTarget, state, ahead, reason, rereads }, commit)
+  const finishedAgain = yield* countFinishedAgain(
+    context,
+    offset,
+    ahead?.writer === "onceover" ? 0 : current?.offset ?? 0
+  )
+  const planned = amend(offset, { ...point, ...onTarget, state, ahead, reason, rereads, finishedAgain }, commit)
   return state === "behind" ? yield* checkAdvance(context, planned, there, onTarget.targetCurrent) : planned
 })

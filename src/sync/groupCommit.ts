@@ -2,13 +2,14 @@
 import { Effect, Result } from "effect"
 import { describeFinding } from "../flow/findings/finding.ts"
 import { diagnoseCoordinator } from "../flow/requirements.ts"
+import { checkGroupRead, findUnreadableTopics } from "../kafka/admin/authorizedOperations.ts"
 import { splitIntoChunks } from "../kafka/admin/chunkRequests.ts"
 import type { GroupKind, GroupPosition } from "../kafka/admin/groupOffsets.ts"
-import { alterGroupOffsets, isGroupActiveError } from "../kafka/admin/groups.ts"
+import { alterGroupOffsets, isGroupActiveError, listAllGroups } from "../kafka/admin/groups.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
-import type { GroupAhead, SyncState } from "./groupOffset.ts"
+import type { CommitObstacle, GroupAhead, SyncState } from "./groupOffset.ts"
 
 export type CommitPolicy =
   /** Group sync in the service, which only moves groups forward. */
@@ -27,7 +28,7 @@ export interface OffsetComparison {
   readonly translated: StoredOffset
   /** What the group has on the cluster that it would move to. */
   readonly current: StoredOffset | null
-  readonly ahead: GroupAhead | null
+  readonly ahead: Pick<GroupAhead, "writer"> | null
   /** The translated offset is where a share group would start a partition that it has not consumed yet. */
   readonly firstOffset: boolean
 }
@@ -60,11 +61,19 @@ export const planCommit = (
 export interface CommitFailure {
   readonly state: Extract<SyncState, "active" | "failed">
   readonly reason: string
+  readonly obstacle?: CommitObstacle
 }
 
 export const toActiveFailure = ({ name }: Cluster): CommitFailure => ({
   state: "active",
   reason: `the group has members on "${name}"`
+})
+
+/** A group keeps its type until it is deleted, also without members. `kind` is that of the cluster's group. */
+export const toTypeFailure = ({ name }: Cluster, kind: GroupKind): CommitFailure => ({
+  state: "failed",
+  reason: `"${name}" has a group of another type with this id, a ${kind} group`,
+  obstacle: "type"
 })
 
 /** The groups of a batch are committed at the same time. */
@@ -89,12 +98,20 @@ const explainShareFailure = (cluster: Cluster, groupId: string): Effect.Effect<s
     Effect.orElseSucceed(() => null)
   )
 
-/** Returns the outcomes by partition name, with null for success. The coordinator rejects the commit if the group has members. */
+interface CommittingGroup {
+  readonly id: string
+  readonly kind: GroupKind
+}
+
+/** By partition name. Null stands for success, and a partition is absent if nothing was sent. */
+type CommitOutcomes = ReadonlyMap<string, CommitFailure | null>
+
+/** The coordinator rejects the commit if the group has members. */
 export const commitGroup = Effect.fnUntraced(function*(
   cluster: Cluster,
-  { id, kind }: { readonly id: string; readonly kind: GroupKind },
+  { id, kind }: CommittingGroup,
   offsets: ReadonlyArray<GroupPosition>
-): Effect.fn.Return<ReadonlyMap<string, CommitFailure | null>, WireError> {
+): Effect.fn.Return<CommitOutcomes, WireError> {
   const result = yield* Effect.result(alterGroupOffsets(cluster, id, kind, offsets))
   const isUnexplained = kind === "share" && (Result.isFailure(result) ||
     result.success.values().some((error) =>
@@ -108,3 +125,45 @@ export const commitGroup = Effect.fnUntraced(function*(
     return [name, isGroupActiveError(error) ? toActiveFailure(cluster) : { state: "failed", reason: error.message }]
   }))
 })
+
+/** True: commit the offsets. False: only compare them. "validate": also find out whether the cluster would accept them. */
+export type CommitMode = boolean | "validate"
+
+export type CommitOffsets = (
+  group: CommittingGroup,
+  offsets: ReadonlyArray<GroupPosition>
+) => Effect.Effect<CommitOutcomes, WireError>
+
+/** Kafka cannot validate a commit, so this checks what the coordinator would. It returns only the failures. */
+const makeValidation = Effect.fnUntraced(function*(cluster: Cluster): Effect.fn.Return<CommitOffsets> {
+  const listGroups = yield* Effect.cached(listAllGroups(cluster))
+  const isReadable = new Map<string, boolean>()
+  const toDenial = (what: string): CommitFailure => ({
+    state: "failed",
+    reason: `${cluster.principal} may not READ ${what} on "${cluster.name}"`,
+    obstacle: "acl"
+  })
+  const checkGroup = Effect.fnUntraced(function*({ id, kind }: CommittingGroup) {
+    const there = (yield* listGroups).get(id)
+    if (there !== undefined && there.kind !== kind) return toTypeFailure(cluster, there.kind)
+    if (there?.empty === false) return toActiveFailure(cluster)
+    if ((yield* checkGroupRead(cluster, id)) !== null) return toDenial("the group")
+    const reason = kind === "share" ? yield* explainShareFailure(cluster, id) : null
+    return reason === null ? null : { state: "failed", reason } satisfies CommitFailure
+  })
+  return Effect.fnUntraced(function*(group, offsets) {
+    const failure = offsets.length === 0 ? null : yield* checkGroup(group)
+    if (failure !== null) return new Map(offsets.map((at) => [partitionNameOf(at), failure]))
+    const unchecked = [...new Set(offsets.map(({ topic }) => topic)).difference(isReadable)]
+    const denied = new Set(yield* findUnreadableTopics(cluster, unchecked))
+    for (const topic of unchecked) isReadable.set(topic, !denied.has(topic))
+    const rejected = offsets.filter(({ topic }) => isReadable.get(topic) === false)
+    return new Map(rejected.map((at) => [partitionNameOf(at), toDenial(at.topic)]))
+  })
+})
+
+/** Returns the function with which one pass commits its groups. */
+export const openCommits = (cluster: Cluster, mode: CommitMode): Effect.Effect<CommitOffsets> =>
+  mode === "validate"
+    ? makeValidation(cluster)
+    : Effect.succeed((group, offsets) => mode ? commitGroup(cluster, group, offsets) : Effect.succeed(new Map()))

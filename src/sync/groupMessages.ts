@@ -94,7 +94,7 @@ export const reportGroups = (
     subject: aboutGroup(group),
     message:
       `group ${group} has later offsets on "${flow.target}" than on "${flow.source}", and would skip records after a failover`,
-    remedies: [{ text: "To rewind it while it has no members there", command: translate(group, true) }]
+    remedies: [{ text: "Unless its application has moved there, to rewind it", command: translate(group, true) }]
   }))
   const unmirrored = listGroups(rows, ({ state, unmirroredRecords }) => state === "behind" && unmirroredRecords > 0)
     .map((group) => ({

@@ -12,7 +12,7 @@ export type SyncState =
   | "behind"
   /** The offset on the target is past records that the group has not read on the source. */
   | "ahead"
-  /** The group has members on the target. */
+  /** The group has members on the target, and its offset there is earlier or later than the translated one. */
   | "active"
   /** The records' target offsets are unknown. */
   | "unmapped"
@@ -25,7 +25,12 @@ export interface GroupAhead {
   readonly records: number
   /** "onceover": the target's offset is as it was last synced, and the group was then reset on the source. */
   readonly writer: "onceover" | "unknown"
+  /** Members of the group have joined it on the target at some time, so its application may have moved there. */
+  readonly hasRunThere: boolean
 }
+
+/** Why the target rejects a commit until an operator acts: its group of that id has another type, or the mirror lacks an ACL. */
+export type CommitObstacle = "type" | "acl"
 
 export interface GroupOffset {
   readonly group: string
@@ -54,6 +59,7 @@ export interface GroupOffset {
   readonly unmirroredRecords: number
   readonly state: SyncState
   readonly reason: string | null
+  readonly obstacle?: CommitObstacle
   /** The offset is where a share group would start a partition that it has not consumed yet. */
   readonly firstOffset: boolean
   /** The target offset is before records of the target's own producers that the group has not read. */
@@ -62,6 +68,8 @@ export interface GroupOffset {
   readonly isTargetMissing?: boolean
   /** How many records the group reads again even when it is synced. Only the service's group sync counts them. */
   readonly rereads?: number
+  /** How many records a share group has finished on the source, and would get again on the target. */
+  readonly finishedAgain?: number
   /** The principal may not read the group on the source, so the group is not meant to be synced. */
   readonly closed?: boolean
 }
@@ -103,5 +111,5 @@ export const summarizeGroups = (rows: ReadonlyArray<GroupOffset>): ReadonlyArray
   [...Map.groupBy(rows, ({ group }) => group)].map(([group, of]) => ({
     group,
     partitions: new Map([...Map.groupBy(of, ({ state }) => state)].map(([state, list]) => [state, list.length])),
-    behind: sum(of.map((row) => countUncommitted(row) + (row.rereads ?? 0)))
+    behind: sum(of.map((row) => countUncommitted(row) + (row.rereads ?? 0) + (row.finishedAgain ?? 0)))
   }))

@@ -12,7 +12,7 @@ import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { ResumeRequest } from "../offsets/map/bounds.ts"
 import { findSourceStart, type TranslationSnapshot } from "../offsets/map/snapshot.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
-import type { CommitPolicy } from "./groupCommit.ts"
+import type { CommitMode, CommitPolicy } from "./groupCommit.ts"
 import type { GroupOffset } from "./groupOffset.ts"
 import { syncGroups } from "./groupSync.ts"
 import type { SyncedOffsets } from "./syncedOffsets.ts"
@@ -40,7 +40,7 @@ export interface DeletedUnread {
 export interface AssessedOffset extends GroupOffset {
   /** The flow has processed every record that the group has read. */
   readonly isMirrored: boolean
-  /** How many records the group reads again on the target. */
+  /** How many records the group reads again on the target, including `finishedAgain`. */
   readonly readAgain: number
   /** The source has records after the group's offset that the group will not read on the target. */
   readonly missesRecords: boolean
@@ -54,7 +54,7 @@ export interface GroupPassRequest {
   readonly topics: ReadonlySet<string>
   /** Null: the groups that `groups` and `groups.exclude` select, except where `promote --group` has moved them. */
   readonly groups: ReadonlySet<string> | null
-  readonly commit: boolean
+  readonly commit: CommitMode
   /** Default: "hand-over". */
   readonly policy?: Exclude<CommitPolicy, "background">
   /** With a single group: the group id that receives its offsets. */
@@ -114,7 +114,9 @@ const assessOffset = Effect.fnUntraced(function*(
   // A group with members on the target keeps its offsets. Records before a group's first offset were never consumed.
   const moves = row.state !== "active" && !row.firstOffset && targetPosition !== null
   const kept = ahead?.writer === "onceover" ? 0 : targetCommitted ?? 0
-  const readAgain = moves ? yield* translator.countRereads(snapshot, request, Math.max(targetPosition, kept)) : 0
+  const readAgain = moves
+    ? (yield* translator.countRereads(snapshot, request, Math.max(targetPosition, kept))) + (row.finishedAgain ?? 0)
+    : 0
   const isMirrored = yield* translator.hasMapped(snapshot, request)
   const deletedUnread = moves && !hasMoved
     ? yield* findDeletedUnread(translator, snapshot, request, Math.max(targetPosition, kept))
@@ -146,8 +148,12 @@ export const makeGroupPass = (opened: OpenFlow): RunGroupPass =>
     }, listing)
     const byName = new Map(selected.map((topic) => [topic.source, topic]))
     const { hasMoved } = readCommands(snapshot.records)
-    const assess = (row: GroupOffset) =>
-      assessOffset(translator, snapshot, byName.get(row.topic), row, hasMoved(as ?? row.group, row.topic))
+    const running = new Set(listing.groups.filter(({ empty }) => empty !== true).map(({ id }) => id))
+    const assess = (found: GroupOffset) => {
+      // The members of a share group finish their records in any order, so gaps are normal until they stop.
+      const row = running.has(found.group) ? { ...found, finishedAgain: 0 } : found
+      return assessOffset(translator, snapshot, byName.get(row.topic), row, hasMoved(as ?? row.group, row.topic))
+    }
     const offsets = yield* Effect.forEach(rows, assess, { concurrency: CONCURRENCY })
     return { groups: listing.groups, offsets, own, deletedTopicCopies: listDeletedTopicCopies(snapshot, selected) }
   })

@@ -12,7 +12,7 @@ import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { PassContext, PlannedOffset } from "./compareOffsets.ts"
 import { type GroupOffset, toBlankOffset } from "./groupOffset.ts"
 import type { GroupSnapshot, LogEndOffsets, SourceGroup } from "./selectGroups.ts"
-import { confirmPositions, maxPosition, minPosition } from "./sharePositions.ts"
+import { confirmPositions, estimatePosition, maxPosition, type ReadPosition } from "./sharePositions.ts"
 
 /** A group with translated offsets that may need a commit. */
 export interface PendingGroup {
@@ -48,7 +48,7 @@ const toUnreadableRow = (group: SourceGroup, error: WireError): GroupOffset => (
  */
 export const readSourceOffsets = (source: Cluster, { ends, groups }: GroupSnapshot) =>
   Effect.map(fetchOffsetsOfGroups(source, groups, false), (fetched) => {
-    const sourceOffsets = new Map<string, Positions>()
+    const sourceOffsets = new Map<string, ReadonlyMap<string, ReadPosition>>()
     const failed: Array<GroupOffset> = []
     for (const group of groups) {
       const positions = fetched.get(group.id)
@@ -57,7 +57,7 @@ export const readSourceOffsets = (source: Cluster, { ends, groups }: GroupSnapsh
       else if (!isMirrorGroup(positions)) {
         sourceOffsets.set(
           group.id,
-          new Map([...positions].map(([name, at]) => [name, { ...at, offset: minPosition(at, ends.get(name)) }]))
+          new Map([...positions].map(([name, at]) => [name, estimatePosition(at, ends.get(name))]))
         )
       }
     }

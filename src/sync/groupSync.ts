@@ -45,11 +45,14 @@ import {
 } from "./compareOffsets.ts"
 import {
   type CommitFailure,
-  commitGroup,
+  type CommitMode,
+  type CommitOffsets,
   type CommitPolicy,
   forEachBatch,
   GROUPS_PER_BATCH,
-  toActiveFailure
+  openCommits,
+  toActiveFailure,
+  toTypeFailure
 } from "./groupCommit.ts"
 import type { GroupOffset } from "./groupOffset.ts"
 import {
@@ -74,8 +77,7 @@ export interface GroupSyncOptions extends GroupSelection {
   readonly policy: CommitPolicy
   /** Whether to include the offsets that `promote --group` has moved. */
   readonly includesMoved: boolean
-  /** False: only compare. */
-  readonly commit: boolean
+  readonly commit: CommitMode
   /** The group id that receives the offsets, if not the source group's. */
   readonly as?: string | undefined
   /** Limits the commits to the topics whose state permits them. Absent if an operator has requested the commits. */
@@ -92,6 +94,10 @@ export interface GroupSyncResult {
   readonly rows: ReadonlyArray<GroupOffset>
   /** What they were translated from. */
   readonly snapshot: TranslationSnapshot
+}
+
+interface PassOptions extends GroupSyncOptions {
+  readonly commitOffsets: CommitOffsets
 }
 
 interface PlannedGroup extends PendingGroup {
@@ -220,7 +226,7 @@ const isTargetReplaced = ({ records, target }: TranslationSnapshot, request: Res
 
 /** Commits a group's planned offsets, where that is allowed. `commands` is null if they do not limit the commits. */
 const commitPlanned = Effect.fnUntraced(function*(
-  options: GroupSyncOptions,
+  options: PassOptions,
   context: PassContext,
   one: PlannedGroup,
   commands: FlowCommands | null
@@ -229,14 +235,13 @@ const commitPlanned = Effect.fnUntraced(function*(
   const { group, offsets: planned, targetId, there } = one
   if (there?.empty === false) {
     const active = toActiveFailure(target)
-    return markPending(planned, active).map((row) =>
-      row.state === "ahead" ? { ...row, reason: `${active.reason}, and ${row.reason}` } : row
-    )
+    // The members have read the records that a stopped group would skip.
+    return planned.map(({ row }) => row.state === "behind" || row.state === "ahead" ? { ...row, ...active } : row)
   }
   if (there?.protocolType && hasOwnOffsets(options, context, one)) {
     return markPending(planned, { state: "active", reason: INDEPENDENT })
   }
-  if (!options.commit) return planned.map(({ row }) => row)
+  if (options.commit === false) return planned.map(({ row }) => row)
   const isPermitted = (topic: string, request: ResumeRequest): boolean =>
     commands === null ||
     (commands.may("groups", topic) && !commands.hasMoved(group.id, topic) &&
@@ -244,16 +249,16 @@ const commitPlanned = Effect.fnUntraced(function*(
   const offsets = planned.flatMap(({ commit, request, row }) =>
     commit !== null && isPermitted(row.topic, request) ? [{ ...request.target, ...commit }] : []
   )
-  const outcomes = yield* commitGroup(target, { id: targetId, kind: group.kind }, offsets)
+  const outcomes = yield* options.commitOffsets({ id: targetId, kind: group.kind }, offsets)
   const rows = planned.map((offset) =>
     applyOutcome(context, offset, outcomes.get(partitionNameOf(offset.request.target)))
   )
-  if (targetId === group.id) rows.forEach((row) => rememberSynced(synced, row))
+  if (options.commit === true && targetId === group.id) rows.forEach((row) => rememberSynced(synced, row))
   return rows
 })
 
 const commitBatch = (
-  options: GroupSyncOptions,
+  options: PassOptions,
   context: PassContext,
   batch: ReadonlyArray<PlannedGroup>
 ): Effect.Effect<ReadonlyArray<GroupOffset>> => {
@@ -264,7 +269,8 @@ const commitBatch = (
     )
   const commitAll = (commands: FlowCommands | null) =>
     Effect.forEach(batch, (one) => commitOne(one, commands), { concurrency: GROUPS_PER_BATCH })
-  const hasCommits = options.commit && batch.some(({ offsets }) => offsets.some(({ commit }) => commit !== null))
+  const hasCommits = options.commit === true &&
+    batch.some(({ offsets }) => offsets.some(({ commit }) => commit !== null))
   return Effect.match(hasCommits && options.withCommands ? options.withCommands(commitAll) : commitAll(null), {
     onSuccess: (rows) => rows.flat(),
     onFailure: ({ message }) => batch.flatMap((one) => markFailed(one, message))
@@ -272,12 +278,12 @@ const commitBatch = (
 }
 
 const syncPending = Effect.fnUntraced(function*(
-  options: GroupSyncOptions,
+  options: PassOptions,
   context: PassContext,
   listing: GroupSnapshot,
   pending: ReadonlyArray<PendingGroup>
 ) {
-  const fetched = yield* readTargetOffsets(options.target, pending, options.commit)
+  const fetched = yield* readTargetOffsets(options.target, pending, options.commit === true)
   const ends = yield* readTargetEnds(options.target, pending)
   const plan = (one: PendingGroup): Effect.Effect<PlannedGroup, ReadonlyArray<GroupOffset>> => {
     const positions = fetched.get(one.targetId)
@@ -288,6 +294,7 @@ const syncPending = Effect.fnUntraced(function*(
       id: one.targetId,
       exists: one.there !== undefined,
       hasMembers: one.there?.empty === false,
+      hasHadMembers: one.there?.kind === "consumer" && one.there.protocolType !== "",
       positions,
       ends
     }
@@ -307,9 +314,6 @@ const syncPending = Effect.fnUntraced(function*(
   })
   return (yield* forEachBatch(pending, syncBatch)).flat()
 })
-
-const hasTypeConflict = ({ group, there }: PendingGroup): boolean =>
-  there !== undefined && there.kind !== group.kind && there.empty === false
 
 /** One pass over all groups. Their offsets are read before the offset map, so the map is at least as recent as they are. */
 export const syncGroups = Effect.fnUntraced(function*(
@@ -341,11 +345,13 @@ export const syncGroups = Effect.fnUntraced(function*(
     const there = onTarget.get(targetId)
     const [listingError] = there === undefined ? unreachable.values() : []
     const one = { group, targetId, there, listingError, positions, offsets }
-    if (hasTypeConflict(one)) finished.push(...markFailed(one, "the target has a group of another type with this id"))
-    else if (offsets.length > 0) pending.push(one)
+    if (there !== undefined && there.kind !== group.kind) {
+      finished.push(...markPending(offsets, toTypeFailure(options.target, there.kind)))
+    } else if (offsets.length > 0) pending.push(one)
   }
-  const rows = [...finished, ...yield* syncPending(options, context, listing, pending)]
-  if (options.commit) {
+  const commitOffsets = yield* openCommits(options.target, options.commit)
+  const rows = [...finished, ...yield* syncPending({ ...options, commitOffsets }, context, listing, pending)]
+  if (options.commit === true) {
     yield* yieldAfterSlice
     const reset = new Set(rows.flatMap(({ ahead, group }) => ahead?.writer === "onceover" ? [group] : []))
     yield* options.synced.store((group) => options.policy !== "background" || reset.has(group))

@@ -8,7 +8,7 @@ import { FlowStopped } from "../flow/errors.ts"
 import { type ResumePoint, toUnknownPoint } from "../offsets/map/resume.ts"
 import { resumeBack, type SourceResumePoint } from "../offsets/map/resumeBack.ts"
 import { translateMetadata } from "./applicationMetadata.ts"
-import { commitGroup, planCommit } from "./groupCommit.ts"
+import { type CommitMode, openCommits, planCommit } from "./groupCommit.ts"
 import type { OpenFlow } from "./groupPass.ts"
 import type { OffsetRow } from "./offsetRow.ts"
 import { groupFilter, listConsumingGroups, makeGroupRefresh, type SourceGroup } from "./selectGroups.ts"
@@ -17,6 +17,7 @@ import {
   fetchExactPositions,
   fetchResetPolicies,
   maxPosition,
+  type ReadPosition,
   resolveStartOffset
 } from "./sharePositions.ts"
 import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
@@ -64,7 +65,7 @@ const fetchGroupOffsets = Effect.fnUntraced(
 
 /** The reverse translation of a group's offset in one target partition. */
 interface ReverseOffset {
-  readonly at: { readonly topic: string; readonly partition: number; readonly metadata: string }
+  readonly at: ReadPosition
   readonly firstOffset: boolean
   /** The group's target offset, or null if unknown. */
   readonly targetOffset: number | null
@@ -114,7 +115,7 @@ const planPartition = (
   const isUnbegun = all.every(({ firstOffset }) => firstOffset)
   // A later offset on the source is the group's own, from before the failover.
   const distance = current === null || offset === null ? 0 : current.offset - offset
-  const ahead = rewind && distance > 0 ? { records: distance, writer: "unknown" as const } : null
+  const ahead = rewind && distance > 0 ? { writer: "unknown" as const } : null
   const { commit, state } = offset === null
     ? { commit: null, state: isUnbegun && current !== null ? "synced" : "unmapped" }
     : planCommit(rewind ? "rewind" : "forward", {
@@ -136,7 +137,7 @@ const planPartition = (
     targetOffset,
     exact: lowest.result.exact,
     readAgain: targetOffset !== null && !firstOffset && offset !== null
-      ? back.countRereads(Math.max(offset, current?.offset ?? 0))
+      ? back.countRereads(Math.max(offset, current?.offset ?? 0)) + (at.finished ?? 0)
       : 0,
     committed: current?.offset ?? null,
     state: state !== "synced" && targetOffset === null ? "unbegun" : state,
@@ -145,8 +146,8 @@ const planPartition = (
   return { rows, commits: commit === null ? [] : [{ topic, partition, ...commit }] }
 }
 
-interface BackOptions {
-  readonly commit: boolean
+export interface BackOptions {
+  readonly commit: CommitMode
   /** The group has not consumed on the source since it left, so a reset on the target is carried back. */
   readonly rewind?: boolean
 }
@@ -167,13 +168,15 @@ const translateFetched = Effect.fnUntraced(
     }, { concurrency: CONCURRENCY })
     const bySource = Map.groupBy(found.flat(), ({ back }) => partitionNameOf(back))
     const plans = [...bySource.values()].map((all) => planPartition(opened, fetched, all, rewind))
-    const offsets = commit ? plans.flatMap(({ commits }) => commits) : []
-    const outcomes = yield* commitGroup(source, { id: fetched.group, kind: fetched.kind }, offsets)
+    const commitOffsets = yield* openCommits(source, commit)
+    const offsets = plans.flatMap(({ commits }) => commits)
+    const outcomes = yield* commitOffsets({ id: fetched.group, kind: fetched.kind }, offsets)
     return plans.flatMap(({ rows }) => rows).map((row): OffsetRow => {
       const failure = outcomes.get(partitionName(row.sourceTopic, row.sourcePartition))
       if (failure === undefined || (failure?.state === "active" && row.state === "synced")) return row
       if (failure === null) return { ...row, committed: row.sourceOffset, state: "synced" }
-      return { ...row, ...failure, readAgain: failure.state === "active" ? 0 : row.readAgain }
+      const { reason, state } = failure
+      return { ...row, state, reason, readAgain: state === "active" ? 0 : row.readAgain }
     })
   }
 )

@@ -10,11 +10,13 @@
  *   share.auto.offset.reset points at that time.
  * - If a group has a start offset in one partition of a topic, it starts the others at their first record, regardless of
  *   that config (KAFKA-20742). So moving a group must set every partition.
+ * - Only the start offset can be set. A moved group gets every later record, also those that it has finished.
  */
 import { Effect } from "effect"
 import { GROUP_RESOURCE } from "../kafka/admin/describeConfigs.ts"
 import { readPartitionProgress, mayBeUnavailable, retryUntilConfirmed } from "../share/shareGroupState.ts"
-import { firstUncovered } from "../util/offsetRanges.ts"
+import { scanRanges } from "../offsets/map/recordScanner.ts"
+import { between, firstUncovered, size, subtract } from "../util/offsetRanges.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { BrokerError, type WireError } from "../kafka/wire/errors.ts"
 import { describeConfigs } from "../kafka/wire/messages/describeConfigs.ts"
@@ -25,7 +27,7 @@ import { type GroupPosition, NOT_STARTED, type Positions, readGroupOffsets } fro
  * A lower bound of the group's position. Fetch `end` before the group's offsets. Otherwise records appended in between
  * would count as consumed.
  */
-export const minPosition = ({ offset, share }: GroupPosition, end: number | undefined): number =>
+const minPosition = ({ offset, share }: GroupPosition, end: number | undefined): number =>
   share?.lag === 0 && end !== undefined ? Math.max(offset, end) : offset
 
 /**
@@ -35,33 +37,48 @@ export const minPosition = ({ offset, share }: GroupPosition, end: number | unde
 export const maxPosition = ({ offset, share }: GroupPosition, end: number | undefined): number =>
   share === undefined || share.lag < 0 || end === undefined ? offset : Math.max(offset, end - share.lag)
 
+export interface ReadPosition extends GroupPosition {
+  /** How many records after `offset` a share group has finished. An estimate also counts markers and aborted records. */
+  readonly finished?: number
+}
+
+/** The position that the start offset and the lag show. Fetch `end` before the group's offsets. */
+export const estimatePosition = (at: GroupPosition, end: number | undefined): ReadPosition => {
+  const offset = minPosition(at, end)
+  return { ...at, offset, finished: offset === NOT_STARTED ? 0 : Math.max(0, maxPosition(at, end) - offset) }
+}
+
 /** Concurrent requests to the share coordinator. */
 const CONCURRENCY = 8
 
+const fetchExactPosition = Effect.fnUntraced(
+  function*(cluster: Cluster, groupId: string, at: GroupPosition, end: number | undefined) {
+    const estimate = estimatePosition(at, end)
+    if (at.share === undefined || end === undefined || estimate.finished === 0) return estimate
+    const progress = yield* Effect.orElseSucceed(readPartitionProgress(cluster, groupId, at.share, end), () => null)
+    if (progress?.beyond !== 0) return estimate
+    const offset = firstUncovered(progress.ranges, at.offset)
+    // The group also archives markers and aborted records.
+    const later = subtract(progress.ranges, between(0, offset))
+    const { records, unread } = yield* scanRanges(cluster, at.share, later, "bounded")
+    return { ...at, offset, finished: size(records) + size(unread) }
+  }
+)
+
 /**
  * A share group's exact positions. Costs one request per partition with unfinished records. Without CLUSTER_ACTION, falls
- * back to `minPosition`.
+ * back to `estimatePosition`.
  */
 export const fetchExactPositions = (
   cluster: Cluster,
   groupId: string,
   positions: Positions,
   ends: LogEndOffsets
-): Effect.Effect<Positions> =>
+): Effect.Effect<ReadonlyMap<string, ReadPosition>> =>
   Effect.map(
     Effect.forEach(positions, ([name, at]) => {
-      const end = ends.get(name)
-      const known = { ...at, offset: minPosition(at, end) }
-      const { share } = at
-      if (
-        share === undefined || at.offset === NOT_STARTED || end === undefined || maxPosition(at, end) <= known.offset
-      ) {
-        return Effect.succeed([name, known] as const)
-      }
-      return Effect.match(readPartitionProgress(cluster, groupId, share, end), {
-        onSuccess: ({ ranges }) => [name, { ...at, offset: firstUncovered(ranges, at.offset) }] as const,
-        onFailure: () => [name, known] as const
-      })
+      const exact = fetchExactPosition(cluster, groupId, at, ends.get(name))
+      return Effect.map(exact, (position) => [name, position] as const)
     }, { concurrency: CONCURRENCY }),
     (found) => new Map(found)
   )

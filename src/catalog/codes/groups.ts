@@ -27,7 +27,7 @@ export const GROUP_FINDINGS = {
     clearedBy: "translating",
     follows: ["source", "target"],
     about:
-      "A group's offset cannot be translated or committed, or the group has members on the target. After a failover, the group would start at the last offset that was synced to the target, or at its `auto.offset.reset` if none was. The message gives the cause. If the group has members on the target, stop them."
+      "A group's offset cannot be translated or committed. For example, the group has members on the target, its id belongs to a group of another type there, or the mirror may not READ the group or the topic there. After a failover, the group would start at the last offset that was synced to the target, or at its `auto.offset.reset` if none was. The message gives the cause and the remedy."
   },
   "offsets-may-expire": {
     ...APPLICATION,
@@ -48,7 +48,7 @@ export const GROUP_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: false, broader: "groups-left-behind" },
     about:
-      "onceover cannot give the groups their offsets on the target. Either the flow has no offset map, or group sync is off and the source is down. Each group will start where its `auto.offset.reset` says."
+      "The groups' offsets are not synced to the target. Either group sync is off, which is the default of a MirrorMaker file, or the flow has no offset map. After a forced failover, each group would start at its `auto.offset.reset`, or at old offsets. Set `sync.group.offsets.enabled: true`, or exclude the groups that need no offsets there, such as those that read checkpoints. A planned `promote` moves the groups all the same, unless the flow has no offset map."
   },
   "offsets-only-on-target": {
     ...APPLICATION,
@@ -108,7 +108,7 @@ export const GROUP_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: "group" },
     about:
-      "The client ids of a group's members show a library that hands transaction markers to the application, as records whose value is six zero bytes. An exactly-once copy has a marker after every transaction. [Change the library or the application](clients.md), or choose a mode without transactions before the first run. The flow remembers the library until the group has other members on the source. If the application skips those records, accept the finding."
+      "The client ids of a group's members show a library that hands transaction markers to the application, as records whose value is six zero bytes. An exactly-once copy has a marker after every transaction. [Change the library or the application](clients.md), or choose a mode without transactions before the first run. kafka-python-ng has the client ids of kafka-python 2.1.0 and 2.2.0 to 2.2.3, so those are reported too. The flow remembers the library until the group has other members on the source. If the application never sees those records, or skips them, accept the finding."
   },
   "group-config-differs": {
     ...APPLICATION,
@@ -152,14 +152,14 @@ export const GROUP_FINDINGS = {
     accept: { flag: true, file: "group" },
     clearedBy: "translating",
     about:
-      "A group will read some records again on the target. The records that it has read and those that it has not are mixed there, for example because they were mirrored out of order. onceover places the group before the first unread one. If the group lags, letting it catch up on the source often avoids that. `promote --group` also reports a group that has read further on the source in a topic that is already promoted, and gives the command that moves it forward."
+      "A group will read some records again on the target. The records that it has read and those that it has not are mixed there, for example because they were mirrored out of order. onceover places the group before the first unread one. A share group likewise gets the records again that it has [finished after its start offset](groups.md#share-groups). If the group lags, letting it catch up on the source often avoids that. `promote --group` also reports a group that has read further on the source in a topic that is already promoted, and gives the command that moves it forward."
   },
   "group-ahead": {
     ...APPLICATION,
     severity: "risk",
     accept: { flag: true, file: "group", synonyms: ["group-not-ready"] },
     about:
-      "A group has later offsets on the target, and onceover cannot prove that it committed them itself. A test may have used the group's id. The group would skip records unless you rewind it with `offsets translate --commit --rewind`."
+      "A group has later offsets on the target, and onceover cannot prove that it committed them itself. If its application already runs on the target, record the move with the printed `promote --group` command, which leaves the offsets of a running group as they are. If a test has used the group's id, the application would skip records unless you rewind the group with `offsets translate --commit --rewind`."
   },
   "commit-metadata": {
     ...APPLICATION,

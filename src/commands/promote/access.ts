@@ -11,6 +11,7 @@ import { listStoredTopics } from "../../topics/storedTopics.ts"
 import { recheckClients } from "./clients.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 import { CommandError } from "../../flow/commands/sender.ts"
+import { findDeniedWrites } from "../session/read/deniedWrites.ts"
 import { asFindings } from "../runner.ts"
 import { allowWrites, blockSourceWrites } from "../session/send/standbyAccess.ts"
 import { restoreCopiedAcls } from "../session/send/restoreAcls.ts"
@@ -78,6 +79,9 @@ export const unblockTarget: Stage = Effect.fnUntraced(function*(promotion, { top
   })
   return { findings }
 })
+
+export const predictDenials: Stage = (promotion, { topics }) =>
+  asFindings(findDeniedWrites(promotion.session, makeTargetFilter(promotion, topics)))
 
 export const restoreAcls: Stage = ({ request, session }, { topics }) =>
   asFindings(restoreCopiedAcls(session, topics, request))

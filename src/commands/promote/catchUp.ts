@@ -9,6 +9,7 @@ import { findTargetId } from "../../topics/targetIds.ts"
 import { hasActiveMembers } from "../../kafka/group/groupType.ts"
 import { makeCommand } from "../../flow/commands/commandText.ts"
 import { type AbsentRecords, assessAbsentRecords } from "../../failover/recordFindings.ts"
+import { readVerdict } from "../../failover/readiness/verdict.ts"
 import type { TopicSnapshot } from "../../failover/snapshot.ts"
 import { type FlowTopic, toNames } from "../../failover/topicInventory.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
@@ -100,10 +101,12 @@ export const findDifferences = ({ flow }: TopicSnapshot, verified: VerifiedFlow 
   return problem === null ? findings : [...findings, makeFinding("differences", aboutFlow(flow.name), problem)]
 }
 
+/** `dryRun`: the command has not tried to mirror the backlog. `stalled`: the topics in which the running flow cannot. */
 export const findBacklog = (
   { file, flow, pending }: TopicSnapshot,
   verified: VerifiedFlow | null,
-  dryRun: boolean
+  dryRun: boolean,
+  stalled: ReadonlySet<string> = new Set()
 ): ReadonlyArray<Finding> => {
   const paused = new Set(toNames(pending.filter(({ state }) => state !== "mirroring")))
   const lagging = verified?.partitions.filter(({ backlog }) => backlog > 0) ?? []
@@ -117,7 +120,9 @@ export const findBacklog = (
       const command = makeCommand("resume", file, { flow: flow.name, topic })
       return report(`${what}, and ${topic} is paused`, { text: "To mirror the rest", command })
     }
-    if (!dryRun) return report(`${what} in ${topic}`, { text: "Run the flow, and fix what its status reports" })
+    if (!dryRun || stalled.has(topic)) {
+      return report(`${what} in ${topic}`, { text: "Run the flow, and fix what its status reports" })
+    }
     const message = `${what} yet in ${topic}; promote mirrors the rest first`
     return makeFinding("backlog-to-drain", aboutTopic(topic), message, { records })
   })
@@ -153,6 +158,13 @@ const awaitsReplay = Effect.fnUntraced(
   }
 )
 
+/** The topics that the flow reports as stalled. The cause may have been fixed since a flow that no longer runs stored that. */
+const readStalledTopics = Effect.fnUntraced(function*({ flow, sender, session }: Promotion) {
+  const stalls = readVerdict(sender.records).findings.filter(({ code }) => code === "partition-stalled")
+  const isRunning = stalls.length > 0 && (yield* hasActiveMembers((yield* session.clusters).source, flow.groupId))
+  return new Set(isRunning ? stalls.map(({ subject }) => subject.name) : [])
+})
+
 export const drainAndVerify: Stage = Effect.fnUntraced(function*(promotion, { baseline, topics: snapshot }) {
   const { deadlineMs, flow, session, request: { dryRun } } = promotion
   const topics = snapshot.pending.filter(({ onSource }) => onSource !== "deleted" && onSource !== "hidden")
@@ -173,7 +185,7 @@ export const drainAndVerify: Stage = Effect.fnUntraced(function*(promotion, { ba
   const findings = [
     ...yield* separateChangedContents(promotion, findDifferences(snapshot, verified)),
     ...assessAbsentRecords(snapshot, listAbsentRecords(verified)),
-    ...findBacklog(snapshot, verified, dryRun),
+    ...findBacklog(snapshot, verified, dryRun, dryRun ? yield* readStalledTopics(promotion) : undefined),
     ...errors
   ]
   return {

@@ -87,11 +87,10 @@ export const readTarget: Stage = Effect.fnUntraced(
     }
     const synced = groups.value
       .filter((group) => group.exclusion === null && !listTopicsOf(group).isDisjointFrom(targets))
-    const syncedGroups = synced.map(({ id, kind }) => ({ id, kind }))
     return {
       findings: [...findings, ...yield* renewOffsets(session, synced, targets, promotion.request)],
       partitions,
-      syncedGroups
+      syncedGroups: synced
     }
   }
 )

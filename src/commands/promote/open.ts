@@ -97,7 +97,8 @@ const resolveScope = Effect.fnUntraced(function*(session: FlowSession, request: 
     topics: resolveTopics(request, whole),
     groups: new Set(forward?.groups),
     movedGroups: new Set(forward?.earlier),
-    hasOtherFlows: request.flow === null
+    hasOtherFlows: request.flow === null,
+    validatesCommits: true
   }
   // A repeated --force reports on all its topics again.
   const promoted = request.force ? new Set<string>() : yield* findPromoted(session, applyScope(whole, scope))

@@ -7,7 +7,14 @@ import type { OnProgress } from "../commandRun.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { isActiveClient } from "../../failover/activity.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
-import { blockSource, releaseSubjects, restoreAcls, unblockSourceAtEnd, unblockTarget } from "./access.ts"
+import {
+  blockSource,
+  predictDenials,
+  releaseSubjects,
+  restoreAcls,
+  unblockSourceAtEnd,
+  unblockTarget
+} from "./access.ts"
 import { checkTarget, findDuplicates, findStranded, takeSnapshot } from "./account.ts"
 import { drainAndVerify } from "./catchUp.ts"
 import { checkClients, confirmQuiet, recheckClients } from "./clients.ts"
@@ -138,6 +145,7 @@ const FORCED_DRY_RUN: PromotionPhase = [
   restoreAcls,
   planTimestampType,
   listOpenTransactions,
+  predictDenials,
   moveToOriginals,
   takeSnapshot,
   readTarget,
@@ -172,6 +180,6 @@ export const promoteService = Effect.fnUntraced(function*(
   const deadlineMs = (yield* nowMs) + (waitMs ?? Infinity)
   const command: PromoteCommand = { config, request, onProgress, deadlineMs, comparisons: new Map() }
   if (force) return yield* promoteFlows(command, [dryRun ? FORCED_DRY_RUN : FORCED])
-  const phases = dryRun ? [CHECKS.flat()] : PLANNED
+  const phases = dryRun ? [[...CHECKS.flat(), predictDenials]] : PLANNED
   return yield* waitMs === undefined ? promoteFlows(command, phases) : promoteOnceStopped(command, phases)
 })

@@ -4,6 +4,7 @@ import type { RecoveryPoint } from "../session/read/recoveryPoints.ts"
 import type { AbortedAhead } from "../../failover/abortedAhead.ts"
 import type { Observed } from "../../flow/findings/observed.ts"
 import type { ClientActivity } from "../../failover/activity.ts"
+import type { ListedGroup } from "../../failover/groupInventory.ts"
 import type { FailoverSnapshot, TopicSnapshot } from "../../failover/snapshot.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import type { Replacements } from "../../offsets/replay/replaceCopy.ts"
@@ -61,7 +62,7 @@ export interface PromotionOutcome {
   readonly processes?: ReadonlyArray<string>
   /** With `--force`: what the target has. */
   readonly partitions?: ReadonlyArray<RecoveryPoint>
-  readonly syncedGroups?: PromotedFlow["groups"]
+  readonly syncedGroups?: ReadonlyArray<ListedGroup>
   /** With `--force`: the service's last findings. A finding of the command replaces one with the same code and subject. */
   readonly recalled?: ReadonlyArray<Finding>
   readonly lastReport?: PromotedFlow["lastReport"]

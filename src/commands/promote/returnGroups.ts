@@ -7,11 +7,13 @@ import { MovedGroupRecord } from "../../flow/commands/controlRecords.ts"
 import { findActiveGroups } from "../../failover/activity.ts"
 import { type ListedGroup, listTopicsOf } from "../../failover/groupInventory.ts"
 import { listLateCommits } from "../../failover/groupMoves.ts"
+import { countReadAgain } from "../../failover/offsetFindings.ts"
 import { QUIET_PERIOD } from "../../failover/sourceEnds.ts"
 import { isPromoted, toNames } from "../../failover/topicInventory.ts"
 import { aboutGroup, type Finding, makeFinding } from "../../flow/findings/finding.ts"
-import { listTopics } from "../../util/plural.ts"
+import { listTopics, pluralize } from "../../util/plural.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
+import type { CommitMode } from "../../sync/groupCommit.ts"
 import type { OffsetRow } from "../offsets.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 import { makeAdvisedError } from "../../flow/findings/remedy.ts"
@@ -53,10 +55,13 @@ const assessReturn = (to: string, group: string, rows: ReadonlyArray<OffsetRow>)
     const message = `group ${group} cannot be moved to "${to}": ${stuck.reason ?? stuck.state}`
     return [makeFinding("group-not-movable", aboutGroup(group), message)]
   }
-  const early = rows.find(({ exact, readAgain }) => !exact || readAgain > 0)
-  if (early === undefined) return []
-  const message = `group ${group} may read some records of ${early.sourceTopic} again on "${to}"`
-  return [makeFinding("group-rereads", aboutGroup(group), message)]
+  const early = rows.filter(({ exact, readAgain }) => !exact || readAgain > 0)
+  if (early.length === 0) return []
+  const records = countReadAgain(early)
+  const what = records === null ? "some records" : pluralize(records, "record")
+  const topics = listTopics([...new Set(early.map(({ sourceTopic }) => sourceTopic))])
+  const message = `group ${group} may read ${what} of ${topics} again on "${to}"`
+  return [makeFinding("group-rereads", aboutGroup(group), message, { records })]
 }
 
 /** The group has expired or was deleted there. Its move must still be able to end, or it would never be synced again. */
@@ -68,7 +73,7 @@ const reportAbsent = ({ flow }: Promotion, group: string): Finding =>
   )
 
 /** A reset on the target is carried back, unless the group has also gone on consuming on the source. */
-const translateBack = Effect.fnUntraced(function*(promotion: Promotion, commit: boolean) {
+const translateBack = Effect.fnUntraced(function*(promotion: Promotion, commit: CommitMode) {
   const { atStart, flow, session } = promotion
   const offsets = yield* openOffsets(session, false)
   const onSource = yield* readGroups(session, "source")
@@ -79,8 +84,7 @@ const translateBack = Effect.fnUntraced(function*(promotion: Promotion, commit: 
     const rewind = !onSource.some((group) =>
       group.id === id && listLateCommits(group, atMove, new Set(atMove.keys())).length > 0
     )
-    const translate = offsets.translate({ kind: "group", group: id, reverse: true, commit, rewind })
-    return Effect.map(translate, (rows) => assessReturn(flow.source, id, rows))
+    return Effect.map(offsets.translateBack(id, { commit, rewind }), (rows) => assessReturn(flow.source, id, rows))
   })
   const absent = new Set(listReturning(promotion)).difference(new Set(onTarget.map(({ id }) => id)))
   return [...findings.flat(), ...[...absent].map((id) => reportAbsent(promotion, id))]
@@ -92,7 +96,7 @@ export const checkReturning: Stage = Effect.fnUntraced(function*(promotion) {
   // A group that has moved together with a topic has no record of its own, and so is among the earlier ones.
   for (const group of yield* listOnTarget(promotion, [...groups, ...earlier])) yield* assertMirroring(promotion, group)
   if (groups.length === 0) return {}
-  return { findings: [...yield* findActive(promotion, groups), ...yield* translateBack(promotion, false)] }
+  return { findings: [...yield* findActive(promotion, groups), ...yield* translateBack(promotion, "validate")] }
 })
 
 export const returnGroups: Stage = Effect.fnUntraced(function*(promotion) {

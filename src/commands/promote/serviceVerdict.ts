@@ -22,7 +22,9 @@ const toFinding = ({ cause, code, message, records, remedies, subject }: Verdict
 
 const listKnown = ({ flow, scope }: TopicSnapshot, verdict: ReadinessVerdict) => {
   const topicsOf = new Map(verdict.locations.groups.map(({ group, topics }) => [group, topics]))
-  const isConcerned = ({ subject: { kind, name } }: VerdictFinding): boolean => {
+  const isConcerned = ({ code, subject: { kind, name } }: VerdictFinding): boolean => {
+    // The command reports this itself.
+    if (code === "groups-not-synced" && !(flow.offsets.map && flow.offsets.syncGroups)) return false
     const topics = kind === "topic" ? [name] : kind === "group" ? topicsOf.get(name) : undefined
     return scope.topics === null || (topics?.some((topic) => isInScope(flow, scope, topic)) ?? true)
   }
@@ -31,7 +33,7 @@ const listKnown = ({ flow, scope }: TopicSnapshot, verdict: ReadinessVerdict) =>
   return [...stalls, ...recallFindings(verdict).map(dateFinding)].filter(isConcerned).map(toFinding)
 }
 
-export const recallVerdict: Stage = (_, { topics }) =>
+export const recallVerdict: Stage = ({ flow }, { topics }) =>
   Effect.map(Clock.currentTimeMillis, (wallMs) => {
     const heartbeat = LeaderHeartbeatRecord.get(topics.records, [])
     if (heartbeat === undefined) return {}
@@ -39,7 +41,8 @@ export const recallVerdict: Stage = (_, { topics }) =>
     const lastReport = {
       at: new Date(heartbeat.atMs).toISOString(),
       ageSeconds: wallMs < heartbeat.atMs ? null : Math.round((wallMs - heartbeat.atMs) / 1000),
-      groupsSyncedAt: formatTime(verdict.groupsSyncedAtMs)
+      // Earlier releases stored a time even if they did not sync.
+      groupsSyncedAt: flow.offsets.syncGroups ? formatTime(verdict.groupsSyncedAtMs) : null
     }
     return { recalled: listKnown(topics, verdict), lastReport }
   })

@@ -8,6 +8,7 @@ import { readMovedGroups } from "../../flow/commands/movedGroups.ts"
 import { toClusterAddress } from "../../flow/commands/adminCommand.ts"
 import { assessAbortedAhead } from "../../failover/abortedAhead.ts"
 import { listFindings } from "../../failover/assess.ts"
+import { forecastFindings } from "../../failover/forecast.ts"
 import { listLeftBehind } from "../../failover/groupFindings.ts"
 import { listHeartbeatTopics } from "../../failover/heartbeatTopics.ts"
 import { type FailoverSnapshot, listScopeTopics, type TopicSnapshot } from "../../failover/snapshot.ts"
@@ -20,6 +21,7 @@ import { addReplacements } from "../../offsets/replay/replaceCopy.ts"
 import { toRow } from "../../sync/offsetRow.ts"
 import { policyOf } from "../runner.ts"
 import { listChecklist } from "./checklist.ts"
+import { describeMissingOffsets, listMissingOffsets } from "./missingOffsets.ts"
 import { listEarlierFindings } from "./earlierFindings.ts"
 import type { Promotion, PromotionOutcome } from "./promotion.ts"
 import type { PromotedFlow } from "./report.ts"
@@ -44,8 +46,11 @@ export const collectFindings = (promotion: Promotion, outcome: PromotionOutcome)
   const { request } = promotion
   const { findings, recalled = [], snapshot } = outcome
   const isUndrained = request.dryRun && findings.some(({ code }) => code === "backlog-to-drain")
+  const lasting = new Set(isUndrained && snapshot ? forecastFindings(snapshot).lasting.map(identifyFinding) : [])
   const soften = (finding: Finding): Finding =>
-    isUndrained && isTransient(finding.code) ? { ...finding, severity: "note" } : finding
+    isUndrained && isTransient(finding.code) && !lasting.has(identifyFinding(finding))
+      ? { ...finding, severity: "note" }
+      : finding
   const own = [
     ...findings,
     ...listAbortedFindings(promotion, outcome),
@@ -174,7 +179,7 @@ export const summarizePromotion = (promotion: Promotion, outcome: PromotionOutco
     endedTransactions: outcome.endedTransactions ?? [],
     partitions: outcome.partitions ?? [],
     lastReport: outcome.lastReport ?? null,
-    groups: outcome.syncedGroups ?? [],
+    groups: outcome.syncedGroups?.map(({ id, kind }) => ({ id, kind })) ?? [],
     ...summarizeGroups(outcome.snapshot),
     ...summarizeMoves(promotion),
     ...summarizeTopics(promotion, outcome.topics),
@@ -189,6 +194,9 @@ export const summarizePromotion = (promotion: Promotion, outcome: PromotionOutco
     outcome.aborted.value.starts.every(({ isComplete }) => isComplete)
   return {
     ...report,
-    checklist: listChecklist(flow, report, { ...request, hasStreamsGroup, isAbortedKnown })
+    checklist: [
+      ...describeMissingOffsets(listMissingOffsets(outcome), !request.force && report.groupMove === null),
+      ...listChecklist(flow, report, { ...request, hasStreamsGroup, isAbortedKnown })
+    ]
   }
 }

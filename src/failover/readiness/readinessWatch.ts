@@ -140,7 +140,8 @@ class ReadinessWatch {
       // Once every topic is promoted, a pass of group sync succeeds without syncing anything.
       const syncedAtMs = state.isPromoted ? null : state.taskAges.groupsSyncedAtMs
       const { findings, ...rest } = addFindings(flow, checked ?? recallVerdict(controlLog), stalls)
-      const groupsSyncedAtMs = syncedAtMs ?? stored.groupsSyncedAtMs
+      // A pass that only writes checkpoints succeeds too.
+      const groupsSyncedAtMs = flow.offsets.syncGroups ? syncedAtMs ?? stored.groupsSyncedAtMs : null
       return { ...rest, findings: [...earlierStalls, ...findings], groupsSyncedAtMs }
     })
     const checks = runCheck.pipe(

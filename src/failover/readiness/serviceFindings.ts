@@ -10,6 +10,7 @@ import { END_TRANSACTION, OPEN_TRANSACTIONS, reportLastOpen } from "../../offset
 import { TRUNCATIONS } from "../../offsets/truncation/reports.ts"
 import type { FlowState, PartitionState } from "../../flow/status/flowState.ts"
 import { GROUPS_TASK } from "../../flow/status/taskAges.ts"
+import { adviseOnUnannouncedMove } from "../offsetFindings.ts"
 import { identifyFinding, type ReadinessVerdict } from "./verdict.ts"
 import type { VerdictFinding } from "./verdictRecords.ts"
 import { LAG_POLL } from "../../offsets/progress/lagWatch.ts"
@@ -148,15 +149,16 @@ const findUnreadyGroups = ({ file, flow, groups }: ServiceView): ReadonlyArray<F
     ({ group, partitions }) => {
       const isActive = partitions.has("active")
       const message = isActive
-        ? `group ${group} has members or offsets of its own on "${flow.target}", so its offsets are not synced`
+        ? `group ${group} runs on "${flow.target}", or has offsets of its own there, so its offsets are not synced`
         : `group ${group} has later offsets on "${flow.target}" than on "${flow.source}", so it would skip records after promote --force`
       const command = makeCommand("offsets translate", file, { flow: flow.name, group, commit: true, rewind: true })
       const remedies = isActive
         ? [
-          { text: "If it is an application that runs there too, add the group to groups.exclude" },
+          adviseOnUnannouncedMove(file, flow, group),
+          { text: "If it is an application that runs on both clusters, add the group to groups.exclude" },
           { text: "Otherwise, stop its consumers there. If it has none, add its id to groups to replace its offsets" }
         ]
-        : [{ text: "To rewind it", command }]
+        : [{ text: `Unless its application has moved to "${flow.target}", to rewind it`, command }]
       return makeFinding("group-not-ready", aboutGroup(group), message, { remedies })
     }
   )

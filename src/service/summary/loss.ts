@@ -29,8 +29,11 @@ const listPending = ({ partitions, topics = [] }: ReportedFlow): ReportedFlow["p
   return partitions.filter(({ topic }) => !promoted.has(topic))
 }
 
-const describeGroups = ({ flow: { failover }, wallMs }: SummaryFacts): ReadonlyArray<string> => {
-  const syncedAt = failover?.groupsSyncedAt ?? null
+const describeGroups = ({ flow, wallMs }: SummaryFacts): ReadonlyArray<string> => {
+  if (hasFinding(flow, "groups-not-synced")) {
+    return ["Groups are not synced, so they may skip or reread any number of records."]
+  }
+  const syncedAt = flow.failover?.groupsSyncedAt ?? null
   if (syncedAt === null) return []
   return [`Groups would reread what they have read since ${formatMoment(Date.parse(syncedAt), wallMs)}.`]
 }

@@ -7,6 +7,8 @@ import { setPaused } from "../../../src/commands/operate/pause.ts"
 import { promoteService } from "../../../src/commands/promote/promote.ts"
 import { reverseService } from "../../../src/commands/reverse/reverse.ts"
 import { createTopics } from "../../../src/kafka/wire/messages/createTopics.ts"
+import { describeCluster } from "../../../src/kafka/wire/messages/describeCluster.ts"
+import { editResponses } from "../../kit/embedded/intercept.ts"
 import { parseAcl } from "../../kit/embedded/acls.ts"
 import { makeAccessWorld, runAclCommand } from "../../acls/accessWorld.ts"
 import { assertStoppedBy, runRemedy } from "./commandLine.ts"
@@ -248,4 +250,16 @@ describe("access during a failover", () => {
         )
       })
   )
+})
+
+describe("a dry run", () => {
+  itVirtual("finds the write blocks that the mirror may no longer remove", () =>
+    Effect.gen(function*() {
+      const { clusters, promote } = yield* makeWorld
+      const request = { dryRun: true, force: true }
+      assertOk(yield* promote(request))
+      editResponses(clusters.west, describeCluster, (response) => ({ ...response, clusterAuthorizedOperations: 0 }))
+      const [finding] = assertStoppedBy(yield* promote(request), "step-failed flow")
+      assert.include(finding.message, "may not ALTER the cluster")
+    }))
 })

@@ -213,7 +213,9 @@ describe("a client that hands markers to the application", () => {
     [KAFKA_GO, "named"],
     ["kafka-python-2.0.2", "named"],
     ["kafka-python-1.4.7", "named"],
+    ["kafka-python-2.2.3", "named"],
     ["kafka-python-2.0.6", "sound"],
+    ["kafka-python-2.2.15", "sound"],
     ["consumer-app-1", "sound"],
     ["billing", "unknown"]
   ])("with the id %s is %s to init and check", (clientId, verdict) =>

@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { FlowStopped, type OpenError } from "../../../flow/errors.ts"
 import { type OffsetRow, toRow } from "../../../sync/offsetRow.ts"
 import type { ReadContext } from "../context.ts"
-import { translateAllGroupsBack, translateGroupBack } from "../../../sync/groupsBack.ts"
+import { type BackOptions, translateAllGroupsBack, translateGroupBack } from "../../../sync/groupsBack.ts"
 import { openFlow, type StoredFlowState } from "./openFlow.ts"
 import { translatePositions } from "./positions.ts"
 import type { GroupCommitOptions, OffsetsQuestion } from "./request.ts"
@@ -96,5 +96,6 @@ export const openOffsets = Effect.fnUntraced(function*({ config, flow }: ReadCon
         return translatePositions(opened, question)
     }
   }
-  return { translate }
+  const translateBack = (group: string, options: BackOptions) => translateGroupBack(opened, group, options)
+  return { translate, translateBack }
 })

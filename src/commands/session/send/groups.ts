@@ -51,7 +51,7 @@ export const commitKeptOffsets = Effect.fnUntraced(function*(
   const address = toClusterAddress(config, flow.target)
   // When the command is repeated, the applications have offsets of their own because they run on the target.
   const isRepeated = pending.every(isPromoted)
-  return (dryRun ? moves : yield* commitOriginMoves(reader, moves))
+  return (yield* commitOriginMoves(reader, moves, dryRun ? "validate" : true))
     .flatMap((move) => assessOriginMove(flow, move, address))
     .filter(({ code }) => !isRepeated || code !== "own-offsets-on-target")
 })
