@@ -2,7 +2,7 @@
  * Keeps a flow's internal topics from losing records. A topic that an administrator has created for the flow has the
  * cluster's defaults, under which the broker deletes the flow's state after a week.
  *
- * The flow corrects such a topic. If it may not, a new flow refuses to start. A flow that has run goes on and reports a
+ * The flow corrects such a topic once the guards have admitted it. If it may not, a new flow refuses to start. A flow that has run goes on and reports a
  * problem, because stopping it would not keep the broker from deleting anything.
  */
 import { Effect } from "effect"
@@ -22,7 +22,13 @@ import {
 } from "../flow/findings/finding.ts"
 import { inOrder } from "../flow/findings/remedy.ts"
 import { judgeForRun } from "../flow/findings/verdict.ts"
-import { alterTopicConfigs } from "../kafka/admin/alterConfigs.ts"
+import {
+  correctConfigs,
+  groupByTopic,
+  isRisk,
+  listUnmetConfigs,
+  type UnmetConfig
+} from "../kafka/admin/correctConfigs.ts"
 import {
   findUncreatableTopics,
   MIN_ISR,
@@ -30,7 +36,7 @@ import {
   safeMinIsr,
   UNCLEAN_ELECTION
 } from "../kafka/admin/createTopics.ts"
-import { describeTopicConfigs, TOPIC_OVERRIDE, type TopicConfig, valuesOf } from "../kafka/admin/describeConfigs.ts"
+import { describeTopicConfigs, type TopicConfig } from "../kafka/admin/describeConfigs.ts"
 import { checkHasHadRecords } from "../kafka/admin/hasHadRecords.ts"
 import { findTopic } from "../kafka/admin/internalTopic.ts"
 import type { RequiredConfig } from "../kafka/admin/requiredConfigs.ts"
@@ -41,18 +47,13 @@ import { orIfDenied } from "../kafka/wire/denied.ts"
 import { isRetriable } from "../kafka/wire/retry.ts"
 import { HISTORY_CONFIGS, historyTopicName } from "../offsets/map/historyTopic.ts"
 import { OFFSETS_CONFIGS, offsetsTopicName } from "../offsets/map/offsetsTopic.ts"
-import { LEDGER_CONFIGS, ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
+import { LEDGER_CONFIGS, ledgerTopicName, listLedgerConfigs } from "../txn/ledger/ledgerTopic.ts"
 import type { Log } from "../util/log.ts"
 import { listTopics } from "../util/plural.ts"
 
 interface InternalTopicSpec {
   readonly name: string
   readonly configs: ReadonlyArray<RequiredConfig>
-}
-
-interface UnmetConfig extends RequiredConfig {
-  readonly topic: string
-  readonly current: string
 }
 
 /** The configs under which an internal topic loses records, and the cluster that has them. */
@@ -75,25 +76,20 @@ const listInternalTopics = (flow: ResolvedFlow): ReadonlyArray<InternalTopicSpec
   ]
 }
 
-const isRisk = ({ risk }: RequiredConfig): boolean => risk !== null
-
 const readInternalTopics = Effect.fnUntraced(function*(admin: Cluster, flow: ResolvedFlow) {
   const topics = listInternalTopics(flow)
   const described = yield* describeTopicConfigs(admin, topics.map(({ name }) => name))
-  const unmet = topics.flatMap(({ configs, name: topic }): ReadonlyArray<UnmetConfig> => {
-    const found = described.get(topic)
-    if (found?.ok !== true) return []
-    const values = valuesOf(found.settings)
-    const overrides = found.settings.filter(({ configSource }) => configSource === TOPIC_OVERRIDE)
-    return configs.flatMap((required) => {
-      const current = values.get(required.name)
-      if (current === undefined || required.isSatisfiedBy(current, values)) return []
-      // A value on the topic itself is the operator's choice, which only a risk overrules.
-      const isChosen = overrides.some(({ name }) => name === required.name)
-      return isChosen && !isRisk(required) ? [] : [{ ...required, topic, current }]
-    })
+  const ledgerName = ledgerTopicName(flow.name)
+  const ledger = described.get(ledgerName)?.ok === true
+    ? (yield* admin.retrying(admin.leaders([ledgerName]))).get(ledgerName)
+    : undefined
+  const unmet = topics.flatMap(({ configs, name }) => {
+    const found = described.get(name)
+    const needed = name === ledger?.name ? listLedgerConfigs(ledger) : configs
+    return found?.ok === true ? listUnmetConfigs(name, needed, found) : []
   })
-  return { described, unmet }
+  // A hosted service may not report a config at all. Only the ledger refuses that, when it is opened.
+  return { described, unmet: unmet.filter(({ current }) => current !== null) }
 })
 
 /** Leaves out a topic that is missing or cannot be described. */
@@ -102,25 +98,6 @@ export const readUnsafeConfigs = (admin: Cluster, flow: ResolvedFlow): Effect.Ef
     readInternalTopics(admin, flow),
     ({ unmet }) => ({ address: admin.address, configs: unmet.filter(isRisk) })
   )
-
-const groupByTopic = (configs: ReadonlyArray<UnmetConfig>) => [...Map.groupBy(configs, ({ topic }) => topic)]
-
-/** Returns the configs that were set. Those of one topic are set together, because they may be safe only together. */
-const setConfigs = (
-  admin: Cluster,
-  configs: ReadonlyArray<UnmetConfig>,
-  validateOnly: boolean
-): Effect.Effect<ReadonlyArray<UnmetConfig>, WireError> => {
-  const updates = groupByTopic(configs).map(([topic, ofTopic]) => ({
-    topic,
-    changes: ofTopic.map(({ name, value }) => ({ name, to: value }))
-  }))
-  return updates.length === 0 ? Effect.succeed([]) : alterTopicConfigs(admin, updates, validateOnly).pipe(
-    Effect.map((errors) => configs.filter(({ topic }) => !errors.has(topic))),
-    // Brokers before Kafka 2.3 have no IncrementalAlterConfigs.
-    Effect.catchTag("UnsupportedError", () => Effect.succeed([]))
-  )
-}
 
 const toAssignment = ({ name, value }: TopicConfig): string => `${name}=${value}`
 
@@ -198,13 +175,10 @@ const findUncreatable = Effect.fnUntraced(function*(admin: Cluster, topics: Read
   }
 })
 
-const examine = Effect.fnUntraced(function*(admin: Cluster, flow: ResolvedFlow, validateOnly: boolean) {
+/** Changes nothing. */
+const examine = Effect.fnUntraced(function*(admin: Cluster, flow: ResolvedFlow, isStart: boolean) {
   const { described, unmet } = yield* readInternalTopics(admin, flow)
-  const risks = unmet.filter(isRisk)
-  const corrected = yield* setConfigs(admin, risks, validateOnly)
-  // In a request of their own, so that a policy that rejects a preference does not block a correction.
-  const tuned = yield* setConfigs(admin, unmet.filter((config) => !isRisk(config)), validateOnly)
-  const unsafe = risks.filter((config) => !corrected.includes(config))
+  const { corrected, unsafe } = yield* correctConfigs(admin, unmet, true)
   const topics = listInternalTopics(flow)
   const readable = topics.map(({ name }) => name).filter((name) => described.get(name)?.ok === true)
   const hasHadRecords = unsafe.length === 0 ? null : yield* checkHasHadRecords(admin, readable)
@@ -212,12 +186,11 @@ const examine = Effect.fnUntraced(function*(admin: Cluster, flow: ResolvedFlow, 
   const undescribed = topics.filter(({ name }) => {
     const found = described.get(name)
     // A start goes on to create a missing topic, and reports it if that fails.
-    return found?.ok === false && (validateOnly || !found.gone)
+    return found?.ok === false && !(isStart && found.gone)
   })
   const { missing, unread } = yield* findUncreatable(admin, undescribed)
   return {
     corrected,
-    tuned,
     missing,
     findings: [
       ...judgeForRun(reportUnsafeConfigs(flow, { address: admin.address, configs: unsafe }), isRefused),
@@ -228,9 +201,9 @@ const examine = Effect.fnUntraced(function*(admin: Cluster, flow: ResolvedFlow, 
 
 /** For `check`: what a start would change and find, and how to create the topics that the flow cannot create. */
 export const previewInternalTopics = Effect.fnUntraced(function*(admin: Cluster, flow: ResolvedFlow) {
-  const { corrected, findings, missing, tuned } = yield* examine(admin, flow, true)
+  const { corrected, findings, missing } = yield* examine(admin, flow, false)
   return {
-    changes: [...corrected, ...tuned].map(({ current, name, topic, value }) =>
+    changes: corrected.map(({ current, name, topic, value }) =>
       `topic ${topic}: ${name} would be set from ${current} to ${value}`
     ),
     // The failover check reports a problem that does not stop the flow.
@@ -241,24 +214,24 @@ export const previewInternalTopics = Effect.fnUntraced(function*(admin: Cluster,
   }
 })
 
-const logCorrections = (log: Log, corrected: ReadonlyArray<UnmetConfig>): void => {
-  for (const { current, name, risk, topic, value } of corrected) {
-    log("warn", `set ${name} of the internal topic ${topic} from ${current} to ${value}, because ${risk}`)
-  }
-}
-
-/** Call at a flow's start, before it writes to an internal topic. */
-export const prepareInternalTopics = Effect.fnUntraced(function*(admin: Cluster, flow: ResolvedFlow, log: Log) {
-  const { corrected, findings } = yield* examine(admin, flow, false)
-  logCorrections(log, corrected)
-  for (const finding of findings) {
+/** Call at a flow's start, before the guards. Changes nothing, and fails if a new flow could not correct its topics. */
+export const assertInternalTopics = Effect.fnUntraced(function*(admin: Cluster, flow: ResolvedFlow, log: Log) {
+  for (const finding of (yield* examine(admin, flow, true)).findings) {
     if (finding.outcome === "stops") return yield* new FlowStopped({ what: describeForLog(finding) })
     log(finding.severity === "problem" ? "error" : "warn", describeForLog(finding))
   }
 })
 
-/** For a running flow, whose topics an administrator may change or recreate. The failover check reports what remains. */
-export const correctInternalTopics = Effect.fnUntraced(function*(admin: Cluster, flow: ResolvedFlow, log: Log) {
-  const { configs } = yield* readUnsafeConfigs(admin, flow)
-  logCorrections(log, yield* setConfigs(admin, configs, false))
-})
+/**
+ * A start corrects all configs, after the guards. A running flow, whose topics an administrator may change or recreate, corrects
+ * the risks. The failover check reports what remains.
+ */
+export const correctInternalTopics = Effect.fnUntraced(
+  function*(admin: Cluster, flow: ResolvedFlow, log: Log, which: "all" | "risks" = "risks") {
+    const { unmet } = yield* readInternalTopics(admin, flow)
+    const { corrected } = yield* correctConfigs(admin, which === "all" ? unmet : unmet.filter(isRisk), false)
+    for (const { current, name, risk, topic, value } of corrected.filter(isRisk)) {
+      log("warn", `set ${name} of the internal topic ${topic} from ${current} to ${value}, because ${risk}`)
+    }
+  }
+)

@@ -18,7 +18,7 @@ import { FlowStopped, type GuaranteeChanged, type RestartRequested } from "../fl
 import { assertRequirements } from "../flow/requirements.ts"
 import { makeFirstAnnouncement, StepAside } from "./stepAside.ts"
 import { TakeOvers } from "./takeOver.ts"
-import { prepareInternalTopics } from "../guards/internalTopics.ts"
+import { assertInternalTopics, correctInternalTopics } from "../guards/internalTopics.ts"
 import { FlowGuards } from "../guards/runner.ts"
 import { watchSourceGaps } from "../guards/sourceGap.ts"
 import { beginWithoutLedger, type LedgerLifecycleOptions, openLedgerLifecycle } from "../offsets/ledger/lifecycle.ts"
@@ -108,7 +108,7 @@ const chooseBinding = Effect.gen(function*() {
   yield* assertGroup(clusters.source, run.flow)
   yield* assertMembership(run.config, run.flow, clusters.source)
   // Before the binding is chosen, because an unsafe ledger topic rules the ledger out.
-  yield* prepareInternalTopics(clusters.targetAdmin, run.flow, run.log)
+  yield* assertInternalTopics(clusters.targetAdmin, run.flow, run.log)
   return yield* openGuarantee(run.config, run, clusters, run.log)
 })
 
@@ -222,6 +222,7 @@ const prepareTopics = Effect.gen(function*() {
   const guardRecords = yield* guards.start(selection)
 
   // Nothing above has changed either cluster, except to store a source gap, or to forget an unused source.
+  yield* correctInternalTopics(clusters.targetAdmin, flow, log, "all")
   // The ownership is stored first, because the offsets that this start gives the group would look like earlier progress.
   yield* controlLog.write(selection.claims?.records ?? [])
   const { targetAdmin } = clusters

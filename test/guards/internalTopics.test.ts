@@ -146,3 +146,27 @@ it("configs that cannot be read are reported only if the mirror could not have c
     yield* world.catchUp
     assert.include(world.log.join(), "could not check whether \"west\" keeps the flow's state")
   })))
+
+it("a start that a guard refuses corrects nothing", () =>
+  inVirtualTime(Effect.gen(function*() {
+    const world = yield* makeWorld
+    yield* world.configure({ name: "earlier", "group.id": "earlier" })
+    yield* world.catchUp
+    yield* world.configure({ name: "flow", "group.id": "flow" })
+    for (const topic of ALL) world.west.createTopic(topic)
+    assert.match((yield* Effect.flip(world.catchUp)).message, /flow earlier has mirrored orders/)
+    assert.strictEqual(configOf(world, CONTROL, "cleanup.policy"), "delete")
+    for (const topic of [LEDGER, OFFSETS]) assert.notStrictEqual(configOf(world, topic, "retention.ms"), "-1")
+  })))
+
+it("the ledger follows the same rules: a running flow restores min.insync.replicas, and a start keeps a chosen preference", () =>
+  inVirtualTime(Effect.gen(function*() {
+    const world = yield* makeRecoveryWorld([], { name: "flow" }, 3)
+    yield* world.catchUp
+    world.west.configure("topic", LEDGER, { "segment.bytes": "10000000", "max.message.bytes": "100000" })
+    yield* (yield* watchVerdict(world))(true)
+    assert.strictEqual(configOf(world, LEDGER, "segment.bytes"), "10000000")
+    assert.strictEqual(configOf(world, LEDGER, "max.message.bytes"), "8388608")
+    world.west.configure("topic", LEDGER, { "min.insync.replicas": "1" })
+    yield* world.until(() => configOf(world, LEDGER, "min.insync.replicas") === "2")
+  })))

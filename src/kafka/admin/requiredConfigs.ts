@@ -7,6 +7,8 @@ export interface RequiredConfig extends TopicConfig {
   readonly isSatisfiedBy: (current: string, all: ConfigValues) => boolean
   /** What happens if the config is not satisfied. Null if it is only a preference. */
   readonly risk: string | null
+  /** A lower value limits the flow, so it is raised even where an operator has set it. */
+  readonly isMinimum?: true
 }
 
 export const exactly = (name: string, value: string | number, risk: string | null = null): RequiredConfig => ({
@@ -19,6 +21,7 @@ export const exactly = (name: string, value: string | number, risk: string | nul
 /** -1 means that there is no limit. */
 export const atLeast = (name: string, value: number, risk: string | null = null): RequiredConfig => ({
   ...exactly(name, value, risk),
+  isMinimum: true,
   isSatisfiedBy: (current) => current === "-1" || Number(current) >= value
 })
 

@@ -7,9 +7,9 @@
  */
 import { createHash } from "node:crypto"
 import { Effect } from "effect"
-import { alterTopicConfigs } from "../../kafka/admin/alterConfigs.ts"
+import { correctConfigs, listUnmetConfigs } from "../../kafka/admin/correctConfigs.ts"
 import { MIN_ISR, SAFE_REPLICAS, safeMinIsr, UNCLEAN_ELECTION } from "../../kafka/admin/createTopics.ts"
-import { describeTopicConfigs, valuesOf } from "../../kafka/admin/describeConfigs.ts"
+import { describeTopicConfigs } from "../../kafka/admin/describeConfigs.ts"
 import { awaitCreatedTopic, awaitTopic, createInternalTopic, findTopic } from "../../kafka/admin/internalTopic.ts"
 import {
   atLeast,
@@ -106,12 +106,18 @@ const REQUIRED_MIN_ISR = atLeast(
   "an acknowledged entry could be lost with a single broker"
 )
 
+/** The configs that a ledger topic with these partitions must keep. */
+export const listLedgerConfigs = ({ partitions }: Pick<TopicMetadata, "partitions">): ReadonlyArray<RequiredConfig> =>
+  (partitions[LEDGER_PARTITION]?.replicas.length ?? 0) >= SAFE_REPLICAS
+    ? [REQUIRED_MIN_ISR, ...LEDGER_CONFIGS]
+    : LEDGER_CONFIGS
+
 const refusal = (reason: string): LedgerTopicResult => ({ ok: false, reason })
 
 const unsafe = (
   name: string,
   required: RequiredConfig,
-  current: string | undefined,
+  current: string | null | undefined,
   problem: string
 ): LedgerTopicResult =>
   refusal(
@@ -133,14 +139,6 @@ const describe = (cluster: Cluster, name: string) =>
     return yield* brokerError("DescribeConfigs", UNKNOWN_TOPIC_OR_PARTITION, name)
   }))
 
-/** Returns why the config could not be set, or null. */
-const set = ({ cluster, mode }: LedgerTopicOptions, topic: string, { name, value }: RequiredConfig) =>
-  alterTopicConfigs(cluster, [{ topic, changes: [{ name, to: value }] }], mode === "validate").pipe(
-    Effect.map((errors) => errors.get(topic)?.message ?? null),
-    // Brokers before Kafka 2.3 have no IncrementalAlterConfigs.
-    Effect.catchTag("UnsupportedError", (error) => Effect.succeed(error.message))
-  )
-
 /** Reads the topic's effective configs, and corrects those that differ. */
 const verify = Effect.fnUntraced(function*(
   options: LedgerTopicOptions,
@@ -152,16 +150,13 @@ const verify = Effect.fnUntraced(function*(
   if (!described.ok) {
     return refusal(`the configs of ${name} cannot be read, so it may not retain its entries: ${described.reason}`)
   }
-  const values = valuesOf(described.settings)
-  const changes = created ? [`${name} created with ${pluralize(replicas, "replica")}`] : []
-  for (const required of replicas >= SAFE_REPLICAS ? [REQUIRED_MIN_ISR, ...LEDGER_CONFIGS] : LEDGER_CONFIGS) {
-    const current = values.get(required.name)
-    if (current !== undefined && required.isSatisfiedBy(current, values)) continue
-    const problem = yield* set(options, name, required)
-    if (problem === null) {
-      changes.push(`${required.name} of ${name} set from ${current ?? "unknown"} to ${required.value}`)
-    } else if (required.risk !== null) return unsafe(name, required, current, problem)
-  }
+  const unmet = listUnmetConfigs(name, listLedgerConfigs({ partitions }), described)
+  const { corrected, unsafe: [risk] } = yield* correctConfigs(options.cluster, unmet, options.mode === "validate")
+  if (risk !== undefined) return unsafe(name, risk, risk.current, risk.rejection)
+  const changes = [
+    ...created ? [`${name} created with ${pluralize(replicas, "replica")}`] : [],
+    ...corrected.map((config) => `${config.name} of ${name} set from ${config.current ?? "unknown"} to ${config.value}`)
+  ]
   const added = partitions.length - 1
   const warnings = added <= 0
     ? []
