@@ -28,7 +28,6 @@ const ALLOWED_EFFECTS: ReadonlySet<string> = new Set([
   "findUnmetRequirements",
   "hasNoRecords",
   "readOtherFlows",
-  "failIfUnavailable",
   "readAbortedAhead",
   "readExpiredEnds",
   "readGroupClients",

@@ -22,9 +22,15 @@ const noteIfNotStarted = (
 }
 
 /** Also reports whether the flow could fail back. A failure is a finding too. */
-export const readFindings = (config: ResolvedConfig, flow: ResolvedFlow): Effect.Effect<ReadonlyArray<JudgedFinding>> =>
+export const readFindings = (
+  config: ResolvedConfig,
+  flow: ResolvedFlow,
+  isTakenOver?: (topic: string) => boolean
+): Effect.Effect<ReadonlyArray<JudgedFinding>> =>
   Effect.match(
-    Effect.scoped(Effect.flatMap(openSession({ config, flow }), (session) => readReadiness(session.reader))),
+    Effect.scoped(
+      Effect.flatMap(openSession({ config, flow }), (session) => readReadiness({ ...session.reader, isTakenOver }))
+    ),
     {
       onSuccess: ({ findings, snapshot }) =>
         noteIfNotStarted(

@@ -16,6 +16,8 @@ export interface FlowReader extends Omit<SnapshotContext, "records" | "topics"> 
     opposite: ResolvedFlow,
     groups: ReadonlyArray<PositionedGroup>
   ) => Effect.Effect<ReadonlyArray<OriginOffset>, OpenError>
+  /** Only in `check`: whether `run` would first import MirrorMaker 2's offsets for this source topic. */
+  readonly isTakenOver?: ((topic: string) => boolean) | undefined
   /** The groups of other files' mirrors on the source. */
   readonly mirrorGroups?: Effect.Effect<ReadonlySet<string>, WireError>
 }

@@ -69,7 +69,7 @@ const readSourceTopics = Effect.fnUntraced(
     const { config, controlLog, flow } = reader
     const naming = namingOf(config, flow, clusters)
     const list = Effect.map(
-      resolveTopics({ clusters, config, controlLog, flow, naming }),
+      resolveTopics({ clusters, config, controlLog, flow, naming, isTakenOver: reader.isTakenOver }),
       (topics) => ({ ...topics, records })
     )
     const { all, claims, found, hidden, selected, withheld } = yield* findHiddenTopics({ clusters, config, flow }, list)

@@ -5,16 +5,12 @@
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
-import { describeLoop, describeUndecided, findLoops, type FlowLoop, hasRoute } from "../topics/oppositeFlows.ts"
+import { describeLoop, findLoops, type FlowLoop, hasRoute } from "../topics/oppositeFlows.ts"
 import { listTopics } from "../util/plural.ts"
 import { ADVISORY, type Guard } from "./guard.ts"
 
 const reportLoop = (code: "loop-refused" | "endless-loop", flow: ResolvedFlow, loop: FlowLoop) => {
-  const what = listTopics(loop.topics.map(({ source }) => source))
-  if (loop.unread !== undefined) {
-    return makeFinding("not-checked", aboutFlow(flow.name), describeUndecided(flow, loop.unread, what))
-  }
-  const message = describeLoop(flow, loop, what)
+  const message = describeLoop(flow, loop, listTopics(loop.topics.map(({ source }) => source)))
   const remedies = [
     { text: "The source and the target may be swapped in this file. If so, correct that" },
     { text: `To fail back, run onceover reverse with the file of flow ${loop.name} instead of running a second flow` },
@@ -27,6 +23,9 @@ const reportLoop = (code: "loop-refused" | "endless-loop", flow: ResolvedFlow, l
   return makeFinding(code, aboutFlow(flow.name), message, { remedies })
 }
 
+/** The topic refresh holds back the topics of a loop that is only possible. */
+const selectCertain = (loops: ReadonlyArray<FlowLoop>) => loops.filter(({ unread }) => unread === undefined)
+
 export const oppositeFlow: Guard = {
   task: "opposite flow",
   subject: "whether another flow mirrors the topics back",
@@ -35,9 +34,7 @@ export const oppositeFlow: Guard = {
     const { controlLog, flow, topics } = facts
     const isMirrored = hasRoute.bind(null, controlLog.cached())
     const isNew = !topics.some(isMirrored)
-    // The topic refresh holds back the topics of a loop that is only possible.
-    const certain = (yield* findLoops(facts, facts)).filter(({ unread }) => unread === undefined)
-    const loops = certain.filter((loop) => isNew || loop.topics.some(isMirrored))
+    const loops = selectCertain(yield* findLoops(facts, facts)).filter((loop) => isNew || loop.topics.some(isMirrored))
     return { findings: loops.map((loop) => reportLoop("loop-refused", flow, loop)) }
   })
 }
@@ -50,6 +47,6 @@ export const laterOppositeFlow: Guard = {
   logLevel: "error",
   run: (facts) =>
     Effect.map(findLoops(facts, facts, !facts.flow.control.provenance), (loops) => ({
-      findings: loops.map((loop) => reportLoop("endless-loop", facts.flow, loop))
+      findings: selectCertain(loops).map((loop) => reportLoop("endless-loop", facts.flow, loop))
     }))
 }

@@ -31,7 +31,7 @@ import { findTopics } from "../kafka/admin/findTopics.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import { FlowProfileRecord } from "./controlRecords.ts"
-import type { MirroredTopic } from "./selectTopics.ts"
+import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
 import { listEverStoredTopics } from "./storedTopics.ts"
 import { findTargetId, listStoredRoutes } from "./targetIds.ts"
 import { readControlTopic, type UnreadFlow } from "../flow/control/otherControlTopics.ts"
@@ -203,12 +203,24 @@ export const findLoops = (
 }
 
 /** For a loop that could not be ruled out. */
-export const describeUndecided = (flow: ResolvedFlow, { cause, name, reason }: UnreadFlow, what: string): string =>
-  `flow ${name} may mirror ${what} back from "${flow.target}", and ${reason}. ${
+export const describePossibleLoop = (flow: ResolvedFlow, { cause, name, reason }: UnreadFlow): string =>
+  `flow ${name} may mirror it back from "${flow.target}", and ${reason}. ${
     cause === "unavailable"
       ? "The flow keeps trying"
       : "Check that the source and the target are not swapped, and grant READ on that topic"
   }`
+
+/** For `check`: the topics that a topic refresh would hold back until it can read another flow's control topic. */
+export const findUndecidedLoops = (searching: SearchingFlow, selection: Parameters<typeof findLoops>[1]) =>
+  Effect.map(
+    findLoops(searching, selection),
+    (loops) =>
+      loops.flatMap(({ topics, unread }): ReadonlyArray<TopicProblem> =>
+        unread === undefined
+          ? []
+          : topics.map(({ source }) => ({ topic: source, reason: describePossibleLoop(searching.flow, unread) }))
+      )
+  )
 
 /** `what` names the topics. */
 export const describeLoop = (flow: ResolvedFlow, { isRunning, name }: FlowLoop, what: string): string =>

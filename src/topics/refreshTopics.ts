@@ -39,7 +39,7 @@ import type { WithheldTopic } from "./withheldTopics.ts"
 import { claimTargets, type ForeignTopic, type TargetClaims, withdrawClaims } from "./claimTargets.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { isDenied } from "../kafka/wire/denied.ts"
-import { describeLoop, describeUndecided, findLoops, planProfile } from "./oppositeFlows.ts"
+import { describeLoop, describePossibleLoop, findLoops, planProfile } from "./oppositeFlows.ts"
 
 interface Lookup extends Omit<ConnectedFlow, "chain"> {
   /** False for every refresh but the one at start-up. */
@@ -326,7 +326,7 @@ const listLooping = (options: Lookup, onSource: ReadonlySet<string>, topics: Rea
     loops.flatMap((loop) => {
       const reason = loop.unread === undefined
         ? `${describeLoop(options.flow, loop, "it")}. Enable the header on both flows, or exclude the topic from one`
-        : describeUndecided(options.flow, loop.unread, "it")
+        : describePossibleLoop(options.flow, loop.unread)
       return loop.topics.map(({ source }): TopicProblem => ({ topic: source, reason }))
     }))
 

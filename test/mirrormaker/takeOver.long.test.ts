@@ -369,3 +369,18 @@ describe("a take-over of copies that no stored offset covers", () => {
       assert.strictEqual(world.letters("trips"), "abcdef")
     }))
 })
+
+itVirtual(
+  "the failover check reports MirrorMaker's copies only if no take-over would continue them",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      world.mirrored("payments", "abcd", "ab", 1)
+      world.write("east", "refunds", "ab")
+      const listCopied = Effect.fnUntraced(function*(offsetStores: ReadonlyArray<typeof STORE>) {
+        const { flows: [flow] } = yield* checkService(yield* world.config({}), { offsetStores, checksFailover: true })
+        return flow.findingDetails.filter(({ code }) => code === "already-mirrored").map(({ subject }) => subject.name)
+      })
+      assert.deepStrictEqual([yield* listCopied([STORE]), yield* listCopied([])], [[], ["payments"]])
+    })
+)

@@ -13,6 +13,7 @@ import { openSession } from "../session/flowSession.ts"
 import { type PreviewOptions, previewStart } from "../session/preview/previewStart.ts"
 import { sourceSettings, targetSettings } from "../../config/clients.ts"
 import { findFindingIn } from "../../flow/findings/remedy.ts"
+import type { FlowReader } from "../../failover/reader.ts"
 
 // What `check` reports about a flow's transforms.
 
@@ -140,7 +141,7 @@ const checkFlow = (
   config: ResolvedConfig,
   flow: ResolvedFlow,
   options: CheckOptions
-): Effect.Effect<CheckedFlow> => {
+): Effect.Effect<CheckedFlow & Pick<FlowReader, "isTakenOver">> => {
   const { enabled, groupId, name } = flow
   const head = { name, enabled, source: flow.source, target: flow.target, mode: flow.groupProtocol.value, groupId }
   const empty = {
@@ -187,9 +188,9 @@ export const checkService = Effect.fnUntraced(function*(
     { concurrency: 8 }
   )
   const checkOne = Effect.fnUntraced(function*(flow: ResolvedFlow) {
-    const checked = yield* checkFlow(config, flow, options)
+    const { isTakenOver, ...checked } = yield* checkFlow(config, flow, options)
     const failover = checksFailover && checked.topics.length > 0
-      ? { findingDetails: yield* readFindings(config, flow) }
+      ? { findingDetails: yield* readFindings(config, flow, isTakenOver) }
       : {}
     onFlowChecked()
     return { ...checked, ...failover }

@@ -23,7 +23,7 @@ import { type FilePart, type Line, NO_PART } from "./firstFile.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import type { BindingChoice } from "../../txn/binding.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import { failIfUnavailable, readOtherFlows } from "../../topics/otherFlows.ts"
+import { readOtherFlows } from "../../topics/otherFlows.ts"
 
 const ROUND_TRIP_SAMPLES = 8
 
@@ -157,7 +157,7 @@ export const chooseHeader = Effect.fnUntraced(function*(
   topics: ReadonlyArray<string>
 ): Effect.fn.Return<FilePart, WireError> {
   if (whyIrreversible(flow) !== null) return NO_PART
-  const others = yield* Effect.flatMap(readOtherFlows(source, { except: [oppositeOf(flow).name] }), failIfUnavailable)
+  const others = yield* readOtherFlows(source, { except: [oppositeOf(flow).name] })
   const [inbound] = topics.flatMap((topic) => others.routes.get(topic) ?? [])
   if (inbound === undefined) {
     const comment = "Records arrive unchanged, and onceover reverse needs no header. " +

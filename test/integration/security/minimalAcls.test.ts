@@ -212,8 +212,10 @@ const complaints = async (flow: Flow, users: Users = {}): Promise<ReadonlyArray<
     ...problems,
     ...guarantee.reasons.filter((reason) => !reason.startsWith("kip-1289")),
     // The topic that was deleted is in `topics` still, both ends are one cluster here, and no ACL sets a client's isolation level.
+    // READ on the control topics of other flows is optional.
     ...warnings.filter((warning) =>
-      !warning.endsWith(`has no topic ${gone}`) && !/ are the same cluster |isolation\.level/.test(warning)
+      !warning.endsWith(`has no topic ${gone}`) &&
+      !/ are the same cluster |isolation\.level|control topics of other flows/.test(warning)
     ),
     ...rights.map(describeMissingAcl)
   ])

@@ -36,6 +36,7 @@ import { checkTopics } from "./checkTopics.ts"
 import { makePreviewStore, makeSourceGapFinder } from "../gaps.ts"
 import { checkMasks, sampleRecords } from "./sample.ts"
 import { describeLeftOut, describeUndecided, groupByOwnership } from "../../../topics/foreignTopics.ts"
+import { findUndecidedLoops } from "../../../topics/oppositeFlows.ts"
 
 export interface PreviewOptions {
   /** How many records of each flow to pass through its transforms. */
@@ -142,7 +143,7 @@ export const previewStart = Effect.fnUntraced(function*(
   for (const { reason, topic } of [...plan.selected.leftOut, ...plan.lookup.undecided]) {
     report("topic-left-out", `topic ${topic} is not mirrored: ${reason}`)
   }
-  add(claims.undecided.map(describeUndecided))
+  add([...claims.undecided, ...yield* findUndecidedLoops({ clusters, controlLog, flow }, plan)].map(describeUndecided))
   const onTarget = yield* findTopics(target, topics.map((t) => t.target))
   add(yield* checkTopics({ flow, clusters, topics, onSource, onTarget }))
   const gapStore = makePreviewStore(controlLog.cached())
@@ -178,6 +179,7 @@ export const previewStart = Effect.fnUntraced(function*(
   const samples = sample === undefined ? null : yield* sampleRecords({ ...connected, topics }, sample)
   const unpredictable = listUnpredictable(flow)
   return {
+    isTakenOver,
     ...samples !== null && { samples },
     ...unpredictable.length > 0 && { routingTransforms: unpredictable },
     rights: control.missingAcls,
