@@ -3,7 +3,7 @@
  * minutes, and between two of its runs nothing is missing. Pure.
  */
 import { Schema } from "effect"
-import { type ControlRecord, type ControlRecords, defineKind } from "../flow/control/recordKind.ts"
+import { type ControlRecord, type ControlRecords, defineKind, withFlow } from "../flow/control/recordKind.ts"
 import { type Acl, aclKey, describeAcl } from "./acl.ts"
 import type { AclStep } from "./aclPlan.ts"
 import { listCopiedAcls } from "./aclState.ts"
@@ -14,7 +14,8 @@ import { listBlocks } from "./writeBlocks.ts"
 export const RestoredAclsRecord = defineKind(
   "acls-restored",
   Schema.Tuple([]),
-  Schema.fromJsonString(Schema.Struct({ passes: Schema.Int, atMs: Schema.Finite, example: Schema.String }))
+  Schema.fromJsonString(Schema.Struct({ passes: Schema.Int, atMs: Schema.Finite, example: Schema.String })),
+  withFlow("flow")
 )
 
 const FORGET_AFTER_MS = 3_600_000

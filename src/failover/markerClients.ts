@@ -6,7 +6,7 @@ import { Effect, Schema } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import { json, OnePart, Text } from "../flow/control/fields.ts"
-import { type ControlRecord, type ControlRecords, defineKind } from "../flow/control/recordKind.ts"
+import { type ControlRecord, type ControlRecords, defineKind, untilDeleted } from "../flow/control/recordKind.ts"
 import { aboutGroup, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { knownOr } from "../flow/findings/observed.ts"
 import { listGroupMembers } from "../kafka/admin/groupMembers.ts"
@@ -16,7 +16,12 @@ import { listAffectedGroups } from "./groupFindings.ts"
 import type { FailoverSnapshot } from "./snapshot.ts"
 
 /** [group id]: the library that mishandles markers, as of the last time that the group had members on the source. */
-export const MarkerClientRecord = defineKind("marker-client", OnePart, json(Schema.Struct({ library: Text })))
+export const MarkerClientRecord = defineKind(
+  "marker-client",
+  OnePart,
+  json(Schema.Struct({ library: Text })),
+  untilDeleted("group")
+)
 
 /** Versions before 2.2 have no read_committed. */
 const UPGRADE_PYTHON = "Move the application to kafka-python 2.2.4 or later"

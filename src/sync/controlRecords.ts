@@ -1,20 +1,26 @@
 /** The control records that the sync tasks keep between passes. */
 import { Schema } from "effect"
 import { json, OnePart, TwoParts, Offsets, Text } from "../flow/control/fields.ts"
-import { defineKind } from "../flow/control/recordKind.ts"
+import { defineKind, withFlow, withTopic } from "../flow/control/recordKind.ts"
 
 /** [group id, source topic]: the target partitions in which the group would skip records, each with an offset that skips none. */
 export const AheadGroupRecord = defineKind(
   "ahead",
   TwoParts,
-  json(Schema.Array(Schema.Tuple([Schema.String, Schema.Number])))
+  json(Schema.Array(Schema.Tuple([Schema.String, Schema.Number]))),
+  withTopic("source topic", 1)
 )
 
 /** [group id, topic of the target]: by partition, the offset in that original which `promote` has committed (failover/originMoves.ts). */
-export const OriginCommitRecord = defineKind("origin-commit", TwoParts, json(Schema.Record(Text, Schema.Number)))
+export const OriginCommitRecord = defineKind(
+  "origin-commit",
+  TwoParts,
+  json(Schema.Record(Text, Schema.Number)),
+  withFlow("topic")
+)
 
 /** [source cluster id]: the id that its topic `__consumer_offsets` had when the flow first saw it (sync/deletions.ts). */
-export const SourceStorageRecord = defineKind("source-storage", OnePart, Text)
+export const SourceStorageRecord = defineKind("source-storage", OnePart, Text, withFlow("cluster"))
 
 /**
  * [compacted source topic]: every tombstone that was written before `atMs` has been mirrored, except those of `deletedKeys`
@@ -30,15 +36,48 @@ export const TombstoneCheckRecord = defineKind(
     deletedKeys: Schema.Number,
     /** The lowest delete.retention.ms that was seen since `atMs`. */
     tombstoneMs: Schema.optionalKey(Schema.Number)
-  }))
+  })),
+  withTopic("source topic", 0)
 )
 
 /** [source topic, cause]: when something other than the mirror last may have changed its copy (sync/changedCopies.ts). */
 export const ChangedCopyRecord = defineKind(
   "copy-changed",
   TwoParts,
-  json(Schema.Struct({ atMs: Schema.Number, configs: Schema.Array(Text) }))
+  json(Schema.Struct({ atMs: Schema.Number, configs: Schema.Array(Text) })),
+  withTopic("source topic", 0)
 )
 
 /** [source topic, cause]: the `atMs` of the change after which a full comparison has found the copy equal. */
-export const ComparedCopyRecord = defineKind("copy-compared", TwoParts, json(Schema.Number))
+export const ComparedCopyRecord = defineKind(
+  "copy-compared",
+  TwoParts,
+  json(Schema.Number),
+  withTopic("source topic", 0)
+)
+
+/** The end of the compared offsets, the last record's offset, its batch's checksum, and the leader epoch. */
+const LogPosition = Schema.Tuple([Schema.Number, Schema.Number, Schema.Number, Schema.Number])
+
+/**
+ * [source topic, partition]: how far it was found equal to its partition of the target topic `topic` (src/commands/verify). `basis`
+ * is a digest of the topic ids and settings. `counts`: equal, dead-lettered and skipped records, and offsets before the target's start.
+ */
+export const VerifiedPrefixRecord = defineKind(
+  "verified",
+  TwoParts,
+  json(Schema.Struct({
+    basis: Text,
+    topic: Text,
+    source: LogPosition,
+    target: LogPosition,
+    counts: Schema.Tuple([Schema.Number, Schema.Number, Schema.Number, Schema.Number]),
+    sinceMs: Schema.Number,
+    atMs: Schema.Number,
+    /** The source's delete.retention.ms at `atMs`, if it was compacted. */
+    tombstoneMs: Schema.optionalKey(Schema.Number),
+    /** How many offsets the target had deleted, if any. */
+    deletedOffsets: Schema.optionalKey(Schema.Number)
+  })),
+  withTopic("source topic", 0)
+)

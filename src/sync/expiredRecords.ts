@@ -1,6 +1,7 @@
 /**
  * Deletes the control records that nothing needs any more: those of abandoned commands, which have one for each process that has
- * run since, and those of deleted topics. A topic's records go together, and only if all of these hold:
+ * run since, and those of deleted topics. Each kind declares whether it goes with its topic (flow/control/recordKind.ts). A topic's
+ * records go together, and only if all of these hold:
  *
  * - Both clusters report the topic and each of its target topics as unknown. The source is the cluster that had it.
  * - The offset map no longer has it. Without the records, its copies would seem to be in a later target topic of the same name.
@@ -15,22 +16,15 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
 import type { FlowClusters } from "../flow/connect.ts"
-import { UnmappedEndRecord, UnorderedEndRecord } from "../offsets/ledger/controlRecords.ts"
-import { SyncedOffsetsRecord } from "../offsets/map/controlRecords.ts"
 import type { OffsetMap } from "../offsets/map/offsetMap.ts"
-import { RedeliveredRecord, UnreadOffsetsRecord } from "../mirror/repair/controlRecords.ts"
 import { readCommands } from "../flow/commands/flowCommands.ts"
 import { listFinishedCommands } from "../flow/commands/sender.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
 import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
-import type { ControlRecords, RecordKind } from "../flow/control/recordKind.ts"
-import { SourceEndRecord } from "../offsets/progress/controlRecords.ts"
-import { GapBaselineRecord } from "../offsets/gaps/storedGaps.ts"
-import { SourceEpochRecord } from "../offsets/truncation/knownLogs.ts"
+import { type ControlRecords, listDefinedKinds, type TopicSubject } from "../flow/control/recordKind.ts"
 import * as Topics from "../topics/controlRecords.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
-import { AheadGroupRecord, ChangedCopyRecord, ComparedCopyRecord, TombstoneCheckRecord } from "./controlRecords.ts"
 
 /** A record must be unneeded at every check for this long, because a broker's metadata can be out of date. */
 const EXPIRY_MS = 3_600_000
@@ -45,7 +39,8 @@ export interface ExpiryOptions {
 
 /** All source topics that have had one name. */
 interface FormerTopic {
-  readonly source: string
+  /** Null for a target topic that the flow has only examined. */
+  readonly source: string | null
   readonly ids: ReadonlyArray<string>
   readonly targets: ReadonlyArray<string>
 }
@@ -78,49 +73,50 @@ const listFormerTopics = (
   })
 }
 
+/** The target topics that the flow has left out from the start. It has stored no source topic for them. */
+const listExaminedTargets = ({ topics }: ExpiryOptions, records: ControlRecords): ReadonlyArray<FormerTopic> => {
+  const names = Topics.TargetNamesRecord.list(records).flatMap(([, history]) => history)
+  const used = new Set(
+    [...topics(), ...names, ...listStoredRoutes(records, ["target", "routed"])].map(({ target }) => target)
+  )
+  return Topics.OwnershipRecord.list(records).flatMap(([[target], { use }]) =>
+    use === "owned" || used.has(target) ? [] : [{ source: null, ids: [], targets: [target] }]
+  )
+}
+
 /** The keys of the records that go with these topics. */
 const listTopicKeys = (records: ControlRecords, topics: ReadonlyArray<FormerTopic>): ReadonlyArray<string> => {
-  const sources = new Set(topics.map(({ source }) => source))
-  const ids = new Set(topics.flatMap((topic) => topic.ids))
-  const targets = new Set(topics.flatMap((topic) => topic.targets))
-  const select = <Key extends ReadonlyArray<string>, Value>(
-    kind: RecordKind<Key, Value>,
-    part: number,
-    wanted: ReadonlySet<string>
-  ) => kind.list(records).flatMap(([key]) => wanted.has(key[part] ?? "") ? [kind.tombstone(key)[0]] : [])
-  return [
-    ...select(SourceTopicRecord, 1, ids),
-    ...select(SourceEndRecord, 0, sources),
-    ...select(GapBaselineRecord, 1, ids),
-    ...select(SourceEpochRecord, 1, ids),
-    ...select(TombstoneCheckRecord, 0, sources),
-    ...select(ChangedCopyRecord, 0, sources),
-    ...select(ComparedCopyRecord, 0, sources),
-    ...select(AheadGroupRecord, 1, sources),
-    ...select(SyncedOffsetsRecord, 1, targets),
-    ...select(UnmappedEndRecord, 0, ids),
-    ...select(UnorderedEndRecord, 1, ids),
-    ...select(UnreadOffsetsRecord, 0, ids),
-    ...select(RedeliveredRecord, 0, ids),
-    ...select(Topics.ConfigBaselineRecord, 0, targets),
-    ...select(Topics.OnlyCopyRecord, 0, targets),
-    ...select(Topics.CreatedTopicRecord, 0, targets),
-    ...select(Topics.TopicOriginsRecord, 0, targets),
-    ...select(Topics.StartPositionRecord, 0, ids),
-    ...select(Topics.LogStartsRecord, 1, ids),
-    ...select(Topics.SkipToStartRecord, 1, ids),
-    ...select(Topics.TargetIdRecord, 1, ids),
-    ...select(Topics.RoutedTargetIdRecord, 1, ids),
-    ...select(Topics.TargetRecreatedRecord, 1, ids),
-    ...select(Topics.TargetNamesRecord, 1, ids)
-  ]
+  const wanted: Readonly<Record<TopicSubject, ReadonlySet<string>>> = {
+    "source topic": new Set(topics.flatMap(({ source }) => source ?? [])),
+    "source topic id": new Set(topics.flatMap(({ ids }) => ids)),
+    "target topic": new Set(topics.flatMap(({ targets }) => targets))
+  }
+  return listDefinedKinds().flatMap(({ lifetime, listKeys }) =>
+    lifetime.lasts === "with its topic"
+      ? listKeys(records).flatMap(([key, parts]) =>
+        wanted[lifetime.subject].has(parts[lifetime.part] ?? "") ? [key] : []
+      )
+      : []
+  )
 }
+
+/** The keys that name no topic, although a group may have a topic's name. */
+const listUnrelatedKeys = (records: ControlRecords): ReadonlyArray<string> =>
+  listDefinedKinds()
+    .filter(({ lifetime: { lasts, subject } }) =>
+      lasts !== "with its topic" && subject !== "topic" && subject !== "ACL"
+    )
+    .flatMap(({ listKeys }) => listKeys(records).map(([key]) => key))
 
 /** Goes by the words of a key after its kind, so that it also covers ACLs and the kinds of a later release. */
 const omitNamedElsewhere = (records: ControlRecords, topics: ReadonlyArray<FormerTopic>) => {
-  const others = new Set(records.keys()).difference(new Set(listTopicKeys(records, topics)))
+  const others = new Set(records.keys()).difference(
+    new Set([...listTopicKeys(records, topics), ...listUnrelatedKeys(records)])
+  )
   const named = new Set(others.values().flatMap((key) => key.match(/[\w.-]+/g)?.slice(1) ?? []))
-  return topics.filter(({ ids, source, targets }) => ![source, ...ids, ...targets].some((word) => named.has(word)))
+  return topics.filter(({ ids, source, targets }) =>
+    ![source ?? [], ids, targets].flat().some((word) => named.has(word))
+  )
 }
 
 const findUnneededKeys = Effect.fnUntraced(function*(
@@ -130,11 +126,11 @@ const findUnneededKeys = Effect.fnUntraced(function*(
 ): Effect.fn.Return<ReadonlyArray<string>, WireError> {
   const { source, sourceId, target, targetId } = options.clusters
   const ofCommands = listFinishedCommands(records, null, yield* Clock.currentTimeMillis).map(([key]) => key)
-  const former = listFormerTopics(options, records, map)
+  const former = [...listFormerTopics(options, records, map), ...listExaminedTargets(options, records)]
   const goneTargets = yield* findUnknownTopics(target, targetId, former.flatMap(({ targets }) => targets))
   const uncopied = former.filter(({ targets }) => targets.every((name) => goneTargets.has(name)))
-  const goneSources = yield* findUnknownTopics(source, sourceId, uncopied.map((topic) => topic.source))
-  const deleted = uncopied.filter((topic) => goneSources.has(topic.source))
+  const goneSources = yield* findUnknownTopics(source, sourceId, uncopied.flatMap((topic) => topic.source ?? []))
+  const deleted = uncopied.filter((topic) => topic.source === null || goneSources.has(topic.source))
   return [...ofCommands, ...deleted.length === 0 ? [] : listTopicKeys(records, omitNamedElsewhere(records, deleted))]
 })
 

@@ -1,21 +1,22 @@
 /** The control records about which topics a flow mirrors, to which target topics, and from which offsets. */
 import { Schema } from "effect"
 import { json, Text, OnePart, TwoParts, Flag, Offsets, KnownOffsets } from "../flow/control/fields.ts"
-import { defineKind } from "../flow/control/recordKind.ts"
+import { defineKind, untilDeleted, withFlow, withTopic } from "../flow/control/recordKind.ts"
 import { TARGET_USES } from "../flow/commands/topicStates.ts"
 
 /** [source topic]: it is a replica of a topic on the target, and stays one after that topic is deleted. */
-export const RemoteTopicRecord = defineKind("remote", OnePart, Flag)
+export const RemoteTopicRecord = defineKind("remote", OnePart, Flag, withFlow("topic"))
 
 /** [target topic]: it is a prefixed copy of these topics, oldest first. `cluster` and `id` are their cluster id and topic id. */
 export const TopicOriginsRecord = defineKind(
   "origins",
   OnePart,
-  json(Schema.Array(Schema.Struct({ cluster: Text, topic: Text, id: Text })))
+  json(Schema.Array(Schema.Struct({ cluster: Text, topic: Text, id: Text }))),
+  withTopic("target topic", 0)
 )
 
 /** [target topic]: this flow created it, with this topic id. */
-export const CreatedTopicRecord = defineKind("made", OnePart, Text)
+export const CreatedTopicRecord = defineKind("made", OnePart, Text, withTopic("target topic", 0))
 
 /** [target topic]: whose it was when the flow examined the topic with this id (ownership.ts). */
 export const OwnershipRecord = defineKind(
@@ -28,41 +29,48 @@ export const OwnershipRecord = defineKind(
     groupId: Schema.optionalKey(Text),
     wasSourceUnused: Schema.optionalKey(Schema.Boolean),
     hasLaterRecords: Schema.optionalKey(Schema.Boolean)
-  }))
+  })),
+  withTopic("target topic", 0)
 )
 
 /**
  * [source topic id]: where mirroring started, whatever is configured later. It holds the offsets that `latest` or
  * `by_duration` meant at that time (null: unknown). For other policies it holds the value of auto.offset.reset.
  */
-export const StartPositionRecord = defineKind("beginning", OnePart, Schema.Union([json(KnownOffsets), Text]))
+export const StartPositionRecord = defineKind(
+  "beginning",
+  OnePart,
+  Schema.Union([json(KnownOffsets), Text]),
+  withTopic("source topic id", 0)
+)
 
 /**
  * [source topic, its id]: each partition's log start offset when the flow first saw the topic, or after its last gap (null:
  * unknown; absent: 0). It matters only until the flow has mirrored from the partition.
  */
-export const LogStartsRecord = defineKind("log starts", TwoParts, json(KnownOffsets))
+export const LogStartsRecord = defineKind("log starts", TwoParts, json(KnownOffsets), withTopic("source topic id", 1))
 
 /**
  * [share group, source topic id]: the offsets at which mirroring starts. The group starts earlier, so the lanes discard
  * the records before these offsets.
  */
-export const SkipToStartRecord = defineKind("skip to start", TwoParts, json(Offsets))
+export const SkipToStartRecord = defineKind("skip to start", TwoParts, json(Offsets), withTopic("source topic id", 1))
 
 /** [target topic, source topic id]: the id of the target topic that the flow writes to. */
-export const TargetIdRecord = defineKind("target", TwoParts, Text)
+export const TargetIdRecord = defineKind("target", TwoParts, Text, withTopic("source topic id", 1))
 
 /** [target topic, source topic id]: the id of a target topic that a transform routes records to. */
-export const RoutedTargetIdRecord = defineKind("routed", TwoParts, Text)
+export const RoutedTargetIdRecord = defineKind("routed", TwoParts, Text, withTopic("source topic id", 1))
 
 /** [target topic, source topic id]: the target topic was recreated and lacks the records below these source offsets. */
-export const TargetRecreatedRecord = defineKind("replaced", TwoParts, json(Offsets))
+export const TargetRecreatedRecord = defineKind("replaced", TwoParts, json(Offsets), withTopic("source topic id", 1))
 
 /** [source topic, its id]: its target topics, oldest first, each with the first source offsets that went there. */
 export const TargetNamesRecord = defineKind(
   "names",
   TwoParts,
-  json(Schema.NonEmptyArray(Schema.Struct({ target: Text, from: Offsets })))
+  json(Schema.NonEmptyArray(Schema.Struct({ target: Text, from: Offsets }))),
+  withTopic("source topic id", 1)
 )
 
 const ConfigState = Schema.Struct({ value: Schema.NullOr(Text), isOverride: Schema.Boolean })
@@ -79,7 +87,8 @@ export const ConfigBaselineRecord = defineKind(
     turn: Schema.Number,
     configs: Schema.Record(Text, Schema.NullOr(Schema.Struct({ source: ConfigState, target: ConfigState }))),
     defaults: Schema.optionalKey(Schema.Record(Text, Schema.NullOr(Text)))
-  }))
+  })),
+  withTopic("target topic", 0)
 )
 
 /**
@@ -89,14 +98,15 @@ export const ConfigBaselineRecord = defineKind(
 export const OnlyCopyRecord = defineKind(
   "only-copy",
   OnePart,
-  json(Schema.Struct({ id: Text, causes: Schema.Array(Text), ends: Offsets }))
+  json(Schema.Struct({ id: Text, causes: Schema.Array(Text), ends: Offsets })),
+  withTopic("target topic", 0)
 )
 
 /** []: the id of the source cluster, if its brokers have no topic ids (sourceCluster.ts). */
-export const SourceClusterRecord = defineKind("source-cluster", Schema.Tuple([]), Text)
+export const SourceClusterRecord = defineKind("source-cluster", Schema.Tuple([]), Text, withFlow("flow"))
 
 /** []: the topics that the target had at the first promotion of a failover, and that the flow had never written. */
-export const OwnTopicsRecord = defineKind("own-topics", Schema.Tuple([]), json(Schema.Array(Text)))
+export const OwnTopicsRecord = defineKind("own-topics", Schema.Tuple([]), json(Schema.Array(Text)), withFlow("flow"))
 
 /** []: what a flow in the opposite direction must know of this one to find a loop, even while this one is stopped (oppositeFlows.ts). */
 export const FlowProfileRecord = defineKind(
@@ -107,7 +117,8 @@ export const FlowProfileRecord = defineKind(
     keepsNames: Schema.Boolean,
     topics: Schema.Array(Text),
     topicsExclude: Schema.Array(Text)
-  }))
+  })),
+  withFlow("flow")
 )
 
 /**
@@ -117,5 +128,6 @@ export const FlowProfileRecord = defineKind(
 export const AppendTimeRecord = defineKind(
   "append-time",
   OnePart,
-  json(Schema.Struct({ target: Text, id: Text, override: Schema.NullOr(Text), isDue: Schema.Boolean }))
+  json(Schema.Struct({ target: Text, id: Text, override: Schema.NullOr(Text), isDue: Schema.Boolean })),
+  untilDeleted("topic")
 )

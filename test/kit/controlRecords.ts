@@ -2,7 +2,6 @@
 export * from "../../src/acls/controlRecords.ts"
 export { RestoredAclsRecord } from "../../src/acls/deletedCopies.ts"
 export * from "../../src/commands/promote/controlRecords.ts"
-export * from "../../src/commands/verify/controlRecords.ts"
 export { MarkerClientRecord } from "../../src/failover/markerClients.ts"
 export * from "../../src/failover/readiness/verdictRecords.ts"
 export * from "../../src/flow/commands/controlRecords.ts"

@@ -1,17 +1,22 @@
 /** The control records of deleted topics and abandoned commands. */
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
+import { globSync, readFileSync } from "node:fs"
+import { join } from "node:path"
 import { deleteTopic } from "../../src/kafka/admin/deleteTopic.ts"
 import { OffsetMap } from "../../src/offsets/map/offsetMap.ts"
 import { makeControlLog } from "../../src/flow/control/controlLog.ts"
 import { makeRecordExpiry } from "../../src/sync/expiredRecords.ts"
 import * as Records from "../kit/controlRecords.ts"
 import { HOUR_MS, withJumpingClock } from "../kit/jumpingClock.ts"
-import { makeFlowWorld } from "../service/flowWorld.ts"
+import { type FlowWorld, makeFlowWorld } from "../service/flowWorld.ts"
+import { listImports } from "../kit/imports.ts"
+import { projectRoot } from "../kit/paths.ts"
 
 /** A flow has mirrored these topics, and has stopped. */
-const makeWorld = Effect.fnUntraced(function*(names: ReadonlyArray<string>) {
-  const world = yield* makeFlowWorld()
+const makeWorld = Effect.fnUntraced(function*(names: ReadonlyArray<string>, prepare = (_: FlowWorld): void => {}) {
+  const world = yield* makeFlowWorld({ "on.target.in.use": "fail" })
+  prepare(world)
   const ids = new Map(names.map((name) => [name, world.east.createTopic(name).id]))
   for (const name of names) world.append(name, 0, "a")
   yield* world.runAs({}, { untilCaughtUp: true })
@@ -72,6 +77,35 @@ describe("expired control records", () => {
           assert.deepStrictEqual(world.values("east.gone"), ["b", "c"])
         }), { passes: true })
   )
+
+  it.live("so do those of a target topic that existed before the flow, whether the flow took it or left it out", () =>
+    withJumpingClock((jump) =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld(["prepared", "occupied", "kept"], ({ west }) => {
+          for (const name of ["prepared", "occupied", "kept"]) west.createTopic(`east.${name}`)
+          for (const name of ["occupied", "kept"]) west.append(`east.${name}`, 0, [{ value: "other" }])
+        })
+        // A group may have a topic's name.
+        const group = Records.LedgerGroupRecord.make(["prepared"], true)
+        yield* world.controlLog.write([group])
+        yield* Effect.forEach(["prepared", "occupied"], world.deleteBoth)
+        const ownerships = (keys: ReadonlyArray<string>) => keys.filter(Records.OwnershipRecord.isKey)
+        assert.lengthOf(ownerships(yield* world.expire), 3)
+        jump(HOUR_MS)
+        const keys = yield* world.expire
+        assert.deepStrictEqual(keys.filter((key) => /prepared|occupied/.test(key)), [group[0]])
+        assert.lengthOf(ownerships(keys), 1)
+      }), { passes: true }))
+
+  it("the service loads every kind that expires with its topic", () => {
+    // Only a flow with schemas loads their sync, and only that writes their records.
+    const entries = ["src/service/service.ts", "src/schemas/flowSchemas.ts"]
+    const loaded = new Set(entries.flatMap((entry) => [...listImports(projectRoot, entry)]))
+    const defining = globSync("src/**/*.ts", { cwd: projectRoot })
+      .filter((file) => readFileSync(join(projectRoot, file), "utf8").includes("withTopic(\""))
+    assert.isNotEmpty(defining)
+    assert.deepStrictEqual(defining.filter((file) => !loaded.has(file)), [])
+  })
 
   it.live(
     "an abandoned command goes with the confirmations of departed processes",

@@ -1,7 +1,7 @@
 /** The control records that a repeated `promote` reads. */
 import { Schema } from "effect"
 import { json, Text, TwoParts } from "../../flow/control/fields.ts"
-import { defineKind } from "../../flow/control/recordKind.ts"
+import { defineKind, untilDeleted } from "../../flow/control/recordKind.ts"
 
 /** [version of the command, index]: a finding despite which a planned promotion went on. */
 export const PromotionFindingRecord = defineKind(
@@ -12,5 +12,6 @@ export const PromotionFindingRecord = defineKind(
     subject: Schema.Struct({ kind: Schema.Literals(["flow", "topic", "group", "principal"]), name: Text }),
     message: Text,
     records: Schema.NullOr(Schema.Number)
-  }))
+  })),
+  untilDeleted("command")
 )

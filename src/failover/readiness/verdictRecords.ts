@@ -1,7 +1,7 @@
 /** The control records in which the leader stores whether the flow could fail over. Every process and `promote --force` read them. */
 import { Schema } from "effect"
 import { FindingStatus, GroupLocation, TopicLocation } from "../../metrics/failoverStatus.ts"
-import { defineKind } from "../../flow/control/recordKind.ts"
+import { defineKind, withFlow } from "../../flow/control/recordKind.ts"
 
 const NoKey = Schema.Tuple([])
 const { foundAt: _foundAt, remedyLines: _remedyLines, text: _text, ...findingFields } = FindingStatus.fields
@@ -15,13 +15,19 @@ const VerdictFinding = Schema.Struct({
 export type VerdictFinding = typeof VerdictFinding.Type
 
 /** []: the findings, the most severe first. */
-export const VerdictRecord = defineKind("verdict", NoKey, Schema.fromJsonString(Schema.Array(VerdictFinding)))
+export const VerdictRecord = defineKind(
+  "verdict",
+  NoKey,
+  Schema.fromJsonString(Schema.Array(VerdictFinding)),
+  withFlow("flow")
+)
 
 /** []: on which cluster the clients of each topic and group belong. */
 export const LocationsRecord = defineKind(
   "locations",
   NoKey,
-  Schema.fromJsonString(Schema.Struct({ topics: Schema.Array(TopicLocation), groups: Schema.Array(GroupLocation) }))
+  Schema.fromJsonString(Schema.Struct({ topics: Schema.Array(TopicLocation), groups: Schema.Array(GroupLocation) })),
+  withFlow("flow")
 )
 
 /** Its times are on the leader's clock, so a reader only shows them. To judge its age, a process watches it change. */
@@ -37,4 +43,9 @@ const LeaderHeartbeat = Schema.Struct({
 export type LeaderHeartbeat = typeof LeaderHeartbeat.Type
 
 /** []: the leader is alive. It is apart from the other two, which are larger and seldom change. */
-export const LeaderHeartbeatRecord = defineKind("leader-heartbeat", NoKey, Schema.fromJsonString(LeaderHeartbeat))
+export const LeaderHeartbeatRecord = defineKind(
+  "leader-heartbeat",
+  NoKey,
+  Schema.fromJsonString(LeaderHeartbeat),
+  withFlow("flow")
+)

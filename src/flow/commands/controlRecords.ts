@@ -1,13 +1,18 @@
 /** The control records of operators' commands. */
 import { Schema } from "effect"
 import { json, Text, OnePart, TwoParts, FourParts, Flag, Offsets, KnownOffsets, Ranges } from "../control/fields.ts"
-import { defineKind } from "../control/recordKind.ts"
+import { defineKind, untilDeleted, withFlow } from "../control/recordKind.ts"
 
 /** [] for the whole flow, or [source topic], which overrides it: whether an operator has paused it. */
-export const PauseRecord = defineKind("paused", Schema.Union([Schema.Tuple([]), OnePart]), json(Schema.Boolean))
+export const PauseRecord = defineKind(
+  "paused",
+  Schema.Union([Schema.Tuple([]), OnePart]),
+  json(Schema.Boolean),
+  untilDeleted("topic")
+)
 
 /** [source topic]: an operator has promoted it, with the command of this version. It has a PauseRecord too. */
-export const PromotedRecord = defineKind("promoted", OnePart, json(Schema.Number))
+export const PromotedRecord = defineKind("promoted", OnePart, json(Schema.Number), untilDeleted("topic"))
 
 /**
  * [group, source topic]: `promote --group` has moved the group to the target, while the topic's direction had this `turn`.
@@ -16,24 +21,31 @@ export const PromotedRecord = defineKind("promoted", OnePart, json(Schema.Number
 export const MovedGroupRecord = defineKind(
   "moved-group",
   TwoParts,
-  json(Schema.Struct({ turn: Schema.Number, offsets: KnownOffsets }))
+  json(Schema.Struct({ turn: Schema.Number, offsets: KnownOffsets })),
+  untilDeleted("topic")
 )
 
 /** [source topic, its id, target topic, version]: a cut (cuts.ts). */
 export const CutRecord = defineKind(
   "cut",
   FourParts,
-  json(Schema.Struct({ targetId: Text, sourceOffsets: Offsets, targetOffsets: Offsets }))
+  json(Schema.Struct({ targetId: Text, sourceOffsets: Offsets, targetOffsets: Offsets })),
+  withFlow("topic")
 )
 
 /**
  * The key of a cut: group sync may pass it, because no record followed it, an operator has allowed that, or the opposite
  * direction has mirrored what followed.
  */
-export const PassedCutRecord = defineKind("passed", FourParts, Schema.Literals(["empty", "allowed", "reversed"]))
+export const PassedCutRecord = defineKind(
+  "passed",
+  FourParts,
+  Schema.Literals(["empty", "allowed", "reversed"]),
+  withFlow("topic")
+)
 
 /** [source topic]: it is promoted, but `reverse` copies the source's last records. */
-export const StrandedRecord = defineKind("stranded", OnePart, Flag)
+export const StrandedRecord = defineKind("stranded", OnePart, Flag, untilDeleted("topic"))
 
 /**
  * [topic]: `reverse` has opened or closed this direction, for the `turn`th time in both. The other fields describe the direction
@@ -55,21 +67,23 @@ export const DirectionRecord = defineKind(
     isDropped: Schema.optionalKey(Schema.Literal(true)),
     /** `reverse` has opened the topic paused, and has yet to replay and resume it. */
     awaitsReplay: Schema.optionalKey(Schema.Boolean)
-  }))
+  })),
+  withFlow("topic")
 )
 
 /** []: `reverse` has given new topics to this direction, or taken them from it, for the `turn`th time in both. Ordered. */
 export const SelectionRecord = defineKind(
   "selection",
   Schema.Tuple([]),
-  json(Schema.Struct({ turn: Schema.Number, isOpen: Schema.Boolean }))
+  json(Schema.Struct({ turn: Schema.Number, isOpen: Schema.Boolean })),
+  withFlow("flow")
 )
 
 /** [target topic, its id]: its end offsets at the last `resume --pass-over`. Its own records below them stay on the target. */
-export const PassedOverRecord = defineKind("passed-over", TwoParts, json(Offsets))
+export const PassedOverRecord = defineKind("passed-over", TwoParts, json(Offsets), withFlow("topic"))
 
 /** [source topic, its id, partition, offset]: an operator has told the flow to leave this record out. */
-export const SkipRecord = defineKind("skip", FourParts, Flag)
+export const SkipRecord = defineKind("skip", FourParts, Flag, withFlow("topic"))
 
 const ReplayRequest = Schema.Struct({
   generation: Schema.Number,
@@ -94,21 +108,23 @@ const ReplayRequest = Schema.Struct({
 export const ReplayRecord = defineKind(
   "replay",
   TwoParts,
-  json(Schema.Struct({ ...ReplayRequest.fields, replaced: Schema.optionalKey(Schema.NullOr(ReplayRequest)) }))
+  json(Schema.Struct({ ...ReplayRequest.fields, replaced: Schema.optionalKey(Schema.NullOr(ReplayRequest)) })),
+  withFlow("topic")
 )
 
 /** [source topic id, partition]: a process has begun to start this generation, so it can no longer be cancelled. Ordered. */
-export const ReplayClaimRecord = defineKind("replay-claim", TwoParts, json(Schema.Number))
+export const ReplayClaimRecord = defineKind("replay-claim", TwoParts, json(Schema.Number), withFlow("topic"))
 
 /** [source topic id, partition, generation]: the replay has started. Its copies are in this topic, from this offset on. */
 export const ReplayStartRecord = defineKind(
   "replay-start",
   Schema.Tuple([Text, Text, Text]),
-  json(Schema.Struct({ targetId: Text, targetOffset: Schema.Number }))
+  json(Schema.Struct({ targetId: Text, targetOffset: Schema.Number })),
+  withFlow("topic")
 )
 
 /** [command id]: a command waits for the processes to confirm the records before this one. The value is its start time. */
-export const PendingCommandRecord = defineKind("command", OnePart, json(Schema.Number))
+export const PendingCommandRecord = defineKind("command", OnePart, json(Schema.Number), untilDeleted("command"))
 
 /** [command id, process id]: the process has applied the operator's command. */
-export const ConfirmationRecord = defineKind("confirmed", TwoParts, Flag)
+export const ConfirmationRecord = defineKind("confirmed", TwoParts, Flag, untilDeleted("command"))

@@ -1,17 +1,18 @@
 /** The control records that several layers read. */
 import { Schema } from "effect"
 import { Flag, json, OnePart, Text, TwoParts } from "./fields.ts"
-import { defineKind } from "./recordKind.ts"
+import { defineKind, untilDeleted, withTopic } from "./recordKind.ts"
 
 /** [source topic, its id]: the suffix of its target topic ("" or ".2"), and the id of the cluster that had it. */
 export const SourceTopicRecord = defineKind(
   "topic",
   TwoParts,
-  json(Schema.Struct({ suffix: Text, cluster: Schema.optionalKey(Text) }))
+  json(Schema.Struct({ suffix: Text, cluster: Schema.optionalKey(Text) })),
+  withTopic("source topic id", 1)
 )
 
 /** [group id]: the ledger has tracked this source group. */
-export const LedgerGroupRecord = defineKind("ledger-group", OnePart, Flag)
+export const LedgerGroupRecord = defineKind("ledger-group", OnePart, Flag, untilDeleted("group"))
 
 /** [version, command id]: a proposed version of the ordered records (orderedRecords.ts). */
 export const VersionRecord = defineKind(
@@ -20,5 +21,6 @@ export const VersionRecord = defineKind(
   json(Schema.Struct({
     commands: Schema.Array(Text),
     records: Schema.Array(Schema.Tuple([Text, Schema.NullOr(Text)]))
-  }))
+  })),
+  untilDeleted("command")
 )

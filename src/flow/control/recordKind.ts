@@ -10,6 +10,36 @@ export type ControlRecord = readonly [key: string, value: string | null]
 /** The last value of each key. */
 export type ControlRecords = ReadonlyMap<string, string>
 
+/** The part of a key by which a record belongs to a topic. */
+export type TopicSubject = "source topic" | "source topic id" | "target topic"
+
+/** What else a record can be about. While one about a topic or an ACL names a deleted topic, that topic's records do not expire. */
+export type OtherSubject = "flow" | "cluster" | "group" | "process" | "command" | "topic" | "ACL"
+
+export type Lifetime =
+  | { readonly lasts: "with its topic"; readonly subject: TopicSubject; readonly part: number }
+  | { readonly lasts: "with the flow" | "until deleted"; readonly subject: OtherSubject }
+
+/** The record expires once both clusters have deleted its topic (sync/expiredRecords.ts). `part` is the subject's index in the key. */
+export const withTopic = (subject: TopicSubject, part: number): Lifetime => ({ lasts: "with its topic", subject, part })
+
+/** The record may stay until `retire`. */
+export const withFlow = (subject: OtherSubject): Lifetime => ({ lasts: "with the flow", subject })
+
+/** The code that owns the kind deletes each record that no longer applies. */
+export const untilDeleted = (subject: OtherSubject): Lifetime => ({ lasts: "until deleted", subject })
+
+export interface DefinedKind {
+  readonly lifetime: Lifetime
+  /** The keys of its records, each encoded and in its parts. */
+  readonly listKeys: (records: ControlRecords) => ReadonlyArray<readonly [string, ReadonlyArray<string>]>
+}
+
+const definedKinds: Array<DefinedKind> = []
+
+/** The kinds of the modules that are loaded. The service must load every kind that expires with its topic. */
+export const listDefinedKinds = (): ReadonlyArray<DefinedKind> => definedKinds
+
 /** A record that does not match the kind's Schema is treated as absent: a later release may have written it. */
 export interface RecordKind<Key extends ReadonlyArray<string>, Value> {
   readonly make: (key: Key, value: Value) => readonly [key: string, value: string]
@@ -31,7 +61,8 @@ const MAX_CACHED_CHARACTERS = 2_000_000
 export const defineKind = <Key extends ReadonlyArray<string>, Value>(
   name: string,
   keySchema: Schema.Codec<Key>,
-  valueSchema: Schema.Codec<Value, string>
+  valueSchema: Schema.Codec<Value, string>,
+  lifetime: Lifetime
 ): RecordKind<Key, Value> => {
   const prefix = `[${JSON.stringify(name)}`
   const encodeKey = (key: Key): string => JSON.stringify([name, ...key])
@@ -56,7 +87,7 @@ export const defineKind = <Key extends ReadonlyArray<string>, Value>(
     cachedCharacters += keyText.length + valueText.length
     return entry
   }
-  return {
+  const kind: RecordKind<Key, Value> = {
     make: (key, value) => [encodeKey(key), encodeValue(value)],
     tombstone: (key) => [encodeKey(key), null],
     isKey: (key) => key.startsWith(prefix),
@@ -74,4 +105,6 @@ export const defineKind = <Key extends ReadonlyArray<string>, Value>(
       return found
     }
   }
+  definedKinds.push({ lifetime, listKeys: (records) => kind.list(records).map(([key]) => [encodeKey(key), key]) })
+  return kind
 }

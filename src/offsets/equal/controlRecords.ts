@@ -1,21 +1,23 @@
 /** The control records of `offsets: equal`. */
 import { Schema } from "effect"
 import { json, Text, TwoParts } from "../../flow/control/fields.ts"
-import { defineKind } from "../../flow/control/recordKind.ts"
+import { defineKind, withFlow } from "../../flow/control/recordKind.ts"
 
 /** []: the producer id that all processes share under `offsets: equal`, in decimal. Ordered. */
-export const EqualProducerRecord = defineKind("equal-producer", Schema.Tuple([]), Text)
+export const EqualProducerRecord = defineKind("equal-producer", Schema.Tuple([]), Text, withFlow("flow"))
 
 /** [target topic id, partition, offset]: it has this source topic's records from this offset on, after any padding. */
 export const EqualStartRecord = defineKind(
   "equal-start",
   Schema.Tuple([Text, Text, Text]),
-  json(Schema.Struct({ topic: Text, topicId: Text, target: Text }))
+  json(Schema.Struct({ topic: Text, topicId: Text, target: Text })),
+  withFlow("topic")
 )
 
 /** [target topic id, partition]: from this offset on it may differ from its source, so it stays blocked. */
 export const DivergedRecord = defineKind(
   "diverged",
   TwoParts,
-  json(Schema.Struct({ offset: Schema.Number, problem: Text }))
+  json(Schema.Struct({ offset: Schema.Number, problem: Text })),
+  withFlow("topic")
 )

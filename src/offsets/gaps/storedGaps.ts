@@ -1,7 +1,13 @@
 /** The control records of source gaps. A partition keeps its latest gap of each kind, so their size is bounded. Pure. */
 import { Schema } from "effect"
 import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
-import { type ControlRecord, type ControlRecords, defineKind } from "../../flow/control/recordKind.ts"
+import {
+  type ControlRecord,
+  type ControlRecords,
+  defineKind,
+  withFlow,
+  withTopic
+} from "../../flow/control/recordKind.ts"
 import { DirectionRecord, PromotedRecord, StrandedRecord } from "../../flow/commands/controlRecords.ts"
 import { between, type RangeSet, union } from "../../util/offsetRanges.ts"
 import { findOpenings } from "../../flow/commands/directions.ts"
@@ -34,7 +40,12 @@ const GapValue = Schema.Struct({
 })
 
 /** [source topic, its id, partition, kind] */
-export const SourceGapRecord = defineKind("source-gap", Schema.Tuple([Text, Text, Text, LossKind]), json(GapValue))
+export const SourceGapRecord = defineKind(
+  "source-gap",
+  Schema.Tuple([Text, Text, Text, LossKind]),
+  json(GapValue),
+  withFlow("topic")
+)
 
 /**
  * [source topic, its id]: the log start offsets since which every gap is stored (null: not known yet). Release 0.3.0 stored
@@ -43,7 +54,8 @@ export const SourceGapRecord = defineKind("source-gap", Schema.Tuple([Text, Text
 export const GapBaselineRecord = defineKind(
   "gap-baseline",
   Schema.Tuple([Text, Text]),
-  json(Schema.Array(Schema.NullOr(Schema.Number)))
+  json(Schema.Array(Schema.NullOr(Schema.Number))),
+  withTopic("source topic id", 1)
 )
 
 export type StoredGap = SourcePartition & typeof GapValue.Type & { readonly kind: LossKind }

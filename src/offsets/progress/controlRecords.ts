@@ -1,7 +1,7 @@
 /** The control records about how far the source and the dead-letter topic had got. */
 import { Schema } from "effect"
 import { json, Offsets, OnePart } from "../../flow/control/fields.ts"
-import { defineKind } from "../../flow/control/recordKind.ts"
+import { defineKind, withFlow, withTopic } from "../../flow/control/recordKind.ts"
 
 /** [source topic]: each partition's end offset and lag, as last seen before the source went down or the topic was paused. */
 export const SourceEndRecord = defineKind(
@@ -17,7 +17,8 @@ export const SourceEndRecord = defineKind(
       behind: Schema.Number,
       owner: Schema.NullOr(Schema.String)
     })))
-  }))
+  })),
+  withTopic("source topic", 0)
 )
 
 /**
@@ -27,5 +28,6 @@ export const SourceEndRecord = defineKind(
 export const DeadLetterStartRecord = defineKind(
   "dead-letter-start",
   OnePart,
-  json(Schema.Struct({ flowStart: Offsets, ledgerStart: Offsets }))
+  json(Schema.Struct({ flowStart: Offsets, ledgerStart: Offsets })),
+  withFlow("topic")
 )

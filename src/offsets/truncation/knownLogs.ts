@@ -4,7 +4,7 @@
  */
 import { Schema } from "effect"
 import { json, Text } from "../../flow/control/fields.ts"
-import { type ControlRecord, type ControlRecords, defineKind } from "../../flow/control/recordKind.ts"
+import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../../flow/control/recordKind.ts"
 import type { EpochEnd } from "../../kafka/admin/epochEnds.ts"
 import { partitionIndexes } from "../../kafka/wire/partitionName.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
@@ -33,7 +33,8 @@ const StoredLog = Schema.Tuple([Num, Num, Num, Schema.NullOr(Schema.Tuple([Num, 
 export const SourceEpochRecord = defineKind(
   "source-epoch",
   Schema.Tuple([Text, Text, Text]),
-  json(Schema.Struct({ turn: Num, log: StoredLog }))
+  json(Schema.Struct({ turn: Num, log: StoredLog })),
+  withTopic("source topic id", 1)
 )
 
 const toKnownLog = ([generation, epoch, end, earlier]: typeof StoredLog.Type): KnownLog => ({
