@@ -249,7 +249,8 @@ const formatSummary = ({ dryRun, flows, force, ok }: PromoteReport, detail: Deta
 /** What a terminal shows below the verdict, so that the first lines say why, and what to do. */
 const explainVerdict = ({ dryRun, flows, force, ok }: PromoteReport): ReadonlyArray<string> => {
   if (!dryRun) {
-    return force && ok ? ["Give the table below to the producers' owners."] : nameProblems(flows)
+    const hasTable = flows.some(({ partitions }) => partitions.length > 0)
+    return ok && hasTable ? ["Give the table below to the producers' owners."] : nameProblems(flows)
   }
   if (ok) {
     const check = force ? "Check below that every group that you need is listed. " : ""
