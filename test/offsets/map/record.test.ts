@@ -65,6 +65,12 @@ describe("a map record", () => {
     fc.assert(fc.property(arbitrary, (any) => assert.deepStrictEqual(decodeMapRecord(encodeMapRecord(any)), any)))
   })
 
+  it("with a negative target offset is rejected", () => {
+    const targets = [{ topic: "east.t", partition: 3, runs: [exactRun(10, 5, -2)] }]
+    const corrupt = encodeMapRecord({ ...note, sources: [{ ...note.sources[0], targets }] })
+    assert.throws(() => decodeMapRecord(corrupt), /has a negative offset/)
+  })
+
   it("of a newer version or another producer is rejected with a clear error", () => {
     assert.throws(() => decodeMapRecord(Buffer.from([9, 0, 0])), /A newer version wrote it/)
     assert.throws(() => decodeMapRecord(Buffer.from([0, 0, 0])), /Only onceover may write to this topic/)

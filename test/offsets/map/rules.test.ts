@@ -86,6 +86,13 @@ it.each([
   ["it precedes a replay into a new topic", 3, replaying(5, 10, 1, EARLIER_ID), "superseded-copy 0 early"],
   ["it starts at a replay into a new topic", 5, replaying(5, 10, 1, EARLIER_ID), "copy 8"],
   ["the target topic was recreated", 6, { ...RECREATED, rule: "order" }, "recreated-target 0 early"],
+  ["the target topic of a share flow was recreated", 6, RECREATED, "copy 9"],
+  [
+    "a replay has filled the recreated topic",
+    6,
+    { records: new Map([...RECREATED.records, ...replaying(0, 10, 0).records]), rule: "order" },
+    "copy 9"
+  ],
   ["its last copy was in a deleted topic", 10, { ...recreatedAt(10), rule: "order" }, "recreated-target 0 early"],
   ["its last copy is in the new topic", 10, { ...recreatedAt(9), rule: "order" }, "floor 13"],
   ["the target has deleted its next record", 6, { start: 11 }, "copy 11"],

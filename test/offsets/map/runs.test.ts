@@ -215,3 +215,14 @@ describe("the runs of a partition", () => {
     assert.strictEqual(made.exactOffset(5), 2)
   })
 })
+
+describe("of two runs for the same source offsets", () => {
+  it.each([[3, 7], [7, 3]])("the lower target offset wins if both are loose (%i, then %i)", (first, second) => {
+    const both = runs(looseRun(0, 5, first, 20), looseRun(0, 5, second, 20))
+    assert.deepStrictEqual(both.from(0), { offset: 3, exact: false })
+  })
+
+  it("an exact one replaces a loose one with the same bounds", () => {
+    assert.deepStrictEqual(runs(looseRun(0, 5, 10, 14), exactRun(0, 5, 10)).from(3), { offset: 13, exact: true })
+  })
+})

@@ -3,15 +3,17 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TargetClassifier } from "../../../src/offsets/map/classifier.ts"
 import { indexCopies } from "../../../src/offsets/map/copyIndex.ts"
+import { checksumOf, encodeHistoryBlock } from "../../../src/offsets/map/historyBlock.ts"
 import { RecordScanner } from "../../../src/offsets/map/recordScanner.ts"
 import { coverEmptyOffsets } from "../../../src/offsets/map/resumeBack.ts"
-import { exactRun } from "../../../src/offsets/map/run.ts"
+import { exactRun, looseRun } from "../../../src/offsets/map/run.ts"
 import { TargetTails } from "../../../src/offsets/map/targetTails.ts"
 import { makeTransactionalProducer } from "../../../src/txn/producer/transactionalProducer.ts"
 import { between, format, fromOffsets } from "../../../src/util/offsetRanges.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { passing } from "../../kit/passing.ts"
 import { batch } from "../../txn/ledger/hangingWorld.ts"
+import { MemoryHistory } from "./memoryHistory.ts"
 import { atTarget, makeMap, makeSnapshot, TARGET_NAME, TOPIC } from "./snapshots.ts"
 
 /** Offset 0 is committed, 2 is aborted, and 1 and 3 are their markers. Offsets 4 and 5 are in no transaction. */
@@ -69,6 +71,24 @@ it.effect.each(
     const index = indexCopies(makeMap(...runs), new Map())
     const first = yield* passing(new TargetClassifier(cluster).findFirstForeign(index, at, between(0, 6)))
     assert.strictEqual(first, expected)
+  }))
+
+it.effect("a group is moved past the copies in a merged run only while its history block shows them", () =>
+  Effect.gen(function*() {
+    const { at, cluster } = yield* open
+    const history = new MemoryHistory()
+    const block = encodeHistoryBlock([exactRun(0, 1, 0), exactRun(1, 1, 4)])
+    yield* history.write([block])
+    const merged = { ...looseRun(0, 2, 0, 4), link: { offset: 0, oldest: 0, asOf: 1, crc: checksumOf(block) } }
+    const findFirst = () =>
+      new TargetClassifier(cluster).findFirstForeign(
+        indexCopies(makeMap(merged), new Map(), history),
+        at,
+        between(0, 6)
+      )
+    assert.strictEqual(yield* passing(findFirst()), 5)
+    yield* history.deleteBelow(1)
+    assert.strictEqual(yield* passing(findFirst()), 0)
   }))
 
 it.effect.each(

@@ -34,6 +34,22 @@ const acknowledge = (
 }
 
 describe("the acknowledgement queue", () => {
+  it("drops a queued release of redelivered offsets, which would release their new lock", () => {
+    const [queue, earlier, redelivered] = [new AckQueue(), hold(), hold()]
+    let results: ReadonlyArray<AckResult> = []
+    const parts = [{ first: 0, last: 9, type: "release" }, { first: 10, last: 19, type: "accept" }] as const
+    queue.push(earlier, earlier.take(parts).taken, makeTicket((reported) => results = reported))
+    redelivered.take([{ first: 0, last: 4, type: "accept" }])
+    queue.supersede(redelivered)
+    while (!queue.isEmpty) {
+      for (const units of queue.next().values()) queue.applyResult(units, "ShareAcknowledge", Code.NONE, null)
+    }
+    const listRanges = (isLost: boolean) =>
+      results.filter(({ outcome }) => (outcome === "lost") === isLost).map(({ first, last }) => [first, last])
+    assert.deepStrictEqual(listRanges(true), [[5, 9]])
+    assert.sameDeepMembers(listRanges(false), [[0, 4], [10, 19]])
+  })
+
   it("a lost lock fails only its own range, however many ranges share the request", () => {
     fc.assert(
       fc.property(

@@ -4,7 +4,7 @@ import { Effect } from "effect"
 import { describeTopicConfigs, valuesOf } from "../../../src/kafka/admin/describeConfigs.ts"
 import { incrementalAlterConfigs } from "../../../src/kafka/wire/messages/incrementalAlterConfigs.ts"
 import { TOPIC_AUTHORIZATION_FAILED } from "../../../src/kafka/wire/protocol/errorCodes.ts"
-import { ensureLedgerTopic, ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
+import { ensureLedgerTopic, flowOfTopic, flowTopicName, ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { intercept } from "../../kit/embedded/intercept.ts"
 import { passing } from "../../kit/passing.ts"
@@ -54,3 +54,10 @@ it.effect("a process accepts no other topic in place of the ledger that it has u
     assert.isTrue((yield* ensure(target.state.topics.get(NAME)!.id)).ok)
     assert.include(yield* ensure("AAAAAAAAAAAAAAAAAAAAAg"), { ok: false, isPermanent: true })
   }))
+
+it("a topic's name leads only to the flow that would give it that name", () => {
+  assert.strictEqual(flowOfTopic("p_", flowTopicName("p_", "east to west")), "east to west")
+  // The flow "A" writes its letter unescaped.
+  assert.isNull(flowOfTopic("p_", "p__41"))
+  assert.isNull(flowOfTopic("p_", "p_"))
+})

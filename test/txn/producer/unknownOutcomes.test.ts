@@ -1,6 +1,7 @@
 /** A request that may still arrive must join neither a commit nor the next transaction. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
+import { defaultProducerSettings } from "../../../src/txn/producer/producerSettings.ts"
 import { makeTransactionalProducer } from "../../../src/txn/producer/transactionalProducer.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { passing } from "../../kit/passing.ts"
@@ -12,7 +13,8 @@ describe.each([1, 2] as const)("under transaction version %i", (transactionVersi
     const target = yield* makeEmbedded({ transactionVersion })
     target.createTopic(OUT)
     const cluster = yield* target.cluster("lane")
-    const producer = yield* makeTransactionalProducer({ cluster, purpose: "p", transactionalId: "t" })
+    const settings = { ...defaultProducerSettings, deliveryTimeoutMs: 3_000 }
+    const producer = yield* makeTransactionalProducer({ cluster, purpose: "p", transactionalId: "t", settings })
     yield* passing(Effect.andThen(producer.begin, producer.produce([batch("first")])))
     return { producer, target }
   })
@@ -25,9 +27,18 @@ describe.each([1, 2] as const)("under transaction version %i", (transactionVersi
     target.faults(() => null)
   })
 
+  /** The broker appends the batch, but the producer never learns that. */
+  const loseResponses = Effect.fnUntraced(function*({ producer, target }) {
+    target.faults(({ apiName }) => apiName === "Produce" ? { kind: "loseAnswer", then: "close" } : null)
+    const [outcome] = yield* passing(producer.produce([batch("unconfirmed")]))
+    assert.strictEqual(outcome.error.written, "unknown")
+    target.faults(() => null)
+  })
+
   it.effect.each(
     [
       ["an interrupted write", interruptProduce],
+      ["a write that is abandoned without a response", loseResponses],
       ["another request without a response", ({ producer }) => Effect.ignore(producer.participate(Effect.fail("lost")))]
     ] as const
   )("%s aborts the transaction, and a new epoch precedes the next", ([, fail]) =>
