@@ -41,7 +41,12 @@ import { indexPositions } from "../offsets/map/keptPositions.ts"
 import { mm2Tasks } from "../mirrormaker/tasks.ts"
 import type { SourceEntry } from "../offsets/map/record.ts"
 import { watchMirrors } from "../sync/internalGroups.ts"
-import { ensureOffsetsTopic, type OffsetsTopic, openOffsetsTopic } from "../offsets/map/offsetsTopic.ts"
+import {
+  ensureOffsetsTopic,
+  type OffsetMapReader,
+  type OffsetsTopic,
+  openOffsetsTopic
+} from "../offsets/map/offsetsTopic.ts"
 import { looseRun } from "../offsets/map/run.ts"
 import type { Translator } from "../offsets/map/translator.ts"
 import { beginUnmappedPeriod, endUnmappedPeriod } from "../offsets/map/unmappedPeriods.ts"
@@ -63,7 +68,8 @@ export interface FlowOffsetsOptions extends TranslatedFlow {
 export interface FlowOffsets {
   /** Call once per lane. Returns null if the flow has no offset map. */
   readonly newMapRecordBuilder: () => MapRecordBuilder | null
-  /** These two are null if the flow has no offset map. They may be used while the tasks run. */
+  /** These three are null if the flow has no offset map. They may be used while the tasks run. */
+  readonly mapReader: OffsetMapReader | null
   readonly translator: Translator | null
   readonly passGroups: RunGroupPass | null
   /** Completes if the flow started without its map, and a restart would open it. */
@@ -297,6 +303,7 @@ const compactionTask = (
 
 const withoutMap: FlowOffsets = {
   newMapRecordBuilder: () => null,
+  mapReader: null,
   translator: null,
   passGroups: null,
   awaitRestart: Effect.never,
@@ -337,6 +344,7 @@ export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<Flow
       for (const task of others) yield* task.pass
     })
     return {
+      mapReader: topic,
       translator,
       passGroups: groups.passGroups,
       awaitRestart: Effect.never,

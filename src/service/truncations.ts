@@ -1,10 +1,17 @@
 /** Connects the watch for truncated source logs to a flow's ledger, group and offset map. */
 import { Effect } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
+import { findTopics } from "../kafka/admin/findTopics.ts"
 import { readGroupProgress } from "../kafka/admin/groupProgress.ts"
-import { reachableEnds } from "../kafka/admin/listOffsets.ts"
+import { reachableEnds, reachableStarts, toPartitionCounts, toTopicLogs } from "../kafka/admin/listOffsets.ts"
+import type { WireError } from "../kafka/wire/errors.ts"
+import { indexCopies } from "../offsets/map/copyIndex.ts"
+import { applyReplays } from "../offsets/map/generations.ts"
+import type { OffsetMapReader } from "../offsets/map/offsetsTopic.ts"
 import { type MirroredPartition, toSourcePartition } from "../offsets/map/snapshot.ts"
+import { listMapped } from "../offsets/map/snapshotReader.ts"
 import { nameOf, toRequestedLogs } from "../offsets/truncation/checkLogs.ts"
+import type { MappedCopies } from "../offsets/truncation/compareCopies.ts"
 import { TruncationWatch } from "../offsets/truncation/truncationWatch.ts"
 import { doneEnd } from "../txn/ledger/positions.ts"
 import { endOf } from "../util/offsetRanges.ts"
@@ -17,7 +24,7 @@ export const openTruncationWatch = Effect.gen(function*() {
   const clusters = yield* Clusters
   const { controlLog, follower } = yield* Control
   const { recordsAtStart, topics } = yield* Topics
-  const { translator } = yield* OffsetMapping
+  const { mapReader } = yield* OffsetMapping
   const { ledger } = yield* Ledger
   const mode = flow.groupProtocol.value
 
@@ -39,6 +46,18 @@ export const openTruncationWatch = Effect.gen(function*() {
     return new Map(partitions.map((at) => [nameOf(at), doneEnd(ledger, toSourcePartition(at))]))
   })
 
+  /** Reads less than a translator does, and does not wait for a group sync. */
+  const readCopies = Effect.fnUntraced(function*(reader: OffsetMapReader): Effect.fn.Return<MappedCopies, WireError> {
+    const isMapComplete = yield* reader.read
+    const { history, map } = reader
+    const records = new Map(controlLog.cached())
+    applyReplays(map, records)
+    const names = new Set(listMapped(map, topics.list).map(({ targetMap }) => targetMap.topic))
+    const found = yield* findTopics(clusters.target, [...names])
+    const starts = (yield* reachableStarts(clusters.target, toTopicLogs(toPartitionCounts(found)))).found
+    return { map, isMapComplete, index: indexCopies(map, records, history), topics: found, starts }
+  })
+
   const watch = new TruncationWatch({
     config,
     flow,
@@ -49,8 +68,9 @@ export const openTruncationWatch = Effect.gen(function*() {
     recordsAtStart,
     topics,
     readProcessed,
-    isProgressCommitted: mode === "consumer" && ledger === null,
-    readMap: Effect.suspend(() => translator?.read ?? Effect.succeed(null)),
+    progressIn: ledger === null ? mode : "ledger",
+    hasOffsetMap: mapReader !== null,
+    readCopies: mapReader === null ? Effect.succeed(null) : readCopies(mapReader),
     onGaps: (yield* Monitor).onGaps
   })
   yield* Effect.forkScoped(watch.run)

@@ -106,10 +106,17 @@ describe.concurrent("a source broker that is cut off from its controller", () =>
       const topic = { source: "orders", sourceId: world.east.state.topics.get("orders").id, target: "", partitions: 1 }
       const check = (processed: number) =>
         Effect.map(
-          checkLogs({ flow, clusters, recordsAtStart: new Map(), readMap: Effect.succeed(null) }, [
-            { topic, partition: 0, known: undefined, processed, wasShort: true }
+          checkLogs({ flow, clusters, recordsAtStart: new Map(), readCopies: Effect.succeed(null) }, [
+            { topic, partition: 0, known: undefined, processed, wasShort: true, reported: null }
           ]),
-          (verdicts) => verdicts.flatMap(([, verdict]) => verdict.kind === "truncated" ? [verdict.truncation.to] : [])
+          (verdicts) =>
+            verdicts.flatMap(([, verdict]) =>
+              verdict.kind === "truncated"
+                ? [verdict.truncation.to]
+                : verdict.kind === "doubtful"
+                ? [verdict.log.doubt.to]
+                : []
+            )
         )
       yield* reachableEnds(cluster, [topic], false)
       cutOff(world.east)

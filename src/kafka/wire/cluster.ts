@@ -93,6 +93,8 @@ export interface Cluster {
   readonly problems: () => ReadonlyArray<BrokerProblem>
   /** The brokers that have failed or not responded for five seconds. That is sooner than `problems` calls a broker silent. */
   readonly listUnreached: () => ReadonlyArray<Omit<BrokerProblem, "message">>
+  /** When this client last lost touch with the partition's leader, which may have restarted then. A wall-clock time, or 0. */
+  readonly findInterruption: (topic: string, partition: number) => number
   /** Whether every broker responds within two seconds, besides the time of a login. The outcome also updates the two lists above. */
   readonly probeBrokers: Effect.Effect<boolean>
   /** How many brokers it knows of: those of the last metadata or, without any, the bootstrap servers. */

@@ -31,6 +31,12 @@ interface GapPolicyOptions {
   readonly stop: Deferred.Deferred<string>
 }
 
+type Generation = Pick<FoundGap, "generation">
+
+/** Earlier releases stored no generation. */
+const isInSameLog = (stored: Generation, found: Generation): boolean =>
+  (stored.generation ?? 0) >= (found.generation ?? 0)
+
 export class GapPolicy {
   readonly #options: GapPolicyOptions
   readonly #rules: GapRules
@@ -56,7 +62,7 @@ export class GapPolicy {
   /** Whether an earlier run or another process has stored this gap. */
   #isStored(gap: FoundGap): boolean {
     const stored = findStoredGap(this.#options.store.cached(), gap, gap.kind)
-    if (stored === undefined) return false
+    if (stored === undefined || !isInSameLog(stored, gap)) return false
     if (gap.kind === "rewound") return gap.from === stored.from && gap.to === stored.to
     return gap.to <= stored.to && (gap.kind !== "truncated" || gap.from >= stored.from)
   }
@@ -67,7 +73,8 @@ export class GapPolicy {
     const stored = findStoredGap(records, gap, gap.kind)
     const earlier = stored?.turn === turn ? stored : undefined
     // A gap that grows while the flow is stopped includes the earlier one.
-    const hasGrown = earlier !== undefined && gap.from <= earlier.from && gap.to >= earlier.to
+    const hasGrown = earlier !== undefined && isInSameLog(earlier, gap) && gap.from <= earlier.from &&
+      gap.to >= earlier.to
     const earlierRecords = earlier === undefined ? 0 : earlier.earlierRecords + (hasGrown ? 0 : earlier.records)
     const isAccepted = this.#accepts({ ...gap, isAccepted: gap.isAccepted && earlier?.isAccepted !== false })
     return { ...gap, earlierRecords, isAccepted, turn, foundAtMs }

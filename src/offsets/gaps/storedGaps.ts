@@ -36,7 +36,9 @@ const GapValue = Schema.Struct({
   isAccepted: Schema.Boolean,
   /** Of the topic's direction. */
   turn: Schema.Number,
-  foundAtMs: Schema.Number
+  foundAtMs: Schema.Number,
+  /** Of a truncation: the partition's generation. A later truncation may have the same offsets. */
+  generation: Schema.optionalKey(Schema.Number)
 })
 
 /** [source topic, its id, partition, kind] */
@@ -67,6 +69,15 @@ export const readTurn = (records: ControlRecords, topic: string): number =>
 
 export const findStoredGap = (records: ControlRecords, at: SourcePartition, kind: LossKind) =>
   SourceGapRecord.get(records, [at.topic, at.topicId, String(at.partition), kind])
+
+/**
+ * The first offset that the source has reused since `generation`, because it has lost the records that the flow mirrored then.
+ * Infinity if the partition's last truncation was earlier.
+ */
+export const findReusedFrom = (records: ControlRecords, at: SourcePartition, generation: number): number => {
+  const gap = findStoredGap(records, at, "truncated")
+  return gap !== undefined && (gap.generation ?? -1) >= generation ? gap.from : Infinity
+}
 
 export const toGapRecord = ({ kind, partition, topic, topicId, ...value }: StoredGap): ControlRecord =>
   SourceGapRecord.make([topic, topicId, String(partition), kind], value)

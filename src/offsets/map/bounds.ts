@@ -5,12 +5,13 @@
 import { between, endOf, firstUncovered, intersect, subtract } from "../../util/offsetRanges.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { isTopicId, wasRecreated } from "../../kafka/wire/topicId.ts"
-import { findReplay, keptBelow } from "../../flow/commands/replays.ts"
+import { findReplay, keptBelow, listReplayHistory } from "../../flow/commands/replays.ts"
 import { TargetIdRecord } from "../../topics/controlRecords.ts"
 import { replacedBelow } from "../../topics/targetIds.ts"
+import { findReusedFrom } from "../gaps/storedGaps.ts"
 import { findOrderedEnd, listLateRuns, toSourceRanges } from "./lateCopies.ts"
 import { findFloor } from "./lowerBounds.ts"
-import { targetMapOf } from "./offsetMap.ts"
+import { generationOf, targetMapOf } from "./offsetMap.ts"
 import { startAfter } from "./otherDirection.ts"
 import type { OffsetBound } from "./run.ts"
 import type { Runs } from "./runs.ts"
@@ -126,7 +127,10 @@ const boundUnreplayedCopies: FindBounds = (snapshot, request) => {
     if (earlier === undefined || earlier.sourceEnd <= position) return []
     const copied = toSourceRanges(earlier.listFrom(position).filter(({ high, loose }) => !loose && high >= targetStart))
     const replayed = toSourceRanges(findRuns(snapshot, request)?.listFrom(position) ?? [])
-    const [leftOut] = intersect(subtract(copied, replayed), between(position, Infinity))
+    // The source has lost the records after a truncation, so the consumer has none of them ahead.
+    const written = listReplayHistory(replay).findLast(({ generation }) => generation < generationOf(superseded))
+    const lostFrom = findReusedFrom(snapshot.records, toSourcePartition(request), written?.generation ?? 0)
+    const [leftOut] = intersect(subtract(copied, replayed), between(position, lostFrom))
     const found = leftOut === undefined ? null : earlier.from(leftOut.first)
     return found === null ? [] : [{ name: "superseded-copy", offset: found.offset, exact: false } as const]
   })

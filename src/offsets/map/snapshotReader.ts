@@ -48,7 +48,7 @@ export interface TranslatorOptions {
 }
 
 /** The map also has other topics, some deleted long ago. */
-const listMapped = (map: OffsetMap, topics: ReadonlyArray<MirroredTopic>): ReadonlyArray<MappedPartition> =>
+export const listMapped = (map: OffsetMap, topics: ReadonlyArray<MirroredTopic>): ReadonlyArray<MappedPartition> =>
   topics.flatMap((topic) =>
     partitionIndexes(topic.partitions).flatMap((partition) =>
       [...findSourceMap(map, { topic, partition })?.targets.values() ?? []].map((targetMap) => ({

@@ -12,6 +12,7 @@ import {
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
 import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
 import { between, endOf, intersect, union } from "../../util/offsetRanges.ts"
+import { findReusedFrom } from "../gaps/storedGaps.ts"
 import type { MirroredPart, ReplayTarget } from "./replayFacts.ts"
 
 export interface WantedReplay {
@@ -53,7 +54,7 @@ export const planRequest = (
   const previous = findReplay(records, at)
   const unmirrored = findUnmirrored(records, at, progress)
   const from = Math.min(isTruncated ? wanted : Math.max(wanted, findEndOfOtherCopies(records, at, target)), unmirrored)
-  const copiedEnd = isTruncated ? wanted : Infinity
+  const copiedEnd = isTruncated ? wanted : findReusedFrom(records, at, previous?.generation ?? 0)
   const to = Math.min(Math.max(progress.end, previous?.to ?? 0), copiedEnd)
   // The offset map learns that earlier copies are gone only from a replay that has written something.
   const hasLostCopies = previous !== null && keptBelow(previous) < previous.from && unmirrored <= previous.from

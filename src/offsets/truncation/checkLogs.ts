@@ -1,20 +1,34 @@
 /**
- * Compares source logs with what the flow knows of them. A log was truncated if the known leader epoch now ends before an offset
- * that it had reached (KIP-320), or before records that the flow has mirrored in it. Changes nothing.
+ * Compares source logs with what the flow knows of them. Changes nothing.
+ *
+ * Leader epochs show where an unclean election has truncated a log (KIP-320). They cannot show a restore from a backup, whose
+ * brokers use the lost epochs again, and a new replica lacks the epochs that compaction has emptied. So the records decide whenever
+ * the epochs raise a suspicion, or the flow has not been connected since the last check.
  */
 import { Effect } from "effect"
-import { listReplayHistory, findReplay } from "../../flow/commands/replays.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
+import { findReplay, listReplayHistory } from "../../flow/commands/replays.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { type EpochEnd, readEpochEnds } from "../../kafka/admin/epochEnds.ts"
 import { reachableEnds, reachableStarts, type TopicLogs } from "../../kafka/admin/listOffsets.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { partitionName, type SourcePartition } from "../../kafka/wire/partitionName.ts"
+import { isRetriable } from "../../kafka/wire/retry.ts"
 import { isTopicId, wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
+import { between, endOf, intersect } from "../../util/offsetRanges.ts"
 import { type MirroredPartition, toSourcePartition } from "../map/snapshot.ts"
-import { type ComparedFlow, compareFirstCopy } from "./compareCopy.ts"
-import type { KnownLog } from "./knownLogs.ts"
+import {
+  compareCopies,
+  type ComparedLogs,
+  type CopyEvidence,
+  type MappedCopies,
+  NO_EVIDENCE,
+  readFirstRecords
+} from "./compareCopies.ts"
+import type { KnownLog, LogDoubt, LostOffsets } from "./knownLogs.ts"
+import { makeLogSampler, type ReadLog } from "./logSampler.ts"
 
 export interface CheckedPartition extends MirroredPartition {
   readonly known: KnownLog | undefined
@@ -22,36 +36,54 @@ export interface CheckedPartition extends MirroredPartition {
   readonly processed: number
   /** The previous check has found the log too short. */
   readonly wasShort: boolean
+  /** The leader may have restarted since the last check, or this is the first. */
+  readonly wasInterrupted: boolean
+  /** No lane has mirrored an offset past both `processed` and the known end. */
+  readonly isProgressKnown: boolean
+  /** What a consumer has found when it validated its position. */
+  readonly reported: LostOffsets | null
 }
 
-export interface Truncation {
-  /** The first offset that holds another record than before, or none. */
-  readonly from: number
-  /** An offset that the log had reached. */
-  readonly to: number
-  /** The generation to which that evidence belongs. */
+export interface Truncation extends LostOffsets {
+  /** The generation to which the evidence belongs. */
   readonly foundIn: number
 }
 
+export type DoubtfulLog = KnownLog & { readonly doubt: LogDoubt }
+
 export type LogVerdict =
-  /** `doubt`: these offsets may hold other records than those that were mirrored. */
-  | { readonly kind: "intact"; readonly log: KnownLog; readonly doubt?: Omit<Truncation, "foundIn"> }
-  | { readonly kind: "truncated"; readonly truncation: Truncation }
+  | { readonly kind: "intact"; readonly log: KnownLog }
+  /** `mappedEnd`: the offset after the last one that the offset map has as processed. */
+  | { readonly kind: "truncated"; readonly truncation: Truncation; readonly mappedEnd: number }
+  /** The log may hold other records than those that were mirrored, from an offset that could not be determined. */
+  | { readonly kind: "doubtful"; readonly log: DoubtfulLog }
   /** Only the high watermark is too low. A new leader's can briefly be (KIP-207), so the next check must find that too. */
   | { readonly kind: "short" }
 
-export interface CheckedFlow extends ComparedFlow {
+export interface CheckedFlow {
+  readonly flow: ResolvedFlow
+  readonly clusters: { readonly source: Cluster; readonly target: Cluster }
   /** This run of the flow follows their replays. */
   readonly recordsAtStart: ControlRecords
+  /** Null if the flow has no offset map. */
+  readonly readCopies: Effect.Effect<MappedCopies | null, WireError>
+}
+
+interface ComparingFlow extends CheckedFlow, ComparedLogs {
+  /** Reads the source as the lanes do. */
+  readonly readVisible: ReadLog
 }
 
 /** A partition's current leader epoch and high watermark, and where the known epoch ends in its log. */
 interface LogSample extends CheckedPartition {
   readonly now: EpochEnd
   readonly epochEnd: EpochEnd | null
+  /** The epoch whose end that is. */
+  readonly knownEpoch: number
 }
 
-const CONCURRENCY = 8
+/** So many partitions share a Fetch. */
+const PARTITIONS_AT_ONCE = 250
 const SAMPLE_TIMEOUT_MS = 5_000
 
 export const nameOf = ({ partition, topic }: MirroredPartition): string => partitionName(topic.source, partition)
@@ -87,7 +119,7 @@ const sampleLogs = Effect.fnUntraced(function*(source: Cluster, partitions: Read
     // Without a known epoch, a log that is too short has diverged at the last election.
     const knownEpoch = at.known?.epoch ?? (end < at.processed ? epoch - 1 : -1)
     const hasChanged = knownEpoch < epoch || end < Math.max(at.known?.end ?? 0, at.processed)
-    return [{ ...at, now: { epoch, end }, requested: hasChanged && knownEpoch <= epoch ? knownEpoch : -1 }]
+    return [{ ...at, now: { epoch, end }, knownEpoch, requested: hasChanged && knownEpoch <= epoch ? knownEpoch : -1 }]
   })
   const requests = sampled.filter(({ requested }) => requested >= 0)
     .map((at) => ({ ...toSourcePartition(at), epoch: at.requested }))
@@ -98,26 +130,42 @@ const sampleLogs = Effect.fnUntraced(function*(source: Cluster, partitions: Read
   })
 }, (sampling) => Effect.timeoutOrElse(sampling, { duration: SAMPLE_TIMEOUT_MS, orElse: () => Effect.succeed([]) }))
 
-/** The offset up to which the log is certainly the known one. Only the high watermark bounds it if the epoch's end is unknown. */
-const findCommonEnd = ({ epochEnd, known, now, topic }: LogSample): number => {
-  if (epochEnd === null) return !isTopicId(topic.sourceId) && now.epoch < (known?.epoch ?? -1) ? 0 : now.end
-  // A leader that never had the known epoch may have kept records of the earlier one, which the known log had replaced.
-  const { earlier = null } = known ?? {}
-  return earlier !== null && epochEnd.epoch <= earlier.epoch ? Math.min(epochEnd.end, earlier.end) : epochEnd.end
+const hasLowerEpoch = ({ known, now }: LogSample): boolean => now.epoch >= 0 && now.epoch < (known?.epoch ?? -1)
+
+/** Without topic ids, only a lower epoch shows that a topic was recreated. */
+const isRecreated = (sample: LogSample): boolean => !isTopicId(sample.topic.sourceId) && hasLowerEpoch(sample)
+
+/** Where the known epoch ends now. The log may diverge from the known one before that, but not after. */
+const findEpochEnd = (sample: LogSample): number =>
+  Math.min(isRecreated(sample) ? 0 : sample.epochEnd?.end ?? sample.now.end, sample.reported?.from ?? Infinity)
+
+/** A leader that lacks the known epoch may have kept records of the earlier one, which the known log had replaced. */
+const findCommonEnd = (sample: LogSample): number => {
+  const { earlier = null } = sample.known ?? {}
+  const lacksEpoch = earlier !== null && sample.epochEnd !== null && sample.epochEnd.epoch <= earlier.epoch
+  return Math.min(findEpochEnd(sample), lacksEpoch ? earlier.end : Infinity)
 }
 
-/** Most checks end here, without a further request. */
-const isSuspect = (sample: LogSample): boolean => {
-  const reached = Math.max(sample.known?.end ?? 0, sample.processed)
-  return (sample.epochEnd === null ? sample.now.end : findCommonEnd(sample)) < reached
+const findReached = ({ known, processed, reported }: LogSample): number =>
+  Math.max(known?.end ?? 0, processed, reported?.to ?? 0)
+
+/** While the flow stays connected, most checks end here, without a further request. */
+const needsRecords = (sample: LogSample): boolean => {
+  if (findCommonEnd(sample) < findReached(sample) || hasLowerEpoch(sample)) return true
+  const mayHaveMirrored = findReached(sample) > 0 || (sample.known !== undefined && !sample.isProgressKnown)
+  return sample.wasInterrupted && mayHaveMirrored
 }
 
-const advanceLog = ({ recordsAtStart }: CheckedFlow, sample: LogSample): KnownLog => {
+const findGeneration = ({ recordsAtStart }: CheckedFlow, at: MirroredPartition): number =>
+  findReplay(recordsAtStart, toSourcePartition(at))?.generation ?? 0
+
+const advanceLog = (flow: CheckedFlow, sample: LogSample): KnownLog => {
   const { epochEnd, known, now } = sample
-  const generation = findReplay(recordsAtStart, toSourcePartition(sample))?.generation ?? 0
+  const generation = findGeneration(flow, sample)
   if (known?.generation !== generation) return { generation, ...now, earlier: null }
   if (known.epoch === now.epoch) return { ...known, end: Math.max(known.end, now.end) }
-  return { generation, ...now, earlier: epochEnd && { epoch: known.epoch, end: epochEnd.end } }
+  if (hasLowerEpoch(sample)) return { ...known, ...now, earlier: null, restores: (known.restores ?? 0) + 1 }
+  return { ...known, ...now, earlier: epochEnd && { epoch: known.epoch, end: epochEnd.end } }
 }
 
 /** A deposed leader that is cut off from the controller keeps reporting its old end offset, with its old epoch. */
@@ -129,53 +177,172 @@ const isFromCurrentLeader = Effect.fnUntraced(function*(source: Cluster, sample:
   return found !== undefined && !wasRecreated(topic.sourceId, found.id) && (now.epoch < 0 || epoch <= now.epoch)
 })
 
-/** Null if the next check must decide. */
-const judgeSuspect = Effect.fnUntraced(function*(
-  flow: CheckedFlow,
+/**
+ * Compares the last batch that a lane has taken with the log, which needs no copy. "current" means that it is there, and that
+ * no later record was processed. Compaction changes a batch's checksum, but never raises a timestamp.
+ */
+const compareLastBatch = Effect.fnUntraced(function*({ readSource }: ComparingFlow, sample: LogSample) {
+  const { lastBatch } = sample.known ?? {}
+  const excerpt = lastBatch && (yield* readSource(toSourcePartition(sample), lastBatch.lastOffset))
+  const [batch, next] = excerpt?.batches ?? []
+  if (lastBatch === undefined || !excerpt || batch === undefined) return "unknown"
+  if (batch.lastOffset === lastBatch.lastOffset && batch.crc === lastBatch.crc) {
+    return sample.isProgressKnown && sample.processed <= (next?.baseOffset ?? excerpt.next) ? "current" : "unknown"
+  }
+  const { lastOffset, maxTimestamp } = lastBatch
+  const [record] = (yield* readFirstRecords(readSource, toSourcePartition(sample), lastOffset, lastOffset + 1)) ?? []
+  return record !== undefined && maxTimestamp >= 0 && record.timestamp > maxTimestamp ? "replaced" : "unknown"
+})
+
+/** A replay that starts early enough has dealt with whatever the log has lost. So has any replay that follows a doubt. */
+const omitReplayed = ({ recordsAtStart }: CheckedFlow, sample: LogSample, logStart: number): LogSample => {
+  const { known } = sample
+  if (known === undefined) return sample
+  const retained = Math.max(findCommonEnd(sample), logStart)
+  const isReplayed = listReplayHistory(findReplay(recordsAtStart, toSourcePartition(sample)))
+    .some(({ from, generation }) => generation > known.generation && (from ?? Infinity) <= retained)
+  const { epoch, generation } = known
+  return isReplayed ? { ...sample, known: { generation, epoch, end: 0, earlier: known.earlier } } : sample
+}
+
+/** What a log has certainly lost, and what it may have. */
+interface LossEvidence {
+  /** The log is known to diverge at or below this offset. Null if nothing proves a loss. */
+  readonly lostFrom: number | null
+  /** These processed offsets hold records of a later epoch than the known one. */
+  readonly suspect: LostOffsets | null
+  /** The last batch is in the log, so its records need no comparison with their copies. */
+  readonly isCurrent: boolean
+}
+
+const examineSource = Effect.fnUntraced(function*(
+  flow: ComparingFlow,
   sample: LogSample,
   logStart: number
-): Effect.fn.Return<LogVerdict | null, WireError> {
-  const { epochEnd, known, now, processed, wasShort } = sample
-  const log = advanceLog(flow, sample)
-  const from = findCommonEnd(sample)
-  const retained = Math.max(from, logStart)
-  const isReplayed = listReplayHistory(findReplay(flow.recordsAtStart, toSourcePartition(sample)))
-    .some((replay) => replay.generation > (known?.generation ?? Infinity) && (replay.from ?? Infinity) <= retained)
-  const hasLostKnownEnd = known !== undefined && from < known.end && !isReplayed
-  if (!hasLostKnownEnd && retained >= processed) return { kind: "intact", log }
-  if (epochEnd === null && !wasShort) return { kind: "short" }
-  if (!(yield* isFromCurrentLeader(flow.clusters.source, sample))) return null
-  if (hasLostKnownEnd) {
-    return { kind: "truncated", truncation: { from, to: Math.max(known.end, processed), foundIn: known.generation } }
+): Effect.fn.Return<LossEvidence, WireError> {
+  const { known, now, processed, reported } = sample
+  const common = findCommonEnd(sample)
+  const retained = Math.max(common, logStart)
+  // Markers, aborted records and offsets that compaction has emptied cannot be skipped.
+  const hasRecordsBelow = (to: number, read: ReadLog) =>
+    Effect.map(readFirstRecords(read, toSourcePartition(sample), retained, to), (found) => found?.length !== 0)
+  const knownEnd = known?.end ?? 0
+  const isLost = reported !== null || findEpochEnd(sample) < knownEnd || now.end < processed ||
+    (yield* hasRecordsBelow(knownEnd, flow.readSource))
+  const lastBatch = yield* compareLastBatch(flow, sample)
+  const replacedAt = lastBatch === "replaced" ? known?.lastBatch?.lastOffset ?? Infinity : Infinity
+  if (isLost || lastBatch === "replaced") {
+    return { lostFrom: Math.min(common, replacedAt), suspect: null, isCurrent: false }
   }
-  const comparison = now.end < processed ? "replaced" : yield* compareFirstCopy(flow, sample, retained, processed)
-  if (comparison === "replaced") {
-    return { kind: "truncated", truncation: { from, to: processed, foundIn: log.generation } }
+  const isSuspect = lastBatch !== "current" && (yield* hasRecordsBelow(processed, flow.readVisible))
+  return {
+    lostFrom: null,
+    suspect: isSuspect ? { from: retained, to: processed } : null,
+    isCurrent: lastBatch === "current"
   }
-  return { kind: "intact", log, ...comparison === "unknown" && { doubt: { from: retained, to: processed } } }
 })
+
+/** Null if the log is intact. */
+const weighEvidence = (
+  sample: LogSample,
+  { lostFrom, suspect }: LossEvidence,
+  { covered, difference, missingEnd, sameBelow }: CopyEvidence
+): LostOffsets | LogDoubt | null => {
+  const common = findCommonEnd(sample)
+  const replacedAt = difference?.isProven === true ? difference.offset : Infinity
+  const upTo = Math.min(lostFrom ?? Infinity, replacedAt, missingEnd > 0 ? sample.now.end : Infinity)
+  const to = Math.max(findReached(sample), missingEnd, endOf(covered ?? []))
+  if (upTo === Infinity) {
+    if (suspect === null) {
+      return difference === null || sameBelow === null ? null : { from: sameBelow, to, isTruncated: false }
+    }
+    // The flow's start, or a reset of its group, may have left these offsets out.
+    const isUnread = covered !== null && intersect(covered, between(suspect.from, suspect.to)).length === 0
+    return isUnread || (sameBelow ?? 0) > suspect.from ? null : { ...suspect, isTruncated: false }
+  }
+  // An election truncates the log where the known epoch ends. A difference before that offset is the work of a restore.
+  const wasElected = sample.reported !== null || (sample.epochEnd !== null && sample.now.epoch > sample.knownEpoch)
+  if (isRecreated(sample) || (wasElected && common <= upTo && common < to)) return { from: common, to }
+  return sameBelow === null ? { from: upTo, to, isTruncated: true } : { from: Math.min(sameBelow, upTo), to }
+}
+
+/** Null if the next check must decide. */
+const judgeByRecords = Effect.fnUntraced(function*(
+  flow: ComparingFlow,
+  given: LogSample,
+  logStart: number
+): Effect.fn.Return<LogVerdict | null, WireError> {
+  const log = advanceLog(flow, given)
+  const sample = omitReplayed(flow, given, logStart)
+  const evidence = yield* examineSource(flow, sample, logStart)
+  const copies = evidence.isCurrent ? null : yield* flow.readCopies
+  const isSuspect = evidence.lostFrom !== null || evidence.suspect !== null
+  const compared = copies === null ?
+    NO_EVIDENCE :
+    yield* compareCopies(flow, copies, sample, { logStart, isSuspect }).pipe(
+      Effect.catchIf((error) => !isRetriable(error), () => Effect.succeed(NO_EVIDENCE))
+    )
+  const lost = weighEvidence(sample, evidence, compared)
+  if (lost === null && !hasLowerEpoch(sample)) return { kind: "intact", log }
+  // The hidden map records may have copies that a replay would duplicate.
+  if (lost !== null && copies?.isMapComplete === false && compared.difference === null && !sample.wasShort) {
+    return { kind: "short" }
+  }
+  const hasProof = sample.epochEnd !== null || sample.reported !== null || compared.difference !== null
+  if (lost !== null && !hasProof && !sample.wasShort) return { kind: "short" }
+  if (!(yield* isFromCurrentLeader(flow.clusters.source, sample))) return null
+  if (lost === null) return { kind: "intact", log }
+  if ("isTruncated" in lost) return { kind: "doubtful", log: { ...log, doubt: lost } }
+  return {
+    kind: "truncated",
+    truncation: { ...lost, foundIn: log.generation },
+    mappedEnd: endOf(compared.covered ?? [])
+  }
+})
+
+const judgeByEpochs = (flow: CheckedFlow, sample: LogSample): LogVerdict | null => {
+  const { known } = sample
+  if (known?.doubt === undefined) return needsRecords(sample) ? null : { kind: "intact", log: advanceLog(flow, sample) }
+  // The operator has decided where the logs diverge.
+  if (known.generation < findGeneration(flow, sample)) return { kind: "intact", log: advanceLog(flow, sample) }
+  return { kind: "doubtful", log: { ...known, doubt: known.doubt } }
+}
 
 /** Omits the partitions that could not be checked. */
 export const checkLogs = Effect.fnUntraced(function*(
   flow: CheckedFlow,
   partitions: ReadonlyArray<CheckedPartition>
 ): Effect.fn.Return<ReadonlyArray<readonly [CheckedPartition, LogVerdict]>, WireError> {
-  const { source } = flow.clusters
-  const { intact = [], suspect = [] } = Object.groupBy(
-    yield* sampleLogs(source, partitions),
-    (sample) => isSuspect(sample) ? "suspect" : "intact"
-  )
-  const verdicts = intact.map((
-    at
-  ): readonly [CheckedPartition, LogVerdict] => [at, { kind: "intact", log: advanceLog(flow, at) }])
-  if (suspect.length === 0) return verdicts
-  const starts = (yield* reachableStarts(source, toRequestedLogs(suspect))).found
-  const withOneMap = { ...flow, readMap: yield* Effect.cached(flow.readMap) }
+  const { source, target } = flow.clusters
+  const verdicts: Array<readonly [CheckedPartition, LogVerdict]> = []
+  const open: Array<LogSample> = []
+  for (const sample of yield* sampleLogs(source, partitions)) {
+    const verdict = judgeByEpochs(flow, sample)
+    if (verdict === null) open.push(sample)
+    else verdicts.push([sample, verdict])
+  }
+  if (open.length === 0) return verdicts
+  const starts = (yield* reachableStarts(source, toRequestedLogs(open))).found
+  const comparing = {
+    ...flow,
+    readSource: makeLogSampler(source, false),
+    readVisible: makeLogSampler(source, flow.flow.isolationLevel === "read_committed"),
+    readTarget: makeLogSampler(target, false),
+    readCopies: yield* flow.readCopies.pipe(
+      Effect.catchIf((error) => !isRetriable(error), () => Effect.succeed(null)),
+      Effect.cached
+    )
+  }
   const judge = Effect.fnUntraced(function*(sample: LogSample) {
     const logStart = starts.get(nameOf(sample))
-    const verdict = logStart === undefined ? null : yield* judgeSuspect(withOneMap, sample, logStart)
+    const verdict = logStart === undefined ? null : yield* judgeByRecords(comparing, sample, logStart)
     if (verdict !== null) verdicts.push([sample, verdict])
-  }, (judging) => Effect.ignore(judging))
-  yield* Effect.forEach(suspect, judge, { concurrency: CONCURRENCY, discard: true })
+  }, Effect.catch(({ message }) => Effect.logDebug(`could not compare a source log with its copy: ${message}`)))
+  for (let first = 0; first < open.length; first += PARTITIONS_AT_ONCE) {
+    yield* Effect.forEach(open.slice(first, first + PARTITIONS_AT_ONCE), judge, {
+      concurrency: "unbounded",
+      discard: true
+    })
+  }
   return verdicts
 })

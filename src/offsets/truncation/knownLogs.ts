@@ -11,6 +11,25 @@ import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { readTurn } from "../gaps/storedGaps.ts"
 
+export interface LostOffsets {
+  /** The first offset that holds another record than before, or none. */
+  readonly from: number
+  /** An offset that the log had reached. */
+  readonly to: number
+}
+
+/** If `isTruncated`, the log has certainly lost records, from `from` or an earlier offset on. Otherwise it may be intact. */
+export interface LogDoubt extends LostOffsets {
+  readonly isTruncated: boolean
+}
+
+/** Identifies a batch without its copy. */
+export interface BatchPrint {
+  readonly lastOffset: number
+  readonly maxTimestamp: number
+  readonly crc: number
+}
+
 export interface KnownLog {
   /** The partition's generation when the epoch was checked: 0 before its first replay. */
   readonly generation: number
@@ -19,6 +38,12 @@ export interface KnownLog {
   readonly end: number
   /** The epoch that the flow knew before this one, and where it ended. */
   readonly earlier: EpochEnd | null
+  /** The highest batch that a lane has taken in this generation. */
+  readonly lastBatch?: BatchPrint
+  /** How often the epoch has gone back in this generation, because a restore has lost elections but no record. */
+  readonly restores?: number
+  /** The lanes hold the partition until an operator requests a replay. */
+  readonly doubt?: LogDoubt
 }
 
 const { Number: Num } = Schema
@@ -33,26 +58,46 @@ const StoredLog = Schema.Tuple([Num, Num, Num, Schema.NullOr(Schema.Tuple([Num, 
 export const SourceEpochRecord = defineKind(
   "source-epoch",
   Schema.Tuple([Text, Text, Text]),
-  json(Schema.Struct({ turn: Num, log: StoredLog })),
+  json(Schema.Struct({
+    turn: Num,
+    log: StoredLog,
+    lastBatch: Schema.optionalKey(Schema.Struct({ lastOffset: Num, maxTimestamp: Num, crc: Num })),
+    restores: Schema.optionalKey(Num),
+    doubt: Schema.optionalKey(Schema.Struct({ from: Num, to: Num, isTruncated: Schema.Boolean }))
+  })),
   withTopic("source topic id", 1)
 )
 
-const toKnownLog = ([generation, epoch, end, earlier]: typeof StoredLog.Type): KnownLog => ({
+type StoredValue = NonNullable<ReturnType<typeof SourceEpochRecord.get>>
+
+const toKnownLog = ({ log: [generation, epoch, end, earlier], turn: _turn, ...rest }: StoredValue): KnownLog => ({
   generation,
   epoch,
   end,
-  earlier: earlier && { epoch: earlier[0], end: earlier[1] }
+  earlier: earlier && { epoch: earlier[0], end: earlier[1] },
+  ...rest
 })
 
-const toStoredLog = ({ earlier, end, epoch, generation }: KnownLog): typeof StoredLog.Type => [
-  generation,
-  epoch,
-  end,
-  earlier && [earlier.epoch, earlier.end]
-]
+const toStoredValue = (turn: number, { earlier, end, epoch, generation, ...rest }: KnownLog): StoredValue => ({
+  turn,
+  log: [generation, epoch, end, earlier && [earlier.epoch, earlier.end]],
+  ...rest
+})
 
-/** Positive if `a` is from a later generation or epoch than `b`. */
-export const compareEpochs = (a: KnownLog, b: KnownLog): number => a.generation - b.generation || a.epoch - b.epoch
+/** Positive if `a` was found after `b`. A doubt is the last finding of its generation. */
+export const compareEpochs = (a: KnownLog, b: KnownLog): number =>
+  a.generation - b.generation || Number("doubt" in a) - Number("doubt" in b) || (a.restores ?? 0) - (b.restores ?? 0) ||
+  a.epoch - b.epoch
+
+const findLastOffset = ({ lastBatch }: KnownLog): number => lastBatch?.lastOffset ?? -1
+
+/** Adds to a checked log what the lanes have taken of it during the check. */
+export const mergeProgress = (checked: KnownLog, known: KnownLog | undefined): KnownLog => {
+  if (known?.generation !== checked.generation) return checked
+  const end = compareEpochs(known, checked) === 0 ? Math.max(known.end, checked.end) : checked.end
+  const { lastBatch } = findLastOffset(known) > findLastOffset(checked) ? known : checked
+  return { ...checked, end, ...lastBatch && { lastBatch } }
+}
 
 interface TopicLogs {
   readonly topicId: string
@@ -74,7 +119,7 @@ export class KnownLogs {
     const turn = readTurn(records, source)
     return partitionIndexes(partitions).map((partition) => {
       const stored = SourceEpochRecord.get(records, [source, sourceId, String(partition)])
-      return stored?.turn === turn ? toKnownLog(stored.log) : undefined
+      return stored?.turn === turn ? toKnownLog(stored) : undefined
     })
   }
 
@@ -94,7 +139,7 @@ export class KnownLogs {
   }
 
   /**
-   * The records that store the later epochs among `logs`. A higher end offset alone counts only `withEnds`, because
+   * The records that store the later epochs among `logs`. A higher offset alone counts only `withEnds`, because
    * regular writes would grow a topic that every start reads in full.
    */
   planRecords(
@@ -107,9 +152,11 @@ export class KnownLogs {
     return stored.flatMap((other, partition) => {
       const own = logs[partition]
       if (own === undefined) return []
-      const isLater = other === undefined || (compareEpochs(own, other) || (withEnds ? own.end - other.end : 0)) > 0
+      const order = other === undefined ? 1 : compareEpochs(own, other)
+      const isFurther = other !== undefined && (own.end > other.end || findLastOffset(own) > findLastOffset(other))
+      const isLater = order > 0 || (order === 0 && withEnds && isFurther)
       const key = [topic.source, topic.sourceId, String(partition)] as const
-      return isLater ? [SourceEpochRecord.make(key, { turn, log: toStoredLog(own) })] : []
+      return isLater ? [SourceEpochRecord.make(key, toStoredValue(turn, own))] : []
     })
   }
 }

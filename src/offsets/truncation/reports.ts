@@ -1,22 +1,25 @@
 /** What a flow reports about a truncated source log. Pure. */
 import { makeCommand } from "../../flow/commands/commandText.ts"
 import { START_OVER } from "../../flow/errors.ts"
-import { aboutTopic, describeFinding } from "../../flow/findings/finding.ts"
+import { aboutTopic } from "../../flow/findings/finding.ts"
 import { type FlowProblem, NOT_LOGGED, type ProblemOwner } from "../../flow/status/problems.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { FoundGap } from "../gaps/sourceGaps.ts"
 import { type MirroredPartition, toSourcePartition } from "../map/snapshot.ts"
-import { nameOf, type Truncation } from "./checkLogs.ts"
+import { type DoubtfulLog, nameOf, type Truncation } from "./checkLogs.ts"
+import type { LogDoubt } from "./knownLogs.ts"
 
 /** The truncations whose replay has not started. The gap and the finding partition-stalled log them. */
 export const TRUNCATIONS: ProblemOwner = { name: "truncation", shownAs: "log", chooseLevel: NOT_LOGGED }
 
 const describeTruncation = (at: MirroredPartition, { from, to }: Truncation): string =>
-  `${nameOf(at)}: the source's log was truncated from offset ${to} to ${from}, as after an unclean leader election`
+  `${
+    nameOf(at)
+  }: the source's log was truncated from offset ${to} to ${from}, as after an unclean leader election or a restore from a backup`
 
 /** on.source.gap applies only to the lost offsets from `processed` on. The target has the others. */
 export const toTruncationGap = (at: MirroredPartition, truncation: Truncation, processed: number): FoundGap => {
-  const { from, to } = truncation
+  const { foundIn: generation, from, to } = truncation
   const records = Math.max(0, to - Math.max(from, processed))
   const sentences = [
     describeTruncation(at, truncation),
@@ -25,29 +28,71 @@ export const toTruncationGap = (at: MirroredPartition, truncation: Truncation, p
     ...records > 0 ? [`Up to ${pluralize(records, "record")} may have been lost before the flow had mirrored them`] : []
   ]
   const message = sentences.join(". ")
-  return { ...toSourcePartition(at), kind: "truncated", from, to, records, message, isAccepted: records === 0 }
+  return {
+    ...toSourcePartition(at),
+    kind: "truncated",
+    from,
+    to,
+    generation,
+    records,
+    message,
+    isAccepted: records === 0
+  }
+}
+
+/** What a report of a doubt needs to know about the flow. */
+export interface DoubtContext {
+  readonly file: string
+  readonly flow: string
+  readonly hasOffsetMap: boolean
+  /** Of the topic's last replay, or 0. */
+  readonly lastGeneration: number
+}
+
+export const describeDoubt = (
+  { from, isTruncated, to }: LogDoubt,
+  { hasOffsetMap }: Pick<DoubtContext, "hasOffsetMap">
+): string => {
+  const what = isTruncated
+    ? `the source's log has lost records below offset ${to}, as after a restore from a backup. Where its new records begin`
+    : `whether the source has replaced the records at offsets ${from} to ${to - 1}`
+  const why = hasOffsetMap
+    ? "the records cannot be compared with their copies"
+    : "the flow has no offset map to find the copies"
+  return `${what} could not be determined, because ${why}`
 }
 
 export const toDoubtfulGap = (
-  file: string,
-  flow: string,
   at: MirroredPartition,
-  { from, to }: Omit<Truncation, "foundIn">
+  { doubt, generation }: DoubtfulLog,
+  context: DoubtContext
 ): FoundGap => {
+  const { from, isTruncated, to } = doubt
+  const message = `${nameOf(at)}: ${describeDoubt(doubt, context)}`
+  const kind = isTruncated ? "truncated" : "undetermined"
+  return { ...toSourcePartition(at), kind, from, to, generation, records: to - from, message, isAccepted: true }
+}
+
+export const toDoubtProblem = (at: MirroredPartition, doubt: LogDoubt, context: DoubtContext): FlowProblem => {
+  const { file, flow, lastGeneration } = context
   const command = makeCommand("replay", file, {
     flow,
     topic: at.topic.source,
     partition: at.partition,
-    from,
+    from: doubt.isTruncated ? "earliest" : doubt.from,
+    generation: lastGeneration === 0 ? null : lastGeneration + 1,
     yes: true
   })
-  const message = describeFinding({
-    message: `${nameOf(at)}: whether the source has replaced the records at offsets ${from} to ${
-      to - 1
-    } could not be determined. Its leader has changed, and the flow did not store in which leader epoch it mirrored them`,
-    remedies: [{ text: "If that election was unclean, or verify finds records missing", command }]
-  })
-  return { ...toSourcePartition(at), kind: "undetermined", from, to, records: to - from, message, isAccepted: true }
+  const narrower = "To duplicate fewer records, give --from the time of the backup instead"
+  return {
+    subject: aboutTopic(at.topic.source),
+    partition: at.partition,
+    message: `${nameOf(at)}: ${describeDoubt(doubt, context)}. Its new records wait for a replay`,
+    remedies: [
+      { text: "To mirror every record that may be new", command },
+      ...doubt.isTruncated ? [{ text: narrower }] : []
+    ]
+  }
 }
 
 /** `refusal`: why the flow cannot order the replay. */

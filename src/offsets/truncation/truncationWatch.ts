@@ -1,13 +1,13 @@
 /**
- * Replays a source partition whose log was truncated, as after an unclean leader election. Its new records reuse offsets that the
- * ledger and the group count as done, and would otherwise be skipped.
+ * Replays a source partition whose log was truncated, by an unclean leader election or a restore from a backup. Its new records
+ * reuse offsets that the ledger and the group count as done, and would otherwise be skipped.
  *
- * A lane holds the records of a new leader epoch until the log has been checked (checkLogs.ts) and the epoch stored (knownLogs.ts).
- * So it mirrors none of them before the replay does, and they arrive once and in order.
+ * A lane holds a partition's records after a start, a lost connection or an election, until the log has been checked (checkLogs.ts)
+ * and its epoch stored (knownLogs.ts). So it mirrors no new record before the replay does, and they arrive once and in order.
  */
 import { Effect, type Scope } from "effect"
 import type { FlowCommands } from "../../flow/commands/flowCommands.ts"
-import { findReplay } from "../../flow/commands/replays.ts"
+import { findLastGeneration, findReplay } from "../../flow/commands/replays.ts"
 import type { FlowState } from "../../flow/status/flowState.ts"
 import { formatProblem } from "../../flow/status/problems.ts"
 import type { EndOffsets } from "../../kafka/admin/endOffsets.ts"
@@ -19,19 +19,35 @@ import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { WaitReason } from "../../mirror/queueItem.ts"
 import { type Delivery, lastOffsetOf } from "../../mirror/sources/delivery.ts"
 import type { ConnectedFlow } from "../../topics/connectedFlow.ts"
-import type { MirroredTopic } from "../../topics/selectTopics.ts"
+import { listSourcePartitions, type MirroredTopic } from "../../topics/selectTopics.ts"
 import { Signal } from "../../util/signal.ts"
 import type { FoundGap } from "../gaps/sourceGaps.ts"
 import { type MirroredPartition, toSourcePartition } from "../map/snapshot.ts"
 import { orderReplays } from "../replay/orderReplays.ts"
-import { type CheckedFlow, type CheckedPartition, checkLogs, nameOf, type Truncation } from "./checkLogs.ts"
-import { compareEpochs, type KnownLog, KnownLogs } from "./knownLogs.ts"
-import { toDoubtfulGap, toTruncationGap, toTruncationProblem, TRUNCATIONS } from "./reports.ts"
+import {
+  type CheckedFlow,
+  type CheckedPartition,
+  checkLogs,
+  type DoubtfulLog,
+  nameOf,
+  type Truncation
+} from "./checkLogs.ts"
+import { compareEpochs, type KnownLog, KnownLogs, type LogDoubt, type LostOffsets, mergeProgress } from "./knownLogs.ts"
+import {
+  describeDoubt,
+  type DoubtContext,
+  toDoubtfulGap,
+  toDoubtProblem,
+  toTruncationGap,
+  toTruncationProblem,
+  TRUNCATIONS
+} from "./reports.ts"
+import { planGapResets, planSkipRemovals } from "./reusedOffsets.ts"
 
 export interface WatchedFlow
   extends
     Pick<ConnectedFlow, "clusters" | "config" | "controlLog" | "flow">,
-    Pick<CheckedFlow, "readMap" | "recordsAtStart">
+    Pick<CheckedFlow, "readCopies" | "recordsAtStart">
 {
   readonly state: Pick<FlowState, "partitions" | "problems">
   readonly topics: {
@@ -43,18 +59,25 @@ export interface WatchedFlow
   readonly readProcessed: (
     partitions: ReadonlyArray<MirroredPartition>
   ) => Effect.Effect<ReadonlyMap<string, number>, Error>
-  /** The progress is a consumer group's offsets. Its members validate those themselves, and an operator may have reset them. */
-  readonly isProgressCommitted: boolean
+  /** A consumer group's members validate its offsets themselves, and an operator may have reset them. A restore resets either group. */
+  readonly progressIn: "ledger" | "share" | "consumer"
+  readonly hasOffsetMap: boolean
   readonly onGaps: (gaps: ReadonlyArray<FoundGap>) => Effect.Effect<void, WireError>
 }
 
 /** What this run of the flow has found out about a partition. */
 interface PartitionWatch {
-  isChecked: boolean
+  /** The interruption after which the last check has passed (`Cluster.findInterruption`). Null before the first. */
+  checkedAfterMs: number | null
+  /** The last check has left nothing open. */
+  isSettled: boolean
+  /** Since that check, a lane has taken records that it had fetched before the interruption. */
+  hasUncheckedRecords: boolean
+  reported: LostOffsets | null
   isChecking: boolean
   wasShort: boolean
-  /** What the lag polls have shown as processed. The lag of a log that has shrunk no longer does. */
-  polledEnd: number
+  /** What the lag polls or the offset map have shown as processed. The lag of a log that has shrunk no longer does. */
+  processedEnd: number
   /** The latest epoch that a lane has held, and the latest that was held before a successful check. */
   heldEpoch: number
   passedEpoch: number
@@ -63,7 +86,7 @@ interface PartitionWatch {
 }
 
 const CHECKING: WaitReason = {
-  reason: "the partition has a new leader on the source, and its log could not yet be checked for a truncation",
+  reason: "the source's log could not yet be checked for a truncation",
   cause: { cluster: "source" },
   quietMs: 15_000,
   maxBackoffMs: 200
@@ -73,8 +96,13 @@ const CONTROL_TIMEOUT_MS = 2_000
 /** One election moves many partitions, and one check serves them all. */
 const GATHER_MS = 10
 const RETRY_MS = 500
+/** A log that is too short takes two checks, and a broker that has just started may fail some. */
+const MAX_CHECKS = 4
 
 const keyOf = ({ source, sourceId }: MirroredTopic): string => `${source} ${sourceId}`
+
+const listPartitions = (topics: ReadonlyArray<MirroredTopic>): ReadonlyArray<MirroredPartition> =>
+  topics.flatMap((topic) => partitionIndexes(topic.partitions).map((partition) => ({ topic, partition })))
 
 export class TruncationWatch {
   readonly #flow: WatchedFlow
@@ -87,7 +115,9 @@ export class TruncationWatch {
   constructor(flow: WatchedFlow) {
     this.#flow = flow
     this.#logs = new KnownLogs(flow.controlLog.cached)
-    flow.state.problems.report(TRUNCATIONS, [])
+    this.#reportProblems()
+    // The check then overlaps the time in which the lanes join their group.
+    for (const at of this.#listPartitions()) if (this.#logs.of(at.topic)[at.partition] !== undefined) this.#request(at)
   }
 
   /** A promoted topic is not replayed. `reverse` reports its truncation. */
@@ -100,9 +130,7 @@ export class TruncationWatch {
   }
 
   #listPartitions(): ReadonlyArray<MirroredPartition> {
-    return this.#listTopics().flatMap((topic) =>
-      partitionIndexes(topic.partitions).map((partition) => ({ topic, partition }))
-    )
+    return listPartitions(this.#listTopics())
   }
 
   #watchOf({ partition, topic }: MirroredPartition): PartitionWatch {
@@ -110,10 +138,13 @@ export class TruncationWatch {
     const watches = this.#watches.get(key) ?? []
     this.#watches.set(key, watches)
     return watches[partition] ??= {
-      isChecked: false,
+      checkedAfterMs: null,
+      isSettled: false,
+      hasUncheckedRecords: false,
+      reported: null,
       isChecking: false,
       wasShort: false,
-      polledEnd: 0,
+      processedEnd: 0,
       heldEpoch: -1,
       passedEpoch: -1,
       found: null
@@ -126,37 +157,92 @@ export class TruncationWatch {
     this.#hasWork.notify()
   }
 
-  #markTruncated(at: MirroredPartition, range: Omit<Truncation, "foundIn">): void {
-    const foundIn = findReplay(this.#flow.recordsAtStart, toSourcePartition(at))?.generation ?? 0
+  #findGeneration(at: MirroredPartition): number {
+    return findReplay(this.#flow.recordsAtStart, toSourcePartition(at))?.generation ?? 0
+  }
+
+  #markTruncated(at: MirroredPartition, range: LostOffsets): void {
+    const foundIn = this.#findGeneration(at)
     this.#watchOf(at).found ??= { truncation: { ...range, foundIn }, isReported: false, refusal: null }
   }
 
-  /** Returns why a lane must not mirror or acknowledge the delivery yet, or null if it may. */
-  readonly admit = ({ batches, partition, topic: name, topicId }: Delivery): WaitReason | null => {
-    const [topic, last] = [this.#flow.topics.find(name), batches.at(-1)]
-    if (topic === undefined || wasRecreated(topic.sourceId, topicId) || !this.#isWatched(topic)) return null
-    const at = { topic, partition }
-    const watch = this.#watchOf(at)
-    if (watch.found !== null) {
-      const { refusal, truncation } = watch.found
+  #findInterruption({ partition, topic }: MirroredPartition): number {
+    return this.#flow.clusters.source.findInterruption(topic.source, partition)
+  }
+
+  #wasInterrupted(at: MirroredPartition): boolean {
+    return this.#watchOf(at).checkedAfterMs !== this.#findInterruption(at)
+  }
+
+  #findDoubt(at: MirroredPartition): LogDoubt | null {
+    const known = this.#logs.of(at.topic)[at.partition]
+    return known?.doubt !== undefined && known.generation >= this.#findGeneration(at) ? known.doubt : null
+  }
+
+  #describeFlow({ topic }: MirroredPartition): DoubtContext {
+    const { config, controlLog, flow, hasOffsetMap } = this.#flow
+    const lastGeneration = findLastGeneration(controlLog.cached(), listSourcePartitions(topic))
+    return { file: config.path, flow: flow.name, hasOffsetMap, lastGeneration }
+  }
+
+  /** Why the partition waits for a replay, or null. */
+  #explainReplay(at: MirroredPartition, { found }: PartitionWatch): WaitReason | null {
+    if (found !== null) {
+      const { refusal, truncation } = found
       if (refusal === null) return CHECKING
       return {
         reason: `the source's log was truncated to offset ${truncation.from}, and the flow cannot replay it: ${refusal}`
       }
     }
+    const doubt = this.#findDoubt(at)
+    if (doubt === null) return null
+    const { remedies = [] } = toDoubtProblem(at, doubt, this.#describeFlow(at))
+    return { reason: describeDoubt(doubt, this.#flow), remedies }
+  }
+
+  /** Returns why a lane must not mirror or acknowledge the delivery yet, or null if it may. */
+  readonly admit = ({ acquiredAtMs, batches, partition, topic: name, topicId }: Delivery): WaitReason | null => {
+    const [topic, last] = [this.#flow.topics.find(name), batches.at(-1)]
+    if (topic === undefined || wasRecreated(topic.sourceId, topicId) || !this.#isWatched(topic)) return null
+    const at = { topic, partition }
+    const watch = this.#watchOf(at)
+    const replay = this.#explainReplay(at, watch)
+    if (replay !== null) return replay
     const logs = this.#logs.of(topic)
     const known = logs[partition]
-    if (known === undefined) this.#request(at)
-    if (known === undefined || last === undefined || known.epoch < 0) return null
+    if (known === undefined) {
+      this.#request(at)
+      return null
+    }
+    const isFromBefore = acquiredAtMs <= (watch.checkedAfterMs ?? 0)
+    if (watch.hasUncheckedRecords && !isFromBefore) {
+      Object.assign(watch, { checkedAfterMs: -1, hasUncheckedRecords: false })
+    }
+    if (this.#wasInterrupted(at)) {
+      this.#request(at)
+      return CHECKING
+    }
+    if (last === undefined) return null
     const [epoch, end] = [last.view.partitionLeaderEpoch, lastOffsetOf(last) + 1]
-    if (epoch === known.epoch && end > known.end) logs[partition] = { ...known, end }
-    if (epoch === known.earlier?.epoch && end > known.earlier.end) {
+    if (known.epoch >= 0 && epoch === known.earlier?.epoch && end > known.earlier.end) {
       // The lane has fetched these records before the election, and the new leader lacks them.
       this.#markTruncated(at, { from: known.earlier.end, to: end })
-    } else if (epoch <= Math.max(known.epoch, watch.passedEpoch)) return null
+    } else if (known.epoch < 0 || epoch <= Math.max(known.epoch, watch.passedEpoch)) {
+      if (end <= (known.lastBatch?.lastOffset ?? -1) + 1) return null
+      const lastBatch = { lastOffset: end - 1, maxTimestamp: Number(last.view.maxTimestamp), crc: last.view.crc }
+      logs[partition] = { ...known, end: epoch === known.epoch ? Math.max(end, known.end) : known.end, lastBatch }
+      watch.hasUncheckedRecords ||= isFromBefore
+      return null
+    }
     watch.heldEpoch = Math.max(watch.heldEpoch, epoch)
     this.#request(at)
     return CHECKING
+  }
+
+  /** Whether the last check has found the log intact, and still applies. */
+  #isIntact(at: MirroredPartition): boolean {
+    const { found, isSettled } = this.#watchOf(at)
+    return isSettled && found === null && !this.#wasInterrupted(at)
   }
 
   /** Takes the end offsets of each lag poll, so that a log without new records is checked too. */
@@ -166,15 +252,15 @@ export class TruncationWatch {
     const current = new Set(list.map(keyOf))
     for (const key of this.#watches.keys()) if (!current.has(key)) this.#watches.delete(key)
     for (const topic of this.#listTopics()) {
-      const [logs, watches] = [this.#logs.of(topic), this.#watches.get(keyOf(topic))]
+      const logs = this.#logs.of(topic)
       for (const partition of partitionIndexes(topic.partitions)) {
-        const name = partitionName(topic.source, partition)
-        const [end, known, watch] = [high.get(name), logs[partition], watches?.[partition]]
-        if (end === undefined) continue
+        const [at, name] = [{ topic, partition }, partitionName(topic.source, partition)]
+        const [end, known, watch] = [high.get(name), logs[partition], this.#watchOf(at)]
+        if (end === undefined || this.#findDoubt(at) !== null) continue
         const { end: lastEnd = 0, lag = null } = this.#flow.state.partitions.get(name) ?? {}
-        if (watch !== undefined && lag !== null) watch.polledEnd = Math.max(watch.polledEnd, lastEnd - lag)
+        if (lag !== null) watch.processedEnd = Math.max(watch.processedEnd, lastEnd - lag)
         const isUnchanged = known !== undefined && known.epoch === (epochs.get(name) ?? -1) && end >= known.end
-        if (!isUnchanged || watch?.isChecked !== true || watch.found !== null) this.#request({ topic, partition })
+        if (!isUnchanged || !this.#isIntact(at) || watch.hasUncheckedRecords) this.#request(at)
         else if (end > known.end) logs[partition] = { ...known, end }
       }
     }
@@ -186,18 +272,19 @@ export class TruncationWatch {
     const topic = this.#flow.topics.find(gap.topic)
     if (topic === undefined || !this.#isWatched(topic) || gap.kind === "expired") return false
     const at = { topic, partition: gap.partition }
-    if (gap.kind === "truncated") this.#markTruncated(at, { from: gap.to, to: gap.from })
-    else yield* this.#check([at])
+    const watch = this.#watchOf(at)
+    if (gap.kind === "truncated") watch.reported = { from: gap.to, to: gap.from }
+    else yield* this.#settle([at])
     this.#request(at)
-    return this.#watchOf(at).found !== null
+    return watch.reported !== null || this.#explainReplay(at, watch) !== null
   })
 
   #listProblems() {
-    return this.#listTopics().flatMap((topic) =>
-      (this.#watches.get(keyOf(topic)) ?? []).flatMap(({ found }, partition) =>
-        found === null ? [] : [toTruncationProblem({ topic, partition }, found.truncation, found.refusal)]
-      )
-    )
+    return this.#listPartitions().flatMap((at) => {
+      const [{ found }, doubt] = [this.#watchOf(at), this.#findDoubt(at)]
+      if (found !== null) return [toTruncationProblem(at, found.truncation, found.refusal)]
+      return doubt === null ? [] : [toDoubtProblem(at, doubt, this.#describeFlow(at))]
+    })
   }
 
   #reportProblems(): void {
@@ -212,13 +299,16 @@ export class TruncationWatch {
         const other = stored[at.partition]
         const known = logs[at.partition] ?? other
         const isOutdated = known !== undefined && other !== undefined && compareEpochs(other, known) > 0
-        const proves = !isOutdated && !this.#flow.isProgressCommitted
-        const { wasShort } = this.#watchOf(at)
+        const { progressIn } = this.#flow
+        const { checkedAfterMs, hasUncheckedRecords, reported, wasShort } = this.#watchOf(at)
         return {
           ...at,
           known,
           wasShort,
-          processed: proves ? processed.get(nameOf(at)) ?? 0 : 0,
+          reported,
+          wasInterrupted: hasUncheckedRecords || this.#wasInterrupted(at),
+          isProgressKnown: !isOutdated && (progressIn === "ledger" || checkedAfterMs !== null),
+          processed: isOutdated || progressIn === "consumer" ? 0 : processed.get(nameOf(at)) ?? 0,
           later: isOutdated ? other : undefined
         }
       })
@@ -241,11 +331,12 @@ export class TruncationWatch {
       for (const { log, partition, topic } of accepted) {
         const logs = this.#logs.of(topic)
         const known = logs[partition]
-        const isSameEpoch = known !== undefined && compareEpochs(known, log) === 0
         // A lane may have admitted more records of the earlier epoch during the check.
-        if (known !== undefined && known.epoch === log.earlier?.epoch && known.end > log.earlier.end) {
+        if (
+          !("doubt" in log) && known !== undefined && known.epoch === log.earlier?.epoch && known.end > log.earlier.end
+        ) {
           this.#markTruncated({ topic, partition }, { from: log.earlier.end, to: known.end })
-        } else logs[partition] = isSameEpoch && known.end > log.end ? known : log
+        } else logs[partition] = mergeProgress(log, known)
       }
     }
   )
@@ -264,9 +355,17 @@ export class TruncationWatch {
       if (truncated.length === 0) return
       this.#reportProblems()
       const unreported = truncated.filter(({ found }) => !found.isReported)
+      const reused = unreported.map(({ at, found }) => ({ ...toSourcePartition(at), from: found.truncation.from }))
+      const { controlLog } = this.#flow
+      const records = yield* controlLog.read
+      yield* controlLog.write([...planSkipRemovals(records, reused), ...planGapResets(records, reused)])
       yield* this.#flow.onGaps(
         unreported.map(({ at, found }) =>
-          toTruncationGap(at, found.truncation, Math.max(processed.get(nameOf(at)) ?? 0, this.#watchOf(at).polledEnd))
+          toTruncationGap(
+            at,
+            found.truncation,
+            Math.max(processed.get(nameOf(at)) ?? 0, this.#watchOf(at).processedEnd)
+          )
         )
       )
       for (const { found } of unreported) found.isReported = true
@@ -280,12 +379,34 @@ export class TruncationWatch {
     }
   )
 
+  /** The operator's replay will end these doubts, and the log's history with them. */
+  readonly #storeDoubts = Effect.fnUntraced(
+    { self: this },
+    function*(this: TruncationWatch, doubtful: ReadonlyArray<MirroredPartition & { readonly log: DoubtfulLog }>) {
+      const { controlLog, onGaps } = this.#flow
+      const fresh = doubtful.filter((at) => this.#findDoubt(at) === null)
+      if (fresh.length === 0) return
+      const reused = fresh.map((at) => ({
+        ...toSourcePartition(at),
+        from: at.log.doubt.isTruncated ? 0 : at.log.doubt.from
+      }))
+      yield* controlLog.write(planSkipRemovals(controlLog.cached(), reused))
+      yield* onGaps(fresh.map((at) => toDoubtfulGap(at, at.log, this.#describeFlow(at))))
+      yield* this.#accept(fresh)
+      this.#reportProblems()
+    }
+  )
+
   /** A partition that could not be checked stays held, and is requested again by its lane or by the next poll. */
   readonly #check = Effect.fnUntraced(
     { self: this },
     function*(this: TruncationWatch, partitions: ReadonlyArray<MirroredPartition>) {
-      const { config, controlLog, flow, onGaps, readProcessed } = this.#flow
-      const held = new Map(partitions.map((at) => [nameOf(at), this.#watchOf(at).heldEpoch]))
+      const { controlLog, readProcessed } = this.#flow
+      const before = new Map(partitions.map((at) => [nameOf(at), {
+        passedEpoch: this.#watchOf(at).heldEpoch,
+        checkedAfterMs: this.#findInterruption(at)
+      }]))
+      for (const at of partitions) this.#watchOf(at).isSettled = false
       // In this order, because a process stores an epoch before its progress enters it.
       const processed = yield* readProcessed(partitions)
       yield* Effect.ignore(Effect.timeout(controlLog.read, CONTROL_TIMEOUT_MS))
@@ -295,26 +416,40 @@ export class TruncationWatch {
       const intact = verdicts.flatMap(([at, verdict]) => {
         const watch = this.#watchOf(at)
         watch.wasShort = verdict.kind === "short"
-        watch.isChecked = false
         if (verdict.kind === "truncated") {
           watch.found ??= { truncation: verdict.truncation, isReported: false, refusal: null }
+          watch.processedEnd = Math.max(watch.processedEnd, verdict.mappedEnd)
         }
-        return verdict.kind === "intact" ? [{ ...at, ...verdict, log: later.get(nameOf(at)) ?? verdict.log }] : []
+        return verdict.kind === "intact" ? [{ ...at, log: later.get(nameOf(at)) ?? verdict.log }] : []
       })
-      yield* onGaps(
-        intact.flatMap(({ doubt, ...at }) =>
-          doubt === undefined ? [] : [toDoubtfulGap(config.path, flow.name, at, doubt)]
-        )
-      )
       yield* this.#accept(intact)
       for (const at of intact.filter((one) => later.get(nameOf(one)) === undefined)) {
+        const watch = this.#watchOf(at)
         // Some brokers report a lower epoch than their batches have.
-        Object.assign(this.#watchOf(at), { isChecked: true, passedEpoch: held.get(nameOf(at)) })
+        Object.assign(watch, before.get(nameOf(at)), { isSettled: true })
+        if (this.#logs.of(at.topic)[at.partition]?.lastBatch === at.known?.lastBatch) watch.hasUncheckedRecords = false
+        if (at.log.restores !== at.known?.restores) Object.assign(watch, { heldEpoch: -1, passedEpoch: -1 })
       }
+      yield* this.#storeDoubts(
+        verdicts.flatMap(([at, verdict]) => verdict.kind === "doubtful" ? [{ ...at, log: verdict.log }] : [])
+      )
       yield* this.#replay(partitions, processed)
     },
     Effect.catch(({ message }) => Effect.logDebug(`could not check the source for a truncation: ${message}`)),
     skipAvoidedBrokers
+  )
+
+  /** Checks the logs now, and repeats that a few times for those without a verdict. */
+  readonly #settle = Effect.fnUntraced(
+    { self: this },
+    function*(this: TruncationWatch, partitions: ReadonlyArray<MirroredPartition>) {
+      let open = partitions
+      for (let checks = 0; checks < MAX_CHECKS && open.length > 0; checks++) {
+        if (checks > 0) yield* Effect.sleep(RETRY_MS)
+        yield* this.#check(open)
+        open = open.filter((at) => !this.#isIntact(at) && this.#explainReplay(at, this.#watchOf(at)) === null)
+      }
+    }
   )
 
   /** Checks the requested partitions. The checks overlap, so that a silent broker delays few of them. */
@@ -335,8 +470,7 @@ export class TruncationWatch {
   get finish(): Effect.Effect<ReadonlyArray<string>> {
     return Effect.gen({ self: this }, function*() {
       const partitions = this.#listPartitions()
-      if (partitions.length > 0) yield* this.#check(partitions)
-      if (partitions.some((at) => this.#watchOf(at).wasShort)) yield* Effect.delay(this.#check(partitions), RETRY_MS)
+      yield* this.#settle(partitions)
       const willRestart = partitions.some((at) => this.#watchOf(at).found?.refusal === null)
       return willRestart ? yield* Effect.never : this.#listProblems().map(formatProblem)
     })
@@ -346,16 +480,14 @@ export class TruncationWatch {
   readonly selectIntact = Effect.fnUntraced(
     { self: this },
     function*(this: TruncationWatch, topics: ReadonlyArray<MirroredTopic>) {
-      const partitions = topics.filter((topic) => this.#isWatched(topic))
-        .flatMap((topic) => partitionIndexes(topic.partitions).map((partition) => ({ topic, partition })))
-      for (const at of partitions) this.#watchOf(at).isChecked = false
+      const partitions = listPartitions(topics.filter((topic) => this.#isWatched(topic)))
       if (partitions.length > 0) yield* this.#check(partitions)
-      const doubtful = partitions.filter((at) => !this.#watchOf(at).isChecked || this.#watchOf(at).found !== null)
+      const doubtful = partitions.filter((at) => !this.#isIntact(at))
       return [...new Set(topics).difference(new Set(doubtful.map(({ topic }) => topic)))]
     }
   )
 
-  /** Stores how far each log has reached, so that the next start needs no comparison of records to find a truncation. */
+  /** Stores each log's end and last batch, so that the next start can check it without the offset map. */
   get storeEnds(): Effect.Effect<void, WireError> {
     return Effect.suspend(() =>
       this.#flow.controlLog.write(

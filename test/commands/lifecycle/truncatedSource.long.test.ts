@@ -2,59 +2,11 @@
 import { inVirtualTime } from "../../kit/virtualTime.ts"
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, type Scope } from "effect"
-import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
-import { visibleBatches } from "../../../src/kafka/group/fetch/readCommitted.ts"
-import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
-import { SourceEpochRecord } from "../../../src/offsets/truncation/knownLogs.ts"
 import { makeTransactionalProducer } from "../../../src/txn/producer/transactionalProducer.ts"
 import { encodeBatch } from "../../kit/batches.ts"
 import type { Plain } from "../../kit/configFile.ts"
-import { abortedBetween, truncate } from "../../kit/embedded/model/partitionLog.ts"
-import { listCodes, makeRecoveryWorld, watchVerdict, type World } from "./recoveryWorld.ts"
-
-/** "orders" has abcdef. */
-const makeWorld = Effect.fnUntraced(function*(settings: Plain) {
-  const world = yield* makeRecoveryWorld([], { name: "standby", "group.id": "standby", ...settings }, 2)
-  world.east.write("orders", "def")
-  world.east.createTopic("invoices")
-  return world
-})
-
-/** A replica that has only the offsets below `end` becomes the leader, and gets new records. */
-const electUncleanly = ({ east }: World, end: number, letters: string): void => {
-  truncate(east.log("orders", 0), end)
-  east.moveLeader("orders", 0)
-  east.write("orders", letters)
-}
-
-/** What a read_committed consumer gets. */
-const readCopy = ({ west }: World): string => {
-  if (!west.has("orders")) return ""
-  const log = west.log("orders", 0)
-  const { batches } = visibleBatches(
-    log.batches.map(({ view }) => view),
-    abortedBetween(log, 0, log.endOffset),
-    0,
-    true
-  )
-  return batches.flatMap((view) => decodeRecords(view)).map(({ value }) => String(value)).join("")
-}
-
-/** Stores what a killed process, or a release that stores no epochs, leaves: the first epoch, without its end. */
-const forgetEnds = Effect.fnUntraced(function*({ west }: World, areEpochsKept = true) {
-  const controlLog = yield* makeControlLog({ target: yield* west.cluster("old"), flow: "standby", log: () => {} })
-  const stored = SourceEpochRecord.list(yield* controlLog.read)
-  assert.isNotEmpty(stored)
-  yield* controlLog.write(
-    stored.map(([key]) =>
-      areEpochsKept
-        ? SourceEpochRecord.make(key, { turn: 0, log: [0, 0, 0, null] })
-        : SourceEpochRecord.tombstone(key)
-    )
-  )
-})
-
-const listReports = ({ log }: World) => log.filter((line) => /truncat|replay|replaced/.test(line))
+import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
+import { electUncleanly, forgetEnds, listReports, makeWorld, readCopy } from "./truncationWorld.ts"
 
 describe.each([
   ["share", "exactly-once"],
@@ -166,14 +118,14 @@ describe.each(["share", "consumer"])("in %s mode", (protocol) => {
       { "on.source.gap": "fail" }
     ))
 
-  it("without an offset map, offsets whose epoch was not stored are reported with the command that replays them", () =>
+  it("without an offset map, offsets whose epoch was not stored fail the catch-up with the command that replays them", () =>
     test(
       Effect.fnUntraced(function*(world) {
         yield* world.catchUp
         yield* forgetEnds(world)
         electUncleanly(world, 3, "UVW")
-        yield* world.catchUp
-        const [, command] = /offsets 3 to 5 could not be determined.* run onceover (.*)/.exec(world.log.join("\n"))!
+        const { message } = yield* Effect.flip(world.catchUp)
+        const [, command] = /offsets 3 to 5 could not be determined.* run onceover (.*--yes)/.exec(message)!
         yield* world.follow({ remedies: [{ text: "", command: ["onceover", ...command!.split(" ")] }] })
         yield* world.catchUp
         assert.strictEqual(readCopy(world), "abcdefUVW")

@@ -16,11 +16,25 @@ const makeWorld = Effect.gen(function*() {
   for (let n = 0; n < 2; n++) east.moveLeader("orders", 0)
   append()
   const source = yield* east.cluster("test")
-  const flow = { clusters: { source }, recordsAtStart: new Map(), readMap: Effect.succeed(null) } as CheckedFlow
+  const flow = {
+    flow: {},
+    clusters: { source },
+    recordsAtStart: new Map(),
+    readCopies: Effect.succeed(null)
+  } as CheckedFlow
   const check = Effect.fnUntraced(function*(log: Partial<KnownLog>, { sourceId = id, wasShort = false } = {}) {
     const topic = { source: "orders", sourceId, target: "orders", partitions: 1 }
     const known = { generation: 0, epoch: 0, end: 0, earlier: null, ...log }
-    const verdict = (yield* checkLogs(flow, [{ topic, partition: 0, known, processed: 0, wasShort }]))[0]?.[1]
+    const verdict = (yield* checkLogs(flow, [{
+      topic,
+      partition: 0,
+      known,
+      processed: 0,
+      wasShort,
+      wasInterrupted: false,
+      isProgressKnown: true,
+      reported: null
+    }]))[0]?.[1]
     return verdict?.kind === "truncated" ? verdict.truncation.from : verdict?.kind
   })
   return { east, check }
@@ -32,7 +46,7 @@ it.live.each(
     ["whose known epoch had no records is intact", { epoch: 1, end: 5, earlier: { epoch: 0, end: 5 } }, "intact"],
     ["that has grown back diverges where the known epoch ends", { epoch: 0, end: 7 }, 5],
     ["that lacks the known epoch diverges where that began", { epoch: 1, end: 4, earlier: { epoch: 0, end: 3 } }, 3],
-    ["that has shrunk within its epoch diverges at its end", { epoch: 2, end: 12 }, 10]
+    ["that has shrunk within its epoch may diverge anywhere", { epoch: 2, end: 12 }, "doubtful"]
   ] as const
 )("a log %s", ([, known, expected]) =>
   Effect.gen(function*() {
@@ -55,5 +69,5 @@ it.live("without the end of an epoch, only a high watermark that is too low twic
     }))
     assert.strictEqual(yield* check({ end: 10 }), "intact")
     assert.strictEqual(yield* check({ end: 12 }), "short")
-    assert.strictEqual(yield* check({ end: 12 }, { wasShort: true }), 10)
+    assert.strictEqual(yield* check({ end: 12 }, { wasShort: true }), "doubtful")
   }))

@@ -14,3 +14,24 @@ it("processes that store the epochs of different partitions at the same time kee
   ])
   assert.deepStrictEqual(new KnownLogs(() => after).readStored(TOPIC), [inEpoch(6), inEpoch(6)])
 })
+
+it("a log keeps the bytes of its last batch, its restores and its doubt", () => {
+  const log = {
+    ...inEpoch(5),
+    lastBatch: { lastOffset: 9, maxTimestamp: 1700, crc: 42 },
+    restores: 1,
+    doubt: { from: 7, to: 10, isTruncated: true }
+  }
+  const records = new KnownLogs(() => new Map()).planRecords(TOPIC, [log])
+  assert.deepStrictEqual(records, [[
+    `["source-epoch","orders","id","0"]`,
+    `{"turn":0,"log":[0,5,10,null],"lastBatch":{"lastOffset":9,"maxTimestamp":1700,"crc":42},"restores":1,"doubt":{"from":7,"to":10,"isTruncated":true}}`
+  ]])
+  assert.deepStrictEqual(new KnownLogs(() => new Map(records)).readStored(TOPIC), [log, undefined])
+})
+
+it("a process that stops does not overwrite another one's doubt", () => {
+  const doubtful = { ...inEpoch(5), doubt: { from: 7, to: 10, isTruncated: true } }
+  const records = new Map(new KnownLogs(() => new Map()).planRecords(TOPIC, [doubtful]))
+  assert.isEmpty(new KnownLogs(() => records).planRecords(TOPIC, [{ ...inEpoch(6), end: 20 }], true))
+})

@@ -5,6 +5,7 @@ import { nowMs, type RetryOptions } from "../retry.ts"
 import type { ClientConfig } from "../settings.ts"
 import type { BrokerHealth } from "./brokerHealth.ts"
 import type { BrokerAddress, BrokerPool } from "./brokerPool.ts"
+import { Interruptions } from "./interruptions.ts"
 import { MetadataCache } from "./metadataCache.ts"
 import { Quotas } from "./throttle.ts"
 
@@ -13,6 +14,7 @@ export interface ClientState extends Pick<Cluster, "name" | "principal"> {
   readonly pool: BrokerPool
   readonly health: BrokerHealth
   readonly cache: MetadataCache
+  readonly interruptions: Interruptions
   /** Whether one broker's metadata is compared with that of others (staleBrokers.ts). */
   readonly comparesBrokers: boolean
   /** By `coordinatorKey`. */
@@ -31,16 +33,20 @@ export interface ClientState extends Pick<Cluster, "name" | "principal"> {
 
 export const makeClientState = (
   given: Pick<ClientState, "comparesBrokers" | "config" | "health" | "name" | "pool" | "principal" | "request">
-): ClientState => ({
-  ...given,
-  cache: new MetadataCache(),
-  coordinators: new Map(),
-  quotas: new Quotas(),
-  undecodable: new Set(),
-  counts: { newProbes: 0 },
-  oldestFreshMs: Effect.map(nowMs, (now) => now - given.config.metadataMaxAgeMs),
-  backoff: { backoffMs: given.config.retryBackoffMs, backoffMaxMs: given.config.retryBackoffMaxMs }
-})
+): ClientState => {
+  const cache = new MetadataCache()
+  return {
+    ...given,
+    cache,
+    interruptions: new Interruptions(() => cache.distrustEpochs()),
+    coordinators: new Map(),
+    quotas: new Quotas(),
+    undecodable: new Set(),
+    counts: { newProbes: 0 },
+    oldestFreshMs: Effect.map(nowMs, (now) => now - given.config.metadataMaxAgeMs),
+    backoff: { backoffMs: given.config.retryBackoffMs, backoffMaxMs: given.config.retryBackoffMaxMs }
+  }
+}
 
 export const toBrokerAddress = (
   { cache: { clusterId }, config }: ClientState,

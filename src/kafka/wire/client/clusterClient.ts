@@ -85,7 +85,7 @@ const toCluster = (
   client: ClientState,
   address: ClusterAddress
 ): Omit<Cluster, "checkBootstrap" | "confirmBrokers"> => {
-  const { cache, health, name, pool, principal, quotas, request } = client
+  const { cache, health, interruptions, name, pool, principal, quotas, request } = client
   const rank = (node: BrokerNode) => Number(health.isSuspect(showHostPort(node)))
   return {
     name,
@@ -95,6 +95,10 @@ const toCluster = (
     requestSize: new RequestSize(),
     problems: () => health.listProblems(listBrokerAddresses(client).map(showHostPort)),
     listUnreached: () => health.listUnreached(listBrokerAddresses(client).map(showHostPort)),
+    findInterruption: (topic, partition) => {
+      const leader = cache.brokers.get(cache.topic(topic, -Infinity)?.partitions[partition]?.leader ?? -1)
+      return leader === undefined ? interruptions.latestAtMs : interruptions.findLatest(showHostPort(leader))
+    },
     probeBrokers: probeBrokers(client),
     countBrokers: () => listBrokerAddresses(client).length,
     request,

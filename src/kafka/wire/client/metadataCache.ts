@@ -6,6 +6,8 @@
  *    older epoch is ignored for that partition.
  * 2. A new topic id means that the topic was recreated, and its epochs start over.
  * 3. If either epoch is unknown (-1, brokers before 2.4), the latest response wins.
+ *
+ * Unlike there, the first response after an interruption wins too, because a cluster that is restored from a backup has lower epochs.
  */
 import type { BrokerNode, PartitionMetadata, TopicMetadata } from "../cluster.ts"
 import {
@@ -38,6 +40,8 @@ export const listBrokers = ({ brokers }: MetadataResponse): ReadonlyArray<Broker
 interface CachedTopic {
   readonly topic: TopicMetadata
   readonly atMs: number
+  /** The number of interruptions before it was cached. */
+  readonly era: number
 }
 
 const isSame = (a: PartitionMetadata, b: PartitionMetadata): boolean =>
@@ -90,6 +94,12 @@ export class MetadataCache {
   controllerId = -1
   readonly #topics = new Map<string, CachedTopic>()
   readonly #names = new Map<string, string>()
+  #era = 0
+
+  /** Lets the next response about each topic replace its leaders, whatever their epochs. */
+  distrustEpochs(): void {
+    this.#era++
+  }
 
   /** Caches a response's topics. Returns those that exist, and the errors for those that the broker rejected. */
   applyTopics(response: MetadataResponse, atMs: number): {
@@ -129,14 +139,14 @@ export class MetadataCache {
 
   /** Merges a topic by the rules in the file header and returns the result. */
   applyTopic(topic: TopicMetadata, atMs: number): TopicMetadata {
-    const before = this.#topics.get(topic.name)?.topic
+    const { era, topic: before } = this.#topics.get(topic.name) ?? {}
     const kept = before === undefined || wasRecreated(before.id, topic.id) ? topic : {
       ...topic,
       id: topic.id === ZERO_UUID ? before.id : topic.id,
-      partitions: topic.partitions.map((p) => newer(before, p))
+      partitions: era === this.#era ? topic.partitions.map((p) => newer(before, p)) : topic.partitions
     }
     if (before !== undefined && before.id !== kept.id) this.#names.delete(before.id)
-    this.#topics.set(kept.name, { topic: kept, atMs })
+    this.#topics.set(kept.name, { topic: kept, atMs, era: this.#era })
     if (kept.id !== ZERO_UUID) this.#names.set(kept.id, kept.name)
     return kept
   }

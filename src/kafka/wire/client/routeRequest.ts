@@ -90,9 +90,10 @@ const closeIfMisrouted = (
 
 export const makeRequest = (client: ClientState): Cluster["request"] => (to, api, value, options = {}) =>
   Clock.clockWith((clock) => {
-    const { cache, config, health, quotas } = client
+    const { cache, config, health, interruptions, quotas } = client
     const send = (ready: PooledConnection, leftMs: number) => {
       const { link, versions } = ready
+      interruptions.recordUse(link, clock)
       return Effect.flatMap(negotiateVersion(link.address, versions, api, options), (version) => {
         const body = typeof value === "function" ? value(version) : value
         return Effect.matchEffect(link.send(api, version, body, Math.max(1, leftMs)), {
@@ -103,7 +104,10 @@ export const makeRequest = (client: ClientState): Cluster["request"] => (to, api
             return Effect.succeed(response)
           },
           onFailure: (error) => {
-            if (error._tag === "ConnectionError") health.expectResponse(link.address)
+            if (error._tag === "ConnectionError") {
+              health.expectResponse(link.address)
+              interruptions.recordLoss(link.address, clock)
+            }
             // The broker may have moved, so refresh its address at the next lookup.
             if (error._tag === "ConnectionError" && error.kind === "timeout") cache.brokersAtMs = -Infinity
             return Effect.andThen(logUndecodable(client, link.address, api.name, error), Effect.fail(error))

@@ -1,0 +1,112 @@
+/** Reads a few batches at an offset. Concurrent reads share one Fetch for each leader, because a start checks every partition. */
+import { Effect, Exit, Request, RequestResolver, Semaphore } from "effect"
+import { tryDecode } from "../../kafka/admin/internalTopic.ts"
+import { fetchPartition, type IdentifiedPartition } from "../../kafka/group/fetch/fetchPartition.ts"
+import { visibleBatches } from "../../kafka/group/fetch/readCommitted.ts"
+import { type BatchView, splitBatches } from "../../kafka/wire/batch/recordBatch.ts"
+import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSize.ts"
+import { sendFetch } from "../../kafka/wire/client/sendFetch.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import { partitionName, partitionNameOf } from "../../kafka/wire/partitionName.ts"
+import { NONE, OFFSET_OUT_OF_RANGE } from "../../kafka/wire/protocol/errorCodes.ts"
+
+export interface LogExcerpt {
+  /** Without markers and, with read_committed, without aborted batches. */
+  readonly batches: ReadonlyArray<BatchView>
+  /** The offset after the fetched ones. */
+  readonly next: number
+}
+
+/** Null if the log does not have the offset. */
+export type ReadLog = (at: IdentifiedPartition, offset: number) => Effect.Effect<LogExcerpt | null, WireError>
+
+/** "alone": the shared Fetch had no whole batch of the partition, or has failed. */
+class SharedRead
+  extends Request.Class<{ readonly at: IdentifiedPartition; readonly offset: number }, LogExcerpt | null | "alone">
+{}
+
+const PURPOSE = "truncation"
+/** Holds a batch of a producer with the default batch.size. */
+const PARTITION_BYTES = 20 * 1024
+/** Bounds the memory that large batches take. */
+const MAX_SINGLE_READS = 8
+
+const readShared = Effect.fnUntraced(function*(
+  cluster: Cluster,
+  readCommitted: boolean,
+  leader: number,
+  reads: ReadonlyArray<SharedRead>
+) {
+  const byTopic = Map.groupBy(reads, ({ at }) => at.topic)
+  const topics = [...byTopic].map(([topic, own]) => ({
+    topic,
+    topicId: own[0]?.at.topicId ?? "",
+    partitions: own.map(({ at, offset }) => ({
+      partition: at.partition,
+      fetchOffset: offset,
+      partitionMaxBytes: PARTITION_BYTES
+    }))
+  }))
+  const limits = { maxWaitMs: 0, minBytes: 0, maxBytes: reads.length * PARTITION_BYTES }
+  const request = { ...limits, isolationLevel: readCommitted ? 1 : 0, topics }
+  const { responses } = yield* sendFetch(cluster, { kind: "broker", id: leader }, request, { purpose: PURPOSE })
+  const found = new Map(responses.flatMap(({ partitions, topic, topicId }) => {
+    const name = topic || topics.find((one) => one.topicId === topicId)?.topic || ""
+    return partitions.map((one) => [partitionName(name, one.partitionIndex), one] as const)
+  }))
+  return yield* tryDecode(() =>
+    new Map(reads.map((read): readonly [SharedRead, Request.Success<SharedRead>] => {
+      const response = found.get(partitionNameOf(read.at))
+      if (response?.errorCode !== NONE) return [read, response?.errorCode === OFFSET_OUT_OF_RANGE ? null : "alone"]
+      if (response.highWatermark <= read.offset) return [read, null]
+      const views = splitBatches(response.records ?? Buffer.alloc(0))
+      const excerpt = visibleBatches(views, response.abortedTransactions ?? [], read.offset, readCommitted)
+      return [read, excerpt.next > read.offset ? excerpt : "alone"]
+    }))
+  )
+})
+
+const makeResolver = (cluster: Cluster, readCommitted: boolean) =>
+  RequestResolver.make<SharedRead>(Effect.fnUntraced(function*(entries) {
+    // A Fetch can name a partition only once.
+    const reads = [...new Map(entries.map(({ request }) => [partitionNameOf(request.at), request])).values()]
+    const topics = yield* Effect.option(cluster.leaders([...new Set(reads.map(({ at }) => at.topic))]))
+    const byLeader = Map.groupBy(
+      reads,
+      ({ at }) => topics._tag === "Some" ? topics.value.get(at.topic)?.partitions[at.partition]?.leader ?? -1 : -1
+    )
+    byLeader.delete(-1)
+    const results = yield* Effect.forEach(
+      byLeader,
+      ([leader, own]) => Effect.orElseSucceed(readShared(cluster, readCommitted, leader, own), () => []),
+      { concurrency: "unbounded" }
+    )
+    const found = new Map(results.flatMap((some) => [...some]))
+    for (const entry of entries) {
+      const result = found.get(entry.request)
+      entry.completeUnsafe(Exit.succeed(result === undefined ? "alone" : result))
+    }
+  }))
+
+export const makeLogSampler = (cluster: Cluster, readCommitted: boolean): ReadLog => {
+  const resolver = makeResolver(cluster, readCommitted)
+  const permits = Semaphore.makeUnsafe(MAX_SINGLE_READS)
+  const options = {
+    cluster,
+    purpose: PURPOSE,
+    readCommitted,
+    maxBytes: PARTITION_BYTES,
+    line: new FetchSizeOnTimeout()
+  }
+  return Effect.fnUntraced(function*(at, offset) {
+    const shared = yield* Effect.request(new SharedRead({ at, offset }), resolver)
+    if (shared !== "alone") return shared
+    return yield* permits.withPermit(fetchPartition(options, at, offset)).pipe(
+      Effect.catchIf(
+        (error) => error._tag === "BrokerError" && error.code === OFFSET_OUT_OF_RANGE,
+        () => Effect.succeed(null)
+      )
+    )
+  })
+}

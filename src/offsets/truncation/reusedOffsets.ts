@@ -1,0 +1,58 @@
+/** What a flow has stored about an offset belongs to one history of the log, and must end when the source reuses the offset. Pure. */
+import { SkipRecord } from "../../flow/commands/controlRecords.ts"
+import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
+import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
+import { wasRecreated } from "../../kafka/wire/topicId.ts"
+import { UnreadOffsetsRecord } from "../../mirror/repair/controlRecords.ts"
+import { LogStartsRecord } from "../../topics/controlRecords.ts"
+import { findStoredGap, GapBaselineRecord, toGapRecord } from "../gaps/storedGaps.ts"
+
+export interface ReusedOffsets extends SourcePartition {
+  readonly from: number
+}
+
+/** A skip names a record that the source has lost, and would leave out the one that replaces it. */
+export const planSkipRemovals = (
+  records: ControlRecords,
+  reused: ReadonlyArray<ReusedOffsets>
+): ReadonlyArray<ControlRecord> =>
+  SkipRecord.list(records).flatMap(([key]) => {
+    const [topic, topicId, partition, offset] = key
+    const isReused = reused.some((at) =>
+      at.topic === topic && !wasRecreated(topicId, at.topicId) && at.partition === Number(partition) &&
+      at.from <= Number(offset)
+    )
+    return isReused ? [SkipRecord.tombstone(key)] : []
+  })
+
+const lowerGaps = (records: ControlRecords, at: ReusedOffsets): ReadonlyArray<ControlRecord> =>
+  (["deleted", "undetermined"] as const).flatMap((kind) => {
+    const gap = findStoredGap(records, at, kind)
+    if (gap === undefined || gap.to <= at.from) return []
+    return [toGapRecord({ ...at, ...gap, kind, from: Math.min(gap.from, at.from), to: at.from })]
+  })
+
+const lowerUnread = (records: ControlRecords, { from, partition, topicId }: ReusedOffsets) => {
+  const key = [topicId, String(partition)] as const
+  return (UnreadOffsetsRecord.get(records, key) ?? 0) > from ? [UnreadOffsetsRecord.make(key, from)] : []
+}
+
+const lowerLogStarts = (records: ControlRecords, reused: ReadonlyArray<ReusedOffsets>): ReadonlyArray<ControlRecord> =>
+  [LogStartsRecord, GapBaselineRecord].flatMap((kind) =>
+    kind.list(records).flatMap(([key, starts]) => {
+      const own = reused.filter(({ topic, topicId }) => topic === key[0] && topicId === key[1])
+      const lowered = starts.map((start, partition) =>
+        start && Math.min(start, own.find((at) => at.partition === partition)?.from ?? start)
+      )
+      return lowered.join() === starts.join() ? [] : [kind.make(key, lowered)]
+    })
+  )
+
+/** The offsets up to which deletions were reported. If they stayed, the deletion of a new record there would go unreported. */
+export const planGapResets = (
+  records: ControlRecords,
+  reused: ReadonlyArray<ReusedOffsets>
+): ReadonlyArray<ControlRecord> => [
+  ...reused.flatMap((at) => [...lowerGaps(records, at), ...lowerUnread(records, at)]),
+  ...lowerLogStarts(records, reused)
+]

@@ -1,0 +1,243 @@
+/** A source that is restored from a backup reuses offsets and leader epochs. Its new records arrive, and a healthy log is left alone. */
+import { inVirtualTime } from "../../kit/virtualTime.ts"
+import { assert, describe, it } from "@effect/vitest"
+import { Effect, type Scope } from "effect"
+import type { Plain } from "../../kit/configFile.ts"
+import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
+import { forgetProgress, listReports, makeWorld, readCopy } from "./truncationWorld.ts"
+
+const run = <E>(settings: Plain, body: (world: World) => Effect.Effect<void, E, Scope.Scope>) =>
+  inVirtualTime(Effect.flatMap(makeWorld({ "on.source.gap": "fail", ...settings }), body))
+
+/** The backup has abcdef. The flow then mirrors ghij. Returns a function that restores it, and writes new records. */
+const backUp = Effect.fnUntraced(function*(world: World, isRunning: boolean) {
+  const mirror = (last: string) => isRunning ? world.until(() => readCopy(world).endsWith(last)) : world.catchUp
+  yield* mirror("f")
+  const backup = world.east.backUp()
+  world.east.write("orders", "ghij")
+  yield* mirror("j")
+  yield* Effect.sleep("6 seconds")
+  return (letters: string) => {
+    world.east.restore(backup)
+    world.east.write("orders", letters)
+  }
+})
+
+describe.each([
+  ["share", "exactly-once"],
+  ["share", "at-least-once"],
+  ["consumer", "exactly-once"],
+  ["consumer", "at-least-once"]
+])("a restored source (%s, %s)", (protocol, guarantee) => {
+  const settings = { "group.protocol": protocol, "delivery.guarantee": guarantee }
+  // Without the ledger, a share group keeps no order, and its replay begins at a start offset that may be stale.
+  const assertCopy = (world: World, expected: string) =>
+    protocol === "share" && guarantee === "at-least-once"
+      ? assert.sameMembers([...new Set(readCopy(world))], [...expected])
+      : assert.strictEqual(readCopy(world), expected, world.log.join("\n"))
+
+  it.each(["UV", "UVWX", "UVWXY"])(
+    "that has %s before the running flow reconnects",
+    (grown) =>
+      run(
+        settings,
+        Effect.fnUntraced(function*(world) {
+          const awaitVerdict = yield* watchVerdict(world)
+          const restore = yield* backUp(world, true)
+          restore(grown)
+          yield* world.until(() => world.log.some((line) => line.includes("truncated from offset 10 to 6")))
+          world.east.write("orders", "Z")
+          yield* world.until(() => readCopy(world).includes("Z"))
+          assertCopy(world, `abcdefghij${grown}Z`)
+          yield* awaitVerdict(true, (flow) => listCodes(flow.failover).includes("source-gap-passed"))
+          assert.notMatch(world.log.join("\n"), /replay 2/)
+        })
+      )
+  )
+
+  it.each([["stopped", "UV"], ["stopped", "UVWXY"], ["killed", "UV"], ["killed", "UVWXY"]])(
+    "after the flow was %s, that has %s",
+    (how, grown) =>
+      run(
+        settings,
+        Effect.fnUntraced(function*(world) {
+          const restore = yield* backUp(world, false)
+          if (how === "killed") yield* forgetProgress(world)
+          restore(grown)
+          yield* world.catchUp
+          assertCopy(world, `abcdefghij${grown}`)
+          assert.match(world.log.join("\n"), /truncated from offset 10 to 6/)
+        })
+      )
+  )
+
+  it("is not reported if its brokers only restart", () =>
+    run(
+      settings,
+      Effect.fnUntraced(function*(world) {
+        yield* world.start
+        yield* backUp(world, true)
+        assert.isEmpty(listReports(world))
+      })
+    ))
+})
+
+describe.each(["share", "consumer"])("in %s mode", (protocol) => {
+  const test = <E>(body: (world: World) => Effect.Effect<void, E, Scope.Scope>, more: Plain = {}) =>
+    run({ "group.protocol": protocol, ...more }, body)
+  const withoutMap = { "offset.map.enabled": false, "sync.group.offsets.enabled": false }
+
+  it.each(["ghij", ""])(
+    "a running flow follows leader epochs that go back (lost: \"%s\")",
+    (lost) =>
+      test(Effect.fnUntraced(function*(world) {
+        const { east } = world
+        yield* world.start
+        yield* world.until(() => readCopy(world) === "abcdef")
+        const backup = east.backUp()
+        for (let n = 0; n < 3; n++) east.moveLeader("orders", 0)
+        east.write("orders", lost)
+        yield* Effect.sleep("12 seconds")
+        east.restore(backup)
+        east.write("orders", "UVWXYZ")
+        yield* world.until(() => readCopy(world).endsWith("Z"))
+        assert.strictEqual(readCopy(world), `abcdef${lost}UVWXYZ`)
+        if (lost === "") assert.isEmpty(listReports(world))
+      }))
+  )
+
+  it("an election after the restore does not hide the records before it", () =>
+    test(Effect.fnUntraced(function*(world) {
+      const restore = yield* backUp(world, false)
+      restore("UV")
+      world.east.moveLeader("orders", 0)
+      world.east.write("orders", "WXYZ")
+      yield* world.catchUp
+      assert.strictEqual(readCopy(world), "abcdefghijUVWXYZ")
+    })))
+
+  it("the same backup can be restored twice, under two processes", () =>
+    test(Effect.fnUntraced(function*(world) {
+      yield* Effect.all([world.start, world.start])
+      const restore = yield* backUp(world, true)
+      for (const letters of ["UVWX", "1234"]) {
+        restore(letters)
+        yield* world.until(() => readCopy(world).endsWith(letters))
+      }
+      assert.strictEqual(readCopy(world), "abcdefghijUVWX1234")
+    })))
+
+  it("a group that was restored with the log resumes at its next new record", () =>
+    test(Effect.fnUntraced(function*(world) {
+      const restore = yield* backUp(world, false)
+      yield* world.east.consumeThrough("app", "orders", "j")
+      yield* world.catchUp
+      restore("UVW")
+      yield* world.east.consumeThrough("app", "orders", "V")
+      yield* world.run("promote")
+      assert.strictEqual(world.west.unread("app", "orders"), "W")
+    })))
+
+  it("a skip of a lost record does not apply to the record that replaces it", () =>
+    test(Effect.fnUntraced(function*(world) {
+      yield* world.catchUp
+      const backup = world.east.backUp()
+      world.east.write("orders", "gh")
+      for (const offset of [6, 7]) yield* world.run(`skip --topic orders --partition 0 --offset ${offset}`)
+      yield* world.catchUp
+      world.east.restore(backup)
+      world.east.write("orders", "UVW")
+      yield* world.catchUp
+      assert.strictEqual(readCopy(world), "abcdefUVW")
+    })))
+
+  it.each(["UV", "UVWXY"])(
+    "without an offset map, a restored log that has %s keeps the flow from being ready until the advised replay",
+    (grown) =>
+      test(
+        Effect.fnUntraced(function*(world) {
+          const restore = yield* backUp(world, false)
+          restore(grown)
+          const findStall = Effect.gen(function*() {
+            const awaitVerdict = yield* watchVerdict(world)
+            const { findings } = yield* awaitVerdict(
+              false,
+              (flow) => listCodes(flow.failover).includes("partition-stalled")
+            )
+            return findings.find(({ code }) => code === "partition-stalled")!.text
+          })
+          assert.match(yield* Effect.scoped(findStall), /could not be determined.*has no offset map/)
+          world.east.write("orders", "123")
+          const [, command] = /run onceover (replay .*--yes)/.exec(yield* findStall)!
+          assert.strictEqual(readCopy(world), "abcdefghij")
+          yield* world.follow({ remedies: [{ text: "", command: ["onceover", ...command!.split(" ")] }] })
+          yield* world.until(() => readCopy(world).endsWith("3"))
+          assert.strictEqual(readCopy(world), `abcdefghijabcdef${grown}123`)
+        }),
+        withoutMap
+      )
+  )
+
+  it.each([{}, withoutMap])(
+    "an epoch that compaction and a reassignment have removed is no truncation (%o)",
+    (more) =>
+      test(
+        Effect.fnUntraced(function*(world) {
+          const { east } = world
+          yield* world.catchUp
+          east.moveLeader("orders", 0)
+          east.write("orders", "gh")
+          yield* world.catchUp
+          east.moveLeader("orders", 0)
+          east.write("orders", "hg")
+          east.compact("orders", 0)
+          east.reassign("orders", 0)
+          yield* world.catchUp
+          assert.strictEqual(readCopy(world), "abcdefghhg")
+          assert.isEmpty(listReports(world))
+        }),
+        more
+      )
+  )
+})
+
+it("a healthy flow of 300 partitions pays a few requests for a start or a lost connection, and none while it runs", () =>
+  run(
+    { "group.protocol": "consumer" },
+    Effect.fnUntraced(function*(world) {
+      const { east, west } = world
+      east.createTopic("clicks", { partitions: 300 })
+      const writeAll = () =>
+        east.state.topics.get("clicks")!.partitions.forEach(({ index }) =>
+          east.append("clicks", index, [{ value: "a" }])
+        )
+      writeAll()
+      yield* world.catchUp
+      const counts = { east: 0, west: 0 }
+      east.faults(({ purpose }) => (counts.east += Number(purpose.includes("truncation")), null))
+      west.faults(({ purpose }) => (counts.west += Number(purpose.includes("truncation")), null))
+      const countFetches = Effect.map(Effect.sleep("12 seconds"), () => {
+        const counted = { ...counts }
+        Object.assign(counts, { east: 0, west: 0 })
+        return counted
+      })
+      const measured = yield* Effect.scoped(Effect.gen(function*() {
+        yield* world.start
+        const afterStop = yield* countFetches
+        writeAll()
+        const running = yield* countFetches
+        east.backUp()
+        return { afterStop, running, reconnected: yield* countFetches }
+      }))
+      yield* forgetProgress(world)
+      yield* world.start
+      // Two brokers, and 250 partitions at a time.
+      assert.deepStrictEqual({ ...measured, afterKill: yield* countFetches }, {
+        afterStop: { east: 4, west: 0 },
+        running: { east: 0, west: 0 },
+        reconnected: { east: 4, west: 0 },
+        afterKill: { east: 4, west: 4 }
+      })
+      assert.isEmpty(listReports(world))
+    })
+  ))

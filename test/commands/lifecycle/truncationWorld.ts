@@ -1,0 +1,60 @@
+/** A flow whose source can lose the end of a log. */
+import { assert } from "@effect/vitest"
+import { Effect } from "effect"
+import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
+import { visibleBatches } from "../../../src/kafka/group/fetch/readCommitted.ts"
+import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
+import { SourceEpochRecord } from "../../../src/offsets/truncation/knownLogs.ts"
+import type { Plain } from "../../kit/configFile.ts"
+import { abortedBetween, truncate } from "../../kit/embedded/model/partitionLog.ts"
+import { makeRecoveryWorld, type World } from "./recoveryWorld.ts"
+
+type StoredLog = Parameters<typeof SourceEpochRecord.make>[1]["log"]
+
+/** "orders" has abcdef. */
+export const makeWorld = Effect.fnUntraced(function*(settings: Plain) {
+  const world = yield* makeRecoveryWorld([], { name: "standby", "group.id": "standby", ...settings }, 2)
+  world.east.write("orders", "def")
+  world.east.createTopic("invoices")
+  return world
+})
+
+/** A replica that has only the offsets below `end` becomes the leader, and gets new records. */
+export const electUncleanly = ({ east }: World, end: number, letters: string): void => {
+  truncate(east.log("orders", 0), end)
+  east.moveLeader("orders", 0)
+  east.write("orders", letters)
+}
+
+/** What a read_committed consumer gets. */
+export const readCopy = ({ west }: World): string => {
+  if (!west.has("orders")) return ""
+  const log = west.log("orders", 0)
+  const { batches } = visibleBatches(
+    log.batches.map(({ view }) => view),
+    abortedBetween(log, 0, log.endOffset),
+    0,
+    true
+  )
+  return batches.flatMap((view) => decodeRecords(view)).map(({ value }) => String(value)).join("")
+}
+
+const rewriteKnownLogs = Effect.fnUntraced(function*({ west }: World, rewrite: (log: StoredLog) => StoredLog | null) {
+  const controlLog = yield* makeControlLog({ target: yield* west.cluster("old"), flow: "standby", log: () => {} })
+  const stored = SourceEpochRecord.list(yield* controlLog.read)
+  assert.isNotEmpty(stored)
+  yield* controlLog.write(stored.map(([key, value]) => {
+    const log = rewrite(value.log)
+    return log === null ? SourceEpochRecord.tombstone(key) : SourceEpochRecord.make(key, { turn: 0, log })
+  }))
+})
+
+/** Stores what a killed process leaves: the current epoch, without its end or its last batch. */
+export const forgetProgress = (world: World) =>
+  rewriteKnownLogs(world, ([generation, epoch]) => [generation, epoch, 0, null])
+
+/** Stores what a release that stores no epochs leaves: the first epoch, or none. */
+export const forgetEnds = (world: World, areEpochsKept = true) =>
+  rewriteKnownLogs(world, () => areEpochsKept ? [0, 0, 0, null] : null)
+
+export const listReports = ({ log }: World) => log.filter((line) => /truncat|replay|replaced/.test(line))

@@ -1,0 +1,40 @@
+import { assert, it } from "vitest"
+import { SkipRecord } from "../../../src/flow/commands/controlRecords.ts"
+import { UnreadOffsetsRecord } from "../../../src/mirror/repair/controlRecords.ts"
+import { findReusedFrom, makeGapRules, toGapRecord } from "../../../src/offsets/gaps/storedGaps.ts"
+import { planGapResets, planSkipRemovals } from "../../../src/offsets/truncation/reusedOffsets.ts"
+import { LogStartsRecord } from "../../../src/topics/controlRecords.ts"
+
+const AT = { topic: "orders", topicId: "id", partition: 1 }
+const GAP = { ...AT, records: 0, earlierRecords: 0, message: "", isAccepted: true, turn: 0, foundAtMs: 1 }
+const reused = [{ ...AT, from: 20 }]
+
+it("only the skips of reused offsets are removed", () => {
+  const keys = [["1", "19"], ["1", "20"], ["0", "20"]].map(([partition, offset]) =>
+    ["orders", "id", partition!, offset!] as const
+  )
+  const records = new Map(keys.map((key) => SkipRecord.make(key, true)))
+  assert.deepStrictEqual(planSkipRemovals(records, reused), [SkipRecord.tombstone(keys[1]!)])
+})
+
+it("a deletion that was accepted does not cover the records that reuse its offsets", () => {
+  const before = new Map([
+    toGapRecord({ ...GAP, kind: "deleted", from: 22, to: 25 }),
+    LogStartsRecord.make(["orders", "id"], [25, 25, null]),
+    UnreadOffsetsRecord.make(["id", "1"], 25)
+  ])
+  const after = new Map([...before, ...planGapResets(before, reused)])
+  assert.deepStrictEqual(makeGapRules(() => after).listAccounted(AT), [{ first: 0, last: 19 }])
+  assert.deepStrictEqual(LogStartsRecord.get(after, ["orders", "id"]), [25, 20, null])
+  assert.strictEqual(UnreadOffsetsRecord.get(after, ["id", "1"]), 20)
+  assert.isEmpty(planGapResets(after, reused))
+})
+
+it("a truncation stores its generation, and concerns no later one", () => {
+  const record = toGapRecord({ ...GAP, kind: "truncated", from: 20, to: 30, generation: 2 })
+  assert.deepStrictEqual(record, [
+    `["source-gap","orders","id","1","truncated"]`,
+    `{"from":20,"to":30,"records":0,"earlierRecords":0,"message":"","isAccepted":true,"turn":0,"foundAtMs":1,"generation":2}`
+  ])
+  assert.deepStrictEqual([2, 3].map((generation) => findReusedFrom(new Map([record]), AT, generation)), [20, Infinity])
+})
