@@ -11,7 +11,7 @@ import type { ReadRequest } from "./readTarget.ts"
 import { VALUE_BYTES } from "./records.ts"
 import type { Session } from "./session.ts"
 import type { Backlog, Steady } from "./shapes.ts"
-import { createTopics, deleteNamed, sumEndOffsets, withAdmin } from "./topics.ts"
+import { createShareGroup, createTopics, deleteNamed, sumEndOffsets, withAdmin } from "./topics.ts"
 
 export interface Run {
   readonly session: Session
@@ -27,6 +27,10 @@ const STEADY_WARM_UP_SECONDS = 8
 const withMirror = async <A>({ job, program, session }: Run, use: (mirror: Mirror) => Promise<A>): Promise<A> => {
   try {
     await createTopics(session.target, program.targetPrefix(job), job.workload)
+    if (job.shareGroup !== undefined) {
+      const group = { id: `${job.name}-workers`, hasRead: job.shareGroup === "read" }
+      await createShareGroup(session.source, group, job.sourcePrefix, job.workload)
+    }
     const mirror = await program.start(job)
     resetPeak(mirror.pid)
     return await use(mirror).finally(mirror.stop)

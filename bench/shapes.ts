@@ -59,6 +59,8 @@ export interface Shape {
   readonly far?: "source" | "target"
   /** The target has three brokers, three replicas and `min.insync.replicas=2`, and the mirror uses TLS to both clusters. */
   readonly isReplicated?: boolean
+  /** An application's share group on the source has read all of the backlog, or none of it. */
+  readonly shareGroup?: "read" | "unread"
   readonly peers: ReadonlyArray<Peer>
   /** Runs only if `--shapes` selects it. The other shapes are the published ones. */
   readonly optional?: boolean
@@ -120,6 +122,13 @@ export const SHAPES: ReadonlyArray<Shape> = [
   shape("steady-one-replica", "0.5 MB/s", steady, { peers: PEERS }),
   ...[
     shape("steady", "0.5 MB/s, three replicas", steady, { ...REPLICATED, peers: PEERS }),
+    ...([["read", "all"], ["unread", "none"]] as const).map(([shareGroup, part]) =>
+      shape(`share-group-${shareGroup}`, `three replicas, a share group has read ${part}`, usual, {
+        ...REPLICATED,
+        shareGroup,
+        peers: LEDGER_PEERS
+      })
+    ),
     shape("far-source", away("source"), usual, { far: "source" }),
     shape("equal", "16 KB batches, equal offsets", usual, { peers: ["equal"] }),
     shape("provenance", "provenance header", usual, { variant: "provenance", peers: LEDGER_PEERS }),

@@ -1,5 +1,10 @@
 /** Admin calls for up to thousands of topics, in few requests. */
 import { Admin } from "@platformatic/kafka"
+import { Effect } from "effect"
+import { alterGroupOffsets } from "../src/kafka/admin/groups.ts"
+import { endOffsets } from "../src/kafka/admin/listOffsets.ts"
+import { makeCluster } from "../src/kafka/wire/client/clusterClient.ts"
+import { partitionIndexes, partitionName } from "../src/kafka/wire/partitionName.ts"
 import type { Bootstrap } from "../test/kit/loader.ts"
 import { until } from "../test/kit/until.ts"
 import type { Workload } from "./shapes.ts"
@@ -37,6 +42,27 @@ export const createTopics = (cluster: Bootstrap, prefix: string, workload: Workl
       everyMs: 200
     })
   })
+
+/** Creates a share group without members, which starts at the beginning or at the end of each partition. */
+export const createShareGroup = (
+  { bootstrap }: Bootstrap,
+  group: { readonly id: string; readonly hasRead: boolean },
+  prefix: string,
+  workload: Workload
+): Promise<void> =>
+  Effect.runPromise(Effect.scoped(Effect.gen(function*() {
+    const cluster = yield* makeCluster("bench", { "bootstrap.servers": bootstrap })
+    const logs = topicNames(prefix, workload).map((source) => ({ source, partitions: workload.partitions }))
+    const ends = group.hasRead ? yield* endOffsets(cluster, logs, false) : new Map<string, number>()
+    const positions = logs.flatMap(({ partitions, source: topic }) =>
+      partitionIndexes(partitions).map((partition) => (
+        { topic, partition, offset: ends.get(partitionName(topic, partition)) ?? 0, metadata: "" }
+      ))
+    )
+    for (const error of (yield* alterGroupOffsets(cluster, group.id, "share", positions)).values()) {
+      if (error !== null) return yield* error
+    }
+  })))
 
 /**
  * Deletes the topics and empty groups whose names contain one of these unique names. onceover syncs every group that it

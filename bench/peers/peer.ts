@@ -3,7 +3,7 @@ import type { ReadRequest } from "../readTarget.ts"
 import type { Child, Route } from "../session.ts"
 import type { Shape } from "../shapes.ts"
 
-export interface Job extends Route, Pick<Shape, "far" | "variant" | "workload"> {
+export interface Job extends Route, Pick<Shape, "far" | "shareGroup" | "variant" | "workload"> {
   /** Unique to this run. It is the source's alias, and names the run's groups and internal topics. */
   readonly name: string
   /** The source topics are this prefix followed by a number. */
