@@ -86,13 +86,22 @@ const deleteAtRequest = Effect.fnUntraced(function*(scenario: Scenario, settings
 
 const MODES = {
   share: { "group.protocol": "share" },
-  consumer: { "group.protocol": "consumer" }
+  consumer: { "group.protocol": "consumer" },
+  equal: {
+    "group.protocol": "consumer",
+    offsets: "equal",
+    "on.source.gap": undefined,
+    "on.topic.recreated": undefined,
+    "on.target.recreated": undefined
+  }
 }
 
 it.each(
   [
     ["east", "the first start", "share"],
     ["west", "the first start", "share"],
+    ["east", "the first start", "equal"],
+    ["west", "the first start", "equal"],
     ["east", "a start with a refill", "share"],
     ["west", "a start with a refill", "share"],
     ["east", "a refill", "consumer"]
