@@ -8,7 +8,7 @@ import type { ResolvedConfig } from "../config/types.ts"
 import { listTargetNames } from "../mirror/transforms/routed.ts"
 import { pluralize } from "../util/plural.ts"
 import { ALL_OPTION, JSON_OPTION, type Options, parseFile, reject } from "./arguments.ts"
-import { type CommandIo, defineCommand, EXIT_OK, loadFile, printError, printResult, runReporter } from "./command.ts"
+import { type CommandIo, defineCommand, EXIT_OK, loadFile, printResult, runReporter } from "./command.ts"
 import { type Detail, layOutReport, shortenLines, takeShown } from "./detail.ts"
 import { renderReadiness } from "./failoverLines.ts"
 import { pointToReference, renderFindings } from "./findingLines.ts"
@@ -135,28 +135,15 @@ export const renderCheck = (report: CheckReport, detail: Detail = "full"): strin
 
 const load = async () => ({ checkService: (await import("../commands/check/check.ts")).checkService })
 
-const CHECK_PROGRESS_INTERVAL = "5 seconds"
-
 const check = Effect.fnUntraced(
   function*(
     { checkService }: Awaited<ReturnType<typeof load>>,
     config: ResolvedConfig,
-    io: CommandIo,
     sample?: number
   ) {
     for (const warning of config.warnings) yield* Effect.logWarning(warning)
     const offsetStores = yield* readOffsetStores(config.path, config.flows)
-    let checked = 0
-    const showProgress = Effect.sync(() => printError(io, `checked ${checked} of ${config.flows.length} flows`))
-    return yield* Effect.raceFirst(
-      checkService(config, {
-        checksFailover: true,
-        offsetStores,
-        sample,
-        onFlowChecked: () => void checked++
-      }),
-      config.flows.length === 1 ? Effect.never : Effect.forever(Effect.delay(showProgress, CHECK_PROGRESS_INTERVAL))
-    )
+    return yield* checkService(config, { checksFailover: true, offsetStores, sample })
   }
 )
 
@@ -181,7 +168,7 @@ export const checkCommand = defineCommand({
   run: (args, io) =>
     args.printsAcls === true ? printAcls(args, io) : runReporter({ ...args, request: { flow: null } }, io, {
       usesLogLevel: true,
-      execute: (code, config) => check(code, config, io, args.sample),
+      execute: (code, config) => check(code, config, args.sample),
       render: renderCheck,
       chooseAudience: (usual) => args.sample === undefined ? usual : "all",
       isOk: ({ ok }) => ok

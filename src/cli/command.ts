@@ -7,6 +7,7 @@
 import { Cause, Effect, Option, Predicate } from "effect"
 import type { Logger as Pino } from "pino"
 import type { InitArgumentError } from "../commands/init/init.ts"
+import { showProgress } from "../commands/progress.ts"
 import type { CommandFailure } from "../commands/session/errors.ts"
 import { loadConfig } from "../config/load.ts"
 import type { ConfigError } from "../config/problems.ts"
@@ -131,14 +132,15 @@ export const reportFailure = (cause: Cause.Cause<{ readonly message: string }>, 
   return EXIT_FAILED
 }
 
-/** Runs a one-shot command. It logs to standard error, because standard output is for its report. */
+/** Runs a one-shot command. Its log and its progress go to standard error, because standard output is for its report. */
 export const runWithLog = (
   work: Effect.Effect<boolean, CliFailure>,
   io: CommandIo,
   { format, level }: ResolvedConfig["log"]
 ) => {
   const log = makePino({ format, level, fd: 2, isTerminal: io.terminals.err })
-  return Effect.matchCause(Effect.provide(work, layerLogging(log, level)), {
+  const shown = showProgress((line) => printError(io, line))(work)
+  return Effect.matchCause(Effect.provide(shown, layerLogging(log, level)), {
     onSuccess: (isOk) => isOk ? EXIT_OK : EXIT_FAILED,
     onFailure: (cause) => reportFailure(cause, io)
   })

@@ -13,6 +13,12 @@ const parseInit = ({ choices, has, text, topics }: Options): InitRequest => {
   const purpose = choices("for", PURPOSES)[0] ?? reject("init needs --for")
   const badAlias = ["source-alias", "target-alias"].find((option) => !/^[\w.-]*$/.test(text(option) ?? ""))
   if (badAlias !== undefined) reject(`--${badAlias} may hold only letters, digits, dots, underscores and hyphens`)
+  const pattern = topics?.find((topic) => !/^[\w.-]+$/.test(topic))
+  if (pattern !== undefined) {
+    reject(
+      `--topic is "${pattern}", which is no topic's name. To select by pattern, edit topics in the file afterwards`
+    )
+  }
   const cluster = (end: string) => ({
     address: text(end) ?? "",
     alias: text(`${end}-alias`),
@@ -37,10 +43,10 @@ const listNextSteps = (file: string, needsGrants: boolean): ReadonlyArray<string
 }
 
 const renderInit = (
-  { file, mode, needsGrants, topics, warnings }: Omit<InitReport, "yaml"> & { readonly file: string }
+  { file, mode, modeReason, needsGrants, topics, warnings }: Omit<InitReport, "yaml"> & { readonly file: string }
 ): string =>
   [
-    `Wrote ${file}${needsGrants ? "" : `: ${pluralize(topics.length, "topic")}`}, in ${mode} mode.`,
+    `Wrote ${file}${needsGrants ? "" : `: ${pluralize(topics.length, "topic")}`}, in ${mode} mode. ${modeReason}`,
     ...warnings.map((warning) => `Warning: ${warning}.`),
     ...listNextSteps(file, needsGrants),
     ""

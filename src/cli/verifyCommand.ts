@@ -1,9 +1,9 @@
-/** `onceover verify`: its options, its progress and its report. */
+/** `onceover verify`: its options and its report. */
 import { Effect } from "effect"
-import { findConflict, type VerifyOptions, type VerifyProgress } from "../commands/verify/options.ts"
+import { inStep, openStepDetail } from "../commands/progress.ts"
+import { findConflict, type VerifyOptions } from "../commands/verify/options.ts"
 import type { Difference, VerifiedFlow, VerifiedPartition, VerifyReport } from "../commands/verify/report.ts"
 import { compilePatterns, parsePattern } from "../config/pattern.ts"
-import { escapeStrings } from "../util/escapeControls.ts"
 import { pluralize } from "../util/plural.ts"
 import { ALL_OPTION, BOUND_ALLOWED, JSON_OPTION, type Options, parseBound, reject, TOPICS_OPTION } from "./arguments.ts"
 import { defineReportCommand } from "./command.ts"
@@ -28,92 +28,6 @@ const parseVerifyOptions = ({ has, read, text, topics: topicNames }: Options): V
   const conflict = findConflict(options, (option) => `--${option}`)
   return conflict === null ? options : reject(conflict)
 }
-
-// The progress goes to standard error: a bar with rate and time left on a terminal, otherwise a line every few seconds.
-
-interface VerifyScreen {
-  readonly show: (progress: VerifyProgress) => void
-  /** Restores the terminal. */
-  readonly end: () => void
-}
-
-/** Milliseconds of a monotonic clock. */
-type Now = () => number
-
-const LINE_EVERY_MS = 10_000
-const DRAW_EVERY_MS = 200
-const formatDuration = (n: number): string =>
-  n < 60 ? `${Math.round(n)} s` : n < 3_600 ? `${Math.round(n / 60)} min` : `${(n / 3_600).toFixed(1)} h`
-
-/** Estimates the rate and the time left, measured from the first offset read. */
-const makeEstimator = (now: Now) => {
-  let startedAt: number | null = null
-  return ({ done, total }: VerifyProgress): { readonly rate: number; readonly left: number | null } => {
-    if (done === 0) return { rate: 0, left: null }
-    startedAt ??= now()
-    const elapsed = (now() - startedAt) / 1_000
-    const rate = elapsed < 0.5 ? 0 : done / elapsed
-    return { rate, left: rate === 0 ? null : Math.max(0, total - done) / rate }
-  }
-}
-
-const formatProgress = (
-  progress: VerifyProgress,
-  { left, rate }: ReturnType<ReturnType<typeof makeEstimator>>
-): string =>
-  progress.waiting !== null
-    ? `waiting: ${progress.waiting}`
-    : `${progress.done.toLocaleString("en-US")} of ${pluralize(progress.total.toLocaleString("en-US"), "offset")}, ${
-      Math.round(rate).toLocaleString("en-US")
-    }/s${left === null ? "" : `, ${formatDuration(left)} left`}`
-
-const openLines = (err: (text: string) => void, now: Now): VerifyScreen => {
-  const estimate = makeEstimator(now)
-  let printedAt = now()
-  return {
-    show: (progress) => {
-      const speed = estimate(progress)
-      if (now() - printedAt < LINE_EVERY_MS || (progress.total === 0 && progress.waiting === null)) return
-      printedAt = now()
-      err(`onceover: ${formatProgress(progress, speed)}\n`)
-    },
-    end: () => {}
-  }
-}
-
-const openBar = async (now: Now): Promise<VerifyScreen> => {
-  const { Presets, SingleBar } = (await import("cli-progress")).default
-  const bar = new SingleBar({
-    format: "{bar} {percentage}%  {text}",
-    stream: process.stderr,
-    hideCursor: true,
-    clearOnComplete: true,
-    // Drawn by `show`, so that no timer keeps the process alive.
-    noTTYOutput: false,
-    autopadding: true,
-    barsize: 24,
-    fps: 1_000 / DRAW_EVERY_MS
-  }, Presets.shades_classic)
-  const estimate = makeEstimator(now)
-  let drawnAt = -Infinity
-  bar.start(1, 0, { text: "" })
-  return {
-    show: (progress) => {
-      const speed = estimate(progress)
-      if (now() - drawnAt < DRAW_EVERY_MS) return
-      drawnAt = now()
-      bar.setTotal(Math.max(1, progress.total))
-      bar.update(progress.done, { text: formatProgress(progress, speed) })
-    },
-    end: () => bar.stop()
-  }
-}
-
-export const openScreen = async (
-  terminal: boolean,
-  err: (text: string) => void,
-  now: Now = () => performance.now()
-): Promise<VerifyScreen> => terminal ? openBar(now) : openLines(err, now)
 
 // The report.
 
@@ -343,14 +257,21 @@ export const verifyCommand = defineReportCommand({
     json: JSON_OPTION
   },
   parseRequest: parseVerifyOptions,
-  load: async () => ({ verifyService: (await import("../commands/verify/verify.ts")).verifyService }),
+  load: async () => ({
+    verifyService: (await import("../commands/verify/verify.ts")).verifyService,
+    describeVerifyProgress: (await import("../commands/verify/progress.ts")).describeVerifyProgress
+  }),
   usesLogLevel: true,
-  execute: ({ verifyService }, config, request, io) =>
-    Effect.acquireUseRelease(
-      Effect.promise(() => openScreen(io.terminals.err, io.err)),
-      (screen) => verifyService(config, request, (progress) => screen.show(escapeStrings(progress))),
-      (screen) => Effect.sync(screen.end)
-    ),
+  execute: ({ describeVerifyProgress, verifyService }, config, request) =>
+    Effect.flatMap(
+      openStepDetail,
+      (setDetail) =>
+        verifyService(
+          config,
+          request,
+          (progress, flow) => setDetail(`flow ${flow}: ${describeVerifyProgress(progress)}`)
+        )
+    ).pipe(inStep("comparing source and target")),
   render: renderVerify,
   isOk: ({ equal }) => equal
 })

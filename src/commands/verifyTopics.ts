@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import type { CommandRun } from "./session/context.ts"
 import type { VerifyOptions } from "./verify/options.ts"
+import { describeVerifyProgress } from "./verify/progress.ts"
 import { verifyService } from "./verify/verify.ts"
 
 export const verifyTopics = (
@@ -25,7 +26,7 @@ export const verifyTopics = (
       verifyService(
         config,
         options,
-        ({ done, total, waiting }) => onWait(waiting ?? `${done} of ${total} offsets read`)
+        (progress) => onWait(describeVerifyProgress(progress))
       ),
       ({ flows }) => flows[0] ?? null
     )

@@ -33,6 +33,19 @@ describe("init", () => {
       assert.notMatch(printed, /clusters\.|hunter2/)
     }))
 
+  it.live.each(
+    [
+      ["orders, payments", /without commas.*: --topic orders --topic payments/],
+      ["orders.*", /no topic's name. To select by pattern/]
+    ] as const
+  )("rejects the topic %j", ([topic, message]) =>
+    Effect.gen(function*() {
+      const clusters = ["--source=127.0.0.1:1", "--target=127.0.0.1:2", `--topic=${topic}`]
+      const { code, printed } = yield* runCommand("init", ...clusters, "--for=migration", `--out=${folder}/a.yaml`)
+      assert.strictEqual(code, 2, printed)
+      assert.match(printed, message)
+    }))
+
   it.live("names the option of an invalid address", () =>
     Effect.gen(function*() {
       const clusters = ["--source=127.0.0.1:port", "--target=127.0.0.1:2"]

@@ -1,11 +1,11 @@
-/** `import-mm2` as a process, and the progress and report of `verify`. */
+/** `import-mm2` as a process, and the report of `verify`. */
 import { assert, describe, it } from "@effect/vitest"
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { afterAll, beforeAll } from "vitest"
 import { parse } from "yaml"
-import { openScreen, renderVerify } from "../../src/cli/verifyCommand.ts"
+import { renderVerify } from "../../src/cli/verifyCommand.ts"
 import { writeImport } from "../../src/cli/outputFile.ts"
 import { emptyReport, type VerifiedPartition } from "../../src/commands/verify/report.ts"
 import { runCli } from "../kit/cli.ts"
@@ -56,26 +56,6 @@ describe("onceover import-mm2", () => {
 })
 
 describe("onceover verify", () => {
-  it("prints progress, rate and remaining time every ten seconds when there is no terminal", async () => {
-    let now = 0
-    const said: Array<string> = []
-    const screen = await openScreen(false, (text) => void said.push(text), () => now)
-    screen.show({ done: 1, total: 1_000, waiting: null })
-    now = 5_000
-    screen.show({ done: 500, total: 1_000, waiting: null })
-    now = 10_000
-    screen.show({ done: 1_000, total: 5_000, waiting: null })
-    now = 20_000
-    screen.show({ done: 1_000, total: 5_000, waiting: "the mirror has 3 offsets to go" })
-    now = 30_000
-    screen.show({ done: 0, total: 0, waiting: null })
-    screen.end()
-    assert.deepStrictEqual(said, [
-      "onceover: 1,000 of 5,000 offsets, 100/s, 40 s left\n",
-      "onceover: waiting: the mirror has 3 offsets to go\n"
-    ])
-  })
-
   it("prints each partition, the offsets that differ, and the totals", () => {
     const partition: VerifiedPartition = {
       sourceTopics: ["t"],

@@ -24,6 +24,7 @@ import { makeEmbedded } from "../kit/embedded/embedded.ts"
 import { serve } from "../kit/embedded/server.ts"
 import { releasePorts, takePorts } from "../kit/ports.ts"
 import { securedCluster } from "../kit/securedCluster.ts"
+import { itVirtual } from "../kit/virtualTime.ts"
 import { makeFlowWorld } from "../service/flowWorld.ts"
 import { ENV, runCommand } from "./runCommand.ts"
 
@@ -232,12 +233,40 @@ describe("onceover init", () => {
       assert.deepStrictEqual(readFlow(before), readFlow(after))
     }))
 
-  it.live("chooses consumer mode for a distant target", () =>
+  itVirtual("chooses consumer mode for a distant target, and prints why", () =>
     Effect.gen(function*() {
       const [world, out] = [yield* makeWorld, newPath()]
       world.west.faults(() => ({ kind: "delay", requestMs: 20, responseMs: 20 }))
-      assert.include((yield* world.init(out, "migration")).printed, "in consumer mode")
+      assert.include((yield* world.init(out, "migration")).printed, "in consumer mode. A round trip takes")
       assert.include(readFileSync(out, "utf8"), "A round trip takes")
+    }))
+
+  itVirtual(
+    "chooses share mode for a near target that is slow for many requests in a row",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld
+        let requests = 0
+        world.west.faults(({ apiName }) =>
+          apiName === "Metadata" && ++requests < 50 ? { kind: "delay", requestMs: 20, responseMs: 20 } : null
+        )
+        assert.include(
+          (yield* world.init(newPath(), "migration")).printed,
+          "in share mode. The source has share groups"
+        )
+      })
+  )
+
+  itVirtual("does not take a test's topic on the target for swapped clusters", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld
+      world.east.createTopic("payments")
+      world.append("payments", 0, "a")
+      for (const cluster of [world.east, world.west]) cluster.createTopic("scratch")
+      world.west.append("scratch", 0, [{ value: "test" }])
+      const { printed } = yield* world.init(newPath(), "migration")
+      assert.include(printed, "leaves out scratch, because other producers have written to the target topic")
+      assert.notInclude(printed, "swapped")
     }))
 
   it.live("uses a client file's connection settings, and names the others", () =>

@@ -9,6 +9,7 @@ import { readFindings } from "../readiness.ts"
 import { describeByOutcome, type JudgedFinding, judgeForRun } from "../../flow/findings/verdict.ts"
 import { findDirections } from "../operate/selection.ts"
 import { aboutFlow, type Finding, makeFinding, makeFindings } from "../../flow/findings/finding.ts"
+import { inStep, openStepDetail } from "../progress.ts"
 import { openSession } from "../session/flowSession.ts"
 import { type PreviewOptions, previewStart } from "../session/preview/previewStart.ts"
 import { sourceSettings, targetSettings } from "../../config/clients.ts"
@@ -177,7 +178,7 @@ export const checkService = Effect.fnUntraced(function*(
 ): Effect.fn.Return<CheckReport> {
   const clusters = yield* Effect.forEach([...config.clusters.keys()], (alias) => checkCluster(config, alias), {
     concurrency: "unbounded"
-  })
+  }).pipe(inStep("connecting"))
   const directions = yield* Effect.forEach(
     config.flows,
     (flow) =>
@@ -187,15 +188,19 @@ export const checkService = Effect.fnUntraced(function*(
         : Effect.orElseSucceed(findDirections(config, flow), () => [flow]),
     { concurrency: 8 }
   )
+  const all = directions.flat()
+  const setDetail = yield* openStepDetail
+  let done = 0
   const checkOne = Effect.fnUntraced(function*(flow: ResolvedFlow) {
     const { isTakenOver, ...checked } = yield* checkFlow(config, flow, options)
     const failover = checksFailover && checked.topics.length > 0
       ? { findingDetails: yield* readFindings(config, flow, isTakenOver) }
       : {}
+    setDetail(`${++done} of ${all.length} flows checked`)
     onFlowChecked()
     return { ...checked, ...failover }
   })
-  const flows = yield* shareClusters(Effect.forEach(directions.flat(), checkOne, { concurrency: 8 }))
+  const flows = yield* shareClusters(Effect.forEach(all, checkOne, { concurrency: 8 }))
   const ok = flows.some((flow) => flow.enabled) && flows.every((flow) => flow.problems.length === 0)
   return { ok, clusters, flows }
-})
+}, inStep("checking what run would do"))

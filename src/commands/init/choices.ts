@@ -18,25 +18,13 @@ import { metadata } from "../../kafka/wire/messages/metadata.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { MARKER_RISK } from "../../failover/markerClients.ts"
 import { movesApplications } from "../../config/purpose.ts"
+import { inStep } from "../progress.ts"
 import { checkMarkerClients } from "../session/preview/checkClients.ts"
 import { type FilePart, type Line, NO_PART } from "./firstFile.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import type { BindingChoice } from "../../txn/binding.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { readOtherFlows } from "../../topics/otherFlows.ts"
-
-const ROUND_TRIP_SAMPLES = 8
-
-/** The fastest of several requests, since load and new connections only add time. */
-const measureRoundTripMs = Effect.fnUntraced(function*(cluster: Cluster) {
-  let fastestMs = Infinity
-  for (let sample = 0; sample < ROUND_TRIP_SAMPLES; sample++) {
-    const startedMs = yield* nowMs
-    yield* cluster.retrying(cluster.request({ kind: "any" }, metadata, { topics: [], allowAutoTopicCreation: false }))
-    fastestMs = Math.min(fastestMs, (yield* nowMs) - startedMs)
-  }
-  return Math.round(fastestMs)
-})
 
 /** The most record locks that brokers allow a partition by default. */
 const RECORD_LOCKS = 4_000
@@ -51,6 +39,30 @@ const describeLockLimit = (sourceMs: number, targetMs: number): string | null =>
     : `A round trip takes ${sourceMs} ms to the source and ${targetMs} ms to the target, so in share mode ` +
       `record locks would limit a partition to about ${rate} records per second.`
 }
+
+const measureRoundTripMs = Effect.fnUntraced(function*(cluster: Cluster) {
+  const startedMs = yield* nowMs
+  yield* cluster.retrying(cluster.request({ kind: "any" }, metadata, { topics: [], allowAutoTopicCreation: false }))
+  return Math.round((yield* nowMs) - startedMs)
+})
+
+const MIN_SAMPLES = 8
+const MEASURING_MS = 4_000
+
+/**
+ * Load and new connections only add time, so one fast request to each cluster shows that it is near. A busy machine delays many
+ * requests in a row, so a cluster counts as distant only if none has been fast for some seconds.
+ */
+const measureLockLimit = Effect.fnUntraced(function*({ source, target }: FlowClusters) {
+  const deadlineMs = (yield* nowMs) + MEASURING_MS
+  let [sourceMs, targetMs] = [Infinity, Infinity]
+  for (let samples = 1;; samples++) {
+    sourceMs = Math.min(sourceMs, yield* measureRoundTripMs(source))
+    targetMs = Math.min(targetMs, yield* measureRoundTripMs(target))
+    const limit = describeLockLimit(sourceMs, targetMs)
+    if (limit === null || (samples >= MIN_SAMPLES && (yield* nowMs) >= deadlineMs)) return limit
+  }
+}, inStep("measuring the round trips"))
 
 /** Brokers with this share.version have every group config that share mode sets. */
 const CONFIGURABLE_SHARE_VERSION = 2
@@ -89,13 +101,14 @@ interface SourceView {
 }
 
 const whyNotShareMode = Effect.fnUntraced(
-  function*({ source, target }: FlowClusters, flow: ResolvedFlow, { needsGrants, partitions, unmet }: SourceView) {
+  function*(clusters: FlowClusters, flow: ResolvedFlow, { needsGrants, partitions, unmet }: SourceView) {
+    const { source } = clusters
     if (offsetModeOf(flow).name === "equal") return "Equal offsets need consumer mode."
     const obstacle = unmet.find(({ feature }) => feature === "share-mode")
     if (obstacle !== undefined) return `Share mode is not used, because ${obstacle.finding.message}.`
     return (yield* whyNoShareGroup(source, flow, needsGrants)) ??
       describeBrokerLoad(partitions, (yield* source.retrying(source.brokers)).length) ??
-      describeLockLimit(yield* measureRoundTripMs(source), yield* measureRoundTripMs(target))
+      (yield* measureLockLimit(clusters))
   }
 )
 

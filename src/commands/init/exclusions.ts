@@ -1,6 +1,8 @@
 /** Chooses what a first file leaves out on clusters that are already in use. */
 import { Effect } from "effect"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
+import { checkHasHadRecords } from "../../kafka/admin/hasHadRecords.ts"
+import type { FlowClusters } from "../../flow/connect.ts"
 import { listAllGroups } from "../../kafka/admin/groups.ts"
 import { compilePatterns } from "../../config/pattern.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
@@ -72,7 +74,7 @@ const describeOtherFlow = (name: string): string =>
 const SWAPPED = "--source and --target may be swapped: the source must be the cluster that has the originals"
 
 /** Follows "because". */
-const describeUse = ({ by, use, wasSourceUnused }: Ownership): string => {
+const describeUse = ({ by, use, wasSourceUnused }: Ownership, seemsSwapped: boolean): string => {
   if (use === "group") return `group ${by} reads the target topic`
   if (use === "promoted") return `flow ${by} has promoted the target topic, so applications use it there`
   if (use === "originals") return `flow ${by} has copied the target topic to the source. ${SWAPPED}`
@@ -80,14 +82,27 @@ const describeUse = ({ by, use, wasSourceUnused }: Ownership): string => {
   if (use === "copies") {
     return "the target topic has copies of its records. If a mirror wrote them, run onceover with that mirror's file instead"
   }
-  return wasSourceUnused === true
+  return wasSourceUnused === true && seemsSwapped
     ? `the target topic has had records, and the source topic has had none. ${SWAPPED}`
     : "other producers have written to the target topic. To mirror it under another name, add it to topic.mapping"
 }
 
+/** A few topics that have had records only on the target are left from tests, if more have had records on the source. */
+const checkSwapped = Effect.fnUntraced(
+  function*(source: Cluster, topics: ReadonlyArray<MirroredTopic>, claims: TargetClaims) {
+    const usedOnTarget = claims.leftOut.filter(({ ownership }) => ownership.wasSourceUnused === true).length
+    if (usedOnTarget === 0) return false
+    const names = topics.map((topic) => topic.source)
+    const hasHadRecords = yield* checkHasHadRecords(source, names)
+    return usedOnTarget >= names.filter((name) => hasHadRecords(name) !== "never").length
+  }
+)
+
 /** The topics whose target topic others use (topics/ownership.ts), or another flow is about to write. */
 const findOccupied = Effect.fnUntraced(
-  function*(target: Cluster, flow: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>, claims: TargetClaims) {
+  function*(clusters: FlowClusters, flow: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>, claims: TargetClaims) {
+    const { target } = clusters
+    const seemsSwapped = yield* checkSwapped(clusters.source, topics, claims)
     const foreign = new Map(claims.leftOut.map(({ ownership, topic }) => [topic.source, ownership]))
     const existing = yield* findTopics(target, topics.map((topic) => topic.target))
     const { routes } = yield* readOtherFlows(target)
@@ -96,7 +111,7 @@ const findOccupied = Effect.fnUntraced(
       const writers = routes.get(topic) ?? []
       const isOwn = !existing.has(topic) || writers.some((writer) => writer.flow === flow.name)
       if (writers[0] !== undefined && !isOwn && ownership?.use !== "promoted") return describeOtherFlow(writers[0].flow)
-      return ownership === undefined ? null : describeUse(ownership)
+      return ownership === undefined ? null : describeUse(ownership, seemsSwapped)
     }
     return [...Map.groupBy(topics, whyOccupied)].flatMap(([reason, same]): ReadonlyArray<TopicExclusion> => {
       const names = same.map(({ source }) => source).toSorted()
@@ -107,10 +122,10 @@ const findOccupied = Effect.fnUntraced(
 
 /** `topics` includes those that `claims` leaves out. */
 export const findExclusions = Effect.fnUntraced(
-  function*(target: Cluster, flow: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>, claims: TargetClaims) {
+  function*(clusters: FlowClusters, flow: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>, claims: TargetClaims) {
     const fixed = listFixedExclusions(topics.map(({ source }) => source))
     const rest = topics.filter(({ source }) => !fixed.some((exclusion) => exclusion.topics.includes(source)))
-    return [...fixed, ...yield* orIfDenied(findOccupied(target, flow, rest, claims), [])]
+    return [...fixed, ...yield* orIfDenied(findOccupied(clusters, flow, rest, claims), [])]
   }
 )
 

@@ -32,6 +32,7 @@ import {
 } from "./firstFile.ts"
 import type { OpenError, RequirementsUnmet, Unavailable } from "../../flow/errors.ts"
 import { findUnmetRequirements, toRequirementsError } from "../../flow/requirements.ts"
+import { inStep } from "../progress.ts"
 import { openSession } from "../session/flowSession.ts"
 import { existsSync } from "node:fs"
 import { dirname, relative, resolve } from "node:path"
@@ -76,6 +77,8 @@ interface InitCluster {
 export interface InitReport {
   readonly yaml: string
   readonly mode: string
+  /** Why that mode was chosen, as a sentence. */
+  readonly modeReason: string
   /** The mirror lacks ACLs, so it may not see all topics yet. The file stays valid once it has them. */
   readonly needsGrants: boolean
   /** The source topics that the file mirrors now. */
@@ -239,7 +242,7 @@ const fitToClusters = Effect.fnUntraced(
       a.source < b.source ? -1 : 1
     )
     const names = selected.map((topic) => topic.source)
-    const exclusions = yield* findExclusions(target, flow, selected, claims)
+    const exclusions = yield* findExclusions(clusters, flow, selected, claims)
     const excluded = new Set(named === null ? exclusions.flatMap((exclusion) => exclusion.topics) : [])
     const isSourceClosed = (yield* checkGroupRead(source, flow.groupId)) !== null
     const needsGrants = isSourceClosed || (yield* checkGroupRead(target, leaderGroupId(flow.name))) !== null
@@ -258,8 +261,9 @@ const fitToClusters = Effect.fnUntraced(
       yield* chooseAccess(config, flow, clusters),
       yield* chooseReplicas(target)
     ]
-    return { mode, needsGrants, parts, topics: mirrored }
-  }
+    return { mode, modeReason: reason, needsGrants, parts, topics: mirrored }
+  },
+  inStep("examining the clusters")
 )
 
 const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environment, onWarning: OnWarning) {
@@ -305,11 +309,12 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
     ["topics", request.topics?.map(toPattern) ?? [".*"], "Regular expressions on the whole name."]
   ]
   const { config, flow } = yield* loadDraft(draft(source, ...identity), settings, request, env)
-  const { mode, needsGrants, parts, topics } = yield* fitToClusters(config, flow, clusters, request.topics)
+  const { mode, modeReason, needsGrants, parts, topics } = yield* fitToClusters(config, flow, clusters, request.topics)
   return {
     yaml: referToSchema(request.out) +
       renderFirstFile(draft(source, ...identity, ...parts.flatMap(({ lines }) => lines))),
     mode,
+    modeReason,
     needsGrants,
     topics,
     warnings: [...settings, ...parts].flatMap(({ warnings }) => warnings)

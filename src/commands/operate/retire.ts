@@ -3,6 +3,7 @@
  * an interrupted run can be repeated.
  */
 import { Effect } from "effect"
+import { inStep } from "../progress.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { type CommandError, refuse } from "../../flow/commands/sender.ts"
 import type { JudgedFinding } from "../../flow/findings/verdict.ts"
@@ -102,7 +103,7 @@ const retire = Effect.fnUntraced(
     const deleted = yes && findingDetails.every(({ outcome }) => outcome !== "stops")
     for (const { deletions, fence } of deleted ? plans : []) {
       yield* fence
-      for (const { run } of deletions) yield* run
+      for (const { name, run } of deletions) yield* inStep(`deleting ${name}`)(run)
     }
     const resources = plans.flatMap(({ deletions }) => deletions).map(({ run: _, ...resource }) => resource)
     const problems = plans.flatMap((plan) => plan.problems)

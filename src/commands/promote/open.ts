@@ -14,7 +14,8 @@ import {
   type TopicSnapshot
 } from "../../failover/snapshot.ts"
 import { makeFileFilter } from "../../topics/naming.ts"
-import { beginRun, type OnProgress, type WatchedRun } from "../commandRun.ts"
+import { beginRun, type WatchedRun } from "../commandRun.ts"
+import type { OnProgress } from "../progress.ts"
 import { selectFlows, unknownTopicError } from "../operate/selection.ts"
 import type { ComparisonCache, Promotion } from "./promotion.ts"
 import type { GroupMove, PromoteRequest } from "./report.ts"

@@ -3,7 +3,7 @@
  * stops it. Every stage can be repeated, so an interrupted run is finished by running it again.
  */
 import { Effect } from "effect"
-import type { OnProgress } from "../commandRun.ts"
+import { type OnProgress, showProgress } from "../progress.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { isActiveClient } from "../../failover/activity.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
@@ -179,7 +179,8 @@ export const promoteService = Effect.fnUntraced(function*(
   const { dryRun, force, waitMs } = request
   const deadlineMs = (yield* nowMs) + (waitMs ?? Infinity)
   const command: PromoteCommand = { config, request, onProgress, deadlineMs, comparisons: new Map() }
-  if (force) return yield* promoteFlows(command, [dryRun ? FORCED_DRY_RUN : FORCED])
+  const show = showProgress(onProgress)
+  if (force) return yield* show(promoteFlows(command, [dryRun ? FORCED_DRY_RUN : FORCED]))
   const phases = dryRun ? [[...CHECKS.flat(), predictDenials]] : PLANNED
-  return yield* waitMs === undefined ? promoteFlows(command, phases) : promoteOnceStopped(command, phases)
+  return yield* show(waitMs === undefined ? promoteFlows(command, phases) : promoteOnceStopped(command, phases))
 })

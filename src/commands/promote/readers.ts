@@ -8,6 +8,7 @@ import { movesAnything } from "../../failover/snapshot.ts"
 import { isPromoted } from "../../failover/topicInventory.ts"
 import { knownOr, observe, type Observed } from "../../flow/findings/observed.ts"
 import { listTargetNames } from "../../mirror/transforms/routed.ts"
+import { inStep } from "../progress.ts"
 import { readGroups } from "../session/read/flowParts.ts"
 import type { Promotion, PromotionOutcome, Stage } from "./promotion.ts"
 
@@ -44,7 +45,7 @@ const scan = (
   const earlier = aborted === undefined ? undefined : knownOr(aborted, undefined)
   const timeoutMs = earlier !== undefined ? RESCAN_MS : request.dryRun ? DRY_RUN_SCAN_MS : SCAN_MS
   const read = Effect.flatMap(listStarts, (starts) => readAbortedAhead(session.target, starts, { earlier, timeoutMs }))
-  return Effect.map(observe(read), (found) => ({ aborted: found }))
+  return Effect.map(observe(inStep("reading what lies ahead of the groups")(read)), (found) => ({ aborted: found }))
 }
 
 /** From the offsets that the groups are about to get. A group that is further on the target stays there. */

@@ -16,6 +16,7 @@ import { requireKnown } from "../../flow/findings/observed.ts"
 import { mustStop } from "../../flow/findings/verdict.ts"
 import { forecastFindings } from "../../failover/forecast.ts"
 import type { ListedGroup } from "../../failover/groupInventory.ts"
+import { inStep } from "../progress.ts"
 import { policyOf } from "../runner.ts"
 
 const POLL_MS = 500
@@ -29,7 +30,7 @@ const COMMIT_PERIOD = "6 seconds"
 const listCommitting = Effect.fnUntraced(function*(promotion: Promotion, before: ReadonlyArray<ListedGroup>) {
   const { activity } = yield* Effect.delay(readActivity(promotion), COMMIT_PERIOD)
   return findActiveGroups(promotion.flow.source, before, activity.groups).map(({ subject }) => subject.name)
-})
+}, inStep("checking which groups commit"))
 
 /** Returns the findings that will remain once the clients have stopped, and warns of those that may. */
 export const findLasting: Stage = Effect.fnUntraced(function*(promotion, { topics }) {

@@ -14,6 +14,7 @@ import type { Finding } from "../../flow/findings/finding.ts"
 import { reportFindings } from "../../flow/findings/verdict.ts"
 import { listTopics } from "../../util/plural.ts"
 import { beginRun } from "../commandRun.ts"
+import { showProgress } from "../progress.ts"
 import { selectFlows, unknownTopicError } from "../operate/selection.ts"
 import { checkReversible, checkStranded, checkTargetOnlyRecords } from "./checks.ts"
 import { closeDirection } from "./closeDirection.ts"
@@ -231,4 +232,4 @@ export const reverseService = (
     const next = [...new Set(flows.filter((flow) => flow.topics.length > 0).map(({ target }) => target))]
       .map((to) => formatCommand("promote", config.path, { flow: request.flow, topic: topics, to }))
     return { ok: !outcomes.some(runner.isStopped), dryRun, stranded, next, flows }
-  }))
+  })).pipe(showProgress(onProgress))

@@ -8,20 +8,21 @@ import { openSender } from "../../flow/commands/sender.ts"
 import { confirmSource } from "../../flow/connect.ts"
 import { requireKnown } from "../../flow/findings/observed.ts"
 import type { FlowReader } from "../../failover/reader.ts"
+import { inStep, openStepDetail } from "../progress.ts"
 import type { CommandRun, ReadContext, SendContext } from "./context.ts"
 import { adviseOnSourceBlocks } from "./lostTarget.ts"
 import { openReader, openTargetReader } from "./openReader.ts"
 
-/** A command without progress lines needs only `config` and `flow`. */
+/** A command that announces no steps needs only `config` and `flow`. */
 export type SessionOptions = Pick<CommandRun, "config" | "flow"> & Partial<CommandRun> & {
   /** If the target is down, the error says how to allow writes on the source. For the commands that change the primary. */
   readonly offersWayBack?: boolean
 }
 
-const SILENT = { onStep: () => {}, onWait: () => {}, onWarning: () => {} }
+const SILENT = { onStep: () => {}, onWarning: () => {} }
 
-const makeSession = (options: SessionOptions, reader: FlowReader) => {
-  const context: ReadContext = { ...SILENT, ...options, reader }
+const makeSession = (options: SessionOptions, reader: FlowReader, onWait: CommandRun["onWait"]) => {
+  const context: ReadContext = { ...SILENT, onWait, ...options, reader }
   const { clusters, target } = reader
   return {
     ...context,
@@ -49,9 +50,10 @@ const startSession = (options: SessionOptions, connect: Effect.Effect<FlowReader
     error._tag === "ClusterUnusable" && error.end === "target" && options.offersWayBack === true
       ? adviseOnSourceBlocks(options.config, options.flow, error)
       : Effect.succeed(error)
-  return Effect.map(
-    Effect.catch(connect, (error) => Effect.flip(explain(error))),
-    (reader) => makeSession(options, reader)
+  return Effect.zipWith(
+    Effect.catch(inStep("connecting")(connect), (error) => Effect.flip(explain(error))),
+    openStepDetail,
+    (reader, onWait) => makeSession(options, reader, onWait)
   )
 }
 

@@ -38,11 +38,3 @@ export const findConflict = (
     ? `${show("incremental")} cannot be combined with ${show("from")} or ${show("to")}`
     : null
 }
-
-export interface VerifyProgress {
-  /** Offsets read on both clusters. `total` grows when a partition differs and has to be read again. */
-  readonly done: number
-  readonly total: number
-  /** What `verify` is waiting for before it can read. */
-  readonly waiting: string | null
-}

@@ -181,7 +181,7 @@ export interface Comparison {
   readonly endsEarly: boolean
   /** The most records, or keys, of one partition that are held in memory. */
   readonly maxCandidates: number
-  /** Adds offsets to the total of the progress bar. */
+  /** Announces offsets that are about to be read, for the estimate of the progress. */
   readonly onMore: (offsets: number) => void
 }
 

@@ -7,7 +7,7 @@ import { readCallSettings } from "../../config/transforms.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { listTopics, pluralize } from "../../util/plural.ts"
 import { startOffsets } from "../../kafka/admin/listOffsets.ts"
-import { lengthOf, type PartitionRange, type RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
+import type { PartitionRange, RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
 import { between, subtract } from "../../util/offsetRanges.ts"
 import { isOutOfRange, type WireError } from "../../kafka/wire/errors.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
@@ -19,7 +19,8 @@ import { loopsBack } from "../../topics/topology.ts"
 import { findUnknownTopics } from "../../guards/unknownTopics.ts"
 import { openPrefixes, type Schedule, storePrefixes } from "./incremental.ts"
 import { compareGroup } from "./compare.ts"
-import type { VerifyOptions, VerifyProgress } from "./options.ts"
+import type { VerifyOptions } from "./options.ts"
+import { type VerifyProgress, VerifyTracker } from "./progress.ts"
 import { type Plan, planComparison } from "./plan.ts"
 import { comparesContents, listRepeatable } from "./repeatable.ts"
 import type { Comparison, MergedSources } from "./ranges.ts"
@@ -43,7 +44,7 @@ const MAX_ENTRIES = 500_000
 /** Reads the flow's dead-letter topic. Never fails: a read error becomes the index's caveat. */
 const loadDeadLetters = (
   { deadLetter, name }: Pick<ResolvedFlow, "deadLetter" | "name">,
-  { findTarget, onMore, target }: Pick<Comparison, "findTarget" | "onMore" | "target">,
+  { findTarget, target }: Pick<Comparison, "findTarget" | "target">,
   sourceIds: ReadonlyMap<string, string>,
   records: ControlRecords
 ): Effect.Effect<DeadLetterIndex> =>
@@ -60,7 +61,6 @@ const loadDeadLetters = (
         if (whole.from > flowStart) {
           index.caveat ??= `the oldest records of the dead-letter topic ${topic} have been deleted`
         }
-        onMore(lengthOf([range]))
         yield* readActual(target, range, (record) => {
           if (index.size < MAX_ENTRIES) index.add(record, name, range.hashing.timestamps, sourceIds)
           else index.caveat = `only ${MAX_ENTRIES} records of the dead-letter topic ${topic} were checked`
@@ -80,15 +80,6 @@ const FETCH_BYTES = 4 * 1024 * 1024
 
 /** How often a partition is compared again because retention has overtaken the comparison. */
 const MAX_RESTARTS = 3
-
-const trackProgress = (listener: (progress: VerifyProgress) => void) => {
-  let now: VerifyProgress = { done: 0, total: 0, waiting: null }
-  return {
-    addDone: (offsets: number) => listener(now = { ...now, done: now.done + offsets }),
-    addTotal: (offsets: number) => listener(now = { ...now, total: now.total + offsets }),
-    setWaiting: (waiting: string | null) => listener(now = { ...now, waiting })
-  }
-}
 
 /** Moves a range's start up to the current log start offset. */
 const trimToLogStart = <Range extends PartitionRange>({ cluster }: RangeReadOptions, range: Range) =>
@@ -210,7 +201,7 @@ const verifyFlow = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   flow: ResolvedFlow,
   options: VerifyOptions,
-  progress: ReturnType<typeof trackProgress>
+  progress: VerifyTracker
 ): Effect.fn.Return<VerifiedFlow, CommandFailure, Scope.Scope> {
   const session = yield* openSession({ config, flow })
   const clusters = yield* session.clusters
@@ -257,7 +248,7 @@ const verifyFlow = Effect.fnUntraced(function*(
     chain,
     mapIds: schemas?.mapIds,
     options,
-    onWait: progress.setWaiting
+    onWait: (what) => progress.setWaiting(what)
   })
   if (options.from !== null && "offset" in options.from && options.from.offset > plan.highestEnd) {
     return failFlow(flow, `--from ${options.from.offset} is past the end offset of every source partition`)
@@ -267,13 +258,13 @@ const verifyFlow = Effect.fnUntraced(function*(
     committed,
     purpose: `verify-${side}-${flow.name}`,
     maxBytes: FETCH_BYTES,
-    onProgress: progress.addDone
+    onProgress: () => {}
   })
   const readers = {
     source: makeReading(source, flow.isolationLevel === "read_committed", "source"),
     target: makeReading(target, true, "target"),
     findTarget: plan.findTarget,
-    onMore: progress.addTotal
+    onMore: () => {}
   }
   const sourceIds = new Map(allTopics.map((topic) => [topic.source, topic.sourceId]))
   const comparison: Comparison = {
@@ -296,11 +287,14 @@ const verifyFlow = Effect.fnUntraced(function*(
   const compare = (comparison: Comparison, group: MergedSources) =>
     prefixes?.compare(comparison, group, schedule) ??
       Effect.map(schedule(false, compareGroup(comparison, group)), (all) => all.map(({ report }) => report))
-  const compareOrFail = (group: MergedSources) =>
-    Effect.catch(
-      restartIfOvertaken(compare, comparison, group),
-      (error) => Effect.succeed(failGroup(group, error.message))
+  const compareOrFail = (group: MergedSources) => {
+    const { finish, tracked } = progress.track(comparison, group)
+    return restartIfOvertaken(compare, tracked, group).pipe(
+      Effect.catch((error) => Effect.succeed(failGroup(group, error.message))),
+      Effect.tap(() => Effect.sync(finish))
     )
+  }
+  progress.expect(plan.groups)
   const compareAll = Effect.forEach(plan.groups, compareOrFail, { concurrency: CONCURRENCY })
   const partitions = (yield* Effect.raceFirst(compareAll, schemas?.awaitFailure ?? Effect.never)).flat()
   const ids = schemas === null ? null : yield* schemas.report
@@ -334,17 +328,17 @@ const verifyFlow = Effect.fnUntraced(function*(
 })
 
 /**
- * Compares the selected flows. Fails only if `topicNames` cannot be resolved. `onProgress` is called very often, so the caller
- * must throttle its output.
+ * Compares the selected flows. Fails only if `topicNames` cannot be resolved. `onProgress` is called very often, and
+ * begins again with each flow.
  */
 export const verifyService = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   options: VerifyOptions,
-  onProgress: (progress: VerifyProgress) => void
+  onProgress: (progress: VerifyProgress, flow: string) => void
 ): Effect.fn.Return<VerifyReport, CommandError> {
-  const progress = trackProgress(onProgress)
   const { directions, topics } = yield* resolveSelection(config, options)
   const flows = yield* Effect.forEach(directions, (flow) => {
+    const progress = new VerifyTracker((now) => onProgress(now, flow.name))
     const verify = Effect.scoped(verifyFlow(config, flow, { ...options, topics }, progress))
     return Effect.catch(verify, ({ message }) => Effect.succeed(failFlow(flow, message)))
   })

@@ -1,7 +1,7 @@
 /** Who may read and write on each cluster while a flow with `sync.acls: all` and a read-only standby fails over. */
 import { assert, describe } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Logger } from "effect"
-import type { OnProgress } from "../../../src/commands/commandRun.ts"
+import type { OnProgress } from "../../../src/commands/progress.ts"
 import { aclKey } from "../../../src/acls/acl.ts"
 import { setPaused } from "../../../src/commands/operate/pause.ts"
 import { promoteService } from "../../../src/commands/promote/promote.ts"

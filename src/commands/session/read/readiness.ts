@@ -4,6 +4,7 @@ import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import type { FlowReader } from "../../../failover/reader.ts"
 import { makeReadinessCheck, passNoGroups } from "../../../failover/readiness.ts"
 import { observe, requireKnown, toKnown } from "../../../flow/findings/observed.ts"
+import { inStep } from "../../progress.ts"
 import { openFlow } from "../offsets/openFlow.ts"
 import { makeGroupPass } from "../../../sync/groupPass.ts"
 import { makeDoneLookup } from "../../../offsets/ledger/doneLookup.ts"
@@ -36,4 +37,4 @@ export const readReadiness = Effect.fnUntraced(function*(reader: FlowReader, { n
   const { findings, snapshot } = yield* checkOnce(reader)
   const { source } = yield* requireKnown(reader.clusters)
   return { findings, snapshot: needsGroups ? yield* withGroups(reader, source, snapshot) : snapshot }
-})
+}, inStep("comparing the topics, groups and ACLs"))
