@@ -114,6 +114,9 @@ const parseLabels = (text: string): Record<string, string> =>
     [...text.matchAll(/([a-zA-Z_][a-zA-Z0-9_]*)="((?:[^"\\]|\\.)*)"/g)].map(([, name, value]) => [name, value])
   )
 
+/** The report of `--json`, without the progress lines that a slow command prints before it. */
+export const parseReport = (output: string): unknown => JSON.parse(output.replaceAll(/^onceover: .*\n/gm, ""))
+
 /** The lines of an output that are JSON. */
 export const parseLogs = (output: string): ReadonlyArray<LogLine> => output.split("\n").flatMap(parseLine)
 

@@ -14,7 +14,7 @@ import { load as loadConfig } from "../../kit/configFile.ts"
 import { committedOffsets, commitOffsets, joinGroup, readAsGroup } from "../../kit/groups.ts"
 import { type Bootstrap, load, makeRecords, openLoader } from "../../kit/loader.ts"
 import type { Cluster } from "../../../src/kafka/wire/cluster.ts"
-import { mirrorConfig, type Onceover, runOnceover, startOnceover } from "../../kit/onceover.ts"
+import { mirrorConfig, type Onceover, parseReport, runOnceover, startOnceover } from "../../kit/onceover.ts"
 import { sharedClusters, unique } from "../../kit/shared.ts"
 import { until } from "../../kit/until.ts"
 
@@ -210,7 +210,7 @@ describe("the offsets of groups on the target", () => {
     assert.deepStrictEqual([...committed], [[`${first.topic}-0`, offset]])
     const forth = await command("translate", "--topic", first.topic, "--offset", String(offset))
     assert.include(forth, `${(there[6] as AuditRecord).offset}`)
-    const listed = JSON.parse(await command("list", "--json")) as ReadonlyArray<{ group: string; state: string }>
+    const listed = parseReport(await command("list", "--json")) as ReadonlyArray<{ group: string; state: string }>
     assert.isTrue(listed.some(({ group, state }) => group === idOf(first, "end") && state === "synced"))
     assert.isFalse(listed.some(({ group }) => group === flows[0]?.["group.id"]))
     // The same for programs.

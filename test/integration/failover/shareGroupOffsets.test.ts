@@ -7,7 +7,7 @@ import { Effect, Exit, Scope } from "effect"
 import { createTopic } from "../../kit/admin.ts"
 import { identityOf, readTopics } from "../../kit/auditor.ts"
 import { type Bootstrap, load, makeRecords, openLoader } from "../../kit/loader.ts"
-import { mirrorConfig, runOnceover } from "../../kit/onceover.ts"
+import { mirrorConfig, parseReport, runOnceover } from "../../kit/onceover.ts"
 import { sharedClusters, unique } from "../../kit/shared.ts"
 import { acknowledgeAll, acquire, connect, LIMITS, type Member, member, offsetsOf } from "../../kit/shareMember.ts"
 
@@ -95,7 +95,7 @@ describe("a share group that starts at the latest offset", () => {
       return output
     }
     const states = async (...args: ReadonlyArray<string>) =>
-      (JSON.parse(await command("offsets translate", "--json", "--commit", ...args)) as ReadonlyArray<
+      (parseReport(await command("offsets translate", "--json", "--commit", ...args)) as ReadonlyArray<
         { readonly state: string }
       >).map(({ state }) => state)
     const done = Array<string>(PARTITIONS).fill("synced")

@@ -9,7 +9,7 @@ import { type AuditRecord, identityOf, readTopics } from "../../kit/auditor.ts"
 import { committedOffsets, commitOffsets, readAsGroup } from "../../kit/groups.ts"
 import { startCluster } from "../../kit/kafka.ts"
 import { type Bootstrap, load, makeRecords } from "../../kit/loader.ts"
-import { type Config, mirrorConfig, type Onceover, runOnceover, startOnceover } from "../../kit/onceover.ts"
+import { type Config, mirrorConfig, type Onceover, parseReport, runOnceover, startOnceover } from "../../kit/onceover.ts"
 import { sharedClusters, unique } from "../../kit/shared.ts"
 import { until } from "../../kit/until.ts"
 
@@ -47,7 +47,7 @@ const command = async (line: string, file: Config): Promise<string> => {
   return end.output
 }
 const translated = async (line: string, file: Config): Promise<ReadonlyArray<string>> => {
-  const rows = JSON.parse(await command(line, file)) as ReadonlyArray<
+  const rows = parseReport(await command(line, file)) as ReadonlyArray<
     { readonly state: string; readonly exact: boolean }
   >
   return rows.map(({ exact, state }) => `${state} ${exact}`)
