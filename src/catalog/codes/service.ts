@@ -25,7 +25,7 @@ export const SERVICE_FINDINGS = {
     accept: { flag: false, file: "group", synonyms: ["group-ahead", "group-not-movable"] },
     follows: [],
     about:
-      "Group sync cannot give a group its offsets on the target, so `promote --force` would leave it at wrong ones. If the group was reset on the source, it is ahead on the target: rewind it with `offsets translate --commit --rewind`, which a planned `promote` does by itself. If it has members on the target, stop them. If it has offsets of its own there, add it to `groups.exclude`, or add its id to `groups` so that they are replaced."
+      "Group sync cannot give a group its offsets on the target, so `promote --force` would leave it at wrong ones. If the group was reset on the source, it is ahead on the target: rewind it with `offsets translate --commit --rewind`, which a planned `promote` does by itself. If its application has moved to the target, record that with the printed `promote --group` command. If a test runs there, stop it. If it has offsets of its own there, add it to `groups.exclude`, or add its id to `groups` so that they are replaced."
   },
   "sync-stalled": {
     ...STALL,
