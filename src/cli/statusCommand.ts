@@ -15,12 +15,14 @@ import { pluralize } from "../util/plural.ts"
 import { sum } from "../util/sum.ts"
 import { formatMoment, listFirst } from "../util/text.ts"
 import { ALL_OPTION, type Options, reject, UsageError } from "./arguments.ts"
+import { inStep, showProgress } from "../commands/progress.ts"
 import {
   type CommandIo,
   defineCommand,
   EXIT_OK,
   findAudience,
   loadFile,
+  printError,
   reportFailure,
   type Screen,
   type WithAll
@@ -526,7 +528,8 @@ const runStatus = Effect.fnUntraced(function*(args: WithAll<StatusArgs>, io: Com
   if (typeof url === "string") return yield* new UsageError({ what: url })
   const audience = findAudience(args, io)
   if (args.watch) return yield* watchStatus(fetchStatus(url), args.json, io, audience)
-  const exit = yield* Effect.exit(fetchStatus(url))
+  const fetch = inStep("waiting for the service")(fetchStatus(url))
+  const exit = yield* Effect.exit(showProgress((line) => printError(io, line))(fetch))
   if (Exit.isFailure(exit)) return reportFailure(exit.cause, io)
   const { status: document, text } = exit.value
   io.out(args.json ? escapeDocument(text) : fitReport((detail) => renderStatus(document, detail), audience))

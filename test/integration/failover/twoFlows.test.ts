@@ -9,7 +9,14 @@ import { type AuditRecord, identityOf, readTopics } from "../../kit/auditor.ts"
 import { committedOffsets, commitOffsets, readAsGroup } from "../../kit/groups.ts"
 import { startCluster } from "../../kit/kafka.ts"
 import { type Bootstrap, load, makeRecords } from "../../kit/loader.ts"
-import { type Config, mirrorConfig, type Onceover, parseReport, runOnceover, startOnceover } from "../../kit/onceover.ts"
+import {
+  type Config,
+  mirrorConfig,
+  type Onceover,
+  parseReport,
+  runOnceover,
+  startOnceover
+} from "../../kit/onceover.ts"
 import { sharedClusters, unique } from "../../kit/shared.ts"
 import { until } from "../../kit/until.ts"
 
