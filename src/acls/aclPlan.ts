@@ -3,7 +3,6 @@ import { type FlowCommands, readCommands } from "../flow/commands/flowCommands.t
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { CopiedAclRecord, RevokedAclRecord, WritableTopicRecord } from "./controlRecords.ts"
 import { TargetNamesRecord } from "../topics/controlRecords.ts"
-import { makeReplacedFilter } from "../topics/ownership.ts"
 import { listEverStoredTopics } from "../topics/storedTopics.ts"
 import { type Acl, aclKey, aclOfKey, isAllow, isDeny, isOnTopics, omitAcls, toLiteral, TOPIC_RESOURCE } from "./acl.ts"
 import { type AclContext, copiesAll, listCopiedAcls, type SourceAcls, type TargetAcls } from "./aclState.ts"
@@ -17,6 +16,7 @@ import type { AclRoute } from "./topicCopies.ts"
 import { forgetBlock, listBlocks, planBlocks, type UnblockableTopic } from "./writeBlocks.ts"
 import { AclIndex } from "./authorizer.ts"
 import { findOriginals } from "./revokedCopies.ts"
+import { makePermission } from "../topics/permission.ts"
 
 export interface AclFacts extends Pick<AclContext, "config" | "flow" | "naming" | "topics"> {
   readonly records: ControlRecords
@@ -65,23 +65,21 @@ const toTargetNames = (routes: ReadonlyArray<Pick<AclRoute, "target">>) => new S
 
 const classifyTopics = (facts: AclFacts) => {
   const { flow, naming, records, target, topics } = facts
-  const isReplacedTarget = makeReplacedFilter(records)
-  const isReplaced = (name: string): boolean => {
-    const id = target.topics.get(name)
-    return id !== undefined && isReplacedTarget({ name, id })
-  }
   const commands = readCommands(records)
+  const may = makePermission(records, commands)
+  const isReplaced = (route: AclRoute): boolean =>
+    target.topics.has(route.target) && !may("management", route, target.topics.get(route.target))
   const isSynced = copiesAll(flow) ? makeStandbyFilter(commands) : (topic: string) => commands.may("acls", topic)
   const listed = new Set(topics.map(({ source }) => source))
   const isOfDeletedTopic = (route: AclRoute): boolean =>
     !listed.has(route.source) && isSynced(route.source) && naming.verdict(route.source).mirrored &&
-    !isReplaced(route.target)
+    !isReplaced(route)
   const { earlier = [], ofDeleted = [] } = Object.groupBy(
     listEarlierRoutes(records),
     (route) => isOfDeletedTopic(route) ? "ofDeleted" : "earlier"
   )
   const known = [...earlier, ...topics]
-  const synced = topics.filter((route) => isSynced(route.source) && !isReplaced(route.target))
+  const synced = topics.filter((route) => isSynced(route.source) && !isReplaced(route))
   const ownTopics = new Set(target.topics.keys()).difference(toTargetNames([...synced, ...ofDeleted]))
   return {
     topics: synced,

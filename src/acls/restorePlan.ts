@@ -1,6 +1,5 @@
 /** Decides from the control records alone which of its deleted copies a forced promotion creates again. Pure. */
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { listForeignTargets } from "../topics/ownership.ts"
 import { RevokedAclRecord } from "./controlRecords.ts"
 import { type Acl, aclKey, isAllow, isDeny, isOneName, isOnTopics, omitAcls } from "./acl.ts"
 import type { AclStep } from "./aclPlan.ts"
@@ -9,6 +8,8 @@ import { AclIndex } from "./authorizer.ts"
 import { isLimitedBy } from "./denies.ts"
 import { type ClusterAccess, makeMirrorAcls, makeOpenFilter, toTargetPattern } from "./openTarget.ts"
 import type { AclRoute } from "./topicCopies.ts"
+import { makePermission } from "../topics/permission.ts"
+import { OwnershipRecord } from "../topics/controlRecords.ts"
 
 const selectOnTopics = (
   acls: ReadonlyArray<Acl>,
@@ -42,7 +43,9 @@ export interface RestoreInputs {
 
 export const planRestore = ({ deleted, mirror, promoted, records, target }: RestoreInputs): ReadonlyArray<AclStep> => {
   const copied = listCopiedAcls(records)
-  const foreign = Array.from(listForeignTargets(records), (name) => ({ target: name }))
+  const may = makePermission(records)
+  const foreign = OwnershipRecord.list(records).map(([[name]]) => ({ source: name, target: name }))
+    .filter((route) => !may("management", route))
   const onLiveTopics = [...selectOnTopics([...copied, ...target.acls], [...promoted, ...foreign])]
   const moved = new Set(onLiveTopics.filter(isAllow).map(({ principal }) => principal))
   const isOpen = makeOpenFilter(target)

@@ -3,7 +3,6 @@
  * share its ACLs, and the first to copy one has its record, so the other flows' promotions count too.
  */
 import { Effect } from "effect"
-import { readCommands } from "../flow/commands/flowCommands.ts"
 import { fetchOffsetsOfGroups } from "../kafka/admin/groupOffsets.ts"
 import { listAllGroups } from "../kafka/admin/groups.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
@@ -26,8 +25,8 @@ import { AclIndex } from "./authorizer.ts"
 import { expandToNames } from "./fullCopies.ts"
 import { getPrincipalMapping, listMirrorPrincipals, mapPrincipals } from "./principals.ts"
 import { listTransactionalIds } from "./resources.ts"
-import { listForeignTargets } from "../topics/ownership.ts"
 import { failIfUnavailable, readOtherFlows } from "../topics/otherFlows.ts"
+import { makePermission } from "../topics/permission.ts"
 
 /** A group or transactional id of the target. */
 export interface TargetClient {
@@ -50,10 +49,11 @@ const readOtherStandbys = Effect.fnUntraced(function*(target: Cluster, flow: str
   const [standby, promoted] = [new Set<string>(), new Set<string>()]
   const { flows } = yield* Effect.flatMap(readOtherFlows(target, { except: [flow] }), failIfUnavailable)
   for (const { records } of flows) {
-    const { may } = readCommands(records)
-    const foreign = listForeignTargets(records)
-    for (const { source, target: topic } of listEverStoredTopics(records)) {
-      if (topic !== null && !foreign.has(topic)) (may("acls", source) ? standby : promoted).add(topic)
+    const may = makePermission(records)
+    for (const { source, target } of listEverStoredTopics(records)) {
+      if (target === null || !may("management", { source, target })) continue
+      const topics = may("acls", { source, target }) ? standby : promoted
+      topics.add(target)
     }
   }
   return { standby: standby.difference(promoted), promoted }

@@ -1,36 +1,24 @@
 /** Names each topic config and partition count that is not the same on both clusters. Pure. */
 import type { ResolvedFlow } from "../config/types.ts"
 import { listTopics, pluralize } from "../util/plural.ts"
-import type { CommandWords } from "../flow/commands/commandText.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../flow/findings/finding.ts"
 import { type ConfigPlan, HOLD_REASONS } from "../sync/configPlan.ts"
 import { type ConfigPair, type HeldChange, isDurability } from "../topics/configBaseline.ts"
 import type { ConfigChange } from "../topics/configs.ts"
 import type { ComparedTopic, ConfigComparison } from "./configs.ts"
-import { makeAdminCommand } from "../flow/commands/adminCommand.ts"
-import type { ClusterAddress } from "../kafka/wire/clusterAddress.ts"
+import { makeAdminCommand, makeTopicConfigCommand } from "../flow/commands/adminCommand.ts"
 
 type Sides = ConfigComparison & { readonly flow: Pick<ResolvedFlow, "name" | "source" | "target"> }
-
-const makeAlterCommand = (address: ClusterAddress, topic: string, name: string, value: string | null): CommandWords =>
-  makeAdminCommand("kafka-configs.sh", address, {
-    alter: true,
-    "entity-type": "topics",
-    "entity-name": topic,
-    ...value === null
-      ? { "delete-config": name }
-      : { "add-config": `${name}=${value.includes(",") ? `[${value}]` : value}` }
-  })
 
 /** Either remedy gives both clusters the same value. */
 const listRemedies = ({ addresses, flow }: Sides, topic: ComparedTopic, { from, name, to }: ConfigChange) => ({
   apply: {
     text: `To change it on "${flow.target}"`,
-    command: makeAlterCommand(addresses.target, topic.target, name, to)
+    command: makeTopicConfigCommand(addresses.target, topic.target, name, to)
   } satisfies Remedy,
   revert: {
     text: `To use the value of "${flow.target}" on both clusters`,
-    command: makeAlterCommand(addresses.source, topic.source, name, from)
+    command: makeTopicConfigCommand(addresses.source, topic.source, name, from)
   } satisfies Remedy
 })
 

@@ -3,7 +3,7 @@ import { Effect, Schedule } from "effect"
 import { ensureTopics, validatePartitions } from "../kafka/admin/createTopics.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { readCommands } from "../flow/commands/flowCommands.ts"
-import { isPermittedByUse, type LifecycleState, permits } from "../flow/commands/topicStates.ts"
+import { type LifecycleState, permits } from "../flow/commands/topicStates.ts"
 import type { FlowClusters } from "../flow/connect.ts"
 import { openReadOnlyControlLog } from "../flow/control/controlLog.ts"
 import { type Observed, toKnown, toUnknown } from "../flow/findings/observed.ts"
@@ -26,6 +26,7 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import type { CommandError } from "../flow/commands/sender.ts"
 import { toClusterAddress } from "../flow/commands/adminCommand.ts"
 import type { ClusterAddress } from "../kafka/wire/clusterAddress.ts"
+import { suitsUse } from "../topics/permission.ts"
 
 type ConfigContext = Pick<SnapshotContext, "config" | "flow" | "records" | "topics">
 
@@ -52,7 +53,7 @@ const PROPAGATION = Schedule.spaced("100 millis").pipe(Schedule.upTo({ duration:
 
 const listTooSmall = (topics: ReadonlyArray<MirroredTopic & Pick<ComparedTopic, "targetPartitions">>) =>
   listTopicSpecs(
-    topics.filter((topic) => topic.targetPartitions < topic.partitions && isPermittedByUse(topic, "partitions"))
+    topics.filter((topic) => topic.targetPartitions < topic.partitions && suitsUse("partitions", topic))
   )
 
 const prepareSync = Effect.fnUntraced(function*(context: ConfigContext, clusters: FlowClusters) {
@@ -92,7 +93,7 @@ export const readConfigs = Effect.fnUntraced(function*(context: ConfigContext, c
   const { rejections } = yield* sendConfigChanges(clusters.targetAdmin, plans, { validateOnly: true })
   const growthErrors = yield* validatePartitions(clusters.targetAdmin, listTooSmall(topics))
   const explainGrowth = (topic: (typeof topics)[number]): string | null =>
-    topic.targetPartitions < topic.partitions && !isPermittedByUse(topic, "partitions")
+    topic.targetPartitions < topic.partitions && !suitsUse("partitions", topic)
       ? "others use the topic, so the flow does not add partitions to it"
       : growthErrors.get(topic.target)?.message ?? null
   const byTarget = new Map<string, Observed<ConfigPlan>>([

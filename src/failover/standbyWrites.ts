@@ -12,7 +12,6 @@ import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { makeCommand } from "../flow/commands/commandText.ts"
 import { findPassedOver } from "../flow/commands/cuts.ts"
 import { findOpenings } from "../flow/commands/directions.ts"
-import { readCommands, selectPermitted } from "../flow/commands/flowCommands.ts"
 import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { type ForeignOffsets, TargetClassifier } from "../offsets/map/classifier.ts"
 import { type CopyIndex, listCopies, selectEverMapped } from "../offsets/map/copyIndex.ts"
@@ -22,6 +21,7 @@ import { findSourceMap, type MirroredPartition, type TranslationSnapshot } from 
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
 import type { TopicSnapshot } from "./snapshot.ts"
+import { makePermission } from "../topics/permission.ts"
 
 export interface StandbyWrite extends MirroredPartition {
   /** Target offsets that hold foreign records. There may be more. */
@@ -55,7 +55,8 @@ const listWatchedRanges = (
   const { isShared, isTwoWay, records, target } = snapshot
   const routes = Map.groupBy(listStoredRoutes(records, ["target", "routed"]), (route) => route.target)
   // The control records were read after the end offsets, so a topic that has just been promoted is left out.
-  return selectPermitted(readCommands(records), "groups", topics).flatMap((topic) => {
+  const may = makePermission(records)
+  return topics.filter((topic) => may("groups", topic)).flatMap((topic) => {
     const copy = target.topics.get(topic.target)
     if (copy === undefined || isShared(topic.target, topic.sourceId) || isTwoWay(topic.source) !== false) return []
     const [openings, passedOver] = [findOpenings(records, topic, copy.id), findPassedOver(records, copy)]

@@ -4,7 +4,6 @@
  */
 import { Effect } from "effect"
 import { DirectionRecord } from "../flow/commands/controlRecords.ts"
-import { readCommands } from "../flow/commands/flowCommands.ts"
 import { findClaimedGeneration } from "../flow/commands/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
@@ -16,6 +15,7 @@ import { hasNoRecords } from "../offsets/progress/emptyTail.ts"
 import { isRefilled } from "../topics/refillGate.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
 import type { Facts } from "./facts.ts"
+import { makePermission } from "../topics/permission.ts"
 
 const CONCURRENCY = 4
 
@@ -59,10 +59,10 @@ export const orderRefills = Effect.fnUntraced(function*(
 ) {
   const { clusters, flow, orderReplays } = facts
   if (recreated.length === 0) return NO_REFILLS
-  const { may } = readCommands(records)
+  const may = makePermission(records)
   // `reverse` orders the replay of a new copy itself.
   const wanted = recreated.filter((topic) =>
-    isRefilled(flow, topic) && topic.use === undefined && may("replays", topic.source) &&
+    isRefilled(flow, topic) && may("management", topic) && may("replays", topic) &&
     DirectionRecord.get(records, [topic.source])?.awaitsReplay !== true
   )
   const inspect = (topic: MirroredTopic) =>

@@ -170,9 +170,13 @@ export const makeTargetRecreated = (): Guard => {
     run: Effect.fnUntraced(function*(facts) {
       const { chain, clusters: { source }, flow } = facts
       const known = facts.controlLog.cached()
+      // A promoted topic is its clients' to recreate. The flow keeps the earlier id, so that it finds the new one after `resume`.
+      const { stateOf } = readCommands(known)
+      const isCompared = (route: WrittenTopic): boolean =>
+        stateOf(route.source) !== "promoted" || !hasStoredId(route, known)
       const rerouted = listOtherRoutes(facts.topics).map((one): WrittenTopic => ({ ...one, kind: "routed" }))
       const tracked = yield* selectTracked(facts, known)
-      const routes = [...tracked, ...rerouted]
+      const routes = [...tracked, ...rerouted].filter(isCompared)
       const { existing, replaced, seen } = yield* readCopies(facts, routes)
       const written = [
         ...tracked.filter((topic) => !dropsAll(chain, topic)),

@@ -3,13 +3,17 @@
  * rejects, by default, timestamps more than an hour in the future.
  */
 import { Effect } from "effect"
-import { type ConfigValues, valuesOf } from "../kafka/admin/describeConfigs.ts"
+import { type ConfigValues, type TopicConfigResult, valuesOf } from "../kafka/admin/describeConfigs.ts"
 import { ADVISORY, type Guard } from "./guard.ts"
-import { APPEND_TIME, TIMESTAMP_TYPE } from "../topics/appendTime.ts"
+import { APPEND_TIME, CREATE_TIME, makeUnchosenTypeFilter, TIMESTAMP_TYPE } from "../topics/appendTime.ts"
 import { predictTargetConfigs } from "../topics/predictConfigs.ts"
-import { aboutFlow, type Finding, makeFinding } from "../flow/findings/finding.ts"
-import { makeBrokerConfigCommand, toClusterAddress } from "../flow/commands/adminCommand.ts"
+import { aboutFlow, type Finding, makeFinding, NEXT_STEP } from "../flow/findings/finding.ts"
+import { makeBrokerConfigCommand, makeTopicConfigCommand, toClusterAddress } from "../flow/commands/adminCommand.ts"
 import type { ClusterAddress } from "../kafka/wire/clusterAddress.ts"
+import { makePermission } from "../topics/permission.ts"
+import { inOrder } from "../flow/findings/remedy.ts"
+import { listTopics } from "../util/plural.ts"
+import type { Facts } from "./facts.ts"
 
 const FUTURE_LIMIT = "message.timestamp.after.max.ms"
 const LIMITS = [FUTURE_LIMIT, "message.timestamp.before.max.ms"] as const
@@ -55,6 +59,34 @@ export const compareTimestampConfigs = (
   })
 }
 
+/** The copies that have LogAppendTime as their sources do, although no `promote` has set it and the file does not ask for it. */
+const findBothAppending = (
+  { config, controlLog, flow, topics }: Facts,
+  sourceConfigs: ReadonlyMap<string, TopicConfigResult>,
+  targetConfigs: ReadonlyMap<string, ConfigValues>
+): ReadonlyArray<Finding> => {
+  const may = makePermission(controlLog.cached())
+  const isUnchosen = makeUnchosenTypeFilter(flow.control)
+  const names = topics.filter((topic) => {
+    const source = sourceConfigs.get(topic.source)
+    const types = [source?.ok === true ? valuesOf(source.settings) : undefined, targetConfigs.get(topic.target)]
+    return types.every((values) => values?.get(TIMESTAMP_TYPE) === APPEND_TIME) && may("configs", topic) &&
+      isUnchosen(topic.target)
+  }).map(({ target }) => target)
+  // `reverse` sets the config itself.
+  if (names.length === 0 || flow.opensTopics !== undefined) return []
+  const address = toClusterAddress(config, flow.target)
+  const steps = [...new Set(names)].map((name, n) => ({
+    text: n === 0 ? `To keep the timestamps until promote sets ${APPEND_TIME} again` : NEXT_STEP,
+    command: makeTopicConfigCommand(address, name, TIMESTAMP_TYPE, CREATE_TIME)
+  }))
+  const message = `"${flow.target}" overwrites the timestamps of the copies in ${
+    listTopics(names)
+  }: ${TIMESTAMP_TYPE} is ${APPEND_TIME} there too`
+  const remedies = [...inOrder(...steps), { text: `To accept that, list ${TIMESTAMP_TYPE} in topic.settings.pinned` }]
+  return [makeFinding("timestamps-not-kept", aboutFlow(flow.name), message, { remedies })]
+}
+
 /** One finding per difference, also for topics that are not created yet. Topics whose configs may not be described are skipped. */
 export const timestampLimits: Guard = {
   ...ADVISORY,
@@ -79,6 +111,6 @@ export const timestampLimits: Guard = {
       const message = `topic ${first.name}${more.length === 0 ? "" : ` (and ${more.length} more)`} ${first.message}`
       return [makeFinding(first.code, aboutFlow(facts.flow.name), message, { remedies: first.remedies })]
     })
-    return { findings }
+    return { findings: [...findings, ...findBothAppending(facts, sourceConfigs, targetConfigs)] }
   })
 }

@@ -61,7 +61,7 @@ const listCauses = (records: ControlRecords, topics: ReadonlyArray<MirroredTopic
     // The operator has given the flow a topic that had records.
     const given = (passedOver.get(name) ?? []).map(([[, id]]) => id).filter((id) => {
       const examined = OwnershipRecord.get(records, [name])
-      return CreatedTopicRecord.get(records, [name]) !== id && !(examined?.id === id && examined.use === "owned")
+      return examined?.id === id ? examined.use !== "owned" : CreatedTopicRecord.get(records, [name]) !== id
     })
     return [
       ...former.map(({ sourceId, targetId }) => ({ kind: "lost", key: `topic ${sourceId}`, targetId } as const)),

@@ -3,7 +3,6 @@ import { Effect } from "effect"
 import { isDenied } from "../kafka/wire/denied.ts"
 import { copiesAll } from "../acls/aclState.ts"
 import { needsAclSync, syncAcls } from "../acls/aclSync.ts"
-import { selectPermitted } from "../flow/commands/flowCommands.ts"
 import type { CommandFollower } from "../flow/commands/follower.ts"
 import { listUnpredictable } from "../mirror/transforms/routed.ts"
 import { makeDeleteSync } from "../sync/deletions.ts"
@@ -13,9 +12,9 @@ import { type ControlTask } from "../flow/control/tasks.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import type { FlowTopics } from "../topics/flowTopics.ts"
 import { type ManagedTargets, findManagedTargets } from "../topics/managedTargets.ts"
-import { makeReplacedFilter } from "../topics/ownership.ts"
 import type { Log } from "../util/log.ts"
 import type { SelectIntact } from "../offsets/onlyCopies.ts"
+import { makePermission } from "../topics/permission.ts"
 
 export interface ControlParts extends ConnectedFlow {
   readonly follower: Pick<CommandFollower, "commands" | "withCommands">
@@ -43,13 +42,14 @@ export const makeControlTasks = (parts: ControlParts): ReadonlyArray<ControlTask
       pass: onOwn(
         "topic configs",
         Effect.fnUntraced(function*(own) {
-          const synced = selectPermitted(follower.commands, "configs", [...own.topics, ...own.routed])
+          const may = makePermission(controlLog.cached(), follower.commands)
+          const synced = [...own.topics, ...own.routed].filter((topic) => may("configs", topic))
           return yield* syncTopicConfigs({
             ...clusters,
             topics: () => synced,
             rules: topics.rules,
             histories: yield* readConfigHistories(flow, clusters, controlLog.cached(), synced),
-            isReplaced: makeReplacedFilter(controlLog.cached()),
+            may,
             selectIntact,
             store: controlLog.write,
             withCommands,

@@ -21,7 +21,7 @@ import { SyncedOffsets } from "../sync/syncedOffsets.ts"
 import { UnchangedOffsets } from "../sync/unchangedOffsets.ts"
 import { makeFlowTranslator, type TranslatedFlow } from "./flowTranslator.ts"
 import { type GroupSyncOptions, syncGroups } from "../sync/groupSync.ts"
-import { selectPermitted } from "../flow/commands/flowCommands.ts"
+import { makePermission } from "../topics/permission.ts"
 import type { CommandFollower } from "../flow/commands/follower.ts"
 import { RestartRequested, Unavailable } from "../flow/errors.ts"
 import type { Leadership } from "../flow/control/leader.ts"
@@ -204,7 +204,10 @@ const groupTask = (
     policy: "background",
     unchanged: needsFullPasses ? undefined : new UnchangedOffsets(clusters.target, () => follower.commands),
     commit: settings.syncGroups,
-    topics: () => selectPermitted(follower.commands, "groups", topics()),
+    topics: () => {
+      const may = makePermission(options.controlLog.cached(), follower.commands)
+      return topics().filter((topic) => may("groups", topic))
+    },
     withCommands: follower.withCommands,
     // After a `reverse`, the members on the target were this application's own.
     isIndependent: (group) => follower.commands.turns === "" && mayRunOnBoth(settings, group),

@@ -15,7 +15,7 @@ import type { ControlRecord } from "../flow/control/recordKind.ts"
 import type { TaskReport } from "../flow/control/tasks.ts"
 import { advanceBaseline, type ConfigHistory } from "../topics/configBaseline.ts"
 import { type ConfigChange, describeConfigChange } from "../topics/configs.ts"
-import type { TargetRef } from "../topics/ownership.ts"
+import type { Permission } from "../topics/permission.ts"
 import { CLEANUP_POLICY, deletesMore, TOPIC_LIMITS } from "../topics/topicLimits.ts"
 import { makeChangeRecord } from "./changedCopies.ts"
 import { type ConfigPlan, type ConfigPlanOptions, describeHeldChanges, planConfigs } from "./configPlan.ts"
@@ -27,8 +27,8 @@ import type { SelectIntact } from "../offsets/onlyCopies.ts"
 export interface ConfigSyncOptions<E = WireError> extends ConfigPlanOptions {
   /** Limits the changes to the topics whose state permits them. Default: all do. */
   readonly withCommands?: WithCommands
-  /** Whether a target topic has replaced the flow's copy. Its configs are left alone. Default: none has. */
-  readonly isReplaced?: (target: TargetRef) => boolean
+  /** Asked with each target topic's current id. Default: all may be changed. */
+  readonly may?: Permission
   /** Checks the source's logs of these topics now, and returns those that were not truncated. Default: none was. */
   readonly selectIntact?: SelectIntact
   /** Stores the baselines of `histories`, and which copies a config may have damaged. */
@@ -144,16 +144,15 @@ const applyPlans = Effect.fnUntraced(function*<E>(
 
 /** Kafka addresses configs by name, so the id is read after the configs, and only for the topics that differ. */
 const omitReplaced = Effect.fnUntraced(function*<E>(
-  { isReplaced, targetAdmin }: ConfigSyncOptions<E>,
+  { may, targetAdmin, topics }: ConfigSyncOptions<E>,
   plans: ReadonlyArray<ConfigPlan>
 ): Effect.fn.Return<ReadonlyArray<ConfigPlan>, WireError> {
   const differing = plans.filter(({ changes, held }) => changes.length + held.length > 0).map(({ topic }) => topic)
-  if (isReplaced === undefined || differing.length === 0) return plans
+  if (may === undefined || differing.length === 0) return plans
   const current = yield* targetAdmin.retrying(targetAdmin.topics(differing))
-  return plans.filter(({ topic }) => {
-    const target = current.get(topic)
-    return target === undefined || !isReplaced(target)
-  })
+  const denied = topics().filter((route) => !may("configs", route, current.get(route.target)?.id))
+  const replaced = new Set(denied.map(({ target }) => target))
+  return plans.filter(({ topic }) => !replaced.has(topic))
 })
 
 /**

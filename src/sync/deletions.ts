@@ -3,7 +3,7 @@
  *
  * - This flow created the target topic, and its control topic shows that it mirrored the source topic there. Current
  *   naming rules do not matter.
- * - The topic is in the state "mirroring", and the target topic was never promoted.
+ * - The topic is in the state "mirroring", and the target topic was never promoted. No other flow has it promoted either.
  * - The source reported the topic as unknown in two consecutive passes. An authorization error does not count.
  * - The cluster that reported it is the one that had the topic. If a lost source was replaced, the target has the only copy.
  * - The target topic had no records that the source topic lacked (offsets/onlyCopies.ts).
@@ -26,7 +26,7 @@ import { readCommands } from "../flow/commands/flowCommands.ts"
 import type { Naming } from "../topics/naming.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
 import { type ControlLog, controlTopicName } from "../flow/control/controlLog.ts"
-import { readIdentities, type TopicIdentity, isCreatedByFlow } from "../topics/topicIds.ts"
+import { readIdentities, type TopicIdentity } from "../topics/topicIds.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import type { TaskReport } from "../flow/control/tasks.ts"
@@ -37,6 +37,8 @@ import { TOPIC_AUTHORIZATION_FAILED } from "../kafka/wire/protocol/errorCodes.ts
 import { SourceStorageRecord } from "./controlRecords.ts"
 import { listWriters, type OtherFlows, readOtherFlows } from "../topics/otherFlows.ts"
 import { findOnlyCopies, listTruncations, type SelectIntact } from "../offsets/onlyCopies.ts"
+import { makePermission } from "../topics/permission.ts"
+import { indexOwnership } from "../topics/ownership.ts"
 
 // Detects a source that was rebuilt under its old cluster id. The id of `__consumer_offsets` tells the two apart, because that
 // topic lasts as long as the cluster's storage.
@@ -123,9 +125,10 @@ const findTargets = Effect.fnUntraced(function*(
   const existing = yield* findTopics(targetAdmin, [...written, ...byCurrentNaming].map(({ target }) => target))
   // If a transform routes by record, the control topic lists no route to a target topic that is still empty, although
   // the flow created it.
+  const findOwnership = indexOwnership(records)
   const empty = byCurrentNaming.filter(({ target }) => {
     const now = existing.get(target)
-    return now !== undefined && isTopicId(now.id) && isCreatedByFlow(records, now)
+    return now !== undefined && isTopicId(now.id) && findOwnership(now)?.isCreated === true
   })
   return { existing, writers: [...written, ...empty] }
 })
@@ -165,11 +168,14 @@ const makeDecider = (options: DeletionOptions, gone: DeletedTopics) => {
   const ids = new Set([...topics.values()].flatMap((some) => [...some.keys()]))
   for (const id of ids) left.delete(id)
   const cuts = listCuts(records)
+  const may = makePermission(records)
   const routed = new Set(listStoredRoutes(records, ["routed"]).map(({ target }) => target))
   return (topic: string, name: string): Decision => {
     const now = existing.get(name)
     if (now === undefined || targets.has(name)) return { shouldDelete: false, why: null }
-    if (cuts.some((cut) => isCutIn(cut, now))) return { shouldDelete: false, why: "clients have failed over to it" }
+    if (cuts.some((cut) => isCutIn(cut, now)) || listWriters(otherFlows, now).some(({ isPromoted }) => isPromoted)) {
+      return { shouldDelete: false, why: "clients have failed over to it" }
+    }
     const others = writers.flatMap(({ sourceId, target }) => target === name ? left.get(sourceId) ?? [] : [])
     if (others.some(({ cluster }) => cluster !== options.sourceId)) {
       return { shouldDelete: false, why: `it may be the only copy of another cluster's ${topic}` }
@@ -183,7 +189,7 @@ const makeDecider = (options: DeletionOptions, gone: DeletedTopics) => {
     }
     const accident = accidents.get(name)
     if (accident !== undefined) return { shouldDelete: false, why: accident }
-    return isCreatedByFlow(records, now)
+    return may("deletion", { source: topic, target: name }, now.id)
       ? { shouldDelete: true }
       : { shouldDelete: false, why: "this flow did not create it, and it may hold other producers' records" }
   }

@@ -35,7 +35,7 @@ import type { Translator } from "../offsets/map/translator.ts"
 import { hasNoRecords } from "../offsets/progress/emptyTail.ts"
 import { yieldAfterSlice } from "../util/timeSlices.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { hasNewTargetId } from "../topics/targetIds.ts"
+import { makePermission } from "../topics/permission.ts"
 import {
   compareOffset,
   type PassContext,
@@ -218,18 +218,22 @@ const hasOwnOffsets = (
   )
 }
 
-/** Offsets are committed by topic name. A new topic of that name may belong to others, until the topic refresh has examined it. */
-const isTargetReplaced = ({ records, target }: TranslationSnapshot, request: ResumeRequest): boolean => {
-  const found = target.topics.get(request.target.topic)
-  return found !== undefined && hasNewTargetId(records, found, request.topic.sourceId)
+type CommitFilter = (group: string, request: ResumeRequest) => boolean
+
+/** `commands` is null if they do not limit the commits. */
+const makeCommitFilter = ({ records, target }: TranslationSnapshot, commands: FlowCommands | null): CommitFilter => {
+  if (commands === null) return () => true
+  const may = makePermission(records, commands)
+  return (group, { target: { topic: name }, topic }) =>
+    !commands.hasMoved(group, topic.source) && may("groups", { ...topic, target: name }, target.topics.get(name)?.id)
 }
 
-/** Commits a group's planned offsets, where that is allowed. `commands` is null if they do not limit the commits. */
+/** Commits a group's planned offsets, where that is allowed. */
 const commitPlanned = Effect.fnUntraced(function*(
   options: PassOptions,
   context: PassContext,
   one: PlannedGroup,
-  commands: FlowCommands | null
+  isPermitted: CommitFilter
 ): Effect.fn.Return<ReadonlyArray<GroupOffset>, WireError> {
   const { synced, target } = options
   const { group, offsets: planned, targetId, there } = one
@@ -242,12 +246,8 @@ const commitPlanned = Effect.fnUntraced(function*(
     return markPending(planned, { state: "active", reason: INDEPENDENT })
   }
   if (options.commit === false) return planned.map(({ row }) => row)
-  const isPermitted = (topic: string, request: ResumeRequest): boolean =>
-    commands === null ||
-    (commands.may("groups", topic) && !commands.hasMoved(group.id, topic) &&
-      !isTargetReplaced(context.snapshot, request))
-  const offsets = planned.flatMap(({ commit, request, row }) =>
-    commit !== null && isPermitted(row.topic, request) ? [{ ...request.target, ...commit }] : []
+  const offsets = planned.flatMap(({ commit, request }) =>
+    commit !== null && isPermitted(group.id, request) ? [{ ...request.target, ...commit }] : []
   )
   const outcomes = yield* options.commitOffsets({ id: targetId, kind: group.kind }, offsets)
   const rows = planned.map((offset) =>
@@ -262,13 +262,15 @@ const commitBatch = (
   context: PassContext,
   batch: ReadonlyArray<PlannedGroup>
 ): Effect.Effect<ReadonlyArray<GroupOffset>> => {
-  const commitOne = (one: PlannedGroup, commands: FlowCommands | null) =>
+  const commitOne = (one: PlannedGroup, isPermitted: CommitFilter) =>
     Effect.catch(
-      commitPlanned(options, context, one, commands),
+      commitPlanned(options, context, one, isPermitted),
       ({ message }) => Effect.succeed(markFailed(one, message))
     )
-  const commitAll = (commands: FlowCommands | null) =>
-    Effect.forEach(batch, (one) => commitOne(one, commands), { concurrency: GROUPS_PER_BATCH })
+  const commitAll = (commands: FlowCommands | null) => {
+    const isPermitted = makeCommitFilter(context.snapshot, commands)
+    return Effect.forEach(batch, (one) => commitOne(one, isPermitted), { concurrency: GROUPS_PER_BATCH })
+  }
   const hasCommits = options.commit === true &&
     batch.some(({ offsets }) => offsets.some(({ commit }) => commit !== null))
   return Effect.match(hasCommits && options.withCommands ? options.withCommands(commitAll) : commitAll(null), {

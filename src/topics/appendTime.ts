@@ -10,11 +10,18 @@ export const TIMESTAMP_TYPE = "message.timestamp.type"
 export const APPEND_TIME = "LogAppendTime"
 export const CREATE_TIME = "CreateTime"
 
-/** Returns a test for a target topic to which `promote` gives LogAppendTime. `pair`: the config on both clusters. */
-export const makeAppendTimeRule = (control: ControlSettings) => {
+/** Returns a test for a target topic whose timestamp type the file neither syncs nor pins. */
+export const makeUnchosenTypeFilter = (control: ControlSettings) => {
   const { copies: isSynced } = makeConfigRules(control)
   const { copies: isUnpinned } = makeConfigRules({ ...control, settingsExclude: [] })
+  return (targetTopic: string): boolean =>
+    isUnpinned(targetTopic, TIMESTAMP_TYPE) && !isSynced(targetTopic, TIMESTAMP_TYPE)
+}
+
+/** Returns a test for a target topic to which `promote` gives LogAppendTime. `pair`: the config on both clusters. */
+export const makeAppendTimeRule = (control: ControlSettings) => {
+  const isUnchosen = makeUnchosenTypeFilter(control)
   return (targetTopic: string, pair: ConfigPair | null | undefined): boolean =>
     control.syncSettings && pair?.source.value === APPEND_TIME && pair.target.value === CREATE_TIME &&
-    isUnpinned(targetTopic, TIMESTAMP_TYPE) && !isSynced(targetTopic, TIMESTAMP_TYPE)
+    isUnchosen(targetTopic)
 }

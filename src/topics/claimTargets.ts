@@ -6,7 +6,13 @@ import { Effect, Result } from "effect"
 import type { ControlRecord } from "../flow/control/recordKind.ts"
 import { listOtherRoutes, listTargetNames } from "../mirror/transforms/routed.ts"
 import { OwnershipRecord } from "./controlRecords.ts"
-import { type Examination, type ExamineOptions, examineTargets, type ExistingRoute } from "./examineTargets.ts"
+import {
+  type Examination,
+  type ExamineOptions,
+  examineTargets,
+  type ExistingRoute,
+  hasSourcePrefix
+} from "./examineTargets.ts"
 import {
   applyConsent,
   indexOwnership,
@@ -22,6 +28,10 @@ import { findTopics } from "../kafka/admin/findTopics.ts"
 import { endOffsets, toPartitionCounts, toTopicLogs } from "../kafka/admin/listOffsets.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
 import { readRunningSettings } from "../flow/control/otherProcesses.ts"
+import { fetchOffsetsOfGroups, type GroupPosition } from "../kafka/admin/groupOffsets.ts"
+import { listAllGroups } from "../kafka/admin/groups.ts"
+import { readLaterPromotions } from "./laterPromotions.ts"
+import { findTargetId } from "./targetIds.ts"
 
 /** A source topic whose target topic someone else uses. */
 export interface ForeignTopic {
@@ -58,13 +68,38 @@ const toTargetRef = ({ target, targetId }: ExistingRoute): TargetRef => ({ name:
 const chooseOutcome = (first: Outcome | undefined, second: Outcome): Outcome =>
   first === undefined || (Result.isSuccess(first) && first.success.ownership.use === "owned") ? second : first
 
-/** By target topic, for those about which nothing is stored. */
+/** The routes to topics that only a group had used, which no longer counts. A group that has only lost its members may be restarting. */
+const findLapsedReaders = Effect.fnUntraced(function*(options: ExamineOptions, routes: ReadonlyArray<ExistingRoute>) {
+  const { clusters: { target }, controlLog } = options
+  const findOwnership = indexOwnership(controlLog.cached())
+  const awaited = routes.flatMap((route) => {
+    const { by = "", use } = findOwnership(toTargetRef(route)) ?? OWNED
+    return use === "group" && findTargetId(controlLog.cached(), route.target, route.sourceId) === undefined
+      ? [{ route, by }]
+      : []
+  })
+  if (awaited.length === 0) return new Set<ExistingRoute>()
+  const groups = yield* listAllGroups(target)
+  const offsets = yield* fetchOffsetsOfGroups(
+    target,
+    [...new Set(awaited.flatMap(({ by }) => groups.get(by) ?? []))],
+    false
+  )
+  const hasLeft = ({ by, route }: typeof awaited[number]): boolean => {
+    const positions = offsets.get(by) ?? new Map<string, GroupPosition>()
+    return !("_tag" in positions) && !positions.values().some(({ topic }) => topic === route.target)
+  }
+  return new Set(awaited.filter((one) => hasSourcePrefix(options, one.route) || hasLeft(one)).map(({ route }) => route))
+}, Effect.orElseSucceed(() => new Set<ExistingRoute>()))
+
+/** By target topic, for those about which nothing is stored, or nothing that still holds. */
 const examineUnknown = Effect.fnUntraced(function*(options: ExamineOptions, routes: ReadonlyArray<ExistingRoute>) {
   const { controlLog } = options
+  const lapsed = yield* findLapsedReaders(options, routes)
   const outcomes = new Map<string, Outcome>()
   const selectUnknown = (some: ReadonlyArray<ExistingRoute>) => {
     const findOwnership = indexOwnership(controlLog.cached())
-    return some.filter((route) => findOwnership(toTargetRef(route)) === null)
+    return some.filter((route) => lapsed.has(route) || findOwnership(toTargetRef(route)) === null)
   }
   const uncached = selectUnknown(routes)
   if (uncached.length === 0) return outcomes
@@ -115,11 +150,14 @@ export const claimTargets = Effect.fnUntraced(function*(
   const { config, controlLog, flow } = options
   const listRoutes = (topic: MirroredTopic): ReadonlyArray<ExistingRoute> =>
     [topic, ...listOtherRoutes([topic])].flatMap((route) => {
-      const existing = onTarget.get(route.target)
-      return existing === undefined ? [] : [{ ...route, targetId: existing.id }]
+      const copy = onTarget.get(route.target)
+      return copy === undefined ? [] : [{ ...route, targetId: copy.id }]
     })
   const routes = new Map(topics.map((topic) => [topic, listRoutes(topic)]))
   const outcomes = yield* examineUnknown(options, [...routes.values()].flat())
+  // A flow that runs while another has its topics duplicates every record, so only its start checks for their promotion.
+  const existing = options.isFirst === false ? [] : [...routes.values()].flat()
+  const promotions = yield* readLaterPromotions(options.clusters.target, flow.name, controlLog.cached(), existing)
   const cached = controlLog.cached()
   const findOwnership = indexOwnership(cached)
   const isPromotedTarget = makePromotedTargetFilter(cached)
@@ -139,6 +177,11 @@ export const claimTargets = Effect.fnUntraced(function*(
     if (isPromotedTarget(route, toTargetRef(route))) {
       return { topic, target, ownership: { use: "promoted", by: flow.name } }
     }
+    const promotion = promotions.get(target)
+    if (promotion !== undefined) {
+      records.set(...OwnershipRecord.make([target], { ...promotion, id }))
+      return { topic, target, ownership: promotion }
+    }
     const outcome = outcomes.get(target)
     if (outcome !== undefined && Result.isFailure(outcome)) {
       return `it could not be determined whether others use ${target} on "${flow.target}": ${outcome.failure.message}`
@@ -150,7 +193,9 @@ export const claimTargets = Effect.fnUntraced(function*(
     const reason = outcome?.success.denial
     if (reason !== undefined) claims.uncompared.push({ topic: topic.source, reason })
     const stored = OwnershipRecord.get(cached, [target])
-    if (outcome !== undefined || (stored !== undefined && stored.use !== ownership.use)) {
+    // After `resume --pass-over`, the record still shows that others have used the topic (offsets/onlyCopies.ts).
+    const isGiven = stored?.id === id && PassedOverRecord.get(cached, [target, id]) !== undefined
+    if (outcome !== undefined || (stored !== undefined && stored.use !== ownership.use && !isGiven)) {
       records.set(...OwnershipRecord.make([target], { ...ownership, id }))
     }
     return { topic, target, ownership }

@@ -28,7 +28,8 @@ export const OwnershipRecord = defineKind(
     by: Schema.optionalKey(Text),
     groupId: Schema.optionalKey(Text),
     wasSourceUnused: Schema.optionalKey(Schema.Boolean),
-    hasLaterRecords: Schema.optionalKey(Schema.Boolean)
+    hasLaterRecords: Schema.optionalKey(Schema.Boolean),
+    cut: Schema.optionalKey(Offsets)
   })),
   withTopic("target topic", 0)
 )

@@ -26,6 +26,8 @@ export interface ExistingRoute extends MirroredTopic {
 export interface ExamineOptions extends ExaminingFlow {
   /** Whether the flow would mirror the records that a new source topic has now. */
   readonly hasBacklog: (topic: string) => boolean
+  /** False for every topic refresh but the one at start-up. */
+  readonly isFirst?: boolean
 }
 
 export interface Examination {
@@ -142,12 +144,18 @@ const findFanIn: Rule = Effect.fnUntraced(function*(one) {
   return other === undefined ? null : decide({ use: "shared", by: other.flow })
 })
 
+/** Only a mirror writes to a topic with the source's prefix, so a group that reads one is waiting for the copies. */
+export const hasSourcePrefix = ({ flow }: Pick<ExaminingFlow, "flow">, { source, target }: MirroredTopic): boolean =>
+  flow.replicationPolicy === "default" && flow.source !== "" &&
+  target === flow.source + flow.replicationPolicySeparator + source
+
 /** A topic counts as used even if it is empty now. */
-const findUnused: Rule = Effect.fnUntraced(function*({ evidence, route: { target } }) {
+const findUnused: Rule = Effect.fnUntraced(function*(one) {
+  const { evidence, route: { target } } = one
   const hasHadRecords = (yield* evidence.targetHasHadRecords)(target)
   if (hasHadRecords === "maybe") return null
   if (hasHadRecords !== "never") return yield* new ProtocolError({ what: hasHadRecords.unknown })
-  const group = (yield* evidence.activeGroups).get(target)
+  const group = hasSourcePrefix(one, one.route) ? undefined : (yield* evidence.activeGroups).get(target)
   return decide(group === undefined ? OWNED : { use: "group", by: group })
 })
 

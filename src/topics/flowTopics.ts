@@ -31,7 +31,7 @@ import { describeWithheld } from "./withheldTopics.ts"
 import { NOT_LOGGED, type ProblemOwner } from "../flow/status/problems.ts"
 import { describeExamined, describeLeftOut } from "./foreignTopics.ts"
 import type { ForeignTopic } from "./claimTargets.ts"
-import { isPermittedByUse } from "../flow/commands/topicStates.ts"
+import { suitsUse } from "./permission.ts"
 
 /** Indexes mirrored topics by source and target name. It is queried for each delivery, and per partition for the lag. */
 class TopicIndex {
@@ -209,7 +209,7 @@ export class FlowTopics {
       const [[claimed], [foreign]] = [claims.writable, claims.leftOut]
       if (foreign !== undefined) return { message: this.#describeForeign(foreign) }
       if (claimed === undefined) return { message: claims.undecided.map(({ reason }) => reason).join() }
-      if (isPermittedByUse(claimed, "partitions")) return yield* this.targets.ensure(target, partitions)
+      if (suitsUse("partitions", claimed)) return yield* this.targets.ensure(target, partitions)
       this.targets.learn(existing)
       const message =
         `others use ${target} on "${flow.target}", so the flow does not add partitions to it. Add them yourself, if its producers can accept that`

@@ -9,14 +9,12 @@ import { Effect } from "effect"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
-import { isCreatedByFlow } from "./topicIds.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { listTopics } from "../util/plural.ts"
 import type { Naming } from "./naming.ts"
 import { findTwoWayTopics } from "./twoWayTopics.ts"
 import { isRerouted, listOtherRoutes, routeName } from "../mirror/transforms/routed.ts"
-import { isPermittedByUse } from "../flow/commands/topicStates.ts"
-import { listForeignTargets } from "./ownership.ts"
+import { makePermission, suitsUse } from "./permission.ts"
 
 export interface ManagedTargets {
   readonly topics: ReadonlyArray<MirroredTopic>
@@ -33,9 +31,8 @@ export const findManagedTargets = Effect.fnUntraced(function*(
   { clusters, config, flow, naming, controlLog }: Omit<ConnectedFlow, "chain">,
   all: ReadonlyArray<MirroredTopic>
 ): Effect.fn.Return<ManagedTargets, WireError> {
-  const mirrored = all.filter((topic) => isPermittedByUse(topic, "configs"))
-  const others = listForeignTargets(controlLog.cached())
-    .union(new Set(all.filter((topic) => !isPermittedByUse(topic, "configs")).map(({ target }) => target)))
+  const mirrored = all.filter((topic) => suitsUse("management", topic))
+  const others = new Set(all.filter((topic) => !suitsUse("management", topic)).map(({ target }) => target))
   const direct = mirrored.filter((topic) => !isRerouted(topic))
   const isTwoWay = yield* findTwoWayTopics(config, flow, clusters, direct)
   const twoWay = direct.filter(({ source }) => isTwoWay(source))
@@ -43,25 +40,24 @@ export const findManagedTargets = Effect.fnUntraced(function*(
   const ifCreated = [...twoWay, ...routes].map((topic) => topic.target)
   const records = ifCreated.length === 0 ? controlLog.cached() : yield* controlLog.read
   const onTarget = yield* findTopics(clusters.target, ifCreated)
-  const foreign = new Set(twoWay.filter((topic) => {
-    const existing = onTarget.get(topic.target)
-    return existing !== undefined && !isCreatedByFlow(records, existing)
-  }))
+  const may = makePermission(records)
+  const isManagedAsCreated = (route: MirroredTopic): boolean =>
+    may("management", { ...route, needsCreation: true }, onTarget.get(route.target)?.id)
+  const foreign = new Set(twoWay.filter((topic) => onTarget.has(topic.target) && !isManagedAsCreated(topic)))
   const topics = direct.filter((topic) => !foreign.has(topic))
   const managed = new Set(topics.map((topic) => topic.target))
   const unmanaged = [...foreign, ...all.filter(({ use }) => use === "two-way")]
   return {
     topics,
-    routed: routes.filter((route) => {
-      const existing = onTarget.get(route.target)
-      return existing !== undefined && (managed.has(route.target) || isCreatedByFlow(records, existing))
-    }),
+    routed: routes.filter((route) =>
+      onTarget.has(route.target) && (managed.has(route.target) || isManagedAsCreated(route))
+    ),
     naming: {
       verdict: (topic) => {
         const verdict = naming.verdict(topic)
         if (!verdict.mirrored) return verdict
         const isManaged = routeName(flow, verdict.target) === verdict.target && !isTwoWay(topic) &&
-          !others.has(verdict.target)
+          !others.has(verdict.target) && may("management", { source: topic, target: verdict.target })
         return isManaged
           ? verdict
           : { mirrored: false, loop: false, reason: "the flow does not manage its target topic" }

@@ -35,7 +35,7 @@ import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
 import { listEverStoredTopics } from "./storedTopics.ts"
 import { findTargetId, listStoredRoutes } from "./targetIds.ts"
 import { readControlTopic, type UnreadFlow } from "../flow/control/otherControlTopics.ts"
-import { isCreatedByFlow } from "./topicIds.ts"
+import { indexOwnership } from "./ownership.ts"
 
 type SearchingFlow = Pick<ConnectedFlow, "clusters" | "controlLog" | "flow">
 type FlowProfile = NonNullable<ReturnType<typeof FlowProfileRecord.get>>
@@ -133,9 +133,10 @@ const findUndecided = Effect.fnUntraced(function*(
   const own = controlLog.cached()
   const fresh = topics.filter((topic) => !hasRoute(own, topic) && mayBeSelected(topic))
   const onTarget = yield* findTopics(clusters.target, fresh.map(({ target }) => target))
+  const findOwnership = indexOwnership(own)
   const undecided = fresh.filter(({ target }) => {
     const existing = onTarget.get(target)
-    return existing !== undefined && !isCreatedByFlow(own, existing)
+    return existing !== undefined && findOwnership(existing)?.isCreated !== true
   })
   const loop: FlowLoop = { name: unread.name, isRunning: settings !== null, topics: undecided, unread }
   return undecided.length === 0 ? [] : [loop]

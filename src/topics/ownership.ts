@@ -9,8 +9,10 @@
  * - The operator has named it with `resume --pass-over`, or has accepted its copies with on.already.mirrored.
  * - A release without these rules has mirrored to it.
  *
+ * The proof ends when the topic gets a new id, or when another flow promotes it (laterPromotions.ts).
+ *
  * The topic refresh applies this to every topic (claimTargets.ts). The lanes and the syncs get only the topics that the flow may
- * write, each with its `use`. `promote` suspends the ownership through the topic's state (flow/commands/topicStates.ts).
+ * write, each with its `use`. permission.ts says what they may do.
  */
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { DirectionRecord, PassedOverRecord, PromotedRecord } from "../flow/commands/controlRecords.ts"
@@ -20,7 +22,6 @@ import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
 import { CreatedTopicRecord, OwnershipRecord, TargetNamesRecord } from "./controlRecords.ts"
 import { listEverStoredTopics, type StoredTopic } from "./storedTopics.ts"
 import { findTargetId, listStoredRoutes } from "./targetIds.ts"
-import { isCreatedByFlow } from "./topicIds.ts"
 
 export interface Ownership {
   readonly use: TargetUse
@@ -32,47 +33,63 @@ export interface Ownership {
   readonly wasSourceUnused?: boolean
   /** Other producers' records follow the copies. */
   readonly hasLaterRecords?: boolean
+  /** The flow owned the topic until `by` promoted it at these target offsets (laterPromotions.ts). */
+  readonly cut?: ReadonlyArray<number>
+  /** The flow owns the topic because it has created it. */
+  readonly isCreated?: true
 }
 
 export const OWNED: Ownership = { use: "owned" }
+const CREATED: Ownership = { ...OWNED, isCreated: true }
 
 export interface TargetRef {
   readonly name: string
   readonly id: string
 }
 
+/** Whether another flow's cut is past the offsets at which an operator last gave the topic to this flow, if one has. */
+export const isLaterPromotion = (records: ControlRecords, target: TargetRef, cut: ReadonlyArray<number>): boolean => {
+  const opened = DirectionRecord.get(records, [target.name])
+  const given = [
+    PassedOverRecord.get(records, [target.name, target.id]),
+    opened?.isOpen === true && opened.targetId === target.id
+      ? opened.partitions.map((one) => one.targetOffset)
+      : undefined
+  ]
+  return given.every((ends) => ends === undefined || cut.some((offset, partition) => offset > (ends[partition] ?? 0)))
+}
+
 /** Returns a function that gives a target topic's ownership, or null if nothing is stored about the topic. */
 export const indexOwnership = (records: ControlRecords): (target: TargetRef) => Ownership | null => {
-  const routes = Map.groupBy(listStoredRoutes(records, ["target", "routed"]), ({ target }) => target)
-  const opened = new Set(DirectionRecord.list(records).flatMap(([, { isOpen, targetId }]) => isOpen ? [targetId] : []))
+  // Most topics have a record of their own, and need none of these.
+  let routes: ReadonlyMap<string, ReturnType<typeof listStoredRoutes>> | undefined
+  let opened: ReadonlySet<string> | undefined
   let named: ReadonlySet<string | undefined> | undefined
+  const listRoutes = (name: string) =>
+    (routes ??= Map.groupBy(listStoredRoutes(records, ["target", "routed"]), ({ target }) => target)).get(name) ?? []
+  const isOpened = (id: string): boolean => {
+    opened ??= new Set(DirectionRecord.list(records).flatMap(([, { isOpen, targetId }]) => isOpen ? [targetId] : []))
+    return isTopicId(id) && opened.has(id)
+  }
   /** On a target without topic ids, an earlier release has stored only the name. */
   const isMirroredByName = (name: string): boolean => {
-    if (routes.has(name) || CreatedTopicRecord.get(records, [name]) !== undefined) return false
+    if (listRoutes(name).length > 0 || CreatedTopicRecord.get(records, [name]) !== undefined) return false
     named ??= new Set(TargetNamesRecord.list(records).map(([, names]) => names.at(-1)?.target))
     return named.has(name)
   }
   return (target) => {
     const { id, name } = target
-    const isProven = isCreatedByFlow(records, target) || (isTopicId(id) && opened.has(id)) ||
-      PassedOverRecord.get(records, [name, id]) !== undefined
-    if (isProven) return OWNED
     const stored = OwnershipRecord.get(records, [name])
-    if (stored !== undefined && !wasRecreated(stored.id, id)) return stored
+    const examined = stored !== undefined && !wasRecreated(stored.id, id) ? stored : null
+    if (examined?.cut !== undefined && isLaterPromotion(records, target, examined.cut)) return examined
+    const createdId = CreatedTopicRecord.get(records, [name])
+    if (createdId !== undefined && !wasRecreated(createdId, id)) return CREATED
+    if (PassedOverRecord.get(records, [name, id]) !== undefined || isOpened(id)) return OWNED
+    if (examined !== null) return examined
     // This release stores the ownership before the route, so a route alone is from an earlier one.
-    const isMirrored = routes.get(name)?.some(({ targetId }) => !wasRecreated(targetId, id)) === true
+    const isMirrored = listRoutes(name).some(({ targetId }) => !wasRecreated(targetId, id))
     return isMirrored || (stored === undefined && isMirroredByName(name)) ? OWNED : null
   }
-}
-
-/**
- * Returns a test for the target topics that are no longer the flow's, although it has written to a topic of their name. The topic
- * refresh may not have seen that yet, and never does once the source topic is deleted.
- */
-export const makeReplacedFilter = (records: ControlRecords): (target: TargetRef) => boolean => {
-  const findOwnership = indexOwnership(records)
-  const written = new Set(listStoredRoutes(records).map(({ target }) => target))
-  return (target) => written.has(target.name) && findOwnership(target)?.use !== "owned"
 }
 
 /**
@@ -87,16 +104,6 @@ export const makePromotedTargetFilter = (records: ControlRecords) => {
   const targetIds = new Set(routes.filter(({ sourceId }) => sourceIds.has(sourceId)).map(({ targetId }) => targetId))
   return ({ source, sourceId }: Pick<StoredTopic, "source" | "sourceId">, { id, name }: TargetRef): boolean =>
     targetIds.has(id) && !names.has(source) && findTargetId(records, name, sourceId) === undefined
-}
-
-/** The target topics that the flow has found to be someone else's. It needs no metadata, so it also works for stored topics. */
-export const listForeignTargets = (records: ControlRecords): ReadonlySet<string> => {
-  const findOwnership = indexOwnership(records)
-  return new Set(
-    OwnershipRecord.list(records).flatMap(([[name], { id }]) =>
-      findOwnership({ name, id })?.use === "owned" ? [] : name
-    )
-  )
 }
 
 /** Whether mirroring the topic could duplicate its records, or undo a promotion. on.target.in.use never allows that. */

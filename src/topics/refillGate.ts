@@ -14,7 +14,8 @@ import { listUnpredictable, type RoutedTopic } from "../mirror/transforms/routed
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import type { FlowTopics } from "./flowTopics.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
-import { findTargetId, hasNewTargetId } from "./targetIds.ts"
+import { findTargetId } from "./targetIds.ts"
+import { wasRecreated } from "../kafka/wire/topicId.ts"
 
 /** A replay writes to every topic that gets the source topic's records, and would duplicate them in the others. */
 export const canRefill = (flow: ResolvedFlow, { otherTargets }: RoutedTopic): boolean =>
@@ -56,7 +57,7 @@ export class RefillGate {
     const { controlLog, recordsAtStart } = this.#options
     const records = controlLog.cached()
     return this.#sourcesOf(name).some(({ source, sourceId }) => {
-      if (hasNewTargetId(records, { id, name }, sourceId)) {
+      if (wasRecreated(findTargetId(records, name, sourceId) ?? id, id)) {
         if (!this.#found.has(id)) this.needsRefresh.openUnsafe()
         this.#found.add(id)
         return true

@@ -19,7 +19,7 @@ import {
 import { Effect } from "effect"
 import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
-import { readCommands, selectPermitted } from "../flow/commands/flowCommands.ts"
+import { readCommands } from "../flow/commands/flowCommands.ts"
 import { applyRouting, listTargetNames } from "../mirror/transforms/routed.ts"
 import { listTopicSpecs } from "./destinations.ts"
 import { describeTopicConfigs } from "../kafka/admin/describeConfigs.ts"
@@ -40,6 +40,7 @@ import { claimTargets, type ForeignTopic, type TargetClaims, withdrawClaims } fr
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { isDenied } from "../kafka/wire/denied.ts"
 import { describeLoop, describePossibleLoop, findLoops, planProfile } from "./oppositeFlows.ts"
+import { makePermission } from "./permission.ts"
 
 interface Lookup extends Omit<ConnectedFlow, "chain"> {
   /** False for every refresh but the one at start-up. */
@@ -302,7 +303,8 @@ const ensureTargets = Effect.fnUntraced(function*(
   // An unavailable control topic must not keep the flow from its other topics.
   const readWanted = Effect.timeout(controlLog.read, "2 seconds").pipe(
     Effect.orElseSucceed(controlLog.cached),
-    Effect.map((records) => listTopicSpecs(selectPermitted(readCommands(records), "partitions", due)))
+    Effect.map((records) => makePermission(records)),
+    Effect.map((may) => listTopicSpecs(due.filter((topic) => may("partitions", topic))))
   )
   const errors = yield* ensureTopics(targetAdmin, yield* readWanted, replicationFactor, creation, readWanted)
   // A retriable CreatePartitions error does not stop a topic. Its partitions are added on demand (outputTopics.ts).

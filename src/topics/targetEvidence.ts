@@ -8,7 +8,7 @@ import { findUnwritableTopics } from "../kafka/admin/authorizedOperations.ts"
 import { findUncreatableTopics } from "../kafka/admin/createTopics.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { fetchOffsetsOfGroups, fetchStartedOffsets } from "../kafka/admin/groupOffsets.ts"
-import { listAllGroups } from "../kafka/admin/groups.ts"
+import { type Group, listAllGroups } from "../kafka/admin/groups.ts"
 import { checkHasHadRecords } from "../kafka/admin/hasHadRecords.ts"
 import { reachableStarts } from "../kafka/admin/listOffsets.ts"
 import { isDenied, orIfDenied } from "../kafka/wire/denied.ts"
@@ -19,25 +19,36 @@ import type { ConnectedFlow } from "./connectedFlow.ts"
 import { listSourcePartitions, type MirroredTopic } from "./selectTopics.ts"
 import { listEverStoredTopics } from "./storedTopics.ts"
 import { readOtherFlows } from "./otherFlows.ts"
+import type { Cluster } from "../kafka/wire/cluster.ts"
 
 export type ExaminingFlow = Pick<ConnectedFlow, "clusters" | "config" | "controlLog" | "flow">
 
 /** The default group ids of flows begin with this. A flow that mirrors a topic onward is not an application. */
 const MIRROR_GROUP_PREFIX = "onceover-"
 
-/** By topic: a group that has members, and offsets in it. */
-const readActiveGroups = Effect.fnUntraced(function*({ clusters: { target }, config }: ExaminingFlow) {
-  const mirrors = new Set(config.flows.map(({ groupId }) => groupId))
-  const active = [...(yield* listAllGroups(target)).values()].filter(({ empty, id, protocolType }) =>
-    empty !== true && protocolType !== "" && !mirrors.has(id) && !id.startsWith(MIRROR_GROUP_PREFIX)
-  )
-  const readers = new Map<string, string>()
-  for (const [id, positions] of yield* fetchOffsetsOfGroups(target, active, false)) {
-    if (!("_tag" in positions)) positions.forEach(({ topic }) => readers.set(topic, id))
-    else if (!isDenied(positions)) return yield* Effect.fail(positions)
+/** By topic: the target's groups that have offsets in it, among those that `counts` selects. A denied group is left out. */
+export const readGroupsByTopic = Effect.fnUntraced(function*(target: Cluster, counts: (group: Group) => boolean) {
+  const groups = [...(yield* listAllGroups(target)).values()].filter(counts)
+  const readers = new Map<string, Set<string>>()
+  for (const [id, positions] of yield* fetchOffsetsOfGroups(target, groups, false)) {
+    if (!("_tag" in positions)) {
+      positions.forEach(({ topic }) => readers.set(topic, (readers.get(topic) ?? new Set<string>()).add(id)))
+    } else if (!isDenied(positions)) return yield* Effect.fail(positions)
   }
   return readers
 })
+
+export const hasMembers = ({ empty, protocolType }: Group): boolean => empty !== true && protocolType !== ""
+
+export const isMirrorGroup = ({ flows }: ExaminingFlow["config"], { id }: Group): boolean =>
+  id.startsWith(MIRROR_GROUP_PREFIX) || flows.some(({ groupId }) => groupId === id)
+
+/** By topic: an application's group that has members, and offsets in it. */
+const readActiveGroups = ({ clusters: { target }, config }: ExaminingFlow) =>
+  Effect.map(
+    readGroupsByTopic(target, (group) => hasMembers(group) && !isMirrorGroup(config, group)),
+    (readers) => new Map(readers.entries().map(([topic, ids]) => [topic, [...ids].at(-1)]))
+  )
 
 /** False if the flow keeps its control records in memory, because the target denies it the topic. */
 const mayStoreProof = Effect.fnUntraced(function*({ clusters, controlLog, flow }: ExaminingFlow) {

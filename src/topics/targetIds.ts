@@ -9,7 +9,6 @@ import type { TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { ControlRecords, ControlRecord } from "../flow/control/recordKind.ts"
 import { RoutedTargetIdRecord, TargetIdRecord, TargetRecreatedRecord } from "./controlRecords.ts"
 import { isRerouted, type RoutedTopic } from "../mirror/transforms/routed.ts"
-import { wasRecreated } from "../kafka/wire/topicId.ts"
 import { ZERO_UUID } from "../kafka/wire/protocol/schema.ts"
 
 /** A source topic and the target topic that it is written to. */
@@ -33,13 +32,6 @@ const storedId = ({ kind, sourceId, target }: TopicRoute, records: ControlRecord
 /** The id that a target topic had when the flow wrote this source topic to it, whichever kind of route that was. */
 export const findTargetId = (records: ControlRecords, target: string, sourceId: string): string | undefined =>
   TargetIdRecord.get(records, [target, sourceId]) ?? RoutedTargetIdRecord.get(records, [target, sourceId])
-
-/** Whether the target topic has another id now than when the flow wrote this source topic to it. */
-export const hasNewTargetId = (
-  records: ControlRecords,
-  { id, name }: Pick<TopicMetadata, "id" | "name">,
-  sourceId: string
-): boolean => wasRecreated(findTargetId(records, name, sourceId) ?? id, id)
 
 export const hasStoredId = (writer: TopicRoute, records: ControlRecords): boolean =>
   storedId(writer, records) !== undefined

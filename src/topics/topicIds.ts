@@ -8,11 +8,10 @@
  */
 import type { ControlSettings } from "../config/controlSettings.ts"
 import { ZERO_UUID } from "../kafka/wire/protocol/schema.ts"
-import { wasRecreated, isTopicId } from "../kafka/wire/topicId.ts"
+import { isTopicId } from "../kafka/wire/topicId.ts"
 import { findReplay } from "../flow/commands/replays.ts"
 import type { ControlRecords, ControlRecord, RecordKind } from "../flow/control/recordKind.ts"
 import {
-  CreatedTopicRecord,
   RoutedTargetIdRecord,
   StartPositionRecord,
   TargetIdRecord,
@@ -21,15 +20,6 @@ import {
 } from "./controlRecords.ts"
 import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
-
-/** Whether this flow created the current target topic of this name. */
-export const isCreatedByFlow = (
-  records: ControlRecords,
-  { id, name }: { readonly name: string; readonly id: string }
-): boolean => {
-  const storedId = CreatedTopicRecord.get(records, [name])
-  return storedId !== undefined && !wasRecreated(storedId, id)
-}
 
 /**
  * The first offset of a partition that the flow must mirror, if the log still has it. Null if unknown. `offsetReset`

@@ -112,6 +112,13 @@ describe("the control records of commands", () => {
     assert.deepStrictEqual(Kinds.SourceClusterRecord.make([], "id"), [`["source-cluster"]`, "id"])
   })
 
+  it("keep the bytes of an ownership that another flow's promotion has ended", () => {
+    assert.deepStrictEqual(Kinds.OwnershipRecord.make(["orders"], { id: "id", use: "promoted", by: "new", cut: [3] }), [
+      `["ownership","orders"]`,
+      `{"id":"id","use":"promoted","by":"new","cut":[3]}`
+    ])
+  })
+
   it("keep the bytes of the dead-letter topic's start", () => {
     assert.deepStrictEqual(Kinds.DeadLetterStartRecord.make(["id"], { flowStart: [2, 0], ledgerStart: [7, 0] }), [
       `["dead-letter-start","id"]`,

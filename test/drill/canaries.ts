@@ -298,14 +298,14 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   "takes-every-target-topic-for-its-own": {
     invariant: 19,
     file: "topics/ownership.ts",
-    find: /if \(isProven\) return OWNED/,
+    find: /if \(examined !== null\) return examined/,
     replace: "return OWNED",
     script: "namesake-of-a-live-topic"
   },
   "syncs-configs-by-name": {
     invariant: 19,
     file: "sync/configSync.ts",
-    find: /!isReplaced\(target\)/,
+    find: /!replaced\.has\(topic\)/,
     replace: "true",
     script: "copy-replaced-by-a-live-topic"
   },

@@ -9,8 +9,8 @@ import type { CutTopic, ReversalInventory } from "../session/read/reversalInvent
 import { adviseOnDiverged, reportOtherWriter, reportIrreversible, type SortedTopics, sortTopics } from "./sortTopics.ts"
 import { getTurn, isSelectionUnopened, listAwaitingReplay, listUnopened } from "../../flow/commands/turns.ts"
 import { makeCommand } from "../../flow/commands/commandText.ts"
-import { isCreatedByFlow } from "../../topics/topicIds.ts"
 import { listTopics } from "../../util/plural.ts"
+import { indexOwnership } from "../../topics/ownership.ts"
 
 // The findings about what a reversal leaves out.
 
@@ -33,9 +33,8 @@ const reportLateTopic = (
 ): ReadonlyArray<Finding> => {
   if (onSource.get(topic)?.hasHadRecords === "never") return []
   const there = onTarget.get(topic)
-  if (
-    there !== undefined && (there.hasHadRecords !== "never" || !isCreatedByFlow(records, { ...there, name: topic }))
-  ) {
+  const isCreated = there !== undefined && indexOwnership(records)({ ...there, name: topic })?.isCreated === true
+  if (there !== undefined && (there.hasHadRecords !== "never" || !isCreated)) {
     return [describeWithheld(file, oppositeOf(flow), { topic, reason: { kind: "both sides" } })]
   }
   const message = `${topic} was never mirrored or promoted, so its records stay on "${flow.source}" until a failback`

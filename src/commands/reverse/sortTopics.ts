@@ -14,7 +14,7 @@ import { partitionName } from "../../kafka/wire/partitionName.ts"
 import { isTopicId } from "../../kafka/wire/topicId.ts"
 import type { StoredTopic } from "../../topics/storedTopics.ts"
 import type { CutTopic, ReversalInventory } from "../session/read/reversalInventory.ts"
-import { listForeignTargets } from "../../topics/ownership.ts"
+import { makePermission } from "../../topics/permission.ts"
 
 type Prospect =
   /** The opposite direction can continue at the cut. */
@@ -73,7 +73,7 @@ const makeAssessor = (inventory: ReversalInventory) => {
   const { cuts, file, flow, incomplete, onSource, onTarget, otherFlows, records } = inventory
   const writers = indexWriters(otherFlows)
   const identities = readIdentities(records)
-  const foreign = listForeignTargets(records)
+  const may = makePermission(records)
   /** Whether the target topic has all that this source topic retains of what was mirrored, and nothing of a deleted one. */
   const isPair = ({ targetId, topic, topicId }: Cut): boolean =>
     (TargetIdRecord.get(records, [topic, topicId]) ?? targetId) === targetId &&
@@ -107,7 +107,9 @@ const makeAssessor = (inventory: ReversalInventory) => {
     if (cut?.topicId !== here.id || cut.targetId !== there.id || !isPair(cut)) {
       return here.hasHadRecords === "never" ? { kind: "deleted" } : diverge("topic-recreated", "it was recreated")
     }
-    if (foreign.has(name)) return refuse(`others used it on "${flow.target}" before the flow did`)
+    if (!may("management", { source: name, target: name })) {
+      return refuse(`others used it on "${flow.target}" before the flow did`)
+    }
     const truncation = describeTruncation(inventory, cut)
     if (truncation !== undefined) return diverge("topic-truncated", truncation)
     return {

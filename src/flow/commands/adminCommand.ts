@@ -20,6 +20,22 @@ export const makeGroupCommand = (kind: GroupKind, cluster: ClusterAddress, optio
 export const findSettingsFile = (command: CommandWords): string | undefined =>
   command.find((_, n) => command[n - 1] === "--command-config")
 
+/** Sets a topic's config, or removes its override if `value` is null. */
+export const makeTopicConfigCommand = (
+  cluster: ClusterAddress,
+  topic: string,
+  name: string,
+  value: string | null
+): CommandWords =>
+  makeAdminCommand("kafka-configs.sh", cluster, {
+    alter: true,
+    "entity-type": "topics",
+    "entity-name": topic,
+    ...value === null
+      ? { "delete-config": name }
+      : { "add-config": `${name}=${value.includes(",") ? `[${value}]` : value}` }
+  })
+
 /** Sets a config for all brokers of a cluster. */
 export const makeBrokerConfigCommand = (cluster: ClusterAddress, name: string, value: string | number): CommandWords =>
   makeAdminCommand("kafka-configs.sh", cluster, {

@@ -13,15 +13,7 @@ import {
   SkipRecord,
   StrandedRecord
 } from "./controlRecords.ts"
-import {
-  isPermittedByUse,
-  type LifecycleState,
-  nextState,
-  permits,
-  type StateCommand,
-  type TargetUse,
-  type TopicAction
-} from "./topicStates.ts"
+import { type LifecycleState, nextState, permits, type StateCommand, type TopicAction } from "./topicStates.ts"
 import { listClosedTopics } from "./directions.ts"
 import { readMovedGroups } from "./movedGroups.ts"
 
@@ -31,6 +23,7 @@ export interface FlowCommands {
   /** The source topics that commands have named. */
   readonly namedTopics: ReadonlySet<string>
   readonly stateOf: (topic: string) => LifecycleState
+  /** By the topic's state alone. A change of a target topic needs the whole permission (topics/permission.ts). */
   readonly may: (action: TopicAction, topic: string) => boolean
   /** Changes whenever `reverse` opens or closes a topic or the selection. Empty if it never has. */
   readonly turns: string
@@ -79,12 +72,12 @@ export const readCommands = (records: ControlRecords): FlowCommands => {
   }
 }
 
-/** The topics on which the flow may perform the action, by their state and by who uses their target topic. */
-export const selectPermitted = <Topic extends { readonly source: string; readonly use?: TargetUse }>(
+/** The topics whose state lets the lanes mirror or replay them. The flow has only topics whose target it may append to. */
+export const selectPermitted = <Topic extends { readonly source: string }>(
   { may }: FlowCommands,
-  action: TopicAction,
+  action: "records" | "replays",
   topics: ReadonlyArray<Topic>
-): ReadonlyArray<Topic> => topics.filter((topic) => may(action, topic.source) && isPermittedByUse(topic, action))
+): ReadonlyArray<Topic> => topics.filter((topic) => may(action, topic.source))
 
 /** True if `after` stops the records of a topic, existing or not, that `before` does not. */
 export const stopsMore = (before: FlowCommands, after: FlowCommands): boolean =>

@@ -67,25 +67,5 @@ export const TARGET_USES = [
 ] as const
 export type TargetUse = (typeof TARGET_USES)[number]
 
-const APPENDING: ReadonlyArray<TopicAction> = ["records", "schemas", "replays"]
-
-const PERMITTED_BY_USE: Readonly<Record<TargetUse, ReadonlyArray<TopicAction>>> = {
-  owned: PERMITTED.mirroring,
-  // The offsets of such a topic are translated only for a failback (offsets/map/resume.ts).
-  "two-way": [...APPENDING, "partitions", "groups"],
-  shared: [...APPENDING, "partitions"],
-  // More partitions would send the applications' keys to other partitions.
-  records: APPENDING,
-  group: APPENDING,
-  copies: [],
-  originals: [],
-  promoted: [],
-  forgotten: []
-}
-
-/** A topic without a `use` is the flow's own. */
-export const isPermittedByUse = ({ use = "owned" }: { readonly use?: TargetUse }, action: TopicAction): boolean =>
-  PERMITTED_BY_USE[use].includes(action)
-
 export const toTopicState = (state: LifecycleState): TopicState =>
   state === "mirroring" || state === "paused" ? state : "promoted"

@@ -15,7 +15,7 @@ import {
 } from "./bounds.ts"
 import { generationOf, targetMapOf } from "./offsetMap.ts"
 import { findSourceMap, type MirroredPartition, toSourcePartition, type TranslationSnapshot } from "./snapshot.ts"
-import { isPermittedByUse } from "../../flow/commands/topicStates.ts"
+import { suitsUse } from "../../topics/permission.ts"
 
 export interface ResumePoint {
   /** Null if it is unknown. */
@@ -111,7 +111,7 @@ const findOtherWriter = (snapshot: TranslationSnapshot, { partition, target, top
     (back.hasCut || snapshot.cutTopics.has(topic.source))
   if (snapshot.isTwoWay(topic.source) === true && !isFailback) return TWO_WAY
   if (snapshot.isShared(target.topic, topic.sourceId)) return SHARED_TARGET
-  return isPermittedByUse(topic, "groups") ? null : FOREIGN_TARGET
+  return suitsUse("groups", topic) ? null : FOREIGN_TARGET
 }
 
 /** The partition in the flow's target topic, and in every topic that a transform routed to. */

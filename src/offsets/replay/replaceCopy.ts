@@ -1,6 +1,7 @@
 /**
  * The exact remedy for a damaged copy: delete it, and let the flow fill it again. A replay into the damaged copy would duplicate the
- * records that it still has. Only this file advises that deletion, and only for a copy that this flow owns and nothing else uses.
+ * records that it still has. Only this file advises that deletion, and only for a copy that this flow owns, that no other flow
+ * writes, and that is not the only copy of records which the source has lost.
  */
 import { Effect } from "effect"
 import { CATALOG, findDefinition } from "../../catalog/catalog.ts"
@@ -23,11 +24,14 @@ import { sourcesByTarget } from "../../topics/destinations.ts"
 import { indexOwnership } from "../../topics/ownership.ts"
 import { canRefill } from "../../topics/refillGate.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../topics/selectTopics.ts"
-import { isCreatedByFlow } from "../../topics/topicIds.ts"
 import { loopsBack } from "../../topics/topology.ts"
 import { findOnlyCopies } from "../onlyCopies.ts"
 import { listUnpredictable } from "../../mirror/transforms/routed.ts"
 import { findReader, findWriter, readOtherFlows } from "../../topics/otherFlows.ts"
+import { makePermission } from "../../topics/permission.ts"
+import { namingOf } from "../../topics/naming.ts"
+import { hasMembers, isMirrorGroup, readGroupsByTopic } from "../../topics/targetEvidence.ts"
+import { listFirst } from "../../util/text.ts"
 
 const TIMEOUT_MS = 10_000
 
@@ -40,8 +44,14 @@ interface ReplacingFlow extends Pick<ConnectedFlow, "clusters" | "config" | "flo
   readonly records: ControlRecords
 }
 
-/** By source topic: the steps that replace its copy. */
-export type Replacements = ReadonlyMap<string, ReadonlyArray<Remedy>>
+interface Replacement {
+  readonly steps: ReadonlyArray<Remedy>
+  /** The groups and flows that read the copy. They would get every record again. */
+  readonly readers: ReadonlyArray<string>
+}
+
+/** By source topic: how to replace its copy. */
+export type Replacements = ReadonlyMap<string, Replacement>
 
 const NO_REPLACEMENTS: Replacements = new Map()
 
@@ -57,7 +67,7 @@ const listIrreplaceable = (
   const hasExpired = partitions.some((at) => logStarts.get(partitionNameOf(at)) !== 0)
   const hasForeign = ({ code, records: count, subject }: Finding): boolean =>
     subject.name === topic.source && count !== null && CATALOG[code].countsForeignRecords === true
-  const wasWritten = !isCreatedByFlow(records, copy) || findPassedOver(records, copy).length > 0 ||
+  const wasWritten = indexOwnership(records)(copy)?.isCreated !== true || findPassedOver(records, copy).length > 0 ||
     findOpenings(records, topic, copy.id) !== null || findings.some(hasForeign) ||
     listCutsWithRecords(records).some(({ targetId }) => targetId === copy.id)
   return [
@@ -96,6 +106,24 @@ const listSteps = (
   ]
 }
 
+/** Returns a function that names the readers of a target topic. A flow that mirrors it onward counts even while it is stopped. */
+const readReaders = Effect.fnUntraced(function*({ clusters: { target }, config, flow }: ReplacingFlow) {
+  const groups = yield* readGroupsByTopic(
+    target,
+    // The group of the opposite direction keeps its offsets after a failback.
+    (group) => group.id !== oppositeOf(flow).groupId && (hasMembers(group) || isMirrorGroup(config, group))
+  )
+  const onward = config.flows.filter((other) =>
+    other.enabled && other.source === flow.target && other.name !== flow.name
+  )
+    .map((other) => ({ other, naming: namingOf(config, other, { sourceId: "source", targetId: "target" }) }))
+  return (topic: string): ReadonlyArray<string> => {
+    const flows = onward.filter(({ naming }) => naming.verdict(topic).mirrored).map(({ other }) => other)
+    const others = [...groups.get(topic) ?? []].filter((id) => flows.every(({ groupId }) => groupId !== id))
+    return [...flows.map(({ name }) => `flow ${name}`), ...others.sort().map((id) => `group ${id}`)]
+  }
+})
+
 /**
  * `topics` are all that the flow mirrors from the source now. Sends no request unless a finding is about a damaged copy, and advises
  * nothing if a request fails.
@@ -106,11 +134,11 @@ export const readReplacements = Effect.fnUntraced(
     const damaged = new Set(findings.filter(isDamage).map(({ subject }) => subject.name))
     // The user's code may send any topic's records to the copy, and its source topic's to any other.
     if (damaged.size === 0 || listUnpredictable(flow).length > 0) return NO_REPLACEMENTS
-    const { may } = readCommands(records)
+    const may = makePermission(records)
     const sources = sourcesByTarget(topics)
     const moved = [...readMovedGroups(records).values()]
     const unshared = topics.filter((topic) =>
-      damaged.has(topic.source) && may("replays", topic.source) && topic.otherTargets === undefined &&
+      damaged.has(topic.source) && may("replacement", topic) && topic.otherTargets === undefined &&
       sources.get(topic.target)?.length === 1 && !loopsBack(config, flow, topic.source) &&
       !moved.some((ofGroup) => ofGroup.has(topic.source))
     )
@@ -119,30 +147,35 @@ export const readReplacements = Effect.fnUntraced(
     const others = yield* readOtherFlows(target, { except: [flow.name], countsHidden: true })
     // A flow of another file that mirrors the copy back shows that clients write to it.
     const back = yield* readOtherFlows(source, { except: [oppositeOf(flow).name], countsHidden: true })
-    const findOwnership = indexOwnership(records)
+    const listReaders = yield* readReaders(context)
     const onlyCopies = yield* findOnlyCopies(target, records, unshared)
     const logStarts = (yield* reachableStarts(source, unshared)).found
     return new Map(unshared.flatMap((topic) => {
       const copy = copies.get(topic.target)
-      if (copy === undefined || findOwnership(copy)?.use !== "owned") return []
+      if (copy === undefined || !may("replacement", topic, copy.id)) return []
       if (onlyCopies.get(copy.name) === "lost") return []
       const users = [findWriter(others, copy), findReader(back, copy.id)]
       if (users.some((user) => !user.isKnown || user.value !== null)) return []
       const steps = listSteps(context, topic, listIrreplaceable(context, topic, copy, logStarts, findings))
-      return [[topic.source, steps] as const]
+      return [[topic.source, { steps, readers: listReaders(copy.name) }] as const]
     }))
   },
   Effect.timeout(TIMEOUT_MS),
   Effect.orElseSucceed((): Replacements => NO_REPLACEMENTS)
 )
 
-/** Makes the replacement the first remedy of each finding about a damaged copy. */
+/** Adds the replacement to each finding about a damaged copy. It is the first remedy, unless the copy has readers. */
 export const addReplacements = (replacements: Replacements, findings: ReadonlyArray<Finding>): ReadonlyArray<Finding> =>
   findings.map((finding) => {
-    const steps = isDamage(finding) ? replacements.get(finding.subject.name) : undefined
-    if (steps === undefined) return finding
+    const replacement = isDamage(finding) ? replacements.get(finding.subject.name) : undefined
+    if (replacement === undefined) return finding
+    const { readers, steps } = replacement
     // Only a comparison ends this finding, and it is the last step of each remedy.
     const comparison = finding.code === "copy-changed" ? finding.remedies.at(-1)?.command : undefined
     const last = comparison === undefined ? [] : [{ text: "Once the flow has caught up", command: comparison }]
-    return { ...finding, remedies: [...inOrder(...steps, ...last), ...finding.remedies] }
+    if (readers.length === 0) return { ...finding, remedies: [...inOrder(...steps, ...last), ...finding.remedies] }
+    const warning = {
+      text: `A new copy repeats every record for ${listFirst(readers)}. Go on only if that is acceptable`
+    }
+    return { ...finding, remedies: [...finding.remedies, ...inOrder(warning, ...steps, ...last)] }
   })

@@ -156,6 +156,18 @@ describe("records that clients have written on the standby", () => {
     })))
 })
 
+describe("a topic that the operator has given to the flow", () => {
+  it("keeps its retention while it has its earlier records", () =>
+    test(Effect.fnUntraced(function*(world) {
+      world.west.write("orders", "xy")
+      world.east.configure("topic", "orders", { "retention.ms": HOUR })
+      yield* runFor(world, 1)
+      yield* world.run("resume --topic orders --pass-over")
+      yield* runFor(world, 2)
+      assert.deepStrictEqual([world.west.read("orders"), yield* readConfig(world, "retention.ms")], ["xyabc", WEEK])
+    })))
+})
+
 describe("an ordinary copy", () => {
   it("gets the retention that its owner lowers, without a warning, also if the source has expired more", () =>
     test(Effect.fnUntraced(function*(world) {

@@ -140,6 +140,13 @@ export const makeRecoveryWorld = Effect.fnUntraced(
           written.clusters.east["bootstrap.servers"] = bootstrap
           return Effect.map(editFile({}), (edited) => void (config = edited))
         }),
+      /** Adds the flow "archive", which mirrors "orders" from west to this cluster. */
+      addOnwardFlow: ({ bootstrap }: { readonly bootstrap: string }) =>
+        Effect.suspend(() => {
+          written.clusters.north = { "bootstrap.servers": bootstrap }
+          written.flows.push({ name: "archive", source: "west", target: "north", topics: ["orders"] })
+          return Effect.map(editFile({}), (edited) => void (config = edited))
+        }),
       /** Adds a flow from west to east, with the settings of the first. */
       addOppositeFlow: Effect.gen(function*() {
         written.flows.push({ ...written.flows[0], name: "back", "group.id": "back", source: "west", target: "east" })

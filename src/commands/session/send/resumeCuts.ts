@@ -6,6 +6,7 @@ import { endOffsets, toPartitionCounts, toTopicLogs } from "../../../kafka/admin
 import {
   type Cut,
   findPassedOver,
+  isCutIn,
   listCuts,
   listOpenCuts,
   makeCutRecord,
@@ -37,8 +38,10 @@ import { isPromoted } from "../../../flow/commands/topicStates.ts"
 import { makeAdvisedError } from "../../../flow/findings/remedy.ts"
 import { applyRouting, listTargetNames, type RoutedTopic } from "../../../mirror/transforms/routed.ts"
 import { namingOf } from "../../../topics/naming.ts"
-import { listForeignTargets } from "../../../topics/ownership.ts"
 import { loopsBack } from "../../../topics/topology.ts"
+import { makePermission } from "../../../topics/permission.ts"
+import { readLaterPromotions } from "../../../topics/laterPromotions.ts"
+import type { ResolvedFlow } from "../../../config/types.ts"
 
 const CONCURRENCY = 8
 
@@ -48,6 +51,27 @@ const findCutEnd = ({ sourceOffsets, targetOffsets }: Cut, partition: number): n
 /** Whether the target ends past the cut. Even aborted or deleted records use up offsets that `offsets: equal` needs. */
 const hasGrown = (cut: Cut, ends: ReadonlyMap<string, number>): boolean =>
   cut.targetOffsets.some((_, n) => (ends.get(partitionName(cut.target, n)) ?? 0) > findCutEnd(cut, n))
+
+/**
+ * Whether clients may have written after a promotion, although no record shows it: the topic is a new one that has had records, or
+ * retention has deleted offsets past the cut.
+ */
+const hasMovedOn = (flow: ResolvedFlow, records: ControlRecords, mirrored: MirroredTopics, cut: Cut): boolean => {
+  const copy = mirrored.metadata.get(cut.target)
+  if (copy === undefined) return false
+  const names = partitionNames(copy.name, copy.partitions.length)
+  if (!isCutIn(cut, copy)) return names.some((name) => mirrored.high.get(name) !== 0)
+  if (offsetModeOf(flow).keepsOffsets) return false
+  // The marker of the flow's last transaction follows the cut. Without an offset map, a cut is at the end offset.
+  const hasMarkers = flow.offsets.map && flow.deliveryGuarantee !== "at-least-once"
+  const passedOver = findPassedOver(records, copy)
+  const openings = findOpenings(records, { source: cut.topic, sourceId: cut.topicId }, copy.id)
+  return names.some((name, partition) => {
+    const offset = cut.targetOffsets[partition] ?? 0
+    const followsCopy = offset > Math.max(passedOver[partition] ?? 0, openings?.[partition]?.targetOffset ?? 0)
+    return (mirrored.starts.get(name) ?? 0) > offset + Number(hasMarkers && followsCopy)
+  })
+}
 
 /** `promote` cannot fence a lane with equal offsets. The copies that it writes late still have their source offsets. */
 const hasOnlyLateCopies = Effect.fnUntraced(
@@ -123,14 +147,14 @@ const listPassedTargets = (
   selected: ReadonlyArray<StoredTopic & RoutedTopic>,
   named: ReadonlyArray<string>
 ): ReadonlyArray<string> => {
-  const foreign = listForeignTargets(records)
+  const may = makePermission(records)
   const { targetName } = namingOf(config, flow, { sourceId: "source", targetId: "target" })
   const stored = new Set(selected.map(({ source }) => source))
   const inFile = named.flatMap((source) =>
     listTargetNames(applyRouting(flow, { target: targetName(source) }))
-      .filter((target) => foreign.has(target) || !stored.has(source))
+      .filter((target) => !may("management", { source, target }) || !stored.has(source))
   )
-  const own = selected.filter(({ source, target }) => named.includes(source) || !foreign.has(target))
+  const own = selected.filter(({ source, target }) => named.includes(source) || may("management", { source, target }))
   return [...own.map(({ target }) => target), ...inFile]
 }
 
@@ -159,6 +183,29 @@ const refuseWritten = (
       }
     ]
   }))
+
+const assertNoLaterPromotion = Effect.fnUntraced(function*(
+  { config: { path }, flow, reader: { target } }: ReadContext,
+  records: ControlRecords,
+  topics: ReadonlyArray<StoredTopic & RoutedTopic>,
+  { metadata }: MirroredTopics
+) {
+  const routes = topics.map((topic) => ({ ...topic, targetId: metadata.get(topic.target)?.id ?? "" }))
+    .filter(({ targetId }) => targetId !== "")
+  const promotions = yield* readLaterPromotions(target, flow.name, records, routes)
+  if (promotions.size === 0) return
+  const promoted = topics.filter((topic) => promotions.has(topic.target)).map(({ source }) => source)
+  const flows = [...new Set(promotions.values().map(({ by }) => by))].join(" and ")
+  return yield* Effect.fail(makeAdvisedError(CommandError, {
+    message: `nothing was resumed: flow ${flows} has promoted ${
+      listTopics(promoted)
+    } on "${flow.target}", so applications use it there`,
+    remedies: [{ text: "If this file is outdated, use the one that has that flow" }, {
+      text: "If no application uses it there",
+      command: makeCommand("resume", path, { flow: flow.name, topic: promoted, "pass-over": true })
+    }]
+  }))
+})
 
 /** Stores where the target topics end, so that a later `reverse` leaves the records before that on the target. */
 const planPassedOver = Effect.fnUntraced(function*(target: Cluster, names: ReadonlyArray<string>) {
@@ -216,6 +263,7 @@ export const planResumeCuts = Effect.fnUntraced(function*(
   const mayBePromoted = findEarlierPauses(records)
   if (stopped.length > 0) {
     const mirrored = yield* readMirroredTopics(target, flow, stopped, records)
+    if (!passOver) yield* assertNoLaterPromotion(context, records, stopped, mirrored)
     const stored = Map.groupBy(listCuts(records), ({ topic }) => topic)
     const nextVersion = findVersion(records).version + 1
     yield* Effect.forEach(
@@ -226,7 +274,8 @@ export const planResumeCuts = Effect.fnUntraced(function*(
         for (const cut of known.length > 0 ? known : mirrored.cutsOf(topic, promotedAt ?? nextVersion)) {
           const hasLaterRecords = offsetModeOf(flow).keepsOffsets && hasGrown(cut, mirrored.high)
             ? !(yield* hasOnlyLateCopies(target, records, cut, mirrored.countPartitions(topic)))
-            : yield* mirrored.hasOwnRecords(cut)
+            : (known.length > 0 && hasMovedOn(flow, records, mirrored, cut)) ||
+              (yield* mirrored.hasOwnRecords(cut))
           const passedHistory = hasLaterRecords && !passOver && offsetModeOf(flow).isTransactional
             ? yield* planPassedHistory(target, records, mirrored, topic, cut)
             : null
@@ -245,7 +294,7 @@ export const planResumeCuts = Effect.fnUntraced(function*(
     return yield* refuse(
       `"${flow.target}" has grown past the flow's last record of ${
         listTopics([...withOwnRecords])
-      }, so later records cannot get their source offsets. To mirror such a topic again, save the records that only its target topic has, and delete that topic. To resume the others, name them with --topic`
+      }, so later records cannot get their source offsets. If no application uses such a topic there, then to mirror it again, save the records that only its target topic has, and delete that topic. To resume the others, name them with --topic`
     )
   }
   const wasPromoted = (topic: string): boolean => isPromoted(stateOf(topic)) || mayBePromoted(topic)

@@ -6,7 +6,6 @@ import { addBlocks, removeBlocks } from "../../../acls/changeBlocks.ts"
 import { storeRevokedCopies } from "../../../acls/revokedCopies.ts"
 import type { AclRoute } from "../../../acls/topicCopies.ts"
 import { blocksWrites, forgetBlock, listBlocks, recordBlock } from "../../../acls/writeBlocks.ts"
-import { readCommands } from "../../../flow/commands/flowCommands.ts"
 import type { CommandSender } from "../../../flow/commands/sender.ts"
 import { connectFlow } from "../../../flow/connect.ts"
 import { WritableTopicRecord } from "../../../acls/controlRecords.ts"
@@ -17,8 +16,8 @@ import { orIfDenied } from "../../../kafka/wire/denied.ts"
 import type { AclSite } from "../../../acls/applySteps.ts"
 import type { FlowSide } from "../../../acls/principals.ts"
 import type { SendContext } from "../context.ts"
-import { listForeignTargets } from "../../../topics/ownership.ts"
 import { assertSameSource } from "../../../topics/sourceCluster.ts"
+import { makePermission } from "../../../topics/permission.ts"
 
 /** A command's reads and writes fail if the control topic is unusable, so there is no problem left to ask for. */
 export const toAclLog = ({ read, write }: CommandSender): AclLog => ({ read, write, problem: () => null })
@@ -98,15 +97,14 @@ const transferBlocks = Effect.fnUntraced(
 export const blockResumed = Effect.fnUntraced(
   function*(direction: SendContext, isSelected: (topic: string) => boolean) {
     const { flow, sender: { records } } = direction
-    const { may } = readCommands(records)
-    const foreign = listForeignTargets(records)
+    const may = makePermission(records)
     const topics = listStoredTopics(flow, records).flatMap(({ source, target }) =>
-      target !== null && isSelected(source) && !foreign.has(target) ? [{ source, target }] : []
+      target !== null && isSelected(source) && may("management", { source, target }) ? [{ source, target }] : []
     )
-    const isWritable = ({ source, target }: AclRoute): boolean =>
-      may("acls", source) && WritableTopicRecord.get(records, [target]) === true
+    const isWritable = (route: AclRoute): boolean =>
+      may("acls", route) && WritableTopicRecord.get(records, [route.target]) === true
     yield* blockTopics(direction, topics.filter(isWritable))
-    return yield* prepareStandby(direction, topics.filter(({ source }) => !may("acls", source)))
+    return yield* prepareStandby(direction, topics.filter((route) => !may("acls", route)))
   }
 )
 

@@ -17,8 +17,8 @@ import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { poll } from "../../../kafka/wire/poll.ts"
 import { APPEND_TIME, CREATE_TIME, makeAppendTimeRule, TIMESTAMP_TYPE } from "../../../topics/appendTime.ts"
 import { AppendTimeRecord, ConfigBaselineRecord } from "../../../topics/controlRecords.ts"
-import { makeReplacedFilter } from "../../../topics/ownership.ts"
 import type { DryRunOption, SendContext } from "../context.ts"
+import { makePermission } from "../../../topics/permission.ts"
 
 /** Brokers learn of a config change a moment after the controller has accepted it. */
 const PROPAGATION = { intervalMs: 100, timeoutMs: 5_000 }
@@ -94,10 +94,10 @@ const listNeedingAppendTime = Effect.fnUntraced(
     })
     if (needing.length === 0) return []
     const copies = yield* findTopics(reader.target, needing.map(({ target }) => target))
-    const isReplaced = makeReplacedFilter(records)
+    const may = makePermission(records)
     return needing.flatMap((topic): ReadonlyArray<AppendTime> => {
       const copy = copies.get(topic.target)
-      return copy === undefined || isReplaced(copy) ? [] : [{ ...topic, id: copy.id, isDue: true }]
+      return copy === undefined || !may("management", topic, copy.id) ? [] : [{ ...topic, id: copy.id, isDue: true }]
     })
   }
 )

@@ -1,0 +1,48 @@
+/**
+ * Finds the target topics that another flow has promoted since this one got its proof of ownership. That happens if a flow was renamed,
+ * and a deployment is rolled back to the earlier file after a move. Changes nothing.
+ */
+import { Effect } from "effect"
+import { isCutIn, listCuts } from "../flow/commands/cuts.ts"
+import type { ControlRecords } from "../flow/control/recordKind.ts"
+import type { Cluster } from "../kafka/wire/cluster.ts"
+import { listWriters, type OtherFlows, readOtherFlows } from "./otherFlows.ts"
+import { indexOwnership, isLaterPromotion, type Ownership, type TargetRef } from "./ownership.ts"
+import { listStoredRoutes } from "./targetIds.ts"
+
+export interface OwnedRoute {
+  readonly sourceId: string
+  readonly target: string
+  readonly targetId: string
+}
+
+/** By target topic. A flow that writes another source topic there is part of a fan-in, whose other flows go on after its promotion. */
+export const findLaterPromotions = (
+  others: OtherFlows,
+  records: ControlRecords,
+  routes: ReadonlyArray<OwnedRoute>
+): ReadonlyMap<string, Ownership> => {
+  const cuts = new Map(others.flows.map((other) => [other.name, listCuts(other.records)]))
+  if (cuts.values().every(({ length }) => length === 0)) return new Map()
+  const findOwnership = indexOwnership(records)
+  const sources = Map.groupBy([...routes, ...listStoredRoutes(records, ["target", "routed"])], ({ target }) => target)
+  const findPromotion = (copy: TargetRef): ReadonlyArray<Ownership> =>
+    listWriters(others, copy).flatMap(({ flow, groupId, isPromoted, sourceId }) => {
+      const isSameSource = sources.get(copy.name)?.some((route) => route.sourceId === sourceId) === true
+      const cut = isPromoted && isSameSource ? cuts.get(flow)?.findLast((one) => isCutIn(one, copy)) : undefined
+      if (cut === undefined || !isLaterPromotion(records, copy, cut.targetOffsets)) return []
+      return [{ use: "promoted", by: flow, ...groupId !== undefined && { groupId }, cut: cut.targetOffsets }]
+    })
+  return new Map(routes.flatMap(({ target: name, targetId: id }) => {
+    const [promotion] = findOwnership({ name, id })?.use === "owned" ? findPromotion({ name, id }) : []
+    return promotion === undefined ? [] : [[name, promotion] as const]
+  }))
+}
+
+/** A control topic that cannot be read takes no topic from the flow. */
+export const readLaterPromotions = Effect.fnUntraced(
+  function*(target: Cluster, flow: string, records: ControlRecords, routes: ReadonlyArray<OwnedRoute>) {
+    if (routes.length === 0 || records.size === 0) return new Map<string, Ownership>()
+    return findLaterPromotions(yield* readOtherFlows(target, { except: [flow] }), records, routes)
+  }
+)

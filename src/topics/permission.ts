@@ -1,0 +1,77 @@
+/**
+ * Decides whether a flow may do something to a target topic. Three things must agree: the topic's state (flow/commands/topicStates.ts),
+ * who uses the target topic (ownership.ts), and that the proof is about the topic that has the name now. Pure.
+ */
+import { type FlowCommands, readCommands } from "../flow/commands/flowCommands.ts"
+import type { TargetUse, TopicAction } from "../flow/commands/topicStates.ts"
+import type { ControlRecords } from "../flow/control/recordKind.ts"
+import { wasRecreated } from "../kafka/wire/topicId.ts"
+import { OwnershipRecord } from "./controlRecords.ts"
+import { indexOwnership } from "./ownership.ts"
+import { findTargetId, listStoredRoutes } from "./targetIds.ts"
+
+/**
+ * - management: treat the topic as the flow's own in any state, as the commands do that hand it to its clients and take it back.
+ * - replacement: advise an operator to delete the topic, so that the flow fills it again.
+ */
+export type TargetAction = TopicAction | "management" | "replacement"
+
+export interface PermissionRoute {
+  readonly source: string
+  readonly target: string
+  readonly sourceId?: string
+  /** As the last topic refresh has found it. Default: "owned". */
+  readonly use?: TargetUse
+  /** The file expects other producers in the target topic, so only its creation proves that it is the flow's. */
+  readonly needsCreation?: boolean
+}
+
+/**
+ * `targetId` is the target topic's id now. Kafka addresses configs, ACLs and offsets by name, so read it just before the change.
+ * Without it, the result is as old as the last topic refresh.
+ */
+export type Permission = (action: TargetAction, route: PermissionRoute, targetId?: string) => boolean
+
+const APPENDING: ReadonlyArray<TargetAction> = ["records", "schemas", "replays"]
+
+const PERMITTED_TO_OTHERS: Readonly<Record<Exclude<TargetUse, "owned">, ReadonlyArray<TargetAction>>> = {
+  // The offsets of such a topic are translated only for a failback (offsets/map/resume.ts).
+  "two-way": [...APPENDING, "partitions", "groups"],
+  shared: [...APPENDING, "partitions"],
+  // More partitions would send the applications' keys to other partitions.
+  records: APPENDING,
+  group: APPENDING,
+  copies: [],
+  originals: [],
+  promoted: [],
+  forgotten: []
+}
+
+/** The part of the permission that depends only on who uses the target topic, for a message that gives that as its reason. */
+export const suitsUse = (action: TargetAction, { use = "owned" }: Pick<PermissionRoute, "use">): boolean =>
+  use === "owned" || PERMITTED_TO_OTHERS[use].includes(action)
+
+/** `commands`: those of `records`, if the caller has them. */
+export const makePermission = (
+  records: ControlRecords,
+  commands: Pick<FlowCommands, "may"> = readCommands(records)
+): Permission => {
+  const findOwnership = indexOwnership(records)
+  let written: ReadonlySet<string> | undefined
+  const wasWritten = (name: string): boolean =>
+    (written ??= new Set(listStoredRoutes(records).map(({ target }) => target))).has(name)
+  return (action, route, targetId) => {
+    const { needsCreation = action === "deletion", source, sourceId = "", target: name } = route
+    if (action !== "management" && !commands.may(action === "replacement" ? "replays" : action, source)) return false
+    if (!suitsUse(action, route)) return false
+    // A command's routes come from the control topic and have no `use`.
+    const id = targetId ?? (action === "management" ? OwnershipRecord.get(records, [name])?.id : undefined)
+    if (id === undefined) return true
+    // The offset map describes the earlier topic until the topic refresh has stored the new id.
+    if (action === "groups" && wasRecreated(findTargetId(records, name, sourceId) ?? id, id)) return false
+    const ownership = findOwnership({ name, id })
+    if (needsCreation) return ownership?.isCreated === true
+    // A topic that has replaced the flow's copy may be anyone's until it is examined.
+    return ownership === null ? action !== "replacement" && !wasWritten(name) : suitsUse(action, ownership)
+  }
+}
