@@ -120,6 +120,7 @@ export class EqualLane {
     Effect.gen({ self: this }, function*() {
       const added = starting.map(({ at, committed, logStart }) => this.#add(at, committed ?? logStart))
       yield* this.#owned.refresh(added.filter((at) => at !== null), true)
+      yield* this.#owned.compareWithSource(added.filter((at) => at !== null))
       return starting.map(({ committed, logStart }, n) => {
         const position = added[n]?.log?.problem === null ? added[n].position : null
         return committed !== null && committed >= logStart && committed <= (position ?? 0) ? null : position
@@ -163,18 +164,23 @@ export class EqualLane {
 
   readonly #triage: Binding["triage"] = (ranges) =>
     Effect.gen({ self: this }, function*() {
-      const [done, ours]: [Array<SourceRange>, Array<SourceRange>] = [[], []]
+      const [done, ours, wait]: [Array<SourceRange>, Array<SourceRange>, Array<SourceRange>] = [[], [], []]
       for (const range of ranges) {
         const at = this.#find(range)
         if (at?.log === null && (at.error === null || (yield* nowMs) - at.checkedAtMs > FRESH_MS)) {
           yield* this.#owned.refresh(this.#owned.filter(({ log }) => log === null))
+        }
+        if (at !== null && this.#owned.needsComparison(at)) yield* this.#owned.compareWithSource([at])
+        if (at !== null && this.#owned.needsComparison(at)) {
+          wait.push(range)
+          continue
         }
         const end = at?.log?.problem === null ? at.log.end : 0
         if (range.first < end) done.push({ ...range, last: Math.min(range.last, end - 1) })
         if (range.last >= end) ours.push({ ...range, first: Math.max(range.first, end) })
         if (at !== null) at.position = Math.max(at.position, Math.min(range.last + 1, end))
       }
-      return { done, wait: [], ours }
+      return { done, wait, ours }
     })
 
   readonly #produce: BoundTransaction["produce"] = (outputs) => {
@@ -220,7 +226,12 @@ export class EqualLane {
       this.#restartIfRecreated()
       return this.#owned.refresh(this.#owned.filter(({ checkedAtMs }) => now - checkedAtMs >= WATCH_MS))
     }
-    return Effect.forever(Effect.delay(Effect.flatMap(nowMs, check), WATCH_MS / 2))
+    // Apart from that, because the target must be watched while the source is down.
+    const compare = Effect.suspend(() =>
+      this.#owned.compareWithSource(this.#owned.filter((at) => this.#owned.needsComparison(at)))
+    )
+    const repeat = (work: Effect.Effect<void>) => Effect.forever(Effect.delay(work, WATCH_MS / 2))
+    return Effect.raceFirst(repeat(Effect.flatMap(nowMs, check)), repeat(compare))
   }
 
   get #pad(): Effect.Effect<never> {

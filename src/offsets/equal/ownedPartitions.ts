@@ -4,6 +4,7 @@ import { describeTopicConfigs, valuesOf } from "../../kafka/admin/describeConfig
 import { reachableEnds, reachableStarts, type TopicLogs } from "../../kafka/admin/listOffsets.ts"
 import type { GapError } from "../../kafka/group/errors.ts"
 import type { Log } from "../../util/log.ts"
+import { skipAvoidedBrokers } from "../../kafka/wire/avoidedBrokers.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { partitionName, partitionNameOf } from "../../kafka/wire/partitionName.ts"
@@ -18,6 +19,7 @@ import {
   describeUnknownEnd,
   findStartProblem
 } from "./messages.ts"
+import { type FindLostOffset, makeLostOffsetSearch } from "./sourceHistory.ts"
 import {
   type EqualPartition,
   isUnbegun,
@@ -61,6 +63,7 @@ const hasWrittenUpTo = (
 
 /** An end offset that was seen longer ago than this may be outdated: the process was idle or frozen. */
 export const FRESH_MS = 1_000
+const COMPARISONS_AT_ONCE = 250
 
 export interface OwnedPartition extends EqualPartition {
   /** Null until it is read, and after a failed write. */
@@ -78,6 +81,8 @@ export interface OwnedPartition extends EqualPartition {
   position: number
   /** The gap at which the consumer has stopped. */
   gap: GapError | null
+  /** The interruption after which the source was found to have the log's records (`Cluster.findInterruption`). Null before that. */
+  comparedAfterMs: number | null
 }
 
 export interface OwnedPartitionsOptions {
@@ -123,11 +128,13 @@ export class OwnedPartitions {
   readonly byName = new Map<string, OwnedPartition>()
   /** The DivergedRecords that are not stored yet. */
   readonly #diverged = new Map<string, string>()
+  readonly #findLostOffset: FindLostOffset
   #version = 0
 
   constructor(options: OwnedPartitionsOptions, onChange: (at: OwnedPartition) => Effect.Effect<void>) {
     this.#options = options
     this.#onChange = onChange
+    this.#findLostOffset = makeLostOffsetSearch(options.source, options.target)
   }
 
   filter(test: (at: OwnedPartition) => boolean): ReadonlyArray<OwnedPartition> {
@@ -140,7 +147,7 @@ export class OwnedPartitions {
 
   add(at: EqualPartition, position: number): OwnedPartition {
     const unread = { log: null, error: null, failedReads: 0, checkedAtMs: -Infinity, isConfirmed: false, version: 0 }
-    const owned = { ...at, ...unread, position, gap: null }
+    const owned = { ...at, ...unread, position, gap: null, comparedAfterMs: null }
     this.byName.set(partitionNameOf(at), owned)
     return owned
   }
@@ -247,6 +254,27 @@ export class OwnedPartitions {
         }
         yield* this.#onChange(at)
       }
+    })
+  }
+
+  /** Whether the source may have been restored since the log was last compared with it. */
+  needsComparison({ comparedAfterMs, log, partition, topic }: OwnedPartition): boolean {
+    return log?.problem === null && comparedAfterMs !== this.#options.source.findInterruption(topic, partition)
+  }
+
+  /** Blocks the partitions whose records the source has lost. One that cannot be compared now still needs its comparison. */
+  compareWithSource(partitions: ReadonlyArray<OwnedPartition>): Effect.Effect<void> {
+    const compare = Effect.fnUntraced({ self: this }, function*(this: OwnedPartitions, at: OwnedPartition) {
+      const { log } = at
+      if (log === null || !this.needsComparison(at)) return
+      const interruptedAtMs = this.#options.source.findInterruption(at.topic, at.partition)
+      const lost = yield* this.#findLostOffset(at, log)
+      if (lost === null) at.comparedAfterMs = interruptedAtMs
+      else if (at.log?.targetId === log.targetId) yield* this.diverge(at, at.log, lost, describeTruncatedSource(at))
+    })
+    return Effect.forEach(partitions, (at) => Effect.ignore(skipAvoidedBrokers(compare(at))), {
+      concurrency: COMPARISONS_AT_ONCE,
+      discard: true
     })
   }
 

@@ -201,6 +201,22 @@ describe.each(["share", "consumer"])("in %s mode", (protocol) => {
   )
 })
 
+it.each([[true, "UVWXY"], [false, "UVWXY"], [false, ""]])(
+  "with offsets: equal, a restored log blocks its partition (running: %s, new records: \"%s\")",
+  (isRunning, grown) =>
+    run(
+      { "group.protocol": "consumer", offsets: "equal" },
+      Effect.fnUntraced(function*(world) {
+        const running = isRunning ? yield* watchVerdict(world) : null
+        const restore = yield* backUp(world, isRunning)
+        restore(grown)
+        const awaitVerdict = running ?? (yield* watchVerdict(world))
+        yield* awaitVerdict(false, (flow) => JSON.stringify(flow).includes("the source's log was truncated"))
+        assert.strictEqual(readCopy(world), "abcdefghij")
+      })
+    )
+)
+
 it("a healthy flow of 300 partitions pays a few requests for a start or a lost connection, and none while it runs", () =>
   run(
     { "group.protocol": "consumer" },
