@@ -70,6 +70,27 @@ describe("a file with swapped clusters, on a topic that is still empty", () => {
   )
 })
 
+itVirtual(
+  "the deletion of a damaged copy is advised only while every other control topic can be read",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeRecoveryWorld(["fees"], named("other", { topics: ["fees"] }))
+      yield* world.catchUp
+      yield* world.configure(named("own", { topics: ["orders"] }))
+      yield* world.catchUp
+      world.west.expireBefore("orders", "b")
+      const advisesDeletion = Effect.map(
+        world.run("check"),
+        ({ find }) => find("copies-deleted", "orders").remedies.some(({ text }) => text.includes("delete orders"))
+      )
+      assert.isTrue(yield* advisesDeletion)
+      for (const fault of [UNAVAILABLE, DENIED]) {
+        disturbReaders(world.west, "other", fault)
+        assert.isFalse(yield* advisesDeletion)
+      }
+    })
+)
+
 describe("a flow that may not read other control topics", () => {
   const denyRead = ({ west }: World) => {
     disturbReaders(west, "other", DENIED)
