@@ -7,7 +7,7 @@
  *   because it was written down. There is one log a partition: replicas are names, never behind, never divergent.
  * - Retention and compaction by themselves (DeleteRecords works; `compact` and `punchHole` make the gaps that compaction leaves),
  *   tiered storage, segments.
- * - ACLs, SASL, TLS, quotas, delegation tokens, telemetry.
+ * - ACLs, SASL, TLS, quotas other than those of quotas.ts, delegation tokens, telemetry.
  * - Follower fetching (but see `makeFetchHandler`), Streams groups.
  * - Share groups: the dead-letter queue, the slower delivery of records that keep failing (KIP-1240), rack awareness;
  *   the assignment is simple; a start that was moved by AlterShareGroupOffsets counts at once (Kafka's leader goes on
@@ -29,6 +29,7 @@ import { Engine } from "./engine.ts"
 import type { Control, FaultHook } from "./faults.ts"
 import { type Driver, makeEmbeddedPool } from "./link.ts"
 import { type Operations, operationsOn } from "./operations.ts"
+import type { Quota } from "./quotas.ts"
 import { virtualNetwork } from "./virtualNetwork.ts"
 import type { ModelOptions } from "./model/state.ts"
 
@@ -59,6 +60,8 @@ export interface Embedded extends Operations {
   readonly makePool: (config: ClientConfig) => ReturnType<typeof makeEmbeddedPool>
   /** What happens to every request; replaces the hook before. */
   readonly faults: (hook: FaultHook) => void
+  /** Sets the quota of the client ids with this prefix; null lifts it. */
+  readonly setQuota: (clientIdPrefix: string, quota: Quota | null) => void
   /** The next request of this API for which `decide` says something; see faults.ts. */
   readonly control: (api: { readonly key: number }, decide: FaultHook) => Control
 }
@@ -139,6 +142,7 @@ export const makeEmbedded = (options: EmbeddedOptions = {}): Effect.Effect<Embed
         }),
       makePool: (config) => makeEmbeddedPool(driver, config.clientId, config),
       faults: (hook) => engine.faults.setAlways(hook),
+      setQuota: (prefix, quota) => engine.quotas.set(prefix, quota),
       control: (api, decide) => engine.faults.control(api.key, decide)
     }
   })

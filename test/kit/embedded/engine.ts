@@ -13,6 +13,7 @@ import { makeHandlers } from "./handlers/all.ts"
 import { type ConnectionInfo, type Handler, SILENT, Waiting } from "./handlers/handler.ts"
 import { closeSessionsOfConnection } from "./model/shareSession.ts"
 import { type ClusterState, type ModelOptions, newState } from "./model/state.ts"
+import { Quotas, toThrottled } from "./quotas.ts"
 
 /** What comes back: bytes of the answer's body, or that there will be none. */
 export type Reply =
@@ -65,6 +66,7 @@ interface Waiter {
 export class Engine {
   readonly state: ClusterState
   readonly faults = new Faults()
+  readonly quotas = new Quotas()
   readonly #handlers: Map<number, Handler>
   readonly #waiters = new Set<Waiter>()
   readonly #frozen = new Set<number>()
@@ -120,7 +122,9 @@ export class Engine {
     connection.open = false
     this.#connections.delete(connection)
     for (const job of connection.jobs) this.#reply(connection, job, { kind: "closed", sent: true, what })
-    for (const waiter of [...this.#waiters]) if (waiter.connection === connection) this.#abandon(waiter)
+    for (const waiter of [...this.#waiters]) {
+      if (waiter.connection === connection && !this.#outlivesConnection(waiter)) this.#abandon(waiter)
+    }
     closeSessionsOfConnection(this.state, connection.info.id)
     connection.onClose()
     this.advance(nowMs)
@@ -224,16 +228,23 @@ export class Engine {
       connection.queue.push(() => {
         connection.busy = true
         this.#carryOut(connection, handler, job, request, arrived, (found, now) => {
-          const response = way.throttleMs === undefined
-            ? found
-            : { ...found as object, throttleTimeMs: way.throttleMs }
+          const { name } = handler.api
+          const mutedMs = found === SILENT
+            ? 0
+            : this.quotas.charge(connection.brokerId, connection.info.clientId, name, found as object, now)
+          const throttleMs = way.throttleMs ?? mutedMs
+          const response = throttleMs === 0 ? found : toThrottled(name, found as object, throttleMs)
           const answer = () => {
             if (way.answered) this.#encode(connection, job, handler, response)
           }
           if (way.responseMs === 0) answer()
           else this.#later(now + way.responseMs, answer)
-          connection.busy = false
-          this.#next(connection)
+          const resume = () => {
+            connection.busy = false
+            this.#next(connection)
+          }
+          if (mutedMs === 0) resume()
+          else this.#later(now + mutedMs, resume)
         })
       })
       this.#next(connection)
@@ -268,10 +279,14 @@ export class Engine {
     const result = handler.handle(call)
     if (!(result instanceof Waiting)) return finish(result, nowMs)
     const waiter: Waiter = { connection, waiting: result, finish, over: false }
-    // No client waits for the response, so the poll acquires nothing.
-    if (!connection.open) return this.#abandon(waiter)
+    if (!connection.open && !this.#outlivesConnection(waiter)) return this.#abandon(waiter)
     this.#waiters.add(waiter)
     this.#later(result.untilMs, (now) => this.#attempt(waiter, now, true))
+  }
+
+  /** A broker does not cancel a long poll when its connection closes. That shows only if the poll changes something. */
+  #outlivesConnection({ connection, waiting }: Waiter): boolean {
+    return waiting.hasEffects && this.state.brokers.get(connection.brokerId)?.running === true
   }
 
   #abandon(waiter: Waiter): void {

@@ -32,7 +32,7 @@ export type Fault =
   | { readonly kind: "duplicate"; readonly afterMs: number }
   /** On its way for this long; the answer too. */
   | { readonly kind: "delay"; readonly requestMs: number; readonly responseMs: number }
-  /** Carried out; the answer says that a quota holds the client back for this long (KIP-219). */
+  /** Carried out; the answer says that a quota holds the client back for this long (KIP-219). A fetch gets no records. */
   | { readonly kind: "throttle"; readonly ms: number }
   /** Not carried out; this answer is given (decoded form of the API's response). */
   | { readonly kind: "answer"; readonly response: unknown }

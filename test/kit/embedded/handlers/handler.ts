@@ -26,7 +26,10 @@ export interface Call<Req> {
 export class Waiting<Res> {
   readonly untilMs: number
   readonly attempt: (nowMs: number, last: boolean) => Res | null
-  constructor(untilMs: number, attempt: (nowMs: number, last: boolean) => Res | null) {
+  /** An attempt changes the cluster's state. */
+  readonly hasEffects: boolean
+  constructor(untilMs: number, attempt: (nowMs: number, last: boolean) => Res | null, hasEffects = false) {
+    this.hasEffects = hasEffects
     this.untilMs = untilMs
     this.attempt = attempt
   }
@@ -36,8 +39,9 @@ export class Waiting<Res> {
 export const respondOrWait = <Res>(
   nowMs: number,
   waitMs: number,
-  attempt: (nowMs: number, last: boolean) => Res | null
-): Res | Waiting<Res> => attempt(nowMs, waitMs <= 0) ?? new Waiting(nowMs + waitMs, attempt)
+  attempt: (nowMs: number, last: boolean) => Res | null,
+  { hasEffects = false } = {}
+): Res | Waiting<Res> => attempt(nowMs, waitMs <= 0) ?? new Waiting(nowMs + waitMs, attempt, hasEffects)
 
 /** A produce request with acks=0 is not answered. */
 export const SILENT = Symbol("not answered")

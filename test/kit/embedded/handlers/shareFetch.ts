@@ -238,10 +238,12 @@ export const shareFetchHandler = handler(shareFetch, (call) => {
   if (typeof session === "number") return failed(session)
   const acked = applyAcks(state, acks, request.topics)
   if (renewing) return respond(call, session, new Map(), acked)
+  const hasEffects = state.finishesOrphanedFetches
   return respondOrWait(nowMs, request.maxWaitMs, (now, last) => {
-    if (sessionOf(state, groupId, memberId, brokerId) !== session) return failed(code.SHARE_SESSION_NOT_FOUND)
+    const isOrphaned = sessionOf(state, groupId, memberId, brokerId) !== session
+    if (isOrphaned && !hasEffects) return failed(code.SHARE_SESSION_NOT_FOUND)
     const entries = readSession(call, session, now)
     const ready = [...entries.values()].some((entry) => entry.errorCode !== code.NONE || entry.acquired.length > 0)
     return ready || last || entries.size === 0 ? respond(call, session, entries, acked) : null
-  })
+  }, { hasEffects })
 })

@@ -73,6 +73,11 @@ export interface ClusterState {
   readonly features: Map<string, { readonly min: number; readonly max: number; level: number }>
   readonly timers: Timers
   markerDelayMs: (() => number) | null
+  /**
+   * As in Kafka, a waiting ShareFetch acquires records even after its session has closed, and they stay locked until their locks
+   * expire. It is off by default, because each killed member would then delay a test by a lock duration.
+   */
+  finishesOrphanedFetches: boolean
   nextProducerId: number
 }
 
@@ -104,6 +109,7 @@ export const newState = (options: ModelOptions): ClusterState => {
     ]),
     timers: new Timers(),
     markerDelayMs: options.markerDelayMs,
+    finishesOrphanedFetches: false,
     nextProducerId: 1000
   }
 }
