@@ -2,6 +2,7 @@
 import { Clock, Effect } from "effect"
 import type { FlowMetrics } from "../../metrics/flowMetrics.ts"
 import { formatBytes } from "../../util/byteSize.ts"
+import type { QuotaName } from "../../kafka/wire/client/throttle.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { FlowState } from "./flowState.ts"
@@ -9,7 +10,12 @@ import type { FlowProblem, ProblemOwner } from "./problems.ts"
 
 const INTERVAL_MS = 1_000
 /** A client that stays just below its quota is throttled only now and then. Throttling has ended after this long without one. */
-const QUIET_MS = 120_000
+const QUIET_MS = 60_000
+/**
+ * A short throttle of a fetch or a write can be from a byte rate or from request_percentage. The latter also throttles other
+ * requests, such as heartbeats, so the report waits this long for one.
+ */
+const PROOF_WAIT_MS = 10_000
 
 interface Flow {
   readonly state: FlowState
@@ -19,21 +25,26 @@ interface Flow {
 const describeTotal = (state: FlowState, alias: string): string =>
   `${(state.throttling.get(alias)?.seconds ?? 0).toFixed(1)} s of throttle time so far`
 
-/** A limit is a note in /status, because the flow goes on. A quota has its cluster's alias as its id. */
+/** A limit is a note in /status, because the flow goes on. A quota's id begins with its cluster's alias. */
 const makeOwner = (state: FlowState): ProblemOwner => ({
   name: "limits",
   shownAs: "task",
   chooseLevel: () => "warn",
-  describeEnd: (_subjects, _count, { id = "" }) =>
-    state.throttling.has(id)
-      ? `"${id}" no longer throttles the flow (${describeTotal(state, id)})`
-      : `requests to "${state.target}" have their configured size again`
+  describeEnd: (_subjects, _count, { id = "" }) => {
+    const [alias, throttling] = [...state.throttling].find(([known]) => id.startsWith(`${known} `)) ?? []
+    if (alias === undefined) return `requests to "${state.target}" have their configured size again`
+    return throttling?.quota === null
+      ? `"${alias}" no longer throttles the flow (${describeTotal(state, alias)})`
+      : `"${alias}" now throttles the flow for another quota`
+  }
 })
 
 /** Returns a function that updates the throttle time and returns the message for the cluster's quota, if one is exceeded. */
 const watchQuota = ({ name, quotas }: Cluster, { metrics, state }: Flow) => {
   let countedMs = 0
-  return (now: number): ReadonlyArray<FlowProblem> => {
+  let throttledSinceMs: number | null = null
+  let quota: QuotaName | null = null
+  return (now: number, isLast: boolean): ReadonlyArray<FlowProblem> => {
     const { untilMs } = quotas.period
     const elapsedMs = Math.max(countedMs, quotas.totalMs - Math.max(0, untilMs - now))
     const added = (elapsedMs - countedMs) / 1000
@@ -41,12 +52,14 @@ const watchQuota = ({ name, quotas }: Cluster, { metrics, state }: Flow) => {
     metrics.throttled(name, added)
     if (quotas.exceeded === null) return []
     const seconds = Number(((state.throttling.get(name)?.seconds ?? 0) + added).toFixed(3))
-    const quota = now - untilMs < QUIET_MS ? quotas.exceeded : null
+    throttledSinceMs = now - untilMs < QUIET_MS ? throttledSinceMs ?? now : null
+    const mayGuess = isLast || now - (throttledSinceMs ?? now) >= PROOF_WAIT_MS
+    quota = throttledSinceMs === null ? null : quotas.findProven(now) ?? quota ?? (mayGuess ? quotas.exceeded : null)
     state.throttling.set(name, { seconds, quota })
     if (quota === null || seconds === 0) return []
     const message = `"${name}" throttles the flow: the quota ${quota} is exceeded (${describeTotal(state, name)}). ` +
       "The flow continues at the rate that the quota allows. To mirror faster, raise the quota of its user or client.id"
-    return [{ severity: "note", id: name, message }]
+    return [{ severity: "note", id: `${name} ${quota}`, message }]
   }
 }
 
@@ -90,9 +103,13 @@ export const reportLimits = (
     state.sourceThrottle = () => source.quotas.period
     const quotas = [source, target].map((cluster) => watchQuota(cluster, flow))
     const owner = makeOwner(state)
-    const update = Effect.zipWith(Clock.currentTimeMillis, nowMs, (atMs, monotonic) => {
-      state.problems.report(owner, [...quotas.flatMap((watch) => watch(atMs)), ...findRequestLimit(target, monotonic)])
-    })
+    const update = (isLast: boolean) =>
+      Effect.zipWith(Clock.currentTimeMillis, nowMs, (atMs, monotonic) => {
+        state.problems.report(owner, [
+          ...quotas.flatMap((watch) => watch(atMs, isLast)),
+          ...findRequestLimit(target, monotonic)
+        ])
+      })
     // The last update covers a run that ends within the interval.
-    return Effect.ensuring(Effect.forever(Effect.andThen(update, Effect.sleep(INTERVAL_MS))), update)
+    return Effect.ensuring(Effect.forever(Effect.andThen(update(false), Effect.sleep(INTERVAL_MS))), update(true))
   })

@@ -3,6 +3,7 @@
  * requests. Times are monotonic milliseconds. Pure.
  */
 import { FetchSizeByLatency } from "../../kafka/wire/client/fetchSize.ts"
+import { FORGET_MS } from "../../kafka/wire/client/throttle.ts"
 import type { FetchSummary } from "./laggingPartitions.ts"
 import { PartitionRotation, type PartitionSubset } from "./partitionRotation.ts"
 import type { TopicIdPartition } from "./shareSession.ts"
@@ -17,7 +18,6 @@ import type { TopicIdPartition } from "./shareSession.ts"
  * fetches again and lets the locks on the unsent records expire.
  */
 const DRAIN_MS = 5_000
-const RECENT_MS = 300_000
 /**
  * Each throttled response doubles the pause between fetches, within these bounds. Fewer requests help against a
  * request_percentage quota.
@@ -37,12 +37,12 @@ class SessionThrottle {
       this.#throttledAtMs = now
       this.#pauseMs = Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, 2 * this.#pauseMs))
       if (!hasRecords) this.#drainUntilMs = now + throttleMs + DRAIN_MS
-    } else this.#pauseMs = Math.floor(this.#pauseMs * PAUSE_DECAY)
+    } else this.#pauseMs = this.isRecent(now) ? Math.floor(this.#pauseMs * PAUSE_DECAY) : 0
     this.#nextFetchMs = now + throttleMs + this.#pauseMs
   }
 
   isRecent(now: number): boolean {
-    return now - this.#throttledAtMs < RECENT_MS
+    return now - this.#throttledAtMs < FORGET_MS
   }
 
   /** Whether the broker may have locked records for this session and then discarded the response because of a quota. */

@@ -16,6 +16,12 @@ export const WINDOW_MS = 11 * SAMPLE_MS
 /** A broker divides by at least this much time. It also caps a fetch at the quota for this time. */
 const MIN_WINDOW_MS = WINDOW_MS - SAMPLE_MS
 
+/**
+ * A broker does not announce that a quota has ended. A client that has not been throttled for this long drops whatever it does to
+ * stay within one, so that it is back at full speed within 30 seconds.
+ */
+export const FORGET_MS = 24_000
+
 class QuotaWindow {
   readonly #samples: Array<{ readonly startMs: number; lastMs: number; bytes: number }> = []
 
@@ -53,8 +59,8 @@ class QuotaWindow {
 /** The part of the estimated quota that is used. */
 const UTILIZATION = 0.96
 /** The rate doubles this long after a throttle, slowly at first and then ever faster, to notice a raised quota. */
-const DOUBLING_MS = 150_000
-const FORGET_MS = 2 * DOUBLING_MS
+const DOUBLING_MS = 22_000
+const GROWTH_EXPONENT = 12
 /** With less in the window, it was probably another client that used up the quota. */
 const SIGNIFICANT_BYTES = 32 * 1024
 /** Bytes per second. */
@@ -91,7 +97,7 @@ export class FetchPace {
 
   /** The rest of the pause that the last response calls for. */
   pauseMs(now: number): number {
-    return Math.max(0, this.#nextAtMs - now)
+    return Math.max(0, Math.min(this.#nextAtMs, this.#throttledAtMs + FORGET_MS) - now)
   }
 
   /** The limit for the next request. With a limit of 1 the broker returns exactly one batch. */
@@ -138,7 +144,7 @@ export class FetchPace {
 
   #rate(now: number): number {
     if (!this.isActive(now)) return Infinity
-    return UTILIZATION * this.#quota * 2 ** (((now - this.#throttledAtMs) / DOUBLING_MS) ** 3)
+    return UTILIZATION * this.#quota * 2 ** (((now - this.#throttledAtMs) / DOUBLING_MS) ** GROWTH_EXPONENT)
   }
 }
 
@@ -167,9 +173,6 @@ const QUOTA_OF_API: Readonly<Record<string, QuotaName>> = {
 /** A broker throttles for request_percentage for one sample at most. */
 const MAX_REQUEST_THROTTLE_MS = SAMPLE_MS
 
-/** An estimate of producer_byte_rate is dropped after this long without a throttled Produce request. */
-const ESTIMATE_TTL_MS = 60_000
-
 interface FetchResponse {
   readonly responses: ReadonlyArray<{ readonly partitions: ReadonlyArray<{ readonly records: Buffer | null }> }>
 }
@@ -183,7 +186,10 @@ export class Quotas {
   exceeded: QuotaName | null = null
   /** When the last throttle of a Produce request ends. */
   produceUntilMs = 0
+  /** The last throttle that only request_percentage can have caused. */
   #requestQuotaAtMs = Number.NEGATIVE_INFINITY
+  /** The last throttle that was too long for request_percentage. */
+  #longThrottle: { readonly quota: QuotaName; readonly untilMs: number } | null = null
   #produceRate = Infinity
   /** By broker id: each broker enforces its own quota. */
   readonly #produced = new Map<number, QuotaWindow>()
@@ -199,8 +205,15 @@ export class Quotas {
     this.#count(ms, now)
     const own = QUOTA_OF_API[api]
     if (own === undefined) this.#requestQuotaAtMs = now
+    else if (ms > MAX_REQUEST_THROTTLE_MS) this.#longThrottle = { quota: own, untilMs: now + ms }
     const isRequestQuota = ms <= MAX_REQUEST_THROTTLE_MS && now - this.#requestQuotaAtMs < WINDOW_MS
     this.exceeded = own === undefined || isRequestQuota ? "request_percentage" : own
+  }
+
+  /** The quota that the recent throttles prove to be exceeded. Null if they could be from either of two. */
+  findProven(now: number): QuotaName | null {
+    if (this.#longThrottle !== null && now - this.#longThrottle.untilMs < FORGET_MS) return this.#longThrottle.quota
+    return now - this.#requestQuotaAtMs < FORGET_MS ? "request_percentage" : null
   }
 
   #count(ms: number, now: number): void {
@@ -256,7 +269,7 @@ export class Quotas {
 
   /** The bytes per second that producer_byte_rate leaves this client on one broker; Infinity if it is not exceeded. */
   produceRate(now: number): number {
-    return now - this.produceUntilMs < ESTIMATE_TTL_MS ? this.#produceRate : Infinity
+    return now - this.produceUntilMs < FORGET_MS ? this.#produceRate : Infinity
   }
 }
 

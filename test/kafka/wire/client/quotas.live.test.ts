@@ -50,7 +50,8 @@ describe("fetching under consumer_byte_rate", () => {
     it(`gets most of ${quota} bytes per second in batches of ${batchBytes}, and few responses are discarded`, () => {
       const { bytes, throttles } = fetchBacklog(() => quota, batchBytes)
       assert.isAbove(bytes / 600 / quota, 0.8)
-      assert.isBelow(throttles, 25)
+      // Noticing the end of a quota within 30 seconds takes a probe at least that often.
+      assert.isBelow(throttles, 40)
     })
   }
 
