@@ -72,7 +72,9 @@ export const bindingCandidates = (
         ),
         (missing) => missing.length === 0
       ),
-      transactionalId: (lane) => transactionalIdOf(instance, lane, "kip-1289")
+      transactionalId: (lane) => transactionalIdOf(instance, lane, "kip-1289"),
+      // No instance.id contains "~".
+      repairTransactionalId: transactionalIdOf("~repair", `${flow.name}-0`, "kip-1289")
     }),
     ledgerCandidate,
     equalOffsets(clusters),

@@ -192,6 +192,7 @@ const mirror = Effect.gen(function*() {
   const tracker = yield* trackProgress(ledger.ledger)
   const progress: ProgressTracker = {
     ...tracker,
+    readArchived: ledger.repairs?.readArchived,
     onEnds: (ends) =>
       Effect.andThen(Effect.sync(() => truncations?.observe(ends)), tracker.onEnds?.(ends) ?? Effect.void)
   }

@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { compressionOf, rereadSecrets, sourceSettings, targetSettings } from "../config/clients.ts"
 import { parseProducerSettings } from "../txn/producer/producerSettings.ts"
 import { MAX_IN_FLIGHT_PER_PARTITION } from "../txn/producer/sequences.ts"
-import type { Binding } from "../txn/binding.ts"
+import type { Binding, BoundLane } from "../txn/binding.ts"
 import { withGenerationCheck } from "../txn/ledger/generations.ts"
 import { LogOnChange } from "../util/logOnChange.ts"
 import { sameList } from "../util/sameList.ts"
@@ -17,10 +17,10 @@ import type { TargetLookup } from "../mirror/laneContext.ts"
 import { RateLimit } from "../mirror/rateLimit.ts"
 import { readTopicConfigs } from "../mirror/rejectedRecord.ts"
 import { laneBufferBytes, makeTransactionLimits } from "../mirror/transactionSizer.ts"
-import { makeCallScheduler } from "../mirror/callScheduler.ts"
+import { type CallScheduler, makeCallScheduler } from "../mirror/callScheduler.ts"
 import { withStartFilter } from "../offsets/ledger/start/stored.ts"
 import { trackRedeliveries } from "../mirror/repair/redeliveries.ts"
-import { withRepairEvents, withRepairs } from "../mirror/repair/repairs.ts"
+import { toRepairSource, withRepairEvents, withRepairs } from "../mirror/repair/repairs.ts"
 import { makeAssignments } from "../mirror/sources/assignments.ts"
 import { openSourceLog } from "../mirror/sources/fetchHole.ts"
 import { resolveConsumerGap } from "../offsets/gaps/sourceMonitor.ts"
@@ -55,6 +55,15 @@ import { watchShareReaders } from "./shareReaders.ts"
 import { openEqualLane } from "./equalLane.ts"
 import { offsetModeOf } from "../config/offsetMode.ts"
 
+interface Pipeline {
+  /** The lane's number. */
+  readonly n: number
+  readonly source: Source<LaneSourceError>
+  readonly binding: Binding
+  readonly calls: CallScheduler | undefined
+  readonly equal?: Effect.Success<ReturnType<typeof openEqualLane>>
+}
+
 /** A lane triages its records after it has fetched them, and before it writes them. */
 const beforeTriage = (binding: Binding, check: Effect.Effect<void>): Binding => ({
   ...binding,
@@ -70,7 +79,7 @@ export const runLanes = Effect.fnUntraced(
     const { candidate } = yield* FlowBinding
     const { deliveryLimit, ensureOutput, outputs, recordsAtStart, refillGate, topics } = yield* Topics
     const offsetMap = yield* OffsetMapping
-    const { ledger, repairs, startAt: ledgerStartAt } = yield* Ledger
+    const { ledger, repairs, startAt: ledgerStartAt, unprocessed } = yield* Ledger
     const { controlLog, follower, leadership } = yield* Control
     const monitor = yield* Monitor
     const schemas = yield* Schemas
@@ -155,9 +164,11 @@ export const runLanes = Effect.fnUntraced(
         if (source.mode === "share") source = withStartFilter(source, controlLog, flow.groupId, yield* Effect.scope)
         else if (equal) source = equal.wrap(source)
         if (turns !== null) source = yield* withTurns(source, { turns, ...turnOptions })
-        if (repairs !== null) source = withRepairs(source, repairs)
-        if (repairs !== null && ledger === null) source = yield* trackRedeliveries(source, controlLog, deliveryLimit)
-        return source
+        if (repairs === null || candidate.makeForRepair !== undefined) return source
+        source = withRepairs(source, repairs)
+        return ledger === null && unprocessed === null
+          ? yield* trackRedeliveries(source, controlLog, deliveryLimit)
+          : source
       }
     )
 
@@ -165,6 +176,13 @@ export const runLanes = Effect.fnUntraced(
       if (truncations !== null && (yield* truncations.takeGap(gap))) return null
       return yield* resolveConsumerGap(monitor, topics.find(gap.topic)?.sourceId ?? "", gap)
     })
+
+    const writeChecks = {
+      afterInit: follower.afterInitProducerId,
+      expectsFencing: () => ledger !== null && leadership.wasAbsent(),
+      beforeUnfencedWrite: follower.afterFreeze,
+      mayWriteTo: (topic) => topics.targets.mayWriteTo(topic) && refillGate.mayWriteTo(topic)
+    } satisfies Partial<BoundLane>
 
     const lane = Effect.fnUntraced(function*(member: LaneMember, n: number) {
       const { name } = member
@@ -200,20 +218,30 @@ export const runLanes = Effect.fnUntraced(
       if (!sameList(subscribed, currentTopics())) yield* source.subscribe(currentTopics())
       // Created after the source, so it closes first: a transaction must end before its records are released.
       const binding = yield* candidate.make({
+        ...writeChecks,
         name,
         member: () => source.member?.() ?? null,
-        afterInit: follower.afterInitProducerId,
-        expectsFencing: () => ledger !== null && leadership.wasAbsent(),
-        beforeUnfencedWrite: follower.afterFreeze,
-        mayWriteTo: (topic) => topics.targets.mayWriteTo(topic) && refillGate.mayWriteTo(topic),
         ownBinding: equal?.binding
       })
+      yield* runPipeline({ n, source: yield* decorateSource(source, name, equal), binding, calls, equal })
+    })
+
+    const repairLane = Effect.gen(function*() {
+      if (repairs === null || unprocessed === null || candidate.makeForRepair === undefined) return
+      const binding = yield* candidate.makeForRepair(
+        { ...writeChecks, name: `${flow.name}-repair` },
+        unprocessed.awaitWhole
+      )
+      yield* runPipeline({ n: 0, source: toRepairSource(repairs), binding, calls: yield* makeCallScheduler(flow) })
+    })
+
+    const runPipeline = Effect.fnUntraced(function*({ binding, calls, equal, n, source }: Pipeline) {
       const offsetMapBatches = offsetMap.newMapRecordBuilder()
       const events = makeLaneReporter(state, metrics, targetOf, log)
       const isTransactional = equal === undefined && binding.guarantee === "exactly-once"
       yield* awaitFirstResult
       yield* (equal?.runLane ?? runLane)({
-        source: yield* decorateSource(source, name, equal),
+        source,
         binding: beforeTriage(ledger === null ? binding : withGenerationCheck(binding, ledger), follower.afterFetch),
         limits,
         shareLimits: readers.toLimits(isTransactional),
@@ -237,12 +265,10 @@ export const runLanes = Effect.fnUntraced(
       })
     })
 
-    yield* Effect.forEach(
-      yield* planLaneMembers,
-      (planned, n) =>
-        Effect.annotateLogs(withSessionFallback(planned, (member) => Effect.scoped(lane(member, n))), { lane: n }),
-      { concurrency: "unbounded", discard: true }
+    const lanes = (yield* planLaneMembers).map((planned, n) =>
+      Effect.annotateLogs(withSessionFallback(planned, (member) => Effect.scoped(lane(member, n))), { lane: n })
     )
+    yield* Effect.all([...lanes, Effect.scoped(repairLane)], { concurrency: "unbounded", discard: true })
   },
   Effect.scoped
 )

@@ -326,7 +326,11 @@ const openLedger = Effect.gen(function*() {
   if (ledger !== undefined) yield* (yield* ledger).reader.toEnd
   yield* (yield* Control).follower.refresh
   yield* assertNoNewReplay
-  return yield* openLedgerLifecycle(yield* ledgerOptions((yield* Topics).topics))
+  return yield* openLedgerLifecycle({
+    ...yield* ledgerOptions((yield* Topics).topics),
+    offsetsTopic: (yield* OffsetMapping).offsetsTopic,
+    isLeader: (yield* Control).leadership.leads
+  })
 })
 
 /** Builds the service after those before it, and keeps them available. */

@@ -68,6 +68,8 @@ export interface FlowOffsetsOptions extends TranslatedFlow {
 export interface FlowOffsets {
   /** Call once per lane. Returns null if the flow has no offset map. */
   readonly newMapRecordBuilder: () => MapRecordBuilder | null
+  /** Null unless the lanes write an offset map. */
+  readonly offsetsTopic: OffsetsTopic | null
   /** These three are null if the flow has no offset map. They may be used while the tasks run. */
   readonly mapReader: OffsetMapReader | null
   readonly translator: Translator | null
@@ -275,7 +277,8 @@ const compactionTask = (
   options: FlowOffsetsOptions,
   topic: OffsetsTopic,
   translator: Translator,
-  rows: () => ReadonlyArray<GroupOffset>
+  rows: () => ReadonlyArray<GroupOffset>,
+  endUnmapped: Effect.Effect<void, WireError>
 ): ControlTask => {
   const { clusters: { source, target, targetAdmin }, controlLog, flow, topics } = options
   const starts = Effect.gen(function*() {
@@ -295,6 +298,8 @@ const compactionTask = (
   })
   const expireRecords = makeRecordExpiry(options)
   const pass = Effect.gen(function*() {
+    // Repair without the ledger waits for the end of an unmapped period. Group sync may be off.
+    if (!syncsGroups(options)) yield* endUnmapped
     const isComplete = yield* topic.read
     const problems = yield* compact
     // After a failed compaction, the topic may have entries that the map in memory has dropped.
@@ -306,6 +311,7 @@ const compactionTask = (
 
 const withoutMap: FlowOffsets = {
   newMapRecordBuilder: () => null,
+  offsetsTopic: null,
   mapReader: null,
   translator: null,
   passGroups: null,
@@ -347,6 +353,7 @@ export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<Flow
       for (const task of others) yield* task.pass
     })
     return {
+      offsetsTopic: stored,
       mapReader: topic,
       translator,
       passGroups: groups.passGroups,
@@ -354,7 +361,7 @@ export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<Flow
       newMapRecordBuilder: () =>
         stored && makeMapRecordBuilder(stored.name, clusters.sourceId, readGenerations(options.recordsAtStart)),
       tasks: [
-        ...stored === null ? [] : [compactionTask(options, stored, translator, () => rows)],
+        ...stored === null ? [] : [compactionTask(options, stored, translator, () => rows, endUnmapped)],
         ...(wanted ? [groups] : []),
         ...others
       ],

@@ -18,8 +18,9 @@
 import { Effect, type Scope } from "effect"
 import type { TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
-import type { TopicPartition } from "../kafka/wire/partitionName.ts"
+import type { SourcePartition, TopicPartition } from "../kafka/wire/partitionName.ts"
 import { isRetriable } from "../kafka/wire/retry.ts"
+import type { RangeSet } from "../util/offsetRanges.ts"
 import { type BindingName, BindingStopped, findFatalRejection } from "./bindingErrors.ts"
 import type { SharedLedger } from "./ledger/sharedLedger.ts"
 import type { ProducerError } from "./producer/produceErrors.ts"
@@ -169,6 +170,11 @@ export interface BindingCandidate {
   readonly support: Effect.Effect<Support, WireError>
   /** A binding for one lane. */
   readonly make: (lane: BoundLane) => Effect.Effect<Binding, BindingStopped, Scope.Scope>
+  /** Present if the lanes cannot mirror archived records, because they hold no locks on them. A binding for a lane that can. */
+  readonly makeForRepair?: (
+    lane: BoundLane,
+    readUnprocessed: Effect.Effect<(at: SourcePartition) => RangeSet>
+  ) => Effect.Effect<Binding, BindingStopped, Scope.Scope>
   /** The ledger, if the binding has one. It is shared with the lanes, and used for start offsets and repair. */
   readonly ledger?: Effect.Effect<SharedLedger, BindingStopped, Scope.Scope>
 }

@@ -5,7 +5,7 @@
  * A transaction produces its output, sends TxnShareAcknowledge to each share partition's leader ("staging"), then EndTxn. The
  * broker owns staged records: a commit acknowledges them and an abort releases them. Nothing is acknowledged outside a
  * transaction. The lane keeps the locks of records that the broker did not stage (`left`): releasing them would use up a
- * delivery attempt, and without a ledger nothing recovers records archived at the delivery limit.
+ * delivery attempt. Records that the group archives at the delivery limit are mirrored by kip1289Repair.ts.
  *
  * A leader's success does not prove that it has staged the records, so `confirmOnce` checks that before the commit.
  */
@@ -37,6 +37,7 @@ import {
   unsupportedAfter
 } from "./binding.ts"
 import { isUnsent, probeBrokers } from "./kip1289Probe.ts"
+import { toRepairBinding } from "./kip1289Repair.ts"
 import { HeldBack } from "./producer/produceErrors.ts"
 import type { ProducerOptions } from "./producer/producer.ts"
 import { defaultProducerSettings } from "./producer/producerSettings.ts"
@@ -59,6 +60,8 @@ export interface Kip1289Options extends Pick<ProducerOptions, "settings" | "onSt
   readonly target: Cluster
   readonly groupProtocol: "share" | "consumer"
   readonly transactionalId: (lane: string) => string
+  /** The same in every process of the flow. */
+  readonly repairTransactionalId: string
   /** True if the flow needs partition order and the ledger can provide it. This binding cannot. */
   readonly prefersLedger?: Effect.Effect<boolean, WireError>
   /** Whether the source's login, which sends the acknowledgements, may WRITE the flow's transactional ids. */
@@ -423,16 +426,18 @@ const ABORT_BACKOFF_MAX_MS = 5_000
 
 const makeBinding = Effect.fnUntraced(function*(
   options: Kip1289Options,
-  lane: BoundLane
+  lane: BoundLane,
+  transactionalId: string,
+  expectsFencing?: () => boolean
 ): Effect.fn.Return<Binding, BindingStopped, Scope.Scope> {
   const purpose = `kip1289-${lane.name}`
   const { onRecover, onStall, settings } = options
-  const transactionalId = options.transactionalId(lane.name)
   const producer = yield* makeTransactionalProducer({
     cluster: options.target,
     purpose,
     transactionalId,
     afterInit: lane.afterInit,
+    expectsFencing,
     mayWriteTo: lane.mayWriteTo,
     onWaiting: (reason) => options.onWaiting?.(transactionalId, reason),
     ...(settings === undefined ? {} : { settings }),
@@ -489,5 +494,10 @@ export const kip1289 = (options: Kip1289Options): BindingCandidate => ({
   name: "kip-1289",
   guarantee: "exactly-once",
   support: checkSupport(options),
-  make: (lane) => makeBinding(options, lane)
+  make: (lane) => makeBinding(options, lane, options.transactionalId(lane.name)),
+  makeForRepair: (lane, readUnprocessed) =>
+    Effect.map(
+      makeBinding(options, lane, options.repairTransactionalId, () => true),
+      (shared) => toRepairBinding(shared, readUnprocessed)
+    )
 })

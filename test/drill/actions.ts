@@ -243,6 +243,7 @@ const ACTIONS: { readonly [Kind in Step["do"]]: Action<Kind> } = {
   start: (world, { host }) => world.startService(nameHost(world, host)),
   down: (world, { side }) => world.startOutage(side),
   revoke: (world, step) => world.revokeGrants(findTopic(world, step).route),
+  quota: (world, { quota, side }) => world.setQuota(side, quota),
   replaceBroker,
   stall: (world, step) => world.startStall(toStall(world, step), step.ms),
   cutOff,

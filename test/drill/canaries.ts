@@ -68,9 +68,16 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   "adopts-archived-records": {
     invariant: 6,
     file: "offsets/ledger/prepare.ts",
-    find: /rangeSet\(listRedelivered\(records, at\)\)/,
+    find: /byMap\?\.\(at\) \?\? rangeSet\(listRedelivered\(records, at\)\)/,
     replace: "[]",
     script: "guarantee-switch-with-archived-records"
+  },
+  "trusts-the-share-group": {
+    invariant: 11,
+    file: "offsets/ledger/flowRepairs.ts",
+    find: /subtract\(EVERY_OFFSET, of\(at\)\)/,
+    replace: "EVERY_OFFSET",
+    script: "quota-on-a-share-group"
   },
   "mirrors-on-after-a-freeze": {
     invariant: 6,

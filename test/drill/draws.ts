@@ -230,6 +230,18 @@ const THEMED_DRAWS: Readonly<Record<string, Draw>> = {
     what: dice.pick(["compact", "overwrite"] as const),
     isUnwatched: dice.chance(0.3)
   }),
+  /** Records arrive while a quota of the source empties the responses that hold them. */
+  quota: (dice) => [
+    {
+      do: "quota",
+      side: "east",
+      quota: dice.chance(0.6)
+        ? { request_percentage: dice.pick([0.01, 0.05]) }
+        : { consumer_byte_rate: dice.pick([20, 100]) }
+    },
+    ...drawSteps(dice, "trickle"),
+    { do: "watch", ms: dice.pick([5000, 40_000]) }
+  ],
   expire: (dice) => ({ do: "expire", ...drawLog(dice) }),
   replaceBroker: (dice) => ({ do: "replaceBroker", side: dice.pick<Side>(["east", "west"]), broker: dice.int(1, 3) }),
   /** Longer than a healthy flow may be "not ready". */

@@ -2,6 +2,7 @@
  * Everything that can happen in a history. A step is plain data, so a history can be shrunk, saved and written by hand. It must
  * be harmless in any state, so that shrinking can remove the steps before it.
  */
+import type { Quota } from "../kit/embedded/quotas.ts"
 import type { Batch } from "./applications.ts"
 import type { Side } from "./clusters.ts"
 import type { LiveTopicName } from "./life/life.ts"
@@ -110,6 +111,8 @@ export type Step =
   | { readonly do: "down"; readonly side: Side }
   // The mirror loses its ACLs on the source topic until the faults stop.
   | { readonly do: "revoke" } & TopicChoice
+  // A quota throttles the mirror until the faults stop.
+  | { readonly do: "quota"; readonly side: Side; readonly quota: Quota }
   // The broker counts from 1. Another one takes its partitions, and it restarts.
   | { readonly do: "replaceBroker"; readonly side: Side; readonly broker: number }
   // The next steps run during the stall. Without `broker`, which counts from 1, the whole cluster stalls.

@@ -143,6 +143,13 @@ export const THEMES: Readonly<Record<string, Theme>> = {
     endings: "promote promote wake+promote",
     chances: { init: 0.8, processes: 0.4, brokers: 0.5, "on.source.gap": 0.7, "two-way": 0 }
   },
+  quotas: {
+    weight: 1,
+    length: [1, 3],
+    steps: "quota+heal quota+wake quota+restart+wake quota+reload+wake",
+    endings: "heal wake+promote",
+    chances: { "delivery.guarantee": 0.7, "group.protocol": 0.15, processes: 0.5, "two-way": 0 }
+  },
   healthy: {
     weight: 1,
     length: [4, 8],

@@ -1,5 +1,6 @@
 /** The state of one run: the clusters, onceover's processes, the applications, the oracles and the transcript. */
 import { Clock, Effect } from "effect"
+import type { Quota } from "../kit/embedded/quotas.ts"
 import { type Client, type Group, type Member, openClient, type Transaction } from "./client.ts"
 import { type Clusters, listBrokers, type Side } from "./clusters.ts"
 import type { Invocation } from "./invocation.ts"
@@ -16,6 +17,8 @@ import { Standby } from "./standby/standby.ts"
 import { readStatements } from "./standby/status.ts"
 import { Transcript } from "./transcript.ts"
 import { View } from "./view.ts"
+
+const MIRROR_CLIENT_ID = "onceover"
 
 const RECONNECT_MS = 2000
 const CONNECT_TIMEOUT_MS = 10_000
@@ -36,6 +39,7 @@ export class World extends Transcript implements Machine {
   readonly down = new Set<Side>()
   /** The clusters on which onceover has lost its ACLs for a topic. */
   readonly denied = new Set<Side>()
+  readonly #throttling = new Set<Side>()
   readonly network: Network
   /** The stalls that come and go. */
   readonly flapping = new Set<Stall>()
@@ -127,6 +131,14 @@ export class World extends Transcript implements Machine {
     this.noteFaults()
   }
 
+  setQuota(side: Side, quota: Quota): void {
+    if (this.clusters.embedded === undefined) return
+    this.note(`${side} gives the mirror the quota ${JSON.stringify(quota)}`)
+    this.clusters.embedded[side].setQuota(MIRROR_CLIENT_ID, quota)
+    this.#throttling.add(side)
+    this.noteFaults()
+  }
+
   /** The history goes on meanwhile. */
   startStall(stall: Stall, ms: number): Effect.Effect<unknown> {
     const whom = stall.host === undefined ? "" : ` for ${stall.host}`
@@ -184,7 +196,7 @@ export class World extends Transcript implements Machine {
 
   /** The clusters that onceover cannot reach, in whole or in part. */
   get unreachable(): ReadonlySet<Side> {
-    return this.down.union(this.denied).union(this.network.impaired)
+    return this.down.union(this.denied).union(this.#throttling).union(this.network.impaired)
   }
 
   endOutages(): void {
@@ -200,6 +212,11 @@ export class World extends Transcript implements Machine {
       this.clusters.denied![side].clear()
     }
     this.denied.clear()
+    for (const side of this.#throttling) {
+      this.note(`the quota on ${side} is lifted`)
+      this.clusters.embedded![side].setQuota(MIRROR_CLIENT_ID, null)
+    }
+    this.#throttling.clear()
   }
 
   /** Tells the running commands about the faults that are active now. */

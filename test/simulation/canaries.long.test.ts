@@ -57,6 +57,21 @@ describe("random faults expose a deliberate bug", () => {
   byChance("writes evicted offsets without their records", "W20", 1, LOST, "all")
 })
 
+it.each(
+  [
+    ["U1", "at-least-once trusts the share group", { mode: "share", binding: "at-least-once" }, 1, STUCK],
+    ["U1", "KIP-1289 trusts the share group", { mode: "kip-1289" }, 1, STUCK],
+    ["U2", "KIP-1289 commits a repair unchecked", { mode: "kip-1289" }, 33, TWICE]
+  ] as const
+)("%s: quotas expose that %s", async (mutation, _, variant, first, expected) => {
+  const { simulate } = await simulationWith(mutation)
+  for (const seed of seedsFrom(first)) {
+    const { problem } = await simulate({ ...makePlan({ seed, quotas: true, ...variant }), livenessMs: 60_000 })
+    if (problem !== null) return assert.match(problem, expected)
+  }
+  assert.fail("no seed finds it: the simulation proves nothing about this rule")
+})
+
 it.each(["share", "consumer"] as const)("lanes that evict all waiting records stay exact in %s mode", async (mode) => {
   const { simulate } = await simulationWith("evict")
   for (let seed = 1; seed <= 6; seed++) {

@@ -116,6 +116,10 @@ export class Checker {
     return this.#expected.size
   }
 
+  get lost(): number {
+    return this.#expected.difference(this.#committed).size
+  }
+
   /** Checks everything new since the last call. Throws a Violation. */
   check(): void {
     for (let partition = 0; partition < this.#options.partitions; partition++) this.#readTarget(partition)
@@ -264,9 +268,9 @@ export class Checker {
   missing(): string | null {
     const [silent] = this.diverged.difference(this.blocked)
     if (silent !== undefined) return `partition ${silent} differs from its source, and is not reported as blocked`
-    const left = this.#committed.size >= this.#expected.size
-      ? []
-      : [...this.#expected].filter((id) => !this.#committed.has(id) && !this.diverged.has(Number(partitionOf(id))))
+    const left = [...this.#expected.difference(this.#committed)].filter((id) =>
+      !this.diverged.has(Number(partitionOf(id)))
+    )
     if (left.length > 0) {
       return `${left.length} of ${this.#expected.size} source records have no committed output: ${
         left.slice(0, 10).join(", ")

@@ -14,6 +14,7 @@ const options = {
   mutate: { type: "string" },
   calm: { type: "boolean", default: false },
   replays: { type: "boolean", default: false },
+  quotas: { type: "boolean", default: false },
   history: { type: "string", default: "120" },
   follow: { type: "boolean", default: false },
   "keep-going": { type: "boolean", default: false }
@@ -38,6 +39,7 @@ export const simulateCommand = async (args: ReadonlyArray<string>, print: (line:
   let failed = 0
   let virtualMs = 0
   let requests = 0
+  const records = { all: 0, lost: 0, duplicated: 0 }
   for (let seed = from; seed < from + count; seed++) {
     const mode = (values.binding === "equal-offsets" ? "consumer" : values.mode ?? MODES[seed % MODES.length]) as Mode
     const plan = makePlan({
@@ -46,11 +48,15 @@ export const simulateCommand = async (args: ReadonlyArray<string>, print: (line:
       mutations,
       calm: values.calm,
       replays: values.replays,
+      quotas: values.quotas,
       ...(values.binding === undefined ? {} : { binding: values.binding as BindingKind })
     })
     const result = await simulate(plan, values.follow ? { onLine: print } : {})
     virtualMs += result.virtualMs
     requests += result.requests
+    records.all += result.records
+    records.lost += result.lost
+    records.duplicated += result.duplicates
     if (result.problem === null) continue
     failed++
     for (const line of report(result, Number(values.history), values.mutate)) print(line)
@@ -62,5 +68,6 @@ export const simulateCommand = async (args: ReadonlyArray<string>, print: (line:
       (virtualMs / 60_000).toFixed(1)
     } minutes of virtual time, ${requests} requests, in ${seconds.toFixed(1)} s`
   )
+  print(`${records.all} records: ${records.lost} lost, ${records.duplicated} duplicated`)
   return failed === 0 ? 0 : 1
 }

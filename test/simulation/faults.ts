@@ -185,6 +185,19 @@ export const scheduleFaults = (world: World): void => {
   every(times.slowMarkers, "slow markers", (dice) => slowMarkers(world, dice))
   if (plan.mode === "kip-1289") every(times.oldBroker, "old broker", (dice) => downgrade(world, dice))
   every(times.brokerStop, "broker stop", (dice) => stopABroker(world, dice))
+  every(times.quota, "quota", (dice) => setQuota(world, dice))
+}
+
+/** Every worker's client id has this prefix. */
+const WORKERS = "w"
+
+const setQuota = (world: World, dice: Dice): void => {
+  const quota = dice.chance(0.5)
+    ? { request_percentage: dice.pick([0.01, 0.03, 0.1]) }
+    : { consumer_byte_rate: dice.pick([10, 50, 200]) }
+  world.history.add("world", `the source has the quota ${JSON.stringify(quota)}`)
+  world.source.setQuota(WORKERS, quota)
+  world.loop.after(dice.wait(8_000), () => world.source.setQuota(WORKERS, null))
 }
 
 const downgrade = (world: World, dice: Dice): void => {
@@ -201,6 +214,7 @@ export const stopFaults = (world: World): void => {
   network.clogged.clear()
   network.slowed.clear()
   network.old.clear()
+  source.setQuota(WORKERS, null)
   for (const cluster of [source, target]) for (const id of cluster.state.brokers.keys()) cluster.startBroker(id)
   target.setMarkerDelay(1)
   target.releaseMarkers()

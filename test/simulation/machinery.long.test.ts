@@ -76,6 +76,9 @@ describe("a run", () => {
 })
 
 describe("at-least-once mode loses nothing under the same faults", () => {
-  it.each(chunks(20))("ten seeds from %i", (from) => runSeeds("share", from, CHUNK, "at-least-once"))
-  it.each(chunks(10))("ten seeds from %i, consumer mode", (from) => runSeeds("consumer", from, CHUNK, "at-least-once"))
+  it.each(chunks(20))("ten seeds from %i", (from) => runSeeds("share", from, CHUNK, { binding: "at-least-once" }))
+  it.each(chunks(10))(
+    "ten seeds from %i, consumer mode",
+    (from) => runSeeds("consumer", from, CHUNK, { binding: "at-least-once" })
+  )
 })

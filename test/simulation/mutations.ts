@@ -82,6 +82,10 @@ export const MUTATIONS: Readonly<Record<string, Mutations>> = {
   W20: {
     patches: [EVICT, { file: "../../mirror/queueItem.ts", find: /, isEvicted: true/, replace: "" }]
   },
+  // Takes every offset that the share group has passed for mirrored. Loss without the ledger.
+  U1: patch("../../offsets/map/unprocessedOffsets.ts", /if \(this\.#awaitsRestart\(at\)\) return/, "if (true) return"),
+  // Commits a KIP-1289 repair without reading the offset map again. Duplicates.
+  U2: patch("../kip1289Repair.ts", /isOvertaken \|\|=/, "isOvertaken &&="),
   // Takes any last batch of the target for its own, and so continues after a foreign record. Loss.
   E1: patch("../../offsets/equal/targetLogs.ts", /last === null \|\| isEqual\(last\)/, "true"),
   // Writes after an idle period without reading the target's end. Shifted.

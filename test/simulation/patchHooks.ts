@@ -14,9 +14,14 @@ export interface Patch {
 const ROOT = new URL("../../", import.meta.url).href
 const LEDGER = `${ROOT}src/txn/ledger/`
 /** The ledger and the folders that can import it. All other modules are loaded once and shared, which saves time. */
-const COPIED = ["src/txn/ledger/", "src/mirror/", "src/offsets/", "test/simulation/", "test/txn/ledger/"].map((path) =>
-  ROOT + path
-)
+const COPIED = [
+  "src/txn/ledger/",
+  "src/txn/kip1289",
+  "src/mirror/",
+  "src/offsets/",
+  "test/simulation/",
+  "test/txn/ledger/"
+].map((path) => ROOT + path)
 
 /** Patched source text by module URL. The URL's query identifies the copy. */
 const sources = new Map<string, string>()

@@ -35,6 +35,8 @@ export interface FaultTimes {
   readonly brokerStop: number
   /** A broker without KIP-1289 for a while. */
   readonly oldBroker: number
+  /** A quota of the source throttles the workers for a while. */
+  readonly quota: number
 }
 
 /** Fault probabilities per request. */
@@ -79,6 +81,7 @@ export interface Plan {
   readonly ordering: "all" | "some" | "none"
   /** The operator replays some partitions during the faults (replay.ts). */
   readonly replays: boolean
+  readonly quotas: boolean
   readonly equal: EqualPlan | null
   readonly requests: RequestFaults
   readonly times: FaultTimes
@@ -95,7 +98,8 @@ const NEVER: FaultTimes = {
   takeOver: Infinity,
   slowMarkers: Infinity,
   brokerStop: Infinity,
-  oldBroker: Infinity
+  oldBroker: Infinity,
+  quota: Infinity
 }
 
 const workersOf = (dice: Dice): ReadonlyArray<number> => {
@@ -110,7 +114,7 @@ const workersOf = (dice: Dice): ReadonlyArray<number> => {
 }
 
 /** Enables each kind with some probability, and draws how often it occurs in the run, up to a maximum. */
-const timesOf = (dice: Dice, phaseMs: number): FaultTimes => {
+const timesOf = (dice: Dice, phaseMs: number, hasQuotas: boolean): FaultTimes => {
   const kind = (likely: number, most: number) =>
     dice.chance(likely) ? phaseMs / (1 + dice.next() * (most - 1)) : Infinity
   return {
@@ -123,7 +127,8 @@ const timesOf = (dice: Dice, phaseMs: number): FaultTimes => {
     slowMarkers: kind(0.5, 10),
     brokerStop: kind(0.2, 3),
     oldBroker: kind(0.4, 4),
-    takeOver: kind(0.5, 8)
+    takeOver: kind(0.5, 8),
+    quota: hasQuotas ? kind(1, 4) : Infinity
   }
 }
 
@@ -155,15 +160,21 @@ export interface PlanOptions {
   readonly calm?: boolean
   /** Only with the ledger. */
   readonly replays?: boolean
+  /** Adds quotas, and in a share group a low delivery limit, so that the group archives records that no lane has seen. */
+  readonly quotas?: boolean
 }
 
+/** Whether the share group archives records, and only the offset map shows which. */
+export const repairsByMap = ({ binding, deliveryLimit }: Plan): boolean =>
+  binding !== "ledger" && deliveryLimit !== null
+
 export const makePlan = (options: PlanOptions): Plan => {
-  const { mode, seed } = options
+  const { mode, quotas = false, seed } = options
   const dice = new Dice(seed, "plan")
   const faultPhaseMs = dice.int(6_000, 16_000)
   const limits = new Dice(seed, "delivery limit")
   const isShareLedger = mode === "share" && (options.binding ?? "ledger") === "ledger"
-  const repairs = isShareLedger && limits.chance(0.4)
+  const repairs = quotas ? mode !== "consumer" : isShareLedger && limits.chance(0.4)
   const plan: Plan = {
     seed,
     mode,
@@ -183,12 +194,13 @@ export const makePlan = (options: PlanOptions): Plan => {
     patienceMs: dice.int(300, 3_000),
     snapshotEntries: dice.pick([3, 8, 20, 1_000]),
     sessionTimeoutMs: dice.int(700, 2_500),
-    deliveryLimit: repairs ? limits.pick([1, 1, 2]) : null,
+    deliveryLimit: repairs ? limits.pick(quotas ? [1, 2, 3, 5] : [1, 1, 2]) : null,
     ordering: isShareLedger ? new Dice(seed, "ordering").pick(["all", "all", "all", "some", "none"] as const) : "none",
     replays: options.replays === true && (options.binding ?? "ledger") === "ledger" && mode !== "kip-1289",
+    quotas,
     equal: options.binding === "equal-offsets" ? equalOf(new Dice(seed, "equal offsets")) : null,
     requests: requestsOf(dice),
-    times: timesOf(dice, faultPhaseMs),
+    times: timesOf(dice, faultPhaseMs, quotas),
     mutations: options.mutations ?? {}
   }
   return options.calm === true

@@ -7,6 +7,7 @@ export const replayCommand = (plan: Plan, mutation?: string): string =>
     `npm run simulate -- --seeds 1 --from ${plan.seed} --mode ${plan.mode}`,
     ...(plan.binding === "at-least-once" || plan.equal !== null ? [`--binding ${plan.binding}`] : []),
     ...(plan.replays ? ["--replays"] : []),
+    ...(plan.quotas ? ["--quotas"] : []),
     ...(mutation === undefined ? [] : [`--mutate ${mutation}`])
   ].join(" ")
 

@@ -49,6 +49,9 @@ export interface Result {
   readonly steps: number
   readonly requests: number
   readonly duplicates: number
+  readonly records: number
+  /** The source records without a committed output at the end. */
+  readonly lost: number
   /** With equal offsets: how many partitions differ from their source. */
   readonly diverged: number
 }
@@ -104,6 +107,7 @@ const setUp = (plan: Plan, prepare: (world: World) => void): World => {
   }
   const source = make("source", plan.sourceBrokers, 1)
   const target = plan.mode === "kip-1289" ? source : make("target", plan.targetBrokers, 2)
+  source.state.finishesOrphanedFetches = plan.quotas
   source.createTopic(TOPIC, {
     partitions: plan.partitions,
     settings: plan.sourceGaps ? { "cleanup.policy": "compact" } : {}
@@ -239,6 +243,8 @@ export const simulate = async (plan: Plan, options: SimulateOptions = {}): Promi
     steps: loop.steps,
     requests: new Set([source, target]).values().reduce((sum, { driver }) => sum + driver.engine.handled, 0),
     duplicates: checker.duplicates,
+    records: checker.expected,
+    lost: checker.lost,
     diverged: checker.diverged.size
   }
 }

@@ -3,17 +3,18 @@ import { Cause, Clock, Deferred, Effect, Exit, type Fiber, Logger, Random, Sched
 import type { Embedded } from "../kit/embedded/embedded.ts"
 import { runLane } from "../../src/mirror/lane.ts"
 import type { Source } from "../../src/mirror/sources/delivery.ts"
+import type { LaneOptions } from "../../src/mirror/laneContext.ts"
 import type { LaneEvents } from "../../src/mirror/laneEvents.ts"
 import { watchLedger } from "../../src/offsets/ledger/ledgerWatch.ts"
 import { makeLedgerStartAt } from "../../src/offsets/ledger/start/startAt.ts"
-import { makeFlowRepairs } from "../../src/offsets/ledger/flowRepairs.ts"
-import { type Repairs, withRepairEvents, withRepairs } from "../../src/mirror/repair/repairs.ts"
+import { makeFlowRepairs, makeMapRepairs } from "../../src/offsets/ledger/flowRepairs.ts"
+import { type Repairs, toRepairSource, withRepairEvents, withRepairs } from "../../src/mirror/repair/repairs.ts"
 import { openSourceLog } from "../../src/mirror/sources/fetchHole.ts"
 import { makeGroupSource } from "../../src/mirror/sources/groupSource.ts"
 import { makeShareSource } from "../../src/mirror/sources/shareSource.ts"
 import type { MakeMembership } from "../../src/kafka/group/membership/membership.ts"
 import { atLeastOnce } from "../../src/txn/atLeastOnce.ts"
-import type { BindingCandidate } from "../../src/txn/binding.ts"
+import type { Binding, BindingCandidate } from "../../src/txn/binding.ts"
 import { kip1289 } from "../../src/txn/kip1289.ts"
 import { withGenerationCheck } from "../../src/txn/ledger/generations.ts"
 import { ledger } from "../../src/txn/ledger/ledgerBinding.ts"
@@ -23,8 +24,11 @@ import type { Dice } from "./dice.ts"
 import type { History } from "./history.ts"
 import { Gate, type Loop } from "./loop.ts"
 import { clientOf, type Network } from "./network.ts"
-import type { Plan } from "./plan.ts"
+import { type Plan, repairsByMap } from "./plan.ts"
 import { makeControlLog } from "../../src/flow/control/controlLog.ts"
+import { makeMapRecordBuilder } from "../../src/offsets/map/laneRecords.ts"
+import { ensureOffsetsTopic, offsetsTopicName, openOffsetsTopic } from "../../src/offsets/map/offsetsTopic.ts"
+import { UnprocessedOffsets } from "../../src/offsets/map/unprocessedOffsets.ts"
 import { EqualLane } from "../../src/offsets/equal/binding.ts"
 import { ensureProducerId, equalOffsets } from "../../src/offsets/equal/equalFlow.ts"
 import { readExpirationMs } from "../../src/offsets/equal/append.ts"
@@ -187,9 +191,10 @@ export class Worker {
         if (wasPending || this.#parts.isReplayPending()) return yield* Effect.fail(new Error("a replay is pending"))
       }
       this.isMirroring = true
+      const byMap = repairsByMap(this.#parts.plan) ? yield* this.#mapRepairs(client, source, target, candidate) : null
       const repairs = this.#parts.plan.deliveryLimit === null && this.#parts.plan.ordering === "none"
         ? null
-        : yield* this.#repairs(client, source, target, candidate)
+        : byMap?.repairs ?? (yield* this.#repairs(client, source, target, candidate))
       const lanes = Array.from({ length: this.#parts.lanes }, (_, n) =>
         this.#lane({
           client,
@@ -203,7 +208,7 @@ export class Worker {
       // Where the group archives nothing, repair would only hide a sequencer that is stuck.
       const repairing = this.#parts.plan.deliveryLimit === null ? null : repairs?.run
       const mirroring = Effect.raceFirst(
-        Effect.all(lanes, { concurrency: "unbounded", discard: true }),
+        Effect.all([...lanes, ...byMap === null ? [] : [byMap.lane]], { concurrency: "unbounded", discard: true }),
         repairing ?? Effect.never
       )
       yield* this.#parts.plan.replays ? Effect.raceFirst(mirroring, watchLedger(candidate)) : mirroring
@@ -221,6 +226,7 @@ export class Worker {
         target,
         groupProtocol: "share",
         settings,
+        repairTransactionalId: transactionalId("all", "repair"),
         transactionalId: (lane) => transactionalId(this.name, lane)
       })
     }
@@ -265,6 +271,49 @@ export class Worker {
         log: (level, message) => history.add(client, `${level}: ${message}`)
       })
     })
+  }
+
+  /** Sets up repair without the ledger as a flow does. Every worker takes itself for the leader, as several may. */
+  #mapRepairs(client: string, source: Cluster, target: Cluster, candidate: BindingCandidate) {
+    const { history, plan } = this.#parts
+    const log = (level: string, message: string) => void history.add(client, `${level}: ${message}`)
+    return Effect.gen({ self: this }, function*() {
+      const problem = yield* ensureOffsetsTopic(target, FLOW)
+      if (problem !== null) return yield* Effect.fail(new Error(problem))
+      const sourceId = this.#parts.source.state.topics.get(TOPIC)?.id ?? ""
+      const group = {
+        source,
+        target,
+        flow: FLOW,
+        groupId: GROUP,
+        mode: "share",
+        readCommitted: true,
+        offsetReset: "earliest",
+        firstOffset: () => 0,
+        controlLog: yield* makeControlLog({ target, flow: FLOW, log }),
+        topics: () => [{ source: TOPIC, sourceId, target: TARGET_TOPIC, partitions: plan.partitions }],
+        log
+      } as const
+      const unprocessed = new UnprocessedOffsets(group, yield* openOffsetsTopic(target, FLOW, this.#sourceClusterId))
+      const repairs = yield* makeMapRepairs({
+        ...group,
+        unprocessed,
+        binding: candidate.name,
+        isLeader: () => true,
+        intervalMs: REPAIR_MS,
+        onRepaired: (records) => history.add(client, `has repaired ${records} record(s)`)
+      })
+      const binding = yield* candidate.makeForRepair?.({ name: "repair" }, unprocessed.awaitWhole) ??
+        Effect.succeed(null)
+      const lane = binding === null
+        ? Effect.void
+        : Effect.scoped(runLane(this.#laneOptions(`${client}/repair`, toRepairSource(repairs), binding, repairs)))
+      return { repairs, lane }
+    })
+  }
+
+  get #sourceClusterId(): string {
+    return this.#parts.source.state.clusterId
   }
 
   /** Sets up the binding as a flow does. `restart` fails if the flow must restart. */
@@ -328,28 +377,39 @@ export class Worker {
         member: () => source.member?.() ?? null,
         ownBinding: equal?.lane.binding
       })
-      const full = repairs === null ? equal?.lane.wrap(source) ?? source : withRepairs(source, repairs)
+      const full = repairs === null || candidate.makeForRepair !== undefined
+        ? equal?.lane.wrap(source) ?? source
+        : withRepairs(source, repairs)
       const mutated = full.ordering === undefined ? undefined : plan.mutations.ordering?.(full.ordering)
-      const mirror = (equal?.lane.runLane ?? runLane)({
-        source: mutated === undefined ? full : { ...full, ordering: mutated },
-        // The check sends requests, which would change what the seeds of the other canaries do.
-        binding: plan.replays && candidate.ledger !== undefined
-          ? withGenerationCheck(binding, yield* candidate.ledger)
-          : binding,
-        ...(plan.gatherMs === 0
-          ? {}
-          : { limits: { maxRecords: 40, maxBytes: 1_000_000, maxLatencyMs: plan.gatherMs } }),
-        resolveTarget: () => Effect.succeed({ ok: true, rules: { targetTopic: TARGET_TOPIC, chain: null } }),
-        ensureOutput: () => Effect.succeed(null),
-        onTopicMissing: () => {},
-        deadLetter: null,
-        onRecordRefused: "block",
-        errorsTolerance: "none",
-        events: repairs === null ? this.#events(name) : withRepairEvents(this.#events(name), repairs),
-        stopping: () => this.#stopping
-      })
+      // The check sends requests, which would change what the seeds of the other canaries do.
+      const checked = plan.replays && candidate.ledger !== undefined
+        ? withGenerationCheck(binding, yield* candidate.ledger)
+        : binding
+      const mirror = (equal?.lane.runLane ?? runLane)(
+        this.#laneOptions(name, mutated === undefined ? full : { ...full, ordering: mutated }, checked, repairs)
+      )
       yield* equal === undefined ? mirror : Effect.raceFirst(mirror, equal.restart)
     }))
+  }
+
+  #laneOptions(name: string, source: Source<unknown>, binding: Binding, repairs: Repairs | null): LaneOptions<unknown> {
+    const { plan } = this.#parts
+    return {
+      source,
+      binding,
+      ...(plan.gatherMs === 0 ? {} : { limits: { maxRecords: 40, maxBytes: 1_000_000, maxLatencyMs: plan.gatherMs } }),
+      ...(repairsByMap(plan)
+        ? { offsetMapBatches: makeMapRecordBuilder(offsetsTopicName(FLOW), this.#sourceClusterId) }
+        : {}),
+      resolveTarget: () => Effect.succeed({ ok: true, rules: { targetTopic: TARGET_TOPIC, chain: null } }),
+      ensureOutput: () => Effect.succeed(null),
+      onTopicMissing: () => {},
+      deadLetter: null,
+      onRecordRefused: "block",
+      errorsTolerance: "none",
+      events: repairs === null ? this.#events(name) : withRepairEvents(this.#events(name), repairs),
+      stopping: () => this.#stopping
+    }
   }
 
   #shareSource(name: string, cluster: Cluster) {

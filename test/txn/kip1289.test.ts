@@ -40,7 +40,7 @@ const cluster = (of: {
 } as unknown as Cluster)
 
 const support = (source: Cluster, target: Cluster, groupProtocol: "share" | "consumer" = "share") =>
-  kip1289({ source, target, groupProtocol, transactionalId: (lane) => lane }).support
+  kip1289({ source, target, groupProtocol, repairTransactionalId: "repair", transactionalId: (lane) => lane }).support
 
 const reason = (checked: ReturnType<typeof support>) =>
   Effect.map(checked, (result) => result.supported ? "supported" : result.reason)

@@ -64,7 +64,13 @@ const worker = (embedded: Embedded, name = ID, memberOf: (real: ShareMember) => 
   Effect.gen(function*() {
     const cluster = yield* embedded.cluster(name)
     const consumer = yield* makeShareConsumer({ cluster, groupId: GROUP, topics: [IN], mode: "explicit" })
-    const candidate = kip1289({ source: cluster, target: cluster, groupProtocol: "share", transactionalId: () => name })
+    const candidate = kip1289({
+      source: cluster,
+      target: cluster,
+      groupProtocol: "share",
+      repairTransactionalId: "repair",
+      transactionalId: () => name
+    })
     const binding = yield* candidate.make({
       name: "0",
       member: () =>
@@ -107,7 +113,8 @@ const opened = (of: Effect.Success<ReturnType<typeof worker>>, ranges: ReadonlyA
 
 const reason = (source: Cluster, target: Cluster) =>
   Effect.map(
-    kip1289({ source, target, groupProtocol: "share", transactionalId: () => ID }).support,
+    kip1289({ source, target, groupProtocol: "share", repairTransactionalId: "repair", transactionalId: () => ID })
+      .support,
     (answer) => answer.supported ? "supported" : answer.reason
   )
 

@@ -14,6 +14,7 @@ import { contains, rangeSet } from "../../util/offsetRanges.ts"
 import { partitionName, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { applyInFlows, assertPartition, inFlow, planInFlows, type TopicInFlow } from "./selection.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
+import { readOffsetMap } from "../session/read/mirroredTopics.ts"
 import { readLedger } from "../session/read/flowParts.ts"
 
 export interface SkipRequest extends TopicPartition {
@@ -40,9 +41,9 @@ const assertInLog = Effect.fnUntraced(
   }
 )
 
-/** The ledger decides if there is one: a share group also moves past records that it archives. */
+/** The ledger decides if there is one, and else the offset map has to agree: a share group also moves past records that it archives. */
 const isProcessed = Effect.fnUntraced(function*(
-  { clusters: { source, sourceId }, flow: { groupId, groupProtocol }, mirrored, session }: TopicInFlow,
+  { clusters: { source, sourceId }, flow, mirrored, sender, session }: TopicInFlow,
   { offset, partition, topic }: SkipRequest
 ) {
   const tail = yield* readLedger(session)
@@ -50,8 +51,12 @@ const isProcessed = Effect.fnUntraced(function*(
   if (ledger !== null && !ledger.isBypassed()) {
     return contains(ledger.of({ topic, topicId: mirrored.sourceId, partition }).done, offset)
   }
-  const progress = yield* readGroupProgress(groupProtocol.value, source, groupId, [mirrored])
-  return offset < (progress.get(partitionName(topic, partition))?.position ?? 0)
+  const mode = flow.groupProtocol.value
+  const progress = yield* readGroupProgress(mode, source, flow.groupId, [mirrored])
+  const isPassed = offset < (progress.get(partitionName(topic, partition))?.position ?? 0)
+  if (!isPassed || mode !== "share") return isPassed
+  const { hasMap, map } = yield* readOffsetMap(session.target, flow, sender.records)
+  return !hasMap || contains(map.sourcePartition(mirrored.sourceId, partition)?.covered ?? [], offset)
 })
 
 const planSkip = Effect.fnUntraced(function*(found: TopicInFlow, request: SkipRequest) {

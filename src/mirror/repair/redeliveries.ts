@@ -1,5 +1,5 @@
 /**
- * Without the ledger, nothing shows which records a share group has archived unmirrored. So a lane stores the offsets that
+ * Without the ledger and the offset map, nothing shows which records a share group has archived unmirrored. So a lane stores the offsets that
  * have used up half of their deliveries, and removes them once they are processed. Repair mirrors those that are still stored
  * when the group has passed them. Concurrent writers can leave a processed offset stored, which only duplicates its record.
  */

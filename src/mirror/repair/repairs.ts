@@ -1,9 +1,10 @@
 /**
  * Finds records that the share group archived without their being mirrored (holes.ts), fetches them, and passes them to a lane
- * as deliveries that need no acknowledgement. The ledger prevents duplicates if several processes find the same hole
- * (range of missing offsets). A hole is found again until the ledger lists it as mirrored, so a restart loses none.
+ * as deliveries that need no acknowledgement. The evidence is the ledger or, without one, the offset map. A hole (range of missing
+ * offsets) is found again until the evidence lists it as mirrored, so a restart loses none. The ledger prevents duplicates if
+ * several processes find the same hole. Without it, the leader checks for all.
  */
-import { Deferred, Effect, type Scope } from "effect"
+import { Clock, Deferred, Effect, type Scope } from "effect"
 import type { BindingStopped } from "../../txn/binding.ts"
 import type { LedgerView } from "../../txn/ledger/positions.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
@@ -13,7 +14,8 @@ import { partitionName, partitionNameOf, type SourcePartition } from "../../kafk
 import { backoffCeilingMs, nowMs } from "../../kafka/wire/retry.ts"
 import { LogOnChange } from "../../util/logOnChange.ts"
 import { Signal } from "../../util/signal.ts"
-import { format, intersect, rangeSet, type RangeSet, size, subtract } from "../../util/offsetRanges.ts"
+import { between, format, intersect, rangeSet, type RangeSet, size, subtract } from "../../util/offsetRanges.ts"
+import { FORGET_MS } from "../../kafka/wire/client/throttle.ts"
 import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSize.ts"
 import { findReplay, mirroredBefore } from "../../flow/commands/replays.ts"
 import type { ControlLog } from "../../flow/control/controlLog.ts"
@@ -48,10 +50,14 @@ export interface RepairOptions {
   /** Fetches each partition's share-group progress and log start offset, at every check for archived records. */
   readonly partitionStates: Effect.Effect<ReadonlyArray<RepairPartitionState>, WireError | BindingStopped>
   /**
-   * Reads the ledger. Read it after `partitionStates`: a process that mirrors without the ledger announces that there
+   * Reads the evidence. Read it after `partitionStates`: a process that mirrors without the ledger announces that there
    * before its first record (ledger rule R13), so its records are not mistaken for missing ones.
    */
-  readonly knowledge: Effect.Effect<LedgerView, BindingStopped>
+  readonly knowledge: Effect.Effect<LedgerView, WireError | BindingStopped>
+  /** While this is false, another process checks, and this one only does for `awaitNoHoles`. Default: always true. */
+  readonly isResponsible?: () => boolean
+  /** Replaces the warning about missing offsets that the source has deleted. */
+  readonly reportGone?: Ordering["reportDeleted"]
   /** Present if the flow keeps partition order. */
   readonly ordering?: Ordering | undefined
   readonly controlLog: Pick<ControlLog, "cached" | "write">
@@ -61,6 +67,12 @@ export interface RepairOptions {
 
 /** Returns why a partition ("orders-0") need not be waited for any longer, or null if it must be. */
 export type AbandonReason = (name: string, nowMs: number) => string | null
+
+/** Returns the offsets below the group's position that the source still has, and that are not mirrored. */
+export type ListArchived = (
+  at: SourcePartition,
+  offsets: { readonly position: number; readonly logStart: number }
+) => RangeSet
 
 interface Waiter {
   readonly abandonReason: AbandonReason
@@ -95,6 +107,8 @@ export class Repairs {
   /** What the last check could not do. */
   #problems: ReadonlyArray<string> = []
   #waiting: ReadonlyArray<Waiter> = []
+  /** When `readArchived` last found an offset, on the wall clock. */
+  #archivedAtMs = 0
   #isPaused: (topic: string) => boolean = () => false
 
   readonly ordering: Ordering | undefined
@@ -127,6 +141,29 @@ export class Repairs {
       this.#wanted.notify()
       return Deferred.await(found)
     })
+
+  /**
+   * For the lag, which the group reports without the records that it has archived. A quota of the source makes it archive many, and
+   * delays their repair for as long as it lasts. Null unless there is or recently was one. Read the group's progress first.
+   */
+  readonly readArchived: Effect.Effect<ListArchived | null, WireError> = Effect.gen({ self: this }, function*() {
+    const { cluster, firstOffset, knowledge } = this.#options
+    const now = yield* Clock.currentTimeMillis
+    const { untilMs } = cluster.quotas.period
+    if (untilMs === 0 || now - Math.max(untilMs, this.#archivedAtMs) > FORGET_MS) return null
+    const known = yield* Effect.catchTag(knowledge, "BindingStopped", () => Effect.succeed(null))
+    if (known === null || known.isBypassed()) return null
+    return (at, { logStart, position }) => {
+      const { missing } = findHoles({
+        firstOffset: firstOffset(at),
+        decided: between(0, position),
+        logStart,
+        ...known.of(at)
+      })
+      if (missing.length > 0) this.#archivedAtMs = now
+      return missing
+    }
+  })
 
   /** Passes on what the last check could not do, every few seconds. */
   readonly watchProblems = (onProblems: OnProblems): Effect.Effect<never> =>
@@ -164,7 +201,6 @@ export class Repairs {
     return Effect.gen({ self: this }, function*() {
       const { decided, logStart, ...at } = state
       const firstOffset = this.#options.firstOffset(at)
-      if (this.#inFlight.has(keyOf(at))) return false
       if (decided.length === 0 || known.isBypassed()) return true
       const ledgerState = known.of(at)
       /** Includes the offsets in open transactions, which may still be aborted. */
@@ -172,7 +208,11 @@ export class Repairs {
         size(findHoles({ firstOffset, decided, logStart: from, done: ledgerState.done, undecided: [] }).missing)
       if (logStart === null) return countUncommitted(0) === 0
       const { missing, gone } = findHoles({ firstOffset, decided, logStart, ...ledgerState })
-      yield* this.#reportUnread(at, subtract(gone, mirroredBefore(findReplay(this.#options.controlLog.cached(), at))))
+      yield* this.#reportUnread(
+        at,
+        logStart,
+        subtract(gone, mirroredBefore(findReplay(this.#options.controlLog.cached(), at)))
+      )
       if (missing.length > 0 && this.#isPaused(at.topic)) return false
       const delivery = yield* this.#fetch(at, missing)
       if (delivery !== null) {
@@ -191,12 +231,14 @@ export class Repairs {
    * Warns about offsets that the group skipped and the source has since deleted, only once even across restarts. They
    * are not added to the ledger: that would hide a real loss from on.source.gap and from verify.
    */
-  #reportUnread(at: SourcePartition, gone: RangeSet): Effect.Effect<void, WireError> {
-    const { log, controlLog } = this.#options
+  #reportUnread(at: SourcePartition, logStart: number, gone: RangeSet): Effect.Effect<void, WireError> {
+    const { controlLog, log, reportGone } = this.#options
     const key = [at.topicId, String(at.partition)] as const
     const unread = intersect(gone, [{ first: UnreadOffsetsRecord.get(controlLog.cached(), key) ?? 0, last: Infinity }])
     const last = unread.at(-1)?.last
     if (last === undefined) return Effect.void
+    const store = controlLog.write([UnreadOffsetsRecord.make(key, last + 1)])
+    if (reportGone !== undefined) return Effect.andThen(reportGone(at, { missing: unread, logStart }), store)
     log(
       "warn",
       `${partitionName(at.topic, at.partition)}: the share group skipped ${pluralize(size(unread), "offset")} (${
@@ -204,7 +246,7 @@ export class Repairs {
       }) that the source has since deleted. Whether they held records could not be determined: the group also skips aborted and compacted ones`,
       { kind: "the share group skipped offsets that are now deleted", subject: partitionName(at.topic, at.partition) }
     )
-    return controlLog.write([UnreadOffsetsRecord.make(key, last + 1)])
+    return store
   }
 
   /** Fetches the first readable ranges of `missing`, up to the size of one fetch. Returns null if none can be read now. */
@@ -239,12 +281,18 @@ export class Repairs {
   get #checkAll(): Effect.Effect<boolean, WireError | BindingStopped> {
     return Effect.gen({ self: this }, function*() {
       const waiting = this.#waiting
+      if (waiting.length === 0 && this.#options.isResponsible?.() === false) {
+        this.#problems = []
+        return true
+      }
       const all = yield* this.#options.partitionStates
+      // The evidence may lack a repair that ends while it is being read.
+      const repairing = new Set(this.#inFlight.keys())
       const known = yield* this.#options.knowledge
       const problems = known.isBypassed() ? [PAUSED_BY_BYPASS] : []
-      const clean = yield* Effect.forEach(all, (one) => this.#checkOrLog(one, known, problems), {
-        concurrency: CONCURRENCY
-      })
+      const check = (one: RepairPartitionState) =>
+        repairing.has(keyOf(one)) ? Effect.succeed(false) : this.#checkOrLog(one, known, problems)
+      const clean = yield* Effect.forEach(all, check, { concurrency: CONCURRENCY })
       this.#problems = problems
       const open = all.filter((_, n) => !clean[n]).map(partitionNameOf)
       const now = yield* nowMs
@@ -317,3 +365,21 @@ export const withRepairs = <E>({ pollWithin, ...source }: Source<E>, repairs: Re
   },
   owns: (delivery) => isRepair(delivery) || source.owns(delivery)
 })
+
+/** How long a lane without a consumer waits before it takes repairs again. */
+const IDLE_POLL_MS = 500
+
+/** The source of a lane that mirrors nothing but repairs. */
+export const toRepairSource = (repairs: Repairs): Source<never> =>
+  withRepairs({
+    mode: "share",
+    poll: Effect.as(Effect.sleep(IDLE_POLL_MS), []),
+    acknowledge: (delivery, acks) => Effect.sync(() => repairs.acknowledge(delivery, acks)),
+    releaseBytes: () => {},
+    pause: () => Effect.void,
+    resume: () => Effect.void,
+    subscribe: () => Effect.void,
+    owns: () => true,
+    pollsWhileHolding: true,
+    deliveryLimit: 0
+  }, repairs)

@@ -114,6 +114,14 @@ export interface PartitionProgress {
   readonly doneEnd: () => number
 }
 
+/** Unprocessed offsets below the log start offset. */
+export interface DeletedOffsets {
+  readonly missing: RangeSet
+  readonly logStart: number
+  /** The flow may have passed them because they held no record. */
+  readonly mayBeEmpty?: boolean
+}
+
 /** What a lane needs to put the deliveries of a share group into partition order (mirror/sequencer.ts). */
 export interface Ordering {
   /** How long a lane waits for earlier records that another member has acquired, before it fetches them itself. */
@@ -124,7 +132,7 @@ export interface Ordering {
   readonly reportDeleted?:
     | ((
       at: SourcePartition,
-      offsets: { readonly missing: RangeSet; readonly logStart: number }
+      offsets: DeletedOffsets
     ) => Effect.Effect<void, WireError>)
     | undefined
   /** Fetches the first `maxBytes` of these offsets outside the group. Returns null if they cannot be read now. */

@@ -7,6 +7,7 @@
  * have expired before the file selected it.
  */
 import { Effect } from "effect"
+import type { DeletedOffsets } from "../../mirror/sources/delivery.ts"
 import { startOf } from "../../config/flowStart.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
@@ -68,17 +69,20 @@ const readBaseline = (records: ControlRecords, { partition, topic, topicId }: So
   return Math.max(offsets[partition] ?? 0, LogStartsRecord.get(records, [topic, topicId])?.[partition] ?? 0)
 }
 
-/** Returns the gap, if there is one, among offsets that a lane or repair has found `missing` in the ledger. */
+/** Returns the gap, if there is one, among offsets that a lane or repair has found `missing` in the ledger or the offset map. */
 export const findGapAmong = (
   cluster: Cluster,
   records: ControlRecords,
   at: SourcePartition,
-  { logStart, missing }: { readonly missing: RangeSet; readonly logStart: number }
+  { logStart, mayBeEmpty = false, missing }: DeletedOffsets
 ): Effect.Effect<ReadonlyArray<FoundGap>, WireError> => {
-  const position = readBaseline(records, at) ?? logStart
+  // A flow without the ledger stores no baseline. Its log start offsets are from when it first saw the topic.
+  const firstSeen = mayBeEmpty ? LogStartsRecord.get(records, [at.topic, at.topicId]) : undefined
+  const fallback = firstSeen === undefined || firstSeen[at.partition] === null ? logStart : firstSeen[at.partition] ?? 0
+  const position = readBaseline(records, at) ?? fallback
   const evidence = { position, logStart, done: subtract(between(position, logStart), missing) }
   const found = findGap({ cluster, gapRules: makeGapRules(() => records) }, at, evidence)
-  return Effect.map(found, (gap) => gap === null ? [] : [toFoundGap(gap)])
+  return Effect.map(found, (gap) => gap === null ? [] : [toFoundGap(mayBeEmpty ? { ...gap, atLeast: 0 } : gap)])
 }
 
 const listWatchedTopics = (

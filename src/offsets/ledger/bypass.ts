@@ -22,7 +22,7 @@ import { toRedeliveredRecords } from "../../mirror/repair/redeliveries.ts"
 import { isLedgerUnused } from "./checkLedger.ts"
 import { toUpperBound, readGroupProgress, type FlowGroup, type ProcessedPartition } from "./groupState.ts"
 import { followLedger } from "../../txn/ledger/readLedger.ts"
-import { beginUnorderedPeriod, isUnordered } from "./unorderedPeriods.ts"
+import { beginUnorderedPeriod } from "./unorderedPeriods.ts"
 import { pollForResult } from "../../kafka/wire/poll.ts"
 
 interface BypassOptions extends FlowGroup {
@@ -49,7 +49,7 @@ export const findLedger = (target: Cluster, name: string): Effect.Effect<TopicMe
 
 /**
  * Repair from the ledger stops during a bypass period. So this stores the archived, unmirrored offsets in the control topic, where
- * at-least-once repairs them (redeliveries.ts). Returns the progress for the AWAY entry. It leaves those offsets out, so that the
+ * repair without the ledger finds them. Returns the progress for the AWAY entry. It leaves those offsets out, so that the
  * ledger records the repaired ones as mirrored when the period ends.
  */
 const handOverRepairs = Effect.fnUntraced(function*(
@@ -57,7 +57,7 @@ const handOverRepairs = Effect.fnUntraced(function*(
   ledger: LedgerView,
   facts: ReadonlyArray<ProcessedPartition>
 ) {
-  if (!isUnordered(options) || ledger.isBypassed()) return toUpperBound(facts)
+  if (options.mode !== "share" || ledger.isBypassed()) return toUpperBound(facts)
   const starts = (yield* reachableStarts(options.source, options.topics())).found
   const archived = facts.map((at) => {
     const bounds = { firstOffset: options.firstOffset(at), logStart: starts.get(partitionNameOf(at)) ?? 0 }

@@ -1,19 +1,20 @@
 /**
  * Connects repair, which mirrors records that the share group archived (ledger rule R12), to a flow's share group,
- * ledger, log and metrics.
+ * ledger or offset map, log and metrics.
  */
 import { Effect, type Scope } from "effect"
-import type { BindingStopped } from "../../txn/binding.ts"
+import type { BindingName, BindingStopped } from "../../txn/binding.ts"
 import { readLedgerView } from "../../txn/ledger/positions.ts"
 import { readPartitionProgress } from "../../share/shareGroupState.ts"
 import { type ShareStartOffset, shareStartOffsets } from "../../kafka/admin/groupOffsets.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import { rangeSet, subtract, union } from "../../util/offsetRanges.ts"
+import { between, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
 import { readEndOffsets, type EndOffsets, hasReachedLso } from "../../kafka/admin/endOffsets.ts"
 import { reachableStarts } from "../../kafka/admin/listOffsets.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { RedeliveredRecord } from "../../mirror/repair/controlRecords.ts"
 import { findReplay } from "../../flow/commands/replays.ts"
+import { END_OF_LOG, type UnprocessedOffsets } from "../map/unprocessedOffsets.ts"
 import { prepareLedger } from "./prepare.ts"
 import { ledgerOrdering } from "../../mirror/repair/ledgerOrdering.ts"
 import { listRedelivered } from "../../mirror/repair/redeliveries.ts"
@@ -26,6 +27,8 @@ interface GroupRepairOptions extends Omit<FlowGroup, "mode">, Pick<Ordering, "re
   readonly onRepaired: (records: number) => void
   /** The longest interval between two checks for archived records. Default: 30,000. */
   readonly intervalMs?: number
+  /** False if a record must not be fetched by offset while the group may still deliver it. Default: true. */
+  readonly mayOvertakeGroup?: boolean
 }
 
 interface FlowRepairOptions extends GroupRepairOptions, Omit<LedgerGroup, "mode"> {
@@ -107,7 +110,7 @@ const readPartitionStates = Effect.fnUntraced(function*(
     const { partition, topic, topicId } = start
     const decided = union(
       yield* readPassedOffsets(options, seen, start, before, after),
-      yield* readUndeliveredReplay(options, idleSince, start, before)
+      options.mayOvertakeGroup === false ? [] : yield* readUndeliveredReplay(options, idleSince, start, before)
     )
     const logStart = logStarts.found.get(partitionName(topic, partition)) ?? null
     if (decided.length > 0) all.push({ topic, topicId, partition, decided, logStart })
@@ -143,11 +146,37 @@ export const makeFlowRepairs = Effect.fnUntraced(function*(
   })
 })
 
-/** Without the ledger, every offset counts as mirrored unless a lane has stored it (redeliveries.ts). */
+const EVERY_OFFSET = between(-1, END_OF_LOG)
+
+interface MapRepairOptions extends GroupRepairOptions {
+  readonly unprocessed: UnprocessedOffsets
+  readonly binding: BindingName
+  readonly isLeader: () => boolean
+}
+
+/** For a flow without the ledger. Call it before the first lane starts, and after the group's start offsets are set. */
+export const makeMapRepairs = Effect.fnUntraced(function*(
+  options: MapRepairOptions
+): Effect.fn.Return<Repairs, WireError, Scope.Scope> {
+  const { binding, isLeader, reportDeleted, unprocessed } = options
+  yield* unprocessed.begin()
+  return yield* makeRepairs({
+    // A KIP-1289 lane mirrors whatever the group delivers, so it would duplicate such a record.
+    ...toRepairOptions({ ...options, mayOvertakeGroup: binding === "at-least-once" }),
+    isResponsible: isLeader,
+    // The group also passes aborted and compacted offsets.
+    reportGone: reportDeleted && ((at, offsets) => reportDeleted(at, { ...offsets, mayBeEmpty: true })),
+    knowledge: Effect.map(Effect.tap(unprocessed.read(), () => unprocessed.store()), ({ isComplete, of }) => ({
+      isBypassed: () => false,
+      of: (at) => ({ done: subtract(EVERY_OFFSET, of(at)), undecided: isComplete ? [] : [EVERY_OFFSET] })
+    }))
+  })
+})
+
+/** Without the ledger and the offset map, every offset counts as mirrored unless a lane has stored it (redeliveries.ts). */
 export const makeRedeliveryRepairs = (options: GroupRepairOptions): Effect.Effect<Repairs, never, Scope.Scope> => {
   const { controlLog } = options
   const common = toRepairOptions(options)
-  const everyOffset = [{ first: -1, last: Number.MAX_SAFE_INTEGER - 1 }]
   return makeRepairs({
     ...common,
     partitionStates: Effect.suspend(() =>
@@ -155,7 +184,7 @@ export const makeRedeliveryRepairs = (options: GroupRepairOptions): Effect.Effec
     ),
     knowledge: Effect.sync(() => ({
       isBypassed: () => false,
-      of: (at) => ({ done: subtract(everyOffset, rangeSet(listRedelivered(controlLog.cached(), at))), undecided: [] })
+      of: (at) => ({ done: subtract(EVERY_OFFSET, rangeSet(listRedelivered(controlLog.cached(), at))), undecided: [] })
     }))
   })
 }

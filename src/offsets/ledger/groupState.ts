@@ -6,7 +6,7 @@ import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { GROUP_ID_NOT_FOUND } from "../../kafka/wire/protocol/errorCodes.ts"
 import { brokerError, type WireError } from "../../kafka/wire/errors.ts"
 import { shareGroupDescribe } from "../../kafka/wire/messages/shareGroupDescribe.ts"
-import { between, endOf, union } from "../../util/offsetRanges.ts"
+import { between, endOf, type RangeSet, union } from "../../util/offsetRanges.ts"
 import { reachableEnds } from "../../kafka/admin/listOffsets.ts"
 import { readGroupProgress as readProgress } from "../../kafka/admin/groupProgress.ts"
 import { type MirroredTopic, listSourcePartitions } from "../../topics/selectTopics.ts"
@@ -41,6 +41,8 @@ export interface LedgerGroup extends FlowGroup {
   readonly ownMembers: () => ReadonlyArray<string>
   /** on.ledger.lost */
   readonly onLedgerLost: "fail" | "adopt"
+  /** Reads the offsets that the offset map lacks. Null unless the flow has run in share mode with the map, but without the ledger. */
+  readonly readUnprocessed?: Effect.Effect<((at: SourcePartition) => RangeSet) | null, WireError>
 }
 
 export interface ProcessedPartition extends ProcessedRanges {

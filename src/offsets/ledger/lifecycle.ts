@@ -17,7 +17,7 @@ import type { ProgressMap } from "../../kafka/admin/groupProgress.ts"
 import { type MirroredTopic, listSourcePartitions } from "../../topics/selectTopics.ts"
 import type { FlowClusters } from "../../flow/connect.ts"
 import { computeTakeoverMs, keepsOrder } from "../../mirror/ordering.ts"
-import { makeFlowRepairs, makeRedeliveryRepairs } from "./flowRepairs.ts"
+import { makeFlowRepairs, makeMapRepairs, makeRedeliveryRepairs } from "./flowRepairs.ts"
 import type { Repairs } from "../../mirror/repair/repairs.ts"
 import type { Ordering } from "../../mirror/sources/delivery.ts"
 import type { Log } from "../../util/log.ts"
@@ -29,6 +29,8 @@ import { makeLedgerStartAt } from "./start/startAt.ts"
 import { makeTopicStartAt, pinShareGroupToStarts } from "./start/stored.ts"
 import { partitionNameOf, type SourcePartition } from "../../kafka/wire/partitionName.ts"
 import type { LedgerGroup } from "./groupState.ts"
+import type { OffsetsTopic } from "../map/offsetsTopic.ts"
+import { UnprocessedOffsets } from "../map/unprocessedOffsets.ts"
 import { watchLedger } from "./ledgerWatch.ts"
 
 export interface LedgerLifecycleOptions extends Pick<Ordering, "reportDeleted"> {
@@ -43,11 +45,19 @@ export interface LedgerLifecycleOptions extends Pick<Ordering, "reportDeleted"> 
   readonly log: Log
 }
 
+export interface OpenLifecycleOptions extends LedgerLifecycleOptions {
+  /** Null if the flow runs without its offset map. */
+  readonly offsetsTopic: OffsetsTopic | null
+  readonly isLeader: () => boolean
+}
+
 export interface LedgerLifecycle {
   /** Null if the flow runs without a ledger. */
   readonly ledger: SharedLedger | null
-  /** Only in share mode, and not under KIP-1289. */
+  /** Only in share mode, and under KIP-1289 only with the offset map. */
   readonly repairs: Repairs | null
+  /** The evidence for `repairs`, if that is the offset map. */
+  readonly unprocessed: UnprocessedOffsets | null
   /**
    * Corrects the group's progress (`found`). For partitions that the group reports as caught up (`claimed`), it uses
    * the ledger's offset, because a committed offset can have been reset to anything (R10).
@@ -114,8 +124,34 @@ const makeLedgerProgress = ({ firstOffset, ledger, source }: LedgerGroup): Ledge
 export const beginWithoutLedger = (options: LedgerLifecycleOptions): Effect.Effect<void, WireError> =>
   options.candidate.ledger === undefined ? pinNewGroupToEnd(toFlowGroup(options)) : Effect.void
 
+const WITHOUT_EVIDENCE =
+  "without the ledger and the offset map, the flow cannot find every record that its share group archives, so it can lose records. Enable the offset map (offset.map.enabled), or set group.protocol: consumer"
+
+const openShareRepairs = Effect.fnUntraced(function*(options: OpenLifecycleOptions, ledger: SharedLedger | null) {
+  const { candidate, flow, isLeader, log, offsetsTopic } = options
+  const group = toFlowGroup(options)
+  const pinGroup = pinShareGroupToStarts({ ...group, flow })
+  const unprocessed = offsetsTopic === null ? null : new UnprocessedOffsets(group, offsetsTopic)
+  if (ledger !== null) {
+    const repairs = yield* makeFlowRepairs({
+      ...group,
+      ledger,
+      takeoverMs: keepsOrder(flow, candidate.name) ? computeTakeoverMs(flow) : undefined,
+      readUnprocessed: Effect.suspend(() =>
+        unprocessed?.hasBegun === true ? unprocessed.readWhole() : Effect.succeed(null)
+      )
+    })
+    yield* pinGroup
+    return { repairs, unprocessed: null }
+  }
+  yield* pinGroup
+  if (unprocessed !== null) return { repairs: yield* makeMapRepairs({ ...group, unprocessed, isLeader }), unprocessed }
+  log("warn", WITHOUT_EVIDENCE)
+  return { repairs: candidate.name === "at-least-once" ? yield* makeRedeliveryRepairs(group) : null, unprocessed }
+})
+
 const openForMode = Effect.fnUntraced(function*(
-  options: LedgerLifecycleOptions
+  options: OpenLifecycleOptions
 ): Effect.fn.Return<LedgerLifecycle, WireError | BindingStopped, Scope.Scope> {
   const { candidate, flow, log } = options
   const group = toFlowGroup(options)
@@ -124,22 +160,17 @@ const openForMode = Effect.fnUntraced(function*(
   const plain: LedgerLifecycle = {
     ledger,
     repairs: null,
+    unprocessed: null,
     progress: (_, found) => Effect.succeed(found),
     awaitRepairs: () => Effect.succeed([]),
     startAt: null,
     background: ledger === null ? yield* bypassLedger(group) : watchLedger(candidate)
   }
   if (group.mode === "share") {
-    const takeoverMs = keepsOrder(flow, candidate.name) ? computeTakeoverMs(flow) : undefined
-    const repairs = ledger !== null
-      ? yield* makeFlowRepairs({ ...group, ledger, takeoverMs })
-      : candidate.name === "at-least-once"
-      ? yield* makeRedeliveryRepairs(group)
-      : null
-    yield* pinShareGroupToStarts(starts)
+    const { repairs, unprocessed } = yield* openShareRepairs(options, ledger)
     if (repairs === null) return plain
     const background = Effect.raceFirst(repairs.run, plain.background)
-    return { ...plain, repairs, awaitRepairs: repairs.awaitNoHoles, background }
+    return { ...plain, repairs, unprocessed, awaitRepairs: repairs.awaitNoHoles, background }
   }
   // Without the ledger, a group with another policy applies it again, which duplicates less than the stored start would.
   const withTopicStart = (byLedger: StartAt | null) =>
@@ -157,7 +188,7 @@ const openForMode = Effect.fnUntraced(function*(
 
 /** Call before the flow's first lane starts. */
 export const openLedgerLifecycle = Effect.fnUntraced(function*(
-  options: LedgerLifecycleOptions
+  options: OpenLifecycleOptions
 ): Effect.fn.Return<LedgerLifecycle, WireError | BindingStopped, Scope.Scope> {
   const lifecycle = yield* openForMode(options)
   // A failure is safe to ignore: while an unordered period stays open, translated offsets are early, never late.

@@ -70,12 +70,16 @@ const endOpenTransactions = ({ flow, log, target }: LedgerGroup): Effect.Effect<
     }
   })
 
-/** The group's progress, without the offsets that it may have archived while they wait for at-least-once's repair. */
+/** The group's progress, without the offsets that it has archived unmirrored, which the ledger's repair then mirrors. */
 const readMirroredOffsets = Effect.fnUntraced(function*(options: LedgerGroup) {
   const facts = yield* readGroupProgress(options)
   if (options.mode === "consumer" || facts.length === 0) return facts
   const records = yield* options.controlLog.read
-  return facts.map((at) => ({ ...at, ranges: subtract(at.ranges, rangeSet(listRedelivered(records, at))) }))
+  const byMap = yield* options.readUnprocessed ?? Effect.succeed(null)
+  return facts.map((at) => ({
+    ...at,
+    ranges: subtract(at.ranges, byMap?.(at) ?? rangeSet(listRedelivered(records, at)))
+  }))
 })
 
 const warnOfUnknownOffsets = ({ groupId, log }: LedgerGroup, facts: ReadonlyArray<ProcessedPartition>): void => {

@@ -1,9 +1,10 @@
 /** Computes lag from the source's end offsets and the group's offsets, so the work of other processes counts too. */
 import { Clock, Effect } from "effect"
 import { nameBeforeRouting } from "../../mirror/transforms/routed.ts"
+import type { ListArchived } from "../../mirror/repair/repairs.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import { type RangeSet, size, union } from "../../util/offsetRanges.ts"
+import { between, type RangeSet, size, subtract, union } from "../../util/offsetRanges.ts"
 import { pollEndOffsets, type EndOffsets } from "../../kafka/admin/endOffsets.ts"
 import { listRequested, reachableEnds, reachableStarts, type TopicLogs } from "../../kafka/admin/listOffsets.ts"
 import { type ProgressMap, readGroupProgress } from "../../kafka/admin/groupProgress.ts"
@@ -50,6 +51,8 @@ export interface ProgressTracker extends SourceMonitor {
   readonly commitIntervalMs?: number
   /** All offsets that the ledger has for a partition. */
   readonly doneIn: (at: SourcePartition) => Effect.Effect<RangeSet, WireError>
+  /** Null if there is no reason to doubt a share group's progress. */
+  readonly readArchived?: Effect.Effect<ListArchived | null, WireError> | undefined
 }
 
 type Offsets = ReadonlyMap<string, number>
@@ -111,6 +114,15 @@ const reportGaps = Effect.fnUntraced(function*(
   yield* parts.onGaps(gaps)
 })
 
+/** The group has passed the `archived` offsets, which are below its position `passed`, but they still wait. */
+const withArchived = (facts: PartitionFacts, passed: number, archived: RangeSet): PartitionFacts =>
+  archived[0] === undefined ? facts : {
+    ...facts,
+    position: archived[0].first,
+    done: subtract(union(facts.done ?? [], between(0, passed)), archived),
+    shareLag: (facts.shareLag ?? Infinity) + size(archived)
+  }
+
 const storeAccount = (state: PartitionState, facts: PartitionFacts, polledAtMs: number): void => {
   const { held, lag, position } = accountFor(facts)
   const moved = facts.end - lag - (state.end - (state.lag ?? Infinity))
@@ -138,6 +150,7 @@ const updateLag = Effect.fnUntraced(function*(
   const watched = new Set(topics.filter(({ source }) => parts.gapRules?.isWatched(source) ?? true))
   const unfetched = mode === "share" ? [...watched] : selectBlocked(parts, [...watched], yield* Clock.currentTimeMillis)
   yield* reportGaps(parts, unfetched, found, starts)
+  const listArchived = yield* parts.readArchived ?? Effect.succeed(null)
   const polledAtMs = yield* Clock.currentTimeMillis
   // Skip topics that were removed during the requests, or their lag gauge would never be cleared.
   const now = new Map(parts.topics().map(({ source, sourceId }) => [source, sourceId]))
@@ -149,19 +162,22 @@ const updateLag = Effect.fnUntraced(function*(
       const [end, logStart = 0, group] = [ends.stable.get(name), starts.get(name), found.get(name)]
       if (end === undefined) continue
       const state = parts.state.partition(at.topic, at.partition, nameBeforeRouting(topic))
-      storeAccount(state, {
+      const facts = {
         position: group?.position ?? (end > logStart ? parts.firstOffset?.(at) : null) ?? 0,
         logStart,
         end,
         highWatermark: ends.high.get(name),
         done: group && parts.state.acknowledgedIn(name),
         shareLag: group?.lag
-      }, polledAtMs)
+      }
+      const { position } = accountFor(facts)
+      const archived = group === undefined ? [] : listArchived?.(at, { position, logStart }) ?? []
+      storeAccount(state, withArchived(facts, position, archived), polledAtMs)
       parts.onLag(at.topic, at.partition, (state.lag ?? 0) + state.held)
       if (mode !== "share") continue
       if (group !== undefined) {
         // An unwatched topic keeps its position, so that its gap is found if it is mirrored again.
-        if (watched.has(topic) || group.lag === 0) checked[at.partition] = state.position ?? 0
+        if (watched.has(topic) || group.lag === 0) checked[at.partition] = position
         else checked[at.partition] ??= parts.state.acknowledgedFrom(name, group.position)
         parts.state.forgetAcknowledged(name, group.position)
       } else if (starts.has(name) && checked[at.partition] === undefined && parts.doneEnd(at) === 0) {

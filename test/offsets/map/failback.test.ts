@@ -3,6 +3,8 @@ import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import { offsetsOf } from "../../../src/commands/offsets.ts"
+import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
+import { CheckedOffsetsRecord } from "../../../src/offsets/map/controlRecords.ts"
 import { fetch } from "../../../src/kafka/wire/messages/fetch.ts"
 import { type FlowWorld, makeFlowWorld } from "../../service/flowWorld.ts"
 import { transaction } from "../../mirror/transaction.ts"
@@ -101,10 +103,17 @@ describe("translating an offset back to the source", () => {
         const world = yield* makeFlowWorld({ "group.protocol": "share", "delivery.guarantee": "at-least-once" })
         const mirrored = (topic: string) =>
           Effect.gen(function*() {
-            world.east.createTopic(topic)
+            const { id } = world.east.createTopic(topic)
             world.append(topic, 0, "a")
             yield* Effect.orDie(transaction(world.east, topic, "b", false))
             world.append(topic, 0, "c")
+            // As in the map of an earlier release, no repair covers the aborted offsets.
+            const control = yield* makeControlLog({
+              target: yield* world.west.cluster("test"),
+              flow: "flow",
+              log: () => {}
+            })
+            yield* control.write([CheckedOffsetsRecord.make(["flow", id], { offsets: [4], generations: [0] })])
             yield* world.runAs({}, { untilCaughtUp: true })
           })
         const looks = Effect.gen(function*() {

@@ -32,7 +32,7 @@ import { openIdentityMap } from "../../../offsets/equal/equalFlow.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
 
 /** `isComplete` is false if an open transaction hides map records. */
-const readOffsetMap = (target: Cluster, flow: ResolvedFlow, records: ControlRecords) =>
+export const readOffsetMap = (target: Cluster, flow: ResolvedFlow, records: ControlRecords) =>
   Effect.scoped(Effect.gen(function*() {
     const none = { map: new OffsetMap(ANY_CLUSTER), history: NO_HISTORY, isComplete: true, hasMap: false }
     const isStored = offsetModeOf(flow).storesMap
