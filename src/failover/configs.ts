@@ -119,7 +119,7 @@ export const readConfigs = Effect.fnUntraced(function*(context: ConfigContext, c
 export const applyPendingConfigs = Effect.fnUntraced(function*(
   context: ConfigContext,
   clusters: FlowClusters,
-  actions: Pick<ConfigSyncOptions<WireError | CommandError>, "onChange" | "store">
+  actions: Pick<ConfigSyncOptions<WireError | CommandError>, "onChange" | "selectIntact" | "store">
 ) {
   const { options, topics } = yield* prepareSync(context, clusters)
   const small = listTooSmall(topics)

@@ -12,6 +12,10 @@ export const nameTarget = ({ partition, target }: Names): string => `${partition
 const startOver = ({ target, topic }: Names, cause: string): string =>
   `${cause}. To start over with what ${topic} has now, save any records that only ${target} has, and delete that topic on the target`
 
+/** The source has lost records that the target has, so the first remedy keeps them. */
+const keepOrStartOver = (at: Names, cause: string): string =>
+  startOver(at, `${cause}. It may be the only copy of those records. To keep it, add ${at.topic} to topics.exclude`)
+
 const TRANSLATE = "mirror this topic in a flow without offsets: equal"
 
 export const describeForeign = (at: Names, offset: number): string =>
@@ -30,7 +34,10 @@ export const describeUnknownEnd = (at: Names, end: number): string =>
   startOver(at, `${nameTarget(at)} is empty and ends at offset ${end}, past what the flow is known to have mirrored`)
 
 export const describeRecreatedSource = (at: Names): string =>
-  startOver(at, `${at.topic} was recreated on the source, and ${nameTarget(at)} has the offsets of the earlier topic`)
+  keepOrStartOver(
+    at,
+    `${at.topic} was recreated on the source, and ${nameTarget(at)} has the offsets of the earlier topic`
+  )
 
 export const describeShared = (at: Names, other: string): string =>
   `${nameTarget(at)} is also the target of topic ${other}. Give one of them another target with topic.mapping`
@@ -42,7 +49,7 @@ export const describeOvertaken = (at: Names, from: number, to: number): string =
   startOver(at, `the source deleted offsets ${from} to ${to - 1} before they were mirrored, and the target needs them`)
 
 export const describeTruncatedSource = (at: Names): string =>
-  startOver(at, `the source's log was truncated, so ${nameTarget(at)} has offsets that the source has lost`)
+  keepOrStartOver(at, `the source's log was truncated, so ${nameTarget(at)} has offsets that the source has lost`)
 
 export const describeGap = (offset: number): string =>
   `offset ${offset} has no record (compaction or a transaction), and the target cannot skip it; ${TRANSLATE}`

@@ -7,6 +7,8 @@ import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
 import { OnlyCopyRecord } from "../../../src/topics/controlRecords.ts"
 import type { Plain } from "../../kit/configFile.ts"
 import { listCodes, makeRecoveryWorld, type World } from "./recoveryWorld.ts"
+import type { FlowWorld } from "../../service/flowWorld.ts"
+import { makeLifecycleWorld } from "./world.ts"
 
 const HOUR = "3600000"
 const WEEK = "604800000"
@@ -16,7 +18,7 @@ const EAGER_SYNC = { "sync.topic.configs.interval.seconds": 1, "refresh.topics.i
 const test = <E>(body: (world: World) => Effect.Effect<void, E, Scope.Scope>, settings: Plain = {}) =>
   inVirtualTime(Effect.flatMap(makeRecoveryWorld(["logs"], { name: "standby", ...EAGER_SYNC, ...settings }), body))
 
-const readConfig = Effect.fnUntraced(function*({ west }: World, name: string, topic = "orders") {
+const readConfig = Effect.fnUntraced(function*({ west }: Pick<FlowWorld, "west">, name: string, topic = "orders") {
   const described = yield* describeTopicConfigs(yield* west.cluster("test"), [topic])
   return valuesOf(described.get(topic).settings).get(name)
 })
@@ -139,6 +141,44 @@ describe("a source that is restored from a backup", () => {
       }),
       { "sync.topic.deletes": true }
     ))
+})
+
+describe("a source that is restored while the flow is stopped", () => {
+  const restore = Effect.fnUntraced(function*({ catchUp, east }: World) {
+    east.configure("topic", "orders", { "retention.ms": HOUR })
+    const backup = east.backUp()
+    east.configure("topic", "orders", { "retention.ms": WEEK })
+    east.write("orders", "def")
+    yield* catchUp
+    east.restore(backup)
+  })
+
+  it("does not get its shorter retention to the copy through promote, which syncs that of an intact topic", () =>
+    test(Effect.fnUntraced(function*(world) {
+      yield* restore(world)
+      world.east.configure("topic", "logs", { "retention.ms": HOUR })
+      yield* world.run("promote", 1)
+      assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
+      assert.strictEqual(yield* readConfig(world, "retention.ms", "logs"), HOUR)
+    })))
+
+  it("does not with equal offsets, which sync it for the other topics", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* makeLifecycleWorld({ offsets: "equal", ...EAGER_SYNC })
+      const { east } = world
+      east.createTopic("logs")
+      east.configure("topic", "orders", { "retention.ms": HOUR })
+      const backup = east.backUp()
+      east.configure("topic", "orders", { "retention.ms": WEEK })
+      world.append("orders", 0, "d")
+      yield* world.catchUp
+      east.restore(backup)
+      east.configure("topic", "logs", { "retention.ms": HOUR })
+      yield* world.run
+      yield* Effect.sleep("5 seconds")
+      assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
+      assert.strictEqual(yield* readConfig(world, "retention.ms", "logs"), HOUR)
+    })))
 })
 
 describe("records that clients have written on the standby", () => {
