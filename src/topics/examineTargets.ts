@@ -7,7 +7,7 @@ import { offsetModeOf } from "../config/offsetMode.ts"
 import { isDenied } from "../kafka/wire/denied.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { ProtocolError } from "../kafka/wire/protocol/bytes.ts"
-import { isTopicId } from "../kafka/wire/topicId.ts"
+import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
 import { SEARCH_CONCURRENCY } from "./copies.ts"
 import { isHeartbeatTopic } from "./naming.ts"
 import { OWNED, type Ownership } from "./ownership.ts"
@@ -130,8 +130,9 @@ const findOppositeFlow: Rule = Effect.fnUntraced(function*(one) {
   if ((yield* wouldRepeat(one)) && (yield* sample).hasAny) {
     return decide({ use: opposite === undefined ? "copies" : "originals", ...by })
   }
-  // The clients have left the topic, and this flow is their way back.
-  if (opposite?.hasOpenCut === true && opposite.flow !== flow.name) return decide(OWNED)
+  // The clients have left the topic, and this flow is their way back. If their topic was recreated since, this one is the only copy.
+  const isWayBack = opposite?.hasOpenCut === true && !wasRecreated(opposite.targetId, route.sourceId)
+  if (isWayBack && opposite.flow !== flow.name) return decide(OWNED)
   return decide({ use: isDeclared ? "two-way" : "shared", ...by })
 })
 

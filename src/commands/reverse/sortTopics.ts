@@ -39,25 +39,34 @@ export interface SortedTopics {
 export const reportIrreversible = (
   topic: string,
   why: string,
-  remedy: Remedy = SECOND_FLOW,
+  remedies: ReadonlyArray<Remedy> = [SECOND_FLOW],
   code: Finding["code"] = "topic-irreversible"
-): Finding =>
-  makeFinding(code, aboutTopic(topic), `${topic} cannot be reversed, because ${why}`, { remedies: [remedy] })
+): Finding => makeFinding(code, aboutTopic(topic), `${topic} cannot be reversed, because ${why}`, { remedies })
 
 /** The other flow may have lost its source, and then never runs again. */
 export const reportOtherWriter = (topic: string, writer: string): Finding => {
   const retire = {
     text: `If flow ${writer} will not run again, run onceover retire with its file, and repeat this command`
   }
-  return { ...reportIrreversible(topic, `flow ${writer} also writes to it`), remedies: [retire, SECOND_FLOW] }
+  return reportIrreversible(topic, `flow ${writer} also writes to it`, [retire, SECOND_FLOW])
 }
 
-/** A fresh copy deletes the old primary's topic, which a flow that could not be read may write. */
-export const adviseOnDiverged = ({ file, flow, otherFlows }: ReversalInventory, topic: string): Remedy => {
-  const [unread] = otherFlows.unread
-  return unread === undefined
-    ? adviseFreshCopy(file, oppositeOf(flow), topic)
-    : { text: `Another flow may write the topic, and ${unread.reason}. Grant READ on it, and repeat this command` }
+/** A fresh copy deletes the old primary's topic. A flow that could not be read may write it, and it may be the only copy. */
+export const adviseOnDiverged = (inventory: ReversalInventory, topic: string): ReadonlyArray<Remedy> => {
+  const { cuts, file, flow, onSource, onTarget, otherFlows: { unread: [unread] } } = inventory
+  if (unread !== undefined) {
+    return [{
+      text: `Another flow may write the topic, and ${unread.reason}. Grant READ on it, and repeat this command`
+    }]
+  }
+  const cut = cuts.get(topic)
+  const isOnlyCopy = cut !== undefined && cut.topicId === onSource.get(topic)?.id &&
+    cut.targetId !== onTarget.get(topic)?.id
+  const keep = {
+    text:
+      `Only "${flow.source}" still has the records from before the failover. To keep them, reverse only the other topics, which leaves this one without a standby`
+  }
+  return [...isOnlyCopy ? [keep] : [], adviseFreshCopy(file, oppositeOf(flow), topic)]
 }
 
 const describeTruncation = ({ ends, flow }: ReversalInventory, { sourceOffsets, topic }: Cut): string | undefined =>
@@ -85,7 +94,7 @@ const makeAssessor = (inventory: ReversalInventory) => {
     const [cut, here, there] = [cuts.get(name), onSource.get(name), onTarget.get(target ?? name)]
     const refuse = (why: string, remedy?: Remedy): Prospect => ({
       kind: "irreversible",
-      finding: reportIrreversible(name, why, remedy)
+      finding: reportIrreversible(name, why, remedy && [remedy])
     })
     const diverge = (code: Finding["code"], why: string): Prospect => ({
       kind: "diverged",
