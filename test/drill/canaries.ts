@@ -316,6 +316,27 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     replace: "true",
     script: "copy-replaced-by-a-live-topic"
   },
+  "shortens-the-retention-of-an-only-copy": {
+    invariant: 22,
+    file: "topics/configBaseline.ts",
+    find: /deletes && history\.isOnlyCopy/,
+    replace: "false",
+    script: "only-copy-of-a-recreated-topic"
+  },
+  "mirrors-any-source-cluster": {
+    invariant: 22,
+    file: "topics/sourceCluster.ts",
+    find: /isRefused \? reportOtherCluster/,
+    replace: "false ? reportOtherCluster",
+    script: "source-address-of-another-cluster"
+  },
+  "takes-an-unread-flow-for-none": {
+    invariant: 23,
+    file: "topics/otherFlows.ts",
+    find: /found !== undefined \|\| unread === undefined/,
+    replace: "true",
+    script: "shared-copy-with-a-denied-control-topic"
+  },
   "overlooks-aborted-records": {
     invariant: 20,
     file: "kafka/group/fetch/abortedRecords.ts",

@@ -8,7 +8,14 @@ import { deleteTopic } from "../../kit/embedded/model/topics.ts"
 import type { Member } from "../client.ts"
 import type { Image } from "./damage.ts"
 import type { Site } from "./site.ts"
-import { type BystanderTopic, BYSTANDERS, type ClusterName, MIRRORED, type MirroredTopic } from "./steps.ts"
+import {
+  type BystanderTopic,
+  BYSTANDERS,
+  type ClusterName,
+  MIRRORED,
+  type MirroredTopic,
+  type NewShape
+} from "./steps.ts"
 
 export interface Application {
   readonly topic: string
@@ -54,6 +61,15 @@ export const OTHER_SHAPE: TopicShape = {
   settings: { "retention.ms": "3600000", "cleanup.policy": "delete" }
 }
 
+const COMPACTED: TopicShape = { partitions: 1, settings: { "cleanup.policy": "compact" } }
+
+/** `defaults` is what a broker creates for a producer. */
+export const NEW_TOPICS: Readonly<Record<NewShape, TopicShape>> = {
+  defaults: { partitions: 1, settings: {} },
+  brief: OTHER_SHAPE,
+  compacted: COMPACTED
+}
+
 export const STRANGER = "stranger"
 const SHARED_PRINCIPAL = "shop"
 
@@ -88,6 +104,9 @@ export const readValues = ({ batches }: Log, from = 0): ReadonlyArray<string> =>
   batches.filter(({ base, view }) => base >= from && !view.isControl)
     .flatMap(({ view }) => decodeRecords(view).map(({ value }) => `${value}`))
 
+/** The first word of a value names the cluster that it was written to. */
+export const toLabel = (clusterId: string): string => clusterId.split("-")[0]!
+
 export const removeTopic = (site: Site, cluster: ClusterName, name: string): void => {
   const { state, wake } = site.embedded[cluster]
   const topic = state.topics.get(name)
@@ -120,7 +139,7 @@ export const work = (site: Site, application: Application, count: number): void 
   const { cluster, role, topic } = application
   const { append, state } = site.embedded[cluster]
   for (const { index: partition, log } of state.topics.get(topic)?.partitions ?? []) {
-    const values = Array.from({ length: count }, () => `${cluster}-${topic}-${site.next()}`)
+    const values = Array.from({ length: count }, () => `${toLabel(state.clusterId)}-${topic}-${site.next()}`)
     if (count > 0) append(topic, partition, values.map((value) => ({ key: value, value })))
     for (const value of values) application.values.add(value)
     const commit = (group: string, offset: number) =>
@@ -134,9 +153,11 @@ export const work = (site: Site, application: Application, count: number): void 
 /** From now on, the topic is judged. */
 export const start = Effect.fnUntraced(function*(site: Site, application: Application) {
   const { cluster, topic } = application
+  const { createTopic, state } = site.embedded[cluster]
   site.change(() => {
     application.isLive = true
-    const partitions = site.embedded[cluster].state.topics.get(topic)?.partitions ?? []
+    if (!state.topics.has(topic)) site.note(`the producer of ${topic} creates it on ${cluster}`)
+    const { partitions } = state.topics.get(topic) ?? createTopic(topic, NEW_TOPICS.defaults)
     for (const value of partitions.flatMap(({ log }) => readValues(log))) application.values.add(value)
   })
   application.member = yield* site.clients[cluster].join(`${topic}-live`, [topic])
@@ -162,10 +183,11 @@ const open = Effect.fnUntraced(function*(site: Site, application: Application, c
 })
 
 export const populate = Effect.fnUntraced(function*(site: Site) {
-  const { hasEmptyTargets, sharesPrincipal, startsLate } = site.scene
+  const { compactsOrders, hasEmptyTargets, sharesPrincipal, startsLate } = site.scene
   for (const topic of MIRRORED) {
     const principal = sharesPrincipal ? SHARED_PRINCIPAL : `${topic}-app`
-    const application = install(site, { topic, principal, role: "mirrored", cluster: "east" }, SHAPES[topic])
+    const shape = topic === "orders" && compactsOrders ? COMPACTED : SHAPES[topic]
+    const application = install(site, { topic, principal, role: "mirrored", cluster: "east" }, shape)
     if (topic !== "payments" || !startsLate) yield* open(site, application, 4)
     if (hasEmptyTargets) site.embedded.west.createTopic(topic, { partitions: SHAPES[topic].partitions })
     yield* open(

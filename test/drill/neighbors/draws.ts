@@ -1,15 +1,18 @@
-/** Draws a history of the theme `neighbors`: some days of a runbook, a mistake, and the days after it. */
+/** Draws a history of the theme `neighbors`: some days of a runbook, one or two mishaps, and the days after them. */
 import { Dice } from "../../simulation/dice.ts"
 import { SIDES } from "../clusters.ts"
 import { type Settings, without } from "../setup.ts"
 import type { NeighborHistory } from "./run.ts"
 import {
+  type Accident,
   BYSTANDERS,
   FILE_EDITS,
   INTERNAL_TOPICS,
   MIRRORED,
+  type MirroredTopic,
   type Mistake,
   type NeighborStep,
+  NEW_SHAPES,
   type Scene
 } from "./steps.ts"
 
@@ -46,7 +49,9 @@ const drawScene = (dice: Dice): Scene => {
     startsLate: dice.chance(0.2),
     sharesPrincipal: dice.chance(0.3),
     grantsPrefixes: dice.chance(0.3),
-    hasTwoProcesses: dice.chance(0.1)
+    hasTwoProcesses: dice.chance(0.1),
+    // Equal offsets cannot mirror a compacted topic.
+    compactsOrders: dice.chance(0.3) && mode["offsets"] !== "equal"
   }
 }
 
@@ -77,24 +82,43 @@ const drawLines = (dice: Dice, hasReversed: boolean): ReadonlyArray<string> => {
   ])
 }
 
+const pickWeighted = <A>(dice: Dice, weighted: ReadonlyArray<readonly [weight: number, A]>): A =>
+  dice.pick(weighted.flatMap(([weight, one]) => Array<A>(weight).fill(one)))
+
+const drawRollout = (dice: Dice) => dice.pick(["restart", "restart", "reload", "add"] as const)
+
 const drawMistake = (dice: Dice, hasMoved: boolean, hasReversed: boolean): Mistake => {
   const stopsService = dice.chance(0.5)
   const topic = dice.pick(MIRRORED)
-  const by = dice.pick(["restart", "restart", "reload", "add"] as const)
   const lines = drawLines(dice, hasReversed)
   const internal = dice.pick([...INTERNAL_TOPICS, "control", "control", undefined, undefined] as const)
   const side = hasReversed ? dice.pick(SIDES) : "west"
-  const weighted: ReadonlyArray<readonly [number, Mistake]> = [
-    [6, { do: "edit", what: dice.pick(FILE_EDITS), by }],
+  return pickWeighted<Mistake>(dice, [
+    [6, { do: "edit", what: dice.pick([...FILE_EDITS, "readNorth"]), by: drawRollout(dice) }],
     [2, { do: "initAgain", from: dice.pick(["west", "west", "east"]), topic: drawScope(dice) }],
     [4, { do: "breakInternal", side, how: dice.pick(["delete", "empty", "create"]), topic: internal, stopsService }],
     [3, { do: "namesake", topic: dice.pick(BYSTANDERS), stopsService }],
     [hasMoved ? 2 : 0, { do: "deleteOld", topic, returns: dice.chance(0.5), stopsService }],
     [1, { do: "takeName", topic, stopsService }],
     [hasMoved ? 8 : 3, { do: "wrongDay", lines, stopsService: stopsService || lines[0]!.startsWith("retire") }]
-  ]
-  return dice.pick(weighted.flatMap(([weight, mistake]) => Array<Mistake>(weight).fill(mistake)))
+  ])
 }
+
+const drawAccident = (dice: Dice, topic: MirroredTopic): Accident => {
+  const stopsService = dice.chance(0.3)
+  const staysIdle = dice.chance(0.3)
+  return pickWeighted<Accident>(dice, [
+    [6, { do: "loseTopic", topic, shape: dice.pick([...NEW_SHAPES, undefined]), stopsService }],
+    [3, { do: "loseCluster", how: "restore", staysIdle, stopsService }],
+    [3, { do: "loseCluster", how: dice.pick(["rebuild", "rebuildWithId"]), staysIdle, stopsService }],
+    [2, { do: "emptyCopy", topic }],
+    [3, { do: "rollBack", files: dice.int(1, 2), by: drawRollout(dice) }],
+    [3, { do: "hideControl", how: dice.pick(["slow", "denied"]) }]
+  ])
+}
+
+const BRIEF_MS = 3_600_000
+const UNLIMITED = -1
 
 const INSPECTIONS = ["check", "verify", "plan", "promote --dry-run", "offsets translate --all-groups --commit"]
 
@@ -104,14 +128,38 @@ const drawOrdinary = (dice: Dice): NeighborStep =>
     { do: "restart" },
     { do: "week" },
     { do: "expire", topic: dice.pick([...MIRRORED, "invoices"]) },
+    { do: "retune", topic: dice.pick(MIRRORED), retentionMs: dice.pick([BRIEF_MS, UNLIMITED]) },
     { do: "inspect", line: dice.pick(INSPECTIONS) }
   ])
+
+/** The accidents of a history, and whether it has a mistake too. */
+const drawMishaps = (dice: Dice, topic: MirroredTopic) => {
+  const first = drawAccident(dice, topic)
+  // A hidden control topic matters only to another flow, or to advice about a copy that one writes to.
+  if (first.do === "hideControl" && dice.chance(0.5)) {
+    return { accidents: [first, dice.pick<Accident>([{ do: "emptyCopy", topic }, { do: "loseTopic", topic }])] }
+  }
+  return pickWeighted<{ readonly accidents: ReadonlyArray<Accident>; readonly hasMistake?: boolean }>(dice, [
+    [2, { accidents: [], hasMistake: true }],
+    [first.do === "hideControl" ? 0 : 2, { accidents: [first] }],
+    [3, { accidents: [first, drawAccident(dice, dice.chance(0.7) ? topic : dice.pick(MIRRORED))] }],
+    [4, { accidents: [first], hasMistake: true }]
+  ])
+}
 
 export const drawNeighbors = (seed: number): NeighborHistory => {
   const dice = new Dice(seed, "neighbors")
   const setup = drawScene(dice)
-  const topic = drawScope(dice)
-  const sometimes = (chance: number, step: NeighborStep) => dice.chance(chance) ? [step] : []
+  const affected = dice.pick(MIRRORED)
+  const { accidents, hasMistake = false } = drawMishaps(dice, affected)
+  const has = (kind: Accident["do"]): boolean => accidents.some((one) => one.do === kind)
+  const isRestored = accidents.some((one) => one.do === "loseCluster" && one.how === "restore")
+  const redeployment = has("rollBack") || dice.chance(0.05)
+    ? dice.pick(["afresh", "afresh", "backward", "backward", "excludeMoved"] as const)
+    : null
+  const retires = redeployment !== "excludeMoved" && dice.chance(0.35)
+  const topic = redeployment === "backward" ? undefined : drawScope(dice)
+  const sometimes = (chance: number, ...steps: ReadonlyArray<NeighborStep>) => dice.chance(chance) ? steps : []
   const drawDay = (...steps: ReadonlyArray<NeighborStep>): ReadonlyArray<NeighborStep> => [
     ...steps,
     drawTraffic(dice),
@@ -119,24 +167,66 @@ export const drawNeighbors = (seed: number): NeighborHistory => {
   ]
   const days = [
     [{ do: "launch" } as const],
-    drawDay(),
+    redeployment === "afresh" ? drawDay({ do: "redeploy", what: redeployment, retires }) : drawDay(),
     drawDay({ do: "move", topic, isForced: dice.chance(0.35) }),
-    drawDay({ do: "protect", topic }),
+    drawDay(
+      redeployment === "backward" || redeployment === "excludeMoved"
+        ? { do: "redeploy", what: redeployment, retires }
+        : { do: "protect", topic }
+    ),
     drawDay({ do: "move", topic, isForced: dice.chance(0.2) }),
     drawDay({ do: "protect", topic })
   ]
-  const day = dice.pick([0, 0, 1, 2, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 6])
+  const day = dice.pick(
+    accidents.length === 0
+      ? [0, 0, 1, 2, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 6]
+      : has("rollBack")
+      ? redeployment === "afresh" ? [2, 3, 3, 4] : [4, 4, 4, 5]
+      : [1, 1, 1, 2, 2, 2, 3, 3, 3, 4, 4, 6]
+  )
+  const preparation = [
+    ...sometimes(has("hideControl") || has("emptyCopy") ? 0.7 : 0, {
+      do: "share",
+      topic: affected,
+      by: dice.pick(["flow", "flow", "group"])
+    }),
+    // A restore also takes back a retention that the owner has raised since.
+    ...sometimes(
+      Number(isRestored),
+      { do: "backUp" },
+      ...sometimes(0.6, {
+        do: "retune",
+        topic: "payments",
+        retentionMs: UNLIMITED
+      }),
+      { do: "traffic" }
+    )
+  ]
   // A mistake that has no effect, such as a refused command, leaves room for the next.
-  const mistakes = [1, 2, 3].map(() => drawMistake(dice, day > 2, day > 3))
-  const laterDays = days.slice(day, day === 0 ? dice.pick([2, 3, 3]) : day + dice.int(0, 2))
+  const mistakes = hasMistake ? [1, 2, 3].map(() => drawMistake(dice, day > 2, day > 3)) : []
+  const mishaps = [...accidents.map((one) => [one]), mistakes]
+  const [first = [], second = []] = (has("hideControl") || dice.chance(0.7) ? mishaps : mishaps.toReversed())
+    .filter((one) => one.length > 0)
+  const laterDays = days.slice(day, day === 0 ? dice.pick([2, 3, 3]) : day + dice.pick([0, 0, 1, 2]))
+  // The second mishap comes on the same day, or after the next steps of the runbook.
+  const between = second.length > 0 && dice.chance(0.4) ? laterDays.splice(0, 1).flat() : []
   const steps: ReadonlyArray<NeighborStep> = [
     ...days.slice(0, day).flat(),
-    ...mistakes,
+    ...preparation,
+    ...first,
+    ...second.length === 0 ? [] : [...sometimes(0.5, drawTraffic(dice)), ...between, ...second],
     ...sometimes(0.8, drawTraffic(dice)),
+    ...sometimes(has("loseTopic") || has("loseCluster") ? 0.3 : 0, {
+      do: "retune",
+      topic: affected,
+      retentionMs: BRIEF_MS
+    }),
+    ...sometimes(0.8, { do: "follow" }),
     ...laterDays.flat(),
+    ...sometimes(laterDays.length > 0 ? 0.5 : 0.2, { do: "follow" }),
     ...sometimes(0.5, { do: "week" }),
     ...sometimes(0.3, drawOrdinary(dice)),
-    ...sometimes(0.7, { do: "restart" }),
+    ...sometimes(0.5, { do: "restart" }),
     ...sometimes(0.4, { do: "undo" }),
     drawTraffic(dice)
   ]

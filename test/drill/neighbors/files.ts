@@ -4,12 +4,12 @@ import { parse } from "yaml"
 import type { Side } from "../clusters.ts"
 import { FILE, type Settings } from "../setup.ts"
 import type { Site } from "./site.ts"
-import { type ClusterName, type FileEdit, MIRRORED } from "./steps.ts"
+import { type ClusterName, type FileEdit, MIRRORED, type Rollout } from "./steps.ts"
 
-/** The copy that `undo` restores. */
-export const ORIGINAL_FILE = "/etc/onceover/original.yaml"
+/** A copy of the file that is right today, which `undo` restores. */
+export const RIGHT_FILE = "/etc/onceover/right.yaml"
 /** Two hosts can have different files. */
-export const EDITED_FILE = "/etc/onceover/edited.yaml"
+const EDITED_FILE = "/etc/onceover/edited.yaml"
 export const SECOND_FILE = "/etc/onceover/second.yaml"
 
 interface Config {
@@ -19,7 +19,11 @@ interface Config {
 
 export const opposite = (side: ClusterName): Side => side === "east" ? "west" : "east"
 
-export const readConfig = (site: Site, path: string): Config => parse(site.files.get(path)!) as Config
+export const readConfig = (site: Site, path: string): Config => JSON.parse(site.files.get(path)!) as Config
+
+export const nameFlow = (flow: Settings): string => String(flow["name"] ?? `${flow["source"]}->${flow["target"]}`)
+
+export const isRight = (site: Site, path: string): boolean => site.files.get(path) === site.files.get(RIGHT_FILE)
 
 const withFlow = (config: Config, settings: Settings): Config => ({
   ...config,
@@ -32,7 +36,39 @@ const writeConfig = (site: Site, path: string, config: Config): void => {
   site.mayMerge ||= config.flows.some((flow) => flow["on.target.in.use"] !== "fail")
 }
 
-const toCluster = (site: Site, name: ClusterName): Settings => ({ "bootstrap.servers": site.embedded[name].bootstrap })
+export const changeFlow = (site: Site, path: string, settings: Settings): void =>
+  writeConfig(site, path, withFlow(readConfig(site, path), settings))
+
+export const excludeTopic = (site: Site, path: string, topic: string): void => {
+  const excluded = readConfig(site, path).flows[0]["topics.exclude"] ?? []
+  changeFlow(site, path, { "topics.exclude": [excluded, topic].flat() })
+}
+
+/** Takes the service's file as the right one from now on. */
+export const acceptFile = (site: Site): void => {
+  const earlier = site.files.get(RIGHT_FILE)
+  if (earlier !== undefined) site.earlierFiles.push(earlier)
+  site.files.set(RIGHT_FILE, site.files.get(FILE)!)
+}
+
+/** `write` puts the new file at the path. */
+export const rollOut = Effect.fnUntraced(function*(site: Site, by: Rollout, write: (path: string) => void) {
+  if (by === "restart") yield* site.stopServices
+  write(by === "add" ? EDITED_FILE : FILE)
+  if (by === "add") site.hosts.set("p4", EDITED_FILE)
+  if (by === "reload") {
+    site.note("kill -HUP")
+    for (const process of site.services.values()) process.signal("SIGHUP")
+  }
+  yield* site.startServices
+})
+
+export const selectIntervals = ({ scene }: Site): Settings =>
+  Object.fromEntries(Object.entries(scene.settings).filter(([key]) => key.endsWith(".interval.seconds")))
+
+export const toCluster = (site: Site, name: ClusterName): Settings => ({
+  "bootstrap.servers": site.embedded[name].bootstrap
+})
 
 /** Runs `init`, and adds the settings to its file. Returns false if `init` wrote none. */
 export const runInit = Effect.fnUntraced(
@@ -46,7 +82,7 @@ export const runInit = Effect.fnUntraced(
       ...settings["offsets"] === "equal" ? ["--offsets", "equal"] : [],
       ...topics.flatMap((topic) => ["--topic", topic])
     ])
-    if (code === 0) writeConfig(site, path, withFlow(readConfig(site, path), settings))
+    if (code === 0) writeConfig(site, path, withFlow(parse(site.files.get(path)!) as Config, settings))
     return code === 0
   }
 )
@@ -62,7 +98,7 @@ export const writeFirstFile = Effect.fnUntraced(function*(site: Site) {
   } else if (!(yield* runInit(site, FILE, "east", namesTopics ? MIRRORED : [], settings))) {
     return yield* Effect.die(new Error("init wrote no file"))
   }
-  site.files.set(ORIGINAL_FILE, site.files.get(FILE)!)
+  acceptFile(site)
 })
 
 type Edit = (config: Config, site: Site) => Config
@@ -97,4 +133,4 @@ const EDITS: Readonly<Record<FileEdit, Edit>> = {
 }
 
 export const editFile = (site: Site, edit: FileEdit, path: string): void =>
-  writeConfig(site, path, EDITS[edit](readConfig(site, ORIGINAL_FILE), site))
+  writeConfig(site, path, EDITS[edit](readConfig(site, RIGHT_FILE), site))

@@ -4,9 +4,10 @@ import { flowTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
 import type { Side } from "../clusters.ts"
 import { FILE } from "../setup.ts"
 import * as apps from "./applications.ts"
-import { EDITED_FILE, editFile, opposite, readConfig, runInit, SECOND_FILE } from "./files.ts"
+import { editFile, nameFlow, opposite, readConfig, rollOut, runInit, SECOND_FILE, selectIntervals } from "./files.ts"
+import { runOrder } from "./runbooks.ts"
 import type { Site } from "./site.ts"
-import { INTERNAL_TOPICS, type Mistake, type NeighborStepOf } from "./steps.ts"
+import { INTERNAL_TOPICS, type NeighborStepOf } from "./steps.ts"
 
 const INTERNAL_PREFIX = "__onceover_"
 
@@ -14,26 +15,23 @@ export const listInternalTopics = (site: Site, side: Side): ReadonlyArray<string
   [...site.embedded[side].state.topics.keys()].filter((name) => name.startsWith(INTERNAL_PREFIX))
 
 const edit = Effect.fnUntraced(function*(site: Site, { by, what }: NeighborStepOf<"edit">) {
-  if (by === "restart") yield* site.stopServices
-  editFile(site, what, by === "add" ? EDITED_FILE : FILE)
-  site.note(`edit the file: ${what}${by === "reload" ? "; kill -HUP" : ""}`)
-  if (by === "add") site.hosts.set("p3", EDITED_FILE)
-  if (by === "reload") { for (const process of site.services.values()) process.signal("SIGHUP") }
-  yield* site.startServices
+  yield* rollOut(site, by, (path) => {
+    site.note(`edit the file: ${what}`)
+    editFile(site, what, path)
+  })
   return true
 })
 
 const initAgain = Effect.fnUntraced(function*(site: Site, { from, topic }: NeighborStepOf<"initAgain">) {
-  const intervals = Object.entries(site.scene.settings).filter(([key]) => key.endsWith(".interval.seconds"))
   const topics = topic === undefined ? [] : [topic]
-  if (!(yield* runInit(site, SECOND_FILE, from, topics, Object.fromEntries(intervals)))) return false
+  if (!(yield* runInit(site, SECOND_FILE, from, topics, selectIntervals(site)))) return false
   site.hosts.set("p3", SECOND_FILE)
   yield* site.startServices
   return true
 })
 
 const breakInternal = (site: Site, { how, side, topic }: NeighborStepOf<"breakInternal">): boolean => {
-  const flow = String(readConfig(site, FILE).flows[0]["name"] ?? "east->west")
+  const flow = nameFlow(readConfig(site, FILE).flows[0])
   const existing = listInternalTopics(site, side)
   // Before the first run, another team creates the topics for a mirror that may not.
   const planned = INTERNAL_TOPICS.map((kind) => flowTopicName(`${INTERNAL_PREFIX}${kind}_`, flow))
@@ -66,7 +64,7 @@ const deleteOld = Effect.fnUntraced(function*(site: Site, { returns, topic }: Ne
   if (application?.isPromoted !== true) return false
   const old = opposite(application.cluster)
   site.note(`delete ${topic} and its ACLs on ${old}`)
-  apps.removeTopic(site, old, topic)
+  site.change(() => apps.removeTopic(site, old, topic))
   site.embedded[old].acls.remove(...apps.listGrants(site, application))
   if (returns) yield* addStray(site, old, topic)
   return true
@@ -98,38 +96,18 @@ const takeName = Effect.fnUntraced(function*(site: Site, { topic }: NeighborStep
 const wrongDay = Effect.fnUntraced(function*(site: Site, { lines }: NeighborStepOf<"wrongDay">) {
   let hasSucceeded = false
   for (const line of lines) {
-    const args = line.split(" ")
-    const topic = args.includes("--topic") ? args[args.indexOf("--topic") + 1] : undefined
-    // `resume` is the way to call a move off, for as long as the application has written nothing.
-    const recalled = apps.listMirrored(site, topic).filter((one) => args[0] === "resume" && one.isPromoted)
-    for (const application of recalled.filter(({ hasWritten }) => !hasWritten)) {
-      yield* apps.stop(site, application)
-      site.applications.delete(application)
-    }
-    const { code } = yield* site.runCommand([...args, FILE])
+    const { code } = yield* runOrder(site, [...line.split(" "), FILE])
     hasSucceeded ||= code === 0
   }
   return hasSucceeded
 })
 
-type Maker<Kind extends Mistake["do"]> = (site: Site, step: NeighborStepOf<Kind>) => Effect.Effect<boolean>
-
-const MAKERS: { readonly [Kind in Mistake["do"]]: Maker<Kind> } = {
+export const MISTAKES = {
   edit,
   initAgain,
-  breakInternal: (site, step) => Effect.sync(() => breakInternal(site, step)),
+  breakInternal: (site: Site, step: NeighborStepOf<"breakInternal">) => Effect.sync(() => breakInternal(site, step)),
   namesake,
   deleteOld,
   takeName,
   wrongDay
 }
-
-/** Does nothing once a mistake has counted, so that no history has two, however it was drawn, shrunk or written. */
-export const makeMistake = Effect.fnUntraced(function*(site: Site, step: Mistake) {
-  if (site.mistake !== null) return
-  site.lastAttempt = step.do
-  const stopsService = "stopsService" in step && step.stopsService === true
-  if (stopsService) yield* site.stopServices
-  if (yield* (MAKERS[step.do] as Maker<Mistake["do"]>)(site, step)) site.mistake = step
-  if (stopsService) yield* site.startServices
-})

@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import type { FlowReport } from "../invocation.ts"
 import { FILE } from "../setup.ts"
 import { type Application, listMirrored, readValues, removeTopic, start, stop, work } from "./applications.ts"
-import { opposite, ORIGINAL_FILE } from "./files.ts"
+import { isRight, opposite, RIGHT_FILE } from "./files.ts"
 import type { Site } from "./site.ts"
 import type { NeighborStepOf } from "./steps.ts"
 
@@ -27,22 +27,23 @@ export const launch = Effect.fnUntraced(function*(site: Site) {
   if (site.hosts.has("p1")) return
   for (const host of site.scene.hasTwoProcesses ? ["p1", "p2"] : ["p1"]) site.hosts.set(host, FILE)
   yield* site.startServices
-  if (site.mistake === null && !(yield* awaitCopies(site, listMirrored(site)))) {
+  if (site.isOrdinary && !(yield* awaitCopies(site, listMirrored(site)))) {
     site.fail({ invariant: 6, rule: "a flow among neighbors does not start", detail: "its topics have no copies" })
   }
 })
 
 /** A runbook's command in a wrong file would be a second mistake. */
-const canFollowRunbook = (site: Site): boolean =>
-  site.hosts.has("p1") && site.hosts.values().every((file) => site.files.get(file) === site.files.get(ORIGINAL_FILE))
+export const canFollowRunbook = (site: Site): boolean =>
+  site.hosts.has("p1") && site.hosts.values().every((file) => isRight(site, file))
 
 /** Returns the topics that the command reports as done. Without a mistake, a runbook must work as it is written. */
 const runRunbookCommand = Effect.fnUntraced(function*(site: Site, args: ReadonlyArray<string>) {
   const { code, out } = yield* site.runCommand([...args, FILE, "--json"])
-  if (code === 0) {
-    return (JSON.parse(out) as { readonly flows: ReadonlyArray<FlowReport> }).flows.flatMap((one) => one.topics ?? [])
-  }
-  if (site.mistake === null) site.fail({ invariant: 5, rule: `${args[0]} failed among neighbors`, detail: out })
+  site.refusal = code === 0 ? null : out
+  const { flows = [] } = JSON.parse(out || "{}") as { readonly flows?: ReadonlyArray<FlowReport> }
+  if (code === 0) return flows.flatMap((one) => one.topics ?? [])
+  const detail = flows.flatMap(({ problems = [] }) => problems).join("; ") || out
+  if (site.isOrdinary) site.fail({ invariant: 5, rule: `${args[0]} failed among neighbors`, detail })
   return []
 })
 
@@ -50,8 +51,8 @@ const runRunbookCommand = Effect.fnUntraced(function*(site: Site, args: Readonly
 export const move = Effect.fnUntraced(function*(site: Site, { isForced, topic }: NeighborStepOf<"move">) {
   const moving = listMirrored(site, topic)
   const from = moving[0]?.cluster
-  const isPossible = moving.every(({ cluster, isLive, isPromoted, isProtected }) =>
-    cluster === from && isLive && (isProtected || !isPromoted)
+  const isPossible = moving.every(({ cluster, isLive, isPromoted, isProtected, topic: name }) =>
+    cluster === from && (isLive || !site.embedded[cluster].state.topics.has(name)) && (isProtected || !isPromoted)
   )
   if (from === undefined || !isPossible || !canFollowRunbook(site)) return
   const to = opposite(from)
@@ -89,22 +90,40 @@ export const protect = Effect.fnUntraced(function*(site: Site, { topic }: Neighb
   site.hasReversed ||= reversed.length > 0
 })
 
+/** `resume` is the way to call a move off, for as long as the application has written nothing. */
+export const runOrder = Effect.fnUntraced(function*(site: Site, args: ReadonlyArray<string>) {
+  const topics = args.filter((_, index) => args[index - 1] === "--topic")
+  const recalled = listMirrored(site).filter(({ hasWritten, isPromoted, topic }) =>
+    args[0] === "resume" && isPromoted && !hasWritten && (topics.length === 0 || topics.includes(topic))
+  )
+  for (const application of recalled) {
+    yield* stop(site, application)
+    site.applications.delete(application)
+  }
+  return yield* site.runCommand(args)
+})
+
 export const inspect = Effect.fnUntraced(function*(site: Site, { line }: NeighborStepOf<"inspect">) {
   // Once a topic is promoted, `--commit` is the operator's order to move its groups.
   if (line.includes("--commit") && listMirrored(site).some(({ isPromoted }) => isPromoted)) return
   yield* site.runCommand([...line.split(" "), FILE])
 })
 
+/** Does nothing if the service has the right file, and no other runs. */
+export const restoreFile = Effect.fnUntraced(function*(site: Site) {
+  if (isRight(site, FILE) && site.hosts.values().every((file) => file === FILE)) return
+  yield* site.stopServices
+  site.note("restore the file")
+  site.files.set(FILE, site.files.get(RIGHT_FILE)!)
+  for (const [host, file] of site.hosts) if (file !== FILE) site.hosts.delete(host)
+  yield* site.startServices
+})
+
 export const undo = Effect.fnUntraced(function*(site: Site) {
   for (const application of site.applications.values().filter(({ role }) => role === "stray")) {
     site.note(`delete ${application.topic} on ${application.cluster}`)
     site.applications.delete(application)
-    removeTopic(site, application.cluster, application.topic)
+    site.change(() => removeTopic(site, application.cluster, application.topic))
   }
-  if (site.mistake?.do !== "edit" && site.mistake?.do !== "initAgain") return
-  yield* site.stopServices
-  site.note("restore the file")
-  site.files.set(FILE, site.files.get(ORIGINAL_FILE)!)
-  for (const [host, file] of site.hosts) if (file !== FILE) site.hosts.delete(host)
-  yield* site.startServices
+  yield* restoreFile(site)
 })

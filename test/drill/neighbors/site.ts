@@ -1,5 +1,7 @@
 /** The state of one run of the theme `neighbors`: three embedded clusters, their applications, and onceover's files and processes. */
 import { Clock, Deferred, Effect } from "effect"
+import { makeEmbeddedPool } from "../../kit/embedded/link.ts"
+import type { Backup } from "../../kit/embedded/model/backup.ts"
 import type { Client } from "../client.ts"
 import { openClient } from "../client.ts"
 import { type EmbeddedCluster, makeCluster } from "../clusters.ts"
@@ -8,7 +10,8 @@ import { type Machine, Process } from "../process.ts"
 import { Transcript } from "../transcript.ts"
 import type { Application } from "./applications.ts"
 import { findDamage, takeImage } from "./damage.ts"
-import type { ClusterName, Mistake, Scene } from "./steps.ts"
+import { judgeOnlyCopies, judgeSharedCopies, type OnlyCopy, refreshOnlyCopies, type Sharer } from "./onlyCopies.ts"
+import type { ClusterName, Mishap, Scene } from "./steps.ts"
 
 const POLL_MS = 1000
 const STOP_TIMEOUT_MS = 60_000
@@ -17,11 +20,10 @@ const COMMAND_TIMEOUT_MS = 300_000
 
 type ByCluster<A> = Readonly<Record<ClusterName, A>>
 
-export class Site extends Transcript implements Machine {
+export class Site extends Transcript {
   readonly scene: Scene
   readonly embedded: ByCluster<EmbeddedCluster>
   readonly clients: ByCluster<Client>
-  readonly clusters: Machine["clusters"]
   readonly network: Network
   readonly down = new Set<ClusterName>()
   readonly files = new Map<string, string>()
@@ -29,10 +31,23 @@ export class Site extends Transcript implements Machine {
   readonly hosts = new Map<string, string>()
   readonly services = new Map<string, Process>()
   readonly applications = new Set<Application>()
-  /** The history's only mistake, once it is made. */
-  mistake: Mistake | null = null
-  /** The kind of the latest mistake, also if it has had no effect. */
-  lastAttempt: Mistake["do"] | null = null
+  /** The files that were right before the present one, the oldest first. */
+  readonly earlierFiles: Array<string> = []
+  readonly backups = new Map<ClusterName, Backup>()
+  /** The mistakes and accidents that have had an effect. */
+  readonly mishaps: Array<Mishap> = []
+  /** The kind of the latest mishap, also if it has had no effect, or the finding whose remedy has been followed since. */
+  lastCause = "no mistake"
+  /** The standby's topics that have records which the primary has lost. */
+  onlyCopies: ReadonlyArray<OnlyCopy> = []
+  /** By the id of a copy: the flow or group of another team that uses it. */
+  readonly sharers = new Map<string, Sharer>()
+  /** No flow can read another flow's control topic. */
+  hidesControl = false
+  /** The operator has run a command or changed a setting on onceover's advice. */
+  hasConsented = false
+  /** The output of the runbook's last command, if that has failed. */
+  refusal: string | null = null
   /** The flows have `on.target.in.use: continue`. */
   mayMerge = false
   /** A topic has been reversed, so `promote` needs `--to`. */
@@ -43,7 +58,6 @@ export class Site extends Transcript implements Machine {
     this.scene = scene
     this.embedded = embedded
     this.clients = clients
-    this.clusters = toNetwork(embedded)
     this.network = new Network(this.elapsedMs)
   }
 
@@ -56,14 +70,26 @@ export class Site extends Transcript implements Machine {
     })
   }
 
-  /** Judges the live topics, and lets people change them. The change takes no time, so any other difference is onceover's. */
+  /** Nothing has happened that could make a runbook fail. */
+  get isOrdinary(): boolean {
+    return this.mishaps.length === 0 && this.sharers.size === 0
+  }
+
+  /**
+   * Judges the live topics and the only copies, and lets people change them. The change takes no time, so any other difference is
+   * onceover's.
+   */
   change(act: () => void = () => {}): void {
     const damage = [...this.applications].flatMap((one) =>
       findDamage(this, one).map((what) => `${one.topic} on ${one.cluster}: ${what}`)
     )
-    const rule = `damaged a live topic after ${this.lastAttempt ?? "no mistake"}`
+    const rule = `damaged a live topic after ${this.lastCause}`
     if (damage.length > 0) this.fail({ invariant: 19, rule, detail: damage.join("; ") })
+    judgeOnlyCopies(this)
+    judgeSharedCopies(this)
     act()
+    this.onlyCopies = refreshOnlyCopies(this)
+    for (const id of this.sharers.keys()) if (!this.embedded.west.state.topicsById.has(id)) this.sharers.delete(id)
     for (const application of this.applications) {
       application.image = application.isLive ? takeImage(this, application) : null
     }
@@ -84,7 +110,7 @@ export class Site extends Transcript implements Machine {
   readonly startServices: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
     for (const [host, file] of this.hosts) {
       if (this.services.get(host)?.code === null) continue
-      const process = new Process(this, host, ["run", file])
+      const process = new Process(this.#toMachine(file), host, ["run", file])
       this.services.set(host, process)
       this.note(`${host}: onceover run ${file}`)
       yield* process.start
@@ -102,7 +128,8 @@ export class Site extends Transcript implements Machine {
 
   runCommand(args: ReadonlyArray<string>): Effect.Effect<Process> {
     return Effect.gen({ self: this }, function*() {
-      const process = new Process(this, `c${this.next()}`, args)
+      const machine = this.#toMachine(args.find((word) => this.files.has(word)) ?? "")
+      const process = new Process(machine, `c${this.next()}`, args)
       this.note(`${process.name}: onceover ${args.join(" ")}`)
       yield* process.start
       if (!(yield* this.until(() => process.code !== null, COMMAND_TIMEOUT_MS))) {
@@ -112,6 +139,16 @@ export class Site extends Transcript implements Machine {
       this.#noteExit(process)
       return process
     })
+  }
+
+  /** The id of each connection starts with the file's path, so that a broker can serve each deployment as its own principal. */
+  #toMachine(file: string): Machine {
+    const { down, embedded, files, network } = this
+    const clusters: Machine["clusters"] = {
+      ...toNetwork(embedded),
+      openPool: (name: ClusterName) => (config) => makeEmbeddedPool(embedded[name].driver, file, config)
+    }
+    return { clusters, down, files, network, onLine: (process, line) => this.onLine(process, line) }
   }
 
   #noteExit({ code, lines, name, out }: Process): void {

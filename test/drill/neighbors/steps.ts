@@ -29,6 +29,7 @@ export interface Scene {
   /** The applications' ACLs are on prefixes. */
   readonly grantsPrefixes?: boolean
   readonly hasTwoProcesses?: boolean
+  readonly compactsOrders?: boolean
 }
 
 export const FILE_EDITS = [
@@ -54,9 +55,15 @@ interface Downtime {
   readonly stopsService?: boolean
 }
 
+/** With `reload`, the processes get SIGHUP. With `add`, a new process has the new file while the others keep the old one. */
+export type Rollout = "restart" | "reload" | "add"
+
+/** The configs of a topic that is created again. applications.ts describes them. */
+export const NEW_SHAPES = ["defaults", "brief", "compacted"] as const
+export type NewShape = typeof NEW_SHAPES[number]
+
 export type Mistake =
-  // With `reload`, the processes get SIGHUP. With `add`, a new process has the new file while the others keep the old one.
-  | { readonly do: "edit"; readonly what: FileEdit; readonly by: "restart" | "reload" | "add" }
+  | { readonly do: "edit"; readonly what: FileEdit; readonly by: Rollout }
   // `init` writes a second file, and a second service runs it.
   | { readonly do: "initAgain"; readonly from: Side; readonly topic?: string | undefined }
   // Without `topic`, it affects every internal topic of the cluster. `create` replaces a topic by one with the defaults.
@@ -75,8 +82,27 @@ export type Mistake =
   // The lines are one command, or a `pause` and its `resume`.
   | { readonly do: "wrongDay"; readonly lines: ReadonlyArray<string> } & Downtime
 
+export type Accident =
+  // Someone deletes an application's topic where it runs. Without `shape`, its producer creates it again at the next `traffic`.
+  | { readonly do: "loseTopic"; readonly topic: MirroredTopic; readonly shape?: NewShape | undefined } & Downtime
+  // The primary is restored from its last `backUp`, or replaced by an empty cluster that has a new id or the old one.
+  | {
+    readonly do: "loseCluster"
+    readonly how: "restore" | "rebuild" | "rebuildWithId"
+    /** The applications write only at the next `traffic`. */
+    readonly staysIdle?: boolean
+  } & Downtime
+  // Someone deletes the records of a copy.
+  | { readonly do: "emptyCopy"; readonly topic: MirroredTopic }
+  // The deployment goes back by this many files, or to the first.
+  | { readonly do: "rollBack"; readonly files: number; readonly by: Rollout }
+  // No flow can read another flow's control topic. `slow` ends by itself.
+  | { readonly do: "hideControl"; readonly how: "slow" | "denied" }
+
+export type Mishap = Mistake | Accident
+
 export type NeighborStep =
-  | Mistake
+  | Mishap
   | { readonly do: "launch" | "restart" }
   // Every application writes and reads, except that of `quiet`.
   | { readonly do: "traffic"; readonly quiet?: MirroredTopic | undefined }
@@ -87,6 +113,16 @@ export type NeighborStep =
   // The runbooks. `move` goes to the other cluster, and `protect` is the `reverse` after it. Without `topic`, they cover the flow.
   | { readonly do: "move"; readonly topic?: MirroredTopic | undefined; readonly isForced?: boolean }
   | { readonly do: "protect"; readonly topic?: MirroredTopic | undefined }
+  // The operator deploys a new file, and is right to. deployments.ts describes each.
+  | { readonly do: "redeploy"; readonly what: "afresh" | "backward" | "excludeMoved"; readonly retires?: boolean }
+  // The primary's disks are copied.
+  | { readonly do: "backUp" }
+  // The owner changes the retention of a topic where its application runs.
+  | { readonly do: "retune"; readonly topic: MirroredTopic; readonly retentionMs: number }
+  // Another team begins to use a copy: its flow appends to it, or its group reads it.
+  | { readonly do: "share"; readonly topic: MirroredTopic; readonly by: "flow" | "group" }
+  // The operator carries out the first remedy of each problem and risk that is reported.
+  | { readonly do: "follow" }
   // A command that is right on any day.
   | { readonly do: "inspect"; readonly line: string }
   // The operator restores the file, stops the second service, and deletes the namesake.

@@ -5,7 +5,7 @@
 import { encodeBatch, type Rec } from "../../../src/kafka/wire/batch/records.ts"
 import type { Codec } from "../../../src/kafka/wire/batch/recordBatch.ts"
 import type { Driver } from "./link.ts"
-import { type Backup, restoreBackup, takeBackup, writePendingMarkers } from "./model/backup.ts"
+import { type Backup, restoreBackup, takeBackup, takeEmptyBackup, writePendingMarkers } from "./model/backup.ts"
 import { loseMarker, repeatMarker, tryMarker } from "./model/markers.ts"
 import { appendBatch, compact, deleteBefore, type Log, punchHole, rebuildEpochs } from "./model/partitionLog.ts"
 import { type ResourceKind, settingsOf } from "./model/settings.ts"
@@ -54,6 +54,8 @@ export interface Operations {
    * new records get the offsets and the epoch of the lost ones.
    */
   readonly restore: (backup: Backup) => void
+  /** Stops all brokers, and starts them on empty disks with this cluster id. Only the brokers' configs stay. */
+  readonly rebuild: (clusterId: string) => void
   readonly deleteRecords: (topic: string, partition: number, before: number) => void
   /** Another replica leads from now on (this one, or the next that runs). */
   readonly moveLeader: (topic: string, partition: number, to?: number) => void
@@ -177,6 +179,8 @@ export const operationsOn = (driver: Driver): Operations => {
     },
     backUp: () => whileStopped(() => takeBackup(state)),
     restore: (backup) => whileStopped(() => restoreBackup(state, backup, nowMs())),
+    rebuild: (clusterId) =>
+      whileStopped(() => restoreBackup(Object.assign(state, { clusterId }), takeEmptyBackup(state), nowMs())),
     deleteRecords: (topic, partition, before) => then(deleteBefore(found(state, topic, partition).log, before)),
     moveLeader: (name, index, to) => {
       const partition = found(state, name, index)

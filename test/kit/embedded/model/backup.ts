@@ -48,6 +48,14 @@ export const writePendingMarkers = (state: ClusterState, nowMs: number): void =>
 
 export const takeBackup = (state: ClusterState): Backup => copyDisks(state)
 
+export const takeEmptyBackup = ({ settings }: ClusterState): Backup => ({
+  topics: new Map(),
+  groups: new Map(),
+  shareGroups: new Map(),
+  transactions: new Map(),
+  settings: new Map(settings.entries().filter(([resource]) => resource === "broker:"))
+})
+
 const refill = <A>(map: Map<string, A>, entries: Iterable<readonly [string, A]>): void => {
   map.clear()
   for (const [key, value] of entries) map.set(key, value)
