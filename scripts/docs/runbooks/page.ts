@@ -1,6 +1,7 @@
 /** Reads the commands of a page of the manual, and replaces its sample output. Pure. */
 
-const SHELL_BLOCK = /^```sh\n([^]*?)^```/gm
+/** A block in a list is indented. */
+const SHELL_BLOCK = /^ *```sh\n([^]*?)^ *```/gm
 /** A `text` block directly after the comment `<!-- output: NAME -->`. */
 const OUTPUT_BLOCK = /^<!-- output: ([\w-]+) -->\n\n```text\n[^]*?^```/gm
 const COLUMNS = 120
@@ -9,8 +10,17 @@ const COLUMNS = 120
 export const listCommands = (markdown: string): ReadonlyArray<string> =>
   [...markdown.matchAll(SHELL_BLOCK)]
     .flatMap(([, block = ""]) => block.replaceAll(/\\\n\s*/g, "").split("\n"))
+    .map((line) => line.trimStart())
     .filter((line) => line.startsWith("bin/onceover "))
     .map((line) => line.replace(/\s+#.*/, ""))
+
+/** Returns the text from this heading to the next one of the same or a higher level. */
+export const selectSection = (markdown: string, heading: string): string => {
+  const [start, level = ""] = new RegExp(`^(#+) ${heading}$`, "m").exec(markdown) ?? []
+  if (start === undefined) throw new Error(`the page has no section "${heading}"`)
+  const rest = markdown.slice(markdown.indexOf(`${start}\n`) + start.length)
+  return rest.split(new RegExp(`^#{2,${level.length}} `, "m"))[0]!
+}
 
 export const listOutputNames = (markdown: string): ReadonlyArray<string> =>
   [...markdown.matchAll(OUTPUT_BLOCK)].map(([, name = ""]) => name)

@@ -9,14 +9,19 @@ import type { FlowStatus } from "../../../src/metrics/status.ts"
 import { projectRoot } from "../../../test/kit/paths.ts"
 import { releasePorts, takePorts } from "../../../test/kit/ports.ts"
 import { until } from "../../../test/kit/until.ts"
-import { isPrintedCommand, listCommands, listOutputNames } from "./page.ts"
+import { isPrintedCommand, listCommands, listOutputNames, selectSection } from "./page.ts"
 import { openShell, type Shell, type ShellJob } from "./shell.ts"
 import { readTopic, type Site } from "./site.ts"
 
 /** Only a last resort, so it allows for a very busy machine. */
 const TIMEOUT_MS = 200_000
 
-export const readPage = (page: string): string => readFileSync(join(projectRoot, page), "utf8")
+/** `PATH#Heading` reads only that section. */
+export const readPage = (page: string): string => {
+  const [path = "", heading] = page.split("#")
+  const markdown = readFileSync(join(projectRoot, path), "utf8")
+  return heading === undefined ? markdown : selectSection(markdown, heading)
+}
 
 /** The clusters that the page's addresses `east-1:9092` and `west-1:9092` lead to. */
 export interface Sites {

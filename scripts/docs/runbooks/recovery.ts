@@ -10,7 +10,7 @@ import { runAclCommand } from "../../../test/kit/embedded/aclCommand.ts"
 import { Consumer } from "./consumer.ts"
 import { openReader, type Reader, readPage, type Walkthrough } from "./reader.ts"
 import { installScram } from "./scram.ts"
-import { produce, readPartition, readTopic, type Site, startSite, startSites } from "./site.ts"
+import { produce, readPartition, readTopic, type Site, startSites } from "./site.ts"
 
 const setUpPage = "docs/guides/standby.md"
 const page = "docs/guides/recovery.md"
@@ -125,19 +125,9 @@ const failBack = Effect.fnUntraced(function*(scene: Scene) {
   assertWritable(scene, "east")
 })
 
-/** East is replaced by an empty cluster, so west becomes the source of a move. */
-const refill = Effect.fnUntraced(function*(west: Site) {
-  const empty = yield* startSite("new", 3)
-  const reader = yield* openReader("docs/guides/move.md", { east: west, west: empty })
-  yield* reader.init()
-  yield* reader.run("check")
-  yield* reader.start("run")
-  yield* reader.waitForCopies("orders", west, empty)
-})
-
 const run = Effect.gen(function*() {
   const sites = yield* startSites("orders")
-  const reader = yield* openReader([setUpPage, page], sites)
+  const reader = yield* openReader([setUpPage, `${page}#East is down`, `${page}#East is back`], sites)
   const east = secure(sites.east, reader)
   const west = secure(sites.west, reader)
   const scene: Scene = { east, west, reader, billing: new Consumer("billing", "orders"), orders: [] }
@@ -152,13 +142,12 @@ const run = Effect.gen(function*() {
 
   service.child.kill("SIGTERM")
   yield* reader.finish(service)
-  yield* refill(west)
   return reader.close()
 })
 
 export const recovery: Walkthrough = {
   page,
   setUpPage,
-  claim: "fail a secured cluster over and back, lose or repeat no record, and refill an empty cluster",
+  claim: "fail a secured cluster over and back, and lose or repeat no record",
   run
 }
