@@ -24,6 +24,8 @@ import {
 } from "./ownership.ts"
 import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
 import { PassedOverRecord } from "../flow/commands/controlRecords.ts"
+import { checkHasHadRecords } from "../kafka/admin/hasHadRecords.ts"
+import type { Cluster } from "../kafka/wire/cluster.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { endOffsets, toPartitionCounts, toTopicLogs } from "../kafka/admin/listOffsets.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
@@ -39,6 +41,8 @@ export interface ForeignTopic {
   /** The topic's target topic, or another that a transform routes its records to. */
   readonly target: string
   readonly ownership: Ownership
+  /** Only the target topic has had records, and the flow's topics as a whole look like that (`checkSwapped`). */
+  readonly seemsSwapped?: boolean
 }
 
 export interface TargetClaims {
@@ -141,6 +145,22 @@ const passOverCopies = Effect.fnUntraced(function*({ clusters }: ExamineOptions,
   )
 })
 
+/**
+ * A few topics that have had records only on the target are left from tests, if more have had records on the source. Sends no
+ * request unless there is such a topic.
+ */
+const checkSwapped = Effect.fnUntraced(
+  function*(source: Cluster, topics: ReadonlyArray<MirroredTopic>, foreign: ReadonlyArray<ForeignTopic>) {
+    const usedOnTarget = foreign.filter(({ ownership }) => ownership.wasSourceUnused === true).length
+    if (usedOnTarget === 0) return false
+    const names = topics.map((topic) => topic.source)
+    const hasHadRecords = yield* checkHasHadRecords(source, names)
+    return usedOnTarget >= names.filter((name) => hasHadRecords(name) !== "never").length
+  },
+  // The result only chooses a hint.
+  Effect.orElseSucceed(() => true)
+)
+
 /** `onTarget` has the target topics that exist, by name. */
 export const claimTargets = Effect.fnUntraced(function*(
   options: ExamineOptions,
@@ -217,8 +237,13 @@ export const claimTargets = Effect.fnUntraced(function*(
   const isOwned = ({ target }: ForeignTopic) => outcomes.get(target)?.pipe(Result.getOrNull)?.ownership.use === "owned"
   const inherited = yield* selectInherited(options, claims.duplicated.filter(isOwned))
   const passedOver = yield* passOverCopies(options, [...inherited].flatMap(({ target }) => onTarget.get(target) ?? []))
+  const seemsSwapped = yield* checkSwapped(options.clusters.source, topics, [...claims.leftOut, ...claims.appended])
+  const markSwapped = (one: ForeignTopic): ForeignTopic =>
+    one.ownership.wasSourceUnused === true ? { ...one, seemsSwapped } : one
   const result: TargetClaims = {
     ...claims,
+    leftOut: claims.leftOut.map(markSwapped),
+    appended: claims.appended.map(markSwapped),
     duplicated: claims.duplicated.filter((one) => !inherited.has(one)),
     unwritable: claims.leftOut.map(({ target }) => target),
     examined: new Set(outcomes.keys()),

@@ -4,7 +4,7 @@ import { makeCommand } from "../flow/commands/commandText.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../flow/findings/finding.ts"
 import { listTopics } from "../util/plural.ts"
 import type { ForeignTopic, TargetClaims } from "./claimTargets.ts"
-import { holdsCopies, type Ownership } from "./ownership.ts"
+import { holdsCopies } from "./ownership.ts"
 import { PROVENANCE_HEADER } from "./provenanceHeader.ts"
 import type { TopicProblem } from "./selectTopics.ts"
 
@@ -25,7 +25,7 @@ export const adviseOnSwap = ({ source, target }: Pick<ResolvedFlow, "source" | "
 /** Whose records or readers the target topics have. */
 const describeUse = (flow: ResolvedFlow, same: SameUse): string => {
   const { groupId, source, target } = flow
-  const { by, use, wasSourceUnused } = same[0].ownership
+  const { by, use } = same[0].ownership
   const targets = `${listTopics(same.map((one) => one.target))} on "${target}"`
   const pairs = listTopics(same.map((one) => `${one.topic.source} into ${one.target}`))
   const duplicated = `and group ${groupId} has no offsets for that, so the records would be duplicated`
@@ -50,12 +50,13 @@ const describeUse = (flow: ResolvedFlow, same: SameUse): string => {
       return `${targets} has its own producers, whose records the file mirrors to "${source}"`
     default: {
       const swapped = `, while "${source}" had none. The source and the target may be swapped`
-      return `other producers have written records to ${targets}${wasSourceUnused === true ? swapped : ""}`
+      return `other producers have written records to ${targets}${same[0].seemsSwapped === true ? swapped : ""}`
     }
   }
 }
 
-const mayBeSwapped = ({ use, wasSourceUnused }: Ownership): boolean => use === "originals" || wasSourceUnused === true
+const mayBeSwapped = ({ ownership, seemsSwapped }: ForeignTopic): boolean =>
+  ownership.use === "originals" || seemsSwapped === true
 
 const EARLIER_MIRROR =
   "To continue after MirrorMaker 2, run its own file, or first run import-mm2 --take-over. After MirrorMaker 1, stop it, and use a new flow with its group.id and group.protocol: consumer. After an earlier flow, restore its name and group.id"
@@ -112,7 +113,7 @@ const subjectOf = (flow: ResolvedFlow, same: SameUse) =>
 export const describeLeftOut = (file: string, flow: ResolvedFlow, same: SameUse): Finding => {
   const { ownership } = same[0]
   const use = describeUse(flow, same)
-  const remedies = [...mayBeSwapped(ownership) ? [adviseOnSwap(flow)] : [], ...adviseOnUse(file, flow, same)]
+  const remedies = [...mayBeSwapped(same[0]) ? [adviseOnSwap(flow)] : [], ...adviseOnUse(file, flow, same)]
   return holdsCopies(ownership)
     ? makeFinding("already-mirrored", subjectOf(flow, same), use, { remedies })
     : makeFinding("target-in-use", subjectOf(flow, same), `${listTopics(listSources(same))} is not mirrored: ${use}`, {
@@ -134,7 +135,7 @@ export const describeAppended = (
       listTopics(listSources(same))
     }, but syncs no configs, partitions, ACLs or group offsets there`
     const remedies = [
-      ...mayBeSwapped(same[0].ownership) ? [adviseOnSwap(flow)] : [],
+      ...mayBeSwapped(same[0]) ? [adviseOnSwap(flow)] : [],
       { text: "To leave such topics out, set on.target.in.use: fail" },
       ...adviseOnUse(file, flow, same).slice(-1)
     ]

@@ -1,8 +1,6 @@
 /** Chooses what a first file leaves out on clusters that are already in use. */
 import { Effect } from "effect"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
-import { checkHasHadRecords } from "../../kafka/admin/hasHadRecords.ts"
-import type { FlowClusters } from "../../flow/connect.ts"
 import { listAllGroups } from "../../kafka/admin/groups.ts"
 import { compilePatterns } from "../../config/pattern.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
@@ -87,22 +85,10 @@ const describeUse = ({ by, use, wasSourceUnused }: Ownership, seemsSwapped: bool
     : "other producers have written to the target topic. To mirror it under another name, add it to topic.mapping"
 }
 
-/** A few topics that have had records only on the target are left from tests, if more have had records on the source. */
-const checkSwapped = Effect.fnUntraced(
-  function*(source: Cluster, topics: ReadonlyArray<MirroredTopic>, claims: TargetClaims) {
-    const usedOnTarget = claims.leftOut.filter(({ ownership }) => ownership.wasSourceUnused === true).length
-    if (usedOnTarget === 0) return false
-    const names = topics.map((topic) => topic.source)
-    const hasHadRecords = yield* checkHasHadRecords(source, names)
-    return usedOnTarget >= names.filter((name) => hasHadRecords(name) !== "never").length
-  }
-)
-
 /** The topics whose target topic others use (topics/ownership.ts), or another flow is about to write. */
 const findOccupied = Effect.fnUntraced(
-  function*(clusters: FlowClusters, flow: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>, claims: TargetClaims) {
-    const { target } = clusters
-    const seemsSwapped = yield* checkSwapped(clusters.source, topics, claims)
+  function*(target: Cluster, flow: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>, claims: TargetClaims) {
+    const seemsSwapped = claims.leftOut.some((one) => one.seemsSwapped === true)
     const foreign = new Map(claims.leftOut.map(({ ownership, topic }) => [topic.source, ownership]))
     const existing = yield* findTopics(target, topics.map((topic) => topic.target))
     const { routes } = yield* readOtherFlows(target)
@@ -122,10 +108,10 @@ const findOccupied = Effect.fnUntraced(
 
 /** `topics` includes those that `claims` leaves out. */
 export const findExclusions = Effect.fnUntraced(
-  function*(clusters: FlowClusters, flow: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>, claims: TargetClaims) {
+  function*(target: Cluster, flow: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>, claims: TargetClaims) {
     const fixed = listFixedExclusions(topics.map(({ source }) => source))
     const rest = topics.filter(({ source }) => !fixed.some((exclusion) => exclusion.topics.includes(source)))
-    return [...fixed, ...yield* orIfDenied(findOccupied(clusters, flow, rest, claims), [])]
+    return [...fixed, ...yield* orIfDenied(findOccupied(target, flow, rest, claims), [])]
   }
 )
 

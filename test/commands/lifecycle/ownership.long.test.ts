@@ -351,6 +351,22 @@ describe("swapped clusters", () => {
       assert.isFalse(east.has(controlTopicName(world.config().flows[0]!.name)))
     })))
 
+  it.each(["fail", "continue"] as const)(
+    "are not suspected for a test's topic on the target, with on.target.in.use: %s",
+    (policy) =>
+      inVirtualTime(Effect.gen(function*() {
+        const world = yield* makeRecoveryWorld(["payments"], withPolicy(policy))
+        world.east.createTopic("scratch")
+        world.west.write("scratch", "a")
+        const { json } = yield* world.run("check", policy === "fail" ? 1 : 0)
+        assert.isNull(yield* runBriefly(world))
+        for (const text of [JSON.stringify(json), world.log.join()]) {
+          assert.include(text, "other producers have written records to scratch")
+          assert.notMatch(text, /swapped|Check the bootstrap/)
+        }
+      }))
+  )
+
   it.each([{}, { name: "renamed", "group.id": "renamed" }])(
     "are named after the flow has run, also with %j",
     (changes) =>
