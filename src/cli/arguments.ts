@@ -42,18 +42,6 @@ export const reject = (what: string): never => {
 const parseWholeNumber = (text: string): number | null =>
   /^\d+$/.test(text) && Number.isSafeInteger(Number(text)) ? Number(text) : null
 
-/** Kafka allows no comma in a topic's name, so such a value is a list. */
-const parseTopics = (values: ReadonlyArray<string> | undefined): ReadonlyArray<string> | null => {
-  const list = values?.find((value) => value.includes(","))
-  if (list === undefined) return values ?? null
-  const options = list.split(",").map((name) => name.trim()).filter((name) => name !== "").map((name) =>
-    `--topic ${name}`
-  )
-  return reject(
-    `--topic is "${list}", but takes one name without commas. Name each topic by itself: ${options.join(" ")}`
-  )
-}
-
 /** `given`: the values of each option that is present, without repetitions. */
 export const makeOptions = (given: ReadonlyMap<string, ReadonlyArray<string>>) => {
   const all = (name: string): ReadonlyArray<string> => given.get(name) ?? []
@@ -68,7 +56,7 @@ export const makeOptions = (given: ReadonlyMap<string, ReadonlyArray<string>>) =
     text,
     read,
     has: (name: string): boolean => given.has(name),
-    topics: parseTopics(given.get("topic")),
+    topics: given.get("topic") ?? null,
     number: (name: string): number | null => read(name, "a whole number from 0", parseWholeNumber),
     choices: <A extends string>(name: string, allowed: ReadonlyArray<A>): ReadonlyArray<A> =>
       readAll(name, allowed.join(", "), (value) => allowed.find((one) => one === value)),

@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import { PURPOSES } from "../commands/init/firstFile.ts"
 import type { InitReport, InitRequest } from "../commands/init/init.ts"
+import { adviseOnTopicOption } from "../commands/topicOption.ts"
 import { formatWords } from "../flow/commands/commandText.ts"
 import { pluralize } from "../util/plural.ts"
 import { JSON_OPTION, type Options, reject, TOPICS_OPTION } from "./arguments.ts"
@@ -13,12 +14,9 @@ const parseInit = ({ choices, has, text, topics }: Options): InitRequest => {
   const purpose = choices("for", PURPOSES)[0] ?? reject("init needs --for")
   const badAlias = ["source-alias", "target-alias"].find((option) => !/^[\w.-]*$/.test(text(option) ?? ""))
   if (badAlias !== undefined) reject(`--${badAlias} may hold only letters, digits, dots, underscores and hyphens`)
-  const pattern = topics?.find((topic) => !/^[\w.-]+$/.test(topic))
-  if (pattern !== undefined) {
-    reject(
-      `--topic is "${pattern}", which is no topic's name. To select by pattern, edit topics in the file afterwards`
-    )
-  }
+  // Such a file could never mirror a topic. If another value is a name, `init` only warns.
+  const advice = topics?.map(adviseOnTopicOption) ?? [null]
+  if (!advice.includes(null)) reject(`no topic can have the name "${topics?.[0]}". ${advice[0]}`)
   const cluster = (end: string) => ({
     address: text(end) ?? "",
     alias: text(`${end}-alias`),

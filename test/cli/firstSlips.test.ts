@@ -36,7 +36,7 @@ describe("init", () => {
   it.live.each(
     [
       ["orders, payments", /without commas.*: --topic orders --topic payments/],
-      ["orders.*", /no topic's name. To select by pattern/]
+      ["orders.*", /a topic's name, not a pattern/]
     ] as const
   )("rejects the topic %j", ([topic, message]) =>
     Effect.gen(function*() {

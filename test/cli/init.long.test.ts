@@ -257,6 +257,23 @@ describe("onceover init", () => {
       })
   )
 
+  itVirtual("writes the file if only one --topic is a list, and warns of the comma", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld
+      const { code, printed } = yield* world.init(newPath(), "migration", "--topic", "orders", "--topic", "a,b")
+      assert.strictEqual(code, 0, printed)
+      assert.match(printed, /1 topic[^]*without commas.*--topic a --topic b/)
+    }))
+
+  itVirtual("shows its progress only if a cluster is slow", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld
+      assert.notInclude((yield* world.init(newPath(), "migration")).printed, "onceover: still")
+      world.west.faults(() => ({ kind: "delay", requestMs: 500, responseMs: 500 }))
+      const { printed } = yield* world.init(newPath(), "migration")
+      assert.match(printed, /^onceover: still .+ after 5 s[^]*still measuring the round trips[^]*Wrote/)
+    }))
+
   itVirtual("does not take a test's topic on the target for swapped clusters", () =>
     Effect.gen(function*() {
       const world = yield* makeWorld

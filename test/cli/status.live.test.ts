@@ -1,6 +1,6 @@
 /** `onceover status` against a real HTTP server, and against a closed port. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Fiber } from "effect"
+import { Deferred, Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
@@ -9,6 +9,7 @@ import { serveHttp } from "../../src/metrics/http.ts"
 import type { StatusInput } from "../../src/metrics/status.ts"
 import { runCli, startCli } from "../kit/cli.ts"
 import { MIGRATING, NO_HISTORY, NOTHING } from "../kit/statusDocuments.ts"
+import { runCommand } from "./runCommand.ts"
 
 const totals = {
   ...NOTHING,
@@ -85,6 +86,19 @@ const web = (answer: string, code = 200, asked: Array<string | undefined> = []) 
   )
 
 describe("onceover status", () => {
+  it.effect("says after five seconds that it is waiting for the service", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const [asked, answered] = [yield* Deferred.make<void>(), yield* Deferred.make<StatusInput>()]
+      const status = Effect.andThen(Deferred.succeed(asked, undefined), Deferred.await(answered))
+      const { url } = yield* serveHttp({ host: "127.0.0.1", port: 0, status, history: () => NO_HISTORY })
+      const command = yield* Effect.forkChild(runCommand("status", "--url", url))
+      yield* Deferred.await(asked)
+      for (let seconds = 0; seconds < 6; seconds++) yield* TestClock.adjust("1 second")
+      yield* Deferred.succeed(answered, document)
+      const { printed } = yield* Fiber.join(command)
+      assert.match(printed, /^onceover: still waiting for the service after 5 s\n[^]*onceover 9\.9\.9/)
+    })))
+
   it.live("shows flows, effective guarantees and partitions, and prints the service's response with --json", () =>
     Effect.scoped(Effect.gen(function*() {
       const { url } = yield* serveHttp({

@@ -33,6 +33,7 @@ import {
 import type { OpenError, RequirementsUnmet, Unavailable } from "../../flow/errors.ts"
 import { findUnmetRequirements, toRequirementsError } from "../../flow/requirements.ts"
 import { inStep } from "../progress.ts"
+import { adviseOnTopicOption } from "../topicOption.ts"
 import { openSession } from "../session/flowSession.ts"
 import { existsSync } from "node:fs"
 import { dirname, relative, resolve } from "node:path"
@@ -215,16 +216,11 @@ const warnOfAbsentTopics = (
   principal: string
 ): FilePart => {
   const absent = named?.filter((topic) => !found.includes(topic)) ?? []
-  return {
-    lines: [],
-    warnings: found.length > 0 && absent.length === 0
-      ? []
-      : [
-        `the source has no ${
-          named === null ? "topic" : `topic ${listTopics(absent)}`
-        } to mirror now, or ${principal} may not describe it`
-      ]
-  }
+  if (found.length > 0 && absent.length === 0) return NO_PART
+  const what = named === null ? "topic" : `topic ${listTopics(absent)}`
+  const advice = absent.flatMap((topic) => adviseOnTopicOption(topic) ?? []).slice(0, 1)
+  const warning = `the source has no ${what} to mirror now, or ${principal} may not describe it`
+  return { lines: [], warnings: [[warning, ...advice].join(". ")] }
 }
 
 /** Makes the decisions that depend on the clusters. */
@@ -242,7 +238,7 @@ const fitToClusters = Effect.fnUntraced(
       a.source < b.source ? -1 : 1
     )
     const names = selected.map((topic) => topic.source)
-    const exclusions = yield* findExclusions(clusters, flow, selected, claims)
+    const exclusions = yield* findExclusions(target, flow, selected, claims)
     const excluded = new Set(named === null ? exclusions.flatMap((exclusion) => exclusion.topics) : [])
     const isSourceClosed = (yield* checkGroupRead(source, flow.groupId)) !== null
     const needsGrants = isSourceClosed || (yield* checkGroupRead(target, leaderGroupId(flow.name))) !== null

@@ -20,6 +20,7 @@ import {
 } from "../session/flowSession.ts"
 import { makeAdvisedError, toAdvice } from "../../flow/findings/remedy.ts"
 import { readMapping } from "../session/read/flowParts.ts"
+import { adviseOnTopicOption } from "../topicOption.ts"
 
 export interface Selection {
   /** Null: every enabled flow, or every flow if none is enabled. */
@@ -100,7 +101,8 @@ export const selectDirections = (
 
 export const unknownTopicError = (flows: ReadonlyArray<ResolvedFlow>, topic: string): CommandError => {
   const subject = flows.length === 1 ? `flow ${flows[0]?.name} does not mirror` : "no flow mirrors"
-  return refuse(`${subject} a topic "${topic}". --topic takes the topic's name on the source`)
+  const advice = adviseOnTopicOption(topic) ?? "--topic takes the topic's name on the source"
+  return refuse(`${subject} a topic "${topic}". ${advice}`)
 }
 
 /** Names the flow in an error. */

@@ -7,7 +7,14 @@ import { readTopics } from "../../kit/auditor.ts"
 import { assertBothSay, endOfCheck } from "../../kit/failures.ts"
 import { type KafkaCluster, startCluster } from "../../kit/kafka.ts"
 import { load, makeRecords } from "../../kit/loader.ts"
-import { type Config, type FlowState, type Onceover, runOnceover, startOnceover } from "../../kit/onceover.ts"
+import {
+  type Config,
+  type FlowState,
+  type Onceover,
+  parseReport,
+  runOnceover,
+  startOnceover
+} from "../../kit/onceover.ts"
 import { unique } from "../../kit/names.ts"
 import { until } from "../../kit/until.ts"
 import { untilBlocked } from "../../kit/mirrorRun.ts"
@@ -226,7 +233,7 @@ describe("a principal that may not", () => {
       (await endOfCheck(settings)).output,
       /User:newcomer lacks DESCRIBE on the group on "east".*--print-acls/s
     )
-    const { grants }: GrantsReport = JSON.parse(await succeed("check", "--print-acls", "--json"))
+    const { grants } = parseReport(await succeed("check", "--print-acls", "--json")) as GrantsReport
     const permissions = grants.flatMap(({ names, operations, patternType, resource }) =>
       names.map((name) => patternType === "PREFIXED" ? `${name}*` : name)
         .flatMap((name) => operations.map((operation): Permission => [operation as Permission[0], resource, name]))
