@@ -80,7 +80,7 @@ const findLateCommits = (snapshot: TopicSnapshot, groups: ReadonlyArray<ListedGr
       "group-on-both-sides",
       aboutGroup(id),
       `group ${id} was moved to "${flow.target}", but has committed on "${flow.source}" since (${where}), so it may process records twice. Stop its consumers on one of the clusters`,
-      { remedies: [{ text: `To move it back to "${flow.source}"`, command }] }
+      { remedies: [{ text: `To move back to "${flow.source}"`, command }] }
     )]
   })
 }

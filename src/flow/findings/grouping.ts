@@ -12,7 +12,7 @@ export interface GroupedFinding extends Pick<Finding, "message" | "records" | "r
   readonly code: string
 }
 
-/** Findings of one code, whose remedies differ only in the topic that their commands name. */
+/** Findings of one code, whose remedies differ only in the topic or group that their commands name. */
 export type FindingGroup<F extends GroupedFinding = GroupedFinding> = readonly [F, ...ReadonlyArray<F>]
 
 /** The clusters of the direction that a report is about. */
@@ -24,22 +24,34 @@ export const NAMED_SUBJECTS = 30
 /** These commands take `--topic` more than once. */
 const TAKING_TOPICS: ReadonlySet<string> = new Set(["pause", "promote", "resume", "reverse"])
 
-/** Replaces the option that names the subject, if the command could name other topics too. */
-const replaceTopic = (command: CommandWords, subject: FindingSubject, topics: ReadonlyArray<string>): CommandWords => {
-  if (subject.kind !== "topic" || command[0] !== "onceover" || !TAKING_TOPICS.has(command[1] ?? "")) return command
-  const option = toOptionWords({ topic: subject.name })
-  const start = command.findIndex((_, n) => option.every((word, m) => command[n + m] === word))
-  return start === -1 ? command : command.toSpliced(start, option.length, ...toOptionWords({ topic: topics }))
-}
+/** Whether the command could name other subjects too. To override a group's finding is a decision about that one application. */
+const takesSeveral = (command: CommandWords, { kind }: FindingSubject): boolean =>
+  command[0] === "onceover" &&
+  (kind === "group"
+    ? command[1] === "promote" && !command.includes("--allow")
+    : kind === "topic" && TAKING_TOPICS.has(command[1] ?? ""))
 
-const PLACEHOLDER = ["TOPIC"]
+/** Replaces the option that names the subject. Without `names`, it gets a placeholder. */
+const replaceSubject = (
+  command: CommandWords,
+  subject: FindingSubject,
+  names?: ReadonlyArray<string>
+): CommandWords => {
+  if (!takesSeveral(command, subject)) return command
+  const { kind, name } = subject
+  const option = toOptionWords({ [kind]: name })
+  const start = command.findIndex((_, n) => option.every((word, m) => command[n + m] === word))
+  return start === -1
+    ? command
+    : command.toSpliced(start, option.length, ...toOptionWords({ [kind]: names ?? kind.toUpperCase() }))
+}
 
 /** Findings have one cause if this is equal. */
 export const identifyCause = ({ code, remedies, subject }: GroupedFinding): string =>
   JSON.stringify([
     code,
     subject.kind,
-    remedies.map(({ command, text }) => [text, command && replaceTopic(command, subject, PLACEHOLDER)])
+    remedies.map(({ command, text }) => [text, command && replaceSubject(command, subject)])
   ])
 
 /** Keeps the order of each cause's first finding. */
@@ -61,7 +73,7 @@ export const mergeRemedies = (group: FindingGroup): ReadonlyArray<Remedy> => {
     steps.map((step) =>
       step.command === undefined
         ? step
-        : { ...step, command: replaceTopic(step.command, subject, n === 0 ? names : PLACEHOLDER) }
+        : { ...step, command: replaceSubject(step.command, subject, n === 0 ? names : undefined) }
     )
   )
 }

@@ -4,7 +4,7 @@ import { UsageError } from "../../../src/cli/arguments.ts"
 import { parseCommandLine } from "../../../src/cli/commandLine.ts"
 import { renderFindings } from "../../../src/cli/findingLines.ts"
 import { makeCommand } from "../../../src/flow/commands/commandText.ts"
-import { aboutFlow, aboutTopic, makeFinding } from "../../../src/flow/findings/finding.ts"
+import { aboutFlow, aboutGroup, aboutTopic, makeFinding } from "../../../src/flow/findings/finding.ts"
 import { groupFindings, makeHeadline, mergeRemedies } from "../../../src/flow/findings/grouping.ts"
 import { judgeFindings } from "../../../src/flow/findings/verdict.ts"
 
@@ -23,6 +23,17 @@ it.each(["pause", "promote", "resume", "reverse"])("one %s command names every t
   const line = parseCommandLine(commands[0]!.command!.slice(1))
   assert.notInstanceOf(line, UsageError)
   assert.deepNestedInclude(line, { "request.topics": topics })
+})
+
+it("moves several groups with one command, unless that overrides their findings", () => {
+  const listCommands = (allow: ReadonlyArray<string>) =>
+    groupFindings(["a", "b"].map((group) =>
+      makeFinding("group-split", aboutGroup(group), "", {
+        remedies: [{ text: "To move", command: makeCommand("promote", "/f", { group, allow }) }]
+      })
+    )).flatMap(mergeRemedies).map(({ command }) => command?.join(" "))
+  assert.deepStrictEqual(listCommands([]), ["onceover promote /f --group a --group b"])
+  assert.lengthOf(listCommands(["group-ahead"]), 2)
 })
 
 it("keeps findings apart if their remedies differ, or their command takes one topic", () => {
