@@ -242,7 +242,7 @@ const formatSummary = ({ dryRun, flows, force, ok }: PromoteReport, detail: Deta
       ? "Promoted by force. Records after the last mirrored ones may be missing, and groups may read records again."
       : "Promoted.",
     `onceover no longer changes these topics or their groups' offsets on ${targets}.`,
-    `Start the clients on ${targets}, the consumers first.`
+    `Start the clients on ${targets}: the consumers first, and the producers once the consumers have their partitions.`
   ].join(" ")
 }
 

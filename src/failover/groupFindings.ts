@@ -133,7 +133,7 @@ const findSplitGroups = (
       "group-split",
       aboutGroup(id),
       `group ${id} also reads ${listFirst(unmoved, 10)}, in which this command does not move its offsets`,
-      { remedies: [{ text: "To move the group in all its topics", command }] }
+      { remedies: [{ text: "To move the offsets in all topics", command }] }
     )
     return [...findings, partial]
   })
@@ -163,7 +163,7 @@ export const findGroupsWithoutSync = (snapshot: FailoverSnapshot): ReadonlyArray
   } ${listFirst(ids)} would start on "${flow.target}" at auto.offset.reset or at old offsets`
   const remedies = [
     { text: "Set sync.group.offsets.enabled: true" },
-    { text: "Or add the groups that need no offsets there to groups.exclude" }
+    { text: "Or add the groups that will never move to groups.exclude" }
   ]
   return [makeFinding("groups-not-synced", aboutFlow(flow.name), message, { remedies })]
 }

@@ -48,7 +48,7 @@ export const GROUP_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: false, broader: "groups-left-behind" },
     about:
-      "The groups' offsets are not synced to the target. Either group sync is off, which is the default of a MirrorMaker file, or the flow has no offset map. After a forced failover, each group would start at its `auto.offset.reset`, or at old offsets. Set `sync.group.offsets.enabled: true`, or exclude the groups that need no offsets there, such as those that read checkpoints. A planned `promote` moves the groups all the same, unless the flow has no offset map."
+      "The groups' offsets are not synced to the target. Either group sync is off, which is the default of a MirrorMaker file, or the flow has no offset map. After a forced failover, each group would start at its `auto.offset.reset`, or at old offsets. Set `sync.group.offsets.enabled: true`, or exclude the groups that will never move. An excluded group gets no checkpoints either, and `promote` leaves it behind. A planned `promote` moves the other groups even without group sync, unless the flow has no offset map."
   },
   "offsets-only-on-target": {
     ...APPLICATION,

@@ -82,6 +82,11 @@ export const listChecklist = (
       "Kafka Connect: keep the connectors' names, and set consumer.isolation.level=read_committed on the workers. A source connector starts over unless the workers' offset.storage.topic is promoted too"
     ],
     [force, `a group that is not listed above starts at its auto.offset.reset on "${target}"`],
+    // Records may have arrived there already, so no order of starting helps. The clusters do not show such a subscription.
+    [
+      force || groupMove !== null,
+      "a consumer that has never committed in one of its topics needs auto.offset.reset=earliest, or it skips records there"
+    ],
     [
       !keepsOffsets,
       "offsets in checkpoints or databases (Flink, Spark) are not moved: convert them with offsets translate"

@@ -64,5 +64,6 @@ export const describeMissingOffsets = (
     ? "start these groups before the producers, and wait until they have their partitions"
     : "set auto.offset.reset=earliest for these groups"
   const why = "They have no offset there, so with auto.offset.reset=latest they skip what is written before they start"
-  return [`${remedy}: ${listFirst(groups, 10)}. ${why}`]
+  // The operator has to act on every group, and no other part of the report names them.
+  return [`${remedy}: ${groups.join(", ")}. ${why}`]
 }

@@ -1,7 +1,11 @@
 /** A group resumes on the target where it was, or a report says otherwise beforehand. */
 import { inVirtualTime } from "../../kit/virtualTime.ts"
 import { assert, describe, it } from "vitest"
-import { Effect } from "effect"
+import { Effect, Logger } from "effect"
+import { writeFileSync } from "node:fs"
+import { dirname, join } from "node:path"
+import { loadConfig } from "../../../src/config/load.ts"
+import { startService } from "../../../src/service/service.ts"
 import type { GroupKind } from "../../../src/kafka/admin/groupOffsets.ts"
 import { alterGroupOffsets, deleteGroup } from "../../../src/kafka/admin/groups.ts"
 import { describeGroups } from "../../../src/kafka/wire/messages/describeGroups.ts"
@@ -11,6 +15,7 @@ import { CLUSTER_AUTHORIZATION_FAILED } from "../../../src/kafka/wire/protocol/e
 import { Client } from "../../drill/client.ts"
 import { editResponses } from "../../kit/embedded/intercept.ts"
 import { acquire, member } from "../../kit/shareMember.ts"
+import { runWords } from "./operator.ts"
 import { listCodes, makeRecoveryWorld, watchVerdict, type World } from "./recoveryWorld.ts"
 
 type Side = World["east"]
@@ -33,6 +38,27 @@ describe("a standby whose groups are not synced", () => {
       const forced = yield* world.run("promote --force")
       assert.deepStrictEqual(listCodes(forced).filter((code) => code === "groups-not-synced"), ["groups-not-synced"])
       assert.isNull(forced.flows[0].lastReport.groupsSyncedAt)
+    })))
+
+  it("names them with a MirrorMaker file that leaves group sync at its default", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* makeRecoveryWorld([], {}, 3)
+      const file = join(dirname(world.config().path), "mm2.properties")
+      const lines = [
+        "clusters = east, west",
+        `east.bootstrap.servers = ${world.east.bootstrap}`,
+        `west.bootstrap.servers = ${world.west.bootstrap}`,
+        "east->west.enabled = true",
+        "replication.policy.class = org.apache.kafka.connect.mirror.IdentityReplicationPolicy"
+      ]
+      writeFileSync(file, lines.join("\n"))
+      const { err, out } = yield* runWords(["onceover", "check", file])
+      assert.match(out, /\[groups-not-synced\].*group app/, out + err)
+      const config = { ...yield* loadConfig(file, {}), http: null }
+      const start = Effect.provide(startService(config, { untilCaughtUp: false }), Logger.layer([]))
+      const { failover, findings } = yield* (yield* watchVerdict({ ...world, start }))(true)
+      assert.include(listCodes({ findings }), "groups-not-synced")
+      assert.isNull(failover.groupsSyncedAt)
     })))
 
   it("is ready if the file selects no group, and a planned promotion moves the groups without a finding", () =>
@@ -64,9 +90,21 @@ describe("a group without an offset in some partitions of its topic", () => {
         assert.deepStrictEqual(others, [])
         // Only producers that are stopped can be started later.
         assert.strictEqual(item.includes("before the producers"), !/--force|--group/.test(line))
+        assert.strictEqual(report.flows[0].checklist.join().includes("never committed"), /--force|--group/.test(line))
         assert.notInclude(report.findings.map(({ subject }) => subject.name), "app")
       }))
   )
+
+  it("is named however many there are", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* makeRecoveryWorld()
+      const groups = Array.from({ length: 12 }, (_, n) => `team${n}`)
+      for (const group of groups) yield* world.east.consumeThrough(group, "orders", "a")
+      world.east.grow("orders", 2)
+      yield* world.catchUp
+      const [item] = listItems(yield* world.run("promote --force"))
+      for (const group of groups) assert.include(item, `${group} (orders-1)`)
+    })))
 
   it("adds nothing to the checklist of a site without one", () =>
     inVirtualTime(Effect.gen(function*() {
@@ -175,6 +213,13 @@ describe("a consumer that was started on the target without promote --group", ()
       assert.strictEqual(world.west.unread("app", "orders"), "de")
     })))
 })
+
+it("a list in --topic is an unknown topic, and the error names the comma", () =>
+  inVirtualTime(Effect.gen(function*() {
+    const world = yield* makeRecoveryWorld(["audit"])
+    const { progress } = yield* world.run("plan --topic orders,audit", 1)
+    assert.match(progress, /without commas.*--topic orders --topic audit/)
+  })))
 
 describe("promote --dry-run", () => {
   const DESCRIBE_ONLY = 1 << 8
