@@ -130,7 +130,7 @@ const tryStart = Effect.fnUntraced(function*(options: StartReplaysOptions) {
   const positions = generations.map(({ from, partition, topic }) => ({ topic, partition, offset: from, metadata: "" }))
   const results = yield* alterGroupOffsets(source, flow.groupId, flow.groupProtocol.value, positions)
   const deleted = positions.find((at) => results.get(partitionNameOf(at))?.code === UNKNOWN_TOPIC_OR_PARTITION)
-  if (deleted !== undefined) return yield* new TopicDeleted(deleted.topic)
+  if (deleted !== undefined) return yield* new TopicDeleted(source.name, deleted.topic)
   const error = results.values().find((result) => result !== null)
   if (error !== undefined) {
     if (!isGroupActiveError(error)) return yield* new ReplayNotStarted({ what: error.message })

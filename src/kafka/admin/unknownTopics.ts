@@ -68,7 +68,7 @@ export const failIfDeleted = <A>(
 ): Effect.Effect<A, WireError> => {
   const check = Effect.flatMap(
     findDeletedTopic(cluster, names),
-    (name) => name === undefined ? Effect.void : Effect.fail(new TopicDeleted(name))
+    (name) => name === undefined ? Effect.void : Effect.fail(new TopicDeleted(cluster.name, name))
   )
   return Effect.raceFirst(effect, Effect.forever(Effect.delay(check, DELETION_CHECK_MS)))
 }

@@ -37,8 +37,9 @@ export const brokerError = (api: string, code: number, subject: string, detail: 
 
 /** No broker knows the topic any more. Only a caller that selects its topics again has a reason to retry. */
 export class TopicDeleted extends BrokerError {
-  constructor(topic: string) {
-    super({ api: "Metadata", code: UNKNOWN_TOPIC_OR_PARTITION, subject: topic, detail: "no broker has this topic" })
+  constructor(cluster: string, topic: string) {
+    const detail = `no broker of "${cluster}" has this topic`
+    super({ api: "Metadata", code: UNKNOWN_TOPIC_OR_PARTITION, subject: topic, detail })
   }
 }
 

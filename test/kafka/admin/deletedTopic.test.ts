@@ -27,6 +27,7 @@ itVirtual(
       const error = yield* Effect.flip(cluster.retrying(endOffsets(cluster, LOGS, false)))
       assert.instanceOf(error, TopicDeleted)
       assert.strictEqual(error.subject, "jobs")
+      assert.include(error.message, `no broker of "${cluster.name}"`)
       assert.isBelow((yield* Clock.currentTimeMillis) - startMs, 3_000)
     })
 )
