@@ -52,7 +52,10 @@ const retryAfterDeletion = <A, E, R>(step: Effect.Effect<A, E, R>, mayRetry = ()
     times: MAX_DELETION_RETRIES,
     while: (error: E) =>
       error instanceof TopicDeleted && mayRetry()
-        ? Effect.as(Effect.logInfo(`topic ${error.subject} was deleted (${error.detail}); selecting the topics again`), true)
+        ? Effect.as(
+          Effect.logInfo(`topic ${error.subject} was deleted (${error.detail}); selecting the topics again`),
+          true
+        )
         : Effect.succeed(false)
   })
 

@@ -10,18 +10,13 @@ const CHECK_MS = 5_000
 /** A broker that does not respond delays the start of the lanes by this much at most. They then limit every record. */
 const FIRST_RESULT_TIMEOUT_MS = 2_000
 
-const OWNER: ProblemOwner = {
-  name: "share groups",
-  shownAs: "task",
-  describeEnd: (subjects, _count, { id }) =>
-    id === undefined ? `share group ${subjects} no longer slows the flow` : `the share groups of "${id}" are known now`
-}
+const OWNER: ProblemOwner = { name: "share groups", shownAs: "task" }
 
-const reportUnread = (alias: string): FlowProblem => ({
+const reportUnread = (alias: string, reason: string): FlowProblem => ({
   severity: "note",
   id: alias,
   graceMs: 2 * CHECK_MS,
-  message: `could not read all share groups of "${alias}". Until it can, the flow mirrors more slowly, ` +
+  message: `could not read all share groups of "${alias}" (${reason}). Until it can, the flow mirrors more slowly, ` +
     "in batches and transactions that are small enough for a share group"
 })
 
@@ -52,8 +47,10 @@ export const watchShareReaders = Effect.gen(function*() {
     const backlogs = state.partitions.values().flatMap(({ lag, partition, position, topic }) =>
       lag === null || position === null ? [] : [{ topic, partition, position, end: position + lag }]
     )
-    const unread = [...readers.unread].map((role) => reportUnread(flow[role]))
-    state.problems.report(OWNER, [...unread, ...readers.findSlowingGroups(backlogs)])
+    const unread = [...readers.unread].map(([role, reason]) => reportUnread(flow[role], reason))
+    // With an id, a group is logged once, although its message changes as each topic catches up.
+    const slowing = readers.findSlowingGroups(backlogs).map((finding) => ({ ...finding, id: finding.subject.name }))
+    state.problems.report(OWNER, [...unread, ...slowing])
   })
   const firstTries = yield* Effect.forEach(readers.roles, watch)
   yield* Effect.addFinalizer(() => Effect.sync(() => state.problems.withdraw(OWNER)))

@@ -2,7 +2,8 @@
  * Determines which records an application's share group has yet to read. The lanes write those in smaller batches and
  * transactions (mirror/shareLimits.ts).
  *
- * A group of the source will read a copy from its start offset on. That offset only rises, so an old reading errs on the safe side.
+ * A group of the source will read a copy from its start offset on. Unless an operator resets it, that offset only rises, so an old
+ * reading errs on the safe side. After a truncation the flow restarts for its replay, and reads the offsets again.
  * Wherever it is not certain that a group's offset on the target will pass a copy, the group counts as a reader of that copy.
  */
 import { Effect } from "effect"
@@ -17,6 +18,7 @@ import { listReachableGroups } from "../kafka/admin/groups.ts"
 import { skipAvoidedBrokers } from "../kafka/wire/avoidedBrokers.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { isDenied } from "../kafka/wire/denied.ts"
+import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf, type SourcePartition, type TopicPartition } from "../kafka/wire/partitionName.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
 import type { ShareLimits } from "../mirror/shareLimits.ts"
@@ -32,6 +34,9 @@ import { groupFilter } from "./selectGroups.ts"
 
 /** A partition with fewer records needs only about ten transactions, which is not worth a finding. */
 const SLOW_BACKLOG_RECORDS = 10_000
+
+/** A command goes on without the groups after this time. A coordinator that is down would be retried for a minute. */
+const COMMAND_TIMEOUT_MS = 10_000
 
 interface ShareGroup {
   readonly id: string
@@ -55,18 +60,21 @@ const toListing = (groups: ReadonlyMap<string, ShareGroup>): Listing => {
   return { groups, byTopic }
 }
 
-/** `isComplete` is false if a broker or a group could not be read. Group sync cannot move a denied group, so it is left out. */
+/** Waiting would not help, and group sync cannot move such groups either. So they count as absent. */
+const isHidden = (error: WireError): boolean => isDenied(error) || error._tag === "UnsupportedError"
+
+/** `failure` is the error of a broker or a group that could not be read, so that there may be more groups. */
 const readShareGroups = Effect.fnUntraced(function*(cluster: Cluster, isSelected: (group: string) => boolean) {
   const found = new Map<string, ShareGroup>()
-  if (((yield* cluster.features).get("share.version") ?? 0) === 0) return { found, isComplete: true }
+  if (((yield* cluster.features).get("share.version") ?? 0) === 0) return { found, failure: undefined }
   const { groups, unreachable } = yield* listReachableGroups(cluster, "share")
   const selected = [...groups.values()].filter(({ id, kind }) => kind === "share" && isSelected(id))
-  let isComplete = unreachable.size === 0
+  let [failure] = unreachable.values()
   for (const [id, positions] of yield* fetchOffsetsOfGroups(cluster, selected)) {
-    if ("_tag" in positions) isComplete &&= isDenied(positions)
-    else found.set(id, { id, isEmpty: groups.get(id)?.empty === true, positions })
+    if (!("_tag" in positions)) found.set(id, { id, isEmpty: groups.get(id)?.empty === true, positions })
+    else if (!isHidden(positions)) failure ??= positions
   }
-  return { found, isComplete }
+  return { found, failure }
 }, skipAvoidedBrokers)
 
 /** A group that reads a source topic's records in one target topic. */
@@ -104,8 +112,8 @@ interface Routes {
 export class ShareReaders {
   /** The clusters whose groups matter. The source's will read the copies only if they move. */
   readonly roles: ReadonlyArray<ClusterRole>
-  /** The clusters whose groups have never been read completely. Until they have, every record is limited. */
-  readonly unread: Set<ClusterRole>
+  /** The clusters whose groups have never been read completely, each with the reason. Until they have, every record is limited. */
+  readonly unread: Map<ClusterRole, string>
   readonly #options: ShareReadersOptions
   readonly #listings = { source: toListing(new Map()), target: toListing(new Map()) }
   /** By source topic: the target topics that its records have gone to. A user's transform may choose any. */
@@ -115,7 +123,7 @@ export class ShareReaders {
   constructor(options: ShareReadersOptions) {
     this.#options = options
     this.roles = movesApplications(options.flow) ? ["source", "target"] : ["target"]
-    this.unread = new Set(this.roles)
+    this.unread = new Map(this.roles.map((role) => [role, "a broker has yet to respond"]))
   }
 
   /** False if it is certain that neither cluster has a selected share group. */
@@ -131,18 +139,25 @@ export class ShareReaders {
       const own = ownGroups(config, flow, records()).union(mirrors)
       return readShareGroups(clusters[role], groupFilter(flow.offsets.groups, flow.offsets.groupsExclude, () => own))
     }).pipe(
-      Effect.map(({ found, isComplete }) => {
-        this.#listings[role] = toListing(isComplete ? found : new Map([...this.#listings[role].groups, ...found]))
-        if (isComplete) this.unread.delete(role)
+      Effect.catch((error) =>
+        Effect.succeed({ found: new Map<string, ShareGroup>(), failure: isHidden(error) ? undefined : error })
+      ),
+      Effect.map(({ failure, found }) => {
+        const kept = failure === undefined ? [] : this.#listings[role].groups
+        this.#listings[role] = toListing(new Map([...kept, ...found]))
         this.#routes = null
-      }),
-      // Other tasks report a cluster that fails.
-      Effect.catch(({ message }) => Effect.logDebug(`could not list the share groups of "${flow[role]}": ${message}`))
+        if (failure === undefined) this.unread.delete(role)
+        else if (this.unread.has(role)) this.unread.set(role, failure.message)
+      })
     )
   }
 
+  /** For commands, which read the groups once. */
   get refreshAll(): Effect.Effect<void> {
-    return Effect.forEach(this.roles, (role) => this.refresh(role), { concurrency: "unbounded", discard: true })
+    return Effect.forEach(this.roles, (role) => this.refresh(role), { concurrency: "unbounded" }).pipe(
+      Effect.timeoutOption(COMMAND_TIMEOUT_MS),
+      Effect.asVoid
+    )
   }
 
   learnRoute(source: string, target: string): void {
@@ -163,12 +178,13 @@ export class ShareReaders {
     }
   }
 
-  /** Names each group that has yet to read a large part of a backlog. */
+  /** Names each group that has yet to read a large part of a backlog. The backlog of a paused topic has another cause. */
   findSlowingGroups(backlogs: Iterable<Backlog>): ReadonlyArray<Finding> {
     const slowed: Array<{ readonly group: string; readonly topic: string }> = []
+    const { bySource, commands } = this.#readRoutes()
     for (const { end, partition, position, topic } of backlogs) {
-      if (end - position < SLOW_BACKLOG_RECORDS) continue
-      const at = { topic, topicId: this.#readRoutes().bySource.get(topic)?.sourceId ?? "", partition }
+      if (end - position < SLOW_BACKLOG_RECORDS || !commands.may("records", topic)) continue
+      const at = { topic, topicId: bySource.get(topic)?.sourceId ?? "", partition }
       for (const reader of this.#listReaders(topic)) {
         const first = this.#findFirstUnread(reader, at, position)
         // A group that keeps up has passed `first` since it was read, which its lag shows.

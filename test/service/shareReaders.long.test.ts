@@ -1,15 +1,17 @@
 /** Records that a share group has yet to read get small batches and transactions, on every route. No others do. */
 import { inVirtualTime } from "../kit/virtualTime.ts"
 import { assert, describe, it } from "vitest"
-import { Effect } from "effect"
-import { alterGroupOffsets } from "../../src/kafka/admin/groups.ts"
+import { Clock, Effect } from "effect"
+import { CLUSTER_AUTHORIZATION_FAILED, UNKNOWN_SERVER_ERROR } from "../../src/kafka/wire/protocol/errorCodes.ts"
 import { SHARE_MERGE_RECORDS, SHARE_TRANSACTION_RECORDS } from "../../src/mirror/shareLimits.ts"
+import { PauseRecord } from "../../src/flow/commands/controlRecords.ts"
 import { readCommands } from "../../src/flow/commands/flowCommands.ts"
 import { RepairToken } from "../../src/mirror/sources/fetchHole.ts"
 import { ShareReaders } from "../../src/sync/shareReaders.ts"
 import { LIMITS, member } from "../kit/shareMember.ts"
 import { delivery, rec, storedBatch } from "../mirror/batches.ts"
 import { makeRecoveryWorld, type World } from "../commands/lifecycle/recoveryWorld.ts"
+import { measureCopy, startShareGroup } from "../commands/lifecycle/shareCopies.ts"
 
 type Side = World["east"]
 
@@ -17,29 +19,9 @@ const BACKLOG = 3_000
 /** With the three records that each topic of the world starts with. */
 const END = BACKLOG + 3
 
-const startShareGroup = Effect.fnUntraced(function*(side: Side, topic: string, offset: number, group = "workers") {
-  yield* alterGroupOffsets(yield* side.cluster("test"), group, "share", [{ topic, partition: 0, offset, metadata: "" }])
-})
-
 /** Appends batches of ten records. */
 const fill = (side: Side, topic: string, records = BACKLOG, partition = 0): void => {
   for (let n = 0; n < records; n += 10) side.append(topic, partition, Array(10).fill({ key: "k", value: "j" }))
-}
-
-/** The number of records in the largest batch, in the largest transaction, and in all, after the first `skipped` records. */
-const measureCopy = ({ west }: World, topic: string, skipped = 0) => {
-  let [batch, transaction, total] = [0, 0, -skipped]
-  const open = new Map<unknown, number>()
-  for (const { view: { isControl, producerId, recordCount } } of west.has(topic) ? west.log(topic, 0).batches : []) {
-    if (!isControl) total += recordCount
-    if (total <= 0) continue
-    const written = isControl ? 0 : (open.get(producerId) ?? 0) + recordCount
-    open.set(producerId, written)
-    if (isControl) continue
-    batch = Math.max(batch, recordCount)
-    transaction = Math.max(transaction, written)
-  }
-  return { batch, transaction, total }
 }
 
 const assertLimited = ({ batch, total, transaction }: ReturnType<typeof measureCopy>, expected: number): void => {
@@ -168,24 +150,24 @@ describe("a backlog that the source's group has read", () => {
     })))
 })
 
-describe("records below the start offset of the source's group", () => {
-  /** Returns the target topics in which the first record of "jobs" is limited. */
-  const openReaders = Effect.fnUntraced(function*({ config, east, west }: World) {
-    const { id } = east.state.topics.get("jobs")!
-    const [records, topics] = [new Map(), [{ source: "jobs", sourceId: id, target: "jobs", partitions: 2 }]]
-    const readers = new ShareReaders({
-      config: config(),
-      flow: config().flows[0]!,
-      clusters: { source: yield* east.cluster("flow"), target: yield* west.cluster("flow") },
-      records: () => records,
-      commands: () => readCommands(records),
-      topics: () => topics
-    })
-    yield* readers.refreshAll
-    const first = { ...delivery([[0, 0]], [storedBatch([rec(0)])]), topic: "jobs", topicId: id, partition: 0 }
-    return { readers, list: (change = {}) => readers.toLimits(true).listLimitedTargets({ ...first, ...change }) }
+/** Returns the target topics in which the first record of "jobs" is limited. */
+const openReaders = Effect.fnUntraced(function*({ config, east, west }: World, records = new Map()) {
+  const { id } = east.state.topics.get("jobs")!
+  const topics = [{ source: "jobs", sourceId: id, target: "jobs", partitions: 2 }]
+  const readers = new ShareReaders({
+    config: config(),
+    flow: config().flows[0]!,
+    clusters: { source: yield* east.cluster("flow"), target: yield* west.cluster("flow") },
+    records: () => records,
+    commands: () => readCommands(records),
+    topics: () => topics
   })
+  yield* readers.refreshAll
+  const first = { ...delivery([[0, 0]], [storedBatch([rec(0)])]), topic: "jobs", topicId: id, partition: 0 }
+  return { readers, list: (change = {}) => readers.toLimits(true).listLimitedTargets({ ...first, ...change }) }
+})
 
+describe("records below the start offset of the source's group", () => {
   it("are limited wherever the group's offset on the target may not pass them", () =>
     inVirtualTime(Effect.gen(function*() {
       const world = yield* makeReadBacklog
@@ -237,6 +219,34 @@ describe("while the share groups cannot be read", () => {
       assertUnlimited(measureCopy(world, "orders"))
       assert.notInclude(yield* readTasks, "could not read all share groups")
     })))
+
+  const failListing = ({ west }: World, errorCode: number): void => {
+    const response = { throttleTimeMs: 0, errorCode, groups: [] }
+    west.faults(({ apiName }) => apiName === "ListGroups" ? { kind: "answer", response } : null)
+  }
+
+  it("the reason is kept, and a denial limits nothing, since it would never end", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* makeWorld()
+      failListing(world, UNKNOWN_SERVER_ERROR)
+      const { list, readers } = yield* openReaders(world)
+      assert.deepStrictEqual(list(), ["jobs"])
+      assert.include(readers.unread.get("target"), "ListGroups")
+      failListing(world, CLUSTER_AUTHORIZATION_FAILED)
+      yield* readers.refreshAll
+      assert.deepStrictEqual(list(), [])
+    })))
+
+  it("a command waits for seconds, and then limits every record", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* makeWorld()
+      yield* startShareGroup(world.east, "jobs", 3)
+      world.east.faults(({ apiName }) => apiName === "DescribeShareGroupOffsets" ? { kind: "refuse" } : null)
+      const startMs = yield* Clock.currentTimeMillis
+      const { list } = yield* openReaders(world)
+      assert.isBelow((yield* Clock.currentTimeMillis) - startMs, 15_000)
+      assert.deepStrictEqual(list(), ["jobs"])
+    })))
 })
 
 describe("a group that slows a backlog", () => {
@@ -261,6 +271,37 @@ describe("a group that slows a backlog", () => {
       assert.deepStrictEqual(yield* listNamed, [named, named])
       yield* world.configure({ "groups.exclude": ["workers"] })
       assert.deepStrictEqual(yield* listNamed, [[], []])
+    })))
+
+  it("is logged once, although its topics change", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* makeWorld()
+      for (const topic of ["jobs", "orders"]) yield* startShareGroup(world.east, topic, 0)
+      const { status } = yield* world.start
+      yield* world.until(() => world.west.read("jobs") + world.west.read("orders") === "abcabc")
+      world.east.faults(({ apiName }) =>
+        apiName === "Fetch" ? { kind: "delay", requestMs: 600_000, responseMs: 0 } : null
+      )
+      yield* Effect.sleep("1 second")
+      const readTasks = Effect.delay(Effect.map(status, ({ flows }) => JSON.stringify(flows[0]!.control)), "11 seconds")
+      fill(world.east, "jobs", 4 * BACKLOG)
+      assert.include(yield* readTasks, "the backlog of jobs, so")
+      fill(world.east, "orders", 4 * BACKLOG)
+      assert.include(yield* readTasks, "the backlog of jobs, orders, so")
+      assert.lengthOf(world.log.filter((line) => line.includes("has yet to read the backlog")), 1)
+    })))
+
+  it("is not named for a paused topic", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* makeWorld()
+      yield* startShareGroup(world.east, "jobs", 0)
+      const backlogs = [{ topic: "jobs", partition: 0, position: 0, end: LARGE }]
+      const [running, paused] = [
+        yield* openReaders(world),
+        yield* openReaders(world, new Map([PauseRecord.make(["jobs"], true)]))
+      ]
+      assert.lengthOf(running.readers.findSlowingGroups(backlogs), 1)
+      assert.isEmpty(paused.readers.findSlowingGroups(backlogs))
     })))
 
   it("is not named for records that the flow has mirrored", () =>

@@ -3,24 +3,13 @@ import { inVirtualTime } from "../../kit/virtualTime.ts"
 import { assert, describe, it } from "vitest"
 import { Effect } from "effect"
 import { composeFirstFile } from "../../../src/commands/init/init.ts"
-import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import { describeConfigs } from "../../../src/kafka/wire/messages/describeConfigs.ts"
 import { fetch } from "../../../src/kafka/wire/messages/fetch.ts"
 import { SHARE_MERGE_RECORDS, SHARE_TRANSACTION_RECORDS } from "../../../src/mirror/shareLimits.ts"
 import { Client } from "../../drill/client.ts"
 import { editResponses } from "../../kit/embedded/intercept.ts"
 import { listCodes, makeRecoveryWorld, watchVerdict, type World } from "./recoveryWorld.ts"
-
-type Side = World["east"]
-
-const startShareGroup = Effect.fnUntraced(function*(side: Side, topic: string, offset: number) {
-  yield* alterGroupOffsets(yield* side.cluster("test"), "workers", "share", [{
-    topic,
-    partition: 0,
-    offset,
-    metadata: ""
-  }])
-})
+import { measureCopy, startShareGroup } from "./shareCopies.ts"
 
 /** Leaves in the copy what a process that has died leaves there. */
 const abortOnTarget = Effect.fnUntraced(function*({ west }: World, count: number) {
@@ -39,21 +28,6 @@ const joinAs = Effect.fnUntraced(function*({ east }: World, clientId: string) {
   east.state.groups.get("app")!.members.get(member.memberId)!.clientId = clientId
   return client.leave("app", member)
 })
-
-/** The number of records in the largest batch, in the largest transaction, and in all. */
-const measureCopy = ({ west }: World, topic: string) => {
-  let [batch, transaction, total] = [0, 0, 0]
-  const open = new Map<unknown, number>()
-  for (const { view: { isControl, producerId, recordCount } } of west.log(topic, 0).batches) {
-    const written = isControl ? 0 : (open.get(producerId) ?? 0) + recordCount
-    open.set(producerId, written)
-    if (isControl) continue
-    total += recordCount
-    batch = Math.max(batch, recordCount)
-    transaction = Math.max(transaction, written)
-  }
-  return { batch, transaction, total }
-}
 
 describe("a backlog of a topic that a share group reads", () => {
   const BACKLOG = 3_000
