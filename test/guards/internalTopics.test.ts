@@ -170,3 +170,15 @@ it("the ledger follows the same rules: a running flow restores min.insync.replic
     world.west.configure("topic", LEDGER, { "min.insync.replicas": "1" })
     yield* world.until(() => configOf(world, LEDGER, "min.insync.replicas") === "2")
   })))
+
+it("a start keeps the history's own retention, but not a ledger's own compression or timestamp type", () =>
+  inVirtualTime(Effect.gen(function*() {
+    const world = yield* makeWorld
+    for (const topic of ALL) world.west.createTopic(topic)
+    world.west.configure("topic", HISTORY, { "retention.ms": "86400000" })
+    world.west.configure("topic", LEDGER, { "compression.type": "zstd", "message.timestamp.type": "CreateTime" })
+    yield* world.catchUp
+    assert.strictEqual(configOf(world, HISTORY, "retention.ms"), "86400000")
+    assert.strictEqual(configOf(world, LEDGER, "compression.type"), "producer")
+    assert.strictEqual(configOf(world, LEDGER, "message.timestamp.type"), "LogAppendTime")
+  })))

@@ -18,7 +18,7 @@ export const groupByTopic = <T extends UnmetConfig>(configs: ReadonlyArray<T>) =
   ...Map.groupBy(configs, ({ topic }) => topic)
 ]
 
-/** A value on the topic itself is the operator's choice, which only a risk or a minimum overrules. */
+/** A value on the topic itself is the operator's choice, which only a risk or an enforced preference overrules. */
 export const listUnmetConfigs = (
   topic: string,
   needed: ReadonlyArray<RequiredConfig>,
@@ -29,7 +29,7 @@ export const listUnmetConfigs = (
   return needed.flatMap((required) => {
     const current = values.get(required.name) ?? null
     if (current !== null && required.isSatisfiedBy(current, values)) return []
-    const isOverruled = isRisk(required) || required.isMinimum === true
+    const isOverruled = isRisk(required) || required.isEnforced === true
     return chosen.has(required.name) && !isOverruled ? [] : [{ ...required, topic, current }]
   })
 }

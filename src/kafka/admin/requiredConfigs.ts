@@ -7,8 +7,8 @@ export interface RequiredConfig extends TopicConfig {
   readonly isSatisfiedBy: (current: string, all: ConfigValues) => boolean
   /** What happens if the config is not satisfied. Null if it is only a preference. */
   readonly risk: string | null
-  /** A lower value limits the flow, so it is raised even where an operator has set it. */
-  readonly isMinimum?: true
+  /** A preference that also replaces a value which an operator has set on the topic. */
+  readonly isEnforced?: true
 }
 
 export const exactly = (name: string, value: string | number, risk: string | null = null): RequiredConfig => ({
@@ -21,9 +21,10 @@ export const exactly = (name: string, value: string | number, risk: string | nul
 /** -1 means that there is no limit. */
 export const atLeast = (name: string, value: number, risk: string | null = null): RequiredConfig => ({
   ...exactly(name, value, risk),
-  isMinimum: true,
   isSatisfiedBy: (current) => current === "-1" || Number(current) >= value
 })
+
+export const enforce = (config: RequiredConfig): RequiredConfig => ({ ...config, isEnforced: true })
 
 /** For a topic from which only onceover may delete records. `what`: the records, in the plural. */
 export const keepUntilTrimmed = (what: string): ReadonlyArray<RequiredConfig> => [

@@ -13,6 +13,7 @@ import { describeTopicConfigs } from "../../kafka/admin/describeConfigs.ts"
 import { awaitCreatedTopic, awaitTopic, createInternalTopic, findTopic } from "../../kafka/admin/internalTopic.ts"
 import {
   atLeast,
+  enforce,
   BROKER_TIMESTAMPS,
   exactly,
   keepUntilTrimmed,
@@ -94,9 +95,9 @@ export const MAX_LEDGER_BATCH_BYTES = 8 * 1024 * 1024
 export const LEDGER_CONFIGS: ReadonlyArray<RequiredConfig> = [
   exactly(UNCLEAN_ELECTION, "false", "an out-of-sync replica could become leader and lose acknowledged entries"),
   ...keepUntilTrimmed("entries"),
-  exactly("compression.type", "producer"),
-  BROKER_TIMESTAMPS,
-  atLeast("max.message.bytes", MAX_LEDGER_BATCH_BYTES),
+  enforce(exactly("compression.type", "producer")),
+  enforce(BROKER_TIMESTAMPS),
+  enforce(atLeast("max.message.bytes", MAX_LEDGER_BATCH_BYTES)),
   SMALL_SEGMENTS
 ]
 
