@@ -60,10 +60,12 @@ class TopicCopy {
   contents = new ControlCache()
   snapshot: FlowRecords | null = null
   failure: { readonly error: WireError; readonly atMs: number } | null = null
-  usedAtMs = 0
+  /** When it was created or last caught up. A failed read does not count, because the copy falls behind meanwhile. */
+  currentAtMs: number
 
-  constructor(topicId: string) {
+  constructor(topicId: string, now: number) {
     this.topicId = topicId
+    this.currentAtMs = now
   }
 }
 
@@ -76,7 +78,7 @@ export const keepControlTopics = (cluster: Cluster): Effect.Effect<void, never, 
     const copies = new Map<string, TopicCopy>()
     copiesByCluster.set(cluster, copies)
     const dropIdle = Effect.map(nowMs, (now) => {
-      for (const [name, { usedAtMs }] of copies) if (now - usedAtMs >= IDLE_MS) copies.delete(name)
+      for (const [name, { currentAtMs }] of copies) if (now - currentAtMs >= IDLE_MS) copies.delete(name)
     })
     return Effect.andThen(
       Effect.addFinalizer(() => Effect.sync(() => copiesByCluster.delete(cluster))),
@@ -88,9 +90,8 @@ export const keepControlTopics = (cluster: Cluster): Effect.Effect<void, never, 
 const openCopy = (cluster: Cluster, { id, name }: TopicMetadata, now: number): TopicCopy => {
   const copies = isTopicId(id) ? copiesByCluster.get(cluster) : undefined
   const kept = copies?.get(name)
-  const copy = kept?.topicId === id ? kept : new TopicCopy(id)
+  const copy = kept?.topicId === id ? kept : new TopicCopy(id, now)
   copies?.set(name, copy)
-  copy.usedAtMs = now
   return copy
 }
 
@@ -132,6 +133,7 @@ const readTopic = Effect.fnUntraced(
     const result = yield* Effect.result(catchUp(cluster, controlTopicName(name), copy, listedEnd))
     copy.failure = Result.isFailure(result) ? { error: result.failure, atMs: yield* nowMs } : null
     yield* Effect.fromResult(result)
+    copy.currentAtMs = yield* nowMs
     return copy.snapshot ??= { name, records: new Map(copy.contents.records) }
   },
   (read, copy) => copy.reading.withPermit(read)

@@ -4,6 +4,7 @@ import { Effect } from "effect"
 import { controlTopicName } from "../../../src/flow/control/controlLog.ts"
 import { keepControlTopics, readControlTopics } from "../../../src/flow/control/otherControlTopics.ts"
 import { toKnown } from "../../../src/flow/findings/observed.ts"
+import { TOPIC_AUTHORIZATION_FAILED } from "../../../src/kafka/wire/protocol/errorCodes.ts"
 import { TargetIdRecord } from "../../../src/topics/controlRecords.ts"
 import { findReader, findWriter, readOtherFlows } from "../../../src/topics/otherFlows.ts"
 import { denyTopics } from "../../kit/embedded/denyTopics.ts"
@@ -102,5 +103,26 @@ itVirtual(
       assert.deepNestedInclude(findWriter(others, copy), { "value.flow": "one" })
       assert.deepNestedInclude(findReader(others, other.id), { "value.flow": "one" })
       assert.deepStrictEqual([findWriter(others, other).isKnown, findReader(others, copy.id).isKnown], [false, false])
+    })
+)
+
+itVirtual(
+  "a record is gone after a long denial, although compaction has removed its tombstone meanwhile",
+  () =>
+    Effect.gen(function*() {
+      const { broker, faults, read, write } = yield* makeWorld
+      write("one", "a", "1")
+      yield* read
+      write("one", "a", null)
+      write("one", "b", "1")
+      const response = { errorCode: TOPIC_AUTHORIZATION_FAILED, responses: [] }
+      faults.set(controlTopicName("one"), { kind: "answer", response })
+      for (let minute = 0; minute < 10; minute++) {
+        assert.deepStrictEqual(yield* read, { one: "denied" })
+        yield* Effect.sleep("1 minute")
+      }
+      broker.punchHole(controlTopicName("one"), 0, 0, 1)
+      faults.clear()
+      assert.deepStrictEqual(yield* read, { one: "b" })
     })
 )
