@@ -17,7 +17,7 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
 import { listStoredRoutes } from "./targetIds.ts"
-import { mayWriteTo } from "./topology.ts"
+import { mayWriteTo, namesSourceOf } from "./topology.ts"
 import { readControlTopic } from "../flow/control/otherControlTopics.ts"
 import { failIfUnavailable } from "./otherFlows.ts"
 
@@ -38,7 +38,7 @@ export const watchOtherWriters = (config: ResolvedConfig, flow: ResolvedFlow, ta
   const ids = new Map<string, { readonly id: string; readonly sinceMs: number }>()
   return Effect.fnUntraced(function*(topics) {
     const writers = new Map<string, Array<{ readonly sourceId: string; readonly cluster: string }>>()
-    const unread = new Set<string>()
+    const declared = new Set<string>()
     const atMs = yield* nowMs
     for (const [name, { id }] of topics) {
       const before = ids.get(name)
@@ -52,8 +52,10 @@ export const watchOtherWriters = (config: ResolvedConfig, flow: ResolvedFlow, ta
       const read = yield* readControlTopic(target, other.name)
       if (Result.isFailure(read)) {
         yield* failIfUnavailable({ unread: [read.failure] })
-        // A flow whose control topic exists has run, and may have written every topic that its names allow.
-        if (read.failure.cause === "denied") topics.keys().filter(mayWrite).forEach((name) => unread.add(name))
+        // A flow whose control topic exists has run, so it writes the topics that it names. A pattern proves nothing, and a
+        // denial may last. If that flow does write such a topic, the failover check reports its records as another producer's.
+        if (read.failure.cause !== "denied" || other.source === flow.source) continue
+        for (const name of topics.keys()) if (namesSourceOf(config, other, name)) declared.add(name)
         continue
       }
       for (const { sourceId, target: name, targetId } of listStoredRoutes(read.success, ["target", "routed"])) {
@@ -67,7 +69,7 @@ export const watchOtherWriters = (config: ResolvedConfig, flow: ResolvedFlow, ta
       }
     }
     return (name: string, ownId: string) =>
-      unread.has(name) ||
+      declared.has(name) ||
       writers.get(name)?.some(({ cluster, sourceId }) => cluster !== flow.source || wasRecreated(sourceId, ownId)) ===
         true
   })

@@ -135,6 +135,10 @@ export const mayWriteTo = (config: ResolvedConfig, flow: ResolvedFlow, target: s
     () => [target, target.replace(GENERATION, "")].some((name) => sourceNames(config, flow, name).length > 0)
   )
 
+/** Whether the flow's `topics` has the very name of a topic that it would mirror to `target`, and not only a pattern. */
+export const namesSourceOf = (config: ResolvedConfig, flow: ResolvedFlow, target: string): boolean =>
+  sourceNames(config, flow, target).some((name) => flow.topics.includes(name))
+
 /** Whether the flow would mirror this source topic, if it existed. */
 export const mayMirrorTopic = (config: ResolvedConfig, flow: ResolvedFlow, topic: string): boolean =>
   targetName(config, flow, topic) !== null

@@ -1,6 +1,7 @@
 /** Two in-memory clusters that mirror topics of the same name to a third. */
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
+import { TOPIC_AUTHORIZATION_FAILED } from "../../src/kafka/wire/protocol/errorCodes.ts"
 import { makeEmbedded } from "../kit/embedded/embedded.ts"
 import { serve } from "../kit/embedded/server.ts"
 import type { Plain } from "../kit/configFile.ts"
@@ -45,6 +46,24 @@ describe("a group whose target topic another flow also writes to", () => {
         assert.strictEqual(onTarget(world, "reports", "daily"), 1, "that topic has one writer")
         const reason = "group billing has no translated offset: another flow in this configuration writes to the same"
         assert.isTrue(world.lines.some((line) => line.includes(reason)), world.lines.join("\n"))
+      })
+  )
+
+  itVirtual(
+    "gets none without READ on that flow's control topic if the file names the topic, and other topics' groups go on",
+    () =>
+      Effect.gen(function*() {
+        const { mirrored, world } = yield* makeHub
+        const { id } = world.west.state.topics.get("__onceover_control_other")!
+        world.west.faults(({ apiName, request }) =>
+          apiName === "Fetch" && request.topics[0]?.topicId === id
+            ? { kind: "answer", response: { errorCode: TOPIC_AUTHORIZATION_FAILED, responses: [] } }
+            : null
+        )
+        yield* hasRead(world, "reports", "daily", 1)
+        yield* mirrored({}, { topics: ["orders", "d.*"], enabled: false })
+        assert.isNull(onTarget(world, "billing", "orders"))
+        assert.strictEqual(onTarget(world, "reports", "daily"), 1)
       })
   )
 
