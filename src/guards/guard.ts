@@ -40,6 +40,8 @@ export interface Guard {
    * report a problem at "refresh" need it, so that an error cannot hide missing records.
    */
   readonly required?: boolean
+  /** Its findings are in `check` and the log, but not in `/status`, where they would outlast their cause. */
+  readonly isOnlyLogged?: boolean
   /** For its problems and risks. Default: "warn". */
   readonly logLevel?: "error"
   readonly run: (facts: Facts) => Effect.Effect<GuardResult, WireError>

@@ -12,7 +12,7 @@ import type { Guard, GuardResult, GuardPhase } from "./guard.ts"
 import { makeGuards } from "./guards.ts"
 import { compareSeverity, type JudgedFinding, judgeForRun } from "../flow/findings/verdict.ts"
 import { aboutFlow, describeForLog, type Finding, makeFinding } from "../flow/findings/finding.ts"
-import { isNote } from "../flow/status/problems.ts"
+import { isNote, type ProblemOwner } from "../flow/status/problems.ts"
 
 /**
  * How often a guard is retried before its provisional refusal counts. Another process may be starting the same flow, and
@@ -171,12 +171,14 @@ export class FlowGuards {
     const { accepted = [], findings } = next
     const { logLevel = "warn", task: name } = guard
     const { problems } = this.#state
+    const inLog = { name, shownAs: "log", chooseLevel: () => "info" } satisfies ProblemOwner
     this.#states.set(guard, next)
+    if (guard.isOnlyLogged === true) return void problems.report(inLog, findings)
     problems.report(
       { name, shownAs: "task", chooseLevel: (problem) => isNote(problem) ? "info" : logLevel },
       // The reason for a failed check may differ at each attempt.
       findings.map((finding) => isUnchecked(finding) ? { ...finding, id: finding.code } : finding)
     )
-    problems.report({ name, shownAs: "log", chooseLevel: () => "info" }, accepted)
+    problems.report(inLog, accepted)
   }
 }

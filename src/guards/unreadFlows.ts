@@ -9,6 +9,7 @@ export const unreadFlows: Guard = {
   task: "other flows",
   subject: "whether the control topics of other flows can be read",
   when: "start",
+  isOnlyLogged: true,
   run: Effect.fnUntraced(function*({ clusters: { source, target }, flow, onSource }) {
     const onTarget = (yield* target.retrying(target.allTopics)).map(({ name }) => name)
     const denying = [

@@ -92,15 +92,17 @@ export const indexWriters = ({ routes }: OtherFlows): ReadonlyMap<string, string
     [...routes.values()].flat().filter(({ isPromoted }) => !isPromoted).map(({ flow, targetId }) => [targetId, flow])
   )
 
+export const toBothSides = ({ unread: [unread] }: OtherFlows): WithheldReason => ({
+  kind: "both sides",
+  whyUnread: unread?.reason ?? null
+})
+
 /** Returns a function that tells why a topic of the primary is not adopted, or null if it is. Pure. */
 export const makeAdoptionRule = (
   { flow, onPrimary, onStandby, oppositeRecords, otherFlows, records }: AdoptionFacts
 ) => {
   const writers = indexWriters(otherFlows)
   const [unread] = otherFlows.unread
-  const ifUnread: WithheldReason | null = unread === undefined
-    ? null
-    : { kind: "unknown", why: `${controlTopicName(unread.name)} cannot be read, and that flow may write the topic` }
   const ownNames = flow.reverses === undefined ? [] : OwnTopicsRecord.get(oppositeRecords, [])
   const own = ownNames === undefined ? null : new Set(ownNames)
   /** By the id of a topic on the primary: the topic on the standby that it was mirrored to or from. */
@@ -115,15 +117,16 @@ export const makeAdoptionRule = (
     const partner = partners.get(sourceId)
     if (writer !== undefined) return { kind: "other flow", flow: writer }
     const isUnusedCopy = partner === standbyId && onPrimary.get(source)?.hasHadRecords === "never"
-    // The remedies for a topic with records on the standby delete it.
-    if (hasHadRecords === "maybe") return ifUnread ?? { kind: isUnusedCopy ? "standby only" : "both sides" }
+    if (hasHadRecords === "maybe") return isUnusedCopy ? { kind: "standby only" } : toBothSides(otherFlows)
     if (hasHadRecords !== "never") return { kind: "unknown", why: hasHadRecords.unknown }
     if (partner !== undefined && partner !== standbyId) return { kind: "partner deleted" }
     if (partner === undefined && own?.has(source) !== false) {
       return { kind: "own", isCertain: own !== null, isOnStandby: onStandby.has(target) }
     }
     if (!isTopicId(sourceId)) return { kind: "unknown", why: "its topic id is unknown" }
-    return ifUnread
+    return unread === undefined
+      ? null
+      : { kind: "unknown", why: `${controlTopicName(unread.name)} cannot be read, and that flow may write the topic` }
   }
 }
 

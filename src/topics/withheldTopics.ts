@@ -9,7 +9,9 @@ export type WithheldReason =
   | { readonly kind: "other flow"; readonly flow: string }
   /** `isWritten`: clients have written to it since it was promoted. */
   | { readonly kind: "partner deleted"; readonly isWritten?: boolean }
-  | { readonly kind: "both sides" | "standby only" | "not reversed" | "flow reversed" }
+  /** `whyUnread`: a flow whose control topic could not be read may write the standby's topic, so its deletion is not advised. */
+  | { readonly kind: "both sides"; readonly whyUnread: string | null }
+  | { readonly kind: "standby only" | "not reversed" | "flow reversed" }
   | { readonly kind: "unknown"; readonly why: string }
 
 export interface WithheldTopic {
@@ -28,6 +30,12 @@ export const adviseFreshCopy = (file: string, flow: NamedDirection, topic: strin
   text:
     `To replace the topic on "${flow.target}" with a new copy, first save the records that only "${flow.target}" has, and delete ${topic} there. After that`,
   command: makeReverseCommand(file, flow, { topic })
+})
+
+/** Replaces the advice to delete a topic, while another flow's control topic cannot be read. */
+export const adviseReading = (whyUnread: string): Remedy => ({
+  text:
+    `A new copy is not advised yet, because another flow may use the topic, and ${whyUnread}. Once the mirror can read that, this finding has the steps`
 })
 
 /** `flow` is the direction from the primary to the standby. */
@@ -63,7 +71,7 @@ export const describeWithheld = (file: string, flow: NamedDirection, { reason, t
         "topic-on-both-sides",
         `"${target}" has other records under that name`,
         { text: "If applications use both topics, add the name to topics.exclude" },
-        adviseFreshCopy(file, flow, topic)
+        reason.whyUnread === null ? adviseFreshCopy(file, flow, topic) : adviseReading(reason.whyUnread)
       )
     case "standby only":
       return report("standby-only-topic", `only "${target}" has records of it, which are mirrored after a failback`)

@@ -106,6 +106,46 @@ describe("a flow that may not read other control topics", () => {
     for (const flow of ["other", "any-other-flow"]) denied.add(controlTopic(flow))
   }
 
+  itVirtual("is told which ACL gets it the steps that replace a damaged copy", () =>
+    Effect.gen(function*() {
+      const world = yield* makeRecoveryWorld()
+      yield* world.catchUp
+      world.west.expireBefore("orders", "b")
+      const denied = denyTopics(world.west).add(controlTopic("any-other-flow"))
+      const readAdvice = Effect.map(
+        world.run("check"),
+        ({ find }) => find("copies-deleted", "orders").remedies.map(({ text }) => text).join("\n")
+      )
+      const advice = yield* readAdvice
+      assert.include(advice, "lacks READ on the topics __onceover_control_* on \"west\"")
+      assert.notInclude(advice, "delete orders")
+      denied.clear()
+      assert.include(yield* readAdvice, "delete orders")
+    }))
+
+  itVirtual("gets the usual findings about a late topic, but no advice to delete it", () =>
+    Effect.gen(function*() {
+      const world = yield* makeRecoveryWorld(["fees"], named("other", { topics: ["fees"] }))
+      const { east, run, until, west } = world
+      yield* world.catchUp
+      yield* world.configure(named("own", { topics: ["orders", "twice", "missed"] }))
+      yield* world.start
+      yield* until(() => west.read("orders") === "abc" && west.unread("app", "orders") === "")
+      yield* run("promote --force")
+      west.write("twice", "w")
+      for (const topic of ["twice", "missed"]) east.write(topic, "e")
+      yield* until(() => west.has("missed"))
+      denyRead(world)
+      const reversal = yield* run("reverse --allow topic-stranded --allow topic-on-both-sides")
+      const failback = yield* run("promote --to east --allow topic-on-both-sides")
+      assert.strictEqual(failback.find("standby-only-topic", "missed").severity, "note")
+      for (const { find } of [reversal, failback]) {
+        const advice = find("topic-on-both-sides", "twice").remedies.map(({ text }) => text).join("\n")
+        assert.include(advice, controlTopic("other"))
+        assert.notInclude(advice, "delete twice")
+      }
+    }))
+
   it.each([["READ", denyRead], ["DESCRIBE", denyDescribe], ["nothing", null]] as const)(
     "mirrors, moves and returns without a further step, and says once what it cannot check (it lacks %s)",
     (_, deny) =>
@@ -120,7 +160,7 @@ describe("a flow that may not read other control topics", () => {
         assert.strictEqual(listCodes({ findings: runFindings }).includes("other-flows-not-checked"), deny !== null)
         const awaitVerdict = yield* watchVerdict(world)
         yield* until(() => west.read("orders") === "abc")
-        yield* awaitVerdict(true)
+        assert.notInclude(JSON.stringify(yield* awaitVerdict(true)), "__onceover_control_*")
         yield* Effect.sleep("30 seconds")
         assert.lengthOf(log.filter((line) => line.includes("__onceover_control_*")), deny === null ? 0 : 1)
         yield* run("promote")

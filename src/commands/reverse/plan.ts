@@ -3,7 +3,7 @@ import { oppositeOf } from "../../config/reverseFlow.ts"
 import { hasSelection, hasSelectionMoved, isAdopted } from "../../flow/commands/directions.ts"
 import { PromotedRecord } from "../../flow/commands/controlRecords.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
-import { indexWriters, makeAdoptionRule } from "../../topics/adoption.ts"
+import { indexWriters, makeAdoptionRule, toBothSides } from "../../topics/adoption.ts"
 import { describeWithheld, makeReverseCommand } from "../../topics/withheldTopics.ts"
 import type { CutTopic, ReversalInventory } from "../session/read/reversalInventory.ts"
 import { adviseOnDiverged, reportOtherWriter, reportIrreversible, type SortedTopics, sortTopics } from "./sortTopics.ts"
@@ -28,14 +28,14 @@ const reportKeptTopic = (
 
 /** For a topic that the old source got too late to be promoted. */
 const reportLateTopic = (
-  { file, flow, onSource, onTarget, records }: ReversalInventory,
+  { file, flow, onSource, onTarget, otherFlows, records }: ReversalInventory,
   topic: string
 ): ReadonlyArray<Finding> => {
   if (onSource.get(topic)?.hasHadRecords === "never") return []
   const there = onTarget.get(topic)
   const isCreated = there !== undefined && indexOwnership(records)({ ...there, name: topic })?.isCreated === true
   if (there !== undefined && (there.hasHadRecords !== "never" || !isCreated)) {
-    return [describeWithheld(file, oppositeOf(flow), { topic, reason: { kind: "both sides" } })]
+    return [describeWithheld(file, oppositeOf(flow), { topic, reason: toBothSides(otherFlows) })]
   }
   const message = `${topic} was never mirrored or promoted, so its records stay on "${flow.source}" until a failback`
   const command = makeCommand("resume", file, { flow: flow.name, topic })

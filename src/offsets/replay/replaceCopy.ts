@@ -31,6 +31,7 @@ import { findReader, findWriter, readOtherFlows } from "../../topics/otherFlows.
 import { makePermission } from "../../topics/permission.ts"
 import { namingOf } from "../../topics/naming.ts"
 import { hasMembers, isMirrorGroup, readGroupsByTopic } from "../../topics/targetEvidence.ts"
+import { adviseReading } from "../../topics/withheldTopics.ts"
 import { listFirst } from "../../util/text.ts"
 
 const TIMEOUT_MS = 10_000
@@ -44,11 +45,11 @@ interface ReplacingFlow extends Pick<ConnectedFlow, "clusters" | "config" | "flo
   readonly records: ControlRecords
 }
 
-interface Replacement {
-  readonly steps: ReadonlyArray<Remedy>
-  /** The groups and flows that read the copy. They would get every record again. */
-  readonly readers: ReadonlyArray<string>
-}
+type Replacement =
+  /** `readers`: the groups and flows that read the copy. They would get every record again. */
+  | { readonly steps: ReadonlyArray<Remedy>; readonly readers: ReadonlyArray<string> }
+  /** Only a control topic that could not be read stands in the way. */
+  | { readonly whyUnread: string }
 
 /** By source topic: how to replace its copy. */
 export type Replacements = ReadonlyMap<string, Replacement>
@@ -150,14 +151,16 @@ export const readReplacements = Effect.fnUntraced(
     const listReaders = yield* readReaders(context)
     const onlyCopies = yield* findOnlyCopies(target, records, unshared)
     const logStarts = (yield* reachableStarts(source, unshared)).found
-    return new Map(unshared.flatMap((topic) => {
+    return new Map(unshared.flatMap((topic): ReadonlyArray<readonly [string, Replacement]> => {
       const copy = copies.get(topic.target)
       if (copy === undefined || !may("replacement", topic, copy.id)) return []
       if (onlyCopies.get(copy.name) === "lost") return []
       const users = [findWriter(others, copy), findReader(back, copy.id)]
-      if (users.some((user) => !user.isKnown || user.value !== null)) return []
+      if (users.some((user) => user.isKnown && user.value !== null)) return []
+      const unknown = users.find((user) => !user.isKnown)
+      if (unknown !== undefined) return [[topic.source, { whyUnread: unknown.reason }]]
       const steps = listSteps(context, topic, listIrreplaceable(context, topic, copy, logStarts, findings))
-      return [[topic.source, { steps, readers: listReaders(copy.name) }] as const]
+      return [[topic.source, { steps, readers: listReaders(copy.name) }]]
     }))
   },
   Effect.timeout(TIMEOUT_MS),
@@ -169,6 +172,9 @@ export const addReplacements = (replacements: Replacements, findings: ReadonlyAr
   findings.map((finding) => {
     const replacement = isDamage(finding) ? replacements.get(finding.subject.name) : undefined
     if (replacement === undefined) return finding
+    if ("whyUnread" in replacement) {
+      return { ...finding, remedies: [...finding.remedies, adviseReading(replacement.whyUnread)] }
+    }
     const { readers, steps } = replacement
     // Only a comparison ends this finding, and it is the last step of each remedy.
     const comparison = finding.code === "copy-changed" ? finding.remedies.at(-1)?.command : undefined

@@ -10,6 +10,7 @@ import type { Finding } from "../../../src/flow/findings/finding.ts"
 import type { ReportedFindings } from "../../../src/flow/findings/verdict.ts"
 import { openReader } from "../../../src/commands/session/openReader.ts"
 import { incrementalAlterConfigs } from "../../../src/kafka/wire/messages/incrementalAlterConfigs.ts"
+import { TOPIC_AUTHORIZATION_FAILED } from "../../../src/kafka/wire/protocol/errorCodes.ts"
 import type { Plain } from "../../kit/configFile.ts"
 import type { Embedded } from "../../kit/embedded/embedded.ts"
 import { growTopic } from "../../kit/embedded/model/topics.ts"
@@ -205,6 +206,31 @@ describe("a key whose tombstone was cleaned before it was mirrored", () => {
         assertNotStopped(yield* world.reverse)
         assertNotStopped(yield* world.promote({ to: "east" }))
         assert.deepStrictEqual(valuesOf(world.east, "users"), ["new", "null", "old", "stranded"])
+      })
+  )
+
+  itVirtual(
+    "is found without READ on another flow's control topic, but is deleted only with it",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeCompactedWorld
+        const { id } = world.west.createTopic("__onceover_control_other")
+        world.west.append("__onceover_control_other", 0, [{ key: "key", value: "value" }])
+        deleteAndClean(world.east)
+        yield* world.catchUp
+        world.west.faults(({ apiName, request }) =>
+          apiName === "Fetch" && request.topics[0]?.topicId === id
+            ? { kind: "answer", response: { errorCode: TOPIC_AUTHORIZATION_FAILED, responses: [] } }
+            : null
+        )
+        const readRisks = Effect.map(world.readStanding, (all) => all.filter(({ code }) => code.includes("keys")))
+        yield* runRemedy(world, (yield* readRisks)[0]!)
+        const [deleted] = yield* readRisks
+        assert.strictEqual(deleted?.code, "deleted-keys")
+        assert.include((yield* Effect.flip(runRemedy(world, deleted!))).message, "__onceover_control_other")
+        assert.notInclude(valuesOf(world.east, "users"), "null")
+        world.west.faults(() => null)
+        assert.isTrue(isOperateOk(yield* runRemedy(world, deleted!)))
       })
   )
 

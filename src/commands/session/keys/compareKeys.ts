@@ -13,14 +13,13 @@ import { TombstoneCheckRecord } from "../../../sync/controlRecords.ts"
 import { needsKeyComparison, reportDeletedKeys } from "../../../failover/keyFindings.ts"
 import { aboutTopic, makeFinding } from "../../../flow/findings/finding.ts"
 import { findWriter, readOppositeRecords, readOtherFlows } from "../../../topics/otherFlows.ts"
-import { knownOr } from "../../../flow/findings/observed.ts"
 import { type CompactedTopic, type KeyedFlow, readCompactedTopics } from "../../../sync/tombstones.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import type { Rec } from "../../../kafka/wire/batch/records.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionIndexes } from "../../../kafka/wire/partitionName.ts"
 import { CommandError } from "../../../flow/commands/sender.ts"
-import { requireKnown } from "../../../flow/findings/observed.ts"
+import { knownOr, type Observed, requireKnown, toKnown } from "../../../flow/findings/observed.ts"
 import type { TopicSnapshot } from "../../../failover/snapshot.ts"
 import { isComparable } from "../../../failover/topicInventory.ts"
 import type { ReadContext } from "../context.ts"
@@ -114,7 +113,7 @@ const READ_ROUNDS = 3
 interface KeyContext extends KeyedFlow {
   readonly records: ControlRecords
   /** The opposite direction's control records. */
-  readonly opposite: ControlRecords
+  readonly opposite: Observed<ControlRecords>
   readonly otherFlows: ReturnType<typeof readOtherFlows>
 }
 
@@ -125,8 +124,8 @@ export const readKeyContext = Effect.fnUntraced(
       ...parts,
       records,
       opposite: topics.some(({ check }) => check.turn > 0)
-        ? knownOr(yield* readOppositeRecords(flow, source), new Map())
-        : new Map(),
+        ? yield* readOppositeRecords(flow, source)
+        : toKnown(new Map()),
       otherFlows: yield* Effect.cached(readOtherFlows(target, { except: [flow.name] }))
     }
     return context
@@ -161,10 +160,11 @@ const openKeyMapping = Effect.fnUntraced(function*({ config, flow }: KeyedFlow, 
 })
 
 /** The target's records that have expired on the source, or never reached it: from before the flow's start, or stranded. */
-const findTargetOnly = ({ opposite, records }: KeyContext, topic: CompactedTopic, targetId: string) => {
+const findTargetOnly = (context: KeyContext, topic: CompactedTopic, targetId: string) => {
+  const opposite = knownOr(context.opposite, new Map<string, string>())
   const start = StartPositionRecord.get(opposite, [targetId])
   const cut = listCuts(opposite).findLast(({ topicId }) => topicId === targetId)
-  const openings = findOpenings(records, topic)
+  const openings = findOpenings(context.records, topic)
   return (partition: number) => {
     const flowStart = typeof start === "object" ? start[partition] ?? 0 : 0
     const strandedFrom = cut === undefined ? Infinity : cut.sourceOffsets[partition] ?? 0
@@ -206,30 +206,32 @@ const comparePartitions = Effect.fnUntraced(
   Effect.scoped
 )
 
-/** Another flow's keys are not on this flow's source, and would be taken for deleted ones. */
-const assertOnlyWriter = Effect.fnUntraced(function*({ otherFlows }: KeyContext, { target }: MirroredTopic) {
+/**
+ * Another flow's keys are not on this flow's source, and would be taken for deleted ones. So would the stranded keys that only the
+ * opposite direction's records show. Returns why one of the two cannot be ruled out, or null.
+ */
+const checkOtherKeys = Effect.fnUntraced(function*({ opposite, otherFlows }: KeyContext, { target }: MirroredTopic) {
   // Without an id, every route to the name counts.
   const writer = findWriter(yield* otherFlows, { name: target, id: ZERO_UUID })
-  if (!writer.isKnown) {
-    return yield* new CommandError({ what: `another flow may also write to ${target}: ${writer.reason}` })
-  }
+  if (!writer.isKnown) return writer.reason
   if (writer.value !== null) {
     return yield* new CommandError({ what: `flow ${writer.value.flow} also writes to ${target}` })
   }
+  return opposite.isKnown ? null : opposite.reason
 })
 
-/** `deleted`: by partition. `check`: the result, to be stored. */
+/** `deleted`: by partition. `check`: the result, to be stored. `whyUncertain`: the keys may only be reported, and not deleted. */
 export const compareKeys = Effect.fnUntraced(
   function*(parts: KeyContext, topic: CompactedTopic) {
     const found = yield* comparePartitions(parts, topic)
     const deletedKeys = found.reduce((sum, { deleted }) => sum + deleted.length, 0)
-    if (deletedKeys > 0) yield* assertOnlyWriter(parts, topic)
+    const whyUncertain = deletedKeys > 0 ? yield* checkOtherKeys(parts, topic) : null
     // A tombstone that still waits for the flow may yet be cleaned.
     const pendingSinceMs = Math.min(...found.map((one) => one.pendingSinceMs))
     const atMs = Math.min(topic.readAtMs, pendingSinceMs)
     const ends = pendingSinceMs === Infinity ? topic.ends : []
     const check = { turn: topic.check.turn, atMs, ends, deletedKeys, tombstoneMs: topic.tombstoneMs }
-    return { deleted: found.map(({ deleted }) => deleted), check }
+    return { deleted: found.map(({ deleted }) => deleted), check, whyUncertain }
   }
 )
 

@@ -112,8 +112,14 @@ export const planKeyComparison = Effect.fnUntraced(
       return yield* refuse(`${named.source} is not compacted on "${flow.source}", or its configs may not be described`)
     }
     const apply = Effect.gen(function*() {
-      const { check, deleted } = yield* compareKeys(yield* readKeyContext(parts, records, [topic]), topic)
+      const { check, deleted, whyUncertain } = yield* compareKeys(yield* readKeyContext(parts, records, [topic]), topic)
       const writes = deletes && check.deletedKeys > 0
+      if (writes && whyUncertain !== null) {
+        const message =
+          `nothing was changed: the keys of ${topic.source} may be another flow's, and ${whyUncertain}. ` +
+          "Run the command again once the mirror can read that topic"
+        return yield* new CommandError({ what: message })
+      }
       if (writes) yield* writeTombstones(clusters.source, topic, deleted)
       const stored = writes ? { ...check, deletedKeys: 0 } : check
       if (!isPromoted) yield* sender.write([TombstoneCheckRecord.make([topic.source], stored)])
