@@ -16,6 +16,7 @@ import type { Cluster } from "../../src/kafka/wire/cluster.ts"
 import { incrementalAlterConfigs } from "../../src/kafka/wire/messages/incrementalAlterConfigs.ts"
 import { metadata } from "../../src/kafka/wire/messages/metadata.ts"
 import type { Encoded } from "../../src/kafka/wire/protocol/schema.ts"
+import { itVirtual } from "../kit/virtualTime.ts"
 import { removeTopic } from "../service/removeTopic.ts"
 
 const EAST = "east-000000000000000000"
@@ -227,7 +228,7 @@ describe("topic delete sync", () => {
       assert.deepStrictEqual(names.filter((name) => west.state.topics.has(name)), names.slice(1))
     })))
 
-  it.live("waits while another flow's control topic is unreadable", () =>
+  itVirtual("waits while another flow's control topic is unreadable", () =>
     Effect.scoped(Effect.gen(function*() {
       const { controlLog, pass, target, west } = yield* deletions()
       west.createTopic("shared")
