@@ -139,6 +139,9 @@ describe("the runbook gives east its records back", () => {
       assert.match(operator.screens.at(-1)!.text, /\[source-gap-passed\][^]*invoices[^]*orders/)
       yield* assertWhole(west, repeated)
       write(west)
+      yield* operator.type("shortcut", "onceover reverse onceover.yaml --dry-run")
+      const [note = ""] = /\[source-gap-passed\][^]*recovery\.md/.exec(operator.screens.at(-1)!.text) ?? []
+      assert.deepStrictEqual(TOPICS.filter((topic) => note.includes(topic)), ["orders", "invoices"])
       remove(east, "orders", "invoices")
       yield* operator.follow("copy", "reverse --topic")
       yield* operator.follow("reverse", "reverse")

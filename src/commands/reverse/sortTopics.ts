@@ -14,11 +14,12 @@ import { partitionName } from "../../kafka/wire/partitionName.ts"
 import { isTopicId } from "../../kafka/wire/topicId.ts"
 import type { StoredTopic } from "../../topics/storedTopics.ts"
 import type { CutTopic, ReversalInventory } from "../session/read/reversalInventory.ts"
+import { listTruncations } from "../../offsets/onlyCopies.ts"
 import { makePermission } from "../../topics/permission.ts"
 
 type Prospect =
   /** The opposite direction can continue at the cut. */
-  | { readonly kind: "reversible"; readonly topic: CutTopic }
+  | { readonly kind: "reversible"; readonly topic: CutTopic; readonly finding?: Finding }
   /** A cluster no longer has the topic, or the old source has an empty one in its place. */
   | { readonly kind: "deleted" }
   /** "diverged": only a new copy can protect it. "irreversible": it stays promoted. */
@@ -78,11 +79,20 @@ const describeTruncation = ({ ends, flow }: ReversalInventory, { sourceOffsets, 
       : []
   })[0]
 
+/** The opposite direction continues at the cut, so it does not bring back what the log lost before that. */
+const reportLostRecords = ({ source, target }: ReversalInventory["flow"], topic: string): Finding => {
+  const message =
+    `${topic} was truncated on "${source}" before the failover. The lost records stay on "${target}" only, so clients that move back will not find them`
+  const text = `To copy them too, follow "East was restored from a backup" in docs/guides/recovery.md from step 3`
+  return makeFinding("source-gap-passed", aboutTopic(topic), message, { remedies: [{ text }] })
+}
+
 const makeAssessor = (inventory: ReversalInventory) => {
   const { cuts, file, flow, incomplete, onSource, onTarget, otherFlows, records } = inventory
   const writers = indexWriters(otherFlows)
   const identities = readIdentities(records)
   const may = makePermission(records)
+  const truncated = new Set(listTruncations(records).map(({ topicId }) => topicId))
   /** Whether the target topic has all that this source topic retains of what was mirrored, and nothing of a deleted one. */
   const isPair = ({ targetId, topic, topicId }: Cut): boolean =>
     (TargetIdRecord.get(records, [topic, topicId]) ?? targetId) === targetId &&
@@ -123,7 +133,8 @@ const makeAssessor = (inventory: ReversalInventory) => {
     if (truncation !== undefined) return diverge("topic-truncated", truncation)
     return {
       kind: "reversible",
-      topic: { source: name, sourceId: here.id, target: name, partitions: here.partitions, cut }
+      topic: { source: name, sourceId: here.id, target: name, partitions: here.partitions, cut },
+      ...truncated.has(here.id) && { finding: reportLostRecords(flow, name) }
     }
   }
 }
