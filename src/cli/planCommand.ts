@@ -1,4 +1,4 @@
-/** `onceover plan`. Its report starts with the progress, and ends with the next commands. */
+/** `onceover plan`. Its report starts with the progress. The next commands follow at once on a terminal, and come last elsewhere. */
 import type { PlannedFlow, PlannedGroup, PlannedTopic, PlanReport, PlanStep } from "../commands/plan/report.ts"
 import { formatWords } from "../flow/commands/commandText.ts"
 import { pluralize } from "../util/plural.ts"
@@ -101,12 +101,13 @@ const formatSteps = (flow: PlannedFlow, detail: Detail): string => {
 }
 
 const formatFlow = (flow: PlannedFlow, now: string, detail: Detail): string => {
-  const sections = [
+  const facts = [
     renderFindings(flow.findingDetails, detail, "forecast", flow).join("\n"),
     flow.groups.length === 0 ? "" : formatGroups(flow, detail),
-    flow.topics.length === 0 ? "" : formatTopics(flow, now, detail),
-    formatSteps(flow, detail)
+    flow.topics.length === 0 ? "" : formatTopics(flow, now, detail)
   ].filter((section) => section !== "")
+  const steps = formatSteps(flow, detail)
+  const sections = detail === "brief" ? [steps, ...facts] : [...facts, steps]
   return `${flow.name}  moved ${flow.isReverse ? "back " : ""}to "${flow.target}": ${describeMoved(flow)}\n\n${
     indent(sections.join("\n\n"))
   }`
