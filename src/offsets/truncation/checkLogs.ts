@@ -130,6 +130,10 @@ const sampleLogs = Effect.fnUntraced(function*(source: Cluster, partitions: Read
   })
 }, (sampling) => Effect.timeoutOrElse(sampling, { duration: SAMPLE_TIMEOUT_MS, orElse: () => Effect.succeed([]) }))
 
+/** A malformed batch or a missing ACL takes one kind of evidence away, and must not hold the partition forever. */
+const orIfLasting = <A, B>(reading: Effect.Effect<A, WireError>, fallback: B): Effect.Effect<A | B, WireError> =>
+  Effect.catchIf(reading, (error) => !isRetriable(error), () => Effect.succeed(fallback))
+
 const hasLowerEpoch = ({ known, now }: LogSample): boolean => now.epoch >= 0 && now.epoch < (known?.epoch ?? -1)
 
 /** Without topic ids, only a lower epoch shows that a topic was recreated. */
@@ -229,7 +233,7 @@ const examineSource = Effect.fnUntraced(function*(
   const knownEnd = known?.end ?? 0
   const isLost = reported !== null || findEpochEnd(sample) < knownEnd || now.end < processed ||
     (yield* hasRecordsBelow(knownEnd, flow.readSource))
-  const lastBatch = yield* compareLastBatch(flow, sample)
+  const lastBatch = yield* orIfLasting(compareLastBatch(flow, sample), "unknown" as const)
   const replacedAt = lastBatch === "replaced" ? known?.lastBatch?.lastOffset ?? Infinity : Infinity
   if (isLost || lastBatch === "replaced") {
     return { lostFrom: Math.min(common, replacedAt), suspect: null, isCurrent: false }
@@ -279,9 +283,7 @@ const judgeByRecords = Effect.fnUntraced(function*(
   const isSuspect = evidence.lostFrom !== null || evidence.suspect !== null
   const compared = copies === null ?
     NO_EVIDENCE :
-    yield* compareCopies(flow, copies, sample, { logStart, isSuspect }).pipe(
-      Effect.catchIf((error) => !isRetriable(error), () => Effect.succeed(NO_EVIDENCE))
-    )
+    yield* orIfLasting(compareCopies(flow, copies, sample, { logStart, isSuspect }), NO_EVIDENCE)
   const lost = weighEvidence(sample, evidence, compared)
   if (lost === null && !hasLowerEpoch(sample)) return { kind: "intact", log }
   // The hidden map records may have copies that a replay would duplicate.
@@ -328,10 +330,7 @@ export const checkLogs = Effect.fnUntraced(function*(
     readSource: makeLogSampler(source, false),
     readVisible: makeLogSampler(source, flow.flow.isolationLevel === "read_committed"),
     readTarget: makeLogSampler(target, false),
-    readCopies: yield* flow.readCopies.pipe(
-      Effect.catchIf((error) => !isRetriable(error), () => Effect.succeed(null)),
-      Effect.cached
-    )
+    readCopies: yield* Effect.cached(orIfLasting(flow.readCopies, null))
   }
   const judge = Effect.fnUntraced(function*(sample: LogSample) {
     const logStart = starts.get(nameOf(sample))
