@@ -16,6 +16,7 @@ import { rehearse } from "./rehearsals.ts"
 import { EDITS } from "./setup.ts"
 import { isOrdinary } from "./standby/account.ts"
 import { judgeDelays } from "./standby/delays.ts"
+import { emptyEpoch, restoreSource } from "./standby/disks.ts"
 import { judgeDuties } from "./standby/duties.ts"
 import { changeCopy, runPilot } from "./standby/copies.ts"
 import { addLocalUser, changeConfig, replaceGrant } from "./standby/users.ts"
@@ -245,6 +246,8 @@ const ACTIONS: { readonly [Kind in Step["do"]]: Action<Kind> } = {
   revoke: (world, step) => world.revokeGrants(findTopic(world, step).route),
   quota: (world, { quota, side }) => world.setQuota(side, quota),
   replaceBroker,
+  restore: (world, step) => restoreSource(world, findTopic(world, step), step),
+  emptyEpoch: (world, step) => emptyEpoch(world, findTopic(world, step), step),
   stall: (world, step) => world.startStall(toStall(world, step), step.ms),
   cutOff,
   drop: (world, { host, side }) => world.dropConnections(side, host === "all" ? undefined : nameHost(world, host)),

@@ -36,6 +36,8 @@ const drawLog = (dice: Dice): LogChoice => {
   return { partition, topic }
 }
 
+const drawDisk = (dice: Dice) => ({ ...drawLog(dice), services: dice.pick([undefined, "stopped", "killed"] as const) })
+
 const drawBatch = (dice: Dice): Batch => ({
   count: dice.int(1, 12),
   transaction: dice.chance(0.7) ? undefined : dice.pick(["commit", "commit", "commit", "abort", "open"] as const),
@@ -201,6 +203,11 @@ const THEMED_DRAWS: Readonly<Record<string, Draw>> = {
     { do: "wake" },
     { do: "watch", ms: dice.pick([1000, 8000, 40_000]) }
   ],
+  restore: (dice) => [
+    { do: "restore", ...drawDisk(dice), lost: dice.int(1, 8), count: dice.int(0, 12), elections: dice.pick([0, 0, 2]) },
+    { do: "watch", ms: 30_000 }
+  ],
+  emptyEpoch: (dice) => [{ do: "emptyEpoch", ...drawDisk(dice), count: dice.int(1, 5) }, { do: "watch", ms: 10_000 }],
   restart: (dice) => {
     const host = dice.int(0, 1)
     return [{ do: dice.pick(["kill", "stop"] as const), host }, { do: "start", host }, { do: "watch", ms: 20_000 }]

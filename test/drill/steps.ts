@@ -34,6 +34,13 @@ export interface StallChoice extends Pick<Stall, "kind" | "side"> {
   readonly broker?: number | undefined
 }
 
+export interface DiskChoice extends TopicChoice {
+  readonly partition?: number
+  readonly count: number
+  /** Absent: the processes keep running. Otherwise they start again afterwards. */
+  readonly services?: "stopped" | "killed" | undefined
+}
+
 /** A moment within a command. */
 export interface RequestPoint {
   /** The number of the request that the command is about to send. */
@@ -115,6 +122,10 @@ export type Step =
   | { readonly do: "quota"; readonly side: Side; readonly quota: Quota }
   // The broker counts from 1. Another one takes its partitions, and it restarts.
   | { readonly do: "replaceBroker"; readonly side: Side; readonly broker: number }
+  // A backup of the source, `lost` records, a restore, and `count` new records before any process reconnects.
+  | { readonly do: "restore"; readonly lost: number; readonly elections?: number } & DiskChoice
+  // Compaction removes the `count` records of one leader epoch, and the partition moves to a new replica.
+  | { readonly do: "emptyEpoch" } & DiskChoice
   // The next steps run during the stall. Without `broker`, which counts from 1, the whole cluster stalls.
   | { readonly do: "stall" } & StallChoice
   // The same for the process of one host. With `flaps`, the stall comes and goes.

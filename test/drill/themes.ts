@@ -180,6 +180,21 @@ export const THEMES: Readonly<Record<string, Theme>> = {
       "two-flows": 0
     }
   },
+  disks: {
+    weight: 1,
+    length: [3, 5],
+    steps: "restore restore restore emptyEpoch restart",
+    endings: "heal heal+promote",
+    chances: {
+      init: 0.8,
+      processes: 0.4,
+      brokers: 0.5,
+      budgets: 0.5,
+      "two-way": 0,
+      "topic.start": 0,
+      "auto.offset.reset": 0
+    }
+  },
   startAgain: {
     weight: 1,
     length: [4, 10],

@@ -1,90 +1,14 @@
 /** A source that is restored from a backup reuses offsets and leader epochs. Its new records arrive, and a healthy log is left alone. */
-import { inVirtualTime } from "../../kit/virtualTime.ts"
+import "../../kit/virtualTime.ts"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, type Scope } from "effect"
 import type { Plain } from "../../kit/configFile.ts"
 import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
-import { forgetProgress, listReports, makeWorld, readCopy } from "./truncationWorld.ts"
-
-const run = <E>(settings: Plain, body: (world: World) => Effect.Effect<void, E, Scope.Scope>) =>
-  inVirtualTime(Effect.flatMap(makeWorld({ "on.source.gap": "fail", ...settings }), body))
-
-/** The backup has abcdef. The flow then mirrors ghij. Returns a function that restores it, and writes new records. */
-const backUp = Effect.fnUntraced(function*(world: World, isRunning: boolean) {
-  const mirror = (last: string) => isRunning ? world.until(() => readCopy(world).endsWith(last)) : world.catchUp
-  yield* mirror("f")
-  const backup = world.east.backUp()
-  world.east.write("orders", "ghij")
-  yield* mirror("j")
-  yield* Effect.sleep("6 seconds")
-  return (letters: string) => {
-    world.east.restore(backup)
-    world.east.write("orders", letters)
-  }
-})
-
-describe.each([
-  ["share", "exactly-once"],
-  ["share", "at-least-once"],
-  ["consumer", "exactly-once"],
-  ["consumer", "at-least-once"]
-])("a restored source (%s, %s)", (protocol, guarantee) => {
-  const settings = { "group.protocol": protocol, "delivery.guarantee": guarantee }
-  // Without the ledger, a share group keeps no order, and its replay begins at a start offset that may be stale.
-  const assertCopy = (world: World, expected: string) =>
-    protocol === "share" && guarantee === "at-least-once"
-      ? assert.sameMembers([...new Set(readCopy(world))], [...expected])
-      : assert.strictEqual(readCopy(world), expected, world.log.join("\n"))
-
-  it.each(["UV", "UVWX", "UVWXY"])(
-    "that has %s before the running flow reconnects",
-    (grown) =>
-      run(
-        settings,
-        Effect.fnUntraced(function*(world) {
-          const awaitVerdict = yield* watchVerdict(world)
-          const restore = yield* backUp(world, true)
-          restore(grown)
-          yield* world.until(() => world.log.some((line) => line.includes("truncated from offset 10 to 6")))
-          world.east.write("orders", "Z")
-          yield* world.until(() => readCopy(world).includes("Z"))
-          assertCopy(world, `abcdefghij${grown}Z`)
-          yield* awaitVerdict(true, (flow) => listCodes(flow.failover).includes("source-gap-passed"))
-          assert.notMatch(world.log.join("\n"), /replay 2/)
-        })
-      )
-  )
-
-  it.each([["stopped", "UV"], ["stopped", "UVWXY"], ["killed", "UV"], ["killed", "UVWXY"]])(
-    "after the flow was %s, that has %s",
-    (how, grown) =>
-      run(
-        settings,
-        Effect.fnUntraced(function*(world) {
-          const restore = yield* backUp(world, false)
-          if (how === "killed") yield* forgetProgress(world)
-          restore(grown)
-          yield* world.catchUp
-          assertCopy(world, `abcdefghij${grown}`)
-          assert.match(world.log.join("\n"), /truncated from offset 10 to 6/)
-        })
-      )
-  )
-
-  it("is not reported if its brokers only restart", () =>
-    run(
-      settings,
-      Effect.fnUntraced(function*(world) {
-        yield* world.start
-        yield* backUp(world, true)
-        assert.isEmpty(listReports(world))
-      })
-    ))
-})
+import { backUp, forgetProgress, inWorld, listReports, readCopy } from "./truncationWorld.ts"
 
 describe.each(["share", "consumer"])("in %s mode", (protocol) => {
   const test = <E>(body: (world: World) => Effect.Effect<void, E, Scope.Scope>, more: Plain = {}) =>
-    run({ "group.protocol": protocol, ...more }, body)
+    inWorld({ "group.protocol": protocol, ...more }, body)
   const withoutMap = { "offset.map.enabled": false, "sync.group.offsets.enabled": false }
 
   it.each(["ghij", ""])(
@@ -204,7 +128,7 @@ describe.each(["share", "consumer"])("in %s mode", (protocol) => {
 it.each([[true, "UVWXY"], [false, "UVWXY"], [false, ""]])(
   "with offsets: equal, a restored log blocks its partition (running: %s, new records: \"%s\")",
   (isRunning, grown) =>
-    run(
+    inWorld(
       { "group.protocol": "consumer", offsets: "equal" },
       Effect.fnUntraced(function*(world) {
         const running = isRunning ? yield* watchVerdict(world) : null
@@ -218,7 +142,7 @@ it.each([[true, "UVWXY"], [false, "UVWXY"], [false, ""]])(
 )
 
 it("a healthy flow of 300 partitions pays a few requests for a start or a lost connection, and none while it runs", () =>
-  run(
+  inWorld(
     { "group.protocol": "consumer" },
     Effect.fnUntraced(function*(world) {
       const { east, west } = world

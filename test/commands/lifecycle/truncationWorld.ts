@@ -1,6 +1,7 @@
 /** A flow whose source can lose the end of a log. */
+import { inVirtualTime } from "../../kit/virtualTime.ts"
 import { assert } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, type Scope } from "effect"
 import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
 import { visibleBatches } from "../../../src/kafka/group/fetch/readCommitted.ts"
 import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
@@ -58,3 +59,20 @@ export const forgetEnds = (world: World, areEpochsKept = true) =>
   rewriteKnownLogs(world, () => areEpochsKept ? [0, 0, 0, null] : null)
 
 export const listReports = ({ log }: World) => log.filter((line) => /truncat|replay|replaced/.test(line))
+
+export const inWorld = <E>(settings: Plain, body: (world: World) => Effect.Effect<void, E, Scope.Scope>) =>
+  inVirtualTime(Effect.flatMap(makeWorld({ "on.source.gap": "fail", ...settings }), body))
+
+/** The backup has abcdef. The flow then mirrors ghij. Returns a function that restores it, and writes new records. */
+export const backUp = Effect.fnUntraced(function*(world: World, isRunning: boolean) {
+  const mirror = (last: string) => isRunning ? world.until(() => readCopy(world).endsWith(last)) : world.catchUp
+  yield* mirror("f")
+  const backup = world.east.backUp()
+  world.east.write("orders", "ghij")
+  yield* mirror("j")
+  yield* Effect.sleep("6 seconds")
+  return (letters: string) => {
+    world.east.restore(backup)
+    world.east.write("orders", letters)
+  }
+})

@@ -4,6 +4,7 @@ import type { Oracle } from "./oracle.ts"
 import { listValues } from "./violation.ts"
 
 const LOSS_CLAIM = /on\.source\.gap|before (?:they were|it was) mirrored|before the flow had read them/
+const TRUNCATION_CLAIM = /log was truncated from|log has lost records|whether the source has replaced/
 /** Without a committed offset or a ledger, the flow cannot know what it had mirrored. This reports a loss, but claims none. */
 const POSSIBLE_LOSS = /Whether any record there .* was not mirrored could not be determined/
 
@@ -17,6 +18,9 @@ const isGoneFromBoth = (oracle: Oracle, partition: number, first: number, last: 
 
 /** Judges a line of a log or a report. */
 export const judgeLossClaim = (world: World, line: string): void => {
+  if (TRUNCATION_CLAIM.test(line) && !world.oracles.some((oracle) => oracle.had("source-restored", "source-deleted"))) {
+    world.fail({ invariant: 5, rule: "claimed a truncation that did not happen", detail: line })
+  }
   const isClaim = LOSS_CLAIM.test(line)
   if (!isClaim && !POSSIBLE_LOSS.test(line)) return
   const [, from = 0, to = Infinity] = /offsets (\d+) to (\d+)/.exec(line) ?? []

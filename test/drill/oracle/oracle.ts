@@ -37,6 +37,7 @@ export type Incident =
   | "late-copies"
   | "source-gap"
   | "source-deleted"
+  | "source-restored"
   | "target-deleted"
   | "target-expired"
   | "target-grown"

@@ -1,5 +1,5 @@
-/** A real source broker that loses the end of a log, as a replica does that wins an unclean election. */
-import { statSync, truncateSync } from "node:fs"
+/** A real source broker that loses the end of a log, as after an unclean election or a restore from a backup. */
+import { cpSync, renameSync, rmSync, statSync, truncateSync } from "node:fs"
 import { join } from "node:path"
 import { assert, it, onTestFinished } from "vitest"
 import { createTopic } from "../../kit/admin.ts"
@@ -15,7 +15,7 @@ const MODES = ["share", "consumer"]
 
 const listIds = (prefix: string, count: number) => Array.from({ length: count }, (_, n) => `${prefix}:${n}`)
 
-it("every new record of a truncated log arrives once, whether the flow was running or killed", async () => {
+const startSource = async () => {
   const source = await startCluster({ name: "truncated-source" })
   onTestFinished(() => source.stop())
   const topic = unique("orders")
@@ -51,7 +51,11 @@ it("every new record of a truncated log arrives once, whether the flow was runni
       assert.deepStrictEqual(ids, expected, output())
     }
   }
+  return { source, topic, start, awaitCopies }
+}
 
+it("every new record of a truncated log arrives once, whether the flow was running or killed", async () => {
+  const { awaitCopies, source, start, topic } = await startSource()
   const [running, killed] = [await start("running"), await start("killed")]
   await load(source, makeRecords({ topic, count: 20, prefix: "kept" }))
   const segment = join(source.logDir, "data-1", `${topic}-0`, `${"0".repeat(20)}.log`)
@@ -69,4 +73,36 @@ it("every new record of a truncated log arrives once, whether the flow was runni
   const restarted = await start("killed")
   await awaitCopies("running", running, [...before, ...listIds("new", 22)])
   await awaitCopies("killed", restarted, [...before, ...listIds("new", 22)])
+})
+
+it("every new record of a source that was restored from a cold backup arrives once", async () => {
+  const { awaitCopies, source, start, topic } = await startSource()
+  const [disk, backup] = [join(source.logDir, "data-1"), join(source.logDir, "backup")]
+  const [running, killed] = [await start("running"), await start("killed")]
+  await load(source, makeRecords({ topic, count: 20, prefix: "kept" }))
+  await awaitCopies("running", running, listIds("kept", 20))
+  await source.kill("SIGTERM")
+  cpSync(disk, backup, { recursive: true })
+  await source.restart()
+  await load(source, makeRecords({ topic, count: 10, prefix: "lost" }))
+  const before = [...listIds("kept", 20), ...listIds("lost", 10)]
+  await awaitCopies("running", running, before)
+  await awaitCopies("killed", killed, before)
+
+  await killed.kill("SIGKILL")
+  await source.kill("SIGKILL")
+  rmSync(disk, { recursive: true })
+  renameSync(backup, disk)
+  // The running flow finds a log that is too short, and the other one finds a log that has grown past its old end.
+  await running.kill("SIGSTOP")
+  await source.restart()
+  await load(source, makeRecords({ topic, count: 5, prefix: "early" }))
+  await running.kill("SIGCONT")
+  await awaitCopies("running", running, [...before, ...listIds("early", 5)])
+  await load(source, makeRecords({ topic, count: 17, prefix: "late" }))
+  const restarted = await start("killed")
+  const all = [...before, ...listIds("early", 5), ...listIds("late", 17)]
+  await awaitCopies("running", running, all)
+  await awaitCopies("killed", restarted, all)
+  for (const { output } of [running, restarted]) assert.include(output(), "truncated from offset 30 to 20")
 })
