@@ -5,6 +5,7 @@ import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from ".
 import { type ConfigPlan, HOLD_REASONS } from "../sync/configPlan.ts"
 import { type ConfigPair, type HeldChange, isDurability } from "../topics/configBaseline.ts"
 import type { ConfigChange } from "../topics/configs.ts"
+import { deletesMore } from "../topics/topicLimits.ts"
 import type { ComparedTopic, ConfigComparison } from "./configs.ts"
 import { makeAdminCommand, makeTopicConfigCommand } from "../flow/commands/adminCommand.ts"
 
@@ -28,8 +29,12 @@ const describeValues = ({ flow }: Sides, name: string, pair: ConfigPair | undefi
   } on "${flow.target}"`
 
 const reportHeld = (sides: Sides, topic: ComparedTopic, { pairs }: ConfigPlan, change: HeldChange): Finding => {
-  const { cause, name } = change
+  const { cause, from, name, to } = change
   const { apply, revert } = listRemedies(sides, topic, change)
+  // The standby of a reversed topic usually has records that the primary lacks, so the longer retention comes first.
+  const conflictRemedies = deletesMore(name, to ?? pairs.get(name)?.source.value ?? null, from)
+    ? [revert, { ...apply, text: `${apply.text}, which may delete records that only that cluster has` }]
+    : [apply, revert]
   return makeFinding(
     cause === "deletes records" ? "config-deletes-records" : "config-conflict",
     aboutTopic(topic.source),
@@ -39,7 +44,7 @@ const reportHeld = (sides: Sides, topic: ComparedTopic, { pairs }: ConfigPlan, c
     {
       remedies: cause === "deletes records"
         ? [revert, { ...apply, text: `If you do not need those records, then to change it on "${sides.flow.target}"` }]
-        : [apply, revert]
+        : conflictRemedies
     }
   )
 }

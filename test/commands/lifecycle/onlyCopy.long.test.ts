@@ -102,6 +102,19 @@ describe("a source topic that is recreated with other configs", () => {
       ])
     })))
 
+  it("is not advised first in a reversed flow whose operator has raised the copy's retention", () =>
+    test(Effect.fnUntraced(function*(world) {
+      const { east, run, west } = world
+      yield* world.catchUp
+      yield* run("promote")
+      yield* run("reverse")
+      recreate({ ...world, east: west }, "d", { "retention.ms": HOUR })
+      east.configure("topic", "orders", { "retention.ms": "-1" })
+      yield* runFor(world, 2)
+      const [keep] = (yield* run("promote --to east --dry-run", 1)).find("config-conflict", "orders").remedies
+      assert.includeMembers([...keep.command], [west.bootstrap, "retention.ms=-1"])
+    })))
+
   it("gets no advice to delete its damaged copy", () =>
     test(Effect.fnUntraced(function*(world) {
       yield* world.catchUp
@@ -160,6 +173,15 @@ describe("a source that is restored while the flow is stopped", () => {
       yield* world.run("promote", 1)
       assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
       assert.strictEqual(yield* readConfig(world, "retention.ms", "logs"), HOUR)
+    })))
+
+  it("does not through promote once its log has grown back", () =>
+    test(Effect.fnUntraced(function*(world) {
+      yield* restore(world)
+      yield* Effect.sleep("1 second")
+      world.east.write("orders", "wxyz")
+      yield* world.run("promote", 1)
+      assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
     })))
 
   it("does not with equal offsets, which sync it for the other topics", () =>

@@ -12,23 +12,14 @@ import { isComparable } from "../../../failover/topicInventory.ts"
 import { syncAcls } from "../../../acls/aclSync.ts"
 import type { SendContext } from "../context.ts"
 import { toAclLog } from "./standbyAccess.ts"
-import { type SelectIntact, selectUnshrunk } from "../../../offsets/onlyCopies.ts"
-import type { MirroredTopic } from "../../../topics/selectTopics.ts"
-import { readMirroredTopics } from "../read/mirroredTopics.ts"
+import type { SelectIntact } from "../../../offsets/onlyCopies.ts"
+import { selectIntactLogs } from "../read/intactLogs.ts"
 
 export const syncConfigs = Effect.fnUntraced(
   function*({ config, onStep, reader, sender }: SendContext, { flow, pending }: TopicSnapshot) {
     const context = { config, flow, records: yield* sender.read, topics: pending.filter(isComparable) }
     const clusters = yield* requireKnown(reader.clusters)
-    const toStored = (topic: MirroredTopic) => ({ ...topic, clusterId: clusters.sourceId })
-    // The source may have been restored while the flow was stopped.
-    const selectIntact: SelectIntact = (topics) =>
-      readMirroredTopics(clusters.target, flow, topics.map(toStored), context.records).pipe(
-        Effect.flatMap(({ mirroredEndOf }) =>
-          selectUnshrunk(clusters.source, topics, (topic, n) => mirroredEndOf(toStored(topic), n))
-        ),
-        Effect.orElseSucceed(() => [])
-      )
+    const selectIntact: SelectIntact = (topics) => selectIntactLogs(flow, clusters, context.records, topics)
     yield* applyPendingConfigs(context, clusters, { selectIntact, store: sender.write, onChange: onStep })
     return []
   }
