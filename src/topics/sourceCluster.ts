@@ -3,6 +3,8 @@
  * replacement. Either way, its topics and groups must not change the target, which may have the only copy.
  */
 import { Effect } from "effect"
+import { makeAdminCommand, toClusterAddress } from "../flow/commands/adminCommand.ts"
+import { hasSelection } from "../flow/commands/directions.ts"
 import { makeCommand } from "../flow/commands/commandText.ts"
 import { DirectionRecord } from "../flow/commands/controlRecords.ts"
 import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
@@ -13,11 +15,12 @@ import { inOrder, makeAdvisedError } from "../flow/findings/remedy.ts"
 import { checkHasHadRecords } from "../kafka/admin/hasHadRecords.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
 import { listTargetNames, listUnpredictable } from "../mirror/transforms/routed.ts"
+import { controlTopicName } from "../flow/control/controlLog.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import { RoutedTargetIdRecord, SourceClusterRecord, TargetIdRecord } from "./controlRecords.ts"
 import { isHeartbeatTopic } from "./naming.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
-import { listNamedTopics, planForgetting } from "./storedTopics.ts"
+import { listNamedTopics, listStoredTopics, planForgetting } from "./storedTopics.ts"
 
 interface BoundFlow extends Pick<ConnectedFlow, "config" | "flow"> {
   readonly clusters: Pick<ConnectedFlow["clusters"], "sourceId" | "target">
@@ -43,6 +46,27 @@ const mayHaveMirrored = Effect.fnUntraced(function*({ clusters, config, flow }: 
   const hasHadRecords = yield* checkHasHadRecords(clusters.target, names)
   return names.some((name) => hasHadRecords(name) !== "never")
 })
+
+/** After a failback, the reverse flow's records only describe the standby of that time. */
+const isIdleReverseFlow = (flow: BoundFlow["flow"], records: ControlRecords): boolean =>
+  flow.reverses !== undefined && !hasSelection(flow, records) && listStoredTopics(flow, records).length === 0 &&
+  DirectionRecord.list(records).every(([, { isOpen }]) => !isOpen)
+
+const reportOtherStandby = ({ clusters, config, flow }: BoundFlow, records: ControlRecords): Finding => {
+  const message =
+    `"${flow.source}" is now the cluster ${clusters.sourceId}, but "${flow.target}" still has the state of flow ${flow.name} from a failback from the cluster ${
+      [...listSourceClusters(records)].join(" and ")
+    }`
+  const address = toClusterAddress(config, flow.target)
+  // The ledger and the offset map must stay. Their records name their source cluster.
+  const command = makeAdminCommand("kafka-topics.sh", address, { delete: true, topic: controlTopicName(flow.name) })
+  return makeFinding("source-cluster-changed", aboutFlow(flow.name), message, {
+    remedies: [
+      { text: `If the address is wrong, correct the bootstrap.servers of "${flow.source}"` },
+      { text: `If "${flow.source}" was replaced, then to delete that state, which has none of your records`, command }
+    ]
+  })
+}
 
 const reportOtherCluster = ({ clusters, config: { path }, flow }: BoundFlow, records: ControlRecords): Finding => {
   const { source, target } = flow
@@ -75,7 +99,8 @@ const reportOtherCluster = ({ clusters, config: { path }, flow }: BoundFlow, rec
 /** Null unless the flow has mirrored records of another cluster than its source is now. */
 export const findOtherSource = Effect.fnUntraced(function*(bound: BoundFlow, records: ControlRecords) {
   const isRefused = isOtherCluster(records, bound.clusters.sourceId) && (yield* mayHaveMirrored(bound, records))
-  return isRefused ? reportOtherCluster(bound, records) : null
+  if (!isRefused) return null
+  return (isIdleReverseFlow(bound.flow, records) ? reportOtherStandby : reportOtherCluster)(bound, records)
 })
 
 export const assertSameSource = (bound: BoundFlow, records: ControlRecords) =>

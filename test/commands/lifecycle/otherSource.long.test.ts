@@ -59,6 +59,30 @@ describe("a flow that has mirrored records", () => {
     })))
 })
 
+describe("a standby that is replaced after a failback", () => {
+  it("can be reversed once the earlier reverse flow's control topic is deleted, as advised", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, configure, east, pointTargetAt, run, west: earlier } = yield* makeRecoveryWorld()
+      yield* catchUp
+      yield* run("promote")
+      earlier.write("orders", "d")
+      for (const line of ["reverse", "promote --to east", "reverse"]) yield* run(line)
+      const west = yield* startCluster("rebuilt", 3, 1)
+      yield* pointTargetAt(west)
+      yield* configure({ "group.id": "second" })
+      yield* catchUp
+      yield* run("promote")
+      west.write("orders", "ef")
+      yield* west.consumeThrough("app", "orders", "e")
+      const { progress: advice } = yield* run("reverse", 1)
+      assert.notMatch(advice, /retire|--force/)
+      for (const [, topic] of advice.matchAll(/--delete .*--topic (\S+)/g)) east.remove(topic!)
+      yield* run("reverse")
+      yield* run("promote --to east")
+      assert.deepStrictEqual([east.read("orders"), east.unread("app", "orders")], ["abcdef", "f"])
+    })))
+})
+
 describe("a flow that has mirrored nothing", () => {
   it("may be pointed elsewhere, and is then bound to that cluster", () =>
     inVirtualTime(Effect.gen(function*() {

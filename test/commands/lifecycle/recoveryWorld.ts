@@ -119,6 +119,11 @@ export const makeRecoveryWorld = Effect.fnUntraced(
       return loadConfig(file, {})
     }
     let config = yield* editFile({ ...Object.fromEntries(intervals), "tasks.max": 1, ...settings })
+    const pointAt = (alias: string) => ({ bootstrap }: { readonly bootstrap: string }) =>
+      Effect.suspend(() => {
+        written.clusters[alias]["bootstrap.servers"] = bootstrap
+        return Effect.map(editFile({}), (edited) => void (config = edited))
+      })
     const log: Array<string> = []
     const logger = Logger.layer([Logger.make(({ message }) => void log.push([message].flat().join(" ")))])
     const start = (untilCaughtUp: boolean, waitsForClusters = false) =>
@@ -135,11 +140,8 @@ export const makeRecoveryWorld = Effect.fnUntraced(
       /** Changes the flow's settings for the next command or service. */
       configure: (changes: Plain) => Effect.map(editFile(changes), (edited) => void (config = edited)),
       /** Gives the alias "east" the address of this cluster. */
-      pointSourceAt: ({ bootstrap }: { readonly bootstrap: string }) =>
-        Effect.suspend(() => {
-          written.clusters.east["bootstrap.servers"] = bootstrap
-          return Effect.map(editFile({}), (edited) => void (config = edited))
-        }),
+      pointSourceAt: pointAt("east"),
+      pointTargetAt: pointAt("west"),
       /** Adds the flow "archive", which mirrors "orders" from west to this cluster. */
       addOnwardFlow: ({ bootstrap }: { readonly bootstrap: string }) =>
         Effect.suspend(() => {
