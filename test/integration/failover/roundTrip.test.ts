@@ -211,7 +211,8 @@ const assertBothHaveEverything = async () => {
   })
   assert.deepStrictEqual(["orders", "clicks", "refunds"].map((topic) => onEast.configs[topic]["retention.ms"]), [
     YEAR,
-    HOUR,
+    // The first remedy keeps the clicks that only east has.
+    WEEK,
     WEEK
   ])
   assert.deepStrictEqual(await readValues(east, "obsolete"), ["e1", "e2", "e3"])
