@@ -248,6 +248,19 @@ describe("the KIP-1289 binding", () => {
       assert.deepStrictEqual(yield* passing(left), [0, 1])
     })))
 
+  it.effect("a successful response that lacks a partition aborts, and the lane keeps none of its ranges", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const embedded = yield* setUp()
+      const of = yield* passing(worker(embedded))
+      const got = staged(yield* passing(acquire(of.consumer, 4)))
+      embedded.control(api, () => ({ kind: "answer", response: { throttleTimeMs: 0, errorCode: 0, responses: [] } }))
+      const transaction = yield* passing(opened(of, got))
+      assert.match(JSON.stringify(yield* passing(transaction.commit)), /aborted.*response does not include in-0/)
+      // The broker may have staged them, so the lane must neither release nor retry them.
+      assert.deepStrictEqual("left" in transaction ? transaction.left() : undefined, [])
+      assert.strictEqual(start(embedded), 0)
+    })))
+
   it.effect("a TxnShareAcknowledge request that was not sent is retried, and uses no delivery attempt", () =>
     Effect.scoped(Effect.gen(function*() {
       const embedded = yield* setUp()
