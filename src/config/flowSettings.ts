@@ -144,7 +144,7 @@ export const readSettings = {
 
 export const guaranteeSettings = {
   "delivery.guarantee": oneOf("exactly-once", "at-least-once").default("exactly-once").about(
-    "The delivery guarantee that you request. The flow may fall back to a weaker one (see `exactly.once.fallback`), so /status and the metric `onceover_guarantee` report the guarantee that is in effect.\n\n- `exactly-once`: `read_committed` consumers of the target see each source record once.\n- `at-least-once`: a crash may duplicate records. No record is lost, but in share mode that [needs the offset map](limits.md#share-mode-without-the-ledger)."
+    "The delivery guarantee that you request. The flow may fall back to a weaker one (see `exactly.once.fallback`), so /status and the metric `onceover_guarantee` report the guarantee that is in effect.\n\n- `exactly-once`: `read_committed` consumers of the target see each source record once.\n- `at-least-once`: a crash may duplicate records. No record is lost. Share mode [has further limits](limits.md#share-mode-without-the-ledger)."
   ).field("deliveryGuarantee", { processes: "agree", reverse: () => "exactly-once" }),
   offsets: oneOf("translated", "equal").default("translated").about(
     "Whether records keep their offsets.\n\n- `translated`: the target assigns new offsets to the records, and onceover translates the groups' committed offsets to match.\n- `equal`: every record gets its source offset. See [equal offsets](equal-offsets.md) for the limits of this mode, and for the other settings whose defaults it changes."

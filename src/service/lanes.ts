@@ -19,7 +19,6 @@ import { readTopicConfigs } from "../mirror/rejectedRecord.ts"
 import { laneBufferBytes, makeTransactionLimits } from "../mirror/transactionSizer.ts"
 import { type CallScheduler, makeCallScheduler } from "../mirror/callScheduler.ts"
 import { withStartFilter } from "../offsets/ledger/start/stored.ts"
-import { trackRedeliveries } from "../mirror/repair/redeliveries.ts"
 import { toRepairSource, withRepairEvents, withRepairs } from "../mirror/repair/repairs.ts"
 import { makeAssignments } from "../mirror/sources/assignments.ts"
 import { openSourceLog } from "../mirror/sources/fetchHole.ts"
@@ -79,7 +78,7 @@ export const runLanes = Effect.fnUntraced(
     const { candidate } = yield* FlowBinding
     const { deliveryLimit, ensureOutput, outputs, recordsAtStart, refillGate, topics } = yield* Topics
     const offsetMap = yield* OffsetMapping
-    const { ledger, repairs, startAt: ledgerStartAt, unprocessed } = yield* Ledger
+    const { ledger, processed, repairs, startAt: ledgerStartAt, unprocessed } = yield* Ledger
     const { controlLog, follower, leadership } = yield* Control
     const monitor = yield* Monitor
     const schemas = yield* Schemas
@@ -166,9 +165,7 @@ export const runLanes = Effect.fnUntraced(
         if (turns !== null) source = yield* withTurns(source, { turns, ...turnOptions })
         if (repairs === null || candidate.makeForRepair !== undefined) return source
         source = withRepairs(source, repairs)
-        return ledger === null && unprocessed === null
-          ? yield* trackRedeliveries(source, controlLog, deliveryLimit)
-          : source
+        return processed?.track(source) ?? source
       }
     )
 

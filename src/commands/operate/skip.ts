@@ -7,7 +7,8 @@ import { readCommands } from "../../flow/commands/flowCommands.ts"
 import { findReplay } from "../../flow/commands/replays.ts"
 import { refuse, type SendResult } from "../../flow/commands/sender.ts"
 import { SkipRecord } from "../../flow/commands/controlRecords.ts"
-import { listRedelivered } from "../../mirror/repair/redeliveries.ts"
+import { readRedelivered } from "../../mirror/repair/redeliveries.ts"
+import { isStoredAsProcessed, usesControlTopic } from "../../offsets/map/processedOffsets.ts"
 import { LedgerState } from "../../txn/ledger/ledgerState.ts"
 import { ledgerViewOf } from "../../txn/ledger/positions.ts"
 import { contains, rangeSet } from "../../util/offsetRanges.ts"
@@ -41,7 +42,7 @@ const assertInLog = Effect.fnUntraced(
   }
 )
 
-/** The ledger decides if there is one, and else the offset map has to agree: a share group also moves past records that it archives. */
+/** The ledger decides if there is one, and else the evidence for repair has to agree: a share group also moves past records that it archives. */
 const isProcessed = Effect.fnUntraced(function*(
   { clusters: { source, sourceId }, flow, mirrored, sender, session }: TopicInFlow,
   { offset, partition, topic }: SkipRequest
@@ -55,6 +56,9 @@ const isProcessed = Effect.fnUntraced(function*(
   const progress = yield* readGroupProgress(mode, source, flow.groupId, [mirrored])
   const isPassed = offset < (progress.get(partitionName(topic, partition))?.position ?? 0)
   if (!isPassed || mode !== "share") return isPassed
+  if (usesControlTopic(sender.records, flow.groupId)) {
+    return isStoredAsProcessed(sender.records, flow.groupId, { topicId: mirrored.sourceId, partition }, offset)
+  }
   const { hasMap, map } = yield* readOffsetMap(session.target, flow, sender.records)
   return !hasMap || contains(map.sourcePartition(mirrored.sourceId, partition)?.covered ?? [], offset)
 })
@@ -69,7 +73,7 @@ const planSkip = Effect.fnUntraced(function*(found: TopicInFlow, request: SkipRe
   yield* sender.assertSupported
   const replay = findReplay(sender.records, at)
   const willBeReplayed = replay?.start === null && offset >= replay.from
-  const awaitsRepair = contains(rangeSet(listRedelivered(sender.records, at)), offset)
+  const awaitsRepair = contains(rangeSet(readRedelivered(sender.records)(at)), offset)
   const send = sender.send([SkipRecord.make([topic, topicId, String(partition), String(offset)], true)])
   return {
     check: isRepeated ? Effect.void : assertInLog(found, request),

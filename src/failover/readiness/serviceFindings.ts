@@ -43,6 +43,9 @@ export const CONTROL_TOPIC: ProblemOwner = {
   chooseLevel: NOT_LOGGED
 }
 
+/** A flow that cannot find the records that its share group archives. */
+export const NO_REPAIR: ProblemOwner = { name: "archived-records", shownAs: "task", hasMetric: true }
+
 export const STALLED_PARTITION_MS = 60_000
 
 /** The tasks on which the applications depend after a failover, and what each of them syncs. */
@@ -96,11 +99,11 @@ const findLastOpen = (state: FlowState, wallMs: number): ReadonlyArray<Finding> 
     .map(([topic, own]) => reportLastOpen(topic, own))
 }
 
-/** A selected topic may be missing on the target. */
+/** A selected topic, or some of its records, may be missing on the target. */
 const findStalledTopics = ({ name, problems }: FlowState): ReadonlyArray<Finding> =>
-  [TOPIC_REFRESH, BLOCKED_TOPICS].flatMap((owner) => problems.listOf(owner)).map(({ cause, message, owner }) =>
-    makeFinding("sync-stalled", aboutFlow(name), message, { cause: { ...cause, task: owner.name } })
-  )
+  [TOPIC_REFRESH, BLOCKED_TOPICS, NO_REPAIR].flatMap((owner) => problems.listOf(owner)).map((
+    { cause, message, owner }
+  ) => makeFinding("sync-stalled", aboutFlow(name), message, { cause: { ...cause, task: owner.name } }))
 
 const describeReader = ({ host, instance }: ReadingProcess): string =>
   instance === null ? `the process at ${host}` : `instance ${instance} at ${host}`

@@ -19,6 +19,7 @@ import { subtract } from "../../util/offsetRanges.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { findHoles } from "../../mirror/repair/holes.ts"
 import { toRedeliveredRecords } from "../../mirror/repair/redeliveries.ts"
+import { planEndOfEvidence } from "../map/processedOffsets.ts"
 import { isLedgerUnused } from "./checkLedger.ts"
 import { toUpperBound, readGroupProgress, type FlowGroup, type ProcessedPartition } from "./groupState.ts"
 import { followLedger } from "../../txn/ledger/readLedger.ts"
@@ -63,7 +64,10 @@ const handOverRepairs = Effect.fnUntraced(function*(
     const bounds = { firstOffset: options.firstOffset(at), logStart: starts.get(partitionNameOf(at)) ?? 0 }
     return findHoles({ ...bounds, decided: at.ranges, done: ledger.of(at).done, undecided: [] }).missing
   })
-  yield* options.controlLog.write(facts.flatMap((at, n) => toRedeliveredRecords(at, archived[n] ?? [])))
+  yield* options.controlLog.write([
+    ...facts.flatMap((at, n) => toRedeliveredRecords(at, archived[n] ?? [])),
+    ...planEndOfEvidence(options.controlLog.cached(), options.groupId)
+  ])
   return toUpperBound(facts).map((at, n) => ({ ...at, ranges: subtract(at.ranges, archived[n] ?? []) }))
 })
 

@@ -12,12 +12,11 @@ import { between, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
 import { readEndOffsets, type EndOffsets, hasReachedLso } from "../../kafka/admin/endOffsets.ts"
 import { reachableStarts } from "../../kafka/admin/listOffsets.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
-import { RedeliveredRecord } from "../../mirror/repair/controlRecords.ts"
 import { findReplay } from "../../flow/commands/replays.ts"
+import type { ProcessedOffsets } from "../map/processedOffsets.ts"
 import { END_OF_LOG, type UnprocessedOffsets } from "../map/unprocessedOffsets.ts"
 import { prepareLedger } from "./prepare.ts"
 import { ledgerOrdering } from "../../mirror/repair/ledgerOrdering.ts"
-import { listRedelivered } from "../../mirror/repair/redeliveries.ts"
 import { makeRepairs, type Repairs, type RepairPartitionState } from "../../mirror/repair/repairs.ts"
 import type { Ordering } from "../../mirror/sources/delivery.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
@@ -150,6 +149,8 @@ const EVERY_OFFSET = between(-1, END_OF_LOG)
 
 interface MapRepairOptions extends GroupRepairOptions {
   readonly unprocessed: UnprocessedOffsets
+  /** Present if this is the evidence, in place of the offset map. */
+  readonly processed?: ProcessedOffsets | undefined
   readonly binding: BindingName
   readonly isLeader: () => boolean
 }
@@ -158,33 +159,22 @@ interface MapRepairOptions extends GroupRepairOptions {
 export const makeMapRepairs = Effect.fnUntraced(function*(
   options: MapRepairOptions
 ): Effect.fn.Return<Repairs, WireError, Scope.Scope> {
-  const { binding, isLeader, reportDeleted, unprocessed } = options
+  const { binding, isLeader, processed, reportDeleted, unprocessed } = options
   yield* unprocessed.begin()
+  // A KIP-1289 lane mirrors whatever the group delivers, so it would duplicate such a record.
+  const common = toRepairOptions({ ...options, mayOvertakeGroup: binding === "at-least-once" })
   return yield* makeRepairs({
-    // A KIP-1289 lane mirrors whatever the group delivers, so it would duplicate such a record.
-    ...toRepairOptions({ ...options, mayOvertakeGroup: binding === "at-least-once" }),
+    ...common,
+    partitionStates: Effect.tap(common.partitionStates, (states) => processed?.observe(states) ?? Effect.void),
     isResponsible: isLeader,
     // The group also passes aborted and compacted offsets.
     reportGone: reportDeleted && ((at, offsets) => reportDeleted(at, { ...offsets, mayBeEmpty: true })),
     knowledge: Effect.map(Effect.tap(unprocessed.read(), () => unprocessed.store()), ({ isComplete, of }) => ({
       isBypassed: () => false,
-      of: (at) => ({ done: subtract(EVERY_OFFSET, of(at)), undecided: isComplete ? [] : [EVERY_OFFSET] })
+      of: (at) => ({
+        done: subtract(EVERY_OFFSET, of(at)),
+        undecided: [isComplete ? processed?.selectUnsettled(at, EVERY_OFFSET) ?? [] : EVERY_OFFSET]
+      })
     }))
   })
 })
-
-/** Without the ledger and the offset map, every offset counts as mirrored unless a lane has stored it (redeliveries.ts). */
-export const makeRedeliveryRepairs = (options: GroupRepairOptions): Effect.Effect<Repairs, never, Scope.Scope> => {
-  const { controlLog } = options
-  const common = toRepairOptions(options)
-  return makeRepairs({
-    ...common,
-    partitionStates: Effect.suspend(() =>
-      RedeliveredRecord.list(controlLog.cached()).length === 0 ? Effect.succeed([]) : common.partitionStates
-    ),
-    knowledge: Effect.sync(() => ({
-      isBypassed: () => false,
-      of: (at) => ({ done: subtract(EVERY_OFFSET, rangeSet(listRedelivered(controlLog.cached(), at))), undecided: [] })
-    }))
-  })
-}

@@ -41,7 +41,7 @@ export interface LedgerGroup extends FlowGroup {
   readonly ownMembers: () => ReadonlyArray<string>
   /** on.ledger.lost */
   readonly onLedgerLost: "fail" | "adopt"
-  /** Reads the offsets that the offset map lacks. Null unless the flow has run in share mode with the map, but without the ledger. */
+  /** Reads the offsets that the flow has not processed. Null unless it has run in share mode without the ledger. */
   readonly readUnprocessed?: Effect.Effect<((at: SourcePartition) => RangeSet) | null, WireError>
 }
 

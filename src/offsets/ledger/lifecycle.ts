@@ -17,7 +17,7 @@ import type { ProgressMap } from "../../kafka/admin/groupProgress.ts"
 import { type MirroredTopic, listSourcePartitions } from "../../topics/selectTopics.ts"
 import type { FlowClusters } from "../../flow/connect.ts"
 import { computeTakeoverMs, keepsOrder } from "../../mirror/ordering.ts"
-import { makeFlowRepairs, makeMapRepairs, makeRedeliveryRepairs } from "./flowRepairs.ts"
+import { makeFlowRepairs, makeMapRepairs } from "./flowRepairs.ts"
 import type { Repairs } from "../../mirror/repair/repairs.ts"
 import type { Ordering } from "../../mirror/sources/delivery.ts"
 import type { Log } from "../../util/log.ts"
@@ -30,6 +30,7 @@ import { makeTopicStartAt, pinShareGroupToStarts } from "./start/stored.ts"
 import { partitionNameOf, type SourcePartition } from "../../kafka/wire/partitionName.ts"
 import type { LedgerGroup } from "./groupState.ts"
 import type { OffsetsTopic } from "../map/offsetsTopic.ts"
+import { planEndOfEvidence, ProcessedOffsets, usesControlTopic } from "../map/processedOffsets.ts"
 import { UnprocessedOffsets } from "../map/unprocessedOffsets.ts"
 import { watchLedger } from "./ledgerWatch.ts"
 
@@ -56,8 +57,12 @@ export interface LedgerLifecycle {
   readonly ledger: SharedLedger | null
   /** Only in share mode, and under KIP-1289 only with the offset map. */
   readonly repairs: Repairs | null
-  /** The evidence for `repairs`, if that is the offset map. */
+  /** The evidence for `repairs`, unless that is the ledger. */
   readonly unprocessed: UnprocessedOffsets | null
+  /** Present if the lanes have to keep that evidence themselves, because there is no offset map. */
+  readonly processed?: ProcessedOffsets | undefined
+  /** Present if nothing finds the records that the share group archives. The message for the operator. */
+  readonly risk?: string
   /**
    * Corrects the group's progress (`found`). For partitions that the group reports as caught up (`claimed`), it uses
    * the ledger's offset, because a committed offset can have been reset to anything (R10).
@@ -125,29 +130,46 @@ export const beginWithoutLedger = (options: LedgerLifecycleOptions): Effect.Effe
   options.candidate.ledger === undefined ? pinNewGroupToEnd(toFlowGroup(options)) : Effect.void
 
 const WITHOUT_EVIDENCE =
-  "without the ledger and the offset map, the flow cannot find every record that its share group archives, so it can lose records. Enable the offset map (offset.map.enabled), or set group.protocol: consumer"
+  "with KIP-1289 and without the offset map, the flow cannot find the records that its share group archives, so it can lose records. Enable the offset map (offset.map.enabled) and grant its ACLs, or set exactly.once.bindings: [ledger]"
+const WITHOUT_CONTROL_TOPIC =
+  "without the ledger, the offset map and the control topic, the flow can lose the records that its share group archives at a restart, or while several processes run. Grant the ACLs that `onceover check` lists, or set group.protocol: consumer"
 
+/** Null if the flow has no evidence for repair. */
 const openShareRepairs = Effect.fnUntraced(function*(options: OpenLifecycleOptions, ledger: SharedLedger | null) {
-  const { candidate, flow, isLeader, log, offsetsTopic } = options
+  const { candidate, controlLog, flow, isLeader, log, offsetsTopic, ownMembers } = options
   const group = toFlowGroup(options)
   const pinGroup = pinShareGroupToStarts({ ...group, flow })
-  const unprocessed = offsetsTopic === null ? null : new UnprocessedOffsets(group, offsetsTopic)
+  const processed = new ProcessedOffsets(group, ownMembers)
+  const byControlTopic = new UnprocessedOffsets(group, processed)
+  const byMap = offsetsTopic === null ? null : new UnprocessedOffsets(group, offsetsTopic)
+  const wasWithoutMap = () => usesControlTopic(controlLog.cached(), flow.groupId)
   if (ledger !== null) {
     const repairs = yield* makeFlowRepairs({
       ...group,
       ledger,
       takeoverMs: keepsOrder(flow, candidate.name) ? computeTakeoverMs(flow) : undefined,
-      readUnprocessed: Effect.suspend(() =>
-        unprocessed?.hasBegun === true ? unprocessed.readWhole() : Effect.succeed(null)
-      )
+      readUnprocessed: Effect.suspend(() => {
+        const unprocessed = wasWithoutMap() ? byControlTopic : byMap
+        return unprocessed?.hasBegun === true ? unprocessed.readWhole() : Effect.succeed(null)
+      })
     })
     yield* pinGroup
     return { repairs, unprocessed: null }
   }
   yield* pinGroup
-  if (unprocessed !== null) return { repairs: yield* makeMapRepairs({ ...group, unprocessed, isLeader }), unprocessed }
-  log("warn", WITHOUT_EVIDENCE)
-  return { repairs: candidate.name === "at-least-once" ? yield* makeRedeliveryRepairs(group) : null, unprocessed }
+  if (byMap !== null) {
+    if (wasWithoutMap()) yield* byControlTopic.handOver()
+    return { repairs: yield* makeMapRepairs({ ...group, unprocessed: byMap, isLeader }), unprocessed: byMap }
+  }
+  // Under KIP-1289, repair must not duplicate what a killed process had yet to store.
+  if (candidate.name !== "at-least-once") {
+    yield* controlLog.write(planEndOfEvidence(controlLog.cached(), flow.groupId))
+    return null
+  }
+  yield* processed.start()
+  if (controlLog.problem() !== null) log("warn", WITHOUT_CONTROL_TOPIC)
+  const evidence = { unprocessed: byControlTopic, processed }
+  return { repairs: yield* makeMapRepairs({ ...group, ...evidence, isLeader }), ...evidence }
 })
 
 const openForMode = Effect.fnUntraced(function*(
@@ -167,10 +189,11 @@ const openForMode = Effect.fnUntraced(function*(
     background: ledger === null ? yield* bypassLedger(group) : watchLedger(candidate)
   }
   if (group.mode === "share") {
-    const { repairs, unprocessed } = yield* openShareRepairs(options, ledger)
-    if (repairs === null) return plain
+    const opened = yield* openShareRepairs(options, ledger)
+    if (opened === null) return { ...plain, risk: WITHOUT_EVIDENCE }
+    const { repairs } = opened
     const background = Effect.raceFirst(repairs.run, plain.background)
-    return { ...plain, repairs, unprocessed, awaitRepairs: repairs.awaitNoHoles, background }
+    return { ...plain, ...opened, awaitRepairs: repairs.awaitNoHoles, background }
   }
   // Without the ledger, a group with another policy applies it again, which duplicates less than the stored start would.
   const withTopicStart = (byLedger: StartAt | null) =>

@@ -24,7 +24,7 @@ import { pluralize } from "../../util/plural.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { assertGroupKnown, storeFirstGroup } from "./knownGroups.ts"
 import { readGroupProgress, groupMembers, type ProcessedPartition, type LedgerGroup } from "./groupState.ts"
-import { listRedelivered } from "../../mirror/repair/redeliveries.ts"
+import { readRedelivered } from "../../mirror/repair/redeliveries.ts"
 import { START_OVER } from "../../flow/errors.ts"
 import { pinGroupToLedger } from "./start/latest.ts"
 import type { Adopt } from "./start/startAt.ts"
@@ -74,11 +74,11 @@ const endOpenTransactions = ({ flow, log, target }: LedgerGroup): Effect.Effect<
 const readMirroredOffsets = Effect.fnUntraced(function*(options: LedgerGroup) {
   const facts = yield* readGroupProgress(options)
   if (options.mode === "consumer" || facts.length === 0) return facts
-  const records = yield* options.controlLog.read
+  const listRedelivered = readRedelivered(yield* options.controlLog.read)
   const byMap = yield* options.readUnprocessed ?? Effect.succeed(null)
   return facts.map((at) => ({
     ...at,
-    ranges: subtract(at.ranges, byMap?.(at) ?? rangeSet(listRedelivered(records, at)))
+    ranges: subtract(at.ranges, byMap?.(at) ?? rangeSet(listRedelivered(at)))
   }))
 })
 

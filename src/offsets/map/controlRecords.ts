@@ -1,6 +1,6 @@
 /** The control records that offset translation depends on. */
 import { Schema } from "effect"
-import { json, KnownOffsets, OnePart, Text, TwoParts } from "../../flow/control/fields.ts"
+import { json, KnownOffsets, OnePart, Ranges, Text, TwoParts } from "../../flow/control/fields.ts"
 import { defineKind, untilDeleted, withFlow, withTopic } from "../../flow/control/recordKind.ts"
 
 /** [group id, target topic]: partitions, each with the source offset that was last synced and its target offset. */
@@ -14,7 +14,7 @@ export const SyncedOffsetsRecord = defineKind(
 /** [process id]: this process runs without the offset map. The value is a heartbeat counter. */
 export const UnmappedProcessRecord = defineKind("unnoted by", OnePart, json(Schema.Number), untilDeleted("process"))
 
-/** [share group id]: the id of the offset-map topic that the group's checked offsets refer to. */
+/** [share group id]: what the group's checked offsets refer to: the id of the offset-map topic, or the control topic. */
 export const CheckedMapRecord = defineKind("checked-map", OnePart, Text, withFlow("group"))
 
 /**
@@ -26,4 +26,12 @@ export const CheckedOffsetsRecord = defineKind(
   TwoParts,
   json(Schema.Struct({ offsets: KnownOffsets, generations: Schema.Array(Schema.Number) })),
   withTopic("source topic id", 1)
+)
+
+/** [source topic id, writer id]: the offsets that a process without the offset map has processed, and repair has yet to check. */
+export const ProcessedRecord = defineKind(
+  "processed",
+  TwoParts,
+  json(Schema.Array(Schema.Struct({ partition: Schema.Number, generation: Schema.Number, ranges: Ranges }))),
+  withTopic("source topic id", 0)
 )

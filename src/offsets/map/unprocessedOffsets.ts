@@ -6,6 +6,8 @@
  *
  * The map is evidence only from a stored offset on. It begins at the group's start offset, because an operator may have moved
  * the group on purpose before that. It then follows the map, which bounds the duplicates if the map ever loses records.
+ *
+ * A flow without the map keeps the same evidence in the control topic (processedOffsets.ts).
  */
 import { Effect } from "effect"
 import { findReplay, keptBelow } from "../../flow/commands/replays.ts"
@@ -14,19 +16,32 @@ import { shareStartOffsets } from "../../kafka/admin/groupOffsets.ts"
 import { findTopic } from "../../kafka/admin/internalTopic.ts"
 import { reachableEnds } from "../../kafka/admin/listOffsets.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import { partitionIndexes, partitionName, type SourcePartition } from "../../kafka/wire/partitionName.ts"
+import {
+  partitionIndexes,
+  partitionName,
+  partitionNameOf,
+  type SourcePartition
+} from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { RedeliveredRecord, UnreadOffsetsRecord } from "../../mirror/repair/controlRecords.ts"
-import { listRedelivered } from "../../mirror/repair/redeliveries.ts"
+import { readRedelivered, toRedeliveredRecords } from "../../mirror/repair/redeliveries.ts"
 import { SkipToStartRecord } from "../../topics/controlRecords.ts"
 import { listSourcePartitions } from "../../topics/selectTopics.ts"
-import { between, firstUncovered, type RangeSet, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
-import type { FlowGroup } from "../ledger/groupState.ts"
+import {
+  between,
+  firstUncovered,
+  intersect,
+  type RangeSet,
+  rangeSet,
+  subtract,
+  union
+} from "../../util/offsetRanges.ts"
+import { type FlowGroup, readGroupProgress } from "../ledger/groupState.ts"
 import { readPeriods } from "../ledger/periods.ts"
 import { CheckedMapRecord, CheckedOffsetsRecord } from "./controlRecords.ts"
 import { applyReplays, readGenerations } from "./generations.ts"
-import type { OffsetMap } from "./offsetMap.ts"
 import type { OffsetsTopic } from "./offsetsTopic.ts"
+import { CONTROL_TOPIC_ID, ProcessedOffsets } from "./processedOffsets.ts"
 
 /** Past every offset. */
 export const END_OF_LOG = Number.MAX_SAFE_INTEGER
@@ -49,15 +64,15 @@ const findGeneration = (records: ControlRecords, at: SourcePartition): number =>
 
 export class UnprocessedOffsets {
   readonly #group: FlowGroup
-  readonly #topic: OffsetsTopic
+  readonly #evidence: OffsetsTopic | ProcessedOffsets
   readonly #generationAtStart: ReturnType<typeof readGenerations>
   readonly #storeEveryMs: number
   #storedAtMs: number | null = null
 
-  constructor(group: FlowGroup, topic: OffsetsTopic, storeEveryMs = STORE_EVERY_MS) {
+  constructor(group: FlowGroup, evidence: OffsetsTopic | ProcessedOffsets, storeEveryMs = STORE_EVERY_MS) {
     this.#storeEveryMs = storeEveryMs
     this.#group = group
-    this.#topic = topic
+    this.#evidence = evidence
     this.#generationAtStart = readGenerations(group.controlLog.cached())
   }
 
@@ -66,15 +81,16 @@ export class UnprocessedOffsets {
     return CheckedMapRecord.get(this.#group.controlLog.cached(), [this.#group.groupId]) !== undefined
   }
 
-  /** Stores the offsets from which this map topic is evidence, unless they are stored. Call it before the first lane starts. */
+  /** Stores the offsets from which the evidence counts, unless they are stored. Call it before the first lane starts. */
   readonly begin = Effect.fnUntraced({ self: this }, function*(this: UnprocessedOffsets) {
-    const { controlLog, groupId, source, target, topics } = this.#group
-    const mapId = (yield* findTopic(target, this.#topic.name))?.id
+    const { controlLog, groupId, source, target } = this.#group
+    const evidence = this.#evidence
+    const isMap = !(evidence instanceof ProcessedOffsets)
+    const mapId = isMap ? (yield* findTopic(target, evidence.name))?.id : CONTROL_TOPIC_ID
     const findStoredId = () => CheckedMapRecord.get(controlLog.cached(), [groupId])
     if (mapId === undefined || findStoredId() === mapId) return
     const starts = (yield* shareStartOffsets(source, groupId)).filter(({ startOffset }) => startOffset >= 0)
-    // A recreated map lacks the records that the group has acknowledged past its start offset.
-    const ends = this.hasBegun ? (yield* reachableEnds(source, topics(), false)).found : null
+    const later = starts.length === 0 ? null : yield* this.#readLaterStarts(isMap)
     // If no other process has begun by now, the group has made this progress before any did.
     const records = yield* controlLog.read
     if (findStoredId() === mapId) return
@@ -83,28 +99,40 @@ export class UnprocessedOffsets {
       const byPartition = new Map(ofTopic.map(({ partition, startOffset }) => [partition, startOffset]))
       const partitions = partitionIndexes(Math.max(...byPartition.keys()) + 1)
       return CheckedOffsetsRecord.make([groupId, topicId], {
-        offsets: partitions.map((n) => ends?.get(partitionName(topic, n)) ?? byPartition.get(n) ?? null),
+        offsets: partitions.map((n) => later?.get(partitionName(topic, n)) ?? byPartition.get(n) ?? null),
         generations: partitions.map((partition) => findGeneration(records, { topic, topicId, partition }))
       })
     })
     yield* controlLog.write([...checked, CheckedMapRecord.make([groupId], mapId)])
   })
 
-  /** Reads the map to its end. Read the group's progress first. */
+  /** Before the flow changes to other evidence: stores which of the source's offsets this one lacks. */
+  readonly handOver = Effect.fnUntraced({ self: this }, function*(this: UnprocessedOffsets) {
+    const { controlLog, source, topics } = this.#group
+    const { found } = yield* reachableEnds(source, topics(), false)
+    const { of } = yield* this.read()
+    yield* controlLog.write(
+      topics().flatMap(listSourcePartitions).flatMap((at) =>
+        toRedeliveredRecords(at, intersect(of(at), between(0, found.get(partitionNameOf(at)) ?? 0)))
+      )
+    )
+  })
+
+  /** Reads the evidence to its end. Read the group's progress first. */
   readonly read = Effect.fnUntraced(
     { self: this },
     function*(this: UnprocessedOffsets): Effect.fn.Return<Unprocessed, WireError> {
-      const isComplete = yield* this.#topic.read
-      const { map } = this.#topic
+      const evidence = this.#evidence
+      const isComplete = yield* evidence instanceof ProcessedOffsets ? Effect.as(evidence.read, true) : evidence.read
       yield* this.begin()
       const records = this.#group.controlLog.cached()
-      applyReplays(map, records)
-      const hasStored = RedeliveredRecord.list(records).length > 0
+      if (!(evidence instanceof ProcessedOffsets)) applyReplays(evidence.map, records)
+      const listRedelivered = readRedelivered(records)
       const of = (at: SourcePartition): RangeSet => {
         if (this.#awaitsRestart(at)) return []
-        const covered = coveredIn(map, at)
+        const covered = this.#coveredIn(at)
         const unchecked = between(this.#findChecked(at, covered), END_OF_LOG)
-        return subtract(union(unchecked, rangeSet(hasStored ? listRedelivered(records, at) : [])), covered)
+        return subtract(union(unchecked, rangeSet(listRedelivered(at))), covered)
       }
       return { of, isComplete }
     }
@@ -127,26 +155,38 @@ export class UnprocessedOffsets {
   /** After a `read`: removes the stored offsets that the map covers by now, and now and then advances the checked offsets. */
   readonly store = Effect.fnUntraced({ self: this }, function*(this: UnprocessedOffsets) {
     const { controlLog } = this.#group
-    const { map } = this.#topic
     const now = yield* nowMs
-    const isDue = now - (this.#storedAtMs ??= now) >= this.#storeEveryMs
+    // The processes store their offsets in the control topic until they are checked.
+    const isDue = this.#evidence instanceof ProcessedOffsets
+      ? now - (this.#storedAtMs ?? -Infinity) >= this.#evidence.intervalMs
+      : now - (this.#storedAtMs ??= now) >= this.#storeEveryMs
     const mirrored = RedeliveredRecord.list(controlLog.cached()).filter(([[topicId, partition, first, last]]) =>
-      firstUncovered(coveredIn(map, { topicId, partition: Number(partition) }), Number(first)) > Number(last)
+      firstUncovered(this.#coveredIn({ topicId, partition: Number(partition) }), Number(first)) > Number(last)
     )
     yield* controlLog.write([
       ...mirrored.map(([key]) => RedeliveredRecord.tombstone(key)),
-      ...isDue ? this.#planChecked(map) : []
+      ...isDue ? this.#planChecked() : []
     ])
     if (isDue) this.#storedAtMs = now
   })
 
-  #planChecked(map: OffsetMap): ReadonlyArray<ControlRecord> {
+  /** By partition name, where new evidence has to begin after the start offset that the group reports. */
+  readonly #readLaterStarts = Effect.fnUntraced({ self: this }, function*(this: UnprocessedOffsets, isMap: boolean) {
+    const { source, topics } = this.#group
+    // A recreated map lacks the records that the group has acknowledged past its start offset.
+    if (isMap) return this.hasBegun ? (yield* reachableEnds(source, topics(), false)).found : null
+    // The reported start offset is stale. Beginning there is safe, but duplicates the last records before it moved.
+    const passed = yield* Effect.orElseSucceed(readGroupProgress(this.#group), () => [])
+    return new Map(passed.map((at) => [partitionNameOf(at), firstUncovered(at.ranges, 0)]))
+  })
+
+  #planChecked(): ReadonlyArray<ControlRecord> {
     const { controlLog, groupId, topics } = this.#group
     const records = controlLog.cached()
     return topics().flatMap((topic) => {
       const partitions = listSourcePartitions(topic)
       const offsets = partitions.map((at) => {
-        const covered = coveredIn(map, at)
+        const covered = this.#coveredIn(at)
         const reported = UnreadOffsetsRecord.get(records, [at.topicId, String(at.partition)]) ?? 0
         // The reported offsets may be from before a replay.
         const from = Math.max(this.#findChecked(at, covered), findReplay(records, at) === null ? reported : 0)
@@ -173,17 +213,21 @@ export class UnprocessedOffsets {
     const replay = findReplay(records, at)
     const stored = CheckedOffsetsRecord.get(records, [groupId, topicId])
     const checked = stored?.offsets[partition] ?? null
-    const first = firstOffset(at) ?? covered[0]?.first ?? END_OF_LOG
+    const first = firstOffset(at) ?? checked ?? covered[0]?.first ?? END_OF_LOG
     const from = replay === null
       ? Math.max(checked ?? 0, first, SkipToStartRecord.get(records, [groupId, topicId])?.[partition] ?? 0)
       : stored?.generations[partition] === replay.generation
       ? checked ?? first
       // The map keeps what it covered before the replay's first offset, unless the replay has another target topic.
       : Math.min(first, keptBelow(replay) > 0 ? checked ?? covered[0]?.first ?? first : first)
+    if (this.#evidence instanceof ProcessedOffsets) return from
     const { unmappedInShareMode } = readPeriods(records, { source: topic, sourceId: topicId })(partition)
     return Math.min(END_OF_LOG, Math.max(from, unmappedInShareMode))
   }
-}
 
-const coveredIn = (map: OffsetMap, { partition, topicId }: Omit<SourcePartition, "topic">): RangeSet =>
-  map.sourcePartition(topicId, partition)?.covered ?? []
+  #coveredIn(at: Omit<SourcePartition, "topic">): RangeSet {
+    return this.#evidence instanceof ProcessedOffsets
+      ? this.#evidence.coveredIn(at)
+      : this.#evidence.map.sourcePartition(at.topicId, at.partition)?.covered ?? []
+  }
+}

@@ -1,11 +1,15 @@
 /** A share group counts deliveries that no lane has received. Without the ledger, a flow still mirrors what the group archives. */
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
+import { vi } from "vitest"
 import { skipRecord } from "../../../src/commands/operate/skip.ts"
+import { readVerdict } from "../../../src/failover/readiness/verdict.ts"
 import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
 import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
 import { showHostPort } from "../../../src/kafka/wire/settings.ts"
+import { Repairs } from "../../../src/mirror/repair/repairs.ts"
 import { listStoredGaps } from "../../../src/offsets/gaps/storedGaps.ts"
+import { ProcessedRecord } from "../../../src/offsets/map/controlRecords.ts"
 import { type Embedded, makeEmbedded } from "../../kit/embedded/embedded.ts"
 import type { Fault } from "../../kit/embedded/faults.ts"
 import { abortedBetween } from "../../kit/embedded/model/partitionLog.ts"
@@ -15,6 +19,7 @@ import { itVirtual } from "../../kit/virtualTime.ts"
 import { type FlowWorld, makeFlowWorld } from "../../service/flowWorld.ts"
 
 const AT_LEAST_ONCE = { "delivery.guarantee": "at-least-once" }
+const WITHOUT_MAP = { ...AT_LEAST_ONCE, "offset.map.enabled": false }
 const KIP_1289 = { "exactly.once.bindings": ["kip-1289"], "exactly.once.fallback": "fail" }
 const LEDGER = { "delivery.guarantee": "exactly-once", "exactly.once.bindings": ["ledger"] }
 const COMMON = { "group.protocol": "share", topics: ["orders"], "refresh.topics.interval.seconds": 600 }
@@ -53,6 +58,10 @@ const makeWorld = Effect.fnUntraced(function*(settings: Record<string, unknown>)
   return world
 })
 
+const readControlRecords = Effect.fnUntraced(function*({ west }: FlowWorld) {
+  return yield* (yield* makeControlLog({ target: yield* west.cluster("test"), flow: "flow", log: () => {} })).read
+})
+
 const awaitCopies = (world: FlowWorld, count: number) =>
   world.until(`${count} records`, () => new Set(readCopies(world.west)).size >= count && startOffset(world) >= count)
 
@@ -79,109 +88,115 @@ const archiveByKills = Effect.fnUntraced(function*(world: FlowWorld, values?: Ar
   }
 })
 
-describe.each([["at-least-once", AT_LEAST_ONCE], ["KIP-1289", KIP_1289]])("with %s", (_, binding) => {
-  itVirtual.each(
-    [
-      ["throttled", THROTTLED],
-      ["dropped with its connection", { kind: "loseAnswer", then: "close" }],
-      ["not received in time", { kind: "loseAnswer", then: "silence" }]
-    ] as const
-  )("records arrive although each response with them is %s", ([, fault]) =>
-    Effect.gen(function*() {
-      const world = yield* makeWorld({ ...binding, "consumer.override.request.timeout.ms": 2_000 })
-      yield* world.run
-      yield* awaitCopies(world, 3)
-      yield* archiveByFault(world, fault)
-      append(world)
-      yield* awaitCopies(world, 9)
-      yield* Effect.sleep("1 second")
-      assertCopies(world, 9)
-      assert.match(world.lines.join("\n"), /orders-0: fetched by offset and mirrored 3 records .*: 3-5/)
-    }))
-
-  itVirtual.each([["the same binding", {}], ["the ledger", LEDGER]] as const)(
-    "records that only killed processes have acquired arrive in the next run, with %s",
-    ([, next]) =>
+describe.each([["at-least-once", AT_LEAST_ONCE], ["no offset map", WITHOUT_MAP], ["KIP-1289", KIP_1289]])(
+  "with %s",
+  (_, binding) => {
+    itVirtual.each(
+      [
+        ["throttled", THROTTLED],
+        ["dropped with its connection", { kind: "loseAnswer", then: "close" }],
+        ["not received in time", { kind: "loseAnswer", then: "silence" }]
+      ] as const
+    )("records arrive although each response with them is %s", ([, fault]) =>
       Effect.gen(function*() {
-        const world = yield* makeWorld(binding)
-        yield* world.runAs({}, CAUGHT_UP)
-        yield* archiveByKills(world)
+        const world = yield* makeWorld({ ...binding, "consumer.override.request.timeout.ms": 2_000 })
+        yield* world.run
+        yield* awaitCopies(world, 3)
+        yield* archiveByFault(world, fault)
         append(world)
-        for (const settings of [next, {}, next]) {
-          yield* world.runAs(settings, CAUGHT_UP)
-          assertCopies(world, 9)
-        }
-      })
-  )
+        yield* awaitCopies(world, 9)
+        yield* Effect.sleep("1 second")
+        assertCopies(world, 9)
+        assert.match(world.lines.join("\n"), /orders-0: fetched by offset and mirrored 3 records .*: 3-5/)
+      }))
 
-  itVirtual("two processes mirror an archived record once", () =>
-    Effect.gen(function*() {
-      const world = yield* makeOneCluster({ ...COMMON, ...binding })
-      world.east.createTopic("orders")
-      append(world)
-      yield* world.run
-      yield* (yield* makeOneCluster({ ...COMMON, ...binding }, world.east)).run
-      yield* awaitCopies(world, 3)
-      yield* archiveByFault(world, THROTTLED)
-      yield* awaitCopies(world, 6)
-      yield* Effect.sleep("31 seconds")
-      assertCopies(world, 6)
-    }))
-})
-
-itVirtual("archived records that the source has deleted are stored as a gap", () =>
-  Effect.gen(function*() {
-    const world = yield* makeWorld(AT_LEAST_ONCE)
-    yield* world.runAs({}, CAUGHT_UP)
-    yield* archiveByKills(world)
-    yield* Effect.scoped(Effect.gen(function*() {
-      // The group's progress hides the archived records from every other check.
-      world.east.faults(({ purpose }) => purpose.startsWith("repair") ? { kind: "refuse" } : null)
-      append(world)
-      yield* world.run
-      yield* world.until("the later records", () => startOffset(world) === 9)
-      append(world)
-      yield* world.until("the last records", () => startOffset(world) === 12)
-    }))
-    world.east.faults(() => null)
-    world.east.deleteRecords("orders", 0, 6)
-    yield* world.runAs({}, CAUGHT_UP)
-    const target = yield* world.west.cluster("test")
-    const gaps = listStoredGaps(yield* (yield* makeControlLog({ target, flow: "flow", log: () => {} })).read)
-    assert.deepStrictEqual(gaps.map(({ from, to }) => [from, to]), [[3, 6]], world.lines.join("\n"))
-    assert.match(world.lines.join("\n"), /^Warn orders-0: the source no longer has offsets 3 to 5/m)
-  }))
-
-itVirtual("skip leaves out an archived record that the target rejects", () =>
-  Effect.gen(function*() {
-    const world = yield* makeWorld({ ...AT_LEAST_ONCE, "sync.topic.configs.enabled": false })
-    world.west.createTopic("east.orders", { settings: { "max.message.bytes": "1000" } })
-    yield* world.runAs({}, CAUGHT_UP)
-    yield* archiveByKills(world, ["x".repeat(2_000), "r1003"])
-    append(world, ["r1004"])
-    yield* world.run
-    yield* world.until("the block", () => world.lines.some((line) => line.endsWith("--offset 3")))
-    yield* skipRecord(yield* world.config({}), {
-      command: "skip",
-      flow: null,
-      topic: "orders",
-      partition: 0,
-      offset: 3
-    })
-    yield* awaitCopies(world, 5)
-    assertCopies(world, 5)
-  }))
-
-itVirtual(
-  "a healthy flow pays one check of its group every 30 seconds, and no fetch, duplicate or warning",
-  () =>
-    Effect.gen(function*() {
-      const countRequests = Effect.fnUntraced(function*(hasMap: boolean) {
-        const world = yield* makeWorld({
-          ...AT_LEAST_ONCE,
-          "offset.map.enabled": hasMap,
-          "sync.group.offsets.enabled": false
+    itVirtual.each([["the same binding", {}], ["the ledger", LEDGER]] as const)(
+      "records that only killed processes have acquired arrive in the next run, with %s",
+      ([, next]) =>
+        Effect.gen(function*() {
+          const world = yield* makeWorld(binding)
+          yield* world.runAs({}, CAUGHT_UP)
+          yield* archiveByKills(world)
+          append(world)
+          for (const settings of [next, {}, next]) {
+            yield* world.runAs(settings, CAUGHT_UP)
+            assertCopies(world, 9)
+          }
         })
+    )
+
+    itVirtual("two processes mirror an archived record once", () =>
+      Effect.gen(function*() {
+        const world = yield* makeOneCluster({ ...COMMON, ...binding })
+        world.east.createTopic("orders")
+        append(world)
+        yield* world.run
+        yield* (yield* makeOneCluster({ ...COMMON, ...binding }, world.east)).run
+        yield* awaitCopies(world, 3)
+        yield* archiveByFault(world, THROTTLED)
+        yield* awaitCopies(world, 6)
+        yield* Effect.sleep("31 seconds")
+        assertCopies(world, 6)
+      }))
+  }
+)
+
+const EVIDENCE = [["with", AT_LEAST_ONCE], ["without", WITHOUT_MAP]] as const
+
+itVirtual.each(EVIDENCE)(
+  "%s the map, archived records that the source has deleted are a gap",
+  ([, settings]) =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld(settings)
+      yield* world.runAs({}, CAUGHT_UP)
+      yield* archiveByKills(world)
+      yield* Effect.scoped(Effect.gen(function*() {
+        // The group's progress hides the archived records from every other check.
+        world.east.faults(({ purpose }) => purpose.startsWith("repair") ? { kind: "refuse" } : null)
+        append(world)
+        yield* world.run
+        yield* world.until("the later records", () => startOffset(world) === 9)
+        append(world)
+        yield* world.until("the last records", () => startOffset(world) === 12)
+      }))
+      world.east.faults(() => null)
+      world.east.deleteRecords("orders", 0, 6)
+      yield* world.runAs({}, CAUGHT_UP)
+      const gaps = listStoredGaps(yield* readControlRecords(world))
+      assert.deepStrictEqual(gaps.map(({ from, to }) => [from, to]), [[3, 6]], world.lines.join("\n"))
+      assert.match(world.lines.join("\n"), /^Warn orders-0: the source no longer has offsets 3 to 5/m)
+    })
+)
+
+itVirtual.each(EVIDENCE)(
+  "%s the map, skip leaves out an archived record that the target rejects",
+  ([, settings]) =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld({ ...settings, "sync.topic.configs.enabled": false })
+      world.west.createTopic("east.orders", { settings: { "max.message.bytes": "1000" } })
+      yield* world.runAs({}, CAUGHT_UP)
+      yield* archiveByKills(world, ["x".repeat(2_000), "r1003"])
+      append(world, ["r1004"])
+      yield* world.run
+      yield* world.until("the block", () => world.lines.some((line) => line.endsWith("--offset 3")))
+      yield* skipRecord(yield* world.config({}), {
+        command: "skip",
+        flow: null,
+        topic: "orders",
+        partition: 0,
+        offset: 3
+      })
+      yield* awaitCopies(world, 5)
+      assertCopies(world, 5)
+    })
+)
+
+itVirtual.each(EVIDENCE)(
+  "%s the map, a healthy flow pays one check of its group every 30 seconds, and no fetch, duplicate or warning",
+  ([, settings]) =>
+    Effect.gen(function*() {
+      const countRequests = Effect.scoped(Effect.gen(function*() {
+        const world = yield* makeWorld({ ...settings, "sync.group.offsets.enabled": false })
         yield* world.run
         yield* Effect.sleep("40 seconds")
         const requests: Array<string> = []
@@ -195,11 +210,79 @@ itVirtual(
         }
         assertCopies(world, 39)
         return { requests, warnings: world.lines.filter((line) => /^(Warn|Error)/.test(line)) }
-      }, Effect.scoped)
-      const [checked, unchecked] = [yield* countRequests(true), yield* countRequests(false)]
+      }))
+      const checked = yield* countRequests
+      const unchecked = yield* Effect.acquireUseRelease(
+        Effect.sync(() => vi.spyOn(Repairs.prototype, "run", "get").mockReturnValue(Effect.never)),
+        () => countRequests,
+        (spy) => Effect.sync(() => spy.mockRestore())
+      )
       assert.notInclude(checked.requests, "repair")
       assert.includeMembers(unchecked.warnings, checked.warnings)
       assert.isAtMost(checked.requests.length - unchecked.requests.length, 30)
-      assert.match(unchecked.warnings.join("\n"), /without the ledger and the offset map, .* can lose records/)
     })
 )
+
+describe("without the offset map", () => {
+  itVirtual(
+    "archived records arrive once the map is enabled, and none twice when it is disabled again",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld(WITHOUT_MAP)
+        yield* world.runAs({}, CAUGHT_UP)
+        yield* archiveByKills(world)
+        for (const [n, hasMap] of [true, true, false].entries()) {
+          append(world)
+          yield* world.runAs({ "offset.map.enabled": hasMap }, CAUGHT_UP)
+          assertCopies(world, 9 + 3 * n)
+        }
+      })
+  )
+
+  itVirtual("KIP-1289 runs, but is not ready, because it can lose records", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld({ ...KIP_1289, "offset.map.enabled": false })
+      yield* world.run
+      yield* awaitCopies(world, 3)
+      assert.match(world.lines.join("\n"), /^Warn .*with KIP-1289 and without the offset map, .* can lose records/m)
+      yield* Effect.sleep("40 seconds")
+      const stalls = readVerdict(yield* readControlRecords(world)).findings.filter(({ code }) =>
+        code === "sync-stalled"
+      )
+      assert.deepStrictEqual(stalls.map(({ cause }) => cause?.task), ["archived-records"])
+    }))
+
+  itVirtual("what the ledger has mirrored in between is not mirrored again", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld(WITHOUT_MAP)
+      for (const settings of [{}, LEDGER, {}]) {
+        append(world)
+        yield* world.runAs(settings, CAUGHT_UP)
+      }
+      assertCopies(world, 12)
+    }))
+
+  itVirtual(
+    "two healthy processes duplicate nothing, and leave no offsets in the control topic",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeOneCluster({ ...COMMON, ...WITHOUT_MAP })
+        world.east.createTopic("orders")
+        yield* world.run
+        const other = yield* makeOneCluster({ ...COMMON, ...WITHOUT_MAP }, world.east)
+        yield* other.run
+        const writers = new Set<string>()
+        for (let round = 0; round < 40; round++) {
+          append(world)
+          yield* Effect.sleep("1700 millis")
+          if (round % 10 < 9) continue
+          for (const [[, writer]] of ProcessedRecord.list(yield* readControlRecords(world))) writers.add(writer)
+        }
+        yield* Effect.sleep("45 seconds")
+        assertCopies(world, 120)
+        assert.strictEqual(writers.size, 2)
+        assert.isEmpty(ProcessedRecord.list(yield* readControlRecords(world)))
+        assert.notMatch([...world.lines, ...other.lines].join("\n"), /fetched by offset|can lose/)
+      })
+  )
+})

@@ -71,7 +71,9 @@ describe("a group whose offset is among records mirrored without the offset map"
         const east = yield* Effect.orDie(world.east.cluster("admin"))
         const at = { topic: "orders", partition: 0, offset: 6, metadata: "" }
         yield* Effect.orDie(alterGroupOffsets(east, "flow", "share", [at]))
-        world.east.faults(({ apiKey, purpose }) => apiKey === fetch.key && !purpose.startsWith("truncation") ? { kind: "loseRequest", then: "close" } : null)
+        world.east.faults(({ apiKey, purpose }) =>
+          apiKey === fetch.key && !purpose.startsWith("truncation") ? { kind: "loseRequest", then: "close" } : null
+        )
         yield* Effect.scoped(Effect.gen(function*() {
           yield* world.runAs({ ...share, "offset.map.enabled": false })
           yield* world.until("the last three", () => world.values("east.orders").length === 6)

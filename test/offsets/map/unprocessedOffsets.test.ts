@@ -6,7 +6,7 @@ import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import { RedeliveredRecord } from "../../../src/mirror/repair/controlRecords.ts"
 import { toRedeliveredRecords } from "../../../src/mirror/repair/redeliveries.ts"
 import { UnmappedEndRecord, UnmappedModeRecord } from "../../../src/offsets/ledger/controlRecords.ts"
-import { CheckedMapRecord, CheckedOffsetsRecord } from "../../../src/offsets/map/controlRecords.ts"
+import { CheckedMapRecord, CheckedOffsetsRecord, ProcessedRecord } from "../../../src/offsets/map/controlRecords.ts"
 import { ensureOffsetsTopic, openOffsetsTopic } from "../../../src/offsets/map/offsetsTopic.ts"
 import { UnprocessedOffsets } from "../../../src/offsets/map/unprocessedOffsets.ts"
 import { between, format, intersect } from "../../../src/util/offsetRanges.ts"
@@ -121,9 +121,11 @@ itVirtual("the control records keep their bytes", () =>
   Effect.sync(() =>
     assert.deepStrictEqual([
       CheckedMapRecord.make(["g"], "map"),
-      CheckedOffsetsRecord.make(["g", "id"], { offsets: [7, null], generations: [0, 2] })
+      CheckedOffsetsRecord.make(["g", "id"], { offsets: [7, null], generations: [0, 2] }),
+      ProcessedRecord.make(["id", "writer"], [{ partition: 1, generation: 2, ranges: [{ first: 3, last: 4 }] }])
     ], [
       [`["checked-map","g"]`, "map"],
-      [`["checked-offsets","g","id"]`, `{"offsets":[7,null],"generations":[0,2]}`]
+      [`["checked-offsets","g","id"]`, `{"offsets":[7,null],"generations":[0,2]}`],
+      [`["processed","id","writer"]`, `[{"partition":1,"generation":2,"ranges":[{"first":3,"last":4}]}]`]
     ])
   ))
