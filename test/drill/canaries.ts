@@ -326,8 +326,8 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   "mirrors-any-source-cluster": {
     invariant: 22,
     file: "topics/sourceCluster.ts",
-    find: /isRefused \? reportOtherCluster/,
-    replace: "false ? reportOtherCluster",
+    find: /if \(!isRefused\) return null/,
+    replace: "if (true) return null",
     script: "source-address-of-another-cluster"
   },
   "takes-an-unread-flow-for-none": {
