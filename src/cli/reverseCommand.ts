@@ -52,8 +52,12 @@ const formatStranded = (
 const isInVerdict = ({ dryRun, ok }: ReverseReport, { code }: ShownFinding): boolean =>
   ok && !dryRun && code === "flow-partly-reversed"
 
+/** Once the stranded records are copied, it is too late for the question which of them to leave. */
+const listShown = ({ findingDetails, reversed }: ReversedFlow, report: ReverseReport): ReadonlyArray<ShownFinding> =>
+  findingDetails.filter((one) => !isInVerdict(report, one) && !(reversed && one.code === "stranded-output"))
+
 const formatFlow = (flow: ReversedFlow, report: ReverseReport, detail: Detail): string => {
-  const { adoptedTopics, findingDetails, name, problems, processes, repeated, reversed, source, target, topics } = flow
+  const { adoptedTopics, name, problems, processes, repeated, reversed, source, target, topics } = flow
   const verdict = reversed
     ? repeated ? "was reversed already" : "is reversed"
     : report.dryRun
@@ -67,7 +71,7 @@ const formatFlow = (flow: ReversedFlow, report: ReverseReport, detail: Detail): 
     ...reversed && !repeated && processes.length === 0
       ? ["no process is running; mirroring begins when one starts"]
       : [],
-    ...renderFindings(findingDetails.filter((one) => !isInVerdict(report, one)), detail, "own", flow)
+    ...renderFindings(listShown(flow, report), detail, "own", flow)
   ]
   return `${name}  ${source} -> ${target}  ${verdict}\n${indent(lines.join("\n"))}`
 }
@@ -86,8 +90,11 @@ const formatSummary = (report: ReverseReport): string => {
   const commands = next.map((command) => indent(`${command} --wait`)).join("\n")
   const standbys = [...new Set(flows.filter(({ topics }) => topics.length > 0).map(({ target }) => `"${target}"`))]
     .join(", ")
+  // A group that has not read the copies would resume at their originals, and read all newer records again.
+  const hasCopied = report.stranded === "mirror" && flows.some(({ stranded }) => stranded.length > 0)
+  const run = hasCopied ? "first let every group read the copies of the stranded records. Then run" : "run"
   return `${done} The clients stay where they are, and ${standbys} is their standby.\n` +
-    `If you want to move the clients there, run the following, and stop them when it waits for them:\n${commands}`
+    `If you want to move the clients there, ${run} the following, and stop them when it waits for them:\n${commands}`
 }
 
 /** What a terminal shows below the verdict, so that the first lines say why, and what to do. */
@@ -104,9 +111,7 @@ const explainVerdict = ({ dryRun, flows, ok }: ReverseReport): ReadonlyArray<str
 
 export const renderReverse = (report: ReverseReport, detail: Detail = "full"): string => {
   const flows = report.flows.map((flow) => formatFlow(flow, report, detail))
-  const hint = pointToReference(
-    report.flows.flatMap(({ findingDetails }) => findingDetails).filter((one) => !isInVerdict(report, one))
-  )
+  const hint = pointToReference(report.flows.flatMap((flow) => listShown(flow, report)))
   const verdict = [formatSummary(report), ...detail === "brief" ? explainVerdict(report) : []]
   return layOutReport(verdict.join("\n"), [...flows, ...hint], detail)
 }

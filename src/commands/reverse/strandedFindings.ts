@@ -45,10 +45,8 @@ const listPossibleWriters = ({ compacted, oldReaders }: StrandedFacts, output: s
 
 /** Kafka does not record which application wrote a record, so only the operator knows whether this is a pipeline. */
 const reportPossibleOutput = (facts: StrandedFacts, topic: string, records: number): ReadonlyArray<Finding> => {
-  const { dryRun, stranded } = facts.request
   const writers = listPossibleWriters(facts, topic)
-  const isDecided = stranded === "leave" || (stranded === "mirror" && !dryRun)
-  if (writers.length === 0 || isDecided || facts.compacted.includes(topic)) return []
+  if (writers.length === 0 || facts.request.stranded === "leave" || facts.compacted.includes(topic)) return []
   const who = listFirst([...new Set(writers.map(({ group }) => group))])
   const message =
     `the stranded records of ${topic} may be the output of a group that has read stranded records: ${who}. If its input is copied, the group produces that output again on "${facts.flow.target}", so copying ${topic} too duplicates it`

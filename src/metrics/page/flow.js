@@ -251,8 +251,10 @@ export const makeFlow = ({ mode, name }) => {
       tiles.rate.set(`${rate(throughput(flow))}/s`, bytesPerSecond)
       tiles.lag.set(brief(lagOf(flow)), describeLag(flow))
       const slowest = latencyOf(flow)
-      if (slowest === null) tiles.latency.set(NO_LATENCY, "no new records are being mirrored")
-      else tiles.latency.set(latency(slowest), "of the last mirrored batch")
+      const isMirroring = throughput(flow) > 0
+      if (slowest === null) {
+        tiles.latency.set(NO_LATENCY, isMirroring ? "no recent record to measure" : "no records are being mirrored")
+      } else tiles.latency.set(latency(slowest), "of the last mirrored batch")
       tiles.mirrored.set(brief(t.recordsMirrored), `records, ${bytes(t.bytesMirrored)}`)
       tiles.transactions.set(brief(t.transactionsCommitted), `committed, ${count(t.transactionsAborted)} aborted`)
       tiles.duplicates.set(brief(t.duplicatesPrevented), "redelivered records skipped")

@@ -113,4 +113,9 @@ describe("a recovery and its way back", () => {
   it("does not advise leaving the stranded records once they are copied", () => {
     assert.notInclude(read("reverse"), "--stranded leave")
   })
+
+  it("has the groups read the copies of the stranded records before a failback", () => {
+    assert.include(read("reverse"), "first let every group read the copies")
+    assert.notInclude(read("reverse-back"), "copies")
+  })
 })

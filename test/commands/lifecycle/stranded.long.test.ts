@@ -94,6 +94,17 @@ describe("reverse", () => {
       assert.notInclude(refused.progress, "waiting for the clients")
     })))
 
+  it("reports a possible output in --json also when it copies every topic", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, run } = yield* makeRecoveryWorld(["invoices"])
+      yield* catchUp
+      east.write("orders", "stu")
+      yield* east.consumeThrough("app", "orders", "t")
+      east.write("invoices", "ST")
+      yield* run("promote --force")
+      assert.include(listCodes(yield* run("reverse --stranded mirror")), "stranded-output")
+    })))
+
   it("helps to copy a pipeline's input and to leave its output", () =>
     inVirtualTime(Effect.gen(function*() {
       const { catchUp, east, follow, run, west } = yield* makeRecoveryWorld(["invoices"])
@@ -106,8 +117,7 @@ describe("reverse", () => {
       assert.lengthOf(refused.findings.filter(({ code }) => code === "stranded-output"), 1)
       assert.isFalse(refused.find("stranded-output", "invoices").remedies.some(({ command }) => command !== undefined))
       const left = yield* run("reverse --topic invoices --stranded leave")
-      const copied = yield* follow(left.findings.find(({ code }) => code === "flow-partly-reversed")!)
-      assert.notInclude(listCodes(copied), "stranded-output")
+      yield* follow(left.findings.find(({ code }) => code === "flow-partly-reversed")!)
       assert.deepStrictEqual([west.unread("app", "orders"), west.read("invoices")], ["stu", "abc"])
     })))
 
