@@ -10,7 +10,8 @@ import { makeCommand } from "../flow/commands/commandText.ts"
 import { AheadGroupRecord } from "../sync/controlRecords.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { DirectionRecord } from "../flow/commands/controlRecords.ts"
-import { aboutGroup, type Finding, makeFinding, type Remedy } from "../flow/findings/finding.ts"
+import { aboutGroup, type Finding, makeFinding, NEXT_STEP, type Remedy } from "../flow/findings/finding.ts"
+import { inOrder } from "../flow/findings/remedy.ts"
 import { IN_FLIGHT } from "../offsets/map/bounds.ts"
 import type { AssessedOffset } from "../sync/groupPass.ts"
 import type { TopicSnapshot } from "./snapshot.ts"
@@ -180,7 +181,7 @@ export const findLastKnownAhead = ({ flow, pending, records }: TopicSnapshot): R
 }
 
 const findUnmirrored: OffsetRule = ({ flow }, group, offsets) => {
-  const passing = offsets.filter(({ unmirroredRecords }) => unmirroredRecords > 0)
+  const passing = offsets.filter(({ hasLostRecords, unmirroredRecords }) => unmirroredRecords > 0 && !hasLostRecords)
   if (passing.length === 0) return []
   const records = sum(passing.map(({ unmirroredRecords }) => unmirroredRecords))
   const skipped = `${pluralize(records, "unread record")} of ${listPartitions(passing)}`
@@ -190,6 +191,29 @@ const findUnmirrored: OffsetRule = ({ flow }, group, offsets) => {
     `moving group ${group} makes it skip ${skipped} that only "${flow.target}" has, from before mirroring began`,
     { records, remedies: [{ text: `If the application needs them, let it read them on "${flow.target}" first` }] }
   )]
+}
+
+const findLost: OffsetRule = ({ file, flow, targetAddress }, group, offsets) => {
+  const passing = offsets.filter(({ hasLostRecords }) => hasLostRecords)
+  if (passing.length === 0) return []
+  const records = sum(passing.map(({ unmirroredRecords }) => unmirroredRecords))
+  const skipped = `${pluralize(records, "record")} of ${listPartitions(passing)}`
+  const message =
+    `moving group ${group} makes it skip ${skipped} that "${flow.source}" has lost, and that it had not read at its last sync`
+  const reset = `To let it read them on "${flow.target}", promote with --allow unread-before-start, and before it starts`
+  const resets = passing.map(({ kind, targetCurrent, targetPartition, targetTopic }, n) => ({
+    text: n === 0 ? reset : NEXT_STEP,
+    command: makeGroupCommand(kind, targetAddress, {
+      "reset-offsets": true,
+      group,
+      topic: `${targetTopic}:${targetPartition}`,
+      "to-offset": targetCurrent ?? 0,
+      execute: true
+    })
+  }))
+  const command = makeCommand("offsets translate", file, { flow: flow.name, group, commit: true })
+  const remedies = [...inOrder(...resets), { text: "If it does not need them, to let group sync go on", command }]
+  return [makeFinding("unread-before-start", aboutGroup(group), message, { records, remedies })]
 }
 
 const findUnsafeMetadata: OffsetRule = ({ flow }, group, offsets) => {
@@ -208,6 +232,6 @@ const findUnsafeMetadata: OffsetRule = ({ flow }, group, offsets) => {
 }
 
 export const assessOffsets: OffsetRule = (at, group, offsets) =>
-  [findStuck, findUnread, findRereads, findAhead, findUnmirrored, findUnsafeMetadata].flatMap((rule) =>
+  [findStuck, findUnread, findRereads, findAhead, findUnmirrored, findLost, findUnsafeMetadata].flatMap((rule) =>
     rule(at, group, offsets)
   )

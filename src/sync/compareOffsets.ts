@@ -149,11 +149,15 @@ const checkAdvance = Effect.fnUntraced(function*(
   if (row.firstOffset && !(yield* hasMirrored(request))) {
     return amend(offset, { state: "unbegun", reason: "the mirror has not reached the group's start offset yet" })
   }
-  const unmirroredRecords = current === null ? 0 : yield* translator.countUnmirrored(snapshot, request, current)
+  if (current === null) return offset
+  const lost = yield* translator.countLost(snapshot, request, current, row.targetPosition ?? current)
+  const hasLostRecords = lost > 0
+  const unmirroredRecords = hasLostRecords ? lost : yield* translator.countUnmirrored(snapshot, request, current)
   if (unmirroredRecords === 0) return offset
-  const reason = `the offset is past ${pluralize(unmirroredRecords, "unread record")} from before mirroring began`
+  const origin = hasLostRecords ? "that the source has lost" : "from before mirroring began"
+  const reason = `the offset is past ${pluralize(unmirroredRecords, "unread record")} ${origin}`
   // The commit would erase the only evidence of them, so it is left to a command, which reports them.
-  return amend(offset, { unmirroredRecords, reason }, policy === "background" ? null : commit)
+  return amend(offset, { unmirroredRecords, hasLostRecords, reason }, policy === "background" ? null : commit)
 })
 
 /** An offset in a merged range of the map becomes exact with the range's history block. */

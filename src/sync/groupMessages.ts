@@ -99,7 +99,7 @@ export const reportGroups = (
   const unmirrored = listGroups(rows, ({ state, unmirroredRecords }) => state === "behind" && unmirroredRecords > 0)
     .map((group) => ({
       subject: aboutGroup(group),
-      message: `group ${group} is not moved past its unread records on "${flow.target}" from before mirroring began`,
+      message: `group ${group} is not moved past its unread records that only "${flow.target}" has`,
       remedies: [{ text: "To let it skip them", command: translate(group, false) }]
     }))
   const held = [...describeHeldGroups(file, flow, rows), ...unmirrored]

@@ -55,8 +55,10 @@ export interface GroupOffset {
   /** The source's metadata may refer to offsets that differ on the target. If it is known to, `metadata` is empty. */
   readonly hasUnsafeMetadata: boolean
   readonly ahead: GroupAhead | null
-  /** The translated offset is past this many unread records of the target that precede the other direction's start. */
+  /** The translated offset is past this many unread records that only the target has. */
   readonly unmirroredRecords: number
+  /** The source has lost those records. Otherwise they precede the other direction's start. */
+  readonly hasLostRecords?: boolean
   readonly state: SyncState
   readonly reason: string | null
   readonly obstacle?: CommitObstacle

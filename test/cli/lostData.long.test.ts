@@ -95,6 +95,52 @@ const moveBack = Effect.fnUntraced(function*({ status, type }: Operator) {
 const assertUnlimited = ({ state }: Site): void =>
   assert.strictEqual(settingOf(state, "topic", "orders", "retention.ms"), "-1")
 
+describe("a group that reads on after the loss", () => {
+  type Shop = Effect.Success<typeof startShop>
+  const recreate = ({ east }: Shop) =>
+    Effect.sync(() => {
+      remove(east, "orders")
+      east.createTopic("orders", { partitions: PARTITIONS.length, settings: { "retention.ms": "-1" } })
+    })
+  const restore = Effect.fnUntraced(function*({ billing, east, write }: Shop) {
+    yield* billing.start(east)
+    yield* billing.poll()
+    yield* billing.stop()
+    const backup = east.backUp()
+    write(east, ["orders"])
+    yield* syncing
+    east.restore(backup)
+  })
+  const isHeld = ({ flows }: StatusDocument): boolean =>
+    flows[0]?.failover?.findings.some(({ code, subject }) =>
+      code === "unread-before-start" && subject.name === "billing"
+    ) === true
+
+  for (const [name, lose] of Object.entries({ recreate, restore })) {
+    itVirtual(`is not moved past the lost records that it has not read (${name})`, () =>
+      Effect.gen(function*() {
+        const shop = yield* startShop
+        const { assertWhole, billing, east, west, write } = shop
+        const operator = yield* startStandby("A topic was deleted")
+        yield* billing.stop()
+        yield* syncing
+        yield* lose(shop)
+        write(east, ["orders"])
+        const before = new Set(billing.processed)
+        yield* billing.start(east)
+        yield* billing.poll()
+        yield* billing.stop()
+        yield* syncing
+
+        yield* operator.status("held", isHeld)
+        yield* operator.type("refused", "onceover promote onceover.yaml --to west", 1)
+        assert.include(operator.screens.at(-1)!.text, "[unread-before-start]")
+        yield* operator.type("forced", "onceover promote onceover.yaml --to west --force")
+        yield* assertWhole(west, billing.processed.filter((order) => !before.has(order)))
+      }))
+  }
+})
+
 describe("the runbook gives east its records back", () => {
   itVirtual("after a topic was deleted, and a producer has created it again", () =>
     Effect.gen(function*() {

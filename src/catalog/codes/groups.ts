@@ -144,7 +144,7 @@ export const GROUP_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: "missing-records", broader: "unread-records" },
     about:
-      "A failback would move a group past records that it has never read. Those records are older than the offset at which the flow started, so they were never mirrored. Only the cluster that the group returns to has them."
+      "A group would be moved past unread records that only the target has. Either the source has lost them, because a topic was deleted or a log truncated, or they are older than the offset at which the other direction started. Group sync holds the group before them, so after `promote --force` it reads them, and repeats the later records. A planned `promote` that allows this finding moves it past them."
   },
   "group-rereads": {
     ...APPLICATION,

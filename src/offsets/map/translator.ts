@@ -5,12 +5,13 @@
 import { Effect } from "effect"
 import { type ProgressMap, readReachableProgress } from "../../kafka/admin/groupProgress.ts"
 import type { IdentifiedPartition } from "../../kafka/group/fetch/fetchPartition.ts"
-import { between, type RangeSet, size, subtract } from "../../util/offsetRanges.ts"
+import { between, intersect, type RangeSet, size, subtract } from "../../util/offsetRanges.ts"
 import type { TopicMetadata } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import type { KnownBound, ResumeRequest } from "./bounds.ts"
 import { TargetClassifier } from "./classifier.ts"
+import { listLostCopies } from "./lostCopies.ts"
 import { RecordScanner } from "./recordScanner.ts"
 import { restoreSnapshot } from "./restoreSnapshot.ts"
 import { findResumePoint, type ResumePoint } from "./resume.ts"
@@ -158,6 +159,13 @@ export class Translator {
   /** Counts the records from the target offset `current` on that precede the other direction's start. */
   countUnmirrored(snapshot: TranslationSnapshot, request: ResumeRequest, current: number): Effect.Effect<number> {
     return this.#countOnTarget(snapshot, request, listUnmirroredOffsets(snapshot, request, current))
+  }
+
+  /** Counts the records that the source has lost, from the target offset `from` to `to`, which is exclusive. */
+  countLost(snapshot: TranslationSnapshot, request: ResumeRequest, from: number, to: number): Effect.Effect<number> {
+    const start = snapshot.target.starts.get(partitionNameOf(request.target)) ?? 0
+    const passed = between(Math.max(from, start), to)
+    return this.#countOnTarget(snapshot, request, intersect(passed, listLostCopies(snapshot, request)))
   }
 
   /** If the offsets cannot all be fetched, each counts as a record. */

@@ -35,12 +35,16 @@ export const isSound = (world: World, oracle: Oracle): boolean =>
 const compareRecords = (oracle: Oracle): ReadonlyArray<Divergence> =>
   oracle.missing.length === 0 ? [] : [{ rule: "records do not converge", detail: oracle.describeMissing() }]
 
-/** The standby's partitions in which moving the group would make it skip a record from before the flow's start. */
+/** A restore has moved the record to a log of its own (disks.ts). */
+const isLost = (oracle: Oracle, log: Log): boolean =>
+  oracle.had("source-restored") && ![...oracle.sources, ...oracle.targets].includes(log)
+
+/** The standby's partitions in which moving the group would make it skip a lost record, or one from before the flow's start. */
 const listHeldPartitions = (oracle: Oracle, group: string): ReadonlyArray<Log> =>
   oracle.targets.filter((log) =>
     log.committed.has(group) &&
     oracle.toRecords(log.slice(log.committed.get(group))).some((record) =>
-      record.log === log && record.mayPrecedeStart && record.copies === 0
+      (record.log === log && record.mayPrecedeStart && record.copies === 0) || isLost(oracle, record.log)
     )
   )
 
