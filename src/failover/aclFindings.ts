@@ -14,10 +14,12 @@ import {
   isOnTopics,
   isWildcard,
   nameOperation,
-  omitAcls
+  omitAcls,
+  toLiteral,
+  TOPIC_RESOURCE
 } from "../acls/acl.ts"
 import type { AclPlan } from "../acls/aclPlan.ts"
-import { AclIndex } from "../acls/authorizer.ts"
+import { AclIndex, coversPattern } from "../acls/authorizer.ts"
 import type { AccessComparison, AccessGap } from "../acls/compareAccess.ts"
 import { describeExcessive } from "../acls/copyPlan.ts"
 import { copyUnchanged } from "../acls/fullCopies.ts"
@@ -109,6 +111,22 @@ const findExcessive = (assessment: AclAssessment): ReadonlyArray<Finding> =>
     return makeFinding("access-too-wide", aboutPrincipal(principal), message, { remedies })
   })
 
+/**
+ * Whether the originals may serve an application that is not the flow's. A cluster that was rebuilt or restored has lost its copies
+ * too, so their absence does not prove that the access should end.
+ */
+const servesOtherTopics = (
+  { plan: { inputs } }: AclAssessment,
+  side: FlowSide,
+  principal: string,
+  originals: ReadonlyArray<Acl>
+): boolean => {
+  const isOnFlowTopic = (acl: Acl): boolean =>
+    inputs.earlierTopics.some((route) => coversPattern(acl, toLiteral(TOPIC_RESOURCE, route[side])))
+  return !originals.every(isOnFlowTopic) &&
+    inputs[side].some((acl) => acl.principal === principal && isAllow(acl) && isOnTopics(acl) && !isOnFlowTopic(acl))
+}
+
 /** `side`: the cluster on which the copies with these keys were made. */
 const findRevoked = (assessment: AclAssessment, side: FlowSide, keys: Iterable<string>) => {
   const { flow, plan: { inputs } } = assessment
@@ -122,10 +140,15 @@ const findRevoked = (assessment: AclAssessment, side: FlowSide, keys: Iterable<s
     const [copies, originals] = [own.map(({ acl }) => acl), dedupeAcls(own.flatMap((one) => one.originals))]
     const [gone, left] = [copies, originals].map((acls) => listFirst(acls.map(describeAcl), 2, "; "))
     const open = side === "target" ? copies.filter(assessment.isOpen) : []
-    const remedies = [
-      ...toSteps("To remove it there too", toCommands(assessment, otherSide, "remove", originals)),
-      ...toClosingSteps(assessment, "To restore it instead", open, toCommands(assessment, side, "add", copies))
-    ]
+    const remove = (text: string) => toSteps(text, toCommands(assessment, otherSide, "remove", originals))
+    const restore = (text: string) =>
+      toClosingSteps(assessment, text, open, toCommands(assessment, side, "add", copies))
+    const remedies = servesOtherTopics(assessment, otherSide, principal, originals)
+      ? [
+        ...restore("To restore it"),
+        ...remove(`If no application on "${flow[otherSide]}" needs it, to remove it there too`)
+      ]
+      : [...remove("To remove it there too"), ...restore("To restore it instead")]
     const message = `${gone} was deleted on "${flow[side]}", but "${flow[otherSide]}" still has ${left}`
     return makeFinding("acl-revoked", aboutPrincipal(principal), message, { remedies })
   })

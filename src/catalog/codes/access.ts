@@ -68,7 +68,7 @@ export const ACCESS_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: "principal" },
     about:
-      "After a failover, an administrator deleted an ACL that onceover had copied to the new primary. The other cluster still has the original, so a failback would bring the access back. onceover neither deletes your ACLs nor copies this one again. To revoke the access, remove the original too. To keep it, create the copy again."
+      "After a failover, an administrator deleted an ACL that onceover had copied to the new primary. The other cluster still has the original, so a failback would bring the access back. onceover neither deletes your ACLs nor copies this one again. To revoke the access, remove the original too. To keep it, create the copy again. Also do that if the cluster has lost the copy because it was rebuilt or restored."
   },
   "acl-sync-failed": {
     ...APPLICATION,

@@ -6,6 +6,7 @@ import { aclKey } from "../../../src/acls/acl.ts"
 import { setPaused } from "../../../src/commands/operate/pause.ts"
 import { promoteService } from "../../../src/commands/promote/promote.ts"
 import { reverseService } from "../../../src/commands/reverse/reverse.ts"
+import { listAlternatives } from "../../../src/flow/findings/remedy.ts"
 import { createTopics } from "../../../src/kafka/wire/messages/createTopics.ts"
 import { describeCluster } from "../../../src/kafka/wire/messages/describeCluster.ts"
 import { editResponses } from "../../kit/embedded/intercept.ts"
@@ -92,6 +93,25 @@ describe("access during a failover", () => {
       assert.deepStrictEqual([revoked?.code, others], ["acl-revoked", []])
       runAclCommand({ east, west }, revoked!.remedies[0]!.command!)
       assert.deepStrictEqual([yield* assess(), east.has(READS)], [[], false])
+    }))
+
+  itVirtual("stays with the standby's own applications when the primary has lost its copies", () =>
+    Effect.gen(function*() {
+      const { assess, clusters, east, promote, reverse, west } = yield* makeWorld
+      const own = ["ALLOW clerk READ topic invoices", "ALLOW clerk READ group clerk"]
+      yield* clusters.run
+      assertOk(yield* promote())
+      west.add(...own)
+      assertOk(yield* reverse)
+      yield* clusters.until("the copies", () => own.every((acl) => east.has(acl)))
+      assertOk(yield* promote({ to: "east" }))
+      assertOk(yield* reverse)
+      for (const acl of own) east.remove(acl)
+
+      const listRevoked = Effect.map(assess(), (findings) => findings.filter(({ code }) => code === "acl-revoked"))
+      const [revoked] = yield* listRevoked
+      for (const { command } of listAlternatives(revoked!.remedies)[0]!) runAclCommand({ east, west }, command!)
+      assert.deepStrictEqual([yield* listRevoked, own.filter((acl) => west.has(acl))], [[], own])
     }))
 
   itVirtual("is kept on both clusters if the operator restores a deleted copy", () =>
