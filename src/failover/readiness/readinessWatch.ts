@@ -10,6 +10,9 @@ import { nowMs } from "../../kafka/wire/retry.ts"
 import type { CommandFollower } from "../../flow/commands/follower.ts"
 import { type PolledControlLog, PROBE } from "../../flow/control/controlLog.ts"
 import type { Leadership } from "../../flow/control/leader.ts"
+import { listTruncations } from "../../offsets/onlyCopies.ts"
+import { isDamage } from "../../offsets/replay/replaceCopy.ts"
+import { readIdentities } from "../../topics/topicIds.ts"
 import { judgeForFlow } from "../readiness.ts"
 import type { Finding } from "../../flow/findings/finding.ts"
 import {
@@ -69,6 +72,33 @@ const addFindings = (flow: ResolvedFlow, verdict: ReadinessVerdict, findings: Re
   findings: [...judgeForFlow(flow, findings), ...verdict.findings]
 })
 
+/** Returns a function whose result for a source topic changes when the flow finds it deleted, recreated or truncated. */
+const readSourceHistory = ({ controlLog, state }: ReadinessParts): (topic: string) => string => {
+  const [records, present] = [controlLog.cached(), new Set(state.topicStates.keys())]
+  const identities = readIdentities(records)
+  const truncations = Map.groupBy(listTruncations(records), ({ topic }) => topic)
+  return (topic) =>
+    JSON.stringify([
+      present.has(topic),
+      [...identities.get(topic)?.keys() ?? []],
+      truncations.get(topic)?.map(({ foundAtMs }) => foundAtMs)
+    ])
+}
+
+/** A check may have advised deleting a copy that has since become the only one. The next check gives new remedies. */
+const withdrawRemedies = (
+  parts: ReadinessParts,
+  verdict: ReadinessVerdict,
+  atCheck: (topic: string) => string
+): ReadinessVerdict => {
+  if (!verdict.findings.some(isDamage)) return verdict
+  const now = readSourceHistory(parts)
+  const findings = verdict.findings.map((one) =>
+    isDamage(one) && now(one.subject.name) !== atCheck(one.subject.name) ? { ...one, remedies: [] } : one
+  )
+  return { ...verdict, findings }
+}
+
 /**
  * A check reads the clusters piece by piece while topics and groups come and go, so it may see a state that never existed or is
  * about to pass. A check with a new finding is therefore repeated, until one has no new finding or the attempts are used up.
@@ -121,11 +151,16 @@ class ReadinessWatch {
     const writer = new VerdictWriter(controlLog, flow.name)
     const hasChecked = new Signal()
     let checked: ReadinessVerdict | null = null
+    let history = readSourceHistory(this.#parts)
     let isWarm = false
 
     const previous = (): ReadinessVerdict => checked ?? readVerdict(controlLog.cached())
-    const confirmed = Effect.suspend(() => confirmFindings(check, previous().findings, hasOutage))
-    const runCheck = Effect.zipWith(confirmed, Clock.currentTimeMillis, (result, atMs) => {
+    const confirmed = Effect.suspend(() => {
+      const before = readSourceHistory(this.#parts)
+      return Effect.map(confirmFindings(check, previous().findings, hasOutage), (result) => ({ before, result }))
+    })
+    const runCheck = Effect.zipWith(confirmed, Clock.currentTimeMillis, ({ before, result }, atMs) => {
+      history = before
       checked = applyCheck(previous(), result, hasOutage(atMs))
       hasChecked.notify()
     })
@@ -139,7 +174,8 @@ class ReadinessWatch {
       if (!isWarm && !isStopped) return null
       // Once every topic is promoted, a pass of group sync succeeds without syncing anything.
       const syncedAtMs = state.isPromoted ? null : state.taskAges.groupsSyncedAtMs
-      const { findings, ...rest } = addFindings(flow, checked ?? recallVerdict(controlLog), stalls)
+      const current = checked === null ? recallVerdict(controlLog) : withdrawRemedies(this.#parts, checked, history)
+      const { findings, ...rest } = addFindings(flow, current, stalls)
       // A pass that only writes checkpoints succeeds too.
       const groupsSyncedAtMs = flow.offsets.syncGroups ? syncedAtMs ?? stored.groupsSyncedAtMs : null
       return { ...rest, findings: [...earlierStalls, ...findings], groupsSyncedAtMs }
