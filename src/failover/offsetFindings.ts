@@ -200,7 +200,8 @@ const findLost: OffsetRule = ({ file, flow, targetAddress }, group, offsets) => 
   const skipped = `${pluralize(records, "record")} of ${listPartitions(passing)}`
   const message =
     `moving group ${group} makes it skip ${skipped} that "${flow.source}" has lost, and that it had not read at its last sync`
-  const reset = `To let it read them on "${flow.target}", promote with --allow unread-before-start, and before it starts`
+  const reset =
+    `To let it read them on "${flow.target}", promote with --allow unread-before-start, and before it starts`
   const resets = passing.map(({ kind, targetCurrent, targetPartition, targetTopic }, n) => ({
     text: n === 0 ? reset : NEXT_STEP,
     command: makeGroupCommand(kind, targetAddress, {

@@ -95,24 +95,27 @@ describe("access during a failover", () => {
       assert.deepStrictEqual([yield* assess(), east.has(READS)], [[], false])
     }))
 
-  itVirtual("stays with the standby's own applications when the primary has lost its copies", () =>
-    Effect.gen(function*() {
-      const { assess, clusters, east, promote, reverse, west } = yield* makeWorld
-      const own = ["ALLOW clerk READ topic invoices", "ALLOW clerk READ group clerk"]
-      yield* clusters.run
-      assertOk(yield* promote())
-      west.add(...own)
-      assertOk(yield* reverse)
-      yield* clusters.until("the copies", () => own.every((acl) => east.has(acl)))
-      assertOk(yield* promote({ to: "east" }))
-      assertOk(yield* reverse)
-      for (const acl of own) east.remove(acl)
+  itVirtual(
+    "stays with the standby's own applications when the primary has lost its copies",
+    () =>
+      Effect.gen(function*() {
+        const { assess, clusters, east, promote, reverse, west } = yield* makeWorld
+        const own = ["ALLOW clerk READ topic invoices", "ALLOW clerk READ group clerk"]
+        yield* clusters.run
+        assertOk(yield* promote())
+        west.add(...own)
+        assertOk(yield* reverse)
+        yield* clusters.until("the copies", () => own.every((acl) => east.has(acl)))
+        assertOk(yield* promote({ to: "east" }))
+        assertOk(yield* reverse)
+        for (const acl of own) east.remove(acl)
 
-      const listRevoked = Effect.map(assess(), (findings) => findings.filter(({ code }) => code === "acl-revoked"))
-      const [revoked] = yield* listRevoked
-      for (const { command } of listAlternatives(revoked!.remedies)[0]!) runAclCommand({ east, west }, command!)
-      assert.deepStrictEqual([yield* listRevoked, own.filter((acl) => west.has(acl))], [[], own])
-    }))
+        const listRevoked = Effect.map(assess(), (findings) => findings.filter(({ code }) => code === "acl-revoked"))
+        const [revoked] = yield* listRevoked
+        for (const { command } of listAlternatives(revoked!.remedies)[0]!) runAclCommand({ east, west }, command!)
+        assert.deepStrictEqual([yield* listRevoked, own.filter((acl) => west.has(acl))], [[], own])
+      })
+  )
 
   itVirtual("is kept on both clusters if the operator restores a deleted copy", () =>
     Effect.gen(function*() {

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { DENY } from "../../../src/acls/acl.ts"
 import { FILE } from "../setup.ts"
-import { type Application, listMirrored, removeTopic } from "./applications.ts"
+import { type Application, listGrants, listMirrored, removeTopic } from "./applications.ts"
 import { acceptFile, changeFlow, excludeTopic, opposite, runInit, selectIntervals, toCluster } from "./files.ts"
 import { canFollowRunbook } from "./runbooks.ts"
 import type { Site } from "./site.ts"
@@ -50,6 +50,8 @@ const REDEPLOYMENTS: Readonly<Record<Step["what"], Redeployment>> = {
     isDue: (site) => !site.hasReversed && listMirrored(site).filter(hasMoved).length === MIRRORED.length,
     prepare: Effect.fnUntraced(function*(site) {
       deleteStandbyTopics(site)
+      // By default a flow copies no ALLOW WRITE, so the owners have granted it on west themselves.
+      site.change(() => site.embedded.west.acls.add(...listMirrored(site).flatMap((one) => listGrants(site, one))))
       if (!(yield* runInit(site, FILE, "west", MIRRORED, selectIntervals(site)))) return
       for (const application of listMirrored(site)) application.isProtected = true
     })

@@ -118,7 +118,12 @@ const runStep = Effect.fnUntraced(function*(site: Site, step: NeighborStep) {
 /** A foreign topic, or a control topic that the flow cannot read, costs its own topics nothing. */
 const judgeOwnTopics = Effect.fnUntraced(function*(site: Site) {
   if (!site.hosts.has("p1") || !site.mishaps.every((one) => one.do === "namesake" || one.do === "hideControl")) return
-  const mirrored = listMirrored(site).filter(({ isPromoted, isProtected }) => isProtected || !isPromoted)
+  // Another flow's record takes an offset that `offsets: equal` needs, so the partition is blocked.
+  const isBlocked = (topic: string): boolean =>
+    site.scene.settings["offsets"] === "equal" &&
+    site.sharers.values().some((one) => one.kind === "flow" && one.topic === topic)
+  const mirrored = listMirrored(site)
+    .filter(({ isPromoted, isProtected, topic }) => (isProtected || !isPromoted) && !isBlocked(topic))
   if (yield* awaitCopies(site, mirrored)) return
   const detail = mirrored.map(({ topic }) => topic).join(" or ")
   site.fail({ invariant: 10, rule: "a neighbor holds up the flow's topics", detail })
