@@ -133,6 +133,14 @@ const findOppositeFlow: Rule = Effect.fnUntraced(function*(one) {
   // The clients have left the topic, and this flow is their way back. If their topic was recreated since, this one is the only copy.
   const isWayBack = opposite?.hasOpenCut === true && !wasRecreated(opposite.targetId, route.sourceId)
   if (isWayBack && opposite.flow !== flow.name) return decide(OWNED)
+  // The source topic also has the copies of a deleted predecessor, which no sample finds, and may have its partitions.
+  const hasPredecessor = feeders.routes.get(route.source)
+    ?.some(({ flow: name, sourceId, targetId }) =>
+      name === opposite?.flow && sourceId !== route.targetId && !wasRecreated(targetId, route.sourceId)
+    )
+  if (hasPredecessor === true && !isDeclared && !opposite?.hasOpenCut && (yield* wouldRepeat(one))) {
+    return decide({ use: "originals", ...by })
+  }
   return decide({ use: isDeclared ? "two-way" : "shared", ...by })
 })
 
