@@ -9,11 +9,13 @@
  */
 import { Effect } from "effect"
 import { startOf } from "../config/flowStart.ts"
+import { findReplay } from "../flow/commands/replays.ts"
 import { fetchStartedOffsets } from "../kafka/admin/groupOffsets.ts"
 import { listAllGroups } from "../kafka/admin/groups.ts"
 import { reachableEnds, reachableStarts, toPartitionCounts, toTopicLogs } from "../kafka/admin/listOffsets.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
+import { listStoredGaps } from "../offsets/gaps/storedGaps.ts"
 import { SEARCH_CONCURRENCY } from "../topics/copies.ts"
 import { describeDuplicated, describeLeftOut, groupByOwnership } from "../topics/foreignTopics.ts"
 import { isHeartbeatTopic } from "../topics/naming.ts"
@@ -78,6 +80,18 @@ const findCopied = Effect.fnUntraced(function*(facts: Facts) {
   return copied.length === 0 ? [] : yield* Effect.orElseSucceed(findSuspects(facts, copied), () => copied)
 }, Effect.scoped)
 
+/**
+ * Whether the flow restarts for the replay of a truncated log. A restore from a backup also takes the group's offsets back, in every
+ * topic, and a refusal would keep the new records from the target.
+ */
+const followsTruncation = ({ controlLog }: Facts): boolean => {
+  const records = controlLog.cached()
+  return listStoredGaps(records).some((gap) => {
+    const replay = gap.kind === "truncated" ? findReplay(records, gap) : null
+    return replay?.start === null && replay.generation > (gap.generation ?? Infinity)
+  })
+}
+
 export const alreadyMirrored: Guard = {
   task: "already mirrored",
   subject: "whether the target already has the records",
@@ -91,7 +105,8 @@ export const alreadyMirrored: Guard = {
     }))
     if (copied.length === 0) return NO_FINDINGS
     // Transforms may select other records than they did before.
-    const isAccepted = flow.onAlreadyMirrored === "continue" || flow.transforms.length > 0
+    const isAccepted = flow.onAlreadyMirrored === "continue" || flow.transforms.length > 0 ||
+      (flow.deliveryGuarantee === "at-least-once" && followsTruncation(facts))
     return {
       findings: isAccepted
         ? describeDuplicated(flow, copied)
