@@ -1,11 +1,12 @@
 /** What an operator does rightly in the theme `neighbors`. */
 import { Effect } from "effect"
+import { settingOf } from "../../kit/embedded/model/settings.ts"
 import type { FlowReport } from "../invocation.ts"
 import { FILE } from "../setup.ts"
 import { type Application, listMirrored, readValues, removeTopic, start, stop, work } from "./applications.ts"
 import { isRight, opposite, RIGHT_FILE } from "./files.ts"
 import type { Site } from "./site.ts"
-import type { NeighborStepOf } from "./steps.ts"
+import type { ClusterName, NeighborStepOf } from "./steps.ts"
 
 const CATCH_UP_MS = 120_000
 const MESSAGE_BYTES = 3_000_000
@@ -36,6 +37,22 @@ export const launch = Effect.fnUntraced(function*(site: Site) {
 export const canFollowRunbook = (site: Site): boolean =>
   site.hosts.has("p1") && site.hosts.values().every((file) => isRight(site, file))
 
+/** An owner has lowered the retention since the move. Only the operator knows whether the old primary's records may expire. */
+const hasShorterRetention = (site: Site, topic: string): boolean =>
+  listMirrored(site, topic).some(({ cluster }) => {
+    const read = (side: ClusterName): number => {
+      const ms = Number(settingOf(site.embedded[side].state, "topic", topic, "retention.ms"))
+      return ms < 0 ? Infinity : ms
+    }
+    return read(cluster) < read(opposite(cluster))
+  })
+
+const isRetentionHeld = (site: Site, flows: ReadonlyArray<FlowReport>): boolean => {
+  const stops = flows.flatMap(({ findingDetails = [] }) => findingDetails).filter(({ outcome }) => outcome === "stops")
+  return stops.length > 0 &&
+    stops.every(({ code, subject }) => code === "config-deletes-records" && hasShorterRetention(site, subject.name))
+}
+
 /** Returns the topics that the command reports as done. Without a mistake, a runbook must work as it is written. */
 const runRunbookCommand = Effect.fnUntraced(function*(site: Site, args: ReadonlyArray<string>) {
   const { code, out } = yield* site.runCommand([...args, FILE, "--json"])
@@ -43,6 +60,7 @@ const runRunbookCommand = Effect.fnUntraced(function*(site: Site, args: Readonly
   const { flows = [] } = JSON.parse(out || "{}") as { readonly flows?: ReadonlyArray<FlowReport> }
   if (code === 0) return flows.flatMap((one) => one.topics ?? [])
   const detail = flows.flatMap(({ problems = [] }) => problems).join("; ") || out
+  if (args[0] === "reverse" && isRetentionHeld(site, flows)) return []
   if (site.isOrdinary) site.fail({ invariant: 5, rule: `${args[0]} failed among neighbors`, detail })
   return []
 })
