@@ -52,7 +52,9 @@ const REDEPLOYMENTS: Readonly<Record<Step["what"], Redeployment>> = {
       deleteStandbyTopics(site)
       // By default a flow copies no ALLOW WRITE, so the owners have granted it on west themselves.
       site.change(() => site.embedded.west.acls.add(...listMirrored(site).flatMap((one) => listGrants(site, one))))
-      if (!(yield* runInit(site, FILE, "west", MIRRORED, selectIntervals(site)))) return
+      // Without `init`, the first flow has written the provenance header. This is the first remedy of `origin-deleted`.
+      const header = site.scene.init === undefined ? { "provenance.header.enabled": false } : {}
+      if (!(yield* runInit(site, FILE, "west", MIRRORED, { ...selectIntervals(site), ...header }))) return
       for (const application of listMirrored(site)) application.isProtected = true
     })
   },
