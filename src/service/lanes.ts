@@ -165,6 +165,7 @@ export const runLanes = Effect.fnUntraced(
         if (turns !== null) source = yield* withTurns(source, { turns, ...turnOptions })
         if (repairs === null || candidate.makeForRepair !== undefined) return source
         source = withRepairs(source, repairs)
+        if (unprocessed !== null) source = { ...source, processedElsewhere: unprocessed.findProcessedElsewhere }
         return processed?.track(source) ?? source
       }
     )

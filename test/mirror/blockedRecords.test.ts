@@ -58,9 +58,9 @@ describe("a blocked record whose deliveries are used up, without the ledger", ()
 })
 
 describe("a blocked process continues once another has dead-lettered the record", () => {
-  const awaitUnblocked = Effect.fnUntraced(function*(world: FlowWorld) {
+  const awaitUnblocked = Effect.fnUntraced(function*(world: FlowWorld, options = {}) {
     const before = count(world, "a-0 is no longer blocked")
-    yield* world.runAs(DEAD_LETTER)
+    yield* world.runAs(DEAD_LETTER, options)
     world.append("a", 0, "3")
     yield* world.until("the partition to continue", () => count(world, "a-0 is no longer blocked") > before)
     yield* world.until("the last record", () => world.values("east.a").includes("3"))
@@ -80,6 +80,7 @@ describe("a blocked process continues once another has dead-lettered the record"
     Effect.gen(function*() {
       const world = yield* makeArchived()
       yield* runUntilBlocked(world)
-      yield* awaitUnblocked(world)
+      // Only the leader repairs, and a process that must catch up.
+      yield* awaitUnblocked(world, { untilCaughtUp: true })
     }))
 })

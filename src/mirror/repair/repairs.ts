@@ -283,6 +283,8 @@ export class Repairs {
       const waiting = this.#waiting
       if (waiting.length === 0 && this.#options.isResponsible?.() === false) {
         this.#problems = []
+        // The new leader may finish a repair that a lane of this process still holds.
+        if (this.#inFlight.size > 0) yield* this.#options.knowledge
         return true
       }
       const all = yield* this.#options.partitionStates

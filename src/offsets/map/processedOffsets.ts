@@ -12,7 +12,6 @@ import { nowMs } from "../../kafka/wire/retry.ts"
 import { readRedelivered } from "../../mirror/repair/redeliveries.ts"
 import type { RepairPartitionState } from "../../mirror/repair/repairs.ts"
 import type { Source } from "../../mirror/sources/delivery.ts"
-import { isRepair } from "../../mirror/sources/fetchHole.ts"
 import { between, contains, intersect, type RangeSet, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
 import { type FlowGroup, groupMembers } from "../ledger/groupState.ts"
 import { CheckedMapRecord, CheckedOffsetsRecord, ProcessedRecord, UnmappedProcessRecord } from "./controlRecords.ts"
@@ -126,9 +125,7 @@ export class ProcessedOffsets {
         Effect.suspend(() => {
           this.#add(delivery, rangeSet(acks.filter(({ type }) => type !== "release")))
           return source.acknowledge(delivery, acks)
-        }),
-      processedElsewhere: (delivery) =>
-        isRepair(delivery) ? intersect(rangeSet(delivery.ranges), this.coveredIn(delivery)) : []
+        })
     }
   }
 

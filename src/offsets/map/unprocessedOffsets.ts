@@ -25,6 +25,8 @@ import {
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { RedeliveredRecord, UnreadOffsetsRecord } from "../../mirror/repair/controlRecords.ts"
 import { readRedelivered, toRedeliveredRecords } from "../../mirror/repair/redeliveries.ts"
+import type { Delivery } from "../../mirror/sources/delivery.ts"
+import { isRepair } from "../../mirror/sources/fetchHole.ts"
 import { SkipToStartRecord } from "../../topics/controlRecords.ts"
 import { listSourcePartitions } from "../../topics/selectTopics.ts"
 import {
@@ -137,6 +139,10 @@ export class UnprocessedOffsets {
       return { of, isComplete }
     }
   )
+
+  /** The offsets of a repair that another process had processed by the last `read`. A blocked repair may wait for a long time. */
+  readonly findProcessedElsewhere = (delivery: Delivery): RangeSet =>
+    isRepair(delivery) ? intersect(rangeSet(delivery.ranges), this.#coveredIn(delivery)) : []
 
   /** Like `read`, but waits for the transactions that hide map records. */
   readonly readWhole = Effect.fnUntraced({ self: this }, function*(this: UnprocessedOffsets) {
