@@ -109,13 +109,14 @@ const listSteps = (
 
 /** Returns a function that names the readers of a target topic. A flow that mirrors it onward counts even while it is stopped. */
 const readReaders = Effect.fnUntraced(function*({ clusters: { target }, config, flow }: ReplacingFlow) {
+  // The opposite direction keeps its group's offsets, and its entry in the file, while it does not mirror the topic.
+  const opposite = oppositeOf(flow)
   const groups = yield* readGroupsByTopic(
     target,
-    // The group of the opposite direction keeps its offsets after a failback.
-    (group) => group.id !== oppositeOf(flow).groupId && (hasMembers(group) || isMirrorGroup(config, group))
+    (group) => group.id !== opposite.groupId && (hasMembers(group) || isMirrorGroup(config, group))
   )
   const onward = config.flows.filter((other) =>
-    other.enabled && other.source === flow.target && other.name !== flow.name
+    other.enabled && other.source === flow.target && other.name !== flow.name && other.name !== opposite.name
   )
     .map((other) => ({ other, naming: namingOf(config, other, { sourceId: "source", targetId: "target" }) }))
   return (topic: string): ReadonlyArray<string> => {
