@@ -140,7 +140,7 @@ export const TOPIC_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: "topic" },
     about:
-      "A source topic was deleted and recreated, and the flow has appended the new records to the same target topic. That topic still has records of the deleted one, so a group that starts at the beginning reads them. Wait until they expire, or [replace the copy](../guides/operating.md#replace-a-damaged-copy)."
+      "A source topic was deleted and recreated, and the flow has appended the new records to the same target topic. That topic still has records of the deleted one, so a group that starts at the beginning reads them. It is their only copy, so onceover does not advise deleting it. If the deletion was an accident, [recover them](../guides/recovery.md#a-topic-was-deleted). If no application needs them, wait until they expire, or [replace the copy](../guides/operating.md#replace-a-damaged-copy)."
   },
   "padding-left": {
     ...STATE,

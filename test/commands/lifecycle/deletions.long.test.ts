@@ -22,8 +22,8 @@ describe("a topic that was recreated on the primary", () => {
       inVirtualTime(Effect.gen(function*() {
         const { catchUp, east, run, west } = yield* recreate(protocol)
         const finding = (yield* run("promote", 1)).find("deleted-records-kept", "logs")
-        assert.lengthOf(finding.remedies, 1)
-        assert.include(finding.remedies[0].text, `delete logs on "west"`)
+        // The deletion may have been an accident, so only the operator can decide to give up the only copy.
+        assert.isEmpty(finding.remedies)
         west.remove("logs")
         assert.notInclude(listCodes(yield* run("promote")), "deleted-records-kept")
         west.write("logs", "x")
