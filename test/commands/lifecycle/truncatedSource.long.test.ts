@@ -8,6 +8,9 @@ import type { Plain } from "../../kit/configFile.ts"
 import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
 import { electUncleanly, forgetEnds, listReports, makeWorld, readCopy } from "./truncationWorld.ts"
 
+/** Group "app" reads the records that the election loses. Otherwise group sync holds it before them. */
+const readToEnd = ({ east }: World) => east.consumeThrough("app", "orders", "f")
+
 describe.each([
   ["share", "exactly-once"],
   ["share", "at-least-once"],
@@ -28,6 +31,7 @@ describe.each([
     "that is truncated under two processes is replayed once (it grows by \"%s\" at once)",
     (grown) =>
       test(Effect.fnUntraced(function*(world) {
+        yield* readToEnd(world)
         yield* world.start
         const awaitVerdict = yield* watchVerdict(world)
         yield* awaitVerdict(true)
@@ -81,11 +85,29 @@ describe.each(["share", "consumer"])("in %s mode", (protocol) => {
 
   it("promote mirrors the new records of a truncated log, and a group resumes at its next one", () =>
     test(Effect.fnUntraced(function*(world) {
+      yield* readToEnd(world)
       yield* world.catchUp
       electUncleanly(world, 3, "UVWXYZ")
       yield* world.east.consumeThrough("app", "orders", "V")
       yield* world.run("promote")
       assert.strictEqual(readCopy(world), "abcdefUVWXYZ")
+      assert.strictEqual(world.west.unread("app", "orders"), "WXYZ")
+    })))
+
+  it("a group that has not read the lost records is held before them, until the advised command moves it", () =>
+    test(Effect.fnUntraced(function*(world) {
+      const awaitVerdict = yield* watchVerdict(world)
+      yield* awaitVerdict(true)
+      electUncleanly(world, 3, "UVWXYZ")
+      yield* world.east.consumeThrough("app", "orders", "V")
+      const { findings } = yield* awaitVerdict(
+        false,
+        (flow) => listCodes(flow.failover).includes("unread-before-start")
+      )
+      assert.strictEqual(world.west.unread("app", "orders"), "defUVWXYZ")
+      const { remedies } = findings.find(({ code }) => code === "unread-before-start")!
+      yield* world.follow({ remedies: remedies.slice(-1) })
+      yield* awaitVerdict(true)
       assert.strictEqual(world.west.unread("app", "orders"), "WXYZ")
     })))
 
@@ -186,6 +208,7 @@ it("with offsets: equal, a truncated log keeps the flow from being ready, and th
 it("a flow that cannot order the replay is not ready and mirrors no new record, until it can", () =>
   inVirtualTime(Effect.gen(function*() {
     const world = yield* makeWorld({ "group.protocol": "share", topics: ["orders"], "on.source.gap": "continue" })
+    yield* readToEnd(world)
     const awaitVerdict = yield* watchVerdict(world)
     yield* awaitVerdict(true)
     yield* Effect.scoped(Effect.gen(function*() {
