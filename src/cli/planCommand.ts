@@ -1,4 +1,4 @@
-/** `onceover plan`. Its report starts with the progress. The next commands follow at once on a terminal, and come last elsewhere. */
+/** `onceover plan`. Its report starts with the progress. On a terminal, the next commands follow at once unless there is a problem. */
 import type { PlannedFlow, PlannedGroup, PlannedTopic, PlanReport, PlanStep } from "../commands/plan/report.ts"
 import { formatWords } from "../flow/commands/commandText.ts"
 import { pluralize } from "../util/plural.ts"
@@ -107,7 +107,9 @@ const formatFlow = (flow: PlannedFlow, now: string, detail: Detail): string => {
     flow.topics.length === 0 ? "" : formatTopics(flow, now, detail)
   ].filter((section) => section !== "")
   const steps = formatSteps(flow, detail)
-  const sections = detail === "brief" ? [steps, ...facts] : [...facts, steps]
+  // An operator must first read what holds the commands up.
+  const isHeldUp = flow.findingDetails.some(({ outcome }) => outcome === "stops")
+  const sections = detail === "brief" && !isHeldUp ? [steps, ...facts] : [...facts, steps]
   return `${flow.name}  moved ${flow.isReverse ? "back " : ""}to "${flow.target}": ${describeMoved(flow)}\n\n${
     indent(sections.join("\n\n"))
   }`
