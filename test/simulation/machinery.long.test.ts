@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { makePlan, type Mode } from "./plan.ts"
 import { replayCommand, report } from "./report.ts"
-import { CHUNK, chunks, runSeeds } from "./runSeeds.ts"
+import { runSeeds } from "./runSeeds.ts"
 import { simulate } from "./simulation.ts"
 
 const MODES: ReadonlyArray<Mode> = ["share", "consumer", "kip-1289"]
@@ -76,9 +76,6 @@ describe("a run", () => {
 })
 
 describe("at-least-once mode loses nothing under the same faults", () => {
-  it.each(chunks(20))("ten seeds from %i", (from) => runSeeds("share", from, CHUNK, { binding: "at-least-once" }))
-  it.each(chunks(10))(
-    "ten seeds from %i, consumer mode",
-    (from) => runSeeds("consumer", from, CHUNK, { binding: "at-least-once" })
-  )
+  it("in share mode", () => runSeeds("share", 1, 20, { binding: "at-least-once" }))
+  it("in consumer mode", () => runSeeds("consumer", 1, 10, { binding: "at-least-once" }))
 })
