@@ -60,6 +60,7 @@ export const bindingCandidates = (
     kip1289({
       ...producer,
       groupProtocol: flow.groupProtocol.value,
+      hasOffsetMap: flow.offsets.map,
       prefersLedger: flow.ordering === "partition" && flow.exactlyOnceBindings.includes("ledger")
         ? Effect.map(ledgerCandidate.support, ({ supported }) => supported)
         : Effect.succeed(false),

@@ -300,6 +300,7 @@ const openOffsetMap = Effect.gen(function*() {
   const { config, flow, log, metrics, state } = yield* Flow
   const { controlLog, follower } = yield* Control
   const { recordsAtStart, topics } = yield* Topics
+  const { candidate } = yield* FlowBinding
   return yield* openFlowOffsets({
     follower,
     recordsAtStart,
@@ -308,7 +309,8 @@ const openOffsetMap = Effect.gen(function*() {
     log,
     controlLog,
     clusters: yield* Clusters,
-    guarantee: (yield* FlowBinding).candidate.guarantee,
+    binding: candidate.name,
+    guarantee: candidate.guarantee,
     topics: () => topics.list,
     ownGroups: () => ownGroups(config, flow, controlLog.cached()),
     onGroups: (rows) => {

@@ -8,9 +8,10 @@ import { watchClients } from "./clientWatch.ts"
 import { makeControlTasks } from "./controlTasks.ts"
 import { watchReadiness } from "./readinessTask.ts"
 import { Clusters, Control, Flow, Ledger, OffsetMapping, Routing, Topics, Truncations } from "./services.ts"
-import { CONTROL_TOPIC, NO_REPAIR } from "../failover/readiness/serviceFindings.ts"
+import { CONTROL_TOPIC } from "../failover/readiness/serviceFindings.ts"
 import { reachableEnds } from "../kafka/admin/listOffsets.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
+import { REPAIR_TASK } from "../mirror/repair/repairs.ts"
 import { type SelectIntact, selectUnshrunk } from "../offsets/onlyCopies.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
 
@@ -47,7 +48,7 @@ export const runLeaderTasks = Effect.gen(function*() {
   const { controlLog, follower, leadership, takeOvers } = yield* Control
   const { topics } = yield* Topics
   const { tasks } = yield* OffsetMapping
-  const { ledger, repairs, risk } = yield* Ledger
+  const { ledger, repairs } = yield* Ledger
   const runAll = (all: ReadonlyArray<ControlTask>): Effect.Effect<never> =>
     runTasks(all, { state, changed: topics.changed, onPass: metrics.controlChanges })
   const selectIntact = (yield* Truncations)?.selectIntact ?? (yield* checkEqualLogs)
@@ -59,7 +60,6 @@ export const runLeaderTasks = Effect.gen(function*() {
       ...listOtherRoutes(topics.list).map(({ partitions, target }) => [target, partitions] as const),
       ...topics.targets.known
     ])
-  state.problems.report(NO_REPAIR, risk === undefined ? [] : [{ message: risk }])
   yield* Effect.all([
     syncTasks.length === 0 ? Effect.void : leadership.whileLeading(runAll(syncTasks)),
     tasks.length === 0 ? Effect.void : leadership.whileLeading(Effect.ensuring(runAll(tasks), clearGroupMetrics)),
@@ -74,7 +74,7 @@ export const runLeaderTasks = Effect.gen(function*() {
     watchClients,
     reportControlTopic,
     repairs === null ? Effect.void : runChecks(
-      "repair",
+      REPAIR_TASK,
       state,
       // A promoted topic is not repaired, and its source may stay down.
       (onProblems) => repairs.watchProblems((problems) => onProblems(state.isPromoted ? [] : problems))

@@ -2,8 +2,9 @@
  * Wires up a flow's offset translation. Every lane writes map records. The leader also compacts the map, syncs group
  * offsets to the target, and emits the records that MirrorMaker 2's clients read.
  *
- * If the target rejects the offset-map topic at the start, the flow runs without a map until the target accepts it. Lanes wait
- * while the topic is only unavailable. If it starts to reject records, the flow restarts (binding.ts) and checks it here again.
+ * If the target rejects the offset-map topic at the start, the flow runs without a map until the target accepts it, except under
+ * KIP-1289. Lanes wait while the topic is only unavailable. If it starts to reject records, the flow restarts (binding.ts) and checks
+ * it here again.
  */
 import { Effect, type Scope } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
@@ -52,9 +53,13 @@ import type { Translator } from "../offsets/map/translator.ts"
 import { beginUnmappedPeriod, endUnmappedPeriod } from "../offsets/map/unmappedPeriods.ts"
 import { partitionIndexes, partitionName, partitionNames } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
+import { readUnprovenOffsets } from "../offsets/ledger/unprovenOffsets.ts"
+import { type BindingName, BindingStopped } from "../txn/binding.ts"
+import { between, subtract } from "../util/offsetRanges.ts"
 import { openIdentityMap } from "../offsets/equal/equalFlow.ts"
 
 export interface FlowOffsetsOptions extends TranslatedFlow {
+  readonly binding: BindingName
   /** onceover's own groups on the source. */
   readonly ownGroups: () => ReadonlySet<string>
   readonly follower: Pick<CommandFollower, "commands" | "withCommands">
@@ -90,7 +95,7 @@ const FINAL_SYNC_MS = 10_000
  * source's current end offsets may be anywhere on the target.
  */
 const buildInitialEntries = Effect.fnUntraced(function*(
-  { clusters, flow, recordsAtStart, topics }: FlowOffsetsOptions
+  { clusters, controlLog, flow, recordsAtStart, topics }: FlowOffsetsOptions
 ): Effect.fn.Return<ReadonlyArray<SourceEntry>, WireError> {
   const list = topics()
   const { source, target } = clusters
@@ -104,6 +109,7 @@ const buildInitialEntries = Effect.fnUntraced(function*(
   // Fetched after the target's end offsets, so that later source records land after those.
   const ends = yield* endOffsets(source, begun, false)
   const generationOf = readGenerations(recordsAtStart)
+  const selectUnproven = yield* readUnprovenOffsets(clusters, flow, yield* controlLog.read)
   return begun.flatMap((topic) =>
     partitionIndexes(topic.partitions).flatMap((partition): ReadonlyArray<SourceEntry> => {
       const name = partitionName(topic.source, partition)
@@ -113,7 +119,11 @@ const buildInitialEntries = Effect.fnUntraced(function*(
       // An empty target means that the mirrored records are gone, or that a transform chose other topics for them.
       if (position === 0 || targetEnd === 0) return []
       const topicId = topicIdOf(topic.source, topic.sourceId)
-      const covered = [{ first: 0, last: position - 1 }]
+      const passed = between(0, position)
+      const covered = subtract(
+        passed,
+        selectUnproven({ topic: topic.source, topicId: topic.sourceId, partition }, passed)
+      )
       const targets = [{ topic: topic.target, partition, runs: [looseRun(0, end, 0, targetEnd - 1)] }]
       return [{ topicId, partition, ...generationOf(topicId, partition), covered, targets }]
     })
@@ -174,6 +184,14 @@ const reportMissingMap = (options: FlowOffsetsOptions, reason: string): Readonly
     pass: Effect.fail(new Unavailable({ what: message }))
   }))
 }
+
+/** Under KIP-1289, only the map shows which archived records are mirrored. The flow keeps trying to start. */
+const refuseKip1289 = (reason: string): BindingStopped =>
+  new BindingStopped({
+    binding: "kip-1289",
+    what:
+      `the flow could lose the records that its share group archives, because it cannot use its offset map: ${reason}. Correct that, or set exactly.once.bindings: [ledger]`
+  })
 
 const awaitUsableMap = (open: ReturnType<typeof openMap>): Effect.Effect<RestartRequested> =>
   Effect.scoped(open).pipe(
@@ -321,12 +339,15 @@ const withoutMap: FlowOffsets = {
 }
 
 /** Call after the flow's first topic refresh. */
-export const openFlowOffsets = (options: FlowOffsetsOptions): Effect.Effect<FlowOffsets, WireError, Scope.Scope> =>
+export const openFlowOffsets = (
+  options: FlowOffsetsOptions
+): Effect.Effect<FlowOffsets, WireError | BindingStopped, Scope.Scope> =>
   Effect.gen(function*() {
     const { clusters, flow, topics } = options
     const endUnmapped = endUnmappedPeriod(options.controlLog, clusters.source, topics)
     const isStored = offsetModeOf(flow).storesMap
     const opened = flow.offsets.map && isStored ? yield* openMap(options, endUnmapped) : null
+    if (typeof opened === "string" && options.binding === "kip-1289") return yield* refuseKip1289(opened)
     const stored = typeof opened === "string" ? null : opened
     const topic = isStored ? stored : openIdentityMap(clusters.target, clusters.sourceId, options.controlLog.read)
     if (topic === null) {

@@ -62,6 +62,8 @@ export interface Kip1289Options extends Pick<ProducerOptions, "settings" | "onSt
   readonly transactionalId: (lane: string) => string
   /** The same in every process of the flow. */
   readonly repairTransactionalId: string
+  /** offset.map.enabled. Only the map shows which archived records are mirrored. Default: true. */
+  readonly hasOffsetMap?: boolean
   /** True if the flow needs partition order and the ledger can provide it. This binding cannot. */
   readonly prefersLedger?: Effect.Effect<boolean, WireError>
   /** Whether the source's login, which sends the acknowledgements, may WRITE the flow's transactional ids. */
@@ -73,8 +75,14 @@ export interface Kip1289Options extends Pick<ProducerOptions, "settings" | "onSt
 const stopped = (what: string): BindingStopped => new BindingStopped({ binding: "kip-1289", what })
 
 const checkSupport = (
-  { groupProtocol, maySourceWrite = Effect.succeed(true), prefersLedger = Effect.succeed(false), source, target }:
-    Kip1289Options
+  {
+    groupProtocol,
+    hasOffsetMap = true,
+    maySourceWrite = Effect.succeed(true),
+    prefersLedger = Effect.succeed(false),
+    source,
+    target
+  }: Kip1289Options
 ): Effect.Effect<Support, WireError> =>
   Effect.gen(function*() {
     const isPermanent = (reason: string) => unsupported(reason, { isPermanent: true })
@@ -95,6 +103,11 @@ const checkSupport = (
       if (level < needed) {
         return isPermanent(`the cluster's ${feature} is ${level}; acknowledgements in transactions need ${needed}`)
       }
+    }
+    if (!hasOffsetMap) {
+      return isPermanent(
+        "without the offset map, it could lose the records that the share group archives. To use it, set offset.map.enabled: true"
+      )
     }
     if (yield* prefersLedger) {
       return isPermanent(

@@ -28,7 +28,7 @@ import { type Plan, repairsByMap } from "./plan.ts"
 import { makeControlLog } from "../../src/flow/control/controlLog.ts"
 import { makeMapRecordBuilder } from "../../src/offsets/map/laneRecords.ts"
 import { ensureOffsetsTopic, offsetsTopicName, openOffsetsTopic } from "../../src/offsets/map/offsetsTopic.ts"
-import { UnprocessedOffsets } from "../../src/offsets/map/unprocessedOffsets.ts"
+import { toMapEvidence, UnprocessedOffsets } from "../../src/offsets/map/unprocessedOffsets.ts"
 import { EqualLane } from "../../src/offsets/equal/binding.ts"
 import { ensureProducerId, equalOffsets } from "../../src/offsets/equal/equalFlow.ts"
 import { readExpirationMs } from "../../src/offsets/equal/append.ts"
@@ -294,7 +294,8 @@ export class Worker {
         topics: () => [{ source: TOPIC, sourceId, target: TARGET_TOPIC, partitions: plan.partitions }],
         log
       } as const
-      const unprocessed = new UnprocessedOffsets(group, yield* openOffsetsTopic(target, FLOW, this.#sourceClusterId))
+      const map = yield* openOffsetsTopic(target, FLOW, this.#sourceClusterId)
+      const unprocessed = new UnprocessedOffsets(group, [toMapEvidence(map, group.controlLog)])
       const repairs = yield* makeMapRepairs({
         ...group,
         unprocessed,

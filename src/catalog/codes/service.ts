@@ -33,7 +33,7 @@ export const SERVICE_FINDINGS = {
     accept: { flag: false, file: "group" },
     follows: ["source", "target"],
     about:
-      "The standby is no longer kept up to date. The sync of group offsets, of one group, of topic configs, of ACLs or of schemas has not succeeded for three of its intervals plus 30 seconds, or the flow cannot start a selected topic. The target lacks the changes since then. Fix the cause that the leader's status names, and the sync resumes by itself."
+      "The standby is no longer kept up to date. The sync of group offsets, of one group, of topic configs, of ACLs or of schemas has not succeeded for three of its intervals plus 30 seconds, or the flow cannot start a selected topic, or its check for archived records has failed for a minute. The target may lack the changes since then. Fix the cause that the leader's status names, and the sync resumes by itself."
   },
   "leader-missing": {
     ...SERVICE,

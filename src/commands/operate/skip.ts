@@ -8,7 +8,8 @@ import { findReplay } from "../../flow/commands/replays.ts"
 import { refuse, type SendResult } from "../../flow/commands/sender.ts"
 import { SkipRecord } from "../../flow/commands/controlRecords.ts"
 import { readRedelivered } from "../../mirror/repair/redeliveries.ts"
-import { isStoredAsProcessed, usesControlTopic } from "../../offsets/map/processedOffsets.ts"
+import { isChecking } from "../../offsets/map/checkedOffsets.ts"
+import { readStoredAsProcessed } from "../../offsets/map/processedOffsets.ts"
 import { LedgerState } from "../../txn/ledger/ledgerState.ts"
 import { ledgerViewOf } from "../../txn/ledger/positions.ts"
 import { contains, rangeSet } from "../../util/offsetRanges.ts"
@@ -56,11 +57,11 @@ const isProcessed = Effect.fnUntraced(function*(
   const progress = yield* readGroupProgress(mode, source, flow.groupId, [mirrored])
   const isPassed = offset < (progress.get(partitionName(topic, partition))?.position ?? 0)
   if (!isPassed || mode !== "share") return isPassed
-  if (usesControlTopic(sender.records, flow.groupId)) {
-    return isStoredAsProcessed(sender.records, flow.groupId, { topicId: mirrored.sourceId, partition }, offset)
-  }
+  const isChecked = isChecking(sender.records, flow.groupId)
+  const listStored = readStoredAsProcessed(sender.records, flow.groupId)
+  if (isChecked && contains(listStored({ topicId: mirrored.sourceId, partition }), offset)) return true
   const { hasMap, map } = yield* readOffsetMap(session.target, flow, sender.records)
-  return !hasMap || contains(map.sourcePartition(mirrored.sourceId, partition)?.covered ?? [], offset)
+  return (!hasMap && !isChecked) || contains(map.sourcePartition(mirrored.sourceId, partition)?.covered ?? [], offset)
 })
 
 const planSkip = Effect.fnUntraced(function*(found: TopicInFlow, request: SkipRequest) {

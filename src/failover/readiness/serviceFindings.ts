@@ -4,6 +4,8 @@ import type { ResolvedFlow } from "../../config/types.ts"
 import { formatTime, listFirst } from "../../util/text.ts"
 import { partitionNameOf, topicIn } from "../../kafka/wire/partitionName.ts"
 import { makeCommand } from "../../flow/commands/commandText.ts"
+import { toTaskOwner } from "../../flow/control/tasks.ts"
+import { REPAIR_TASK } from "../../mirror/repair/repairs.ts"
 import { aboutFlow, aboutGroup, aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import type { GroupSyncState } from "../../metrics/flowMetrics.ts"
 import { END_TRANSACTION, OPEN_TRANSACTIONS, reportLastOpen } from "../../offsets/progress/openTransactions.ts"
@@ -42,9 +44,6 @@ export const CONTROL_TOPIC: ProblemOwner = {
   hasMetric: true,
   chooseLevel: NOT_LOGGED
 }
-
-/** A flow that cannot find the records that its share group archives. */
-export const NO_REPAIR: ProblemOwner = { name: "archived-records", shownAs: "task", hasMetric: true }
 
 export const STALLED_PARTITION_MS = 60_000
 
@@ -101,9 +100,19 @@ const findLastOpen = (state: FlowState, wallMs: number): ReadonlyArray<Finding> 
 
 /** A selected topic, or some of its records, may be missing on the target. */
 const findStalledTopics = ({ name, problems }: FlowState): ReadonlyArray<Finding> =>
-  [TOPIC_REFRESH, BLOCKED_TOPICS, NO_REPAIR].flatMap((owner) => problems.listOf(owner)).map((
+  [TOPIC_REFRESH, BLOCKED_TOPICS].flatMap((owner) => problems.listOf(owner)).map((
     { cause, message, owner }
   ) => makeFinding("sync-stalled", aboutFlow(name), message, { cause: { ...cause, task: owner.name } }))
+
+/** The lag leaves out the records that the share group has archived, so only this check shows that none is missing. */
+const findFailingRepair = ({ name, problems, target }: FlowState): ReadonlyArray<Finding> => {
+  const failures = problems.listOf(toTaskOwner(REPAIR_TASK)).map(({ message }) => message)
+  if (failures.length === 0) return []
+  const message = `"${target}" may lack records that the flow's share group has archived: ${
+    listFirst(failures, 2, "; ")
+  }`
+  return [makeFinding("sync-stalled", aboutFlow(name), message, { cause: { task: REPAIR_TASK } })]
+}
 
 const describeReader = ({ host, instance }: ReadingProcess): string =>
   instance === null ? `the process at ${host}` : `instance ${instance} at ${host}`
@@ -196,8 +205,11 @@ const findStalledGroups = ({ target, taskAges }: FlowState, wallMs: number): Rea
 /** What has stopped keeping the standby up to date. Only the leader knows all of it. */
 export const findStalls = (view: ServiceView, wallMs: number): ReadonlyArray<Finding> => {
   const { state } = view
-  return state.isPromoted ? [] : [
-    ...findUnknownLag(state, wallMs),
+  if (state.isPromoted) return []
+  const unknownLag = findUnknownLag(state, wallMs)
+  return [
+    // A source that reports no offsets fails the check for archived records too.
+    ...unknownLag.length > 0 ? unknownLag : findFailingRepair(state),
     ...findTruncations(state),
     ...findOpenTransactions(state),
     ...findLastOpen(state, wallMs),

@@ -11,6 +11,8 @@ export interface SourcePartition extends TopicPartition {
   readonly topicId: string
 }
 
+export type PartitionById = Omit<SourcePartition, "topic">
+
 /** The cache is cleared when it reaches this many topics. A mirrored topic has up to two names and an id. */
 const MAX_CACHED_TOPICS = 30_000
 const cache = new Map<string, Array<string | undefined>>()

@@ -1,13 +1,11 @@
 /**
- * Stored offsets that await repair although the flow's evidence does not reach back to them. A flow stores them when it changes
- * its evidence, for example from the ledger to the offset map. Earlier releases also stored offsets that were redelivered often.
+ * Stored offsets that await repair although the flow's evidence does not reach back to them. A flow stores them when it starts
+ * to run without its ledger. Earlier releases also stored offsets that were redelivered often.
  */
 import type { OffsetRange, RangeSet } from "../../util/offsetRanges.ts"
-import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
+import type { PartitionById } from "../../kafka/wire/partitionName.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
 import { RedeliveredRecord } from "./controlRecords.ts"
-
-type PartitionById = Omit<SourcePartition, "topic">
 
 export const toRedeliveredRecords = (at: PartitionById, ranges: RangeSet): ReadonlyArray<ControlRecord> =>
   ranges.map(({ first, last }) =>

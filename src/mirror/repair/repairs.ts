@@ -81,6 +81,9 @@ interface Waiter {
 
 const keyOf = ({ partition, topicId }: SourcePartition): string => `${topicId}-${partition}`
 
+/** The name of the check in /status and in the metrics. */
+export const REPAIR_TASK = "repair"
+
 /** The first interval between checks, and the interval while a repair is in progress. */
 const FIRST_WAIT_MS = 500
 /** Scales the idle interval, because a check may send the share coordinator one request per partition. */
@@ -88,6 +91,8 @@ const WAIT_MS_PER_PARTITION = 20
 /** Partitions are checked concurrently, because one without a leader blocks for default.api.timeout.ms. */
 const CONCURRENCY = 8
 const REPORT_INTERVAL_MS = 5_000
+/** The longest interval after a check has failed, because the flow is not ready until one succeeds. */
+const RETRY_MS = 5_000
 const PAUSED_BY_BYPASS =
   "archived records are not mirrored while a process of the flow runs without the ledger. Give every process the same file"
 
@@ -324,7 +329,8 @@ export class Repairs {
           this.#problems = [message]
         }
         if (this.#inFlight.size > 0 || this.#waiting.length > 0) waitMs = FIRST_WAIT_MS
-        else if (result._tag === "Success" && result.success) {
+        else if (result._tag === "Failure") waitMs = Math.min(waitMs, RETRY_MS)
+        else if (result.success) {
           waitMs = Math.max(waitMs, Math.min(intervalMs, partitions() * WAIT_MS_PER_PARTITION))
         }
         yield* Effect.timeoutOption(wanted, waitMs)

@@ -15,11 +15,11 @@ import { makeProducer } from "../../txn/producer/producer.ts"
 import type { Cluster, TopicMetadata } from "../../kafka/wire/cluster.ts"
 import { orIfDenied } from "../../kafka/wire/denied.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import { subtract } from "../../util/offsetRanges.ts"
+import { firstUncovered, subtract } from "../../util/offsetRanges.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { findHoles } from "../../mirror/repair/holes.ts"
 import { toRedeliveredRecords } from "../../mirror/repair/redeliveries.ts"
-import { planEndOfEvidence } from "../map/processedOffsets.ts"
+import { planStartOfCheck } from "../map/checkedOffsets.ts"
 import { isLedgerUnused } from "./checkLedger.ts"
 import { toUpperBound, readGroupProgress, type FlowGroup, type ProcessedPartition } from "./groupState.ts"
 import { followLedger } from "../../txn/ledger/readLedger.ts"
@@ -50,8 +50,8 @@ export const findLedger = (target: Cluster, name: string): Effect.Effect<TopicMe
 
 /**
  * Repair from the ledger stops during a bypass period. So this stores the archived, unmirrored offsets in the control topic, where
- * repair without the ledger finds them. Returns the progress for the AWAY entry. It leaves those offsets out, so that the
- * ledger records the repaired ones as mirrored when the period ends.
+ * repair without the ledger finds them, and begins that repair's check at the group's progress. Returns the progress for the AWAY
+ * entry. It leaves those offsets out, so that the ledger records the repaired ones as mirrored when the period ends.
  */
 const handOverRepairs = Effect.fnUntraced(function*(
   options: BypassOptions,
@@ -64,9 +64,11 @@ const handOverRepairs = Effect.fnUntraced(function*(
     const bounds = { firstOffset: options.firstOffset(at), logStart: starts.get(partitionNameOf(at)) ?? 0 }
     return findHoles({ ...bounds, decided: at.ranges, done: ledger.of(at).done, undecided: [] }).missing
   })
+  const passed = facts.map((at) => ({ ...at, offset: firstUncovered(at.ranges, 0) }))
   yield* options.controlLog.write([
     ...facts.flatMap((at, n) => toRedeliveredRecords(at, archived[n] ?? [])),
-    ...planEndOfEvidence(options.controlLog.cached(), options.groupId)
+    // A new group has yet to get its start offsets.
+    ...passed.length === 0 ? [] : planStartOfCheck(options.controlLog.cached(), options.groupId, passed)
   ])
   return toUpperBound(facts).map((at, n) => ({ ...at, ranges: subtract(at.ranges, archived[n] ?? []) }))
 })

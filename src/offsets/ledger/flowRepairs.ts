@@ -8,19 +8,18 @@ import { readLedgerView } from "../../txn/ledger/positions.ts"
 import { readPartitionProgress } from "../../share/shareGroupState.ts"
 import { type ShareStartOffset, shareStartOffsets } from "../../kafka/admin/groupOffsets.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import { between, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
+import { rangeSet, subtract, union } from "../../util/offsetRanges.ts"
 import { readEndOffsets, type EndOffsets, hasReachedLso } from "../../kafka/admin/endOffsets.ts"
 import { reachableStarts } from "../../kafka/admin/listOffsets.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { findReplay } from "../../flow/commands/replays.ts"
-import type { ProcessedOffsets } from "../map/processedOffsets.ts"
-import { END_OF_LOG, type UnprocessedOffsets } from "../map/unprocessedOffsets.ts"
+import { EVERY_OFFSET, type UnprocessedOffsets } from "../map/unprocessedOffsets.ts"
 import { prepareLedger } from "./prepare.ts"
 import { ledgerOrdering } from "../../mirror/repair/ledgerOrdering.ts"
 import { makeRepairs, type Repairs, type RepairPartitionState } from "../../mirror/repair/repairs.ts"
 import type { Ordering } from "../../mirror/sources/delivery.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
-import type { FlowGroup, LedgerGroup } from "./groupState.ts"
+import { countPartitions, type FlowGroup, type LedgerGroup } from "./groupState.ts"
 
 interface GroupRepairOptions extends Omit<FlowGroup, "mode">, Pick<Ordering, "reportDeleted"> {
   readonly onRepaired: (records: number) => void
@@ -123,7 +122,7 @@ const toRepairOptions = (options: GroupRepairOptions) => ({
   purpose: `repair-${options.flow}`,
   maxBytes: MAX_BYTES,
   intervalMs: options.intervalMs ?? INTERVAL_MS,
-  partitions: () => options.topics().reduce((sum, { partitions }) => sum + partitions, 0),
+  partitions: () => countPartitions(options),
   partitionStates: readPartitionStates(options, new Map(), new Map())
 })
 
@@ -145,12 +144,8 @@ export const makeFlowRepairs = Effect.fnUntraced(function*(
   })
 })
 
-const EVERY_OFFSET = between(-1, END_OF_LOG)
-
 interface MapRepairOptions extends GroupRepairOptions {
   readonly unprocessed: UnprocessedOffsets
-  /** Present if this is the evidence, in place of the offset map. */
-  readonly processed?: ProcessedOffsets | undefined
   readonly binding: BindingName
   readonly isLeader: () => boolean
 }
@@ -159,22 +154,19 @@ interface MapRepairOptions extends GroupRepairOptions {
 export const makeMapRepairs = Effect.fnUntraced(function*(
   options: MapRepairOptions
 ): Effect.fn.Return<Repairs, WireError, Scope.Scope> {
-  const { binding, isLeader, processed, reportDeleted, unprocessed } = options
+  const { binding, isLeader, reportDeleted, unprocessed } = options
   yield* unprocessed.begin()
   // A KIP-1289 lane mirrors whatever the group delivers, so it would duplicate such a record.
   const common = toRepairOptions({ ...options, mayOvertakeGroup: binding === "at-least-once" })
   return yield* makeRepairs({
     ...common,
-    partitionStates: Effect.tap(common.partitionStates, (states) => processed?.observe(states) ?? Effect.void),
+    partitionStates: Effect.tap(common.partitionStates, unprocessed.observe),
     isResponsible: isLeader,
     // The group also passes aborted and compacted offsets.
     reportGone: reportDeleted && ((at, offsets) => reportDeleted(at, { ...offsets, mayBeEmpty: true })),
-    knowledge: Effect.map(Effect.tap(unprocessed.read(), () => unprocessed.store()), ({ isComplete, of }) => ({
+    knowledge: Effect.map(Effect.tap(unprocessed.read(), () => unprocessed.store()), ({ of, pendingIn }) => ({
       isBypassed: () => false,
-      of: (at) => ({
-        done: subtract(EVERY_OFFSET, of(at)),
-        undecided: [isComplete ? processed?.selectUnsettled(at, EVERY_OFFSET) ?? [] : EVERY_OFFSET]
-      })
+      of: (at) => ({ done: subtract(EVERY_OFFSET, of(at)), undecided: [pendingIn(at)] })
     }))
   })
 })

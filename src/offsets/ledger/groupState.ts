@@ -23,6 +23,9 @@ export interface GroupOptions {
   readonly topics: () => ReadonlyArray<MirroredTopic>
 }
 
+export const countPartitions = ({ topics }: Pick<GroupOptions, "topics">): number =>
+  topics().reduce((sum, { partitions }) => sum + partitions, 0)
+
 /** What the steps before a flow's first lane need to know of the flow and its source group. */
 export interface FlowGroup extends GroupOptions {
   readonly target: Cluster
@@ -41,7 +44,7 @@ export interface LedgerGroup extends FlowGroup {
   readonly ownMembers: () => ReadonlyArray<string>
   /** on.ledger.lost */
   readonly onLedgerLost: "fail" | "adopt"
-  /** Reads the offsets that the flow has not processed. Null unless it has run in share mode without the ledger. */
+  /** Reads the offsets that the flow has not processed. Null unless it has last run in share mode without the ledger. */
   readonly readUnprocessed?: Effect.Effect<((at: SourcePartition) => RangeSet) | null, WireError>
 }
 

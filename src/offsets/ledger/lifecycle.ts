@@ -30,8 +30,14 @@ import { makeTopicStartAt, pinShareGroupToStarts } from "./start/stored.ts"
 import { partitionNameOf, type SourcePartition } from "../../kafka/wire/partitionName.ts"
 import type { LedgerGroup } from "./groupState.ts"
 import type { OffsetsTopic } from "../map/offsetsTopic.ts"
-import { planEndOfEvidence, ProcessedOffsets, usesControlTopic } from "../map/processedOffsets.ts"
-import { UnprocessedOffsets } from "../map/unprocessedOffsets.ts"
+import { isChecking, planEndOfCheck, planStartOfCheck } from "../map/checkedOffsets.ts"
+import {
+  CLOSE_TIMEOUT_MS,
+  makeControlTopicEvidence,
+  planProcessedRemovals,
+  ProcessedOffsetsWriter
+} from "../map/processedOffsets.ts"
+import { toMapEvidence, UnprocessedOffsets } from "../map/unprocessedOffsets.ts"
 import { watchLedger } from "./ledgerWatch.ts"
 
 export interface LedgerLifecycleOptions extends Pick<Ordering, "reportDeleted"> {
@@ -55,14 +61,12 @@ export interface OpenLifecycleOptions extends LedgerLifecycleOptions {
 export interface LedgerLifecycle {
   /** Null if the flow runs without a ledger. */
   readonly ledger: SharedLedger | null
-  /** Only in share mode, and under KIP-1289 only with the offset map. */
+  /** Only in share mode. */
   readonly repairs: Repairs | null
   /** The evidence for `repairs`, unless that is the ledger. */
   readonly unprocessed: UnprocessedOffsets | null
   /** Present if the lanes have to keep that evidence themselves, because there is no offset map. */
-  readonly processed?: ProcessedOffsets | undefined
-  /** Present if nothing finds the records that the share group archives. The message for the operator. */
-  readonly risk?: string
+  readonly processed?: ProcessedOffsetsWriter | null
   /**
    * Corrects the group's progress (`found`). For partitions that the group reports as caught up (`claimed`), it uses
    * the ledger's offset, because a committed offset can have been reset to anything (R10).
@@ -129,47 +133,68 @@ const makeLedgerProgress = ({ firstOffset, ledger, source }: LedgerGroup): Ledge
 export const beginWithoutLedger = (options: LedgerLifecycleOptions): Effect.Effect<void, WireError> =>
   options.candidate.ledger === undefined ? pinNewGroupToEnd(toFlowGroup(options)) : Effect.void
 
-const WITHOUT_EVIDENCE =
-  "with KIP-1289 and without the offset map, the flow cannot find the records that its share group archives, so it can lose records. Enable the offset map (offset.map.enabled) and grant its ACLs, or set exactly.once.bindings: [ledger]"
 const WITHOUT_CONTROL_TOPIC =
   "without the ledger, the offset map and the control topic, the flow can lose the records that its share group archives at a restart, or while several processes run. Grant the ACLs that `onceover check` lists, or set group.protocol: consumer"
 
-/** Null if the flow has no evidence for repair. */
-const openShareRepairs = Effect.fnUntraced(function*(options: OpenLifecycleOptions, ledger: SharedLedger | null) {
-  const { candidate, controlLog, flow, isLeader, log, offsetsTopic, ownMembers } = options
+/** The control topic comes first, because the map's evidence applies the replays that it lists. */
+const makeUnprocessed = (options: OpenLifecycleOptions, writer: ProcessedOffsetsWriter | null): UnprocessedOffsets => {
+  const { controlLog, offsetsTopic } = options
   const group = toFlowGroup(options)
-  const pinGroup = pinShareGroupToStarts({ ...group, flow })
-  const processed = new ProcessedOffsets(group, ownMembers)
-  const byControlTopic = new UnprocessedOffsets(group, processed)
-  const byMap = offsetsTopic === null ? null : new UnprocessedOffsets(group, offsetsTopic)
-  const wasWithoutMap = () => usesControlTopic(controlLog.cached(), flow.groupId)
-  if (ledger !== null) {
-    const repairs = yield* makeFlowRepairs({
-      ...group,
-      ledger,
-      takeoverMs: keepsOrder(flow, candidate.name) ? computeTakeoverMs(flow) : undefined,
-      readUnprocessed: Effect.suspend(() => {
-        const unprocessed = wasWithoutMap() ? byControlTopic : byMap
-        return unprocessed?.hasBegun === true ? unprocessed.readWhole() : Effect.succeed(null)
-      })
-    })
-    yield* pinGroup
-    return { repairs, unprocessed: null }
+  const ofMap = offsetsTopic === null ? [] : [toMapEvidence(offsetsTopic, controlLog)]
+  return new UnprocessedOffsets(group, [makeControlTopicEvidence(group, writer), ...ofMap])
+}
+
+/** Runs the step now, and then periodically until the scope closes. A step that fails is left to the next round. */
+const repeatInBackground = (step: Effect.Effect<void, WireError | BindingStopped>) =>
+  Effect.andThen(
+    Effect.ignore(step),
+    Effect.forkScoped(Effect.forever(Effect.delay(Effect.ignore(step), BYPASS_POLL_MS)))
+  )
+
+const openLedgerRepairs = Effect.fnUntraced(function*(options: OpenLifecycleOptions, ledger: SharedLedger) {
+  const { candidate, controlLog, flow } = options
+  const group = toFlowGroup(options)
+  const unprocessed = makeUnprocessed(options, null)
+  // This process may still be ending a bypass period when another has ended it, and the check with it.
+  let wasChecking = false
+  const hasChecked = (): boolean => wasChecking ||= isChecking(controlLog.cached(), flow.groupId)
+  hasChecked()
+  const repairs = yield* makeFlowRepairs({
+    ...group,
+    ledger,
+    takeoverMs: keepsOrder(flow, candidate.name) ? computeTakeoverMs(flow) : undefined,
+    readUnprocessed: Effect.suspend(() => hasChecked() ? unprocessed.readWhole() : Effect.succeed(null))
+  })
+  yield* pinShareGroupToStarts({ ...group, flow })
+  yield* repeatInBackground(Effect.gen(function*() {
+    const endOfCheck = hasChecked() ? planEndOfCheck(controlLog.cached(), flow.groupId) : []
+    if (endOfCheck.length > 0 && !(yield* readLedgerView(ledger)).isBypassed()) yield* controlLog.write(endOfCheck)
+  }))
+  return { repairs }
+})
+
+const openRepairsWithoutLedger = Effect.fnUntraced(function*(options: OpenLifecycleOptions) {
+  const { controlLog, flow, isLeader, log, offsetsTopic, ownMembers } = options
+  const group = toFlowGroup(options)
+  yield* pinShareGroupToStarts({ ...group, flow })
+  yield* controlLog.write(planProcessedRemovals(controlLog.cached(), flow.groupId))
+  const processed = offsetsTopic === null ? new ProcessedOffsetsWriter(group, ownMembers) : null
+  const unprocessed = makeUnprocessed(options, processed)
+  if (processed !== null) {
+    yield* processed.start()
+    if (controlLog.problem() !== null) log("warn", WITHOUT_CONTROL_TOPIC)
   }
-  yield* pinGroup
-  if (byMap !== null) {
-    if (wasWithoutMap()) yield* byControlTopic.handOver()
-    return { repairs: yield* makeMapRepairs({ ...group, unprocessed: byMap, isLeader }), unprocessed: byMap }
-  }
-  // Under KIP-1289, repair must not duplicate what a killed process had yet to store.
-  if (candidate.name !== "at-least-once") {
-    yield* controlLog.write(planEndOfEvidence(controlLog.cached(), flow.groupId))
-    return null
-  }
-  yield* processed.start()
-  if (controlLog.problem() !== null) log("warn", WITHOUT_CONTROL_TOPIC)
-  const evidence = { unprocessed: byControlTopic, processed }
-  return { repairs: yield* makeMapRepairs({ ...group, ...evidence, isLeader }), ...evidence }
+  const repairs = yield* makeMapRepairs({ ...group, unprocessed, isLeader })
+  // A process with the ledger ends the check if it has not noticed this one.
+  yield* repeatInBackground(Effect.suspend(() => {
+    const records = controlLog.cached()
+    return controlLog.write(isChecking(records, flow.groupId) ? [] : planStartOfCheck(records, flow.groupId, []))
+  }))
+  // The next run may lack the map. Only a process that checks has the map in memory.
+  const isStoreDue = (): boolean => offsetsTopic !== null && (isLeader() || unprocessed.hasRead)
+  const store = Effect.timeoutOption(Effect.interruptible(unprocessed.storeAtStop()), CLOSE_TIMEOUT_MS)
+  yield* Effect.addFinalizer(() => isStoreDue() ? Effect.ignore(store) : Effect.void)
+  return { repairs, unprocessed, processed }
 })
 
 const openForMode = Effect.fnUntraced(function*(
@@ -189,8 +214,9 @@ const openForMode = Effect.fnUntraced(function*(
     background: ledger === null ? yield* bypassLedger(group) : watchLedger(candidate)
   }
   if (group.mode === "share") {
-    const opened = yield* openShareRepairs(options, ledger)
-    if (opened === null) return { ...plain, risk: WITHOUT_EVIDENCE }
+    const opened = ledger === null
+      ? yield* openRepairsWithoutLedger(options)
+      : yield* openLedgerRepairs(options, ledger)
     const { repairs } = opened
     const background = Effect.raceFirst(repairs.run, plain.background)
     return { ...plain, ...opened, awaitRepairs: repairs.awaitNoHoles, background }
@@ -215,8 +241,6 @@ export const openLedgerLifecycle = Effect.fnUntraced(function*(
 ): Effect.fn.Return<LedgerLifecycle, WireError | BindingStopped, Scope.Scope> {
   const lifecycle = yield* openForMode(options)
   // A failure is safe to ignore: while an unordered period stays open, translated offsets are early, never late.
-  const endPeriod = Effect.ignore(endUnorderedPeriod(toFlowGroup(options), lifecycle.ledger))
-  yield* endPeriod
-  yield* Effect.forkScoped(Effect.forever(Effect.delay(endPeriod, BYPASS_POLL_MS)))
+  yield* repeatInBackground(endUnorderedPeriod(toFlowGroup(options), lifecycle.ledger))
   return lifecycle
 })

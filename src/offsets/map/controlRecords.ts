@@ -1,6 +1,6 @@
 /** The control records that offset translation depends on. */
 import { Schema } from "effect"
-import { json, KnownOffsets, OnePart, Ranges, Text, TwoParts } from "../../flow/control/fields.ts"
+import { Flag, json, KnownOffsets, OnePart, Ranges, TwoParts } from "../../flow/control/fields.ts"
 import { defineKind, untilDeleted, withFlow, withTopic } from "../../flow/control/recordKind.ts"
 
 /** [group id, target topic]: partitions, each with the source offset that was last synced and its target offset. */
@@ -14,8 +14,8 @@ export const SyncedOffsetsRecord = defineKind(
 /** [process id]: this process runs without the offset map. The value is a heartbeat counter. */
 export const UnmappedProcessRecord = defineKind("unnoted by", OnePart, json(Schema.Number), untilDeleted("process"))
 
-/** [share group id]: what the group's checked offsets refer to: the id of the offset-map topic, or the control topic. */
-export const CheckedMapRecord = defineKind("checked-map", OnePart, Text, withFlow("group"))
+/** [share group id]: the group's checked offsets apply. */
+export const CheckingRecord = defineKind("checking", OnePart, Flag, withFlow("group"))
 
 /**
  * [share group id, source topic id]: for each partition, the offset below which repair without the ledger has nothing to do, and

@@ -1,5 +1,5 @@
 /**
- * The evidence for repair if an at-least-once flow in share mode has no offset map: each process stores in the control topic
+ * The evidence for repair from at-least-once processes in share mode that have no offset map: each stores in the control topic
  * which source offsets its lanes have processed. Every start reads that topic, so a process writes only now and then, and only
  * what the leader has yet to check (unprocessedOffsets.ts). Repair duplicates what a killed process had not stored yet.
  */
@@ -7,39 +7,33 @@ import { randomUUID } from "node:crypto"
 import { Effect, type Scope, Semaphore } from "effect"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
+import type { PartitionById } from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
-import { readRedelivered } from "../../mirror/repair/redeliveries.ts"
 import type { RepairPartitionState } from "../../mirror/repair/repairs.ts"
 import type { Source } from "../../mirror/sources/delivery.ts"
-import { between, contains, intersect, type RangeSet, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
-import { type FlowGroup, groupMembers } from "../ledger/groupState.ts"
-import { CheckedMapRecord, CheckedOffsetsRecord, ProcessedRecord, UnmappedProcessRecord } from "./controlRecords.ts"
+import { between, EMPTY, intersect, type RangeSet, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
+import { countPartitions, type FlowGroup, groupMembers } from "../ledger/groupState.ts"
+import { planEndOfCheck, readChecked } from "./checkedOffsets.ts"
+import { ProcessedRecord, UnmappedProcessRecord } from "./controlRecords.ts"
 import { type GenerationOf, readGenerations } from "./generations.ts"
-
-/** Stands for this evidence in CheckedMapRecord. */
-export const CONTROL_TOPIC_ID = "control topic"
+import { EVERY_OFFSET, type RepairEvidence } from "./unprocessedOffsets.ts"
 
 /** The interval grows with the partitions, which bounds what a flow writes in a day. */
 const MIN_INTERVAL_MS = 10_000
 const INTERVAL_MS_PER_PARTITION = 50
 /** How long a stopping process waits for its last write. */
-const CLOSE_TIMEOUT_MS = 2_000
+export const CLOSE_TIMEOUT_MS = 2_000
 
-type PartitionById = Omit<SourcePartition, "topic">
-type Entry = Parameters<typeof ProcessedRecord.make>[1][number]
+type ProcessedEntry = Parameters<typeof ProcessedRecord.make>[1][number]
+type OffsetsByPartition = ReadonlyMap<string, RangeSet>
 
 const keyOf = ({ partition, topicId }: PartitionById): string => `${topicId}/${partition}`
 
-export const usesControlTopic = (records: ControlRecords, groupId: string): boolean =>
-  CheckedMapRecord.get(records, [groupId]) === CONTROL_TOPIC_ID
-
-/** Write this before the group moves without storing its offsets. Otherwise a later run would mirror them all again. */
-export const planEndOfEvidence = (records: ControlRecords, groupId: string): ReadonlyArray<ControlRecord> =>
-  usesControlTopic(records, groupId) ? [CheckedMapRecord.tombstone([groupId])] : []
+const computeIntervalMs = (partitions: number): number =>
+  Math.max(MIN_INTERVAL_MS, partitions * INTERVAL_MS_PER_PARTITION)
 
 /** What all processes have stored, without the offsets that a later replay mirrors again. */
-const readStored = (records: ControlRecords, generationOf: GenerationOf): ReadonlyMap<string, RangeSet> => {
+const readStored = (records: ControlRecords, generationOf: GenerationOf): OffsetsByPartition => {
   const stored = new Map<string, RangeSet>()
   for (const [[topicId], entries] of ProcessedRecord.list(records)) {
     for (const { generation, partition, ranges } of entries) {
@@ -53,39 +47,45 @@ const readStored = (records: ControlRecords, generationOf: GenerationOf): Readon
   return stored
 }
 
-/** Returns the offsets of a generation for which repair needs no evidence any more. */
-const readChecked = (records: ControlRecords, groupId: string) => {
-  const listRedelivered = readRedelivered(records)
-  return (at: PartitionById, generation: number): RangeSet => {
-    const checked = CheckedOffsetsRecord.get(records, [groupId, at.topicId])
-    const checkedGeneration = checked?.generations[at.partition] ?? -1
-    if (checkedGeneration < generation) return []
-    const end = checkedGeneration > generation ? Infinity : checked?.offsets[at.partition] ?? 0
-    return subtract(between(0, end), rangeSet(listRedelivered(at)))
+/** Returns the offsets that the control topic shows as processed. */
+export const readStoredAsProcessed = (records: ControlRecords, groupId: string): (at: PartitionById) => RangeSet => {
+  const generationOf = readGenerations(records)
+  const listChecked = readChecked(records, groupId)
+  const stored = readStored(records, generationOf)
+  return (at) => {
+    const generation = generationOf(at.topicId, at.partition).replay?.generation ?? 0
+    return union(listChecked(at, generation), stored.get(keyOf(at)) ?? EMPTY)
   }
 }
 
-/** Whether the control topic shows that the flow has processed the offset. */
-export const isStoredAsProcessed = (records: ControlRecords, groupId: string, at: PartitionById, offset: number) => {
-  const generationOf = readGenerations(records)
-  const checked = readChecked(records, groupId)(at, generationOf(at.topicId, at.partition).replay?.generation ?? 0)
-  return contains(union(checked, readStored(records, generationOf).get(keyOf(at)) ?? []), offset)
+/** Returns a function that removes the checked offsets from a topic's entries. */
+const readUnchecked = (records: ControlRecords, groupId: string) => {
+  const listChecked = readChecked(records, groupId)
+  return (topicId: string, entries: ReadonlyArray<ProcessedEntry>): ReadonlyArray<ProcessedEntry> =>
+    entries.flatMap(({ generation, partition, ranges }) => {
+      const unchecked = subtract(ranges, listChecked({ topicId, partition }, generation))
+      return unchecked.length === 0 ? [] : [{ partition, generation, ranges: unchecked }]
+    })
 }
 
-export class ProcessedOffsets {
+/** Deletes the records that earlier processes have left and repair has checked. */
+export const planProcessedRemovals = (records: ControlRecords, groupId: string): ReadonlyArray<ControlRecord> => {
+  const selectUnchecked = readUnchecked(records, groupId)
+  return ProcessedRecord.list(records)
+    .filter(([[topicId], entries]) => selectUnchecked(topicId, entries).length === 0)
+    .map(([key]) => ProcessedRecord.tombstone(key))
+}
+
+/** Collects the offsets that this process's lanes have processed, and stores them. */
+export class ProcessedOffsetsWriter {
   readonly #group: FlowGroup
   readonly #ownMembers: () => ReadonlyArray<string>
   /** A replay restarts the flow, so the lanes stay in these generations. */
   readonly #generationOf: GenerationOf
   readonly #writerId = randomUUID()
   readonly #inOrder = Semaphore.makeUnsafe(1)
-  /** What this process has processed, by topic id and partition. */
-  readonly #own = new Map<string, Map<number, RangeSet>>()
-  #stored: ReadonlyMap<string, RangeSet> = new Map()
-  /** The group's progress, from so long ago that every running process has stored its part since. */
-  #settled: ReadonlyMap<string, RangeSet> = new Map()
-  #settling: { readonly atMs: number; readonly passed: ReadonlyMap<string, RangeSet> } | null = null
-  #isAlone = false
+  /** By topic id and partition. */
+  readonly #processed = new Map<string, Map<number, RangeSet>>()
 
   constructor(group: FlowGroup, ownMembers: () => ReadonlyArray<string>) {
     this.#group = group
@@ -93,31 +93,21 @@ export class ProcessedOffsets {
     this.#generationOf = readGenerations(group.controlLog.cached())
   }
 
-  get intervalMs(): number {
-    const partitions = this.#group.topics().reduce((sum, topic) => sum + topic.partitions, 0)
-    return Math.max(MIN_INTERVAL_MS, partitions * INTERVAL_MS_PER_PARTITION)
-  }
-
-  /** Deletes the records that earlier processes have left and repair has checked. Then stores until the scope closes. */
+  /** Stores the offsets periodically, and when the scope closes. */
   readonly start = Effect.fnUntraced(
     { self: this },
-    function*(this: ProcessedOffsets): Effect.fn.Return<void, WireError, Scope.Scope> {
+    function*(this: ProcessedOffsetsWriter): Effect.fn.Return<void, WireError, Scope.Scope> {
       const { controlLog, groupId } = this.#group
-      const records = controlLog.cached()
-      const selectUnchecked = this.#readUnchecked(records)
-      const obsolete = ProcessedRecord.list(records).filter(([[id], all]) => selectUnchecked(id, all).length === 0)
-      yield* controlLog.write([
-        ...obsolete.map(([key]) => ProcessedRecord.tombstone(key)),
-        // An earlier process was probably unable to store its offsets too.
-        ...controlLog.problem() === null ? [] : planEndOfEvidence(records, groupId)
-      ])
+      // An earlier process was probably unable to store its offsets too.
+      if (controlLog.problem() !== null) yield* controlLog.write(planEndOfCheck(controlLog.cached(), groupId))
       const store = Effect.ignore(this.#inOrder.withPermit(Effect.suspend(() => this.#store())))
+      const storeLater = Effect.suspend(() => Effect.delay(store, computeIntervalMs(countPartitions(this.#group))))
       yield* Effect.addFinalizer(() => Effect.timeoutOption(Effect.interruptible(store), CLOSE_TIMEOUT_MS))
-      yield* Effect.forkScoped(Effect.forever(Effect.suspend(() => Effect.delay(store, this.intervalMs))))
+      yield* Effect.forkScoped(Effect.forever(storeLater))
     }
   )
 
-  /** Notes a lane's offsets before it acknowledges them. */
+  /** Collects a lane's offsets before it acknowledges them. */
   track<E>(source: Source<E>): Source<E> {
     return {
       ...source,
@@ -129,73 +119,90 @@ export class ProcessedOffsets {
     }
   }
 
-  /** Call with the group's progress, before `read`. */
-  readonly observe = Effect.fnUntraced(
+  /** Counts the group's progress as processed if other processes cannot store their offsets. Repair would duplicate all their work. */
+  readonly adoptUnstorable = Effect.fnUntraced(
     { self: this },
-    function*(this: ProcessedOffsets, states: ReadonlyArray<RepairPartitionState>) {
-      if (this.#group.controlLog.problem() !== null && (yield* this.#hasOtherMembers)) {
-        // The others cannot store their offsets, and repair would duplicate all their work.
-        for (const state of states) this.#add(state, state.decided)
-      }
-      const now = yield* nowMs
-      if (this.#settling !== null && now - this.#settling.atMs < 2 * this.intervalMs) return
-      this.#settled = this.#settling?.passed ?? this.#settled
-      this.#settling = { atMs: now, passed: new Map(states.map((state) => [keyOf(state), state.decided])) }
+    function*(this: ProcessedOffsetsWriter, states: ReadonlyArray<RepairPartitionState>) {
+      if (this.#group.controlLog.problem() === null) return
+      const hasOtherMembers = (yield* groupMembers(this.#group)).some((id) => !this.#ownMembers().includes(id))
+      if (hasOtherMembers) states.forEach((state) => this.#add(state, state.decided))
     }
   )
 
-  /** Reads what the other processes have stored. Each announces itself before its first record (unmappedPeriods.ts). */
-  get read(): Effect.Effect<void, WireError> {
-    return Effect.map(this.#group.controlLog.read, (records) => {
-      this.#stored = readStored(records, this.#generationOf)
-      this.#isAlone = UnmappedProcessRecord.list(records).length <= 1
-    })
-  }
-
-  coveredIn(at: PartitionById): RangeSet {
-    return union(this.#stored.get(keyOf(at)) ?? [], this.#own.get(at.topicId)?.get(at.partition) ?? [])
-  }
-
-  /** Those of the offsets that another process may have processed without having stored them yet. */
-  selectUnsettled(at: PartitionById, offsets: RangeSet): RangeSet {
-    return this.#isAlone ? [] : subtract(offsets, this.#settled.get(keyOf(at)) ?? [])
-  }
-
-  get #hasOtherMembers(): Effect.Effect<boolean, WireError> {
-    return Effect.map(groupMembers(this.#group), (members) => members.some((id) => !this.#ownMembers().includes(id)))
+  /** Includes the offsets that are not stored yet. */
+  processedIn({ partition, topicId }: PartitionById): RangeSet {
+    return this.#processed.get(topicId)?.get(partition) ?? EMPTY
   }
 
   #add({ partition, topicId }: PartitionById, ranges: RangeSet): void {
-    const ofTopic = this.#own.get(topicId) ?? new Map<number, RangeSet>()
-    this.#own.set(topicId, ofTopic.set(partition, union(ofTopic.get(partition) ?? [], ranges)))
-  }
-
-  #readUnchecked(records: ControlRecords) {
-    const listChecked = readChecked(records, this.#group.groupId)
-    return (topicId: string, entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> =>
-      entries.flatMap(({ generation, partition, ranges }) => {
-        const unchecked = subtract(ranges, listChecked({ topicId, partition }, generation))
-        return unchecked.length === 0 ? [] : [{ partition, generation, ranges: unchecked }]
-      })
+    const ofTopic = this.#processed.get(topicId) ?? new Map<number, RangeSet>()
+    this.#processed.set(topicId, ofTopic.set(partition, union(ofTopic.get(partition) ?? EMPTY, ranges)))
   }
 
   #store(): Effect.Effect<void, WireError> {
-    const { controlLog, topics } = this.#group
+    const { controlLog, groupId, topics } = this.#group
     const records = controlLog.cached()
-    const selectUnchecked = this.#readUnchecked(records)
+    const selectUnchecked = readUnchecked(records, groupId)
     const mirrored = new Set(topics().map(({ sourceId }) => sourceId))
     const changed: Array<ControlRecord> = []
-    for (const [topicId, ofTopic] of this.#own) {
+    for (const [topicId, ofTopic] of this.#processed) {
       const all = Array.from(ofTopic, ([partition, ranges]) => {
         return { partition, generation: this.#generationOf(topicId, partition).replay?.generation ?? 0, ranges }
       })
       const entries = selectUnchecked(topicId, all)
-      if (!mirrored.has(topicId)) this.#own.delete(topicId)
-      else this.#own.set(topicId, new Map(entries.map(({ partition, ranges }) => [partition, ranges])))
+      if (!mirrored.has(topicId)) this.#processed.delete(topicId)
+      else this.#processed.set(topicId, new Map(entries.map(({ partition, ranges }) => [partition, ranges])))
       const key = [topicId, this.#writerId] as const
       const record = entries.length === 0 ? ProcessedRecord.tombstone(key) : ProcessedRecord.make(key, entries)
       if ((records.get(record[0]) ?? null) !== record[1]) changed.push(record)
     }
     return controlLog.write(changed)
+  }
+}
+
+/** The group's progress as it was at least a delay ago. */
+class DelayedProgress {
+  #earlier: OffsetsByPartition = new Map()
+  #latest: OffsetsByPartition = new Map()
+  #latestAtMs = -Infinity
+
+  add(states: ReadonlyArray<RepairPartitionState>, atMs: number, delayMs: number): void {
+    if (atMs - this.#latestAtMs < delayMs) return
+    this.#earlier = this.#latest
+    this.#latest = new Map(states.map((state) => [keyOf(state), state.decided]))
+    this.#latestAtMs = atMs
+  }
+
+  passedIn(at: PartitionById): RangeSet {
+    return this.#earlier.get(keyOf(at)) ?? EMPTY
+  }
+}
+
+/** `writer` is null if this process has the offset map or the ledger. It then only reads what others have stored. */
+export const makeControlTopicEvidence = (group: FlowGroup, writer: ProcessedOffsetsWriter | null): RepairEvidence => {
+  const generationOf = readGenerations(group.controlLog.cached())
+  const progress = new DelayedProgress()
+  let stored: OffsetsByPartition = new Map()
+  /** Each process without the map announces itself before its first record (unmappedPeriods.ts). */
+  let writers = 0
+  return {
+    hasHistory: false,
+    // The writers store their offsets again and again until they are checked.
+    chooseIntervalMs: (partitions) => writers > 0 ? computeIntervalMs(partitions) : Infinity,
+    observe: Effect.fnUntraced(function*(states) {
+      if (writer !== null) yield* writer.adoptUnstorable(states)
+      // After two intervals, every running writer has stored its part of this progress.
+      progress.add(states, yield* nowMs, 2 * computeIntervalMs(countPartitions(group)))
+    }),
+    read: Effect.map(group.controlLog.read, (records) => {
+      stored = readStored(records, generationOf)
+      writers = UnmappedProcessRecord.list(records).length
+      return true
+    }),
+    coveredIn: (at) => union(stored.get(keyOf(at)) ?? EMPTY, writer?.processedIn(at) ?? EMPTY),
+    pendingIn: (at) => {
+      const hasOtherWriters = writers > (writer === null ? 0 : 1)
+      return hasOtherWriters ? subtract(EVERY_OFFSET, progress.passedIn(at)) : EMPTY
+    }
   }
 }

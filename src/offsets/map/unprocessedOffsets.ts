@@ -1,36 +1,29 @@
 /**
- * Determines from the offset map which offsets a flow in share mode has yet to process. Without the ledger, that is the only
- * evidence of an archived record: a broker counts a delivery when it acquires the record, even if the response never reaches a
- * lane. A lane writes the map before it acknowledges, or with KIP-1289 in the same transaction. So an offset that the group has
- * passed, and that a later read of the map does not cover, is not mirrored.
+ * Determines which offsets a flow in share mode has yet to process, if it has no ledger. A broker counts a delivery when it
+ * acquires the record, even if the response never reaches a lane, and so can archive a record that no process has seen. An offset
+ * that the group has passed therefore counts as processed only if it is checked (checkedOffsets.ts), or some evidence covers it.
  *
- * The map is evidence only from a stored offset on. It begins at the group's start offset, because an operator may have moved
- * the group on purpose before that. It then follows the map, which bounds the duplicates if the map ever loses records.
- *
- * A flow without the map keeps the same evidence in the control topic (processedOffsets.ts).
+ * The evidence is the offset map, and what processes without the map store in the control topic (processedOffsets.ts). If evidence
+ * is lost, for example with a deleted map, repair duplicates the records after the checked offsets.
  */
 import { Effect } from "effect"
 import { findReplay, keptBelow } from "../../flow/commands/replays.ts"
-import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
+import type { ControlLog } from "../../flow/control/controlLog.ts"
+import type { ControlRecord } from "../../flow/control/recordKind.ts"
 import { shareStartOffsets } from "../../kafka/admin/groupOffsets.ts"
-import { findTopic } from "../../kafka/admin/internalTopic.ts"
-import { reachableEnds } from "../../kafka/admin/listOffsets.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import {
-  partitionIndexes,
-  partitionName,
-  partitionNameOf,
-  type SourcePartition
-} from "../../kafka/wire/partitionName.ts"
+import { type PartitionById, partitionNameOf, type SourcePartition } from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { RedeliveredRecord, UnreadOffsetsRecord } from "../../mirror/repair/controlRecords.ts"
-import { readRedelivered, toRedeliveredRecords } from "../../mirror/repair/redeliveries.ts"
+import { readRedelivered } from "../../mirror/repair/redeliveries.ts"
+import type { RepairPartitionState } from "../../mirror/repair/repairs.ts"
 import type { Delivery } from "../../mirror/sources/delivery.ts"
 import { isRepair } from "../../mirror/sources/fetchHole.ts"
 import { SkipToStartRecord } from "../../topics/controlRecords.ts"
 import { listSourcePartitions } from "../../topics/selectTopics.ts"
 import {
   between,
+  EMPTY,
   firstUncovered,
   intersect,
   type RangeSet,
@@ -38,105 +31,105 @@ import {
   subtract,
   union
 } from "../../util/offsetRanges.ts"
-import { type FlowGroup, readGroupProgress } from "../ledger/groupState.ts"
-import { readPeriods } from "../ledger/periods.ts"
-import { CheckedMapRecord, CheckedOffsetsRecord } from "./controlRecords.ts"
+import { countPartitions, type FlowGroup, readGroupProgress } from "../ledger/groupState.ts"
+import { findGeneration, isChecking, planStartOfCheck } from "./checkedOffsets.ts"
+import { CheckedOffsetsRecord } from "./controlRecords.ts"
 import { applyReplays, readGenerations } from "./generations.ts"
-import type { OffsetsTopic } from "./offsetsTopic.ts"
-import { CONTROL_TOPIC_ID, ProcessedOffsets } from "./processedOffsets.ts"
+import type { OffsetMapReader } from "./offsetsTopic.ts"
 
 /** Past every offset. */
 export const END_OF_LOG = Number.MAX_SAFE_INTEGER
+export const EVERY_OFFSET = between(-1, END_OF_LOG)
 
-/** Every process of the flow reads what is stored, so the checked offsets advance rarely. */
-const STORE_EVERY_MS = 3_600_000
+/** Shows which source offsets the flow has processed. */
+export interface RepairEvidence {
+  /** Whether it may cover offsets from before the check began. */
+  readonly hasHistory: boolean
+  /** How often the checked offsets should advance, for a flow with this many partitions. */
+  readonly chooseIntervalMs: (partitions: number) => number
+  /** Takes the group's progress at each check, before `read`. */
+  readonly observe: (states: ReadonlyArray<RepairPartitionState>) => Effect.Effect<void, WireError>
+  /** Returns false if an open transaction hides a part of it. */
+  readonly read: Effect.Effect<boolean, WireError>
+  readonly coveredIn: (at: PartitionById) => RangeSet
+  /** The offsets that another process may have processed, although the last `read` could not show that yet. */
+  readonly pendingIn: (at: PartitionById) => RangeSet
+}
+
+/** Bounds the duplicates after the map is lost. Every start of a process reads all that was stored in a day, so it is not shorter. */
+const MIN_MAP_INTERVAL_MS = 300_000
+const MAP_INTERVAL_MS_PER_PARTITION = 200
 const REREAD_MS = 500
+
+/** A lane writes the map before it acknowledges, or with KIP-1289 in the same transaction. */
+export const toMapEvidence = (topic: OffsetMapReader, controlLog: ControlLog): RepairEvidence => ({
+  hasHistory: true,
+  chooseIntervalMs: (partitions) => Math.max(MIN_MAP_INTERVAL_MS, partitions * MAP_INTERVAL_MS_PER_PARTITION),
+  observe: () => Effect.void,
+  read: Effect.tap(topic.read, () => Effect.sync(() => applyReplays(topic.map, controlLog.cached()))),
+  coveredIn: ({ partition, topicId }) => topic.map.sourcePartition(topicId, partition)?.covered ?? EMPTY,
+  pendingIn: () => EMPTY
+})
 
 export interface Unprocessed {
   /** Includes the offsets that the group has yet to deliver. */
   readonly of: (at: SourcePartition) => RangeSet
+  /** The offsets that repair must leave for a later check, because evidence for them may still appear. */
+  readonly pendingIn: (at: SourcePartition) => RangeSet
   /** False if an open transaction hides map records, which may cover more. */
   readonly isComplete: boolean
 }
 
-const findGeneration = (records: ControlRecords, at: SourcePartition): number => {
-  const replay = findReplay(records, at)
-  return replay === null ? 0 : replay.generation - (replay.start === null ? 1 : 0)
-}
-
 export class UnprocessedOffsets {
   readonly #group: FlowGroup
-  readonly #evidence: OffsetsTopic | ProcessedOffsets
+  readonly #evidence: ReadonlyArray<RepairEvidence>
   readonly #generationAtStart: ReturnType<typeof readGenerations>
-  readonly #storeEveryMs: number
-  #storedAtMs: number | null = null
+  #hasRead = false
+  #storedAtMs = -Infinity
 
-  constructor(group: FlowGroup, evidence: OffsetsTopic | ProcessedOffsets, storeEveryMs = STORE_EVERY_MS) {
-    this.#storeEveryMs = storeEveryMs
+  constructor(group: FlowGroup, evidence: ReadonlyArray<RepairEvidence>) {
     this.#group = group
     this.#evidence = evidence
     this.#generationAtStart = readGenerations(group.controlLog.cached())
   }
 
-  /** Whether the flow has run without the ledger since `begin` was first called for it. */
-  get hasBegun(): boolean {
-    return CheckedMapRecord.get(this.#group.controlLog.cached(), [this.#group.groupId]) !== undefined
+  get hasRead(): boolean {
+    return this.#hasRead
   }
 
-  /** Stores the offsets from which the evidence counts, unless they are stored. Call it before the first lane starts. */
+  /**
+   * Begins the check at the group's offsets, unless it has begun: an operator may have moved the group there on purpose. Call it
+   * before the first lane starts.
+   */
   readonly begin = Effect.fnUntraced({ self: this }, function*(this: UnprocessedOffsets) {
-    const { controlLog, groupId, source, target } = this.#group
-    const evidence = this.#evidence
-    const isMap = !(evidence instanceof ProcessedOffsets)
-    const mapId = isMap ? (yield* findTopic(target, evidence.name))?.id : CONTROL_TOPIC_ID
-    const findStoredId = () => CheckedMapRecord.get(controlLog.cached(), [groupId])
-    if (mapId === undefined || findStoredId() === mapId) return
-    const starts = (yield* shareStartOffsets(source, groupId)).filter(({ startOffset }) => startOffset >= 0)
-    const later = starts.length === 0 ? null : yield* this.#readLaterStarts(isMap)
+    const { controlLog, groupId } = this.#group
+    if (isChecking(controlLog.cached(), groupId)) return
+    const starts = yield* this.#readStarts()
     // If no other process has begun by now, the group has made this progress before any did.
     const records = yield* controlLog.read
-    if (findStoredId() === mapId) return
-    const checked = Array.from(Map.groupBy(starts, ({ topicId }) => topicId), ([topicId, ofTopic]) => {
-      const topic = ofTopic[0]?.topic ?? ""
-      const byPartition = new Map(ofTopic.map(({ partition, startOffset }) => [partition, startOffset]))
-      const partitions = partitionIndexes(Math.max(...byPartition.keys()) + 1)
-      return CheckedOffsetsRecord.make([groupId, topicId], {
-        offsets: partitions.map((n) => later?.get(partitionName(topic, n)) ?? byPartition.get(n) ?? null),
-        generations: partitions.map((partition) => findGeneration(records, { topic, topicId, partition }))
-      })
-    })
-    yield* controlLog.write([...checked, CheckedMapRecord.make([groupId], mapId)])
+    if (!isChecking(records, groupId)) yield* controlLog.write(planStartOfCheck(records, groupId, starts))
   })
 
-  /** Before the flow changes to other evidence: stores which of the source's offsets this one lacks. */
-  readonly handOver = Effect.fnUntraced({ self: this }, function*(this: UnprocessedOffsets) {
-    const { controlLog, source, topics } = this.#group
-    const { found } = yield* reachableEnds(source, topics(), false)
-    const { of } = yield* this.read()
-    yield* controlLog.write(
-      topics().flatMap(listSourcePartitions).flatMap((at) =>
-        toRedeliveredRecords(at, intersect(of(at), between(0, found.get(partitionNameOf(at)) ?? 0)))
-      )
-    )
-  })
+  /** Call with the group's progress, before `read`. */
+  readonly observe = (states: ReadonlyArray<RepairPartitionState>): Effect.Effect<void, WireError> =>
+    Effect.forEach(this.#evidence, (one) => one.observe(states), { discard: true })
 
   /** Reads the evidence to its end. Read the group's progress first. */
   readonly read = Effect.fnUntraced(
     { self: this },
     function*(this: UnprocessedOffsets): Effect.fn.Return<Unprocessed, WireError> {
-      const evidence = this.#evidence
-      const isComplete = yield* evidence instanceof ProcessedOffsets ? Effect.as(evidence.read, true) : evidence.read
-      yield* this.begin()
-      const records = this.#group.controlLog.cached()
-      if (!(evidence instanceof ProcessedOffsets)) applyReplays(evidence.map, records)
-      const listRedelivered = readRedelivered(records)
+      const isComplete = (yield* Effect.forEach(this.#evidence, (one) => one.read)).every(Boolean)
+      this.#hasRead = true
+      const listRedelivered = readRedelivered(this.#group.controlLog.cached())
       const of = (at: SourcePartition): RangeSet => {
         if (this.#awaitsRestart(at)) return []
         const covered = this.#coveredIn(at)
         const unchecked = between(this.#findChecked(at, covered), END_OF_LOG)
         return subtract(union(unchecked, rangeSet(listRedelivered(at))), covered)
       }
-      return { of, isComplete }
+      const pendingIn = (at: SourcePartition): RangeSet =>
+        isComplete ? this.#evidence.map((one) => one.pendingIn(at)).reduce(union, EMPTY) : EVERY_OFFSET
+      return { of, pendingIn, isComplete }
     }
   )
 
@@ -158,14 +151,12 @@ export class UnprocessedOffsets {
     return Effect.eventually(Effect.tapError(this.readWhole(), () => Effect.sleep(REREAD_MS)))
   }
 
-  /** After a `read`: removes the stored offsets that the map covers by now, and now and then advances the checked offsets. */
+  /** After a `read`: removes the stored offsets that are repaired by now, and now and then advances the checked offsets. */
   readonly store = Effect.fnUntraced({ self: this }, function*(this: UnprocessedOffsets) {
     const { controlLog } = this.#group
     const now = yield* nowMs
-    // The processes store their offsets in the control topic until they are checked.
-    const isDue = this.#evidence instanceof ProcessedOffsets
-      ? now - (this.#storedAtMs ?? -Infinity) >= this.#evidence.intervalMs
-      : now - (this.#storedAtMs ??= now) >= this.#storeEveryMs
+    const partitions = countPartitions(this.#group)
+    const isDue = this.#evidence.some((one) => now - this.#storedAtMs >= one.chooseIntervalMs(partitions))
     const mirrored = RedeliveredRecord.list(controlLog.cached()).filter(([[topicId, partition, first, last]]) =>
       firstUncovered(this.#coveredIn({ topicId, partition: Number(partition) }), Number(first)) > Number(last)
     )
@@ -176,14 +167,23 @@ export class UnprocessedOffsets {
     if (isDue) this.#storedAtMs = now
   })
 
-  /** By partition name, where new evidence has to begin after the start offset that the group reports. */
-  readonly #readLaterStarts = Effect.fnUntraced({ self: this }, function*(this: UnprocessedOffsets, isMap: boolean) {
-    const { source, topics } = this.#group
-    // A recreated map lacks the records that the group has acknowledged past its start offset.
-    if (isMap) return this.hasBegun ? (yield* reachableEnds(source, topics(), false)).found : null
-    // The reported start offset is stale. Beginning there is safe, but duplicates the last records before it moved.
-    const passed = yield* Effect.orElseSucceed(readGroupProgress(this.#group), () => [])
-    return new Map(passed.map((at) => [partitionNameOf(at), firstUncovered(at.ranges, 0)]))
+  /** Advances the checked offsets as far as possible, so that the next run duplicates nothing even if it lacks this evidence. */
+  readonly storeAtStop = Effect.fnUntraced({ self: this }, function*(this: UnprocessedOffsets) {
+    const { controlLog } = this.#group
+    // The flow may be stopping because its map was deleted.
+    if (this.#hasRead) yield* controlLog.write(this.#planChecked())
+    yield* this.read()
+    yield* controlLog.write(this.#planChecked())
+  })
+
+  readonly #readStarts = Effect.fnUntraced({ self: this }, function*(this: UnprocessedOffsets) {
+    const { groupId, source } = this.#group
+    const reported = (yield* shareStartOffsets(source, groupId)).filter(({ startOffset }) => startOffset >= 0)
+    // The reported start offset is stale. Beginning there is safe, but without a history it duplicates the last records.
+    const needsProgress = reported.length > 0 && !this.#evidence.some(({ hasHistory }) => hasHistory)
+    const passed = needsProgress ? yield* Effect.orElseSucceed(readGroupProgress(this.#group), () => []) : []
+    const later = new Map(passed.map((at) => [partitionNameOf(at), firstUncovered(at.ranges, 0)]))
+    return reported.map((at) => ({ ...at, offset: later.get(partitionNameOf(at)) ?? at.startOffset }))
   })
 
   #planChecked(): ReadonlyArray<ControlRecord> {
@@ -205,35 +205,30 @@ export class UnprocessedOffsets {
     })
   }
 
-  /** A replay restarts the flow. Until then, the group's progress and the map may belong to different generations. */
+  /** A replay restarts the flow. Until then, the group's progress and the evidence may belong to different generations. */
   #awaitsRestart(at: SourcePartition): boolean {
     const generation = this.#generationAtStart(at.topicId, at.partition).replay?.generation ?? 0
     return (findReplay(this.#group.controlLog.cached(), at)?.generation ?? 0) !== generation
   }
 
-  /** The offset from which the map must cover everything that the group has passed. */
+  /** The offset from which the evidence must cover everything that the group has passed. */
   #findChecked(at: SourcePartition, covered: RangeSet): number {
     const { controlLog, firstOffset, groupId } = this.#group
-    const { partition, topic, topicId } = at
+    const { partition, topicId } = at
     const records = controlLog.cached()
     const replay = findReplay(records, at)
     const stored = CheckedOffsetsRecord.get(records, [groupId, topicId])
     const checked = stored?.offsets[partition] ?? null
     const first = firstOffset(at) ?? checked ?? covered[0]?.first ?? END_OF_LOG
-    const from = replay === null
-      ? Math.max(checked ?? 0, first, SkipToStartRecord.get(records, [groupId, topicId])?.[partition] ?? 0)
-      : stored?.generations[partition] === replay.generation
-      ? checked ?? first
-      // The map keeps what it covered before the replay's first offset, unless the replay has another target topic.
-      : Math.min(first, keptBelow(replay) > 0 ? checked ?? covered[0]?.first ?? first : first)
-    if (this.#evidence instanceof ProcessedOffsets) return from
-    const { unmappedInShareMode } = readPeriods(records, { source: topic, sourceId: topicId })(partition)
-    return Math.min(END_OF_LOG, Math.max(from, unmappedInShareMode))
+    if (replay === null) {
+      return Math.max(checked ?? 0, first, SkipToStartRecord.get(records, [groupId, topicId])?.[partition] ?? 0)
+    }
+    if (stored?.generations[partition] === replay.generation) return checked ?? first
+    // The evidence keeps what it covered before the replay's first offset, unless the replay has another target topic.
+    return Math.min(first, keptBelow(replay) > 0 ? checked ?? covered[0]?.first ?? first : first)
   }
 
-  #coveredIn(at: Omit<SourcePartition, "topic">): RangeSet {
-    return this.#evidence instanceof ProcessedOffsets
-      ? this.#evidence.coveredIn(at)
-      : this.#evidence.map.sourcePartition(at.topicId, at.partition)?.covered ?? []
+  #coveredIn(at: PartitionById): RangeSet {
+    return this.#evidence.map((one) => one.coveredIn(at)).reduce(union, EMPTY)
   }
 }

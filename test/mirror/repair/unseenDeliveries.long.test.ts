@@ -5,11 +5,14 @@ import { vi } from "vitest"
 import { skipRecord } from "../../../src/commands/operate/skip.ts"
 import { readVerdict } from "../../../src/failover/readiness/verdict.ts"
 import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
+import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
 import { showHostPort } from "../../../src/kafka/wire/settings.ts"
 import { Repairs } from "../../../src/mirror/repair/repairs.ts"
 import { listStoredGaps } from "../../../src/offsets/gaps/storedGaps.ts"
 import { ProcessedRecord } from "../../../src/offsets/map/controlRecords.ts"
+import { offsetsTopicName } from "../../../src/offsets/map/offsetsTopic.ts"
+import { ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
 import { type Embedded, makeEmbedded } from "../../kit/embedded/embedded.ts"
 import type { Fault } from "../../kit/embedded/faults.ts"
 import { abortedBetween } from "../../kit/embedded/model/partitionLog.ts"
@@ -17,6 +20,7 @@ import { serve } from "../../kit/embedded/server.ts"
 import { acquire, member } from "../../kit/shareMember.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 import { type FlowWorld, makeFlowWorld } from "../../service/flowWorld.ts"
+import { removeTopic } from "../../service/removeTopic.ts"
 
 const AT_LEAST_ONCE = { "delivery.guarantee": "at-least-once" }
 const WITHOUT_MAP = { ...AT_LEAST_ONCE, "offset.map.enabled": false }
@@ -24,6 +28,7 @@ const KIP_1289 = { "exactly.once.bindings": ["kip-1289"], "exactly.once.fallback
 const LEDGER = { "delivery.guarantee": "exactly-once", "exactly.once.bindings": ["ledger"] }
 const COMMON = { "group.protocol": "share", topics: ["orders"], "refresh.topics.interval.seconds": 600 }
 const CAUGHT_UP = { untilCaughtUp: true }
+const MAP = offsetsTopicName("flow")
 const THROTTLED: Fault = { kind: "throttle", ms: 500 }
 
 const numbers = (from: number, count: number) => Array.from({ length: count }, (_, n) => `r${1_000 + from + n}`)
@@ -86,6 +91,12 @@ const archiveByKills = Effect.fnUntraced(function*(world: FlowWorld, values?: Ar
       world.east.disconnect("killed")
     }))
   }
+})
+
+/** Appends three records, and moves the group past them. Unlike an archival, that shows in the reported start offset at once. */
+const passUnseen = Effect.fnUntraced(function*(world: FlowWorld) {
+  const at = { topic: "orders", partition: 0, offset: append(world) + 3, metadata: "" }
+  yield* alterGroupOffsets(yield* world.east.cluster("admin"), "flow", "share", [at])
 })
 
 describe.each([["at-least-once", AT_LEAST_ONCE], ["no offset map", WITHOUT_MAP], ["KIP-1289", KIP_1289]])(
@@ -239,17 +250,28 @@ describe("without the offset map", () => {
       })
   )
 
-  itVirtual("KIP-1289 runs, but is not ready, because it can lose records", () =>
+  itVirtual("a flow takes the ledger in place of KIP-1289, and is refused if it may not", () =>
     Effect.gen(function*() {
-      const world = yield* makeWorld({ ...KIP_1289, "offset.map.enabled": false })
+      const world = yield* makeWorld({ ...KIP_1289, "offset.map.enabled": false, ordering: "none" })
+      yield* world.runAs({}, CAUGHT_UP)
+      assert.match(world.lines.join("\n"), /kip-1289: without the offset map, .* set offset.map.enabled: true/)
+      assertCopies(world, 0)
+      yield* world.runAs({ "exactly.once.bindings": ["kip-1289", "ledger"] }, CAUGHT_UP)
+      assert.include(world.lines, "Info effective guarantee: exactly-once (ledger)")
+      assertCopies(world, 3)
+    }))
+
+  itVirtual("KIP-1289 mirrors nothing until the target accepts the map", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld(KIP_1289)
+      world.west.createTopic(MAP, { settings: { "max.message.bytes": "10" } })
       yield* world.run
+      yield* Effect.sleep("10 seconds")
+      assertCopies(world, 0)
+      assert.match(world.lines.join("\n"), /kip-1289: .* because it cannot use its offset map: .*MESSAGE_TOO_LARGE/)
+      world.west.configure("topic", MAP, { "max.message.bytes": "1048588" })
       yield* awaitCopies(world, 3)
-      assert.match(world.lines.join("\n"), /^Warn .*with KIP-1289 and without the offset map, .* can lose records/m)
-      yield* Effect.sleep("40 seconds")
-      const stalls = readVerdict(yield* readControlRecords(world)).findings.filter(({ code }) =>
-        code === "sync-stalled"
-      )
-      assert.deepStrictEqual(stalls.map(({ cause }) => cause?.task), ["archived-records"])
+      assertCopies(world, 3)
     }))
 
   itVirtual("what the ledger has mirrored in between is not mirrored again", () =>
@@ -285,4 +307,136 @@ describe("without the offset map", () => {
         assert.notMatch([...world.lines, ...other.lines].join("\n"), /fetched by offset|can lose/)
       })
   )
+})
+
+describe("around a change of the offset map", () => {
+  const WITH_MAP = { "offset.map.enabled": true }
+  const LEDGER_WITHOUT_MAP = { ...LEDGER, "offset.map.enabled": false }
+
+  itVirtual.each(
+    [
+      ["is disabled", AT_LEAST_ONCE, WITHOUT_MAP],
+      ["is enabled", WITHOUT_MAP, WITH_MAP],
+      ["is disabled, and the ledger takes over", AT_LEAST_ONCE, LEDGER_WITHOUT_MAP],
+      ["is enabled, and the ledger takes over", WITHOUT_MAP, { ...LEDGER, ...WITH_MAP }],
+      ["is enabled, and the flow leaves the ledger", LEDGER_WITHOUT_MAP, { ...AT_LEAST_ONCE, ...WITH_MAP }]
+    ] as const
+  )("the records that the group has passed arrive once if the map %s", ([, before, after]) =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld(before)
+      yield* world.runAs({}, CAUGHT_UP)
+      yield* passUnseen(world)
+      append(world)
+      yield* world.runAs(after, CAUGHT_UP)
+      assertCopies(world, 9)
+    }))
+
+  itVirtual.each([["at-least-once", AT_LEAST_ONCE], ["KIP-1289", KIP_1289]] as const)(
+    "with %s, the records that the group archives before and after the map is recreated arrive once",
+    ([, binding]) =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld(binding)
+        yield* world.runAs({}, CAUGHT_UP)
+        yield* passUnseen(world)
+        yield* removeTopic(world.west, MAP)
+        append(world)
+        world.east.faults(({ apiName }) => apiName === "ShareFetch" ? THROTTLED : null)
+        yield* world.run
+        yield* world.until("the archival", () => startOffset(world) === 9)
+        world.east.faults(() => null)
+        yield* awaitCopies(world, 9)
+        assertCopies(world, 9)
+      })
+  )
+
+  itVirtual(
+    "a map that is deleted under a running flow costs no record, and no duplicate of a checked one",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld(AT_LEAST_ONCE)
+        yield* world.run
+        yield* Effect.sleep("40 seconds")
+        yield* archiveByFault(world, THROTTLED)
+        yield* removeTopic(world.west, MAP)
+        append(world)
+        yield* awaitCopies(world, 9)
+        assert.deepStrictEqual(readCopies(world.west).slice(0, 4), numbers(0, 4))
+      })
+  )
+
+  itVirtual(
+    "a leader with the map repairs beside a process without it, and duplicates none of its records",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeOneCluster({ ...COMMON, ...AT_LEAST_ONCE })
+        world.east.createTopic("orders")
+        yield* world.run
+        yield* Effect.sleep("5 seconds")
+        yield* (yield* makeOneCluster({ ...COMMON, ...WITHOUT_MAP }, world.east)).run
+        const writers = new Set<string>()
+        for (let round = 0; round < 20; round++) {
+          append(world)
+          yield* Effect.sleep("1700 millis")
+          for (const [[, writer]] of ProcessedRecord.list(yield* readControlRecords(world))) writers.add(writer)
+        }
+        assert.strictEqual(writers.size, 1)
+        yield* archiveByFault(world, THROTTLED)
+        yield* Effect.sleep("100 seconds")
+        assertCopies(world, 63)
+      })
+  )
+
+  itVirtual(
+    "a flow that has long had the ledger duplicates nothing if it loses the ledger and the map",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld(AT_LEAST_ONCE)
+        for (const settings of [{}, LEDGER]) {
+          append(world)
+          yield* world.runAs(settings, CAUGHT_UP)
+        }
+        for (const topic of [MAP, ledgerTopicName("flow")]) yield* removeTopic(world.west, topic)
+        append(world)
+        yield* world.runAs({ ...LEDGER, "on.ledger.lost": "adopt" }, CAUGHT_UP)
+        assertCopies(world, 12)
+      })
+  )
+})
+
+describe.each([["at-least-once", AT_LEAST_ONCE], ["the ledger", LEDGER]])("with %s, a failing check", (_, binding) => {
+  /** Starts a flow that cannot fetch its archived records. Returns an effect that waits a little, and reads its stalls. */
+  const startFailing = Effect.fnUntraced(function*(world: FlowWorld) {
+    yield* world.runAs({}, CAUGHT_UP)
+    yield* passUnseen(world)
+    world.east.faults(({ purpose }) => purpose.startsWith("repair") ? { kind: "refuse" } : null)
+    yield* world.runAs({ "consumer.override.default.api.timeout.ms": 2_000 })
+    const control = yield* makeControlLog({ target: yield* world.west.cluster("test"), flow: "flow", log: () => {} })
+    return Effect.delay(control.read, "5 seconds").pipe(
+      Effect.map((records) => readVerdict(records).findings.filter(({ code }) => code === "sync-stalled"))
+    )
+  })
+
+  itVirtual("raises no alarm if it is short", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld(binding)
+      const readStalls = yield* startFailing(world)
+      for (let round = 0; round < 20; round++) {
+        if (round === 5) world.east.faults(() => null)
+        assert.isEmpty(yield* readStalls)
+      }
+      assert.match(world.lines.join("\n"), /^Info orders-0: could not check for archived records/m)
+      assertCopies(world, 6)
+    }))
+
+  itVirtual("makes the flow not ready if it lasts, until it succeeds", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld(binding)
+      const readStalls = yield* startFailing(world)
+      const [stall] = yield* Effect.repeat(readStalls, { until: (found) => found.length > 0, times: 20 })
+      assert.deepInclude(stall, { severity: "problem", cause: { task: "repair" } })
+      assert.match(stall?.message ?? "", /"west" may lack records .* orders-0: could not check for archived records/)
+      world.east.faults(() => null)
+      assert.isEmpty(yield* Effect.repeat(readStalls, { until: (found) => found.length === 0, times: 12 }))
+      assertCopies(world, 6)
+    }))
 })

@@ -5,10 +5,9 @@ import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
 import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import { RedeliveredRecord } from "../../../src/mirror/repair/controlRecords.ts"
 import { toRedeliveredRecords } from "../../../src/mirror/repair/redeliveries.ts"
-import { UnmappedEndRecord, UnmappedModeRecord } from "../../../src/offsets/ledger/controlRecords.ts"
-import { CheckedMapRecord, CheckedOffsetsRecord, ProcessedRecord } from "../../../src/offsets/map/controlRecords.ts"
+import { CheckedOffsetsRecord, CheckingRecord, ProcessedRecord } from "../../../src/offsets/map/controlRecords.ts"
 import { ensureOffsetsTopic, openOffsetsTopic } from "../../../src/offsets/map/offsetsTopic.ts"
-import { UnprocessedOffsets } from "../../../src/offsets/map/unprocessedOffsets.ts"
+import { toMapEvidence, UnprocessedOffsets } from "../../../src/offsets/map/unprocessedOffsets.ts"
 import { between, format, intersect } from "../../../src/util/offsetRanges.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
@@ -41,8 +40,7 @@ const setUp = Effect.gen(function*() {
         controlLog,
         log: () => {}
       },
-      topic,
-      600_000
+      [toMapEvidence(topic, controlLog)]
     )
     yield* unprocessed.begin()
     /** The unprocessed offsets below 100. */
@@ -75,8 +73,8 @@ itVirtual(
     Effect.gen(function*() {
       const { at, check, controlLog, cover } = yield* setUp
       const findChecked = () => CheckedOffsetsRecord.get(controlLog.cached(), ["g", at.topicId])?.offsets
-      yield* Effect.all([cover(10, 20), cover(25, 30), check])
-      yield* Effect.andThen(Effect.sleep("9 minutes"), check)
+      yield* Effect.all([check, cover(10, 20), cover(25, 30)])
+      yield* Effect.andThen(Effect.sleep("4 minutes"), check)
       assert.deepStrictEqual(findChecked(), [10])
       yield* Effect.andThen(Effect.sleep("2 minutes"), check)
       assert.deepStrictEqual(findChecked(), [20])
@@ -84,24 +82,18 @@ itVirtual(
     })
 )
 
-itVirtual("a recreated map is no evidence about the records that the source has by then", () =>
-  Effect.gen(function*() {
-    const { broker, check, cluster, cover, topic } = yield* setUp
-    yield* Effect.andThen(cover(10, 30), check)
-    yield* removeTopic(broker, topic.name)
-    yield* cluster.invalidate(topic.name)
-    yield* ensureOffsetsTopic(cluster, "f")
-    assert.strictEqual(yield* check, "50-99")
-  }))
-
-itVirtual("nor is it about a time in which a process ran without it", () =>
-  Effect.gen(function*() {
-    const { at, check, controlLog } = yield* setUp
-    yield* controlLog.write([UnmappedModeRecord.make([], "share")])
-    assert.notMatch(yield* check, /\d/)
-    yield* controlLog.write([UnmappedModeRecord.tombstone([]), UnmappedEndRecord.make([at.topicId, "share"], [40])])
-    assert.strictEqual(yield* check, "40-99")
-  }))
+itVirtual(
+  "after the map is recreated, every offset from the checked one on is unprocessed",
+  () =>
+    Effect.gen(function*() {
+      const { broker, check, cluster, cover, topic } = yield* setUp
+      yield* Effect.all([cover(10, 30), check, cover(30, 40), check])
+      yield* removeTopic(broker, topic.name)
+      yield* cluster.invalidate(topic.name)
+      yield* ensureOffsetsTopic(cluster, "f")
+      assert.strictEqual(yield* check, "30-99")
+    })
+)
 
 itVirtual(
   "offsets that an earlier run has stored for repair stay unprocessed until the map covers them",
@@ -120,11 +112,11 @@ itVirtual(
 itVirtual("the control records keep their bytes", () =>
   Effect.sync(() =>
     assert.deepStrictEqual([
-      CheckedMapRecord.make(["g"], "map"),
+      CheckingRecord.make(["g"], true),
       CheckedOffsetsRecord.make(["g", "id"], { offsets: [7, null], generations: [0, 2] }),
       ProcessedRecord.make(["id", "writer"], [{ partition: 1, generation: 2, ranges: [{ first: 3, last: 4 }] }])
     ], [
-      [`["checked-map","g"]`, "map"],
+      [`["checking","g"]`, "true"],
       [`["checked-offsets","g","id"]`, `{"offsets":[7,null],"generations":[0,2]}`],
       [`["processed","id","writer"]`, `[{"partition":1,"generation":2,"ranges":[{"first":3,"last":4}]}]`]
     ])

@@ -1,0 +1,36 @@
+/** A new offset map covers what the flow's group has passed. That must not hide from repair what a share group has archived. */
+import { Effect } from "effect"
+import type { ControlRecords } from "../../flow/control/recordKind.ts"
+import type { FlowClusters } from "../../flow/connect.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
+import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
+import { findHoles } from "../../mirror/repair/holes.ts"
+import { readRedelivered } from "../../mirror/repair/redeliveries.ts"
+import { LedgerState } from "../../txn/ledger/ledgerState.ts"
+import { ledgerViewOf } from "../../txn/ledger/positions.ts"
+import { readFlowLedger } from "../../txn/ledger/readLedger.ts"
+import { EMPTY, type RangeSet, rangeSet, subtract, union } from "../../util/offsetRanges.ts"
+import { isChecking } from "../map/checkedOffsets.ts"
+import { readStoredAsProcessed } from "../map/processedOffsets.ts"
+
+/** Returns those of the offsets that the group has passed which repair may yet have to mirror. */
+type SelectUnproven = (at: SourcePartition, passed: RangeSet) => RangeSet
+
+export const readUnprovenOffsets = Effect.fnUntraced(function*(
+  { sourceId, target }: FlowClusters,
+  flow: ResolvedFlow,
+  records: ControlRecords
+): Effect.fn.Return<SelectUnproven> {
+  if (flow.groupProtocol.value !== "share") return () => EMPTY
+  const state = yield* readFlowLedger(target, flow.name)
+  const ledger = state instanceof LedgerState ? ledgerViewOf(state, sourceId) : null
+  if (isChecking(records, flow.groupId)) {
+    const listStored = readStoredAsProcessed(records, flow.groupId)
+    return (at, passed) => subtract(passed, union(listStored(at), ledger?.of(at).done ?? EMPTY))
+  }
+  if (ledger !== null && !ledger.isBypassed()) {
+    return (at, decided) => findHoles({ ...ledger.of(at), decided, logStart: 0, firstOffset: null }).missing
+  }
+  const listRedelivered = readRedelivered(records)
+  return (at) => rangeSet(listRedelivered(at))
+})
