@@ -5,13 +5,15 @@ import { readFileSync } from "node:fs"
 import { findCoordinatorFault } from "../../src/kafka/admin/coordinatorFaults.ts"
 import { apiVersions } from "../../src/kafka/wire/messages/apiVersions.ts"
 import { describeConfigs } from "../../src/kafka/wire/messages/describeConfigs.ts"
+import { describeShareGroupOffsets } from "../../src/kafka/wire/messages/describeShareGroupOffsets.ts"
 import { produce } from "../../src/kafka/wire/messages/produce.ts"
 import * as Code from "../../src/kafka/wire/protocol/errorCodes.ts"
+import { ZERO_UUID } from "../../src/kafka/wire/protocol/schema.ts"
 import { startService } from "../../src/service/service.ts"
 import { initFile } from "../cli/initFile.ts"
 import { runCommand } from "../cli/runCommand.ts"
 import type { Embedded } from "../kit/embedded/embedded.ts"
-import { editResponses } from "../kit/embedded/intercept.ts"
+import { editResponses, intercept } from "../kit/embedded/intercept.ts"
 import { resourceType } from "../kit/embedded/model/settings.ts"
 import { until } from "../kit/until.ts"
 import { itVirtual } from "../kit/virtualTime.ts"
@@ -147,6 +149,21 @@ describe("a share coordinator that cannot start, on a broker that takes no probe
     () => Effect.map(Effect.exit(probeAfter(Infinity)), (exit) => assert.isTrue(Exit.hasFails(exit)))
   )
 })
+
+itVirtual("a share coordinator that cannot start is named although the group coordinator learns of a new topic late", () =>
+  Effect.gen(function*() {
+    const { east } = yield* makeWorld()
+    east.configure("broker", "", { [SHARE_REPLICAS]: "3" })
+    let firstMs: number | undefined
+    intercept(east, describeShareGroupOffsets, (call, handle) => {
+      if (call.nowMs - (firstMs ??= call.nowMs) >= 5_000) return handle(call)
+      const partitions = [{ partitionIndex: 0, startOffset: -1, leaderEpoch: 0, errorCode: Code.NONE }]
+      const topics = [{ topicName: "orders", topicId: ZERO_UUID, partitions }]
+      return { groups: [{ groupId: "flow", topics, errorCode: Code.NONE }] }
+    })
+    const fault = yield* findCoordinatorFault(yield* east.cluster("test"), "share", "flow")
+    assert.strictEqual(fault?.cause, "too-few-brokers")
+  }))
 
 it.live("a transaction log that requires more in-sync replicas than it has is a fault only before Kafka 3.7", () =>
   Effect.gen(function*() {

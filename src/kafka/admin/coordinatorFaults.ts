@@ -9,7 +9,8 @@ import { brokerError, type WireError } from "../wire/errors.ts"
 import { describeShareGroupOffsets } from "../wire/messages/describeShareGroupOffsets.ts"
 import { findCoordinator } from "../wire/messages/findCoordinator.ts"
 import { produce } from "../wire/messages/produce.ts"
-import { COORDINATOR_NOT_AVAILABLE, NONE } from "../wire/protocol/errorCodes.ts"
+import { COORDINATOR_NOT_AVAILABLE, NONE, UNKNOWN_TOPIC_OR_PARTITION } from "../wire/protocol/errorCodes.ts"
+import { ZERO_UUID } from "../wire/protocol/schema.ts"
 import { isRetriable } from "../wire/retry.ts"
 import { MIN_ISR } from "./createTopics.ts"
 import { describeBrokerConfigs, describeTopicConfigs, valuesOf } from "./describeConfigs.ts"
@@ -64,26 +65,43 @@ const PROBE_DEADLINE_MS = 60_000
 /** From Kafka 3.7, which added this version, a broker requires at most as many in-sync replicas as a partition has. */
 const CAPPED_MIN_ISR_PRODUCE_VERSION = 10
 
-/** Only brokers may look up a share coordinator, so this sends a request that the group coordinator must pass on to it. */
-const isShareCoordinatorSilent = Effect.fnUntraced(function*(cluster: Cluster, groupId: string, timeoutMs: number) {
-  const topicName = (yield* cluster.retrying(cluster.allTopics))[0]?.name ?? COORDINATORS.group.topic
-  const to = { kind: "group", key: groupId } as const
-  const purpose = "share-coordinator-probe"
+const PROBE_PURPOSE = "share-coordinator-probe"
+
+/**
+ * Only brokers may look up a share coordinator, so this sends a request that the group coordinator must pass on to it. That
+ * coordinator learns of a new topic later than the broker's metadata does. Until then it responds by itself, without an error
+ * and without the topic's id, which says nothing about the share coordinator.
+ */
+const askShareCoordinator = Effect.fnUntraced(function*(
+  cluster: Cluster,
+  groupId: string,
+  topicName: string,
+  timeoutMs: number
+) {
   const request = { groups: [{ groupId, topics: [{ topicName, partitions: [0] }] }] }
-  const isUnanswered = cluster.request(to, describeShareGroupOffsets, request, { purpose, timeoutMs }).pipe(
-    Effect.flatMap(({ groups }) => {
-      const code = groups[0]?.errorCode ?? NONE
-      return code === NONE ? Effect.succeed(false) : brokerError(describeShareGroupOffsets.name, code, groupId)
-    }),
-    Effect.catchIf(
-      (error) => error._tag === "ConnectionError" && error.kind === "timeout" && error.outcome === "unknown",
-      () => Effect.succeed(true)
-    )
-  )
+  const options = { purpose: PROBE_PURPOSE, timeoutMs }
+  const [group] = (yield* cluster.request({ kind: "group", key: groupId }, describeShareGroupOffsets, request, options)).groups
+  const [topic] = group?.topics ?? []
+  const isTopicUnknown = topic?.topicId === ZERO_UUID && topic.partitions[0]?.errorCode === NONE
+  const code = isTopicUnknown ? UNKNOWN_TOPIC_OR_PARTITION : group?.errorCode ?? NONE
+  if (code !== NONE) return yield* brokerError(describeShareGroupOffsets.name, code, groupId)
+})
+
+const isShareCoordinatorSilent = Effect.fnUntraced(function*(cluster: Cluster, groupId: string, timeoutMs: number) {
+  const to = { kind: "group", key: groupId } as const
+  // Each attempt chooses its topic, because the last one may have been deleted.
+  const isUnanswered = Effect.flatMap(cluster.allTopics, ([topic]) =>
+    askShareCoordinator(cluster, groupId, topic?.name ?? COORDINATORS.group.topic, timeoutMs).pipe(
+      Effect.as(false),
+      Effect.catchIf(
+        (error) => error._tag === "ConnectionError" && error.kind === "timeout" && error.outcome === "unknown",
+        () => Effect.succeed(true)
+      )
+    ))
   // A broker that is too busy to take the request has not shown that the coordinator works, so that is an error.
   return yield* cluster.retrying(isUnanswered, { destination: to, timeoutMs: PROBE_DEADLINE_MS }).pipe(
     Effect.catchIf((error) => !isRetriable(error), () => Effect.succeed(false)),
-    Effect.ensuring(cluster.release(purpose))
+    Effect.ensuring(cluster.release(PROBE_PURPOSE))
   )
 })
 
