@@ -150,20 +150,23 @@ describe("a share coordinator that cannot start, on a broker that takes no probe
   )
 })
 
-itVirtual("a share coordinator that cannot start is named although the group coordinator learns of a new topic late", () =>
-  Effect.gen(function*() {
-    const { east } = yield* makeWorld()
-    east.configure("broker", "", { [SHARE_REPLICAS]: "3" })
-    let firstMs: number | undefined
-    intercept(east, describeShareGroupOffsets, (call, handle) => {
-      if (call.nowMs - (firstMs ??= call.nowMs) >= 5_000) return handle(call)
-      const partitions = [{ partitionIndex: 0, startOffset: -1, leaderEpoch: 0, errorCode: Code.NONE }]
-      const topics = [{ topicName: "orders", topicId: ZERO_UUID, partitions }]
-      return { groups: [{ groupId: "flow", topics, errorCode: Code.NONE }] }
+itVirtual(
+  "a share coordinator that cannot start is named although the group coordinator learns of a new topic late",
+  () =>
+    Effect.gen(function*() {
+      const { east } = yield* makeWorld()
+      east.configure("broker", "", { [SHARE_REPLICAS]: "3" })
+      let firstMs: number | undefined
+      intercept(east, describeShareGroupOffsets, (call, handle) => {
+        if (call.nowMs - (firstMs ??= call.nowMs) >= 5_000) return handle(call)
+        const partitions = [{ partitionIndex: 0, startOffset: -1, leaderEpoch: 0, errorCode: Code.NONE }]
+        const topics = [{ topicName: "orders", topicId: ZERO_UUID, partitions }]
+        return { groups: [{ groupId: "flow", topics, errorCode: Code.NONE }] }
+      })
+      const fault = yield* findCoordinatorFault(yield* east.cluster("test"), "share", "flow")
+      assert.strictEqual(fault?.cause, "too-few-brokers")
     })
-    const fault = yield* findCoordinatorFault(yield* east.cluster("test"), "share", "flow")
-    assert.strictEqual(fault?.cause, "too-few-brokers")
-  }))
+)
 
 it.live("a transaction log that requires more in-sync replicas than it has is a fault only before Kafka 3.7", () =>
   Effect.gen(function*() {

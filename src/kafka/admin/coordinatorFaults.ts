@@ -80,7 +80,8 @@ const askShareCoordinator = Effect.fnUntraced(function*(
 ) {
   const request = { groups: [{ groupId, topics: [{ topicName, partitions: [0] }] }] }
   const options = { purpose: PROBE_PURPOSE, timeoutMs }
-  const [group] = (yield* cluster.request({ kind: "group", key: groupId }, describeShareGroupOffsets, request, options)).groups
+  const [group] =
+    (yield* cluster.request({ kind: "group", key: groupId }, describeShareGroupOffsets, request, options)).groups
   const [topic] = group?.topics ?? []
   const isTopicUnknown = topic?.topicId === ZERO_UUID && topic.partitions[0]?.errorCode === NONE
   const code = isTopicUnknown ? UNKNOWN_TOPIC_OR_PARTITION : group?.errorCode ?? NONE
@@ -90,14 +91,17 @@ const askShareCoordinator = Effect.fnUntraced(function*(
 const isShareCoordinatorSilent = Effect.fnUntraced(function*(cluster: Cluster, groupId: string, timeoutMs: number) {
   const to = { kind: "group", key: groupId } as const
   // Each attempt chooses its topic, because the last one may have been deleted.
-  const isUnanswered = Effect.flatMap(cluster.allTopics, ([topic]) =>
-    askShareCoordinator(cluster, groupId, topic?.name ?? COORDINATORS.group.topic, timeoutMs).pipe(
-      Effect.as(false),
-      Effect.catchIf(
-        (error) => error._tag === "ConnectionError" && error.kind === "timeout" && error.outcome === "unknown",
-        () => Effect.succeed(true)
+  const isUnanswered = Effect.flatMap(
+    cluster.allTopics,
+    ([topic]) =>
+      askShareCoordinator(cluster, groupId, topic?.name ?? COORDINATORS.group.topic, timeoutMs).pipe(
+        Effect.as(false),
+        Effect.catchIf(
+          (error) => error._tag === "ConnectionError" && error.kind === "timeout" && error.outcome === "unknown",
+          () => Effect.succeed(true)
+        )
       )
-    ))
+  )
   // A broker that is too busy to take the request has not shown that the coordinator works, so that is an error.
   return yield* cluster.retrying(isUnanswered, { destination: to, timeoutMs: PROBE_DEADLINE_MS }).pipe(
     Effect.catchIf((error) => !isRetriable(error), () => Effect.succeed(false)),
