@@ -42,7 +42,7 @@ export const unblockSourceAtEnd: Stage = (promotion) => {
 }
 
 /** Once every broker has the blocks, a check that finds no new record and no open transaction is final. */
-export const blockSource: Stage = Effect.fnUntraced(function*(promotion, before) {
+export const blockSource: Stage<"firstReading"> = Effect.fnUntraced(function*(promotion, before) {
   const { flow, session } = promotion
   const topics = before.topics.pending.filter(isComparable)
   if (!blocksWrites(flow) || topics.length === 0) return {}

@@ -20,7 +20,7 @@ export const checkTarget: Stage = Effect.fnUntraced(function*({ flow, session, s
   return { findings: findUnequalOffsets({ flow, unequal: { padded, warnings: [] } }) }
 })
 
-export const takeSnapshot: Stage = Effect.fnUntraced(function*({ onStep, session, request }, { topics }) {
+export const takeSnapshot: Stage<never, "snapshot"> = Effect.fnUntraced(function*({ onStep, session, request }, { topics }) {
   onStep("accounting for topics and groups")
   const snapshot = yield* readSnapshot(session.reader, topics.scope)
   if (request.force) return { snapshot }
@@ -48,7 +48,7 @@ export const findStranded: Stage = Effect.fnUntraced(function*(promotion, { isRe
   const { source } = yield* session.clusters
   const inScope = [...topics.pending, ...topics.promoted].filter(isComparable)
   // A repeated command first finishes the interrupted one, so that the flow is fenced and the target is writable.
-  const predicted = isRepeated === true && !request.dryRun ? [] : yield* predictCuts(promotion, topics)
+  const predicted = isRepeated && !request.dryRun ? [] : yield* predictCuts(promotion, topics)
   const tails = yield* readStrandedTails(source, inScope, sender.records, predicted)
   return { findings: findStrandedRecords(config.path, flow, tails) }
 })

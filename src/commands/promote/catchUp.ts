@@ -1,4 +1,4 @@
-/** The stage that mirrors the remaining records, and compares source and target. */
+/** The stages that mirror the remaining records, and compare source and target. */
 import { Effect } from "effect"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
@@ -22,13 +22,12 @@ import type { CommandRun } from "../session/context.ts"
 import { comparesContents } from "../verify/repeatable.ts"
 import { drain } from "../session/send/drain.ts"
 
-// After a transform has changed, its earlier results differ from today's. An operator can accept that without accepting lost records.
-
 const isComparedTopic = ({ records, subject }: Finding): boolean => subject.kind === "topic" && records !== null
 
 /**
- * Compares the topics of these `differences` again, by key and timestamp. The first comparison cannot prove that nothing is lost,
- * because it stops counting when many records differ.
+ * After a transform has changed, its earlier results differ from today's, and an operator may accept that without accepting lost
+ * records. So this compares the topics of these `differences` again, by key and timestamp. The first comparison cannot prove that
+ * nothing is lost, because it stops counting when many records differ.
  */
 const separateChangedContents = Effect.fnUntraced(
   function*(run: CommandRun, differences: ReadonlyArray<Finding>) {
@@ -102,7 +101,7 @@ export const findDifferences = ({ flow }: TopicSnapshot, verified: VerifiedFlow 
 }
 
 /** `dryRun`: the command has not tried to mirror the backlog. `stalled`: the topics in which the running flow cannot. */
-export const findBacklog = (
+export const reportBacklog = (
   { file, flow, pending }: TopicSnapshot,
   verified: VerifiedFlow | null,
   dryRun: boolean,
@@ -165,13 +164,14 @@ const readStalledTopics = Effect.fnUntraced(function*({ flow, sender, session }:
   return new Set(isRunning ? stalls.map(({ subject }) => subject.name) : [])
 })
 
-export const drainAndVerify: Stage = Effect.fnUntraced(function*(promotion, { baseline, topics: snapshot }) {
+/** `isFinal`: the clients should have stopped, so the verified prefixes are stored at once. */
+const drainAndCompare = Effect.fnUntraced(function*(promotion: Promotion, snapshot: TopicSnapshot, isFinal: boolean) {
   const { deadlineMs, flow, session, request: { dryRun } } = promotion
   const topics = snapshot.pending.filter(({ onSource }) => onSource !== "deleted" && onSource !== "hidden")
-  if (topics.length === 0) return {}
+  if (topics.length === 0) return { comparison: null }
   const { source } = yield* session.clusters
   const canDrain = flow.enabled && !dryRun && topics.some(({ state }) => state === "mirroring")
-  const verify = compare(promotion, topics, baseline !== undefined)
+  const verify = compare(promotion, topics, isFinal)
   // `verify` waits for a running flow. Its members may belong to a killed process, though, and then a backlog remains.
   const isLeftToFlow = !canDrain ||
     (!topics.some(isUncreated) && (yield* hasActiveMembers(source, flow.groupId)) &&
@@ -185,14 +185,19 @@ export const drainAndVerify: Stage = Effect.fnUntraced(function*(promotion, { ba
   const findings = [
     ...yield* separateChangedContents(promotion, findDifferences(snapshot, verified)),
     ...assessAbsentRecords(snapshot, listAbsentRecords(verified)),
-    ...findBacklog(snapshot, verified, dryRun, dryRun ? yield* readStalledTopics(promotion) : undefined),
+    ...reportBacklog(snapshot, verified, dryRun, dryRun ? yield* readStalledTopics(promotion) : undefined),
     ...errors
   ]
   return {
     drained,
-    comparedRecords: compared,
-    verified,
+    comparison: { records: compared, verified },
     findings,
     topics: { ...snapshot, scope: { ...snapshot.scope, areRecordsCompared: true } }
   }
 })
+
+export const drainAndVerify: Stage<"firstReading", "comparison"> = (promotion, { firstReading, topics }) =>
+  drainAndCompare(promotion, topics, firstReading !== null)
+
+/** The clients still run, so no promotion may rely on this comparison. It only shortens the final one. */
+export const drainEarly: Stage = (promotion, { topics }) => drainAndCompare(promotion, topics, false)

@@ -19,15 +19,15 @@ export const readActivity = Effect.fnUntraced(function*({ atStart, session }: Pr
   return { topics, activity }
 })
 
-export const recheckClients: Stage = Effect.fnUntraced(function*(promotion, { baseline }) {
-  if (baseline === undefined) return {}
+export const recheckClients: Stage<"firstReading"> = Effect.fnUntraced(function*(promotion, { firstReading }) {
+  if (firstReading === null) return {}
   const { activity, topics } = yield* readActivity(promotion)
-  return { findings: findActiveClients(topics, baseline, activity) }
+  return { findings: findActiveClients(topics, firstReading.activity, activity) }
 })
 
 /** Checks the clients again, once the quiet period that began with the first reading is over. */
-export const confirmQuiet: Stage = Effect.fnUntraced(function*(promotion, before) {
-  const remainingMs = (before.quietAtMs ?? 0) - (yield* nowMs)
+export const confirmQuiet: Stage<"firstReading"> = Effect.fnUntraced(function*(promotion, before) {
+  const remainingMs = (before.firstReading?.quietAtMs ?? 0) - (yield* nowMs)
   if (remainingMs > 0) yield* Effect.sleep(remainingMs)
   return yield* recheckClients(promotion, before)
 })
@@ -36,14 +36,14 @@ export const confirmQuiet: Stage = Effect.fnUntraced(function*(promotion, before
  * Takes the first reading. If `--wait` has just seen the clients stop, the following stages run during the quiet period.
  * Otherwise the clients probably still run, and the command finds that out before it compares the clusters.
  */
-export const checkClients: Stage = Effect.fnUntraced(function*(promotion, before) {
-  if (!movesAnything(before.topics)) return {}
+export const checkClients: Stage<never, "firstReading"> = Effect.fnUntraced(function*(promotion, before) {
+  if (!movesAnything(before.topics)) return { firstReading: null }
   const { deadlineMs, flow, onStep, request } = promotion
   onStep(`checking that the clients of "${flow.source}" have stopped`)
-  const { activity: baseline, topics } = yield* readActivity(promotion)
+  const { activity, topics } = yield* readActivity(promotion)
   const now = yield* nowMs
-  const reading = { topics, baseline, quietAtMs: now + Duration.toMillis(QUIET_PERIOD) }
+  const reading = { topics, firstReading: { activity, quietAtMs: now + Duration.toMillis(QUIET_PERIOD) } }
   return request.waitMs !== undefined && now < deadlineMs
-    ? { ...reading, findings: findActiveClients(topics, baseline, baseline) }
+    ? { ...reading, findings: findActiveClients(topics, activity, activity) }
     : { ...reading, ...yield* confirmQuiet(promotion, { ...before, ...reading }) }
 })

@@ -52,14 +52,15 @@ export const moveToOriginals: Stage = Effect.fnUntraced(function*({ atStart, flo
   return { findings: [makeFinding("group-not-movable", aboutFlow(flow.name), message)] }
 })
 
-export const listOpenTransactions: Stage = Effect.fnUntraced(function*({ sender, session }) {
+/** Takes the place of `promoteUnchecked` in a dry run, which has no process confirm anything. */
+export const listOpenTransactions: Stage<never, "processes"> = Effect.fnUntraced(function*({ sender, session }) {
   yield* sender.assertSupported
   const { findings, open } = yield* listProducers(session.flow, session.target)
-  return { findings, endedTransactions: open }
+  return { findings, endedTransactions: open, processes: [] }
 })
 
 /** The service reports a transaction only after a minute, but stores a younger one with the last known lag. */
-export const recallTransactions: Stage = ({ sender }, { recalled = [], topics }) => {
+export const recallTransactions: Stage<"recalled"> = ({ sender }, { recalled, topics }) => {
   const named = new Set(
     recalled.filter(({ cause }) => cause?.task === OPEN_TRANSACTIONS.name).map(({ subject }) => subject.name)
   )
@@ -71,8 +72,8 @@ export const recallTransactions: Stage = ({ sender }, { recalled = [], topics })
 }
 
 /** Reads how far each partition was mirrored and which groups have offsets, and renews those. */
-export const readTarget: Stage = Effect.fnUntraced(
-  function*(promotion, { processes = [], topics }) {
+export const readTarget: Stage<"processes", "syncedGroups"> = Effect.fnUntraced(
+  function*(promotion, { processes, topics }) {
     const { flow, onStep, session, sender } = promotion
     const names = new Set(listScopeTopics(topics))
     if (processes.length > 0) yield* awaitLastKnownLag(sender, [...names])
@@ -83,7 +84,8 @@ export const readTarget: Stage = Effect.fnUntraced(
     const groups = yield* observe(readGroups(session, "target"))
     if (!groups.isKnown) {
       const message = `could not check which groups have offsets on "${flow.target}": ${groups.reason}`
-      return { findings: [...findings, makeFinding("not-checked", aboutFlow(flow.name), message)], partitions }
+      const unchecked = makeFinding("not-checked", aboutFlow(flow.name), message)
+      return { findings: [...findings, unchecked], partitions, syncedGroups: null }
     }
     const synced = groups.value
       .filter((group) => group.exclusion === null && !listTopicsOf(group).isDisjointFrom(targets))

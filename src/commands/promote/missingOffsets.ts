@@ -20,7 +20,7 @@ type MissingOffsets = ReadonlyMap<string, ReadonlyArray<string>>
 const listOffsets = (
   { snapshot, syncedGroups }: PromotionOutcome
 ): ReadonlyMap<string, ReadonlyArray<TopicPartition>> => {
-  if (syncedGroups !== undefined) {
+  if (syncedGroups) {
     return new Map(syncedGroups.flatMap(({ id, kind, positions }) => kind === "share" ? [] : [[id, positions ?? []]]))
   }
   const { offsets = [], targetGroups = [] } = (snapshot && knownOr(snapshot.groups, null)) ?? {}

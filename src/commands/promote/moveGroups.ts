@@ -52,8 +52,8 @@ export const awaitMirror: Stage = Effect.fnUntraced(function*(promotion, { topic
 })
 
 /** The result replaces the snapshot's groups, so the findings describe what was committed. */
-export const moveGroups: Stage = Effect.fnUntraced(function*({ onStep, session }, { snapshot }) {
-  if (snapshot === undefined || !movesAnything(snapshot)) return {}
+export const moveGroups: Stage<"snapshot"> = Effect.fnUntraced(function*({ onStep, session }, { snapshot }) {
+  if (!movesAnything(snapshot)) return {}
   onStep("moving the groups")
   const groups = yield* commitMovingGroups(session, snapshot)
   return { groupsMoved: true, snapshot: { ...snapshot, groups: toKnown(groups) } }
@@ -76,8 +76,8 @@ const makeMoveRecords = (
 }
 
 /** Makes group sync leave the named groups alone. */
-export const storeMoves: Stage = Effect.fnUntraced(function*({ onStep, sender }, { snapshot }) {
-  if (snapshot === undefined || snapshot.scope.groups.size === 0) return {}
+export const storeMoves: Stage<"snapshot"> = Effect.fnUntraced(function*({ onStep, sender }, { snapshot }) {
+  if (snapshot.scope.groups.size === 0) return {}
   onStep("storing the move")
   const named = (yield* requireKnown(snapshot.groups)).groups.filter(({ id }) => snapshot.scope.groups.has(id))
   const { warnings } = yield* sender.send(named.flatMap((group) => makeMoveRecords(snapshot, group)))
@@ -89,7 +89,7 @@ export const storeMoves: Stage = Effect.fnUntraced(function*({ onStep, sender },
  * stopped. It may also write records that the group has read and the source has since deleted, which no comparison waits for.
  * Either would make the group read records again, so its offsets are translated once more.
  */
-export const advanceGroups: Stage = Effect.fnUntraced(function*({ flow, session }, { snapshot }) {
-  if (snapshot !== undefined && flow.offsets.map) yield* advanceMovedGroups(session, snapshot)
+export const advanceGroups: Stage<"snapshot"> = Effect.fnUntraced(function*({ flow, session }, { snapshot }) {
+  if (flow.offsets.map) yield* advanceMovedGroups(session, snapshot)
   return {}
 })

@@ -31,8 +31,6 @@ import { listStoredTopics } from "../../topics/storedTopics.ts"
 import { readMirroredTopics } from "../session/read/mirroredTopics.ts"
 import { readGroups } from "../session/read/flowParts.ts"
 
-// Determines what a `promote` command covers in one flow.
-
 /** An earlier release stored only a pause. A topic that has its own records on the target since then was promoted. */
 const findPromoted = Effect.fnUntraced(function*(session: FlowSession, snapshot: TopicSnapshot) {
   const { flow, pending, records } = snapshot

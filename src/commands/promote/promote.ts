@@ -16,7 +16,7 @@ import {
   unblockTarget
 } from "./access.ts"
 import { checkTarget, findDuplicates, findStranded, takeSnapshot } from "./account.ts"
-import { drainAndVerify } from "./catchUp.ts"
+import { drainAndVerify, drainEarly } from "./catchUp.ts"
 import { checkClients, confirmQuiet, recheckClients } from "./clients.ts"
 import { checkGaps, findDeletedKeys, planTimestampType, setTimestampType, syncAccess, syncTopics } from "./sync.ts"
 import {
@@ -29,20 +29,19 @@ import {
 } from "./forced.ts"
 import { advanceGroups, awaitMirror, moveGroups, storeMoves } from "./moveGroups.ts"
 import { openPromotions, type PromoteCommand } from "./open.ts"
-import { promoteTopics } from "./promoteTopics.ts"
+import { promoteTopics, promoteUnchecked } from "./promoteTopics.ts"
 import type { Promotion, PromotionOutcome, PromotionPhase } from "./promotion.ts"
 import { checkLibraries, findAborted, predictAborted, recallLibraries } from "./readers.ts"
 import type { PromoteReport, PromoteRequest } from "./report.ts"
 import { checkReturning, forgetMoves, returnGroups } from "./returnGroups.ts"
 import { recallVerdict } from "./serviceVerdict.ts"
+import { EMPTY_PLAN, type StagePlan } from "./stagePlan.ts"
 import { awaitClients, findLasting } from "./wait.ts"
 import type { CommandError } from "../../flow/commands/sender.ts"
 import { readReplacementsIn } from "../../failover/readiness.ts"
 import { movesAnything } from "../../failover/snapshot.ts"
 import { makeRunner } from "../runner.ts"
 import { collectFindings, summarizeFailure, summarizePromotion } from "./summary.ts"
-
-// One attempt of `promote`: opens its flows, takes them through the phases, and builds the report.
 
 /** Flows that are promoted at the same time. */
 const CONCURRENCY = 4
@@ -57,7 +56,10 @@ const summarize = Effect.fnUntraced(function*(run: Promotion, outcome: Promotion
   return summarizePromotion(run, { ...outcome, replacements })
 })
 
-/** `isWaiting`: the phases wait for the clients, which all flows must do at once. */
+/**
+ * One attempt: opens the flows, takes them through the phases, and builds the report. With `isWaiting`, the phases wait for the
+ * clients, which all flows must do at once.
+ */
 const promoteFlows = Effect.fnUntraced(
   function*(command: PromoteCommand, phases: ReadonlyArray<PromotionPhase>, { isWaiting = false } = {}) {
     const { dryRun, force } = command.request
@@ -81,85 +83,63 @@ const promoteFlows = Effect.fnUntraced(
   Effect.scoped
 )
 
-/** Brings the target up to date, as the running flow would. A dry run only compares. */
-const CATCH_UP: PromotionPhase = [
-  checkGaps,
-  syncTopics("configs"),
-  syncTopics("schemas"),
-  syncAccess,
-  drainAndVerify,
-  findDuplicates,
-  findDeletedKeys
-]
+/** The flow's periodic tasks, once more. A dry run only compares. */
+const SYNC_TASKS = { checkGaps, syncConfigs: syncTopics("configs"), syncSchemas: syncTopics("schemas"), syncAccess }
 
-const CHECKS: ReadonlyArray<PromotionPhase> = [
-  [checkTarget, findStranded, checkReturning, checkLibraries, checkClients],
-  [...CATCH_UP, awaitMirror, takeSnapshot, planTimestampType, predictAborted, confirmQuiet]
-]
+const CHECKS = EMPTY_PLAN
+  .run({ checkTarget, findStranded, checkReturning, checkLibraries })
+  .learn({ checkClients })
+  .nextPhase()
+  .run(SYNC_TASKS)
+  .learn({ drainAndVerify })
+  .run({ findDuplicates, findDeletedKeys, awaitMirror })
+  .learn({ takeSnapshot })
+  .run({ planTimestampType, predictAborted, confirmQuiet })
 
-const PLANNED: ReadonlyArray<PromotionPhase> = [
-  [unblockSourceAtEnd],
-  ...CHECKS,
-  [blockSource],
-  [moveGroups, returnGroups, recheckClients],
-  [
-    storeMoves,
-    forgetMoves,
-    promoteTopics,
-    setTimestampType,
-    unblockTarget,
-    releaseSubjects,
-    advanceGroups,
-    findStranded,
-    findAborted
-  ]
-]
+const PLANNED = CHECKS
+  .nextPhase()
+  .run({ blockSource })
+  .nextPhase()
+  .run({ moveGroups, returnGroups, recheckClients })
+  .nextPhase()
+  .run({ storeMoves, forgetMoves, promoteTopics })
+  .run({ setTimestampType, unblockTarget, releaseSubjects, advanceGroups, findStranded, findAborted })
+
+const PLANNED_PHASES = [...EMPTY_PLAN.run({ unblockSourceAtEnd }).phases, ...PLANNED.phases]
+
+/** A dry run has a single phase, so that one finding does not hide the later ones. */
+const DRY_RUN_PHASES = CHECKS.run({ predictDenials }).inOnePhase().phases
 
 /** No operator is asked to stop the clients while a flow has a finding that this would not clear. */
-const BEFORE_WAITING: PromotionPhase = [checkTarget, checkLibraries, ...CATCH_UP, findLasting]
+const BEFORE_WAITING = EMPTY_PLAN
+  .run({ checkTarget, checkLibraries, ...SYNC_TASKS, drainEarly, findDuplicates, findDeletedKeys, findLasting })
+
+const BEFORE_FORCING = EMPTY_PLAN
+  .run({ refusePadding, recallGroupsAhead })
+  .learn({ recallVerdict })
+  .run({ restoreAcls, planTimestampType })
+
+/** Adds what a forced promotion and its dry run end with: the groups' offsets in the originals, and the report's facts. */
+const finishForced = (plan: StagePlan<"processes" | "recalled">) =>
+  plan
+    .run({ moveToOriginals })
+    .learn({ takeSnapshot })
+    .learn({ readTarget })
+    .run({ recallTransactions, findDuplicates, recallLibraries, findAborted })
 
 /** No finding stops a forced promotion, so it acts first, and then reads what there is to report. */
-const FORCED: PromotionPhase = [
-  refusePadding,
-  recallGroupsAhead,
-  recallVerdict,
-  restoreAcls,
-  planTimestampType,
-  promoteTopics,
-  setTimestampType,
-  unblockTarget,
-  releaseSubjects,
-  moveToOriginals,
-  takeSnapshot,
-  readTarget,
-  recallTransactions,
-  findDuplicates,
-  recallLibraries,
-  findAborted
-]
+const FORCED = finishForced(
+  BEFORE_FORCING.learn({ promoteUnchecked }).run({ setTimestampType, unblockTarget, releaseSubjects })
+)
 
-const FORCED_DRY_RUN: PromotionPhase = [
-  refusePadding,
-  recallGroupsAhead,
-  recallVerdict,
-  restoreAcls,
-  planTimestampType,
-  listOpenTransactions,
-  predictDenials,
-  moveToOriginals,
-  takeSnapshot,
-  readTarget,
-  recallTransactions,
-  findDuplicates,
-  recallLibraries,
-  findAborted
-]
+const FORCED_DRY_RUN = finishForced(BEFORE_FORCING.learn({ listOpenTransactions }).run({ predictDenials }))
 
 /** Each attempt connects again, because topics and commands may have changed during the wait. */
 const promoteOnceStopped = Effect.fnUntraced(function*(command: PromoteCommand, phases: ReadonlyArray<PromotionPhase>) {
   const { deadlineMs, onProgress, request } = command
   for (let isFirst = true;; isFirst = false) {
-    const waited = yield* promoteFlows(command, [isFirst ? BEFORE_WAITING : [], [awaitClients]], { isWaiting: true })
+    const waiting = (isFirst ? BEFORE_WAITING : EMPTY_PLAN).nextPhase().run({ awaitClients })
+    const waited = yield* promoteFlows(command, waiting.phases, { isWaiting: true })
     if (!waited.ok) return waited
     const report = yield* promoteFlows(command, phases)
     const hasChanged = report.flows.some(({ groupsMoved }) => groupsMoved)
@@ -180,7 +160,7 @@ export const promoteService = Effect.fnUntraced(function*(
   const deadlineMs = (yield* nowMs) + (waitMs ?? Infinity)
   const command: PromoteCommand = { config, request, onProgress, deadlineMs, comparisons: new Map() }
   const show = showProgress(onProgress)
-  if (force) return yield* show(promoteFlows(command, [dryRun ? FORCED_DRY_RUN : FORCED]))
-  const phases = dryRun ? [[...CHECKS.flat(), predictDenials]] : PLANNED
+  if (force) return yield* show(promoteFlows(command, (dryRun ? FORCED_DRY_RUN : FORCED).phases))
+  const phases = dryRun ? DRY_RUN_PHASES : PLANNED_PHASES
   return yield* show(waitMs === undefined ? promoteFlows(command, phases) : promoteOnceStopped(command, phases))
 })

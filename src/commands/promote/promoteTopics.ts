@@ -1,4 +1,4 @@
-/** The stage that changes the topics' state. */
+/** The stages that change the topics' state. */
 import { Effect } from "effect"
 import { readCommands } from "../../flow/commands/flowCommands.ts"
 import { CommandError } from "../../flow/commands/sender.ts"
@@ -11,7 +11,7 @@ import { topicIdOf } from "../../offsets/map/laneRecords.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { listTopics } from "../../util/plural.ts"
 import { makeFindingsRecords } from "./earlierFindings.ts"
-import type { Stage } from "./promotion.ts"
+import type { Promotion, PromotionOutcome, Stage } from "./promotion.ts"
 import { collectFindings } from "./summary.ts"
 import { handOver } from "../session/send/handOver.ts"
 
@@ -30,23 +30,49 @@ const findInterference = ({ pending, promoted, records }: TopicSnapshot, now: Co
     : "another command or the flow has changed a replay"
 }
 
-export const promoteTopics: Stage = (promotion, before) => {
-  const { atStart, flow, request, sender, session: { sourceOutage } } = promotion
-  const { baseline, comparedRecords = atStart.records, topics, verified } = before
+/** What the checks have found, which must still hold when the state is stored. */
+interface CheckedState {
+  /** By partition name: the source offsets below which everything was found on the target. */
+  readonly sourceEnds: ReadonlyMap<string, number>
+  readonly findInterference: (now: ControlRecords) => string | null
+}
+
+const storePromotion = (
+  promotion: Promotion,
+  before: PromotionOutcome,
+  checked: CheckedState
+): ReturnType<Stage<never, "processes">> => {
+  const { flow, sender, session: { sourceOutage } } = promotion
+  const { topics } = before
   const selection = { topics: listScopeTopics(topics), isWholeFlow: topics.scope.topics === null }
-  if (selection.topics.length === 0 && !selection.isWholeFlow) return Effect.succeed({})
+  if (selection.topics.length === 0 && !selection.isWholeFlow) return Effect.succeed({ processes: [] })
   // A forced promotion has no snapshot yet.
   const outage = findOutage({ flow, sourceOutage })
   const findings = [...outage, ...collectFindings(promotion, before)]
   return handOver(promotion.session, {
     ...selection,
-    // A comparison that failed may hide a backlog.
-    sourceEnds: verified?.equal === true && baseline !== undefined ? baseline.ends.high : new Map(),
+    sourceEnds: checked.sourceEnds,
     beforeStoring: (records, version) => {
-      const what = request.force ? null : findInterference({ ...atStart, records: comparedRecords }, records)
+      const what = checked.findInterference(records)
       return what === null
         ? sender.write(makeFindingsRecords(records, version, topics.pending.length === 0 ? [] : findings))
         : Effect.fail(new CommandError({ what: `${what} meanwhile` }))
     }
   })
 }
+
+/** A planned promotion stores the snapshot's findings with those of the stages. */
+export const promoteTopics: Stage<"comparison" | "firstReading" | "snapshot"> = (promotion, before) => {
+  const { atStart } = promotion
+  const { comparison, firstReading } = before
+  // A comparison that failed may hide a backlog.
+  const isEqual = comparison?.verified?.equal === true
+  return storePromotion(promotion, before, {
+    sourceEnds: isEqual && firstReading !== null ? firstReading.activity.ends.high : new Map(),
+    findInterference: (now) => findInterference({ ...atStart, records: comparison?.records ?? atStart.records }, now)
+  })
+}
+
+/** A forced promotion has no checks that another command could invalidate. It stores the service's last findings too. */
+export const promoteUnchecked: Stage<"recalled", "processes"> = (promotion, before) =>
+  storePromotion(promotion, before, { sourceEnds: new Map(), findInterference: () => null })

@@ -1,4 +1,6 @@
 /** The promotion of one flow: what its stages are given, and what they return. */
+import type { Effect, Scope } from "effect"
+import type { CommandFailure } from "../session/errors.ts"
 import type { SendingSession } from "../session/flowSession.ts"
 import type { RecoveryPoint } from "../session/read/recoveryPoints.ts"
 import type { AbortedAhead } from "../../failover/abortedAhead.ts"
@@ -10,7 +12,7 @@ import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import type { Replacements } from "../../offsets/replay/replaceCopy.ts"
 import type { Finding } from "../../flow/findings/finding.ts"
 import type { WatchedRun } from "../commandRun.ts"
-import type { PhaseOf, StageOf } from "../runner.ts"
+import type { PhaseOf } from "../runner.ts"
 import type { VerifiedFlow } from "../verify/report.ts"
 import type { GroupMove, PromotedFlow, PromoteRequest } from "./report.ts"
 import { type CommandSender } from "../../flow/commands/sender.ts"
@@ -35,39 +37,64 @@ export interface Promotion extends WatchedRun {
   readonly groupMove: GroupMove | null
 }
 
-/** What the stages so far have read, found and done. */
-export interface PromotionOutcome {
+/** The first reading of the source's clients. Any later change means that one still runs. */
+export interface FirstReading {
+  readonly activity: ClientActivity
+  /** When the quiet period after the reading ends. */
+  readonly quietAtMs: number
+}
+
+export interface FinalComparison {
+  /** The control records before the comparison. The flow may have ordered a replay since the command began. */
+  readonly records: ControlRecords
+  readonly verified: VerifiedFlow | null
+}
+
+/** What one stage learns for later ones. A stage's type names the facts that it needs and those that it learns. */
+interface PromotionFacts {
+  /** Null if the command moves nothing, so that no client has to stop. */
+  readonly firstReading: FirstReading | null
+  /** Null if the command has no topic to compare. */
+  readonly comparison: FinalComparison | null
+  /** The latest account of both clusters. Its findings add to those of the stages. */
+  readonly snapshot: FailoverSnapshot
+  /** The running processes that have confirmed the promotion. */
+  readonly processes: ReadonlyArray<string>
+  /** With `--force`: the service's last findings. A finding of the command replaces one with the same code and subject. */
+  readonly recalled: ReadonlyArray<Finding>
+  /** With `--force`: the groups that have offsets in the promoted topics on the target. Null if they could not be read. */
+  readonly syncedGroups: ReadonlyArray<ListedGroup> | null
+}
+
+export type FactName = keyof PromotionFacts
+
+/** What every stage may read, wherever it runs. */
+export interface PromotionState {
   /** The latest list of the topics. */
   readonly topics: TopicSnapshot
   /** The command moves nothing new in any flow, so it can only finish an earlier one. */
-  readonly isRepeated?: boolean
-  /** The first reading of the source's clients. Any later change means that one still runs. */
-  readonly baseline?: ClientActivity
-  /** When the quiet period after `baseline` ends. */
-  readonly quietAtMs?: number
-  /** The latest account of both clusters. Its findings add to those of the stages. */
-  readonly snapshot?: FailoverSnapshot
+  readonly isRepeated: boolean
   readonly findings: ReadonlyArray<Finding>
-  /** For the damaged copies of the topics that are not promoted when the command ends. */
-  readonly replacements?: Replacements
-  /** What lies ahead of the moving groups. Its findings add to those of the stages. */
+  /** What lies ahead of the moving groups, as far as a scan has read. Its findings add to those of the stages. */
   readonly aborted?: Observed<AbortedAhead>
+}
+
+/** What the stages so far have read, found and done. The command may stop after any phase, so the report can rely on no fact. */
+export interface PromotionOutcome extends PromotionState, Partial<PromotionFacts> {
+  /** How to replace the damaged copies of the topics that are not promoted when the command ends. */
+  readonly replacements?: Replacements
   readonly drained?: boolean
-  /** The control records before the last comparison. The flow may have ordered a replay since the command began. */
-  readonly comparedRecords?: ControlRecords
-  readonly verified?: VerifiedFlow | null
   readonly groupsMoved?: boolean
   readonly endedTransactions?: ReadonlyArray<string>
-  /** The running processes that have confirmed the promotion. */
-  readonly processes?: ReadonlyArray<string>
   /** With `--force`: what the target has. */
   readonly partitions?: ReadonlyArray<RecoveryPoint>
-  readonly syncedGroups?: ReadonlyArray<ListedGroup>
-  /** With `--force`: the service's last findings. A finding of the command replaces one with the same code and subject. */
-  readonly recalled?: ReadonlyArray<Finding>
   readonly lastReport?: PromotedFlow["lastReport"]
 }
 
-export type Stage = StageOf<Promotion, PromotionOutcome>
+/** A stage can read only the facts in `Needs`, and must return those in `Learns`. stagePlan.ts checks the order. */
+export type Stage<Needs extends FactName = never, Learns extends FactName = never> = (
+  promotion: Promotion,
+  before: PromotionState & Pick<PromotionFacts, Needs>
+) => Effect.Effect<Partial<PromotionOutcome> & Pick<PromotionFacts, Learns>, CommandFailure, Scope.Scope>
 
 export type PromotionPhase = PhaseOf<Promotion, PromotionOutcome>

@@ -10,7 +10,7 @@ import { knownOr, observe, type Observed } from "../../flow/findings/observed.ts
 import { listTargetNames } from "../../mirror/transforms/routed.ts"
 import { inStep } from "../progress.ts"
 import { readGroups } from "../session/read/flowParts.ts"
-import type { Promotion, PromotionOutcome, Stage } from "./promotion.ts"
+import type { Promotion, PromotionState, Stage } from "./promotion.ts"
 
 /** How long the command reads what lagging groups have ahead. Their applications are stopped meanwhile, except in a dry run. */
 const SCAN_MS = 5_000
@@ -29,16 +29,16 @@ export const checkLibraries: Stage = Effect.fnUntraced(function*({ flow, request
   return { findings: findMishandling(flow, groups, sender.records, seen) }
 })
 
-/** The same without the source. */
-export const recallLibraries: Stage = ({ flow, sender }, { syncedGroups = [] }) => {
-  const groups = offsetModeOf(flow).isTransactional ? syncedGroups : []
+/** Finds the groups whose library mishandles markers without the source, from what was stored. */
+export const recallLibraries: Stage<"syncedGroups"> = ({ flow, sender }, { syncedGroups }) => {
+  const groups = offsetModeOf(flow).isTransactional ? syncedGroups ?? [] : []
   return Effect.succeed({ findings: findMishandling(flow, groups, sender.records) })
 }
 
 /** A flow that is at-least-once now may have written in transactions before. */
 const scan = (
   { atStart, flow, request, session }: Promotion,
-  { aborted }: PromotionOutcome,
+  { aborted }: PromotionState,
   listStarts: Effect.Effect<ReadonlyArray<GroupStart>, Error>
 ): Effect.Effect<{ readonly aborted?: Observed<AbortedAhead> }> => {
   if (offsetModeOf(flow).keepsOffsets || !movesAnything(atStart)) return Effect.succeed({})
@@ -49,8 +49,8 @@ const scan = (
 }
 
 /** From the offsets that the groups are about to get. A group that is further on the target stays there. */
-export const predictAborted: Stage = (promotion, before) => {
-  const offsets = before.snapshot?.groups.isKnown === true ? before.snapshot.groups.value.offsets : []
+export const predictAborted: Stage<"snapshot"> = (promotion, before) => {
+  const offsets = before.snapshot.groups.isKnown ? before.snapshot.groups.value.offsets : []
   const starts = offsets.flatMap(
     ({ ahead, group, kind, targetCommitted, targetPartition, targetPosition, targetTopic }) => {
       const offset = Math.max(targetPosition ?? -1, ahead?.writer === "onceover" ? -1 : targetCommitted ?? -1)

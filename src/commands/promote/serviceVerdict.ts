@@ -33,10 +33,10 @@ const listKnown = ({ flow, scope }: TopicSnapshot, verdict: ReadinessVerdict) =>
   return [...stalls, ...recallFindings(verdict).map(dateFinding)].filter(isConcerned).map(toFinding)
 }
 
-export const recallVerdict: Stage = ({ flow }, { topics }) =>
+export const recallVerdict: Stage<never, "recalled"> = ({ flow }, { topics }) =>
   Effect.map(Clock.currentTimeMillis, (wallMs) => {
     const heartbeat = LeaderHeartbeatRecord.get(topics.records, [])
-    if (heartbeat === undefined) return {}
+    if (heartbeat === undefined) return { recalled: [] }
     const verdict = readVerdict(topics.records)
     const lastReport = {
       at: new Date(heartbeat.atMs).toISOString(),

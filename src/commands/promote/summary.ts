@@ -174,7 +174,7 @@ export const summarizePromotion = (promotion: Promotion, outcome: PromotionOutco
     target: flow.target,
     ...NOTHING,
     drained: outcome.drained ?? false,
-    verified: outcome.verified ?? null,
+    verified: outcome.comparison?.verified ?? null,
     groupsMoved: outcome.groupsMoved ?? false,
     endedTransactions: outcome.endedTransactions ?? [],
     partitions: outcome.partitions ?? [],

@@ -7,7 +7,7 @@ import { findActiveClients, findActiveGroups } from "../../failover/activity.ts"
 import { movesAnything, readSnapshot } from "../../failover/snapshot.ts"
 import { listFirst } from "../../util/text.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
-import { drainAndVerify } from "./catchUp.ts"
+import { drainEarly } from "./catchUp.ts"
 import { readActivity } from "./clients.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 import { poll } from "../../kafka/wire/poll.ts"
@@ -52,7 +52,7 @@ export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before
   if (!movesAnything(before.topics)) return {}
   onStep(`waiting for the clients of "${flow.source}" to stop (producers first, then consumers)`)
   // What it finds may be transient, and the promotion compares again.
-  const compare = drainAndVerify({ ...promotion, onStep: () => {}, onWait: () => {} }, before)
+  const compare = drainEarly({ ...promotion, onStep: () => {}, onWait: () => {} }, before)
   const comparing = yield* FiberSet.make()
   let last = (yield* readActivity(promotion)).activity
   let grownAtMs = yield* nowMs
