@@ -1,4 +1,12 @@
-/** Reads what the config sync must know about the past of a flow's topics. */
+/**
+ * Reads what the config sync must know about the past of a flow's topics, before it changes a config. Changes nothing.
+ *
+ * Copying the source's values is not enough. Suppose that `orders` fails over from east to west, and `reverse` mirrors it back:
+ *
+ * - If its configs differ now, that may be an application's change on west, or a value that west has always had. The baseline
+ *   tells them apart: it has both clusters' values after the last sync (topics/configBaseline.ts).
+ * - East still has records from before the failover, which west may lack. A shorter retention would delete their only copy.
+ */
 import { Effect } from "effect"
 import { reachableEnds, reachableStarts } from "../kafka/admin/listOffsets.ts"
 import { findOnlyCopies } from "../offsets/onlyCopies.ts"
@@ -16,14 +24,17 @@ import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { knownOr } from "../flow/findings/observed.ts"
 import { readOppositeRecords } from "../topics/otherFlows.ts"
 
-/** How often the topic was reversed, including the `reverse` that is about to open it. */
+/** Returns the topic's turn, which is how often it was reversed. That includes a `reverse` that is checking this direction now. */
 export const countTurns = (flow: ResolvedFlow, records: ControlRecords, topic: string): number => {
   const direction = DirectionRecord.get(records, [topic])
   const isOpening = direction?.isOpen !== true && flow.opensTopics?.includes(topic) === true
   return (direction?.turn ?? 0) + Number(isOpening)
 }
 
-/** The topics whose target has records from before this direction began. A partition without a leader may have some. */
+/**
+ * Returns the topics whose target still has records from before this direction began: a partition's log starts before the
+ * direction's first copy. An offset that could not be fetched is assumed to leave such records.
+ */
 export const findEarlierRecords = Effect.fnUntraced(function*(
   target: Cluster,
   records: ControlRecords,
@@ -34,6 +45,8 @@ export const findEarlierRecords = Effect.fnUntraced(function*(
   const ends = yield* reachableEnds(target, topics, false)
   return new Set(topics.filter((topic) => {
     const isOpen = DirectionRecord.get(records, [topic.source])?.isOpen === true
+    // Until `reverse` has opened the direction, all records of the target are earlier. One that it has opened without openings
+    // copies the topic from its beginning, or the topic was recreated since, so no partition is checked.
     const openings = isOpen ? findOpenings(records, topic) ?? [] : null
     return partitionNames(topic.target, openings?.length ?? topic.partitions).some((name, partition) => {
       const firstCopy = openings?.[partition]?.targetOffset ?? ends.found.get(name) ?? Infinity
@@ -42,12 +55,16 @@ export const findEarlierRecords = Effect.fnUntraced(function*(
   }))
 })
 
-/** A baseline of a later turn belongs to a deleted topic of the same name. */
-const chooseNewest = (turn: number, own?: ConfigBaseline, opposite?: ConfigBaseline): ConfigBaseline | null =>
-  [own ?? [], opposite === undefined ? [] : swapSides(opposite)].flat()
-    .filter((baseline) => baseline.turn <= turn).sort((a, b) => b.turn - a.turn)[0] ?? null
+/**
+ * Each direction stores its baselines in its own control topic, so just after a `reverse` the opposite direction has the newest.
+ * A baseline of a later turn than the topic's belongs to a deleted topic of the same name.
+ */
+const chooseBaseline = (turn: number, own?: ConfigBaseline, opposite?: ConfigBaseline): ConfigBaseline | null => {
+  const stored = [own, opposite && swapSides(opposite)].filter((baseline) => baseline !== undefined)
+  return stored.filter((baseline) => baseline.turn <= turn).sort((a, b) => b.turn - a.turn)[0] ?? null
+}
 
-/** By target topic. A topic that has another name there cannot be reversed. */
+/** Returns each topic's history, by the name of its target topic. */
 export const readConfigHistories = Effect.fnUntraced(function*(
   flow: ResolvedFlow,
   { source, target }: Pick<FlowClusters, "source" | "target">,
@@ -56,18 +73,24 @@ export const readConfigHistories = Effect.fnUntraced(function*(
 ): Effect.fn.Return<ReadonlyMap<string, ConfigHistory>, WireError> {
   const topics = mirrored.map((topic) => ({
     ...topic,
+    // Only a topic that keeps its name can be reversed.
     turn: topic.source === topic.target ? countTurns(flow, records, topic.source) : 0,
-    own: ConfigBaselineRecord.get(records, [topic.target])
+    ownBaseline: ConfigBaselineRecord.get(records, [topic.target])
   }))
   const reversed = topics.filter(({ turn }) => turn > 0)
-  const isOutdated = reversed.some(({ own, turn }) => own?.turn !== turn)
-  const opposite = isOutdated ? knownOr(yield* readOppositeRecords(flow, source), null) : null
+  // The opposite direction's control topic is needed only until this direction has stored the baselines of the current turns.
+  const needsOpposite = reversed.some(({ ownBaseline, turn }) => ownBaseline?.turn !== turn)
+  const oppositeRecords = needsOpposite ? knownOr(yield* readOppositeRecords(flow, source), null) : null
   const withEarlierRecords = yield* findEarlierRecords(target, records, reversed)
   const onlyCopies = yield* findOnlyCopies(target, records, mirrored)
-  return new Map(topics.map((topic) => [topic.target, {
-    turn: topic.turn,
-    isReverseFlow: flow.reverses !== undefined,
-    baseline: chooseNewest(topic.turn, topic.own, ConfigBaselineRecord.get(opposite ?? new Map(), [topic.target])),
-    isOnlyCopy: withEarlierRecords.has(topic) || onlyCopies.has(topic.target)
-  }]))
+  return new Map(topics.map((topic) => {
+    const oppositeBaseline = ConfigBaselineRecord.get(oppositeRecords ?? new Map(), [topic.target])
+    const history: ConfigHistory = {
+      turn: topic.turn,
+      isReverseFlow: flow.reverses !== undefined,
+      baseline: chooseBaseline(topic.turn, topic.ownBaseline, oppositeBaseline),
+      isOnlyCopy: withEarlierRecords.has(topic) || onlyCopies.has(topic.target)
+    }
+    return [topic.target, history]
+  }))
 })

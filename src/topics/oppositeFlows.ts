@@ -1,20 +1,14 @@
 /**
- * Finds the flows that mirror a flow's copies back to their origin. Unless both flows add the provenance header, they copy each
- * record endlessly. Changes nothing.
+ * Finds the flows that mirror a flow's copies back to their origin. Changes nothing.
  *
- * The evidence is on the flow's source: the other flow's control topic has its routes, and its leader group shows whether it runs,
- * and with which settings. A stopped flow counts only against a topic that this flow has not mirrored yet, because it may never
- * run again. If it does, its own start is refused.
+ * Suppose that this flow mirrors `orders` from east to west, and another mirrors it from west to east. The provenance header lets
+ * each flow recognize the copies and leave them out. Unless both flows add it, they copy each record endlessly.
  *
- * A pair is unsound unless both flows add the header. For such a pair, the state of the other flow decides:
+ * The other flow may be in another file, so the evidence comes from east, which is its target and this flow's source:
+ * - Its control topic has its routes, each from a source topic's id to a target topic, and its profile (`planProfile`).
+ * - Its leader group shows whether it runs, and with which settings.
  *
- * | the other flow's route  | a topic that is new to this flow         | a topic that this flow mirrors |
- * | ----------------------- | ---------------------------------------- | ------------------------------ |
- * | running and mirroring   | loops                                    | loops                          |
- * | running, paused or due  | loops                                    | goes on                        |
- * | stopped                 | loops, unless the file accepts copies    | goes on                        |
- * | unavailable             | waits                                    | goes on                        |
- * | denied                  | waits if the running flow may select it  | goes on                        |
+ * `findLoopWith` has the rules.
  */
 import { Effect, Option, Result } from "effect"
 import { startOf } from "../config/flowStart.ts"
@@ -46,7 +40,7 @@ export interface FlowLoop {
   readonly isRunning: boolean
   /** The topics of this flow that the other flow mirrors back. */
   readonly topics: ReadonlyArray<MirroredTopic>
-  /** Set if it only may do so, because its control topic could not be read. */
+  /** Set if the loop is only possible, because the other flow's control topic could not be read. */
   readonly unread?: UnreadFlow
 }
 
@@ -54,17 +48,20 @@ export interface FlowLoop {
 const GROUP_TIMEOUT = "1 second"
 const CONCURRENCY = 8
 
-/** A transform may drop the copies, so only a flow without any is certain to loop. */
+/** Whether the flow would mirror another flow's copies too. A transform may drop them, so only a flow without any certainly does. */
 export const passesOnCopies = ({ control, transforms }: ResolvedFlow): boolean =>
   !control.provenance && transforms.length === 0
 
-/** The same for a running flow. Undefined if its processes have not reported their settings. */
+/** Applies `passesOnCopies` to the settings of a running flow. Returns undefined if they are unknown. */
 const runsWithoutHeader = (settings: SharedSettings | null): boolean | undefined => {
   const header = settings?.["provenance.header.enabled"]
   return header === undefined ? undefined : header === "false" && settings?.["transforms"] === ""
 }
 
-/** What other flows need to know of this one. Only a process that starts replaces it: during a rolling change, its file is the newer. */
+/**
+ * Plans the flow's profile: the settings that other flows must know even while it is stopped. Only a process that starts replaces
+ * a stored profile, because during a rolling change that process has the newer file.
+ */
 export const planProfile = (
   flow: ResolvedFlow,
   records: ControlRecords,
@@ -80,10 +77,11 @@ export const planProfile = (
   return stored === undefined || (isStart && stored !== value) ? [[key, value]] : []
 }
 
+/** Whether the flow with these control records has begun to mirror the topic. Otherwise the topic is new to it. */
 export const hasRoute = (records: ControlRecords, { sourceId, target }: MirroredTopic): boolean =>
   findTargetId(records, target, sourceId) !== undefined
 
-/** A route outlives the selection of its topic. An earlier release has stored no profile. */
+/** A route stays stored after the file has stopped selecting its topic. An earlier release has no profile, so all its routes count. */
 const makeSelectionFilter = (profile: FlowProfile | undefined): (topic: string) => boolean => {
   if (profile === undefined) return () => true
   const [include, exclude] = [compilePatterns(profile.topics), compilePatterns(profile.topicsExclude)]
@@ -97,7 +95,7 @@ interface OppositeRoute {
   readonly isActive: boolean
 }
 
-/** The routes on which a flow mirrors, or will without a further decision. */
+/** Lists the routes on which a flow mirrors, has only paused, or is about to begin. A promoted topic has none. */
 const listOpenRoutes = (records: ControlRecords): ReadonlyArray<OppositeRoute> => {
   const profile = FlowProfileRecord.get(records, [])
   const [isSelected, mayBePromoted] = [makeSelectionFilter(profile), findEarlierPauses(records)]
@@ -121,14 +119,17 @@ const makeSettingsFilter = (settings: SharedSettings | null): (topic: MirroredTo
   return ({ source, target }) => source === target && (include?.test(target) ?? true)
 }
 
-/** The new topics that must wait for a flow's control topic. Only a target topic that exists can be mirrored back. */
+/**
+ * Finds the new topics that must wait until the other flow's control topic can be read. That flow can mirror back only a target
+ * topic that exists, and one that this flow has created does not count.
+ */
 const findUndecided = Effect.fnUntraced(function*(
   { clusters, controlLog }: SearchingFlow,
   topics: ReadonlyArray<MirroredTopic>,
   unread: UnreadFlow,
   settings: SharedSettings | null
 ) {
-  // A denial may last, so it needs more than a possibility.
+  // A denial may never end, so it holds back only the topics that the running flow may select.
   const mayBeSelected = unread.cause === "unavailable" ? () => true : makeSettingsFilter(settings)
   const own = controlLog.cached()
   const fresh = topics.filter((topic) => !hasRoute(own, topic) && mayBeSelected(topic))
@@ -142,50 +143,85 @@ const findUndecided = Effect.fnUntraced(function*(
   return undecided.length === 0 ? [] : [loop]
 })
 
+/** What the other flow's leader group shows. A group that an ACL hides counts as stopped. */
+type OtherState = "running" | "stopped" | "no response"
+
+/** Selects the topics that the other flow's state does not rule out, before its control topic is read. */
+const selectCandidates = (
+  { controlLog, flow }: SearchingFlow,
+  topics: ReadonlyArray<MirroredTopic>,
+  state: OtherState
+): ReadonlyArray<MirroredTopic> => {
+  const own = controlLog.cached()
+  const { may } = readCommands(own)
+  // With either setting, the operator has decided what becomes of a stopped flow's copies, and so knows of that flow.
+  const expectsCopies = ({ source }: MirroredTopic): boolean =>
+    startOf(flow, source) === "latest" || flow.onAlreadyMirrored !== "fail"
+  const mayLoop = (topic: MirroredTopic): boolean => {
+    if (state === "running") return true
+    return !hasRoute(own, topic) && (state === "no response" || !expectsCopies(topic))
+  }
+  return topics.filter((topic) => may("records", topic.source) && mayLoop(topic))
+}
+
+/**
+ * Finds the topics that loop with the flow `name`. A loop needs a flow that passes on copies, and a route of the other flow from
+ * this flow's target topic to its source topic. Then the other flow's state decides:
+ *
+ * | its group   | its route or control topic | a topic that is new to this flow       | a topic that this flow mirrors |
+ * | ----------- | -------------------------- | -------------------------------------- | ------------------------------ |
+ * | running     | mirroring                  | loops                                  | loops (1)                      |
+ * | running     | paused, or about to begin  | loops                                  | goes on                        |
+ * | no response | any open route             | loops                                  | goes on                        |
+ * | stopped     | any open route             | loops (2)                              | goes on                        |
+ * | any         | unavailable                | waits (2)                              | goes on                        |
+ * | running     | denied                     | waits if the other flow may select it  | goes on                        |
+ * | otherwise   | denied                     | goes on                                | goes on                        |
+ *
+ * (1) It goes on if only the other flow passes on copies, and has no profile. Such a flow of an earlier release may have stopped
+ *     selecting the topic, which this flow has rightly mirrored back since.
+ * (2) It goes on if the other flow is stopped, and this one starts the topic at `latest` or has on.already.mirrored: continue.
+ *
+ * A stopped flow may never run again, so it must not stop a topic that is being mirrored. If it does run, it makes this check itself.
+ */
 const findLoopWith = Effect.fnUntraced(function*(
   searching: SearchingFlow,
   topics: ReadonlyArray<MirroredTopic>,
   name: string,
   lacksHeader: boolean
 ) {
-  const { clusters, controlLog, flow } = searching
-  // Without a response, the flow may be running.
+  const { clusters, controlLog } = searching
   const response = yield* Effect.option(Effect.timeout(readRunningSettings(clusters.source, name), GROUP_TIMEOUT))
+  // Without a response, the flow may be running, with unknown settings.
   const settings = Option.getOrElse(response, (): SharedSettings => ({}))
-  const isRunning = settings !== null
+  const state: OtherState = Option.isNone(response) ? "no response" : settings === null ? "stopped" : "running"
   const isOtherWithoutHeader = runsWithoutHeader(settings)
-  // A chain of flows and a sound pair end here, so their refresh reads no control topic.
+  // A flow from a third cluster and a pair with the header end here, so that their refresh reads no control topic.
   if ((settings?.[SOURCE_CLUSTER_ID] ?? clusters.targetId) !== clusters.targetId) return []
   if (!lacksHeader && isOtherWithoutHeader === false) return []
   const own = controlLog.cached()
-  const { may } = readCommands(own)
-  // With either setting, the operator has said what becomes of a stopped flow's copies, and so knows of that flow.
-  const isUnaware = (topic: MirroredTopic): boolean =>
-    !hasRoute(own, topic) && startOf(flow, topic.source) !== "latest" && flow.onAlreadyMirrored === "fail"
-  // That guess keeps the flow from a new topic, but must not stop one that it mirrors.
-  const mayLoop = (topic: MirroredTopic): boolean =>
-    isRunning ? Option.isSome(response) || !hasRoute(own, topic) : isUnaware(topic)
-  const candidates = topics.filter((topic) => may("records", topic.source) && mayLoop(topic))
+  const candidates = selectCandidates(searching, topics, state)
   if (candidates.length === 0) return []
+
   const read = yield* readControlTopic(clusters.source, name)
   if (Result.isFailure(read)) return yield* findUndecided(searching, candidates, read.failure, settings)
-  const records = read.success
-  const profile = FlowProfileRecord.get(records, [])
+  const profile = FlowProfileRecord.get(read.success, [])
   if (!lacksHeader && (isOtherWithoutHeader ?? profile?.passesOnCopies) !== true) return []
-  const routes = Map.groupBy(listOpenRoutes(records), ({ target }) => target)
-  const fed = candidates.filter(({ source }) => routes.has(source))
-  const onTarget = yield* findTopics(clusters.target, fed.map(({ target }) => target))
-  // A flow of an earlier release may have stopped selecting a topic, which this flow has rightly mirrored back since.
-  const isCurrent = lacksHeader || profile !== undefined
-  const looping = fed.filter((topic) =>
-    routes.get(topic.source)?.some(({ isActive, sourceId }) =>
-      sourceId === onTarget.get(topic.target)?.id && (!hasRoute(own, topic) || (isActive && isCurrent))
-    )
-  )
-  return looping.length === 0 ? [] : [{ name, isRunning, topics: looping } satisfies FlowLoop]
+
+  const routes = Map.groupBy(listOpenRoutes(read.success), ({ target }) => target)
+  const written = candidates.filter(({ source }) => routes.has(source))
+  const onTarget = yield* findTopics(clusters.target, written.map(({ target }) => target))
+  const mayStopMirrored = lacksHeader || profile !== undefined
+  const closesLoop = (topic: MirroredTopic, { isActive, sourceId }: OppositeRoute): boolean =>
+    sourceId === onTarget.get(topic.target)?.id && (!hasRoute(own, topic) || (isActive && mayStopMirrored))
+  const looping = written.filter((topic) => routes.get(topic.source)?.some((route) => closesLoop(topic, route)))
+  return looping.length === 0 ? [] : [{ name, isRunning: state !== "stopped", topics: looping } satisfies FlowLoop]
 })
 
-/** `onSource`: the names of all source topics. `lacksHeader`: whether this flow alone makes a pair unsound. */
+/**
+ * Checks every flow that has a control topic on the source. `onSource` has the names of all source topics. With `lacksHeader`, this
+ * flow loops with an opposite one whatever that one's settings are.
+ */
 export const findLoops = (
   searching: SearchingFlow,
   { onSource, topics }: { readonly onSource: ReadonlySet<string>; readonly topics: ReadonlyArray<MirroredTopic> },
@@ -194,6 +230,7 @@ export const findLoops = (
   const { clusters, flow } = searching
   // Cuts keep a flow and its reverse flow from looping. With equal offsets, a loop blocks its partition.
   const isExempt = flow.reverses !== undefined || offsetModeOf(flow).resumesFromTarget || topics.length === 0
+  // If both aliases name one cluster, the source has this flow's own control topic too.
   const own = [oppositeOf(flow).name, ...clusters.sourceId === clusters.targetId ? [flow.name] : []]
   const others = isExempt ? [] : [...onSource].flatMap((topic) => flowOfControlTopic(topic) ?? [])
   return Effect.forEach(
@@ -203,7 +240,7 @@ export const findLoops = (
   ).pipe(Effect.map((found): ReadonlyArray<FlowLoop> => found.flat()))
 }
 
-/** For a loop that could not be ruled out. */
+/** Explains why a topic waits for a loop that could not be ruled out. */
 export const describePossibleLoop = (flow: ResolvedFlow, { cause, name, reason }: UnreadFlow): string =>
   `flow ${name} may mirror it back from "${flow.target}", and ${reason}. ${
     cause === "unavailable"
@@ -211,7 +248,7 @@ export const describePossibleLoop = (flow: ResolvedFlow, { cause, name, reason }
       : "Check that the source and the target are not swapped, and grant READ on that topic"
   }`
 
-/** For `check`: the topics that a topic refresh would hold back until it can read another flow's control topic. */
+/** Finds for `check` the topics that a topic refresh would hold back until it can read another flow's control topic. */
 export const findUndecidedLoops = (searching: SearchingFlow, selection: Parameters<typeof findLoops>[1]) =>
   Effect.map(
     findLoops(searching, selection),
@@ -223,7 +260,7 @@ export const findUndecidedLoops = (searching: SearchingFlow, selection: Paramete
       )
   )
 
-/** `what` names the topics. */
+/** Describes a certain loop. `what` names its topics. */
 export const describeLoop = (flow: ResolvedFlow, { isRunning, name }: FlowLoop, what: string): string =>
   `flow ${name}${isRunning ? "" : ", which is stopped now,"} mirrors ${what} back from "${flow.target}", and ${
     flow.control.provenance ? "that" : "this"

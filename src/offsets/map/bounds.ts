@@ -1,6 +1,12 @@
 /**
- * A consumer must resume at or before every record that it has not read. Each bound is the lowest target offset that one kind of
- * such records can have. Pure.
+ * Lists the bounds of the offset at which a consumer may resume on the target. resume.ts takes the lowest. Pure.
+ *
+ * A consumer must resume at or before every record that it has not read. Looking up its position in the offset map is not enough:
+ * share mode may reorder records, and the map lacks those that are in flight or were mirrored without it. So each rule below takes
+ * one kind of unread record, and returns the lowest target offset that such a record can have. A bound that is not `exact` may be
+ * too low, which makes the consumer read records again but never skip one.
+ *
+ * `snapshot.rule` is "order" in consumer mode, where the copies are in the source's order (lowerBounds.ts).
  */
 import { between, endOf, firstUncovered, intersect, subtract } from "../../util/offsetRanges.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
@@ -34,9 +40,13 @@ export type BoundName =
   | "floor"
   /** The offset after the flow's last record (targetTails.ts). */
   | "tail"
+  /** A copy from before a replay, which the replay has not replaced. */
   | "superseded-copy"
+  /** A copy that was written without the offset map (ledger/periods.ts). */
   | "unmapped-period"
+  /** A copy that was written at-least-once in share mode, and whose map record may be missing. */
   | "unordered-period"
+  /** The map's offsets may be those of a deleted target topic of the same name. */
   | "recreated-target"
   /** These two are the results of searches (searches.ts). */
   | "foreign-record"
@@ -46,6 +56,7 @@ export interface KnownBound extends OffsetBound {
   readonly name: BoundName
 }
 
+/** A bound without an offset could not be determined. */
 export type ResumeBound = KnownBound | { readonly name: BoundName; readonly offset: null; readonly reason: string }
 
 /** A consumer's position in a source partition, and one target partition of it. */
@@ -68,6 +79,7 @@ export const IN_FLIGHT =
 /** The bound of records that may be anywhere in the target partition. */
 const anywhere = (name: BoundName): ReadonlyArray<ResumeBound> => [{ name, offset: 0, exact: false }]
 
+/** Returns the map's runs (run.ts) from a source partition to one of its target partitions, if it has any. */
 export const findRuns = (
   { map, restored }: TranslationSnapshot,
   request: Omit<ResumeRequest, "position">
@@ -76,29 +88,36 @@ export const findRuns = (
   return runs && restored(runs)
 }
 
-/** Maps the source's copies to their originals on the target. */
+/** Returns the runs that lead from the other direction's copies on the source to their originals on the target. */
 export const listOriginals = (
   { copiedBack, restored }: TranslationSnapshot,
   { partition, topic }: MirroredPartition
 ): ReadonlyArray<Runs> => copiedBack(topic.source, partition)?.maps.map(({ runs }) => restored(runs).inverse) ?? []
 
-/**
- * Below this source offset, unmapped records may be anywhere on the target. They were mirrored without the map, or before the
- * topic had an id, in which case the map has them under its name. `isOrdered`: each copy of consumer mode follows its predecessor.
- */
-export const findUnmappedEnd = (
-  { map, periodsOf, rule }: TranslationSnapshot,
-  of: MirroredPartition,
-  isOrdered = rule === "order"
-): number => {
-  const { unmapped, unmappedInShareMode } = periodsOf(of)
-  const byName = isTopicId(of.topic.sourceId) ? map.sourcePartition(of.topic.source, of.partition) : null
-  return Math.max(isOrdered ? unmappedInShareMode : unmapped, endOf(byName?.covered))
-}
+/** Before a topic had an id, the map listed its records under its name. The rules do not read those entries. */
+const findEndByName = ({ map }: TranslationSnapshot, { partition, topic }: MirroredPartition): number =>
+  isTopicId(topic.sourceId) ? endOf(map.sourcePartition(topic.source, partition)?.covered) : 0
+
+/** Returns the source offset below which the map may lack mirrored records. It is Infinity while a process runs without the map. */
+export const findUnmappedEnd = (snapshot: TranslationSnapshot, of: MirroredPartition): number =>
+  Math.max(snapshot.periodsOf(of).unmapped, findEndByName(snapshot, of))
 
 /**
- * A consumer may need copies from before a replay if the replay has not caught up with them, since the source may fail before it
- * does. Or the source deleted them before they were replayed, or they precede the replay in a recreated target topic.
+ * Returns the source offset below which such records may be anywhere on the target. In consumer mode that leaves out the records
+ * that consumer mode has mirrored without the map: each follows its predecessor, so the floor bounds them.
+ */
+const findUnboundedEnd = (snapshot: TranslationSnapshot, of: MirroredPartition): number =>
+  snapshot.rule === "order"
+    ? Math.max(snapshot.periodsOf(of).unmappedInShareMode, findEndByName(snapshot, of))
+    : findUnmappedEnd(snapshot, of)
+
+/**
+ * A replay copies the source offsets from `from` on again, and the map then leads to the new copies. In three cases those are not
+ * all that a consumer needs, unless the replay began at the target partition's first offset:
+ *
+ * - `missesFirst`: the replay has not copied the consumer's next record, and the source has deleted it or is down.
+ * - `isCatchingUp`: the replay has not reached `to`, and the source may fail before it does.
+ * - `precedesReplay`: the consumer is before `from`, and the copies of those offsets went to a target topic that was deleted.
  */
 const boundSupersededCopies: FindBounds = (snapshot, request) => {
   const { partition, position, topic } = request
@@ -136,8 +155,9 @@ const boundUnreplayedCopies: FindBounds = (snapshot, request) => {
   })
 }
 
+/** The consumer may have a record ahead that was mirrored without the map. While that goes on, group sync waits. */
 const boundUnmappedPeriod: FindBounds = (snapshot, request) => {
-  const end = findUnmappedEnd(snapshot, request)
+  const end = findUnboundedEnd(snapshot, request)
   if (findFirstUnmapped(snapshot, request, request.position) >= end) return []
   return end === Infinity ? [{ name: "unmapped-period", offset: null, reason: UNMAPPED }] : anywhere("unmapped-period")
 }
@@ -148,12 +168,13 @@ const boundRecreatedTarget: FindBounds = (snapshot, request) => {
   const { partition, topic: target, topicId } = toTargetPartition(snapshot, request.target)
   if (rule !== "order" || findReplay(records, toSourcePartition(request))?.start?.targetId === topicId) return []
   const { sourceId } = request.topic
-  const open = findFirstUnmapped(snapshot, request, request.position)
+  const firstUnmapped = findFirstUnmapped(snapshot, request, request.position)
   const followsDeletedCopy = wasRecreated(TargetIdRecord.get(records, [target, sourceId]) ?? topicId, topicId) ||
-    (open > 0 && open <= replacedBelow(records, { target, sourceId }, partition))
+    (firstUnmapped > 0 && firstUnmapped <= replacedBelow(records, { target, sourceId }, partition))
   return followsDeletedCopy ? anywhere("recreated-target") : []
 }
 
+/** The flow does not mirror the other direction's copies, so a consumer that has not read one needs its original. */
 const boundOriginals: FindBounds = (snapshot, request) => {
   const { partition, position, topic } = request
   const back = snapshot.copiedBack(topic.source, partition)
@@ -167,41 +188,63 @@ const boundOriginals: FindBounds = (snapshot, request) => {
     .map((found) => ({ name: "original", ...found }))
 }
 
+/** The ordinary case: the map has copies of records at or after the position. */
 const boundCopies: FindBounds = (snapshot, request) => {
   const found = findRuns(snapshot, request)?.from(request.position) ?? null
   return found === null ? [] : [{ name: "copy", ...found }]
 }
 
-const findFloorAt = (snapshot: TranslationSnapshot, request: ResumeRequest, open: number): number | null => {
+/** Returns the floor for the source offset `firstUnmapped` and the unmapped ones after it, or null if it is not known yet. */
+const findFloorAt = (snapshot: TranslationSnapshot, request: ResumeRequest, firstUnmapped: number): number | null => {
   const { floors, map, rule } = snapshot
   const name = partitionNameOf(request.target)
   const runs = findRuns(snapshot, request)
-  if (runs === undefined || rule !== "order") return findFloor(floors, rule, name, open, null)
+  if (runs === undefined || rule !== "order") return findFloor(floors, rule, name, firstUnmapped, null)
   const late = listLateRuns(map, findSourceMap(map, request), request.target)
-  const passesLate = late.length > 0 && open >= findUnmappedEnd(snapshot, request, false)
+  // The floor may pass a late copy only if no unmapped copy can precede that one (lateCopies.ts).
+  const passesLate = late.length > 0 && firstUnmapped >= findUnmappedEnd(snapshot, request)
   const mappedBelow = passesLate ? floors.stable.get(name) ?? 0 : 0
-  return findFloor(floors, rule, name, open, findOrderedEnd(runs, late, open, mappedBelow))
+  return findFloor(floors, rule, name, firstUnmapped, findOrderedEnd(runs, late, firstUnmapped, mappedBelow))
 }
 
+/**
+ * Whether a consumer has read into a gap of the map: source offsets that consumer mode has mirrored without it.
+ *
+ *     source offset    0  1  2  3  4  5  6  7
+ *     target offset   10 11 12  ?  ?  ? 16 17     as far as the map has it
+ *                               ^ the floor is 13
+ *
+ * The floor precedes every copy in the gap. That is exact at position 3, but at 4 or 5 the consumer reads records again. The
+ * offsets after the last mapped range are no gap, because they may not be mirrored yet. The same holds between the other
+ * direction's copies, which the map counts as processed.
+ */
+const isInGap = (snapshot: TranslationSnapshot, request: ResumeRequest, floor: number): boolean => {
+  const { partition, position, target, topic } = request
+  if (snapshot.rule !== "order" || snapshot.copiedBack(topic.source, partition) !== null) return false
+  const covered = findSourceMap(snapshot.map, request)?.covered ?? []
+  const isLastReadUnmapped = position > 0 && firstUncovered(covered, position - 1) === position - 1
+  const precedesLastRange = position < (covered.at(-1)?.first ?? 0)
+  const hasRecordsAfterFloor = floor < (snapshot.target.ends.get(partitionNameOf(target)) ?? Infinity)
+  return isLastReadUnmapped && precedesLastRange && hasRecordsAfterFloor
+}
+
+/** The records that the map does not have yet are at or after the floor. The tail keeps a consumer before those of other producers. */
 const boundFutureCopies: FindBounds = (snapshot, request) => {
   const { partition, position, target, topic } = request
   const floor = findFloorAt(snapshot, request, findFirstUnmapped(snapshot, request, position))
   if (floor === null) return [{ name: "floor", offset: null, reason: IN_FLIGHT }]
-  const covered = findSourceMap(snapshot.map, request)?.covered ?? []
   const back = snapshot.copiedBack(topic.source, partition)
   const tail = snapshot.tails.get(partitionNameOf(target)) ?? 0
-  // In consumer mode, the records in a gap of the map were mirrored without it, and the floor precedes them all.
-  const hasRecordsAfterFloor = floor < (snapshot.target.ends.get(partitionNameOf(target)) ?? Infinity)
-  const isInGap = snapshot.rule === "order" && back === null && position > 0 && hasRecordsAfterFloor &&
-    position < (covered.at(-1)?.first ?? 0) && firstUncovered(covered, position - 1) === position - 1
+  const exact = !isInGap(snapshot, request, floor)
   // The records after the tail may be copies that were written without the map.
-  const endsUnmapped = findUnmappedEnd(snapshot, request) > endOf(covered)
+  const endsUnmapped = findUnboundedEnd(snapshot, request) > endOf(findSourceMap(snapshot.map, request)?.covered)
   return [
-    { name: "floor", offset: Math.max(floor, startAfter(back)), exact: !isInGap },
-    { name: "tail", offset: tail, exact: !isInGap && !endsUnmapped }
+    { name: "floor", offset: Math.max(floor, startAfter(back)), exact },
+    { name: "tail", offset: tail, exact: exact && !endsUnmapped }
   ]
 }
 
+/** At-least-once in share mode, a copy can reach the target without its map record, and in any order. */
 const boundUnorderedCopies: FindBounds = (snapshot, request) => {
   const offset = snapshot.unorderedCopies.get(partitionNameOf(request.target))
   if (offset === undefined) return []
@@ -227,10 +270,10 @@ export const listBounds: FindBounds = (snapshot, request) => RULES.flatMap((find
 export const findLowestUnmapped = (snapshot: TranslationSnapshot, of: MirroredPartition): number => {
   const request = { ...of, position: 0, target: { topic: of.topic.target, partition: of.partition } }
   // In consumer mode, future records come after all mapped ones.
-  const open = snapshot.rule === "order" ? Infinity : findFirstUnmapped(snapshot, of)
-  if (open < findUnmappedEnd(snapshot, of)) return 0
+  const firstUnmapped = snapshot.rule === "order" ? Infinity : findFirstUnmapped(snapshot, of)
+  if (firstUnmapped < findUnboundedEnd(snapshot, of)) return 0
   return Math.min(
-    findFloorAt(snapshot, request, open) ?? 0,
+    findFloorAt(snapshot, request, firstUnmapped) ?? 0,
     snapshot.tails.get(partitionNameOf(request.target)) ?? 0,
     ...boundUnorderedCopies(snapshot, request).map(({ offset }) => offset ?? 0)
   )

@@ -66,7 +66,7 @@ export interface SourceResumePoint extends TopicPartition, ResumePoint {
 const findFlowStart = (snapshot: ProgressSnapshot, of: MirroredPartition, logStart: number): number => {
   const { map, progress, records, rule } = snapshot
   // Unmapped records may precede the first mapped one, even if they were mirrored in consumer mode.
-  if (findUnmappedEnd(snapshot, of, false) > logStart) return 0
+  if (findUnmappedEnd(snapshot, of) > logStart) return 0
   const at = toSourcePartition(of)
   // The share group may have archived the first records. Its start offset is past them, and they are never mirrored.
   const recorded = firstOffsetToMirror(records, "earliest", at) ?? (rule === "samples" ? 0 : Infinity)

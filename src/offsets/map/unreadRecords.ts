@@ -121,7 +121,7 @@ export const listPendingOffsets = (snapshot: TranslationSnapshot, request: Resum
   const from = Math.max(
     findSourceStart(snapshot, request) ?? 0,
     firstOffsetToMirror(snapshot.records, "earliest", toSourcePartition(request)) ?? 0,
-    findUnmappedEnd(snapshot, request, false),
+    findUnmappedEnd(snapshot, request),
     snapshot.rule === "order" ? endOf(subtract(covered, copiedBack)) : covered[0]?.first ?? 0
   )
   return subtract(between(from, request.position), covered)
