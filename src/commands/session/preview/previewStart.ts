@@ -24,6 +24,8 @@ import { type JudgedFinding, judgeForRun } from "../../../flow/findings/verdict.
 import { findUnmetRequirements } from "../../../flow/requirements.ts"
 import { readTopicMapping } from "../../../topics/readMapping.ts"
 import type { FlowReader } from "../../../failover/reader.ts"
+import { identifyFinding } from "../../../failover/readiness/verdict.ts"
+import { isNewFlow } from "../../../guards/foreignTargets.ts"
 import { previewInternalTopics } from "../../../guards/internalTopics.ts"
 import { checkGuards } from "../../../guards/runner.ts"
 import { planImport } from "../../../mirrormaker/importOffsets.ts"
@@ -156,7 +158,9 @@ export const previewStart = Effect.fnUntraced(function*(
   findings.push(...atStart)
   // `run` would mirror the other topics, but `check` passes only if it would mirror all.
   const leftOut = groupByOwnership(claims.leftOut).map((same) => describeLeftOut(config.path, flow, same))
-  add(leftOut.filter(({ message }) => !atStart.some((refusal) => refusal.message === message)))
+  // The start of a new flow is refused for some of them, which the guards have reported.
+  const refused = new Set(isNewFlow(connected) ? atStart.map(identifyFinding) : [])
+  add(leftOut.filter((finding) => !refused.has(identifyFinding(finding))))
   findings.push(...yield* checkGuards(guarded, { ...selection, claims: { ...claims, leftOut: [] } }, ["refresh"]))
   const isEmpty = topics.length + claims.leftOut.length + claims.undecided.length === 0
   if (isEmpty) report("nothing-to-mirror", "no source topic currently matches the flow")
