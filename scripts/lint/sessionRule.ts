@@ -24,7 +24,6 @@ const ALLOWED_EFFECTS: ReadonlySet<string> = new Set([
   "findHiddenTopics",
   "findManagedTargets",
   "findUnequal",
-  "findUnknownTopics",
   "findUnmetRequirements",
   "hasNoRecords",
   "readOtherFlows",
@@ -37,6 +36,7 @@ const ALLOWED_EFFECTS: ReadonlySet<string> = new Set([
   "readSourceEnds",
   "readStrandedTails",
   "readTargetLogs",
+  "reportUnknownTopics",
   "watchOtherWriters"
 ])
 

@@ -72,7 +72,7 @@ interface Planner {
   readonly expand: (acl: Acl) => ReadonlyArray<AclCopy>
 }
 
-export const describeWithheld = ({ acl, reason }: WithheldAllow): string =>
+export const describeWithheldAllow = ({ acl, reason }: WithheldAllow): string =>
   `${describeAcl(acl)} is ${isOneName(acl) ? "not copied" : "copied only to the names that exist"}: ${reason}`
 
 export const describeExcessive = ({ acl, original }: ExcessiveAllow): string =>
@@ -203,7 +203,7 @@ export const planCopies = (inputs: CopyInputs): CopyPlan => {
     notes: [
       ...new Set([
         ...denies.notes,
-        ...withheld.map(describeWithheld),
+        ...withheld.map(describeWithheldAllow),
         ...excessive.map(describeExcessive)
       ])
     ]

@@ -45,7 +45,7 @@ const assertUnique = (sections: ReadonlyArray<Section>): void => {
 }
 
 /** Each position once, although several consumers may be at it. */
-export const listPositions = (sections: ReadonlyArray<Section>): ReadonlyArray<RequestedPosition> => [
+export const listDistinctPositions = (sections: ReadonlyArray<Section>): ReadonlyArray<RequestedPosition> => [
   ...new Map(sections.flatMap(({ positions }) => positions).map((at) => [JSON.stringify(at), at])).values()
 ]
 

@@ -6,7 +6,7 @@ import { partitionName } from "../kafka/wire/partitionName.ts"
 import { escapeDocument } from "../util/escapeControls.ts"
 import { pluralize } from "../util/plural.ts"
 import { ALL_OPTION, JSON_OPTION, type Options, reject, UsageError } from "./arguments.ts"
-import { describeCheckpoint, formatState, listPositions, parseCheckpoint, renderCheckpoint } from "./checkpointFile.ts"
+import { describeCheckpoint, formatState, listDistinctPositions, parseCheckpoint, renderCheckpoint } from "./checkpointFile.ts"
 import {
   type CommandIo,
   defineCommand,
@@ -147,7 +147,7 @@ const translateCheckpoint = Effect.fnUntraced(function*(args: WithAll<OffsetsArg
     Effect.flatMap((text) => Effect.fromResult(parseCheckpoint(text))),
     Effect.mapError((reason) => new UsageError({ what: `--from-file ${fromFile} cannot be read: ${reason}` }))
   )
-  const question = { kind: "checkpoint", positions: listPositions(sections), reverse } as const
+  const question = { kind: "checkpoint", positions: listDistinctPositions(sections), reverse } as const
   return yield* runReporter(args, io, {
     execute: ({ offsetsOf }, config) => offsetsOf(config, { flow, question }),
     render: (rows) => {

@@ -3,7 +3,7 @@ import type { SendResult } from "../flow/commands/sender.ts"
 import { type Detail, listNames } from "./detail.ts"
 
 export const SHOWN_ITEMS = 10
-export const listTopics = (topics: ReadonlyArray<string>, detail: Detail): string =>
+export const listShownTopics = (topics: ReadonlyArray<string>, detail: Detail): string =>
   listNames(topics, detail, SHOWN_ITEMS)
 
 export const describeProcesses = ({ processes, warnings }: SendResult): ReadonlyArray<string> =>

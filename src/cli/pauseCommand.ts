@@ -4,16 +4,16 @@ import { ALL_OPTION, FLOW_OPTION, JSON_OPTION, TOPICS_OPTION } from "./arguments
 import { defineReportCommand } from "./command.ts"
 import { type Detail, shortenLines } from "./detail.ts"
 import { renderAdvice } from "./findingLines.ts"
-import { describeProcesses, joinLines, listTopics, SHOWN_ITEMS } from "./operateLines.ts"
+import { describeProcesses, joinLines, listShownTopics, SHOWN_ITEMS } from "./operateLines.ts"
 import { indent } from "./table.ts"
 
 const describePause = (command: PauseReport["command"], result: PauseResult, detail: Detail): ReadonlyArray<string> => {
   const { flow, noteDetails, promotedTopics, topics } = result
   const pausedTopics = result.pausedTopics.filter((topic) => !promotedTopics.includes(topic))
   return [
-    `flow ${flow}: ${command}d ${topics === null ? "every topic" : listTopics(topics, detail)}`,
+    `flow ${flow}: ${command}d ${topics === null ? "every topic" : listShownTopics(topics, detail)}`,
     ...describeProcesses(result),
-    ...(topics === null || pausedTopics.length === 0 ? [] : [`  paused now: ${listTopics(pausedTopics, detail)}`]),
+    ...(topics === null || pausedTopics.length === 0 ? [] : [`  paused now: ${listShownTopics(pausedTopics, detail)}`]),
     ...shortenLines(noteDetails.map((note) => `note: ${renderAdvice(note)}`), detail, SHOWN_ITEMS).map(indent)
   ]
 }

@@ -7,7 +7,7 @@ import { partitionName } from "../kafka/wire/partitionName.ts"
 import { ALL_OPTION, BOUND_ALLOWED, FLOW_OPTION, JSON_OPTION, type Options, parseBound, reject } from "./arguments.ts"
 import { type CliFailure, defineReportCommand } from "./command.ts"
 import { type Detail, shortenLines } from "./detail.ts"
-import { describeProcesses, joinLines, listTopics, SHOWN_ITEMS } from "./operateLines.ts"
+import { describeProcesses, joinLines, listShownTopics, SHOWN_ITEMS } from "./operateLines.ts"
 import { indent } from "./table.ts"
 import type { DeadLetterPartition } from "../commands/session/deadLetters/planReplay.ts"
 import { format, size } from "../util/offsetRanges.ts"
@@ -139,7 +139,7 @@ const describeReplay = (report: ReplayReport, detail: Detail): ReadonlyArray<str
 const describeCancel = ({ flows, topic }: CancelReplayReport, detail: Detail): ReadonlyArray<string> =>
   flows.flatMap((result) => [
     `flow ${result.flow}: cancelled the replay of ${
-      listTopics(result.partitions.map((n) => partitionName(topic, n)), detail)
+      listShownTopics(result.partitions.map((n) => partitionName(topic, n)), detail)
     }`,
     ...describeProcesses(result)
   ])

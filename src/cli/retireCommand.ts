@@ -6,7 +6,7 @@ import { ALL_OPTION, FLOW_OPTION, JSON_OPTION } from "./arguments.ts"
 import { defineReportCommand } from "./command.ts"
 import type { Detail } from "./detail.ts"
 import { pointToReference, renderFindings } from "./findingLines.ts"
-import { joinLines, listTopics } from "./operateLines.ts"
+import { joinLines, listShownTopics } from "./operateLines.ts"
 import { indent } from "./table.ts"
 
 const adviseOnRetire = (findings: RetireReport["findingDetails"]): string =>
@@ -29,7 +29,7 @@ const describeRetire = (
 
 const describeBlocks = ({ cluster, commands, topics }: RemainingBlocks, detail: Detail): ReadonlyArray<string> => [
   `Writes to ${
-    listTopics(topics, detail)
+    listShownTopics(topics, detail)
   } stay blocked on "${cluster}". A retired flow forgets its blocks, so keep these commands, which remove them:`,
   ...commands.map((command) => `  ${formatWords(command)}`)
 ]

@@ -12,7 +12,7 @@ import { readText } from "../config/readText.ts"
 import { findFlow } from "../config/reverseFlow.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { UsageError } from "./arguments.ts"
-import { describeCheckpoint, listPositions, parseCheckpoint, renderCheckpoint, type Section } from "./checkpointFile.ts"
+import { describeCheckpoint, listDistinctPositions, parseCheckpoint, renderCheckpoint, type Section } from "./checkpointFile.ts"
 import type { CliFailure } from "./command.ts"
 import { OutputError } from "./outputFile.ts"
 
@@ -134,7 +134,7 @@ export const translateSparkCheckpoint = Effect.fnUntraced(function*(
   { flow, out, reverse }: SparkRequest
 ): Effect.fn.Return<SparkReport, CliFailure> {
   const { batches } = checkpoint
-  const positions = listPositions(batches.flatMap(({ sections }) => sections))
+  const positions = listDistinctPositions(batches.flatMap(({ sections }) => sections))
   const offsets = yield* offsetsOf(config, { flow, question: { kind: "checkpoint", positions, reverse } })
   const direction = findFlow(config, offsets[0]?.flow ?? "")
   if (direction === undefined || offsets.length !== positions.length) {

@@ -167,7 +167,7 @@ export const matchTopics = (
 }
 
 /** Lists the target's topics only if the source leaves an entry unmatched. */
-export const findUnknownTopics = (
+export const reportUnknownTopics = (
   target: Cluster,
   search: TopicSearch
 ): Effect.Effect<ReadonlyArray<Finding>, WireError> =>
@@ -180,5 +180,5 @@ export const unknownTopics: Guard = {
   subject: "the entries of topics",
   when: "refresh",
   required: true,
-  run: (facts) => Effect.map(findUnknownTopics(facts.clusters.target, facts), (findings) => ({ findings }))
+  run: (facts) => Effect.map(reportUnknownTopics(facts.clusters.target, facts), (findings) => ({ findings }))
 }

@@ -30,7 +30,7 @@ import { TopicTurns, withTurns } from "../mirror/topicTurns.ts"
 import { makeLimitReporter } from "../flow/status/brokerLimits.ts"
 import { chooseRedeliveryLevel, makeLaneReporter, makeFetchErrorReporter } from "../mirror/laneReporter.ts"
 import {
-  describeDoubt,
+  describeProvenanceDoubt,
   mayBeRecreated,
   needsProvenance,
   type TopicIdentities,
@@ -114,7 +114,7 @@ export const runLanes = Effect.fnUntraced(
         mayBeRecreated: mayBeRecreated({ config, controlLog, flow }, route, id),
         leavesOutNamesakes,
         onDoubt: (doubt) =>
-          warnings.report(`${topic} ${doubt}`, "warn", describeDoubt(flow, topic, identities, doubt), {
+          warnings.report(`${topic} ${doubt}`, "warn", describeProvenanceDoubt(flow, topic, identities, doubt), {
             kind: `the origin of a topic's records was uncertain (${doubt})`,
             subject: topic
           })

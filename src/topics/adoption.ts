@@ -43,7 +43,7 @@ const indexCuts = ({ oppositeRecords, records }: BothRecords): ReadonlyMap<strin
   ].sort(([, a], [, b]) => sum(a) - sum(b)))
 
 /** The end offsets alone are not enough, because transaction markers follow a cut. */
-export const findWrittenTopics = Effect.fnUntraced(
+export const findWrittenSinceCut = Effect.fnUntraced(
   function*(primary: Cluster, both: BothRecords, topics: ReadonlyArray<MirroredTopic>) {
     const written = new Set<string>()
     if (topics.length === 0) return written
@@ -216,7 +216,7 @@ export const readAdoption = Effect.fnUntraced(function*(
     .filter(({ source }) => !isOpposite(source) || PromotedRecord.get(oppositeRecords, [source]) !== undefined)
   const rule = yield* readAdoptionRule(flow, clusters, { records, oppositeRecords }, unmirrored)
   const orphans = unmirrored.filter((topic) => rule(topic)?.kind === "partner deleted")
-  const written = yield* findWrittenTopics(clusters.source, { records, oppositeRecords }, orphans)
+  const written = yield* findWrittenSinceCut(clusters.source, { records, oppositeRecords }, orphans)
   const explain = (topic: MirroredTopic): WithheldReason | null => {
     if (!opposite.isKnown) return { kind: "unknown", why: opposite.reason }
     if (rule(topic)?.kind === "partner deleted") {

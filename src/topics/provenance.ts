@@ -69,7 +69,7 @@ const blockNamesake = (topics: TopicIdentities): TransformOutcome => ({
   ].join(". "))
 })
 
-export const describeDoubt = (
+export const describeProvenanceDoubt = (
   { source, target }: ResolvedFlow,
   topic: string,
   topics: TopicIdentities,

@@ -1,7 +1,7 @@
 /** `check` reports what `run` would meet, and following a message's advice to the letter ends the problem. */
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
-import { checkClientSettings } from "../../src/commands/check/check.ts"
+import { findClientSettingRisks } from "../../src/commands/check/check.ts"
 import { ledgerTopicName } from "../../src/txn/ledger/ledgerTopic.ts"
 import { initProducerId } from "../../src/kafka/wire/messages/initProducerId.ts"
 import type { Decoded } from "../../src/kafka/wire/protocol/schema.ts"
@@ -131,7 +131,7 @@ describe("the advice works", () => {
             },
             flows: [{ source: "east", target: "hub" }]
           }),
-          ({ config }) => checkClientSettings(config!, config!.flows[0]!).map(({ message }) => message)
+          ({ config }) => findClientSettingRisks(config!, config!.flows[0]!).map(({ message }) => message)
         )
       assert.match((yield* warnings({})).join("\n"), /Set connections.max.idle.ms: 180000 on "hub"$/)
       assert.isEmpty(yield* warnings({ "connections.max.idle.ms": 180_000 }))

@@ -6,10 +6,10 @@ export interface NamePattern {
   readonly isPrefix: boolean
 }
 
-export const toLiteral = (name: string): NamePattern => ({ name, isPrefix: false })
+export const toLiteralName = (name: string): NamePattern => ({ name, isPrefix: false })
 export const toPrefix = (name: string): NamePattern => ({ name, isPrefix: true })
 
-export const coversPattern = (wide: NamePattern, narrow: NamePattern): boolean =>
+export const coversNames = (wide: NamePattern, narrow: NamePattern): boolean =>
   wide.isPrefix ? narrow.name.startsWith(wide.name) : !narrow.isPrefix && narrow.name === wide.name
 
 /** An escape, a character class, or any other character. */

@@ -34,7 +34,7 @@ const checkDeadLetterContent = (
 const EVENT_HUBS = /\.servicebus\.(windows\.net|chinacloudapi\.cn|usgovcloudapi\.net)\b/
 const EVENT_HUBS_IDLE_MS = 240_000
 
-export const checkClientSettings = (config: ResolvedConfig, flow: ResolvedFlow): ReadonlyArray<Finding> => {
+export const findClientSettingRisks = (config: ResolvedConfig, flow: ResolvedFlow): ReadonlyArray<Finding> => {
   const source = sourceSettings(config, flow)
   const warnings = flow.groupProtocol.value === "share" && (source["client.rack"] ?? "") !== ""
     ? [
@@ -153,7 +153,7 @@ const checkFlow = (
   }
   const runFindings = [...judgeForRun(
     enabled ?
-      [...checkClientSettings(config, flow), ...checkDeadLetterContent(flow)]
+      [...findClientSettingRisks(config, flow), ...checkDeadLetterContent(flow)]
       : [makeFinding("nothing-to-mirror", aboutFlow(name), "the flow is disabled (enabled: false)")]
   )]
   const reportFailure = (error: Error) => {

@@ -5,7 +5,7 @@ import type { ResolvedConfig } from "../../config/types.ts"
 import { toToolName } from "../../acls/aclCommands.ts"
 import { UNKNOWN_PRINCIPAL } from "../../acls/openTarget.ts"
 import { type CommandWords, formatWords } from "../../flow/commands/commandText.ts"
-import { coversPattern } from "./aclPatterns.ts"
+import { coversNames } from "./aclPatterns.ts"
 import { listRequiredGrants, type MirrorGrant } from "./requiredAcls.ts"
 import { makeAdminCommand, toClusterAddress } from "../../flow/commands/adminCommand.ts"
 
@@ -34,7 +34,7 @@ const groupByFields = <A>(items: ReadonlyArray<A>, select: (item: A) => Readonly
   [...Map.groupBy(items, (item) => JSON.stringify(select(item))).values()] as Array<[A, ...Array<A>]>
 
 const implies = (wide: MirrorGrant, narrow: MirrorGrant): boolean =>
-  coversPattern(wide, narrow) && (wide.operation === narrow.operation || IMPLIED[wide.operation] === narrow.operation)
+  coversNames(wide, narrow) && (wide.operation === narrow.operation || IMPLIED[wide.operation] === narrow.operation)
 
 /** The grants are for one cluster, principal and resource type. Returns the operations that each pattern still needs. */
 const dropImplied = (grants: ReadonlyArray<MirrorGrant>) => {

@@ -20,7 +20,7 @@ import { checkpointsTopic, HEARTBEATS, namingOf, offsetSyncsTopic } from "../../
 import { applyRouting, listTargetNames } from "../../mirror/transforms/routed.ts"
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import { principalOf } from "../../kafka/wire/security/principal.ts"
-import { type NamePattern, toLiteral, toNamePatterns, toPrefix } from "./aclPatterns.ts"
+import { type NamePattern, toLiteralName, toNamePatterns, toPrefix } from "./aclPatterns.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 
 /** The reader connects to the source. The writer produces and consumes on the target, and the admin alters it. */
@@ -62,7 +62,7 @@ export const NO_PRODUCER =
 
 export const NO_TRANSACTIONS = "no records are written, because the flow's transactions fail"
 
-const CLUSTER = [toLiteral(CLUSTER_NAME)]
+const CLUSTER = [toLiteralName(CLUSTER_NAME)]
 const EVERY_NAME = [toPrefix("")]
 
 const when = <A>(isNeeded: boolean, ...items: ReadonlyArray<A>): ReadonlyArray<A> => isNeeded ? items : []
@@ -103,14 +103,14 @@ const requireMirroredTopics = (flow: ResolvedFlow): Requirements => {
     ...when(
       control.syncTopicDeletes,
       admin("TOPIC", "target topics", ["DELETE"], "topic deletions are not synced (sync.topic.deletes)"),
-      reader("TOPIC", [toLiteral(CONSUMER_OFFSETS)], ["DESCRIBE"])
+      reader("TOPIC", [toLiteralName(CONSUMER_OFFSETS)], ["DESCRIBE"])
     )
   ]
 }
 
 /** `retire` looks for all internal topics, whichever of them the flow uses. */
 const requireInternalTopic = (topic: string, unusable: string | null, untrimmed: string | null): Requirements => {
-  const names = [toLiteral(topic)]
+  const names = [toLiteralName(topic)]
   return [
     writer("TOPIC", names, ["READ", "WRITE"], unusable),
     admin("TOPIC", names, ["CREATE"], unusable),
@@ -135,7 +135,7 @@ const requireLedger = (flow: ResolvedFlow, { binding, guarantee }: EffectiveGuar
     ),
     ...when(
       isTransactional,
-      admin("TOPIC", [toLiteral(topic)], ["DESCRIBE_CONFIGS", "ALTER_CONFIGS"], uncorrected),
+      admin("TOPIC", [toLiteralName(topic)], ["DESCRIBE_CONFIGS", "ALTER_CONFIGS"], uncorrected),
       writer(
         "TRANSACTIONAL_ID",
         listTransactionalIds(flow),
@@ -157,8 +157,8 @@ const requireKip1289 = (config: ResolvedConfig, flow: ResolvedFlow): Requirement
 
 const requireOwnResources = (flow: ResolvedFlow, effective: EffectiveGuarantee): Requirements => {
   const hasMap = offsetModeOf(flow).storesMap && flow.offsets.map && effective.guarantee !== null
-  const group = [toLiteral(flow.groupId)]
-  const leaderGroup = [toLiteral(leaderGroupId(flow.name))]
+  const group = [toLiteralName(flow.groupId)]
+  const leaderGroup = [toLiteralName(leaderGroupId(flow.name))]
   const unset = "the share group's configs cannot be set to the values that mirroring needs"
   return [
     reader("GROUP", group, ["READ", "DELETE"]),
@@ -183,13 +183,13 @@ const requireOwnResources = (flow: ResolvedFlow, effective: EffectiveGuarantee):
 const requireEmittedTopics = ({ deadLetter, offsets, sourceAlias, targetAlias }: ResolvedFlow): Requirements => {
   const { heartbeats, heartbeatsAt, internalSeparator, map, offsetSyncs, offsetSyncsAt } = offsets
   const onSource = (topic: string, consequence: string | null): Requirements => [
-    reader("TOPIC", [toLiteral(topic)], ["WRITE", "CREATE"], consequence),
+    reader("TOPIC", [toLiteralName(topic)], ["WRITE", "CREATE"], consequence),
     reader("CLUSTER", CLUSTER, ["IDEMPOTENT_WRITE"], consequence && "heartbeats and offset syncs are not written")
   ]
   const onTarget = (topic: string, consequence: string | null): Requirements => [
-    writer("TOPIC", [toLiteral(topic)], ["WRITE"], consequence),
-    admin("TOPIC", [toLiteral(topic)], ["CREATE"], consequence),
-    admin("TOPIC", [toLiteral(topic)], ["DESCRIBE"])
+    writer("TOPIC", [toLiteralName(topic)], ["WRITE"], consequence),
+    admin("TOPIC", [toLiteralName(topic)], ["CREATE"], consequence),
+    admin("TOPIC", [toLiteralName(topic)], ["DESCRIBE"])
   ]
   const noHeartbeats = "the topic is not written (emit.heartbeats.enabled)"
   const noSyncs = testedIf(map, "the topic is not written (emit.offset-syncs.enabled)")
@@ -204,7 +204,7 @@ const requireEmittedTopics = ({ deadLetter, offsets, sourceAlias, targetAlias }:
     ...when(offsets.checkpoints, ...onTarget(checkpointsTopic(sourceAlias, internalSeparator), noCheckpoints)),
     ...deadLetter === null ? [] : [
       ...onTarget(deadLetter.topic, "dead-letter records cannot be written (errors.deadletterqueue.topic.name)"),
-      writer("TOPIC", [toLiteral(deadLetter.topic)], ["READ"])
+      writer("TOPIC", [toLiteralName(deadLetter.topic)], ["READ"])
     ]
   ]
 }
@@ -255,8 +255,8 @@ const requireAclChanges = ({ control }: ResolvedFlow): Requirements => {
 }
 
 const requireTakeOver = (store: OffsetStore): Requirements => [
-  writer("TOPIC", [store.offsetsTopic, store.connectorOffsetsTopic ?? []].flat().map(toLiteral), ["READ"]),
-  writer("GROUP", [toLiteral(store.workerGroup)], ["DESCRIBE"])
+  writer("TOPIC", [store.offsetsTopic, store.connectorOffsetsTopic ?? []].flat().map(toLiteralName), ["READ"]),
+  writer("GROUP", [toLiteralName(store.workerGroup)], ["DESCRIBE"])
 ]
 
 /** Lists what one direction of a flow needs. */
@@ -276,7 +276,7 @@ export const listRequirements = (
 
 const listTargetPatterns = (config: ResolvedConfig, flow: ResolvedFlow, sources: Patterns): Patterns => {
   const { targetName } = namingOf(config, flow, { sourceId: "source", targetId: "target" })
-  const route = (target: string): Patterns => listTargetNames(applyRouting(flow, { target })).map(toLiteral)
+  const route = (target: string): Patterns => listTargetNames(applyRouting(flow, { target })).map(toLiteralName)
   const targets = [
     // Only a whole name can be routed. printAcls.ts warns of the rest.
     ...sources.flatMap(({ isPrefix, name }) => isPrefix ? [toPrefix(targetName("") + name)] : route(targetName(name))),

@@ -31,7 +31,7 @@ import { readReadiness } from "../session/read/readiness.ts"
 const orNull = Effect.orElseSucceed(() => null)
 
 /** Super users need no ACL, so they are not among them. */
-export const listWriters = (acls: AclIndex, topic: string): ReadonlyArray<string> => {
+export const listWritingPrincipals = (acls: AclIndex, topic: string): ReadonlyArray<string> => {
   const resource = toLiteral(TOPIC_RESOURCE, topic)
   const grants = acls.listCovering(resource).filter((acl) => isAllow(acl) && coversOperation(acl, WRITE))
   const effective = grants.filter(({ host, principal }) =>
@@ -57,7 +57,7 @@ export const readProducers = Effect.fnUntraced(
         // Producers choose timestamps, and toJSON returns null for one that is out of range.
         lastWrittenAt: timestamp === null || timestamp < 0 ? null : new Date(timestamp).toJSON(),
         transactionalIds: ids?.get(topic)?.filter((id) => !id.startsWith(TRANSACTIONAL_ID_PREFIX)) ?? null,
-        writers: index === null ? null : listWriters(index, topic).filter((principal) => !mirrors.has(principal))
+        writers: index === null ? null : listWritingPrincipals(index, topic).filter((principal) => !mirrors.has(principal))
       }
     }
   }

@@ -9,7 +9,7 @@ import { Effect } from "effect"
 import { type PartitionRange, type RangeReadOptions, readRange } from "../../kafka/group/fetch/rangeReader.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import { toSourceRanges } from "../../offsets/map/lateCopies.ts"
+import { toMappedOffsets } from "../../offsets/map/lateCopies.ts"
 import { toTargetRanges } from "../../offsets/map/run.ts"
 import type { Runs } from "../../offsets/map/runs.ts"
 import { contains } from "../../util/offsetRanges.ts"
@@ -78,7 +78,7 @@ const makeSearch = Effect.fnUntraced(
     const mapped = isAligned && !comparison.endsEarly
       ? null
       : yield* comparison.findRuns?.(source, target) ?? Effect.succeed(null)
-    const lateOriginals = toSourceRanges(mapped?.late ?? [])
+    const lateOriginals = toMappedOffsets(mapped?.late ?? [])
     const lateCopies = toTargetRanges(mapped?.late ?? [])
     const hasher = new RecordHasher(target.hashing)
     const hash = (record: Rec): string => hashName(hasher.hash(record))

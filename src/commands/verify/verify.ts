@@ -16,7 +16,7 @@ import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { findDeadLetterStart } from "../../offsets/progress/deadLetteredOffsets.ts"
 import { type CopyChange, listUncomparedChanges, makeComparedRecord } from "../../sync/changedCopies.ts"
 import { loopsBack } from "../../topics/topology.ts"
-import { findUnknownTopics } from "../../guards/unknownTopics.ts"
+import { reportUnknownTopics } from "../../guards/unknownTopics.ts"
 import { openPrefixes, type Schedule, storePrefixes } from "./incremental.ts"
 import { compareGroup } from "./compare.ts"
 import type { VerifyOptions } from "./options.ts"
@@ -215,7 +215,7 @@ const verifyFlow = Effect.fnUntraced(function*(
   const allTopics = [...listing.topics, ...unclaimed.map(({ topic }) => topic)]
   const isSelected = (topic: string): boolean => options.topics === null || options.topics.test(topic)
   const topics = allTopics.filter((topic) => isSelected(topic.source))
-  const findings = yield* findUnknownTopics(target, { flow, onSource, matching: matched.length })
+  const findings = yield* reportUnknownTopics(target, { flow, onSource, matching: matched.length })
   const unknown = findings.filter(({ severity }) => severity === "problem").map(describeFinding)
   const warnings = findings.filter(({ severity }) => severity !== "problem").map(describeFinding)
   const paused = matched.flatMap(({ resolution, topic }) =>

@@ -113,7 +113,7 @@ export const findGap = Effect.fnUntraced(function*(
 })
 
 /** Offsets that the flow never read may have held aborted records or markers, so the count is an upper bound. */
-export const describeGap = ({ atLeast, atMost, from, partition, to, topic }: SourceGap): string => {
+export const describeSourceGap = ({ atLeast, atMost, from, partition, to, topic }: SourceGap): string => {
   const deleted = `${partitionName(topic, partition)}: the source no longer has offsets ${from} to ${to - 1}`
   const records = `up to ${pluralize(atMost, "record")}`
   return atLeast > 0
@@ -124,5 +124,5 @@ export const describeGap = ({ atLeast, atMost, from, partition, to, topic }: Sou
 export const toFoundGap = (gap: SourceGap, isAccepted = false): FoundGap => {
   const { atLeast, atMost: records, from, partition, to, topic, topicId } = gap
   const kind = atLeast > 0 ? "deleted" : "undetermined"
-  return { topic, topicId, partition, kind, from, to, records, message: describeGap(gap), isAccepted }
+  return { topic, topicId, partition, kind, from, to, records, message: describeSourceGap(gap), isAccepted }
 }

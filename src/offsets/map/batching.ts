@@ -26,7 +26,7 @@ export const encodeInternalBatch = (topic: string, records: ReadonlyArray<KeyVal
   )
 })
 
-export function* groupIntoBatches(
+export function* groupByBatchSize(
   records: Iterable<KeyValue>,
   batchBytes = BATCH_BYTES
 ): Generator<ReadonlyArray<KeyValue>> {
@@ -48,14 +48,14 @@ export function* groupIntoBatches(
 const WRITE_TIMEOUT_MS = 30_000
 
 /** Returns the offset of each record, or -1 for a retried record whose offset the broker no longer knows. */
-export const appendRecords = Effect.fnUntraced(function*(
+export const appendInBatches = Effect.fnUntraced(function*(
   producer: Producer,
   topic: string,
   records: Iterable<KeyValue>,
   batchBytes?: number
 ): Effect.fn.Return<ReadonlyArray<number>, WireError> {
   const offsets: Array<number> = []
-  for (const batch of groupIntoBatches(records, batchBytes)) {
+  for (const batch of groupByBatchSize(records, batchBytes)) {
     const [outcome] = yield* Effect.mapError(
       produceWithin(producer, [encodeInternalBatch(topic, batch)], WRITE_TIMEOUT_MS),
       ({ message }) => brokerError("Produce", REQUEST_TIMED_OUT, topic, message)

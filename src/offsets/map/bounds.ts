@@ -15,7 +15,7 @@ import { findReplay, keptBelow, listReplayHistory } from "../../flow/commands/re
 import { TargetIdRecord } from "../../topics/controlRecords.ts"
 import { replacedBelow } from "../../topics/targetIds.ts"
 import { findReusedFrom } from "../gaps/storedGaps.ts"
-import { findOrderedEnd, listLateRuns, toSourceRanges } from "./lateCopies.ts"
+import { findOrderedEnd, listLateRuns, toMappedOffsets } from "./lateCopies.ts"
 import { findFloor } from "./lowerBounds.ts"
 import { generationOf, targetMapOf } from "./offsetMap.ts"
 import { startAfter } from "./otherDirection.ts"
@@ -144,8 +144,8 @@ const boundUnreplayedCopies: FindBounds = (snapshot, request) => {
   return snapshot.map.supersededOf(entry).flatMap((superseded) => {
     const earlier = targetMapOf(superseded, target.topic, target.partition)?.runs
     if (earlier === undefined || earlier.sourceEnd <= position) return []
-    const copied = toSourceRanges(earlier.listFrom(position).filter(({ high, loose }) => !loose && high >= targetStart))
-    const replayed = toSourceRanges(findRuns(snapshot, request)?.listFrom(position) ?? [])
+    const copied = toMappedOffsets(earlier.listFrom(position).filter(({ high, loose }) => !loose && high >= targetStart))
+    const replayed = toMappedOffsets(findRuns(snapshot, request)?.listFrom(position) ?? [])
     // The source has lost the records after a truncation, so the consumer has none of them ahead.
     const written = listReplayHistory(replay).findLast(({ generation }) => generation < generationOf(superseded))
     const lostFrom = findReusedFrom(snapshot.records, toSourcePartition(request), written?.generation ?? 0)

@@ -41,7 +41,7 @@ export interface CompactionOptions {
 }
 
 /** Ids of topics in the map that are not mirrored and that the source does not know. Kafka never reuses a topic id. */
-const findUnknownTopics = ({ source, topic, topics }: CompactionOptions): Effect.Effect<ReadonlySet<string>> => {
+const findUnknownTopicIds = ({ source, topic, topics }: CompactionOptions): Effect.Effect<ReadonlySet<string>> => {
   const ids = new Set([...topic.map.sources].map(({ topicId }) => topicId).filter(isUuid))
   for (const one of topics()) ids.delete(topicIdOf(one.source, one.sourceId))
   return Effect.map(
@@ -94,7 +94,7 @@ export const makeCompaction = (options: CompactionOptions): Effect.Effect<Readon
     const { snapshotBytes, newBytes } = topic.size()
     if (newBytes < Math.max(COMPACT_AFTER_BYTES, 2 * snapshotBytes)) return problems
     const starts = yield* options.starts
-    const unknownNow = yield* findUnknownTopics(options)
+    const unknownNow = yield* findUnknownTopicIds(options)
     const gone = unknownNow.intersection(unknownBefore)
     unknownBefore = unknownNow
     const linked = findLinkedOffsets(topic.map)

@@ -14,7 +14,7 @@ import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { isDenied } from "../../kafka/wire/denied.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
-import { appendRecords } from "./batching.ts"
+import { appendInBatches } from "./batching.ts"
 import { checksumOf } from "./historyBlock.ts"
 import type { BlockReader } from "./restoreRuns.ts"
 import { type HistoryLink, keyOfLink } from "./run.ts"
@@ -96,7 +96,7 @@ export const makeBlockWriter = (target: Cluster, targetAdmin: Cluster, flow: str
     if (problem !== null) return problem
     if ((yield* findUnwritableTopics(target, [name])).length > 0) return `the principal may not WRITE ${name}`
     const producer = yield* makeProducer({ cluster: target, purpose: `offset-history-${flow}` })
-    return yield* appendRecords(producer, name, blocks.map((value) => ({ key: null, value })), BATCH_BYTES)
+    return yield* appendInBatches(producer, name, blocks.map((value) => ({ key: null, value })), BATCH_BYTES)
   })
   return {
     write: (blocks) => Effect.catchIf(Effect.scoped(write(blocks)), isDenied, ({ message }) => Effect.succeed(message)),

@@ -6,7 +6,7 @@ import type { StagedRange } from "../../txn/binding.ts"
 import type { Outgoing } from "../../txn/producer/produceState.ts"
 import { rangeSet } from "../../util/offsetRanges.ts"
 import { isTopicId } from "../../kafka/wire/topicId.ts"
-import { BATCH_BYTES, encodeInternalBatch, groupIntoBatches, type KeyValue } from "./batching.ts"
+import { BATCH_BYTES, encodeInternalBatch, groupByBatchSize, type KeyValue } from "./batching.ts"
 import type { GenerationOf } from "./generations.ts"
 import { splitRecord } from "./splitRecords.ts"
 import { encodeMapRecord, type MapRecord, type SourceEntry } from "./record.ts"
@@ -89,7 +89,7 @@ export const encodeInPieces = (record: MapRecord): ReadonlyArray<KeyValue> => {
 }
 
 export const encodeMapBatches = (topic: string, record: MapRecord): ReadonlyArray<Outgoing> =>
-  Array.from(groupIntoBatches(encodeInPieces(record)), (batch) => encodeInternalBatch(topic, batch))
+  Array.from(groupByBatchSize(encodeInPieces(record)), (batch) => encodeInternalBatch(topic, batch))
 
 /** Each lane needs its own builder, because a builder remembers where its lane's last batches ended on the target. */
 export const makeMapRecordBuilder = (

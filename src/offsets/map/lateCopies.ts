@@ -29,7 +29,7 @@ export const listLateRuns = (
   { partition, topic }: TopicPartition
 ): ReadonlyArray<Run> => targetMapOf(entry && map.lateCopiesOf(entry), topic, partition)?.runs.all ?? []
 
-export const toSourceRanges = (runs: ReadonlyArray<Run>): RangeSet =>
+export const toMappedOffsets = (runs: ReadonlyArray<Run>): RangeSet =>
   rangeSet(runs.map((run) => ({ first: run.source, last: sourceEndOf(run) - 1 })))
 
 const makeLateTest = (late: ReadonlyArray<Run>) => {

@@ -26,7 +26,7 @@ import {
 } from "../../kafka/admin/internalTopic.ts"
 import { BROKER_TIMESTAMPS, keepUntilTrimmed, SMALL_SEGMENTS } from "../../kafka/admin/requiredConfigs.ts"
 import { snapshotRecords } from "./splitRecords.ts"
-import { appendRecords } from "./batching.ts"
+import { appendInBatches } from "./batching.ts"
 import { encodeSnapshotKey } from "./historyBlock.ts"
 import { HistoryReader } from "./historyTopic.ts"
 import { encodeInPieces } from "./laneRecords.ts"
@@ -162,7 +162,7 @@ class OffsetMapTopic implements OffsetsTopic {
   }
 
   append(records: Iterable<MapRecord>): Effect.Effect<void, WireError> {
-    return Effect.asVoid(appendRecords(this.#producer, this.name, Iterator.from(records).flatMap(encodeInPieces)))
+    return Effect.asVoid(appendInBatches(this.#producer, this.name, Iterator.from(records).flatMap(encodeInPieces)))
   }
 
   compact(prune: PruneMap): Effect.Effect<void, WireError> {
@@ -175,7 +175,7 @@ class OffsetMapTopic implements OffsetsTopic {
       yield* prune(map, asOf)
       const snapshot = snapshotRecords({ clusterId: map.clusterId, sources: map.stored })
         .map((record) => ({ key: encodeSnapshotKey(record, asOf), value: encodeMapRecord(record) }))
-      const written = yield* Effect.result(appendRecords(this.#producer, this.name, snapshot))
+      const written = yield* Effect.result(appendInBatches(this.#producer, this.name, snapshot))
       if ((yield* findTopic(this.#cluster, this.name))?.id !== id) return
       // Also after a failure: memory must shrink, and the same records must not trigger another compaction.
       const pruned = new MapCursor(map, asOf, { isWhole })

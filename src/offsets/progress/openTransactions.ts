@@ -71,11 +71,11 @@ export class OpenTransactions {
   }
 }
 
-const describeTransaction = ({ offset, owner, partition }: HeldTransaction): string =>
+const describeHeldTransaction = ({ offset, owner, partition }: HeldTransaction): string =>
   `${partition}: a source transaction${owner === null ? "" : ` of ${owner}`} that starts at offset ${offset}`
 
 const describeStall = (one: HeldTransaction): string =>
-  `${describeTransaction(one)} has been open for over a minute and holds back ${
+  `${describeHeldTransaction(one)} has been open for over a minute and holds back ${
     pluralize(one.behind, "offset")
   }, for this flow and every read_committed consumer`
 
@@ -87,7 +87,7 @@ const OWNERS_TIMEOUT_MS = 2_000
 /** The finding about a topic's transactions that were open when the source last reported it. */
 export const reportLastOpen = (topic: string, open: ReadonlyArray<HeldTransaction>): Finding => {
   const messages = open.map((one) =>
-    `${describeTransaction(one)} was open at the last poll, and held back ${
+    `${describeHeldTransaction(one)} was open at the last poll, and held back ${
       pluralize(one.behind, "offset")
     }. The target lacks the records there, also those of other producers`
   )

@@ -51,7 +51,7 @@ export const isIsolated = (facts: SummaryFacts): boolean =>
 export const isDown = (facts: SummaryFacts, end: FlowEnd): boolean =>
   !facts.isReachedElsewhere && isUnreachable(listUnusable(facts, end), facts.brokerCounts[end])
 
-export const isPromoted = ({ topics = [] }: ReportedFlow): boolean =>
+export const isFlowPromoted = ({ topics = [] }: ReportedFlow): boolean =>
   topics.length > 0 && topics.every(({ state }) => state === "promoted")
 
 export const isRunning = ({ state }: ReportedFlow): boolean => state === "running" || state === "blocked"

@@ -7,7 +7,7 @@ import {
   hasFinding,
   isCutOff,
   isIdle,
-  isPromoted,
+  isFlowPromoted,
   isRunning,
   listStranded,
   mirrorsNoTopic,
@@ -112,7 +112,7 @@ const describePromoted = (flow: ReportedFlow): AnswerStatus => {
 
 export const describeLoss = (facts: SummaryFacts): AnswerStatus => {
   const { flow } = facts
-  if (isPromoted(flow)) return describePromoted(flow)
+  if (isFlowPromoted(flow)) return describePromoted(flow)
   if (mirrorsNoTopic(facts)) {
     return {
       severity: "problem",

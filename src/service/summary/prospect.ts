@@ -7,7 +7,7 @@ import {
   hasNoTopics,
   isIdle,
   isIsolated,
-  isPromoted,
+  isFlowPromoted,
   isRunning,
   isCutOff,
   isDown,
@@ -72,7 +72,7 @@ export const describeProspect = (facts: SummaryFacts, open: ReadonlyArray<Sympto
     const details = [`promote needs the flow's control topic on "${flow.target}", even with --force.`]
     return { severity: "problem", verdict: `NOT ready: "${flow.target}" cannot be used`, details }
   }
-  if (isPromoted(flow)) {
+  if (isFlowPromoted(flow)) {
     return { severity: "ok", verdict: "done", details: [`The clients belong on "${flow.target}".`] }
   }
   const isSourceDown = isDown(facts, "source") && !hasNoTopics(flow)

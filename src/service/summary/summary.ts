@@ -17,7 +17,7 @@ import {
   hasNoTopics,
   isIdle,
   isIsolated,
-  isPromoted,
+  isFlowPromoted,
   isDown,
   listStranded,
   listUnusable,
@@ -52,7 +52,7 @@ const adviseOnOutage = (facts: SummaryFacts, end: "source" | "target"): Readonly
 }
 
 const adviseWithoutCause = ({ flow, makeCommand }: SummaryFacts): ReadonlyArray<Remedy> => {
-  if (isPromoted(flow)) return [{ text: "To see what is left to do", command: makeCommand("plan") }]
+  if (isFlowPromoted(flow)) return [{ text: "To see what is left to do", command: makeCommand("plan") }]
   if (flow.failover === null || (flow.failover === undefined && flow.topics?.length === 0 && !isIdle(flow))) {
     return [{ text: "The flow has not checked yet whether it could fail over. Check its status again in a minute" }]
   }
@@ -125,7 +125,7 @@ const listNotes = (flow: ReportedFlow): ReadonlyArray<AdviceStatus> => {
 
 export const summarizeFlow = (facts: SummaryFacts): SummaryStatus => {
   const { causes: found, findings } = diagnose(facts, listSymptoms(facts))
-  const hasFailedOver = isPromoted(facts.flow)
+  const hasFailedOver = isFlowPromoted(facts.flow)
   const causes = found.map((cause) =>
     hasFailedOver ? restateAfterFailover(facts, adviseOnStranded(facts, cause)) : cause
   )

@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { ALL, ALLOW, DENY, PREFIXED, READ, toLiteral, TOPIC_RESOURCE, WRITE } from "../../../src/acls/acl.ts"
 import { AclIndex } from "../../../src/acls/authorizer.ts"
-import { listWriters } from "../../../src/commands/plan/plan.ts"
+import { listWritingPrincipals } from "../../../src/commands/plan/plan.ts"
 import type { PlanReport, PlanStep } from "../../../src/commands/plan/report.ts"
 import { hasRead } from "../../service/worldGroups.ts"
 import { makeOperatedWorld, runWords, succeed } from "./operator.ts"
@@ -98,6 +98,6 @@ describe("plan", () => {
       { ...grant, principal: "User:former" },
       { ...grant, principal: "User:former", resourceName: "*", permissionType: DENY }
     ])
-    assert.deepStrictEqual(listWriters(acls, "orders"), ["User:admin", "User:shop"])
+    assert.deepStrictEqual(listWritingPrincipals(acls, "orders"), ["User:admin", "User:shop"])
   })
 })

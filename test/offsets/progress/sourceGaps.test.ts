@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { describeGap, findGap, type GapEvidence } from "../../../src/offsets/gaps/sourceGaps.ts"
+import { describeSourceGap, findGap, type GapEvidence } from "../../../src/offsets/gaps/sourceGaps.ts"
 import { between, union } from "../../../src/util/offsetRanges.ts"
 
 const AT = { topic: "orders", topicId: "id", partition: 0 }
@@ -57,8 +57,8 @@ describe("a gap at a known position", () => {
 it("a gap's message names the partition, the offsets and the count", () => {
   const gap = { ...AT, partition: 3, from: 10, to: 20, atLeast: 10, atMost: 10 }
   assert.strictEqual(
-    describeGap(gap),
+    describeSourceGap(gap),
     "orders-3: the source no longer has offsets 10 to 19. They were deleted before the flow had read them all, so up to 10 records may be missing on the target"
   )
-  assert.match(describeGap({ ...gap, atLeast: 0 }), /\(up to 10 records\) was not mirrored could not be determined/)
+  assert.match(describeSourceGap({ ...gap, atLeast: 0 }), /\(up to 10 records\) was not mirrored could not be determined/)
 })
