@@ -6,7 +6,13 @@ import { partitionName } from "../kafka/wire/partitionName.ts"
 import { escapeDocument } from "../util/escapeControls.ts"
 import { pluralize } from "../util/plural.ts"
 import { ALL_OPTION, JSON_OPTION, type Options, reject, UsageError } from "./arguments.ts"
-import { describeCheckpoint, formatState, listDistinctPositions, parseCheckpoint, renderCheckpoint } from "./checkpointFile.ts"
+import {
+  describeCheckpoint,
+  formatState,
+  listDistinctPositions,
+  parseCheckpoint,
+  renderCheckpoint
+} from "./checkpointFile.ts"
 import {
   type CommandIo,
   defineCommand,

@@ -12,7 +12,13 @@ import { readText } from "../config/readText.ts"
 import { findFlow } from "../config/reverseFlow.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { UsageError } from "./arguments.ts"
-import { describeCheckpoint, listDistinctPositions, parseCheckpoint, renderCheckpoint, type Section } from "./checkpointFile.ts"
+import {
+  describeCheckpoint,
+  listDistinctPositions,
+  parseCheckpoint,
+  renderCheckpoint,
+  type Section
+} from "./checkpointFile.ts"
 import type { CliFailure } from "./command.ts"
 import { OutputError } from "./outputFile.ts"
 

@@ -76,7 +76,7 @@ const readAcls = Effect.fnUntraced(function*(reader: FlowReader, clusters: FlowC
 const readBoth = <A>(clusters: FlowClusters, fetch: (cluster: Cluster) => Effect.Effect<A, WireError>) =>
   observe(Effect.all({ source: fetch(clusters.source), target: fetch(clusters.targetAdmin) }))
 
-/** Null if the source is down, or no topic would move. */
+/** Reads both clusters' ACLs, SCRAM users and quotas. Returns null if the source is down, or no topic would move. */
 export const readAccess = Effect.fnUntraced(function*(reader: FlowReader, { records, topics }: SnapshotContext) {
   const { config, flow } = reader
   const clusters = knownOr(reader.clusters, null)

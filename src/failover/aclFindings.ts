@@ -62,7 +62,7 @@ const describeReasons = (reasons: ReadonlyMap<string, string>, gaps: ReadonlyArr
   return known.size === 0 ? "" : ` (${listFirst([...known], 2, "; ")})`
 }
 
-/** `isExplained`: another finding has this ACL. */
+/** Reports the access that the source's ACLs give and the target's do not. `isExplained`: another finding has this ACL. */
 const findGaps = (assessment: AclAssessment, isExplained: (acl: Acl) => boolean): ReadonlyArray<Finding> => {
   const { comparison, flow, plan: { copies: { withheld }, inputs } } = assessment
   const reasons = new Map(withheld.map(({ acl, reason }) => [aclKey(acl), reason]))
@@ -127,7 +127,7 @@ const servesOtherTopics = (
     inputs[side].some((acl) => acl.principal === principal && isAllow(acl) && isOnTopics(acl) && !isOnFlowTopic(acl))
 }
 
-/** `side`: the cluster on which the copies with these keys were made. */
+/** Finds the ACL copies with these keys that were deleted on `side`, while the other cluster still has their originals. */
 const findRevoked = (assessment: AclAssessment, side: FlowSide, keys: Iterable<string>) => {
   const { flow, plan: { inputs } } = assessment
   const otherSide = side === "source" ? "target" : "source"

@@ -30,9 +30,6 @@ import { at, bit, splitBatches } from "../kafka/wire/batch/recordBatch.ts"
 import { isDenied } from "../kafka/wire/denied.ts"
 import { partitionName, partitionNames } from "../kafka/wire/partitionName.ts"
 
-// Recognizes Debezium's schema history topics by their first record, since users choose their names. Debezium writes a history
-// to partition 0 only, as JSON documents without keys.
-
 const HEAD_BYTES = 4 * 1024
 const PURPOSE = "debezium"
 const CONCURRENCY = 8
@@ -47,13 +44,17 @@ const decodeHistoryEntry = Schema.decodeUnknownOption(Schema.fromJsonString(Sche
   Schema.Struct({ ...ORIGIN, tableChanges: Schema.Array(Schema.Unknown) })
 ])))
 
+/**
+ * Users choose the names of schema history topics, so a history is recognized by its first record. Debezium writes it to
+ * partition 0 only, as JSON documents without keys.
+ */
 const isHistoryRecord = ({ key, value }: Rec): boolean =>
   key === null && value?.includes("\"position\"") === true && Option.isSome(decodeHistoryEntry(value.toString()))
 
 /** A history's first field, "source", is within this many bytes of the start of an uncompressed batch. */
 const FIRST_FIELD_BYTES = 256
 
-/** Null if the first bytes of the log do not show whether it is a history. */
+/** Whether a log is a schema history. Returns null if its first bytes do not show that. */
 const judgeHead = (head: Buffer): boolean | null => {
   const batch = splitBatches(head).find(({ isControl }) => !isControl)
   const [first] = batch === undefined ? [] : iterateRecords(batch)
@@ -63,7 +64,7 @@ const judgeHead = (head: Buffer): boolean | null => {
   return isPlain && !head.subarray(0, FIRST_FIELD_BYTES).includes("\"source\"") ? false : null
 }
 
-/** Null if the range has only transaction markers. */
+/** Fetches the first record in a range. Returns null if the range has only transaction markers. */
 const readFirstRecord = (cluster: Cluster, range: PartitionRange) =>
   Effect.suspend(() => {
     let first: Rec | null = null

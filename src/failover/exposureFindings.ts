@@ -21,7 +21,7 @@ const findWithoutAuthorizer = (
   return open.length === 0 ? [] : [makeFinding("target-without-acls", aboutFlow(flow.name), message)]
 }
 
-/** `planned`: the target's ACLs after the next sync. They count only for the copies that do not exist yet. */
+/** Reports unprotected copies. For one that does not exist yet, it uses `planned`: the target's ACLs after the next sync. */
 export const findExposedCopies = (
   snapshot: AccessSnapshot,
   acls: ComparedAcls,

@@ -28,7 +28,7 @@ export interface FlowReadiness {
   readonly findings: ReadonlyArray<JudgedFinding>
 }
 
-/** For a flow that has not run yet: it has no offsets to translate. */
+/** Takes the place of a group pass for a flow that has not run yet, and so has no offsets to translate. */
 export const passNoGroups: RunGroupPass = () =>
   Effect.succeed({ groups: [], offsets: [], own: new Set(), deletedTopicCopies: [] })
 
@@ -54,7 +54,7 @@ export const listLastingFindings = (snapshot: FailoverSnapshot): ReadonlyArray<F
   )
 }
 
-/** Without the source, a copy is all that is left, so none is replaced. */
+/** Reads how to replace the copies with these findings. Without its source topic, a copy is all that is left, so it stays. */
 export const readReplacementsIn = (
   { clusters, config, flow }: FlowReader,
   { inventory, records }: Pick<TopicSnapshot, "inventory" | "records">,

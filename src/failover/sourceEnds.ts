@@ -9,7 +9,7 @@ import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.
 /** The shortest time for which the source topics must not grow. */
 export const QUIET_PERIOD = Duration.seconds(2)
 
-/** By partition name. */
+/** The high watermarks and last stable offsets, by partition name. */
 export interface SourceEnds {
   readonly high: ReadonlyMap<string, number>
   readonly stable: ReadonlyMap<string, number>

@@ -49,7 +49,7 @@ export const findCompacted = (clusters: ReadonlyArray<Cluster>, names: ReadonlyA
       )
   )
 
-/** Omits the partitions that have nothing past their cut. A count that reaches `limit` is a lower bound. */
+/** Counts the records past each cut, and omits the partitions that have nothing there. A count that reaches `limit` is a lower bound. */
 export const countStranded = Effect.fnUntraced(function*(
   source: Cluster,
   topics: ReadonlyArray<MirroredTopic & { readonly cut: Cut }>,
@@ -95,7 +95,7 @@ const omitRestored = Effect.fnUntraced(
   }
 )
 
-/** `predicted`: the cuts of promoted topics that have none stored. */
+/** Reads the stranded records of promoted topics. `predicted` has the cuts of those that have none stored. */
 export const readStrandedTails = Effect.fnUntraced(
   function*(
     source: Cluster,

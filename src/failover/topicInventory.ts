@@ -118,7 +118,7 @@ const readSourceTopics = Effect.fnUntraced(
   }
 )
 
-/** For a source that is down: the control records still show the topics that are left out because others use their target topics. */
+/** While the source is down, the control records still show the topics that are left out because others use their target topics. */
 const recallSourceTopics = (
   { config, flow }: FlowReader,
   records: ControlRecords,

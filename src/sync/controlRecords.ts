@@ -1,4 +1,4 @@
-/** The control records that the sync tasks keep between passes. */
+/** The control records that the sync tasks keep between passes. Each comment begins with the parts of the record's key. */
 import { Schema } from "effect"
 import { json, OnePart, TwoParts, Offsets, Text } from "../flow/control/fields.ts"
 import { defineKind, withFlow, withTopic } from "../flow/control/recordKind.ts"
@@ -30,6 +30,7 @@ export const TombstoneCheckRecord = defineKind(
   "tombstones",
   OnePart,
   json(Schema.Struct({
+    /** How often the topic had been reversed. */
     turn: Schema.Number,
     atMs: Schema.Number,
     ends: Offsets,

@@ -76,7 +76,7 @@ export type RunGroupPass = (request: GroupPassRequest) => Effect.Effect<GroupPas
 
 const CONCURRENCY = 8
 
-/** `resumesAt`: the group's offset on the target after a failover. */
+/** Finds the unread records that the source has deleted, but that the group would read on the target from `resumesAt` on. */
 const findDeletedUnread = Effect.fnUntraced(function*(
   translator: Translator,
   snapshot: TranslationSnapshot,

@@ -29,8 +29,6 @@ import { listCuts } from "../flow/commands/cuts.ts"
 import { knownOr } from "../flow/findings/observed.ts"
 import { type OtherFlows, readNeighbors, readOppositeRecords, toOtherFlows } from "./otherFlows.ts"
 
-// Finds the topics of a primary that clients have written to since they were promoted.
-
 type BothRecords = Readonly<Record<"oppositeRecords" | "records", ControlRecords>>
 
 const FETCH_BYTES = 64 * 1024
@@ -42,7 +40,10 @@ const indexCuts = ({ oppositeRecords, records }: BothRecords): ReadonlyMap<strin
     ...listCuts(oppositeRecords).map(({ targetId, targetOffsets }) => [targetId, targetOffsets] as const)
   ].sort(([, a], [, b]) => sum(a) - sum(b)))
 
-/** The end offsets alone are not enough, because transaction markers follow a cut. */
+/**
+ * Finds the topics of a primary that clients have written to since they were promoted. The end offsets alone are not enough,
+ * because transaction markers follow a cut.
+ */
 export const findWrittenSinceCut = Effect.fnUntraced(
   function*(primary: Cluster, both: BothRecords, topics: ReadonlyArray<MirroredTopic>) {
     const written = new Set<string>()

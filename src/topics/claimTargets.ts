@@ -252,7 +252,7 @@ export const claimTargets = Effect.fnUntraced(function*(
   return result
 })
 
-/** For topics that the flow leaves out for another reason. Their target topics are examined again once it takes them up. */
+/** Drops the claims of topics that the flow leaves out for another reason, so that it examines their target topics again later. */
 export const withdrawClaims = (claims: TargetClaims, problems: ReadonlyArray<TopicProblem>): TargetClaims => {
   if (problems.length === 0) return claims
   const sources = new Set(problems.map(({ topic }) => topic))

@@ -56,7 +56,7 @@ export const swapSides = ({ configs, ...rest }: ConfigBaseline): ConfigBaseline 
 
 const overrideOf = (state: ConfigState | undefined): string | null => state?.isOverride === true ? state.value : null
 
-/** Null if the earlier values are unknown. Undefined if both clusters had the same default. */
+/** Returns a config's values at the last sync: null if they are unknown, and undefined if both clusters had the same default. */
 const findEarlier = ({ baseline }: ConfigHistory, name: string) => baseline && baseline.configs[name]
 
 type Origin = "source changed" | "target changed" | "unchanged" | "origin unknown"

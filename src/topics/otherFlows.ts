@@ -141,7 +141,7 @@ export const findReader = (others: OtherFlows, topicId: string): Observed<OtherR
 export const findUnavailable = ({ unread }: Pick<ControlTopics, "unread">): UnreadFlow | undefined =>
   unread.find(({ cause }) => cause === "unavailable")
 
-/** For work that is tried again, and that goes on without the control topics that are denied. */
+/** Fails while a control topic is unavailable, so that the caller retries. A denied one may never be readable, and passes. */
 export const failIfUnavailable = <T extends Pick<ControlTopics, "unread">>(others: T): Effect.Effect<T, WireError> => {
   const unavailable = findUnavailable(others)
   return unavailable === undefined

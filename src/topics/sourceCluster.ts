@@ -96,7 +96,7 @@ const reportOtherCluster = ({ clusters, config: { path }, flow }: BoundFlow, rec
   })
 }
 
-/** Null unless the flow has mirrored records of another cluster than its source is now. */
+/** Returns a finding if the flow has mirrored records of another cluster than its source is now, and otherwise null. */
 export const findOtherSource = Effect.fnUntraced(function*(bound: BoundFlow, records: ControlRecords) {
   const isRefused = isOtherCluster(records, bound.clusters.sourceId) && (yield* mayHaveMirrored(bound, records))
   if (!isRefused) return null
@@ -109,7 +109,7 @@ export const assertSameSource = (bound: BoundFlow, records: ControlRecords) =>
     (finding) => finding === null ? Effect.void : Effect.fail(makeAdvisedError(FlowStopped, finding))
   )
 
-/** For a flow that `assertSameSource` has passed. It forgets an earlier cluster, so that no topic counts as recreated. */
+/** Forgets an earlier source cluster, so that no topic counts as recreated. Call it only after `assertSameSource` has passed. */
 export const planSourceChange = (records: ControlRecords, sourceId: string): ReadonlyArray<ControlRecord> =>
   !isOtherCluster(records, sourceId) ? [] : [
     ...[TargetIdRecord, RoutedTargetIdRecord].flatMap((kind) => kind.list(records).map(([key]) => kind.tombstone(key))),
@@ -117,7 +117,7 @@ export const planSourceChange = (records: ControlRecords, sourceId: string): Rea
     SourceClusterRecord.tombstone([])
   ]
 
-/** A topic's identity has its cluster's id, but brokers without topic ids leave no identity. */
+/** Stores the source's cluster id if its brokers have no topic ids. Otherwise each topic's SourceTopicRecord has it. */
 export const planSourceCluster = (
   records: ControlRecords,
   sourceId: string,

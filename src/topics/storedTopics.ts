@@ -18,7 +18,7 @@ export interface StoredTopic {
   readonly target: string | null
 }
 
-/** Includes the topics that are mirrored the other way now. Of a recreated topic, only the newest is listed. */
+/** Lists the stored topics, even those that are mirrored the other way now. Of a recreated topic, only the newest is listed. */
 export const listEverStoredTopics = (records: ControlRecords): ReadonlyArray<StoredTopic> => {
   const routes = new Map(listStoredRoutes(records).map(({ sourceId, target }) => [sourceId, target]))
   const topics = new Map<string, StoredTopic>()

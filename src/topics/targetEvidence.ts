@@ -50,7 +50,7 @@ const readActiveGroups = ({ clusters: { target }, config }: ExaminingFlow) =>
     (readers) => new Map(readers.entries().map(([topic, ids]) => [topic, [...ids].at(-1)]))
   )
 
-/** False if the flow keeps its control records in memory, because the target denies it the topic. */
+/** Whether a proof of ownership would last. If the target denies the flow its control topic, the flow keeps its records in memory. */
 const mayStoreProof = Effect.fnUntraced(function*({ clusters, controlLog, flow }: ExaminingFlow) {
   if (controlLog.problem() !== null) return false
   const name = controlTopicName(flow.name)

@@ -11,7 +11,7 @@ import { RoutedTargetIdRecord, TargetIdRecord, TargetRecreatedRecord } from "./c
 import { isRerouted, type RoutedTopic } from "../mirror/transforms/routed.ts"
 import { ZERO_UUID } from "../kafka/wire/protocol/schema.ts"
 
-/** A source topic and the target topic that it is written to. */
+/** A route: a source topic, by its id, and the target topic that it is written to. */
 export interface TopicRoute {
   readonly target: string
   readonly sourceId: string
@@ -26,15 +26,15 @@ export const toTopicRoute = <T extends RoutedTopic>(topic: T): T & Pick<TopicRou
 
 const RECORDS = { target: TargetIdRecord, routed: RoutedTargetIdRecord }
 
-const storedId = ({ kind, sourceId, target }: TopicRoute, records: ControlRecords): string | undefined =>
+const findStoredId = ({ kind, sourceId, target }: TopicRoute, records: ControlRecords): string | undefined =>
   RECORDS[kind].get(records, [target, sourceId])
 
 /** The id that a target topic had when the flow wrote this source topic to it, whichever kind of route that was. */
 export const findTargetId = (records: ControlRecords, target: string, sourceId: string): string | undefined =>
   TargetIdRecord.get(records, [target, sourceId]) ?? RoutedTargetIdRecord.get(records, [target, sourceId])
 
-export const hasStoredId = (writer: TopicRoute, records: ControlRecords): boolean =>
-  storedId(writer, records) !== undefined
+export const hasStoredId = (route: TopicRoute, records: ControlRecords): boolean =>
+  findStoredId(route, records) !== undefined
 
 /** The routes that a flow has stored in its control topic. By default, without those that a transform names. */
 export const listStoredRoutes = (
@@ -45,19 +45,19 @@ export const listStoredRoutes = (
     .map(([[target, sourceId], targetId]) => ({ target, sourceId, targetId }))
 
 /** Returns the routes whose target topic has a new id, and the control records to write. */
-export const compareTargetIds = <W extends TopicRoute>(
-  writers: ReadonlyArray<W>,
+export const compareTargetIds = <Route extends TopicRoute>(
+  routes: ReadonlyArray<Route>,
   found: ReadonlyMap<string, Pick<TopicMetadata, "id" | "name">>,
   records: ControlRecords
 ) => {
-  const replaced: Array<W> = []
+  const replaced: Array<Route> = []
   const entries: Array<ControlRecord> = []
-  for (const writer of writers) {
-    const id = found.get(writer.target)?.id ?? ZERO_UUID
-    const before = storedId(writer, records)
+  for (const route of routes) {
+    const id = found.get(route.target)?.id ?? ZERO_UUID
+    const before = findStoredId(route, records)
     if (id === ZERO_UUID || id === before) continue
-    if (before !== undefined) replaced.push(writer)
-    entries.push(RECORDS[writer.kind].make([writer.target, writer.sourceId], id))
+    if (before !== undefined) replaced.push(route)
+    entries.push(RECORDS[route.kind].make([route.target, route.sourceId], id))
   }
   return { replaced, entries }
 }
@@ -65,6 +65,6 @@ export const compareTargetIds = <W extends TopicRoute>(
 /** Source offsets below the result may have gone to a deleted predecessor of the target topic. 0 if there is none. */
 export const replacedBelow = (
   records: ControlRecords,
-  writer: Pick<TopicRoute, "sourceId" | "target">,
+  route: Pick<TopicRoute, "sourceId" | "target">,
   partition: number
-): number => TargetRecreatedRecord.get(records, [writer.target, writer.sourceId])?.[partition] ?? 0
+): number => TargetRecreatedRecord.get(records, [route.target, route.sourceId])?.[partition] ?? 0

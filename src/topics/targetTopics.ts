@@ -9,9 +9,10 @@ import { wasRecreated } from "../kafka/wire/topicId.ts"
 export type TargetTopics = ReturnType<typeof makeTargetTopics>
 
 export const makeTargetTopics = (target: Cluster, replicationFactor: number, hooks: CreationHooks | null = null) => {
+  /** A topic never loses partitions, so a lower count is from a broker with stale metadata, and is ignored. */
   const counts = new Map<string, number>()
   const ids = new Map<string, string>()
-  /** Unlike `ids`, it keeps a topic that is forgotten. */
+  /** Unlike `ids`, this outlasts `forget`, so that `mayWriteTo` still recognizes a recreated topic. */
   const lastIds = new Map<string, string>()
   const unreplicated = new Set<string>()
   const learn = ({ id, name, partitions }: TopicMetadata): void => {
@@ -36,6 +37,7 @@ export const makeTargetTopics = (target: Cluster, replicationFactor: number, hoo
       const found = (yield* findTopics(target, [topic])).get(topic)
       if (found !== undefined) learn(found)
       else {
+        // A broker may not list a topic just after the controller has created it.
         counts.set(topic, partitions)
         ids.delete(topic)
         lastIds.delete(topic)
@@ -59,8 +61,8 @@ export const makeTargetTopics = (target: Cluster, replicationFactor: number, hoo
     /** Drops a topic that the target has reported as unknown. */
     forget,
     /**
-     * For the lanes' producers, which may see a topic's new id before any refresh does. The new topic may be someone else's, so
-     * they refuse it until a lane has ensured it again.
+     * Returns false for a recreated topic, and forgets it. The lanes' producers may see its new id before any refresh does. The
+     * new topic may be an application's, so they refuse it until a lane has ensured it again.
      */
     mayWriteTo: ({ id, name }: TopicMetadata): boolean => {
       const isReplaced = wasRecreated(lastIds.get(name) ?? id, id)

@@ -45,7 +45,7 @@ const getEdge = (config: ResolvedConfig, flow: ResolvedFlow): Edge =>
     results: new Map()
   }))
 
-/** Null if the flow does not mirror the topic. */
+/** Returns the name of a topic's copy, or null if the flow does not mirror the topic. */
 const targetName = (config: ResolvedConfig, flow: ResolvedFlow, topic: string): string | null => {
   const verdict = getEdge(config, flow).naming.verdict(topic)
   return verdict.mirrored ? routeName(flow, verdict.target) : null

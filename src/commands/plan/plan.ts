@@ -57,7 +57,9 @@ export const readProducers = Effect.fnUntraced(
         // Producers choose timestamps, and toJSON returns null for one that is out of range.
         lastWrittenAt: timestamp === null || timestamp < 0 ? null : new Date(timestamp).toJSON(),
         transactionalIds: ids?.get(topic)?.filter((id) => !id.startsWith(TRANSACTIONAL_ID_PREFIX)) ?? null,
-        writers: index === null ? null : listWritingPrincipals(index, topic).filter((principal) => !mirrors.has(principal))
+        writers: index === null
+          ? null
+          : listWritingPrincipals(index, topic).filter((principal) => !mirrors.has(principal))
       }
     }
   }

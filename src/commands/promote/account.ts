@@ -20,13 +20,15 @@ export const checkTarget: Stage = Effect.fnUntraced(function*({ flow, session, s
   return { findings: findUnequalOffsets({ flow, unequal: { padded, warnings: [] } }) }
 })
 
-export const takeSnapshot: Stage<never, "snapshot"> = Effect.fnUntraced(function*({ onStep, session, request }, { topics }) {
-  onStep("accounting for topics and groups")
-  const snapshot = yield* readSnapshot(session.reader, topics.scope)
-  if (request.force) return { snapshot }
-  yield* requireKnown(snapshot.groups)
-  return { snapshot, topics: snapshot, findings: findNewTopics(topics, snapshot) }
-})
+export const takeSnapshot: Stage<never, "snapshot"> = Effect.fnUntraced(
+  function*({ onStep, session, request }, { topics }) {
+    onStep("accounting for topics and groups")
+    const snapshot = yield* readSnapshot(session.reader, topics.scope)
+    if (request.force) return { snapshot }
+    yield* requireKnown(snapshot.groups)
+    return { snapshot, topics: snapshot, findings: findNewTopics(topics, snapshot) }
+  }
+)
 
 export const findDuplicates: Stage = ({ sender, session }, { topics }) =>
   asFindings(Effect.flatMap(sender.read, (records) => findDuplicatedCopies(session.target, topics, records)))

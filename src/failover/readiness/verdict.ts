@@ -32,7 +32,7 @@ export const readVerdict = (records: ControlRecords): ReadinessVerdict => {
   }
 }
 
-/** The same for two findings that differ only in a count or a cause. */
+/** Returns a key of a finding's code and subject, so two findings that differ only in a count or a cause have the same. */
 export const identifyFinding = ({ code, subject }: Pick<VerdictFinding, "code" | "subject">): string =>
   `${code} ${subject.kind} ${subject.name}`
 

@@ -1,6 +1,9 @@
 /**
- * Stores the leader's verdict. Every start and every command reads the whole control topic, so the records are bounded, and only a
- * change that matters is written at once. A count that keeps growing is written within a budget.
+ * Stores the leader's verdict on whether the flow could fail over: its findings, where the clients belong, and a heartbeat.
+ *
+ * Writing every check's result would be simpler, but every start and every command reads the whole control topic. So the records
+ * are bounded, and only a change of their outline is written at once, such as a new finding. Any other change, such as a count that
+ * keeps growing, waits so long that each record averages at most CHARACTERS_PER_SECOND.
  */
 import { Clock, Effect } from "effect"
 import { pluralize } from "../../util/plural.ts"
@@ -21,7 +24,7 @@ const MAX_NAMED_SUBJECTS = 10
 
 const measure = (value: unknown): number => JSON.stringify(value).length
 
-/** Each code gets the same share. One finding of that code stands in for the rest, so the verdict stays the same. */
+/** Shortens too long a list. Each code gets the same share, and one finding summarizes its rest, so the verdict stays the same. */
 export const boundFindings = (flow: string, findings: ReadonlyArray<VerdictFinding>): ReadonlyArray<VerdictFinding> => {
   if (measure(findings) <= MAX_FINDINGS_CHARACTERS) return findings
   const byCode = Map.groupBy(findings, ({ code }) => code)
@@ -40,20 +43,22 @@ export const boundFindings = (flow: string, findings: ReadonlyArray<VerdictFindi
 const boundLocations = (locations: ClientLocations): ClientLocations =>
   measure(locations) <= MAX_LOCATIONS_CHARACTERS ? locations : { topics: [], groups: [] }
 
+/** The outline leaves out messages and counts. */
 const outlineFindings = (findings: ReadonlyArray<VerdictFinding>): string =>
   findings.map((one) => `${identifyFinding(one)} ${one.outcome} ${one.foundAtMs}`).sort().join()
 
+/** The outline has only the topics that are not being mirrored, and the groups that have moved. */
 const outlineLocations = ({ groups, topics }: ClientLocations): string =>
   JSON.stringify([topics.filter(({ state }) => state !== "mirroring"), groups.filter(({ moved }) => moved)])
 
-/** One writer serves from the election or a command until the next. */
+/** The leader creates a new writer when it is elected, and after each command. */
 export class VerdictWriter {
   readonly #controlLog: Pick<ControlLog, "cached" | "write">
   readonly #flow: string
   readonly #writtenAtMs = new Map<string, number>()
   #heartbeatAtMs: number | null = null
   #wasCurrent = false
-  /** They are large, and each check makes a new object. */
+  /** The locations are large, so the writer serializes them only when a check has made a new object. */
   #comparedLocations: ClientLocations | null = null
 
   constructor(controlLog: Pick<ControlLog, "cached" | "write">, flow: string) {

@@ -1,6 +1,8 @@
 /**
- * Reads how far target partitions have their source's offsets. The log itself is the evidence: the flow writes every batch
- * with its one producer id, and with the source offset as the sequence. Changes nothing.
+ * Reads how far the target partitions of a flow with `offsets: equal` have their source's offsets. Changes nothing.
+ *
+ * The log itself is the evidence: the flow writes every batch with its one producer id, and with the source offset as the sequence.
+ * So a batch is equal if it has that id, and its sequence matches the offset that the broker gave it.
  */
 import { Effect } from "effect"
 import { failIfDeleted } from "../../kafka/admin/unknownTopics.ts"
@@ -40,8 +42,10 @@ const CONCURRENCY = 8
 const REQUEST = { purpose: "equal-offsets" }
 export const MISSING = "the partition does not exist"
 
+/** A producer's sequence is a signed 32-bit number, which wraps around to 0. */
 export const toSequence = (offset: number): number => offset % 2 ** 31
 
+/** Whether the log still has the empty records that moved it to the source's log start offset (padding.ts). */
 export const hasPadding = ({ firstOffset, start }: TargetLog): boolean => start < (firstOffset ?? 0)
 
 /** Whether the log has no mirrored record, and consumers do not read it yet. */
@@ -58,7 +62,7 @@ export const readProducerId = (records: ControlRecords): ProducerId | null => {
   return text === undefined ? null : Number.isSafeInteger(Number(text)) ? Number(text) : BigInt(text)
 }
 
-/** By target topic id and partition. The highest counts, because padding follows the source's log start. */
+/** Indexes the first offsets by target topic id and partition. The highest counts, because padding follows the source's log start. */
 const indexStarts = (records: ControlRecords) =>
   new Map(
     EqualStartRecord.list(records)
@@ -66,7 +70,7 @@ const indexStarts = (records: ControlRecords) =>
       .sort(([, a], [, b]) => a.offset - b.offset)
   )
 
-/** The header of the batch that has this offset. */
+/** Fetches the header of the batch that has this offset. A broker returns the first batch whole, even above `maxBytes`. */
 const readHeader = Effect.fnUntraced(function*(cluster: Cluster, at: EqualPartition, topicId: string, offset: number) {
   const { partition, target: topic } = at
   const { leader: id } = yield* failIfDeleted(cluster, [topic], cluster.leader(topic, partition))
@@ -80,6 +84,7 @@ const readHeader = Effect.fnUntraced(function*(cluster: Cluster, at: EqualPartit
 
 type Header = Effect.Success<ReturnType<typeof readHeader>>
 
+/** Finds where a log stops being equal, and why. `first` is the stored first offset, with the source topic that it is for. */
 const inspectLog = Effect.fnUntraced(function*(
   cluster: Cluster,
   at: EqualPartition,
@@ -136,7 +141,7 @@ export const readTargetLogs = Effect.fnUntraced(function*<P extends EqualPartiti
   const logs = toTopicLogs(toPartitionCounts(topics))
   const starts = yield* reachableStarts(cluster, logs)
   const ends = yield* reachableEnds(cluster, logs, false)
-  // After the offsets, because a lane stores a partition's first offset before it writes.
+  // The control topic is read after the offsets, because a lane stores a partition's first offset before it writes.
   const stored = yield* Effect.cached(Effect.map(read, (records) => ({ records, firsts: indexStarts(records) })))
   const readLog = Effect.fnUntraced(function*(at: P) {
     const name = partitionName(at.target, at.partition)

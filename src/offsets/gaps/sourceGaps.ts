@@ -24,15 +24,16 @@ import { readGroupOffsets } from "../../kafka/admin/groupOffsets.ts"
 import { listAllGroups } from "../../kafka/admin/groups.ts"
 import { orIfDenied } from "../../kafka/wire/denied.ts"
 
-// Kafka Streams deletes the records of a repartition topic once it has committed past them. Their effect is then in the
-// application's other topics, so the target does not need them.
-
 interface DeletedRange extends TopicPartition {
   /** The log start offset. */
   readonly to: number
 }
 
-/** Streams names the topic APPLICATION_ID-NAME-repartition, and its group APPLICATION_ID. */
+/**
+ * Kafka Streams deletes the records of a repartition topic once it has committed past them. Their effect is then in the
+ * application's other topics, so the target does not need them. Streams names the topic APPLICATION_ID-NAME-repartition, and its
+ * group APPLICATION_ID.
+ */
 const isPurged = (source: Cluster, { partition, to, topic }: DeletedRange): Effect.Effect<boolean, WireError> =>
   Effect.gen(function*() {
     if (!topic.endsWith("-repartition")) return false
@@ -83,7 +84,7 @@ export interface GapSource {
   readonly log?: Log
 }
 
-/** Returns null if the source has deleted nothing that the target needs. */
+/** Finds the gap between the flow's position and the log start. Returns null if the target needs none of those offsets. */
 export const findGap = Effect.fnUntraced(function*(
   { cluster, gapRules, log }: GapSource,
   at: SourcePartition,

@@ -51,9 +51,10 @@ export const makeSourceMonitor = (
   }
 }
 
-// Consumer mode: takes a position that the source no longer has to the gap policy.
-
-/** Returns the offset at which the consumer resumes, or null if the flow stops. */
+/**
+ * Applies the gap policy to a consumer's position that the source no longer has. Returns the offset at which the consumer resumes,
+ * or null if the flow stops.
+ */
 export const resolveConsumerGap = Effect.fnUntraced(function*(
   monitor: GapMonitor,
   topicId: string,

@@ -1,4 +1,7 @@
-/** Looks up a flow's mirrored offsets for the detection of source gaps. */
+/**
+ * Looks up the offsets that a flow's ledger lists as done. The detection of source gaps needs them, because the source may delete
+ * such an offset without a loss, even if the flow's group has not passed it.
+ */
 import { Effect } from "effect"
 import { LedgerState } from "../../txn/ledger/ledgerState.ts"
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
@@ -9,10 +12,10 @@ import type { FlowClusters } from "../../flow/connect.ts"
 import type { DoneLookup } from "../gaps/logStartCheck.ts"
 import { readFlowLedger } from "../../txn/ledger/readLedger.ts"
 
-/** An empty ledger has yet to adopt the group's progress. */
+/** An empty ledger has yet to adopt the group's progress, and one in a bypass period lacks what is mirrored without it. */
 const isComplete = ({ bypass, next }: LedgerState): boolean => next > 0 && bypass === null
 
-/** For a running flow. */
+/** Uses the ledger that a running flow has open. */
 export const toDoneLookup = (ledger: SharedLedger | null): DoneLookup => ({
   doneIn: (at) => Effect.sync(() => ledger === null ? [] : doneOffsets(ledger, at)),
   isLedgerComplete: Effect.sync(() =>
@@ -20,7 +23,7 @@ export const toDoneLookup = (ledger: SharedLedger | null): DoneLookup => ({
   )
 })
 
-/** Reads the ledger at the first lookup. An unreadable ledger counts as empty, unless it `isRequired`. */
+/** Reads the ledger once, at the first lookup. An unreadable ledger counts as empty, unless it `isRequired`. */
 export const makeDoneLookup = Effect.fnUntraced(function*(
   { sourceId, target }: Pick<FlowClusters, "sourceId" | "target">,
   flow: string,

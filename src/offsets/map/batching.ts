@@ -43,11 +43,12 @@ export function* groupByBatchSize(
   if (pending.length > 0) yield pending
 }
 
-// Writes many small records to the offset-map topic or its history, in few requests and outside transactions.
-
 const WRITE_TIMEOUT_MS = 30_000
 
-/** Returns the offset of each record, or -1 for a retried record whose offset the broker no longer knows. */
+/**
+ * Writes many small records in few requests, outside transactions. Returns the offset of each record, or -1 for a retried record
+ * whose offset the broker no longer knows.
+ */
 export const appendInBatches = Effect.fnUntraced(function*(
   producer: Producer,
   topic: string,

@@ -144,7 +144,9 @@ const boundUnreplayedCopies: FindBounds = (snapshot, request) => {
   return snapshot.map.supersededOf(entry).flatMap((superseded) => {
     const earlier = targetMapOf(superseded, target.topic, target.partition)?.runs
     if (earlier === undefined || earlier.sourceEnd <= position) return []
-    const copied = toMappedOffsets(earlier.listFrom(position).filter(({ high, loose }) => !loose && high >= targetStart))
+    const copied = toMappedOffsets(
+      earlier.listFrom(position).filter(({ high, loose }) => !loose && high >= targetStart)
+    )
     const replayed = toMappedOffsets(findRuns(snapshot, request)?.listFrom(position) ?? [])
     // The source has lost the records after a truncation, so the consumer has none of them ahead.
     const written = listReplayHistory(replay).findLast(({ generation }) => generation < generationOf(superseded))

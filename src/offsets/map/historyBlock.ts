@@ -27,13 +27,13 @@ export const encodeHistoryBlock = (runs: ReadonlyArray<Run>): Buffer => {
 
 export const checksumOf = (block: Buffer): number => crc32(block)
 
-/** Null if a later release wrote the block in another format. */
+/** Returns a block's runs, or null if a later release wrote it in another format. */
 export const decodeHistoryBlock = (block: Buffer): ReadonlyArray<Run> | null => {
   const reader = new ByteReader(block)
   return reader.int8() === VERSION ? readLinks(reader, readRuns(reader)) : null
 }
 
-/** `asOf`: the snapshot covers the offset-map topic below this offset. */
+/** Encodes the history links of a snapshot record as its key. `asOf`: the snapshot covers the offset-map topic below this offset. */
 export const encodeSnapshotKey = ({ sources }: MapRecord, asOf: number): Buffer => {
   const out = new ByteWriter()
   out.int8(VERSION)

@@ -21,11 +21,10 @@ import { type HistoryLink, keyOfLink } from "./run.ts"
 import { failAfter } from "../../util/timeout.ts"
 import { Unavailable } from "../../flow/errors.ts"
 
-// Keeps the most recently stored history blocks, within a number of bytes.
-
 /** The approximate heap size of a key, a Buffer and their map entry. */
 const ENTRY_BYTES = 300
 
+/** Keeps the most recently stored history blocks, within a number of bytes. */
 export class BlockCache {
   readonly #blocks = new Map<string, Buffer>()
   #freeBytes: number
@@ -65,7 +64,7 @@ export const HISTORY_CONFIGS = [
 ]
 /** A Fetch returns the whole batch of a block. */
 const BATCH_BYTES = 64 * 1024
-/** For each of a reader's two caches. */
+/** The size of each of a reader's two caches. */
 const CACHE_BYTES = 16 * 1024 * 1024
 const FETCH_TIMEOUT_MS = 5_000
 /** After a failure no block is fetched for this long, so that a pass over many groups waits only once. */

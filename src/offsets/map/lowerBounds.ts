@@ -32,7 +32,7 @@ const MAX_SAMPLES = 256
  */
 export const MARKERS = 2
 
-/** By target partition name. */
+/** What the rules compute a floor from, by target partition name. */
 export interface Floors {
   readonly stable: ReadonlyMap<string, number>
   readonly samples: ReadonlyMap<string, ReadonlyArray<EndOffsetSample>>

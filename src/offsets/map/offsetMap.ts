@@ -61,7 +61,7 @@ const copyEntry = (entry: SourcePartitionMap): SourcePartitionMap => ({
 
 export const generationOf = (entry: Pick<SourceEntry, "replay"> | null): number => entry?.replay?.generation ?? 0
 
-/** For readers that cannot ask the source for its id. */
+/** Takes the place of the source's cluster id, for a reader that cannot request it. */
 export const ANY_CLUSTER = "*"
 
 /** A snapshot stores superseded copies under this prefix and their topic id. No topic's name or id has a colon. */

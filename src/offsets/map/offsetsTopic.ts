@@ -185,7 +185,7 @@ class OffsetMapTopic implements OffsetsTopic {
   }
 }
 
-/** `sourceId`: the source cluster's id. The topic must exist. */
+/** Opens a flow's offset-map topic, which must exist. `sourceId` is the source cluster's id. */
 export const openOffsetsTopic = (
   cluster: Cluster,
   flow: string,

@@ -50,7 +50,7 @@ export interface CopiedBack {
   readonly hasCut: boolean
 }
 
-/** Returns null if no flow is known to have copied the topic the other way. */
+/** Finds what the other direction has done with a partition. Returns null if no flow is known to have copied the topic that way. */
 export type FindCopiedBack = (topic: string, partition: number) => CopiedBack | null
 
 /** A source topic and the target topic of the same name. It has what `CopiedBack` needs, for all partitions. */
@@ -109,7 +109,7 @@ export class OtherDirection {
     this.#scope = scope
   }
 
-  /** Null if the flow has no map, or an ACL denies reading it. */
+  /** Reads the new records of another flow's map. Returns null if the source is down, the flow has no map, or an ACL denies it. */
   readonly #readMap = Effect.fnUntraced({ self: this }, function*(this: OtherDirection, flow: string) {
     if (this.#source === null || (yield* findTopic(this.#source, offsetsTopicName(flow))) === undefined) return null
     const map: OffsetsTopic = this.#maps.get(flow) ??
@@ -133,12 +133,12 @@ export class OtherDirection {
         return id === undefined ? [] : [{ topic, id, openings: findOpenings(records, topic, id) }]
       })
       const now = yield* nowMs
-      const isUnknown = candidates.some(({ openings, topic }) =>
+      // `reverse` has opened such a topic, so the other direction has a map, and the search must not wait for its interval.
+      const lacksMap = candidates.some(({ openings, topic }) =>
         openings !== null && (this.#pairs.get(topic.source)?.maps.length ?? 0) === 0
       )
-      if (
-        this.#source !== null && candidates.length > 0 && (isUnknown || now - this.#searchedAtMs >= SEARCH_INTERVAL_MS)
-      ) {
+      const isSearchDue = lacksMap || now - this.#searchedAtMs >= SEARCH_INTERVAL_MS
+      if (this.#source !== null && candidates.length > 0 && isSearchDue) {
         const { flows, unread } = yield* readOtherFlows(this.#source)
         // What was last read of a flow still holds for the records that it had copied by then.
         const stale = this.#flows.filter(({ name }) => unread.some((flow) => flow.name === name))

@@ -43,7 +43,7 @@ const listOffsets = (batch: BatchView): ReadonlyArray<OffsetRange> =>
     ? [{ first: batch.baseOffset, last: batch.lastOffset }]
     : Array.from(iterateRecords(batch), ({ offset }) => ({ first: offset, last: offset }))
 
-/** Null if the fetch fails. Does not wait for a leader, because other partitions need checking too. */
+/** Fetches which offsets hold a record, or returns null if that fails. It waits for no leader, so as not to hold up other partitions. */
 const fetchOffsets = Effect.fnUntraced(
   function*(cluster: Cluster, at: IdentifiedPartition, offset: number, maxBytes: number, counts: BatchFilter) {
     const leader = (yield* cluster.leaders([at.topic])).get(at.topic)?.partitions[at.partition]?.leader ?? -1

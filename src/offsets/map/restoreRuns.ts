@@ -5,13 +5,13 @@ import { type Lookup, mayNeedHistory, selectNeeded } from "./lookups.ts"
 import { type HistoryLink, keyOfLink, type Run, sourceEndOf } from "./run.ts"
 import { type Runs, runsBelow, runsFrom } from "./runs.ts"
 
-/** Null means that the block is gone, or cannot be fetched now. */
+/** Reads history blocks. Null means that a block is gone, or cannot be fetched now. */
 export interface BlockReader {
   readonly findCached: (link: HistoryLink) => Buffer | null | undefined
   readonly fetch: (link: HistoryLink) => Effect.Effect<Buffer | null>
 }
 
-/** For a map that is not stored. */
+/** The reader of a map that is not stored, and so has no blocks. */
 export const NO_HISTORY: BlockReader = { findCached: () => null, fetch: () => Effect.succeed(null) }
 
 /** Returns the restored copy of some runs, or those runs if there is none. */

@@ -1,4 +1,7 @@
-/** Where a consumer of the target resumes on the source, in a failback without `reverse`. */
+/**
+ * Finds where a consumer of the target resumes on the source, in a failback without `reverse`. That is the lower of two offsets:
+ * the first original of the copies that it has not read, and the first source offset that the flow has not processed.
+ */
 import { Effect } from "effect"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
@@ -19,10 +22,6 @@ import {
 import type { IdentifiedPartition } from "../../kafka/group/fetch/fetchPartition.ts"
 import { hasNoRecords } from "../progress/emptyTail.ts"
 
-// Finds source offsets that the offset map does not cover although there is nothing to mirror: those before the flow's
-// start position (auto.offset.reset), and those of aborted transactions, which a share group skips silently. Without
-// this, every group that fails back would restart at the first uncovered offset and read everything after it again.
-
 /** The most uncovered offset ranges to check per partition. Each costs a request. */
 const MAX_HOLES = 1_000
 
@@ -34,8 +33,9 @@ export interface PartitionStart {
 }
 
 /**
- * Adds the offsets with nothing to mirror to `covered`. A range stays uncovered if the partition's leader is
- * unreachable.
+ * Adds the offsets with nothing to mirror to `covered`: those before the flow's start position (auto.offset.reset), and those of
+ * aborted transactions, which a share group skips silently. Otherwise every group that fails back would restart at the first of
+ * them, and read everything after it again. A range stays uncovered if the partition's leader is unreachable.
  */
 export const coverEmptyOffsets = Effect.fnUntraced(function*(
   source: Cluster,
@@ -63,6 +63,7 @@ export interface SourceResumePoint extends TopicPartition, ResumePoint {
   readonly countRereads: (offset: number) => number
 }
 
+/** Returns the source offset at which the flow began, or 0 if that is unknown or not past the log start. */
 const findFlowStart = (snapshot: ProgressSnapshot, of: MirroredPartition, logStart: number): number => {
   const { map, progress, records, rule } = snapshot
   // Unmapped records may precede the first mapped one, even if they were mirrored in consumer mode.
@@ -82,7 +83,7 @@ export const translateBack = (covered: RangeSet, runs: Runs, position: number, l
   return chooseLowest(original === null ? [floor] : [floor, { name: "original", ...original }], logStart)
 }
 
-/** Null if no currently mirrored partition feeds the target partition. */
+/** Translates a position in a target partition. Returns null if no currently mirrored partition feeds it. */
 export const resumeBack = Effect.fnUntraced(function*(
   source: Cluster,
   snapshot: ProgressSnapshot,

@@ -1,4 +1,10 @@
-/** A run maps consecutive offsets of a source partition to offsets of a target partition. Pure. */
+/**
+ * A run maps consecutive offsets of a source partition to offsets of a target partition. The offset map is made of runs. Pure.
+ *
+ *     exact   source 100..102  ->  target 50, 51, 52
+ *     loose   source 100..102  ->  somewhere in target 50..60, for example after old runs were merged
+ *     open    source 100..102  ->  target 50 or later; it is a loose run without a known `high`
+ */
 import { type RangeSet, rangeSet } from "../../util/offsetRanges.ts"
 
 /** Leads from a merged run to the history block with the runs that it was made from (historyBlock.ts). */
@@ -12,10 +18,11 @@ export interface HistoryLink {
   readonly crc: number
 }
 
-/** Includes the checksum, because a recreated history topic has another block at the same offset. */
+/** The key includes the checksum, because a recreated history topic has another block at the same offset. */
 export const keyOfLink = ({ crc, offset }: Pick<HistoryLink, "crc" | "offset">): string => `${offset}/${crc}`
 
 export interface Run {
+  /** The first source offset. */
   readonly source: number
   /** The number of source offsets. */
   readonly count: number
@@ -62,7 +69,7 @@ export const targetEndOf = (run: Run): number => (isOpen(run) ? run.target : run
 
 export interface OffsetBound {
   readonly offset: number
-  /** false: the real offset may be higher. */
+  /** If this is false, the real offset may be higher. */
   readonly exact: boolean
 }
 

@@ -100,7 +100,7 @@ export const listMissedOffsets = (snapshot: TranslationSnapshot, request: Resume
     .reduce(union, between(from, began))
 }
 
-/** For a group that consumes on the target: the source offsets whose copies the target has deleted from `current` on. */
+/** Lists the source offsets whose copies the target has deleted before a group that is at its offset `current` could read them. */
 export const listExpiredOffsets = (
   snapshot: TranslationSnapshot,
   request: ResumeRequest,

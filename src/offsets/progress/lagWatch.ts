@@ -16,7 +16,10 @@ const LAG_INTERVAL_MS = 5_000
 /** Every so many polls include the partitions that are caught up, because an operator may have reset the flow's group. */
 const POLLS_PER_FULL_POLL = 24
 
-/** A partition whose leader never responds must grow stale too. A promoted one is not stalled. */
+/**
+ * Starts the clocks of each partition without waiting for a poll, so that one whose leader never responds grows stale too. A
+ * partition that is promoted or caught up has nothing to advance, so it never counts as stalled.
+ */
 const trackPartitions = ({ state, topics }: ProgressTracker, wallMs: number): void => {
   for (const topic of topics()) {
     const { partitions, source } = topic
@@ -28,7 +31,7 @@ const trackPartitions = ({ state, topics }: ProgressTracker, wallMs: number): vo
   }
 }
 
-/** A lane that finishes its last records of a removed topic or partition brings back its state and series. */
+/** Drops what is left of removed topics and partitions. Once is not enough, because a lane's last records of one bring it back. */
 const forgetRemoved = ({ state, topics }: ProgressTracker, metrics: LagMetrics): void => {
   const counts = new Map(topics().map(({ partitions, source }) => [source, partitions]))
   const blocked = new Set(state.blocks.map(({ subject }) => subject?.name))
@@ -41,12 +44,12 @@ const forgetRemoved = ({ state, topics }: ProgressTracker, metrics: LagMetrics):
   }
 }
 
-/** Why the last poll failed or missed a broker. The finding lag-unknown reports that once it matters. */
+/** Owns the reasons why the last poll failed or missed a broker. The finding lag-unknown reports them once they matter. */
 export const LAG_POLL: ProblemOwner = { name: "lag", shownAs: "log", chooseLevel: NOT_LOGGED }
 
 const toPollFailure = (error: Error): FlowProblem => ({ message: error.message, cause: findCause(error) })
 
-/** A broker that is down comes first, because the others then respond with errors too. */
+/** Lists why a poll has missed partitions. A broker that is down comes first, because the others then respond with errors too. */
 const listUnpolled = ({ cluster }: ProgressTracker, ends: EndOffsets | null): ReadonlyArray<FlowProblem> => [
   ...cluster.problems().map(({ address, message }) => ({ message, cause: { broker: address } })),
   ...ends?.failure === undefined ? [] : [toPollFailure(ends.failure)]

@@ -101,6 +101,7 @@ export const reportOpenTransactions = (
   state: FlowState,
   source?: Cluster
 ): (ends: EndOffsets) => Effect.Effect<void> => {
+  // The state gets a transaction long before it is reported as a problem, because the source may be lost at any time.
   const [heldWatch, stallWatch] = [new OpenTransactions(HELD_TIMEOUT_MS), new OpenTransactions()]
   state.isTransactionUntimed = (partition) => stallWatch.isUntimed(partition)
   const addOwners = Effect.fnUntraced(function*(held: ReadonlyArray<StalledPartition>) {
@@ -119,6 +120,7 @@ export const reportOpenTransactions = (
   })
   return Effect.fnUntraced(function*(ends) {
     const now = yield* nowMs
+    // A partition whose leader has not responded keeps its last known transaction.
     const unreported = state.heldTransactions.values().filter(({ partition }) =>
       ends.failure !== undefined && !ends.stable.has(partition)
     )

@@ -34,7 +34,7 @@ export interface MirroredPart {
   readonly mirrored: RangeSet
 }
 
-/** Null if the flow needs its ledger, and that could not be read. */
+/** Returns a function that gives how far a partition is mirrored, or null if the flow needs its ledger and could not read it. */
 export const readMirroredParts = Effect.fnUntraced(function*(
   { clusters: { source, sourceId, target }, flow }: Pick<ConnectedFlow, "clusters" | "flow">,
   topics: ReadonlyArray<MirroredTopic>,

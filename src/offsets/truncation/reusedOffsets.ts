@@ -1,4 +1,9 @@
-/** What a flow has stored about an offset belongs to one history of the log, and must end when the source reuses the offset. Pure. */
+/**
+ * Plans the control records that forget what a flow has stored about truncated offsets. Pure.
+ *
+ * After a truncation, a broker gives the lost offsets to new records. A skip, a gap or a log start offset that the flow has stored
+ * for the lost records would then apply to the new ones.
+ */
 import { SkipRecord } from "../../flow/commands/controlRecords.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
 import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
@@ -8,6 +13,7 @@ import { LogStartsRecord } from "../../topics/controlRecords.ts"
 import { findStoredGap, GapBaselineRecord, toGapRecord } from "../gaps/storedGaps.ts"
 
 export interface ReusedOffsets extends SourcePartition {
+  /** The first offset that the source has lost. */
   readonly from: number
 }
 
@@ -48,7 +54,7 @@ const lowerLogStarts = (records: ControlRecords, reused: ReadonlyArray<ReusedOff
     })
   )
 
-/** The offsets up to which deletions were reported. If they stayed, the deletion of a new record there would go unreported. */
+/** Lowers the offsets up to which deletions were reported. Otherwise the deletion of a new record there would go unreported. */
 export const planGapResets = (
   records: ControlRecords,
   reused: ReadonlyArray<ReusedOffsets>

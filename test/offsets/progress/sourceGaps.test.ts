@@ -60,5 +60,8 @@ it("a gap's message names the partition, the offsets and the count", () => {
     describeSourceGap(gap),
     "orders-3: the source no longer has offsets 10 to 19. They were deleted before the flow had read them all, so up to 10 records may be missing on the target"
   )
-  assert.match(describeSourceGap({ ...gap, atLeast: 0 }), /\(up to 10 records\) was not mirrored could not be determined/)
+  assert.match(
+    describeSourceGap({ ...gap, atLeast: 0 }),
+    /\(up to 10 records\) was not mirrored could not be determined/
+  )
 })
