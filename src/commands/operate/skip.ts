@@ -17,7 +17,7 @@ import { partitionName, type TopicPartition } from "../../kafka/wire/partitionNa
 import { applyInFlows, assertPartition, inFlow, planInFlows, type TopicInFlow } from "./selection.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { readOffsetMap } from "../session/read/mirroredTopics.ts"
-import { readLedger } from "../session/read/flowParts.ts"
+import { readSessionLedger } from "../session/read/flowParts.ts"
 
 export interface SkipRequest extends TopicPartition {
   readonly command: "skip"
@@ -48,7 +48,7 @@ const isProcessed = Effect.fnUntraced(function*(
   { clusters: { source, sourceId }, flow, mirrored, sender, session }: TopicInFlow,
   { offset, partition, topic }: SkipRequest
 ) {
-  const tail = yield* readLedger(session)
+  const tail = yield* readSessionLedger(session)
   const ledger = tail instanceof LedgerState ? ledgerViewOf(tail, sourceId) : null
   if (ledger !== null && !ledger.isBypassed()) {
     return contains(ledger.of({ topic, topicId: mirrored.sourceId, partition }).done, offset)

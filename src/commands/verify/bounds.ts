@@ -34,7 +34,7 @@ import { findReplay } from "../../flow/commands/replays.ts"
 import { poll } from "../../kafka/wire/poll.ts"
 import type { FlowSession } from "../session/flowSession.ts"
 import { between, endOf, intersect, type RangeSet } from "../../util/offsetRanges.ts"
-import { readLedger } from "../session/read/flowParts.ts"
+import { readSessionLedger } from "../session/read/flowParts.ts"
 
 // Decides which offsets of a source partition must be on the target, from the flow's group, ledger and control topic.
 //
@@ -176,7 +176,7 @@ const readRequiredOffsets = (
 ): Effect.Effect<SourceBounds> =>
   Effect.gen(function*() {
     const { clusters: { sourceId }, flow, controlRecords, session, topics } = request
-    const tail = yield* readLedger(session)
+    const tail = yield* readSessionLedger(session)
     const ledger = tail === null || tail === "none" ? null : ledgerViewOf(tail, sourceId)
     const isLedgerComplete = ledger !== null && !ledger.isBypassed()
     const all = topics.flatMap(({ partitions, source: topic, sourceId: topicId }) =>

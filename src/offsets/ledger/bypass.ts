@@ -21,7 +21,7 @@ import { findHoles } from "../../mirror/repair/holes.ts"
 import { toRedeliveredRecords } from "../../mirror/repair/redeliveries.ts"
 import { planStartOfCheck } from "../map/checkedOffsets.ts"
 import { isLedgerUnused } from "./checkLedger.ts"
-import { toUpperBound, readGroupProgress, type FlowGroup, type ProcessedPartition } from "./groupState.ts"
+import { toUpperBound, readProcessedPartitions, type FlowGroup, type ProcessedPartition } from "./groupState.ts"
 import { followLedger } from "../../txn/ledger/readLedger.ts"
 import { beginUnorderedPeriod } from "./unorderedPeriods.ts"
 import { pollForResult } from "../../kafka/wire/poll.ts"
@@ -127,7 +127,7 @@ export const bypassLedger = Effect.fnUntraced(function*(options: BypassOptions) 
   const { flow, log, target } = options
   const name = ledgerTopicName(flow)
   const topic = yield* findLedger(target, name)
-  const facts = readGroupProgress(options)
+  const facts = readProcessedPartitions(options)
   if (topic !== null && topic !== "none") return yield* openBypass(options, topic, yield* facts)
   yield* beginUnorderedPeriod(options)
   if (topic === null) {

@@ -8,7 +8,7 @@ import { brokerError, type WireError } from "../../kafka/wire/errors.ts"
 import { shareGroupDescribe } from "../../kafka/wire/messages/shareGroupDescribe.ts"
 import { between, endOf, type RangeSet, union } from "../../util/offsetRanges.ts"
 import { reachableEnds } from "../../kafka/admin/listOffsets.ts"
-import { readGroupProgress as readProgress } from "../../kafka/admin/groupProgress.ts"
+import { readGroupProgress } from "../../kafka/admin/groupProgress.ts"
 import { type MirroredTopic, listSourcePartitions } from "../../topics/selectTopics.ts"
 import { partitionNameOf, type SourcePartition } from "../../kafka/wire/partitionName.ts"
 import type { SharedLedger } from "../../txn/ledger/sharedLedger.ts"
@@ -74,15 +74,17 @@ const readShareProgress = Effect.fnUntraced(function*({ groupId, readCommitted, 
 /** In a consumer group, every record below the committed offset is mirrored. */
 const readConsumerProgress = Effect.fnUntraced(function*(options: GroupOptions) {
   const topics = options.topics()
-  const found = yield* readProgress("consumer", options.source, options.groupId, topics)
+  const found = yield* readGroupProgress("consumer", options.source, options.groupId, topics)
   return topics.flatMap(listSourcePartitions).flatMap((at) => {
     const position = found.get(partitionNameOf(at))?.position ?? 0
     return position <= 0 ? [] : [{ ...at, ranges: between(0, position), beyond: 0 }]
   })
 })
 
-/** A lower bound: these offsets are certainly processed. */
-export const readGroupProgress = (options: GroupOptions): Effect.Effect<ReadonlyArray<ProcessedPartition>, WireError> =>
+/** Reads the offsets that the group has certainly processed, which is a lower bound. */
+export const readProcessedPartitions = (
+  options: GroupOptions
+): Effect.Effect<ReadonlyArray<ProcessedPartition>, WireError> =>
   options.mode === "share" ? readShareProgress(options) : readConsumerProgress(options)
 
 /** An upper bound: adds every offset that may be processed, up to the in-flight limit of a share partition. */

@@ -13,7 +13,7 @@ import { rangeSet, size, subtract, union } from "../../util/offsetRanges.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { LedgerGroupRecord } from "../../flow/control/controlRecords.ts"
 import { startOffsets } from "../../kafka/admin/listOffsets.ts"
-import { readGroupProgress, type GroupOptions, type LedgerGroup } from "./groupState.ts"
+import { readProcessedPartitions, type GroupOptions, type LedgerGroup } from "./groupState.ts"
 import { readLedger } from "../../txn/ledger/readLedger.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
 
@@ -36,7 +36,7 @@ const countUnrecordedOffsets = Effect.fnUntraced(function*(
   options: GroupOptions,
   knowledge: Effect.Effect<LedgerView, BindingStopped>
 ): Effect.fn.Return<number, WireError | BindingStopped> {
-  const facts = yield* readGroupProgress(options)
+  const facts = yield* readProcessedPartitions(options)
   const begun = new Set(facts.map(({ topic }) => topic))
   const starts = yield* startOffsets(options.source, options.topics().filter(({ source }) => begun.has(source)))
   const ledger = yield* knowledge

@@ -23,7 +23,7 @@ import { rangeSet, subtract } from "../../util/offsetRanges.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { assertGroupKnown, storeFirstGroup } from "./knownGroups.ts"
-import { readGroupProgress, groupMembers, type ProcessedPartition, type LedgerGroup } from "./groupState.ts"
+import { readProcessedPartitions, groupMembers, type ProcessedPartition, type LedgerGroup } from "./groupState.ts"
 import { readRedelivered } from "../../mirror/repair/redeliveries.ts"
 import { START_OVER } from "../../flow/errors.ts"
 import { pinGroupToLedger } from "./start/latest.ts"
@@ -72,7 +72,7 @@ const endOpenTransactions = ({ flow, log, target }: LedgerGroup): Effect.Effect<
 
 /** The group's progress, without the offsets that it has archived unmirrored, which the ledger's repair then mirrors. */
 const readMirroredOffsets = Effect.fnUntraced(function*(options: LedgerGroup) {
-  const facts = yield* readGroupProgress(options)
+  const facts = yield* readProcessedPartitions(options)
   if (options.mode === "consumer" || facts.length === 0) return facts
   const listRedelivered = readRedelivered(yield* options.controlLog.read)
   const byMap = yield* options.readUnprocessed ?? Effect.succeed(null)

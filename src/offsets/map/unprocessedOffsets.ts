@@ -31,7 +31,7 @@ import {
   subtract,
   union
 } from "../../util/offsetRanges.ts"
-import { countPartitions, type FlowGroup, readGroupProgress } from "../ledger/groupState.ts"
+import { countPartitions, type FlowGroup, readProcessedPartitions } from "../ledger/groupState.ts"
 import { findGeneration, isChecking, planStartOfCheck } from "./checkedOffsets.ts"
 import { CheckedOffsetsRecord } from "./controlRecords.ts"
 import { applyReplays, readGenerations } from "./generations.ts"
@@ -181,7 +181,7 @@ export class UnprocessedOffsets {
     const reported = (yield* shareStartOffsets(source, groupId)).filter(({ startOffset }) => startOffset >= 0)
     // The reported start offset is stale. Beginning there is safe, but without a history it duplicates the last records.
     const needsProgress = reported.length > 0 && !this.#evidence.some(({ hasHistory }) => hasHistory)
-    const passed = needsProgress ? yield* Effect.orElseSucceed(readGroupProgress(this.#group), () => []) : []
+    const passed = needsProgress ? yield* Effect.orElseSucceed(readProcessedPartitions(this.#group), () => []) : []
     const later = new Map(passed.map((at) => [partitionNameOf(at), firstUncovered(at.ranges, 0)]))
     return reported.map((at) => ({ ...at, offset: later.get(partitionNameOf(at)) ?? at.startOffset }))
   })

@@ -15,7 +15,7 @@ export const readMapping = ({ clusters, config, flow }: FlowSession) =>
   Effect.flatMap(clusters, (both) => readTopicMapping(config, flow, both))
 
 /** Needs only the target. */
-export const readLedger = ({ flow, target }: FlowSession) => readFlowLedger(target, flow.name)
+export const readSessionLedger = ({ flow, target }: FlowSession) => readFlowLedger(target, flow.name)
 
 export const readGroups = Effect.fnUntraced(function*(
   { clusters, reader, target }: FlowSession,
