@@ -4,6 +4,7 @@ import { partitionName } from "../kafka/wire/partitionName.ts"
 import { readMovedGroups } from "../flow/commands/movedGroups.ts"
 import { aboutGroup, aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import type { DeletedTopicCopy } from "../offsets/map/deletedTopics.ts"
+import { listTruncations } from "../offsets/onlyCopies.ts"
 import type { GroupInventory, ListedGroup } from "./groupInventory.ts"
 import { listMovingOffsets, type TopicSnapshot } from "./snapshot.ts"
 import type { FlowTopic } from "./topicInventory.ts"
@@ -51,6 +52,10 @@ const findOffsetsOnTarget = (snapshot: TopicSnapshot, inventory: GroupInventory)
   const moved = readMovedGroups(records)
   const onSource = new Map(inventory.groups.map((group) => [group.id, group]))
   const sources = Map.groupBy(topics, ({ target }) => target)
+  const truncated = new Set(listTruncations(records).map(({ topic }) => topic))
+  const withLostRecords = new Set(
+    [...inventory.deletedTopicCopies, ...topics.filter(({ source }) => truncated.has(source))].map(({ target }) => target)
+  )
   const report = (group: ListedGroup): ReadonlyArray<Finding> => {
     const { id, kind } = group
     const there = onSource.get(id)
@@ -67,16 +72,21 @@ const findOffsetsOnTarget = (snapshot: TopicSnapshot, inventory: GroupInventory)
       kind === "share" || one.partitions === null ? one.topic : `${one.topic}:${one.partitions.join()}`
     )
     const command = makeGroupCommand(kind, inventory.targetAddress, { "delete-offsets": true, group: id, topic })
+    // A deleted topic or a restore takes the source's offsets along, and only these show which lost records the group has read.
+    const keep = extra.some((one) => withLostRecords.has(one.topic))
+      ? [{ text: `If "${flow.source}" has lost them together with its records, keep them, so that the group resumes where it was` }]
+      : []
     if (there === undefined) {
       const message = `${what}, but "${flow.source}" has no such group. ${effect}, so it may skip records`
       const remedies = [
+        ...keep,
         { text: `If you deleted the group on "${flow.source}", to let it start over on "${flow.target}" too`, command },
         { text: `If its application consumes only on "${flow.target}", add the group to groups.exclude` }
       ]
       return [makeFinding("group-only-on-target", aboutGroup(id), message, { remedies })]
     }
     return [makeFinding("offsets-only-on-target", aboutGroup(id), `${what}, but none on "${flow.source}". ${effect}`, {
-      remedies: [{ text: `If you deleted them on "${flow.source}", and want the same on "${flow.target}"`, command }]
+      remedies: [...keep, { text: `If you deleted them on "${flow.source}", and want the same on "${flow.target}"`, command }]
     })]
   }
   return inventory.targetGroups.flatMap(report)

@@ -2,7 +2,7 @@
 import { pluralize } from "../util/plural.ts"
 import { sum } from "../util/sum.ts"
 import { listFirst } from "../util/text.ts"
-import { partitionNameOf } from "../kafka/wire/partitionName.ts"
+import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import type { ClusterAddress } from "../kafka/wire/clusterAddress.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import { makeGroupCommand } from "../flow/commands/adminCommand.ts"
@@ -181,7 +181,7 @@ export const findLastKnownAhead = ({ flow, pending, records }: TopicSnapshot): R
 }
 
 const findUnmirrored: OffsetRule = ({ flow }, group, offsets) => {
-  const passing = offsets.filter(({ hasLostRecords, unmirroredRecords }) => unmirroredRecords > 0 && !hasLostRecords)
+  const passing = offsets.filter(({ firstLost, unmirroredRecords }) => unmirroredRecords > 0 && firstLost === undefined)
   if (passing.length === 0) return []
   const records = sum(passing.map(({ unmirroredRecords }) => unmirroredRecords))
   const skipped = `${pluralize(records, "unread record")} of ${listPartitions(passing)}`
@@ -193,27 +193,37 @@ const findUnmirrored: OffsetRule = ({ flow }, group, offsets) => {
   )]
 }
 
+/** The first remedy needs no failover: after an unclean election the source is healthy, and the group has probably read them. */
 const findLost: OffsetRule = ({ file, flow, targetAddress }, group, offsets) => {
-  const passing = offsets.filter(({ hasLostRecords }) => hasLostRecords)
+  const passing = offsets.flatMap(({ firstLost, ...offset }) => firstLost === undefined ? [] : [{ ...offset, firstLost }])
   if (passing.length === 0) return []
   const records = sum(passing.map(({ unmirroredRecords }) => unmirroredRecords))
   const skipped = `${pluralize(records, "record")} of ${listPartitions(passing)}`
-  const message =
-    `moving group ${group} makes it skip ${skipped} that "${flow.source}" has lost, and that it had not read at its last sync`
+  const message = `moving group ${group} makes it skip ${skipped} that "${flow.source}" has lost. ` +
+    "Whether it has read them could not be determined"
+  const ranges = passing.map(({ firstLost, targetPartition, targetTopic, unmirroredRecords }) =>
+    `${unmirroredRecords} in ${partitionName(targetTopic, targetPartition)} from offset ${firstLost}`
+  )
+  const goOn = inOrder(
+    { text: `If its application lacks them, read them on "${flow.target}" with another group id: ${ranges.join(", ")}` },
+    {
+      text: "Then, to let group sync move the group past them",
+      command: makeCommand("offsets translate", file, { flow: flow.name, group, commit: true })
+    }
+  )
   const reset =
-    `To let it read them on "${flow.target}", promote with --allow unread-before-start, and before it starts`
-  const resets = passing.map(({ kind, targetCurrent, targetPartition, targetTopic }, n) => ({
+    `To let the group itself read them on "${flow.target}", promote with --allow unread-before-start, and before it starts`
+  const resets = passing.map(({ firstLost, kind, targetPartition, targetTopic }, n) => ({
     text: n === 0 ? reset : NEXT_STEP,
     command: makeGroupCommand(kind, targetAddress, {
       "reset-offsets": true,
       group,
       topic: `${targetTopic}:${targetPartition}`,
-      "to-offset": targetCurrent ?? 0,
+      "to-offset": firstLost,
       execute: true
     })
   }))
-  const command = makeCommand("offsets translate", file, { flow: flow.name, group, commit: true })
-  const remedies = [...inOrder(...resets), { text: "If it does not need them, to let group sync go on", command }]
+  const remedies = [...goOn, ...inOrder(...resets)]
   return [makeFinding("unread-before-start", aboutGroup(group), message, { records, remedies })]
 }
 

@@ -20,6 +20,7 @@ import { makeOffsetRenewal, type RenewalScope } from "../sync/offsetRenewal.ts"
 import { isOriginalOnTarget, makeOriginTasks } from "../sync/originOffsets.ts"
 import { SyncedOffsets } from "../sync/syncedOffsets.ts"
 import { UnchangedOffsets } from "../sync/unchangedOffsets.ts"
+import { UncheckedLogs } from "../sync/uncheckedLogs.ts"
 import { makeFlowTranslator, type TranslatedFlow } from "./flowTranslator.ts"
 import { type GroupSyncOptions, syncGroups } from "../sync/groupSync.ts"
 import { makePermission } from "../topics/permission.ts"
@@ -79,6 +80,8 @@ export interface FlowOffsets {
   readonly mapReader: OffsetMapReader | null
   readonly translator: Translator | null
   readonly passGroups: RunGroupPass | null
+  /** Null if the flow has no offset map. */
+  readonly unchecked: UncheckedLogs | null
   /** Completes if the flow started without its map, and a restart would open it. */
   readonly awaitRestart: Effect.Effect<RestartRequested>
   /** Run by the leader. */
@@ -203,7 +206,7 @@ const awaitUsableMap = (open: ReturnType<typeof openMap>): Effect.Effect<Restart
 
 const groupTask = (
   options: FlowOffsetsOptions,
-  { synced, translator }: Pick<GroupSyncOptions, "synced" | "translator">,
+  { synced, translator, unchecked }: Required<Pick<GroupSyncOptions, "synced" | "translator" | "unchecked">>,
   endUnmapped: Effect.Effect<void, WireError>,
   onRows: (rows: ReadonlyArray<GroupOffset>) => void
 ): ControlTask & { readonly passGroups: RunGroupPass } => {
@@ -219,6 +222,7 @@ const groupTask = (
     ...clusters,
     translator,
     synced,
+    unchecked,
     hasEqualOffsets: offsetModeOf(flow).keepsOffsets,
     includesMoved: false,
     policy: "background",
@@ -333,6 +337,7 @@ const withoutMap: FlowOffsets = {
   mapReader: null,
   translator: null,
   passGroups: null,
+  unchecked: null,
   awaitRestart: Effect.never,
   tasks: [],
   finalSync: () => Effect.void
@@ -360,7 +365,8 @@ export const openFlowOffsets = (
     const synced = new SyncedOffsets(options.controlLog)
     yield* Effect.addFinalizer(() => synced.store(() => true))
     let rows: ReadonlyArray<GroupOffset> = []
-    const groups = groupTask(options, { translator, synced }, endUnmapped, (found) => {
+    const unchecked = new UncheckedLogs(clusters.source)
+    const groups = groupTask(options, { translator, synced, unchecked }, endUnmapped, (found) => {
       rows = found
       options.onGroups(found)
     })
@@ -378,6 +384,7 @@ export const openFlowOffsets = (
       mapReader: topic,
       translator,
       passGroups: groups.passGroups,
+      unchecked,
       awaitRestart: Effect.never,
       newMapRecordBuilder: () =>
         stored && makeMapRecordBuilder(stored.name, clusters.sourceId, readGenerations(options.recordsAtStart)),

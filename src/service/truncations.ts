@@ -24,7 +24,7 @@ export const openTruncationWatch = Effect.gen(function*() {
   const clusters = yield* Clusters
   const { controlLog, follower } = yield* Control
   const { recordsAtStart, topics } = yield* Topics
-  const { mapReader } = yield* OffsetMapping
+  const { mapReader, unchecked } = yield* OffsetMapping
   const { ledger } = yield* Ledger
   const mode = flow.groupProtocol.value
 
@@ -73,6 +73,7 @@ export const openTruncationWatch = Effect.gen(function*() {
     readCopies: mapReader === null ? Effect.succeed(null) : readCopies(mapReader),
     onGaps: (yield* Monitor).onGaps
   })
+  unchecked?.checkWith(watch.selectIntact)
   yield* Effect.forkScoped(watch.run)
   return watch
 })

@@ -6,6 +6,7 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import type { FlowCommands } from "../flow/commands/flowCommands.ts"
 import type { ResumeRequest } from "../offsets/map/bounds.ts"
+import { findNextLostCopy, type ReadEvidence } from "../offsets/map/lostCopies.ts"
 import { findResumePoint, listTargets, type ResumePoint } from "../offsets/map/resume.ts"
 import { findSourceStart, type TranslationSnapshot } from "../offsets/map/snapshot.ts"
 import type { Translator } from "../offsets/map/translator.ts"
@@ -16,6 +17,7 @@ import { type CommitPlan, type CommitPolicy, planCommit } from "./groupCommit.ts
 import { type GroupAhead, type GroupOffset, toBlankOffset } from "./groupOffset.ts"
 import type { LogEndOffsets, SourceGroup } from "./selectGroups.ts"
 import { maxPosition, type ReadPosition } from "./sharePositions.ts"
+import type { FindDivergence } from "./staleOffsets.ts"
 import type { SyncedOffsets } from "./syncedOffsets.ts"
 
 /** Shared by all groups of one pass. */
@@ -31,6 +33,7 @@ export interface PassContext {
   readonly topics: ReadonlyMap<string, MirroredTopic>
   /** Returns the group's start offset in a partition that it has not consumed yet, or why that is unknown. */
   readonly findStartOffset: (group: SourceGroup, name: string) => number | string
+  readonly findDivergence: FindDivergence
   /** Whether the flow has mirrored everything before the position. */
   readonly hasMirrored: (request: ResumeRequest) => Effect.Effect<boolean, WireError>
   /** An upper bound of the group's position on the source, fetched after its offsets on the target. */
@@ -82,13 +85,15 @@ export const translateGroup = (
     if (topic === undefined || partition >= topic.partitions) return []
     if (!context.includesMoved && context.commands.hasMoved(group.id, source.topic)) return []
     const firstOffset = offset === NOT_STARTED
-    const position = firstOffset ? context.findStartOffset(group, partitionNameOf(source)) : offset
+    const position = firstOffset
+      ? context.findStartOffset(group, partitionNameOf(source))
+      : context.findDivergence(source) ?? offset
     const isKnown = typeof position === "number"
     return listTargets(context.snapshot, { topic, partition }).map((target) => {
       const request = { topic, partition, target, position: isKnown ? position : 0 }
       const result = isKnown
         ? { position, ...describePoint(context, source, findResumePoint(context.snapshot, request, [])) }
-        : { state: "unbegun" as const, reason: position }
+        : { state: firstOffset ? "unbegun" as const : "unmapped" as const, reason: position }
       const missing = !context.snapshot.target.ends.has(partitionNameOf(target)) && { isTargetMissing: true }
       const row = { ...toBlankOffset(group, source, target), firstOffset, ...result, ...missing }
       return { row, request, source, commit: null }
@@ -133,13 +138,25 @@ const amend = (
   commit: PlannedOffset["commit"] = null
 ): PlannedOffset => ({ ...offset, row: { ...offset.row, ...changes }, commit })
 
+const gatherEvidence = (
+  { synced }: PassContext,
+  { request, source }: PlannedOffset,
+  there: TargetGroup,
+  current: number
+): ReadEvidence => ({
+  current,
+  syncedFrom: synced.findSource(there.id, request.target, current),
+  staleOffset: source.offset > request.position ? source.offset : null
+})
+
 /** Completes a plan that moves the group forward, or withdraws its commit. `current`: the group's offset on the target. */
 const checkAdvance = Effect.fnUntraced(function*(
-  { hasMirrored, policy, snapshot, translator }: PassContext,
+  context: PassContext,
   offset: PlannedOffset,
   there: TargetGroup,
   current: number | null
 ): Effect.fn.Return<PlannedOffset, WireError> {
+  const { hasMirrored, policy, snapshot, translator } = context
   const { commit, request, row } = offset
   const name = partitionNameOf(request.target)
   // The broker omits a partition without a leader from a share group's offsets, as if the group had none there.
@@ -150,14 +167,16 @@ const checkAdvance = Effect.fnUntraced(function*(
     return amend(offset, { state: "unbegun", reason: "the mirror has not reached the group's start offset yet" })
   }
   if (current === null) return offset
-  const lost = yield* translator.countLost(snapshot, request, current, row.targetPosition ?? current)
-  const hasLostRecords = lost > 0
-  const unmirroredRecords = hasLostRecords ? lost : yield* translator.countUnmirrored(snapshot, request, current)
+  const evidence = gatherEvidence(context, offset, there, current)
+  const lost = yield* translator.findUnreadLost(snapshot, request, evidence, row.targetPosition ?? current)
+  const unmirroredRecords = lost?.records ?? (yield* translator.countUnmirrored(snapshot, request, current))
   if (unmirroredRecords === 0) return offset
-  const origin = hasLostRecords ? "that the source has lost" : "from before mirroring began"
-  const reason = `the offset is past ${pluralize(unmirroredRecords, "unread record")} ${origin}`
+  const reason = lost === null
+    ? `the offset is past ${pluralize(unmirroredRecords, "unread record")} from before mirroring began`
+    : `the offset is past ${pluralize(unmirroredRecords, "record")} that the source has lost, and the group may not have read`
+  const changes = { unmirroredRecords, reason, ...lost && { firstLost: lost.first } }
   // The commit would erase the only evidence of them, so it is left to a command, which reports them.
-  return amend(offset, { unmirroredRecords, hasLostRecords, reason }, policy === "background" ? null : commit)
+  return amend(offset, changes, policy === "background" ? null : commit)
 })
 
 /** An offset in a merged range of the map becomes exact with the range's history block. */
@@ -192,15 +211,31 @@ const countFinishedAgain = (
   return Effect.map(translator.countSkipped(snapshot, request, current), (passed) => Math.max(0, finished - passed))
 }
 
+/** Where a group that moves forward resumes. That is before the lost records, if it has read neither them nor a later one. */
+const findAdvance = Effect.fnUntraced(function*(
+  context: PassContext,
+  offset: PlannedOffset,
+  there: TargetGroup,
+  stored: number | undefined,
+  current: number
+) {
+  const { snapshot, translator } = context
+  const { request, row, source } = offset
+  const point = yield* translator.resume(snapshot, request, stored)
+  if (point.offset === null || row.firstOffset) return describePoint(context, source, point)
+  const nextLost = findNextLostCopy(snapshot, request, gatherEvidence(context, offset, there, current))
+  return describePoint(context, source, { ...point, offset: Math.min(point.offset, nextLost) })
+})
+
 /** Gives a translated offset its state, and the commit that the policy asks for. */
 export const compareOffset = Effect.fnUntraced(function*(
   context: PassContext,
   coarse: PlannedOffset,
   there: TargetGroup
 ): Effect.fn.Return<PlannedOffset, WireError> {
-  const { policy, snapshot, translator } = context
+  const { policy } = context
   const offset = yield* refineOffset(context, coarse)
-  const { request, row, source } = offset
+  const { request, row } = offset
   const name = partitionNameOf(request.target)
   const found = there.positions.get(name)
   const stored = found === undefined || found.offset === NOT_STARTED ? null : found
@@ -208,7 +243,7 @@ export const compareOffset = Effect.fnUntraced(function*(
   const onTarget = { targetCurrent: current?.offset ?? null, targetCommitted: current?.offset ?? null }
   if (current !== null && row.firstOffset) return amend(offset, { ...onTarget, state: "synced", reason: null })
   const point = (current?.offset ?? 0) < (row.targetPosition ?? 0)
-    ? describePoint(context, source, yield* translator.resume(snapshot, request, stored?.offset))
+    ? yield* findAdvance(context, offset, there, stored?.offset, current?.offset ?? 0)
     : row
   if (point.targetPosition === null) return amend(offset, onTarget)
   const ahead = stored && (yield* findAhead(context, offset, there, stored))

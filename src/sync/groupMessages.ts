@@ -99,7 +99,7 @@ export const reportGroups = (
   const unmirrored = listGroups(rows, ({ state, unmirroredRecords }) => state === "behind" && unmirroredRecords > 0)
     .map((group) => ({
       subject: aboutGroup(group),
-      message: `group ${group} is not moved past its unread records that only "${flow.target}" has`,
+      message: `group ${group} is not moved past records that only "${flow.target}" has, and that it may not have read`,
       remedies: [{ text: "To let it skip them", command: translate(group, false) }]
     }))
   const held = [...describeHeldGroups(file, flow, rows), ...unmirrored]

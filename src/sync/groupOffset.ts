@@ -57,8 +57,8 @@ export interface GroupOffset {
   readonly ahead: GroupAhead | null
   /** The translated offset is past this many unread records that only the target has. */
   readonly unmirroredRecords: number
-  /** The source has lost those records. Otherwise they precede the other direction's start. */
-  readonly hasLostRecords?: boolean
+  /** The target offset of the first, if the source has lost them. Otherwise they precede the other direction's start. */
+  readonly firstLost?: number
   readonly state: SyncState
   readonly reason: string | null
   readonly obstacle?: CommitObstacle

@@ -4,7 +4,8 @@
  * Guarantees
  * 1. Nothing is skipped: a translated offset is never past a record that the group has not consumed. An approximate offset
  *    is early, and is still committed, because a group without an offset might start at the end.
- *    That includes the records of the target's own producers after a cut (offsets/map/searches.ts).
+ *    That includes the records of the target's own producers after a cut (offsets/map/searches.ts), and those that the source
+ *    has lost (offsets/map/lostCopies.ts).
  * 2. A group that has members on the target is never changed: the coordinator rejects the request (admin/groups.ts).
  * 3. Only a command rewinds a group (groupCommit.ts). Until then, a group that would skip records is "ahead", not "synced".
  * 4. An offset that cannot be committed is reported per partition, with the reason.
@@ -24,6 +25,7 @@ import { listCuts } from "../flow/commands/cuts.ts"
 import { type FlowCommands, readCommands } from "../flow/commands/flowCommands.ts"
 import type { WithCommands } from "../flow/commands/follower.ts"
 import type { ResumeRequest } from "../offsets/map/bounds.ts"
+import { hasPassedLostCopies } from "../offsets/map/lostCopies.ts"
 import { findResumePoint } from "../offsets/map/resume.ts"
 import {
   findSourceStart,
@@ -65,8 +67,10 @@ import {
 } from "./groupPositions.ts"
 import { type GroupSelection, type GroupSnapshot, listGroupsForSync, type SourceGroup } from "./selectGroups.ts"
 import { fetchExactPositions, fetchResetPolicies, resolveStartOffset } from "./sharePositions.ts"
+import { readDivergences } from "./staleOffsets.ts"
 import type { SyncedOffsets } from "./syncedOffsets.ts"
 import type { UnchangedOffsets } from "./unchangedOffsets.ts"
+import type { UncheckedLogs } from "./uncheckedLogs.ts"
 
 export interface GroupSyncOptions extends GroupSelection {
   readonly target: Cluster
@@ -88,6 +92,8 @@ export interface GroupSyncOptions extends GroupSelection {
   readonly isSiteLocal?: (group: SourceGroup, topic: string) => boolean
   /** For repeated passes over topics whose records each go to one target topic. */
   readonly unchanged?: UnchangedOffsets | undefined
+  /** For the passes of a running flow. */
+  readonly unchecked?: UncheckedLogs
 }
 
 export interface GroupSyncResult {
@@ -136,11 +142,13 @@ const readContext = Effect.fnUntraced(function*(
     ? yield* translator.readWithProgress
     : { ...yield* translator.read, progress: new Map() }
   const topics = options.topics()
+  const byName = new Map(topics.map((topic) => [topic.source, topic]))
   return {
     ...options,
     snapshot,
     commands: readCommands(snapshot.records),
-    topics: new Map(topics.map((topic) => [topic.source, topic])),
+    topics: byName,
+    findDivergence: yield* readDivergences(source, snapshot.records, byName, sourceOffsets),
     findStartOffset: ({ id }, name) =>
       resolveStartOffset(resets.get(id), snapshot.sourceStarts?.get(name), since.get(id)?.get(name)),
     hasMirrored: (request) => hasMirrored(source, snapshot, request),
@@ -193,10 +201,12 @@ const applyOutcome = (
 }
 
 /** An offset that already was the exact translation counts too, such as one that an earlier release has synced. */
-const rememberSynced = (synced: SyncedOffsets, row: GroupOffset): void => {
-  const { group, position, targetCommitted, targetPartition: partition, targetTopic: topic } = row
-  if (row.state !== "synced" || position === null || targetCommitted === null) return
-  if (targetCommitted === row.targetPosition) synced.add(group, { topic, partition }, [position, targetCommitted])
+const rememberSynced = ({ snapshot, synced }: PassContext, request: ResumeRequest, row: GroupOffset): void => {
+  const { group, position, state, targetCommitted, targetPosition } = row
+  if (state !== "synced" || position === null || targetCommitted === null || targetCommitted !== targetPosition) return
+  // An early offset must not count as evidence that the group has read the lost records after it.
+  if (hasPassedLostCopies(snapshot, request, targetCommitted)) return
+  synced.add(group, request.target, [position, targetCommitted])
 }
 
 /**
@@ -235,7 +245,7 @@ const commitPlanned = Effect.fnUntraced(function*(
   one: PlannedGroup,
   isPermitted: CommitFilter
 ): Effect.fn.Return<ReadonlyArray<GroupOffset>, WireError> {
-  const { synced, target } = options
+  const { target } = options
   const { group, offsets: planned, targetId, there } = one
   if (there?.empty === false) {
     const active = toActiveFailure(target)
@@ -250,11 +260,11 @@ const commitPlanned = Effect.fnUntraced(function*(
     commit !== null && isPermitted(group.id, request) ? [{ ...request.target, ...commit }] : []
   )
   const outcomes = yield* options.commitOffsets({ id: targetId, kind: group.kind }, offsets)
-  const rows = planned.map((offset) =>
-    applyOutcome(context, offset, outcomes.get(partitionNameOf(offset.request.target)))
-  )
-  if (options.commit === true && targetId === group.id) rows.forEach((row) => rememberSynced(synced, row))
-  return rows
+  return planned.map((offset) => {
+    const row = applyOutcome(context, offset, outcomes.get(partitionNameOf(offset.request.target)))
+    if (options.commit === true && targetId === group.id) rememberSynced(context, offset.request, row)
+    return row
+  })
 })
 
 const commitBatch = (
@@ -331,6 +341,7 @@ export const syncGroups = Effect.fnUntraced(function*(
   if (changed.size === 0 && kept.length > 0 && latest !== null && latest.rule !== "samples") {
     return { rows: [...failed, ...kept], snapshot: latest }
   }
+  if (options.unchecked !== undefined) yield* options.unchecked.check(options.topics(), changed)
   const context = yield* readContext(options, listing, changed)
   const { snapshot } = context
   if (listing.groups.length === 0) return { rows: [], snapshot }

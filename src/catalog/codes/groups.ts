@@ -144,7 +144,7 @@ export const GROUP_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: "missing-records", broader: "unread-records" },
     about:
-      "A group would be moved past unread records that only the target has. Either the source has lost them, because a topic was deleted or a log truncated, or they are older than the offset at which the other direction started. Group sync holds the group before them, so after `promote --force` it reads them, and repeats the later records. A planned `promote` that allows this finding moves it past them."
+      "A group would be moved past records that only the target has, and that it is not known to have read. Either the source has lost them, because a topic was deleted or a log truncated, or they are older than the offset at which the other direction started. Group sync holds the group before them, so after `promote --force` it reads them, and repeats the later records. `offsets translate --commit` moves it past them, and so does a planned `promote` that allows this finding."
   },
   "group-rereads": {
     ...APPLICATION,

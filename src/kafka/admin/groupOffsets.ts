@@ -31,6 +31,8 @@ export interface GroupPosition extends TopicPartition {
   readonly offset: number
   /** The commit metadata. */
   readonly metadata: string
+  /** The leader epoch of the consumer's last record, if it has committed one. Kafka's tools and some clients do not. */
+  readonly leaderEpoch?: number
   /** Share groups only: the coordinator's full response. */
   readonly share?: ShareStartOffset
 }
@@ -91,9 +93,10 @@ const toPositions = (
 
 const parseConsumerOffsets = (groupId: string, group: Fetched, isRequired = (_topic: string) => true) => {
   const partitions = group.topics.flatMap(({ name: topic, partitions }) =>
-    partitions.map((p) =>
-      [p, { topic, partition: p.partitionIndex, offset: p.committedOffset, metadata: p.metadata ?? "" }] as const
-    )
+    partitions.map((p) => {
+      const { committedLeaderEpoch: leaderEpoch, committedOffset: offset, metadata, partitionIndex: partition } = p
+      return [p, { topic, partition, offset, metadata: metadata ?? "", ...leaderEpoch >= 0 && { leaderEpoch } }] as const
+    })
   )
   return toPositions(offsetFetch.name, groupId, group, partitions, isRequired)
 }

@@ -11,6 +11,7 @@ import {
   ACCEPT_GAP,
   findStoredGap,
   type GapRules,
+  keepTruncations,
   listStoredGaps,
   makeGapRules,
   readTurn,
@@ -77,7 +78,7 @@ export class GapPolicy {
       gap.to >= earlier.to
     const earlierRecords = earlier === undefined ? 0 : earlier.earlierRecords + (hasGrown ? 0 : earlier.records)
     const isAccepted = this.#accepts({ ...gap, isAccepted: gap.isAccepted && earlier?.isAccepted !== false })
-    return { ...gap, earlierRecords, isAccepted, turn, foundAtMs }
+    return { ...gap, earlierRecords, isAccepted, turn, foundAtMs, ...keepTruncations(earlier, gap) }
   }
 
   #announce(gap: FoundGap): void {

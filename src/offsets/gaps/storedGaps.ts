@@ -38,7 +38,9 @@ const GapValue = Schema.Struct({
   turn: Schema.Number,
   foundAtMs: Schema.Number,
   /** Of a truncation: the partition's generation. A later truncation may have the same offsets. */
-  generation: Schema.optionalKey(Schema.Number)
+  generation: Schema.optionalKey(Schema.Number),
+  /** Of a truncation: those that it has replaced, the oldest first. The target may still have the records that they lost. */
+  earlier: Schema.optionalKey(Schema.Array(Schema.Struct({ generation: Schema.Number, from: Schema.Number })))
 })
 
 /** [source topic, its id, partition, kind] */
@@ -76,7 +78,21 @@ export const findStoredGap = (records: ControlRecords, at: SourcePartition, kind
  */
 export const findReusedFrom = (records: ControlRecords, at: SourcePartition, generation: number): number => {
   const gap = findStoredGap(records, at, "truncated")
-  return gap !== undefined && (gap.generation ?? -1) >= generation ? gap.from : Infinity
+  if (gap === undefined || (gap.generation ?? -1) < generation) return Infinity
+  return Math.min(gap.from, ...gap.earlier?.flatMap((one) => one.generation >= generation ? [one.from] : []) ?? [])
+}
+
+const MAX_EARLIER_TRUNCATIONS = 32
+
+/** The field that a truncation takes over from the stored one, which it replaces. */
+export const keepTruncations = (
+  stored: typeof GapValue.Type | undefined,
+  { generation = 0, kind }: Pick<StoredGap, "generation" | "kind">
+): Pick<StoredGap, "earlier"> => {
+  if (kind !== "truncated" || stored?.generation === undefined) return {}
+  const all = [...stored.earlier ?? [], { generation: stored.generation, from: stored.from }]
+  const earlier = all.filter((one) => one.generation < generation).slice(-MAX_EARLIER_TRUNCATIONS)
+  return earlier.length === 0 ? {} : { earlier }
 }
 
 export const toGapRecord = ({ kind, partition, topic, topicId, ...value }: StoredGap): ControlRecord =>

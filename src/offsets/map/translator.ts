@@ -11,7 +11,7 @@ import type { WireError } from "../../kafka/wire/errors.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import type { KnownBound, ResumeRequest } from "./bounds.ts"
 import { TargetClassifier } from "./classifier.ts"
-import { listLostCopies } from "./lostCopies.ts"
+import { listUnreadLostCopies, type ReadEvidence } from "./lostCopies.ts"
 import { RecordScanner } from "./recordScanner.ts"
 import { restoreSnapshot } from "./restoreSnapshot.ts"
 import { findResumePoint, type ResumePoint } from "./resume.ts"
@@ -161,11 +161,17 @@ export class Translator {
     return this.#countOnTarget(snapshot, request, listUnmirroredOffsets(snapshot, request, current))
   }
 
-  /** Counts the records that the source has lost, from the target offset `from` to `to`, which is exclusive. */
-  countLost(snapshot: TranslationSnapshot, request: ResumeRequest, from: number, to: number): Effect.Effect<number> {
-    const start = snapshot.target.starts.get(partitionNameOf(request.target)) ?? 0
-    const passed = between(Math.max(from, start), to)
-    return this.#countOnTarget(snapshot, request, intersect(passed, listLostCopies(snapshot, request)))
+  /** The lost records before the target offset `to` that the group is not known to have read. Null if there are none. */
+  findUnreadLost(
+    snapshot: TranslationSnapshot,
+    request: ResumeRequest,
+    evidence: ReadEvidence,
+    to: number
+  ): Effect.Effect<{ readonly first: number; readonly records: number } | null> {
+    const offsets = intersect(listUnreadLostCopies(snapshot, request, evidence), between(0, to))
+    const first = offsets[0]?.first
+    if (first === undefined) return Effect.succeed(null)
+    return Effect.map(this.#countOnTarget(snapshot, request, offsets), (records) => records === 0 ? null : { first, records })
   }
 
   /** If the offsets cannot all be fetched, each counts as a record. */

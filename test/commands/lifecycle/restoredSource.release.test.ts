@@ -24,12 +24,8 @@ describe.each([
       inWorld(
         settings,
         Effect.fnUntraced(function*(world) {
-          yield* world.east.consumeThrough("app", "orders", "f")
           const awaitVerdict = yield* watchVerdict(world)
           const restore = yield* backUp(world, true)
-          // Group sync would hold a group that has not read the lost records.
-          yield* world.east.consumeThrough("app", "orders", "j")
-          yield* world.until(() => world.west.unread("app", "orders") === "")
           restore(grown)
           yield* world.until(() => world.log.some((line) => line.includes("truncated from offset 10 to 6")))
           world.east.write("orders", "Z")

@@ -8,9 +8,6 @@ import type { Plain } from "../../kit/configFile.ts"
 import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
 import { electUncleanly, forgetEnds, listReports, makeWorld, readCopy } from "./truncationWorld.ts"
 
-/** Group "app" reads the records that the election loses. Otherwise group sync holds it before them. */
-const readToEnd = ({ east }: World) => east.consumeThrough("app", "orders", "f")
-
 describe.each([
   ["share", "exactly-once"],
   ["share", "at-least-once"],
@@ -31,7 +28,6 @@ describe.each([
     "that is truncated under two processes is replayed once (it grows by \"%s\" at once)",
     (grown) =>
       test(Effect.fnUntraced(function*(world) {
-        yield* readToEnd(world)
         yield* world.start
         const awaitVerdict = yield* watchVerdict(world)
         yield* awaitVerdict(true)
@@ -41,6 +37,7 @@ describe.each([
         yield* world.until(() => readCopy(world).includes("Z"))
         assert.include(listCodes(yield* awaitVerdict(true)), "source-gap-passed")
         assertCopy(world, "abcdefUVWXYZ")
+        assert.includeMembers([...world.west.unread("app", "orders")], [..."defUVWXYZ"])
         assert.notMatch(world.log.join("\n"), /replay 2/)
       }))
   )
@@ -83,31 +80,16 @@ describe.each(["share", "consumer"])("in %s mode", (protocol) => {
   const test = <E>(body: (world: World) => Effect.Effect<void, E, Scope.Scope>, more: Plain = {}) =>
     inVirtualTime(Effect.flatMap(makeWorld({ "group.protocol": protocol, ...more }), body))
 
-  it("promote mirrors the new records of a truncated log, and a group resumes at its next one", () =>
+  it("promote mirrors the new records of a truncated log, and names the lost ones before a group resumes past them", () =>
     test(Effect.fnUntraced(function*(world) {
-      yield* readToEnd(world)
       yield* world.catchUp
       electUncleanly(world, 3, "UVWXYZ")
       yield* world.east.consumeThrough("app", "orders", "V")
+      const finding = (yield* world.run("promote", 1)).find("unread-before-start", "app")
+      assert.strictEqual(world.west.unread("app", "orders"), "defUVWXYZ")
+      yield* world.follow(finding)
       yield* world.run("promote")
       assert.strictEqual(readCopy(world), "abcdefUVWXYZ")
-      assert.strictEqual(world.west.unread("app", "orders"), "WXYZ")
-    })))
-
-  it("a group that has not read the lost records is held before them, until the advised command moves it", () =>
-    test(Effect.fnUntraced(function*(world) {
-      const awaitVerdict = yield* watchVerdict(world)
-      yield* awaitVerdict(true)
-      electUncleanly(world, 3, "UVWXYZ")
-      yield* world.east.consumeThrough("app", "orders", "V")
-      const { findings } = yield* awaitVerdict(
-        false,
-        (flow) => listCodes(flow.failover).includes("unread-before-start")
-      )
-      assert.strictEqual(world.west.unread("app", "orders"), "defUVWXYZ")
-      const { remedies } = findings.find(({ code }) => code === "unread-before-start")!
-      yield* world.follow({ remedies: remedies.slice(-1) })
-      yield* awaitVerdict(true)
       assert.strictEqual(world.west.unread("app", "orders"), "WXYZ")
     })))
 
@@ -208,7 +190,6 @@ it("with offsets: equal, a truncated log keeps the flow from being ready, and th
 it("a flow that cannot order the replay is not ready and mirrors no new record, until it can", () =>
   inVirtualTime(Effect.gen(function*() {
     const world = yield* makeWorld({ "group.protocol": "share", topics: ["orders"], "on.source.gap": "continue" })
-    yield* readToEnd(world)
     const awaitVerdict = yield* watchVerdict(world)
     yield* awaitVerdict(true)
     yield* Effect.scoped(Effect.gen(function*() {

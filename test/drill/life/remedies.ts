@@ -63,11 +63,12 @@ const followRemedy = Effect.fnUntraced(function*(world: World, finding: JudgedFi
   return command
 })
 
-/** Runs the commands of a finding's first remedy, which are for Kafka's own tools and the standby. */
+/** Runs the first remedy that has commands, which are for Kafka's own tools and the standby. */
 export const followWithKafkaTools = Effect.fnUntraced(function*(world: World, { remedies }: JudgedFinding) {
   const { standby } = world.life
   const client = world.clients[standby]
-  for (const { command = [] } of listAlternatives(remedies)[0] ?? []) {
+  const steps = listAlternatives(remedies).find((one) => one.some(({ command }) => command !== undefined))
+  for (const { command = [] } of steps ?? []) {
     const option = (name: string): string => command[command.indexOf(name) + 1] ?? ""
     world.note(command.join(" "))
     if (option("--bootstrap-server") !== world.clusters.bootstrap[standby]) continue

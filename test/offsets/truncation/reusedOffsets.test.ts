@@ -1,7 +1,7 @@
 import { assert, it } from "vitest"
 import { SkipRecord } from "../../../src/flow/commands/controlRecords.ts"
 import { UnreadOffsetsRecord } from "../../../src/mirror/repair/controlRecords.ts"
-import { findReusedFrom, makeGapRules, toGapRecord } from "../../../src/offsets/gaps/storedGaps.ts"
+import { findReusedFrom, keepTruncations, makeGapRules, toGapRecord } from "../../../src/offsets/gaps/storedGaps.ts"
 import { planGapResets, planSkipRemovals } from "../../../src/offsets/truncation/reusedOffsets.ts"
 import { LogStartsRecord } from "../../../src/topics/controlRecords.ts"
 
@@ -37,4 +37,19 @@ it("a truncation stores its generation, and concerns no later one", () => {
     `{"from":20,"to":30,"records":0,"earlierRecords":0,"message":"","isAccepted":true,"turn":0,"foundAtMs":1,"generation":2}`
   ])
   assert.deepStrictEqual([2, 3].map((generation) => findReusedFrom(new Map([record]), AT, generation)), [20, Infinity])
+})
+
+it("a truncation keeps where the last 32 before it began", () => {
+  const truncate = (stored, generation: number) => {
+    const gap = { ...GAP, kind: "truncated", from: 20 + generation, to: 90, generation } as const
+    return { ...gap, ...keepTruncations(stored, gap) }
+  }
+  const record = toGapRecord(truncate(truncate(undefined, 0), 1))
+  assert.strictEqual(
+    record[1],
+    `{"from":21,"to":90,"records":0,"earlierRecords":0,"message":"","isAccepted":true,"turn":0,"foundAtMs":1,"generation":1,"earlier":[{"generation":0,"from":20}]}`
+  )
+  assert.deepStrictEqual([0, 1, 2].map((generation) => findReusedFrom(new Map([record]), AT, generation)), [20, 21, Infinity])
+  const last = Array.from({ length: 34 }, (_, n) => n).reduce(truncate, undefined)
+  assert.strictEqual(findReusedFrom(new Map([toGapRecord(last)]), AT, 0), 21)
 })

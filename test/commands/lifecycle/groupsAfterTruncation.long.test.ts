@@ -1,0 +1,113 @@
+/** After a truncation, a group is synced on if it has read the lost records, and skips none of them unless the operator is told. */
+import "../../kit/virtualTime.ts"
+import { assert, describe, it } from "@effect/vitest"
+import { Effect, type Scope } from "effect"
+import { groupOf } from "../../kit/embedded/model/group.ts"
+import { commitOffset } from "../../kit/embedded/model/groupOffsets.ts"
+import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
+import { electUncleanly, inWorld, readCopy } from "./truncationWorld.ts"
+
+/** Commits as Java's consumer does, with the leader epoch of the last record. */
+const readWithEpoch = ({ east }: World, letter: string): void => {
+  const offset = east.offsetOf("orders", letter)
+  const leaderEpoch = east.log("orders", 0).batches.find(({ base }) => base === offset)!.view.partitionLeaderEpoch
+  commitOffset(groupOf(east.state, "app"), { topic: "orders", partition: 0, offset: offset + 1, leaderEpoch, metadata: "" })
+}
+
+const isHeld = (flow): boolean => listCodes(flow.failover).includes("unread-before-start")
+
+/** Starts the flow, and waits until it is ready with these unread records. Nobody is asked to act meanwhile. */
+const assertSynced = Effect.fnUntraced(function*(world: World, unread: string) {
+  const awaitVerdict = yield* watchVerdict(world)
+  yield* world.until(() => world.west.unread("app", "orders") === unread)
+  yield* awaitVerdict(true)
+  assert.strictEqual(world.west.unread("app", "orders"), unread)
+  assert.notInclude(world.log.join("\n"), "is not moved past")
+})
+
+describe.each(["share", "consumer"])("in %s mode, a group", (protocol) => {
+  /** East has abcdef, which the flow has mirrored. The group was last synced after c. */
+  const test = <E>(body: (world: World) => Effect.Effect<void, E, Scope.Scope>) =>
+    inWorld({ "group.protocol": protocol }, (world) => Effect.andThen(world.catchUp, () => body(world)))
+
+  it("whose commit has the epoch of the lost records is synced past them, and skips no new one", () =>
+    test(Effect.fnUntraced(function*(world) {
+      readWithEpoch(world, "f")
+      electUncleanly(world, 3, "UVWXYZ")
+      yield* assertSynced(world, "UVWXYZ")
+      readWithEpoch(world, "V")
+      yield* world.until(() => world.west.unread("app", "orders") === "WXYZ")
+    })))
+
+  it("that has read some of the lost records is promoted to the others", () =>
+    test(Effect.fnUntraced(function*(world) {
+      readWithEpoch(world, "d")
+      electUncleanly(world, 3, "UVWXYZ")
+      yield* world.run("promote")
+      assert.strictEqual(world.west.unread("app", "orders"), "efUVWXYZ")
+    })))
+
+  it("whose commit has no epoch is synced past the lost records while the log is shorter", () =>
+    test(Effect.fnUntraced(function*(world) {
+      yield* world.east.consumeThrough("app", "orders", "f")
+      electUncleanly(world, 3, "U")
+      yield* assertSynced(world, "U")
+    })))
+
+  it("that was ahead of the flow at its last sync is synced past the lost records that it had read then", () =>
+    test(Effect.fnUntraced(function*(world) {
+      world.east.write("orders", "gh")
+      yield* world.east.consumeThrough("app", "orders", "h")
+      yield* world.run("offsets translate --group app --commit")
+      yield* world.configure({ "sync.group.offsets.enabled": false })
+      yield* world.catchUp
+      assert.strictEqual(world.west.unread("app", "orders"), "gh")
+      yield* world.configure({ "sync.group.offsets.enabled": true })
+      electUncleanly(world, 6, "UVW")
+      yield* world.east.consumeThrough("app", "orders", "U")
+      yield* assertSynced(world, "VW")
+    })))
+
+  it("that has read on while the flow was stopped is held, until the first remedy is followed", () =>
+    test(Effect.fnUntraced(function*(world) {
+      electUncleanly(world, 3, "UVWXYZ")
+      readWithEpoch(world, "X")
+      const awaitVerdict = yield* watchVerdict(world)
+      const { findings } = yield* awaitVerdict(false, isHeld)
+      yield* world.until(() => readCopy(world).endsWith("Z"))
+      assert.strictEqual(world.west.unread("app", "orders"), "defUVWXYZ")
+      const finding = findings.find(({ code }) => code === "unread-before-start")!
+      assert.include(finding.remedies[0]!.text, `3 in orders-0 from offset ${world.west.offsetOf("orders", "d")}`)
+      yield* world.follow(finding)
+      yield* awaitVerdict(true)
+      assert.strictEqual(world.west.unread("app", "orders"), "YZ")
+    })))
+
+  it("is still held before the lost records after a second truncation", () =>
+    test(Effect.fnUntraced(function*(world) {
+      electUncleanly(world, 3, "UVWXYZ")
+      yield* world.catchUp
+      electUncleanly(world, 8, "12")
+      yield* world.catchUp
+      readWithEpoch(world, "V")
+      const { records } = (yield* world.run("promote", 1)).find("unread-before-start", "app")
+      assert.deepStrictEqual([records, world.west.unread("app", "orders")], [3, "defUVWXYZ12"])
+    })))
+})
+
+it("the first remedy keeps the offsets that the source has lost with its topic", () =>
+  inWorld(
+    {},
+    Effect.fnUntraced(function*(world) {
+      yield* world.catchUp
+      world.east.remove("orders")
+      world.east.write("orders", "UV")
+      yield* world.catchUp
+      const { findings } = yield* world.run("promote --dry-run", 1)
+      const { remedies } = findings.find(({ code }) => code.endsWith("only-on-target"))!
+      assert.deepStrictEqual(remedies.slice(0, 2).map(({ command }) => command?.[0]), [
+        undefined,
+        "kafka-consumer-groups.sh"
+      ])
+    })
+  ))
