@@ -9,6 +9,7 @@ import { settingsOf } from "../../kit/embedded/model/settings.ts"
 import { FILE } from "../setup.ts"
 import { removeTopic } from "./applications.ts"
 import { acceptFile, changeFlow, excludeTopic, isRight, readConfig } from "./files.ts"
+import { runAclTool, runGroupTool } from "./kafkaTools.ts"
 import { failSharedDeletion, judgeOnlyCopies } from "./onlyCopies.ts"
 import { restoreFile, runOrder } from "./runbooks.ts"
 import type { Site } from "./site.ts"
@@ -83,8 +84,11 @@ const runKafkaTool = (site: Site, advice: Advice, words: ReadonlyArray<string>):
   if (words[0] === "kafka-topics.sh" && words.includes("--delete")) {
     return deleteTopic(site, advice, cluster, option("--topic"))
   }
-  if (cluster === undefined || option("--entity-type") !== "topics") return
+  if (cluster === undefined) return
   site.note(words.join(" "))
+  if (words[0] === "kafka-acls.sh") return changeOnAdvice(site, () => runAclTool(site, cluster, words))
+  if (words[0]?.endsWith("-groups.sh")) return changeOnAdvice(site, () => runGroupTool(site, cluster, words))
+  if (option("--entity-type") !== "topics") return
   changeOnAdvice(site, () => {
     const settings = settingsOf(site.embedded[cluster].state, "topic", option("--entity-name"))
     for (const name of option("--delete-config").split(",")) settings.delete(name)

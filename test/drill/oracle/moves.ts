@@ -28,9 +28,19 @@ const mayRewind = (oracle: Oracle, { group, log }: Move): boolean => {
   return source !== undefined && oracle.readers.get(group)!.resetIn.has(source) && isOperatorCommitting(oracle)
 }
 
+/** Only a command, which names them, moves a group past the records that a restore has lost. */
+const judgeLostRecords = (oracle: Oracle, move: Move): void => {
+  const { from, group, log, to } = move
+  if (from === undefined || oracle.hasTrouble || !oracle.is("mirroring") || isOperatorCommitting(oracle)) return
+  const unread = oracle.toRecords(log.slice(from, to)).filter((record) => oracle.isLostUnread(group, record))
+  if (unread.length === 0) return
+  oracle.fail(1, "moved a group past lost records", `${describeMove(move)}, past ${listValues(unread)}`)
+}
+
 export const judgeMove = (oracle: Oracle, move: Move): void => {
   const { from = 0, group, log, to } = move
   oracle.pendingMoves = [...oracle.pendingMoves, move]
+  if (oracle.lostLogs.size > 0) judgeLostRecords(oracle, move)
   // The operator has asked for these records to be read again.
   for (const { value } of isRewindRequested(oracle, group) ? log.slice(to, from) : []) {
     oracle.readers.get(group)!.read.delete(value)

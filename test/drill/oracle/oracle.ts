@@ -78,6 +78,8 @@ export class Oracle {
   readonly firstCopied = new Map<Log, number>()
   /** The partitions in which the source has deleted offsets that the flow may not have passed. */
   readonly gaps = new Set<number>()
+  /** The records that each restore has lost. */
+  readonly lostLogs = new Set<Log>()
   /** The records that were deleted before they were mirrored, until a message reports that. */
   readonly unreportedLosses = new Set<Written>()
   /** No reader sees a copy whose transaction commits after the operator has deleted the target topic. */
@@ -158,6 +160,11 @@ export class Oracle {
 
   isLeftOut({ isPoison, skipped }: Written): boolean {
     return skipped !== "no" || (isPoison && this.mayDeadLetter)
+  }
+
+  /** A restore has moved the record to a log of its own (standby/disks.ts), and the group has not read it. */
+  isLostUnread(group: string, { log, value }: Written): boolean {
+    return this.lostLogs.has(log) && !this.readers.get(group)!.read.has(value)
   }
 
   /** `replay --dead-letters` may have appended it, out of order and without the service's knowledge. */

@@ -1,11 +1,12 @@
 /** A source that is restored from a backup, and a compacted log that moves to a new replica. Only the first is a truncation. */
 import { Effect } from "effect"
-import { findLog, produce } from "../applications.ts"
+import { consume, findLog, produce } from "../applications.ts"
 import type { Oracle } from "../oracle/oracle.ts"
 import { stopService } from "../recovery.ts"
 import type { StepOf } from "../steps.ts"
 import { Log } from "../view.ts"
 import type { World } from "../world.ts"
+import { listRereads, listSyncedGroups } from "./rereads.ts"
 
 const MIRROR_TIMEOUT_MS = 30_000
 
@@ -40,6 +41,7 @@ const loseRecords = (oracle: Oracle, log: Log, from: number): void => {
   const records = oracle.toRecords(lost.entries)
   for (const record of records) Object.assign(record, { log: lost, owed: 0 })
   oracle.abandon(records)
+  oracle.lostLogs.add(lost)
   oracle.incidents.add("source-restored")
   // Without the ledger, a flow that was killed cannot know that it had mirrored them.
   if (oracle.isExactlyOnce && records.every(({ copies }) => copies > 0)) return
@@ -51,11 +53,21 @@ export const restoreSource = Effect.fnUntraced(function*(world: World, oracle: O
   const source = findSource(world, oracle, step.partition)
   if (source === null) return
   const { cluster, log } = source
+  const synced = step.isRead === true && !oracle.hasEqualOffsets ? listSyncedGroups(world, oracle) : []
+  const reader = world.groups.find(({ kind, name }) => kind === "consumer" && synced.includes(name))
+  if (reader !== undefined) yield* Effect.andThen(world.observe, consume(world, oracle, log, reader, Infinity))
+  const backedUp = reader && log.committed.get(reader.name)
   world.note(`back up ${log.side}`)
   const [backup, from] = [cluster.backUp(), cluster.log(log.topic, log.partition).endOffset]
   for (let n = 0; n < (step.elections ?? 0); n++) cluster.reassign(log.topic, log.partition)
   yield* produce(world, oracle, log, { count: step.lost })
   yield* world.until(() => oracle.missing.length === 0, MIRROR_TIMEOUT_MS)
+  if (reader !== undefined) {
+    yield* Effect.andThen(world.observe, consume(world, oracle, log, reader, Infinity))
+    // The restore takes the group's commit along, so only a sync before it can show what the group has read.
+    const isSynced = yield* world.until(() => listRereads(oracle, reader.name).length === 0, MIRROR_TIMEOUT_MS)
+    if (!isSynced) return
+  }
   yield* whileServicesAre(
     world,
     step.services,
@@ -63,6 +75,7 @@ export const restoreSource = Effect.fnUntraced(function*(world: World, oracle: O
       world.note(`restore ${log.side}: ${log} ends at ${from} again`)
       cluster.restore(backup)
       loseRecords(oracle, log, from)
+      if (reader !== undefined && backedUp !== undefined) oracle.committed(reader.name, log, backedUp, null)
       if (step.count > 0) yield* produce(world, oracle, log, step)
     })
   )

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { consume, produce } from "../applications.ts"
 import { mayStopFlow } from "../oracle/losses.ts"
-import type { Oracle } from "../oracle/oracle.ts"
+import type { Oracle, Written } from "../oracle/oracle.ts"
 import { isTangled } from "../oracle/promotion.ts"
 import { listValues, type Violation } from "../oracle/violation.ts"
 import type { Log } from "../view.ts"
@@ -35,18 +35,20 @@ export const isSound = (world: World, oracle: Oracle): boolean =>
 const compareRecords = (oracle: Oracle): ReadonlyArray<Divergence> =>
   oracle.missing.length === 0 ? [] : [{ rule: "records do not converge", detail: oracle.describeMissing() }]
 
-/** A restore has moved the record to a log of its own (disks.ts). */
-const isLost = (oracle: Oracle, log: Log): boolean =>
-  oracle.had("source-restored") && ![...oracle.sources, ...oracle.targets].includes(log)
+/** The group has read a record that follows a lost one which it has not read, so no offset is right. */
+const hasReadPastLost = (oracle: Oracle, group: string, ahead: ReadonlyArray<Written>): boolean => {
+  const first = ahead.findIndex((record) => oracle.isLostUnread(group, record))
+  return first >= 0 && ahead.slice(first).some(({ value }) => oracle.readers.get(group)!.read.has(value))
+}
 
 /** The standby's partitions in which moving the group would make it skip a lost record, or one from before the flow's start. */
 const listHeldPartitions = (oracle: Oracle, group: string): ReadonlyArray<Log> =>
-  oracle.targets.filter((log) =>
-    log.committed.has(group) &&
-    oracle.toRecords(log.slice(log.committed.get(group))).some((record) =>
-      (record.log === log && record.mayPrecedeStart && record.copies === 0) || isLost(oracle, record.log)
-    )
-  )
+  oracle.targets.filter((log) => {
+    if (!log.committed.has(group)) return false
+    const ahead = oracle.toRecords(log.slice(log.committed.get(group)))
+    return hasReadPastLost(oracle, group, ahead) ||
+      ahead.some((record) => record.log === log && record.mayPrecedeStart && record.copies === 0)
+  })
 
 const isReportedHeld = (oracle: Oracle, group: string, statements: ReadonlyArray<Statement>): boolean =>
   statements.some(({ flow: { failover }, oracles }) =>
@@ -67,7 +69,11 @@ const compareGroup = (
   if (unsynced !== undefined) return [{ rule: "a group gets no offset", detail: `${group} in ${unsynced}` }]
   // No offset is exact if the target has other records between the copies. Invariant 12 judges what is reported then.
   if (isTangled(oracle)) return []
-  const held = isReportedHeld(oracle, group, statements) ? listHeldPartitions(oracle, group) : []
+  const isReported = isReportedHeld(oracle, group, statements)
+  const held = isReported ? listHeldPartitions(oracle, group) : []
+  if (isReported && held.length === 0 && oracle.lostLogs.size > 0) {
+    return [{ rule: "a group is held without cause", detail: `${group} in ${oracle.route.topic}` }]
+  }
   const rereads = listRereads(oracle, group).filter(({ log }) => !held.some((one) => one.partition === log.partition))
   const detail = `${group} would reread ${listValues(rereads)}`
   return rereads.length === 0 ? [] : [{ rule: "a group does not converge", detail }]
