@@ -54,7 +54,9 @@ const findOffsetsOnTarget = (snapshot: TopicSnapshot, inventory: GroupInventory)
   const sources = Map.groupBy(topics, ({ target }) => target)
   const truncated = new Set(listTruncations(records).map(({ topic }) => topic))
   const withLostRecords = new Set(
-    [...inventory.deletedTopicCopies, ...topics.filter(({ source }) => truncated.has(source))].map(({ target }) => target)
+    [...inventory.deletedTopicCopies, ...topics.filter(({ source }) => truncated.has(source))].map(({ target }) =>
+      target
+    )
   )
   const report = (group: ListedGroup): ReadonlyArray<Finding> => {
     const { id, kind } = group
@@ -74,7 +76,10 @@ const findOffsetsOnTarget = (snapshot: TopicSnapshot, inventory: GroupInventory)
     const command = makeGroupCommand(kind, inventory.targetAddress, { "delete-offsets": true, group: id, topic })
     // A deleted topic or a restore takes the source's offsets along, and only these show which lost records the group has read.
     const keep = extra.some((one) => withLostRecords.has(one.topic))
-      ? [{ text: `If "${flow.source}" has lost them together with its records, keep them, so that the group resumes where it was` }]
+      ? [{
+        text:
+          `If "${flow.source}" has lost them together with its records, keep them, so that the group resumes where it was`
+      }]
       : []
     if (there === undefined) {
       const message = `${what}, but "${flow.source}" has no such group. ${effect}, so it may skip records`
@@ -86,7 +91,10 @@ const findOffsetsOnTarget = (snapshot: TopicSnapshot, inventory: GroupInventory)
       return [makeFinding("group-only-on-target", aboutGroup(id), message, { remedies })]
     }
     return [makeFinding("offsets-only-on-target", aboutGroup(id), `${what}, but none on "${flow.source}". ${effect}`, {
-      remedies: [...keep, { text: `If you deleted them on "${flow.source}", and want the same on "${flow.target}"`, command }]
+      remedies: [...keep, {
+        text: `If you deleted them on "${flow.source}", and want the same on "${flow.target}"`,
+        command
+      }]
     })]
   }
   return inventory.targetGroups.flatMap(report)

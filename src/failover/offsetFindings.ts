@@ -195,7 +195,9 @@ const findUnmirrored: OffsetRule = ({ flow }, group, offsets) => {
 
 /** The first remedy needs no failover: after an unclean election the source is healthy, and the group has probably read them. */
 const findLost: OffsetRule = ({ file, flow, targetAddress }, group, offsets) => {
-  const passing = offsets.flatMap(({ firstLost, ...offset }) => firstLost === undefined ? [] : [{ ...offset, firstLost }])
+  const passing = offsets.flatMap(({ firstLost, ...offset }) =>
+    firstLost === undefined ? [] : [{ ...offset, firstLost }]
+  )
   if (passing.length === 0) return []
   const records = sum(passing.map(({ unmirroredRecords }) => unmirroredRecords))
   const skipped = `${pluralize(records, "record")} of ${listPartitions(passing)}`
@@ -205,7 +207,9 @@ const findLost: OffsetRule = ({ file, flow, targetAddress }, group, offsets) => 
     `${unmirroredRecords} in ${partitionName(targetTopic, targetPartition)} from offset ${firstLost}`
   )
   const goOn = inOrder(
-    { text: `If its application lacks them, read them on "${flow.target}" with another group id: ${ranges.join(", ")}` },
+    {
+      text: `If its application lacks them, read them on "${flow.target}" with another group id: ${ranges.join(", ")}`
+    },
     {
       text: "Then, to let group sync move the group past them",
       command: makeCommand("offsets translate", file, { flow: flow.name, group, commit: true })

@@ -173,7 +173,9 @@ const checkAdvance = Effect.fnUntraced(function*(
   if (unmirroredRecords === 0) return offset
   const reason = lost === null
     ? `the offset is past ${pluralize(unmirroredRecords, "unread record")} from before mirroring began`
-    : `the offset is past ${pluralize(unmirroredRecords, "record")} that the source has lost, and the group may not have read`
+    : `the offset is past ${
+      pluralize(unmirroredRecords, "record")
+    } that the source has lost, and the group may not have read`
   const changes = { unmirroredRecords, reason, ...lost && { firstLost: lost.first } }
   // The commit would erase the only evidence of them, so it is left to a command, which reports them.
   return amend(offset, changes, policy === "background" ? null : commit)
@@ -224,7 +226,11 @@ const findAdvance = Effect.fnUntraced(function*(
   const point = yield* translator.resume(snapshot, request, stored)
   if (point.offset === null || row.firstOffset) return describePoint(context, source, point)
   const nextLost = findNextLostCopy(snapshot, request, gatherEvidence(context, offset, there, current))
-  return describePoint(context, source, { ...point, offset: Math.min(point.offset, nextLost) })
+  if (nextLost >= point.offset) return describePoint(context, source, point)
+  // A replay may have repeated records that the group has read after the lost ones. The operator must then choose.
+  const countRereads = (from: number) => translator.countRereads(snapshot, request, from)
+  const isFree = (yield* countRereads(nextLost)) <= (yield* countRereads(point.offset))
+  return describePoint(context, source, isFree ? { ...point, offset: nextLost } : point)
 })
 
 /** Gives a translated offset its state, and the commit that the policy asks for. */

@@ -47,7 +47,9 @@ export class UncheckedLogs {
         }
       }
       const due = topics.filter(({ source }) => changed.has(source))
-      return due.length === 0 ? Effect.void : Effect.asVoid(Effect.timeoutOption(this.#selectIntact(due), CHECK_TIMEOUT))
+      return due.length === 0
+        ? Effect.void
+        : Effect.asVoid(Effect.timeoutOption(this.#selectIntact(due), CHECK_TIMEOUT))
     })
   }
 }

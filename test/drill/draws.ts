@@ -204,7 +204,14 @@ const THEMED_DRAWS: Readonly<Record<string, Draw>> = {
     { do: "watch", ms: dice.pick([1000, 8000, 40_000]) }
   ],
   restore: (dice) => [
-    { do: "restore", ...drawDisk(dice), lost: dice.int(1, 8), count: dice.int(0, 12), elections: dice.pick([0, 0, 2]), isRead: dice.chance(0.5) },
+    {
+      do: "restore",
+      ...drawDisk(dice),
+      lost: dice.int(1, 8),
+      count: dice.int(0, 12),
+      elections: dice.pick([0, 0, 2]),
+      isRead: dice.chance(0.5)
+    },
     { do: "watch", ms: 30_000 }
   ],
   emptyEpoch: (dice) => [{ do: "emptyEpoch", ...drawDisk(dice), count: dice.int(1, 5) }, { do: "watch", ms: 10_000 }],

@@ -124,7 +124,8 @@ export type Step =
   | { readonly do: "replaceBroker"; readonly side: Side; readonly broker: number }
   // A backup of the source, `lost` records, a restore, and `count` new records before any process reconnects.
   // With `isRead`, one group reads the lost records first, and is synced.
-  | { readonly do: "restore"; readonly lost: number; readonly elections?: number; readonly isRead?: boolean } & DiskChoice
+  | { readonly do: "restore"; readonly lost: number; readonly elections?: number; readonly isRead?: boolean }
+    & DiskChoice
   // Compaction removes the `count` records of one leader epoch, and the partition moves to a new replica.
   | { readonly do: "emptyEpoch" } & DiskChoice
   // The next steps run during the stall. Without `broker`, which counts from 1, the whole cluster stalls.

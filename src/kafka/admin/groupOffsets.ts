@@ -95,7 +95,13 @@ const parseConsumerOffsets = (groupId: string, group: Fetched, isRequired = (_to
   const partitions = group.topics.flatMap(({ name: topic, partitions }) =>
     partitions.map((p) => {
       const { committedLeaderEpoch: leaderEpoch, committedOffset: offset, metadata, partitionIndex: partition } = p
-      return [p, { topic, partition, offset, metadata: metadata ?? "", ...leaderEpoch >= 0 && { leaderEpoch } }] as const
+      return [p, {
+        topic,
+        partition,
+        offset,
+        metadata: metadata ?? "",
+        ...leaderEpoch >= 0 && { leaderEpoch }
+      }] as const
     })
   )
   return toPositions(offsetFetch.name, groupId, group, partitions, isRequired)

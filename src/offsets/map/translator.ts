@@ -171,7 +171,10 @@ export class Translator {
     const offsets = intersect(listUnreadLostCopies(snapshot, request, evidence), between(0, to))
     const first = offsets[0]?.first
     if (first === undefined) return Effect.succeed(null)
-    return Effect.map(this.#countOnTarget(snapshot, request, offsets), (records) => records === 0 ? null : { first, records })
+    return Effect.map(
+      this.#countOnTarget(snapshot, request, offsets),
+      (records) => records === 0 ? null : { first, records }
+    )
   }
 
   /** If the offsets cannot all be fetched, each counts as a record. */

@@ -11,7 +11,13 @@ import { electUncleanly, inWorld, readCopy } from "./truncationWorld.ts"
 const readWithEpoch = ({ east }: World, letter: string): void => {
   const offset = east.offsetOf("orders", letter)
   const leaderEpoch = east.log("orders", 0).batches.find(({ base }) => base === offset)!.view.partitionLeaderEpoch
-  commitOffset(groupOf(east.state, "app"), { topic: "orders", partition: 0, offset: offset + 1, leaderEpoch, metadata: "" })
+  commitOffset(groupOf(east.state, "app"), {
+    topic: "orders",
+    partition: 0,
+    offset: offset + 1,
+    leaderEpoch,
+    metadata: ""
+  })
 }
 
 const isHeld = (flow): boolean => listCodes(flow.failover).includes("unread-before-start")

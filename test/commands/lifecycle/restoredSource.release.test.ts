@@ -13,8 +13,9 @@ describe.each([
 ])("a restored source (%s, %s)", (protocol, guarantee) => {
   const settings = { "group.protocol": protocol, "delivery.guarantee": guarantee }
   // Without the ledger, a share group keeps no order, and its replay begins at a start offset that may be stale.
+  const isLoose = protocol === "share" && guarantee === "at-least-once"
   const assertCopy = (world: World, expected: string) =>
-    protocol === "share" && guarantee === "at-least-once"
+    isLoose
       ? assert.sameMembers([...new Set(readCopy(world))], [...expected])
       : assert.strictEqual(readCopy(world), expected, world.log.join("\n"))
 
@@ -24,8 +25,14 @@ describe.each([
       inWorld(
         settings,
         Effect.fnUntraced(function*(world) {
+          if (isLoose) yield* world.east.consumeThrough("app", "orders", "f")
           const awaitVerdict = yield* watchVerdict(world)
           const restore = yield* backUp(world, true)
+          if (isLoose) {
+            // That replay repeats records after the lost ones, so group sync would hold a group that has not read those.
+            yield* world.east.consumeThrough("app", "orders", "j")
+            yield* world.until(() => world.west.unread("app", "orders") === "")
+          }
           restore(grown)
           yield* world.until(() => world.log.some((line) => line.includes("truncated from offset 10 to 6")))
           world.east.write("orders", "Z")

@@ -8,6 +8,8 @@ import type { Plain } from "../../kit/configFile.ts"
 import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
 import { electUncleanly, forgetEnds, listReports, makeWorld, readCopy } from "./truncationWorld.ts"
 
+const HELD = "unread-before-start"
+
 describe.each([
   ["share", "exactly-once"],
   ["share", "at-least-once"],
@@ -35,9 +37,14 @@ describe.each([
         yield* world.until(() => world.log.some((line) => line.includes("replay 1 starts")))
         if (grown === "") world.east.write("orders", "UVWXYZ")
         yield* world.until(() => readCopy(world).includes("Z"))
+        if (isLoose) {
+          // The replay has repeated abc after def, so the group must either read them again or skip the lost records.
+          const { findings } = yield* awaitVerdict(false, (flow) => listCodes(flow.failover).includes(HELD))
+          yield* world.follow(findings.find(({ code }) => code === HELD)!)
+        }
         assert.include(listCodes(yield* awaitVerdict(true)), "source-gap-passed")
         assertCopy(world, "abcdefUVWXYZ")
-        assert.includeMembers([...world.west.unread("app", "orders")], [..."defUVWXYZ"])
+        if (!isLoose) assert.strictEqual(world.west.unread("app", "orders"), "defUVWXYZ")
         assert.notMatch(world.log.join("\n"), /replay 2/)
       }))
   )
@@ -85,7 +92,7 @@ describe.each(["share", "consumer"])("in %s mode", (protocol) => {
       yield* world.catchUp
       electUncleanly(world, 3, "UVWXYZ")
       yield* world.east.consumeThrough("app", "orders", "V")
-      const finding = (yield* world.run("promote", 1)).find("unread-before-start", "app")
+      const finding = (yield* world.run("promote", 1)).find(HELD, "app")
       assert.strictEqual(world.west.unread("app", "orders"), "defUVWXYZ")
       yield* world.follow(finding)
       yield* world.run("promote")

@@ -16,7 +16,9 @@ type Words = ReadonlyArray<string>
 /** The access that no remedy may end: that of other teams' applications, and that to the records which only the standby has. */
 const listNeededAccess = (site: Site, cluster: ClusterName): ReadonlyArray<string> => {
   const bystanders = [...site.applications].filter((one) => one.role === "bystander" && one.cluster === cluster)
-  const readers = site.onlyCopies.filter((copy) => copy.cluster === cluster).flatMap(({ name }) => listMirrored(site, name))
+  const readers = site.onlyCopies.filter((copy) => copy.cluster === cluster).flatMap(({ name }) =>
+    listMirrored(site, name)
+  )
   const requests = [
     ...bystanders.flatMap((one) => listRequests(one).filter((request) => request.startsWith(`${one.principal} `))),
     ...readers.map(({ principal, topic }) => `${principal} READ topic ${topic}`)

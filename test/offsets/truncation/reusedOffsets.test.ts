@@ -49,7 +49,11 @@ it("a truncation keeps where the last 32 before it began", () => {
     record[1],
     `{"from":21,"to":90,"records":0,"earlierRecords":0,"message":"","isAccepted":true,"turn":0,"foundAtMs":1,"generation":1,"earlier":[{"generation":0,"from":20}]}`
   )
-  assert.deepStrictEqual([0, 1, 2].map((generation) => findReusedFrom(new Map([record]), AT, generation)), [20, 21, Infinity])
+  assert.deepStrictEqual([0, 1, 2].map((generation) => findReusedFrom(new Map([record]), AT, generation)), [
+    20,
+    21,
+    Infinity
+  ])
   const last = Array.from({ length: 34 }, (_, n) => n).reduce(truncate, undefined)
   assert.strictEqual(findReusedFrom(new Map([toGapRecord(last)]), AT, 0), 21)
 })
