@@ -73,7 +73,7 @@ export const openTruncationWatch = Effect.gen(function*() {
     readCopies: mapReader === null ? Effect.succeed(null) : readCopies(mapReader),
     onGaps: (yield* Monitor).onGaps
   })
-  unchecked?.checkWith(watch.selectIntact)
+  unchecked?.checkWith(watch.awaitIntact)
   yield* Effect.forkScoped(watch.run)
   return watch
 })

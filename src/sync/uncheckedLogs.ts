@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import type { Positions } from "../kafka/admin/groupOffsets.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
-import type { SelectIntact } from "../offsets/onlyCopies.ts"
+import type { MirroredPartition } from "../offsets/map/snapshot.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 
 /** A log that cannot be checked has no leader, or a slow one. Its groups' last offsets must still reach the target. */
@@ -18,9 +18,12 @@ interface CheckedLog {
   readonly epoch: number
 }
 
+type CommittedLog = MirroredPartition & Pick<CheckedLog, "epoch">
+type AwaitIntact = (logs: ReadonlyArray<CommittedLog>) => Effect.Effect<void>
+
 export class UncheckedLogs {
   readonly #source: Cluster
-  #selectIntact: SelectIntact | null = null
+  #awaitIntact: AwaitIntact = () => Effect.void
   /** By partition name. */
   readonly #checked = new Map<string, CheckedLog>()
 
@@ -29,27 +32,27 @@ export class UncheckedLogs {
   }
 
   /** The truncation watch needs the offset map, so it is opened after group sync. */
-  checkWith(selectIntact: SelectIntact): void {
-    this.#selectIntact = selectIntact
+  checkWith(awaitIntact: AwaitIntact): void {
+    this.#awaitIntact = awaitIntact
   }
 
-  /** Checks the topics of these offsets after a start, a lost connection or an election. Otherwise sends no request. */
+  /** Waits for the check of these offsets' logs, once after each start, lost connection or election. */
   check(topics: ReadonlyArray<MirroredTopic>, offsets: ReadonlyMap<string, Positions>): Effect.Effect<void> {
     return Effect.suspend(() => {
-      if (this.#selectIntact === null) return Effect.void
-      const changed = new Set<string>()
+      const byName = new Map(topics.map((topic) => [topic.source, topic]))
+      const due = new Map<string, CommittedLog>()
       for (const positions of offsets.values()) {
-        for (const [name, { leaderEpoch: epoch = -1, partition, topic }] of positions) {
-          const [last, interruption] = [this.#checked.get(name), this.#source.findInterruption(topic, partition)]
+        for (const [name, { leaderEpoch: epoch = -1, partition, topic: source }] of positions) {
+          const topic = byName.get(source)
+          if (topic === undefined) continue
+          const [last, interruption] = [this.#checked.get(name), this.#source.findInterruption(source, partition)]
           if (last?.interruption === interruption && epoch <= last.epoch) continue
           this.#checked.set(name, { interruption, epoch })
-          changed.add(topic)
+          due.set(name, { topic, partition, epoch })
         }
       }
-      const due = topics.filter(({ source }) => changed.has(source))
-      return due.length === 0
-        ? Effect.void
-        : Effect.asVoid(Effect.timeoutOption(this.#selectIntact(due), CHECK_TIMEOUT))
+      if (due.size === 0) return Effect.void
+      return Effect.asVoid(Effect.timeoutOption(this.#awaitIntact([...due.values()]), CHECK_TIMEOUT))
     })
   }
 }

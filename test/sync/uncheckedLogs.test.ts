@@ -16,9 +16,7 @@ itVirtual(
       let interruption = 0
       const logs = new UncheckedLogs({ findInterruption: () => interruption } as unknown as Cluster)
       const checked: Array<string> = []
-      logs.checkWith((topics) =>
-        Effect.as(Effect.sync(() => checked.push(...topics.map(({ source }) => source))), topics)
-      )
+      logs.checkWith((due) => Effect.sync(() => void checked.push(...due.map(({ topic }) => topic.source))))
       const listChecked = (offset: number, epoch: number) =>
         Effect.map(logs.check(TOPICS, commit(offset, epoch)), () => checked.splice(0))
       assert.deepStrictEqual(yield* listChecked(1, 0), ["orders"])

@@ -98,6 +98,7 @@ const GATHER_MS = 10
 const RETRY_MS = 500
 /** A log that is too short takes two checks, and a broker that has just started may fail some. */
 const MAX_CHECKS = 4
+const VERDICT_POLL_MS = 50
 
 const keyOf = ({ source, sourceId }: MirroredTopic): string => `${source} ${sourceId}`
 
@@ -475,6 +476,21 @@ export class TruncationWatch {
       return willRestart ? yield* Effect.never : this.#listProblems().map(formatProblem)
     })
   }
+
+  /** Waits until these logs are known to be intact up to the given leader epochs. Their regular checks serve for that. */
+  readonly awaitIntact = Effect.fnUntraced(
+    { self: this },
+    function*(this: TruncationWatch, logs: ReadonlyArray<MirroredPartition & { readonly epoch: number }>) {
+      const isOpen = (at: typeof logs[number]): boolean => {
+        const known = this.#logs.of(at.topic)[at.partition]
+        return known !== undefined && this.#isWatched(at.topic) && (!this.#isIntact(at) || at.epoch > known.epoch)
+      }
+      for (let open = logs.filter(isOpen); open.length > 0; open = open.filter(isOpen)) {
+        for (const { partition, topic } of open) this.#request({ topic, partition })
+        yield* Effect.sleep(VERDICT_POLL_MS)
+      }
+    }
+  )
 
   /** Checks the topics' logs now, and returns the topics whose logs are all intact. */
   readonly selectIntact = Effect.fnUntraced(
