@@ -25,6 +25,8 @@ export interface GroupSyncState {
   readonly partitions: ReadonlyMap<string, number>
   /** Records that the group would consume again on the target. */
   readonly behind: number
+  /** Group sync keeps the group before records that only the target has. */
+  readonly isHeld?: boolean
 }
 
 export interface ClusterState {

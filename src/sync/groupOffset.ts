@@ -113,5 +113,6 @@ export const summarizeGroups = (rows: ReadonlyArray<GroupOffset>): ReadonlyArray
   [...Map.groupBy(rows, ({ group }) => group)].map(([group, of]) => ({
     group,
     partitions: new Map([...Map.groupBy(of, ({ state }) => state)].map(([state, list]) => [state, list.length])),
-    behind: sum(of.map((row) => countUncommitted(row) + (row.rereads ?? 0) + (row.finishedAgain ?? 0)))
+    behind: sum(of.map((row) => countUncommitted(row) + (row.rereads ?? 0) + (row.finishedAgain ?? 0))),
+    ...of.some(({ state, unmirroredRecords }) => state === "behind" && unmirroredRecords > 0) && { isHeld: true }
   }))

@@ -44,6 +44,8 @@ export class TaskAges {
   /** The tasks that this process runs now. */
   readonly tasks = new Map<string, TaskAge>()
   groups: ReadonlyMap<string, SuccessAge> = new Map()
+  /** When each held group was last synced, if that is known. Its passes succeed, but its offset on the target gets older. */
+  #heldSinceMs: ReadonlyMap<string, number | null> = new Map()
 
   add(task: string, intervalMs: number, wallMs: number): TaskAge {
     const age = new TaskAge(wallMs, MAX_INTERVALS * intervalMs + SLOW_PASS_MS)
@@ -53,13 +55,18 @@ export class TaskAges {
 
   remove(task: string): void {
     this.tasks.delete(task)
-    if (task === GROUPS_TASK) this.groups = new Map()
+    if (task !== GROUPS_TASK) return
+    this.groups = new Map()
+    this.#heldSinceMs = new Map()
   }
 
   /** Call at the end of a pass of group sync. */
   recordGroups(groups: ReadonlyArray<GroupSyncState>): void {
     const task = this.tasks.get(GROUPS_TASK)
     if (task === undefined) return
+    const findLastSync = (group: string): number | null =>
+      (this.#heldSinceMs.has(group) ? this.#heldSinceMs.get(group) : this.groups.get(group)?.succeededAtMs) ?? null
+    this.#heldSinceMs = new Map(groups.filter(({ isHeld }) => isHeld).map(({ group }) => [group, findLastSync(group)]))
     this.groups = new Map(groups.map(({ group, partitions }) => {
       const age = this.groups.get(group) ?? new SuccessAge(task.passStartedAtMs, task.maxAgeMs)
       if (!partitions.has("failed") && !partitions.has("unmapped")) age.succeededAtMs = task.passStartedAtMs
@@ -69,7 +76,8 @@ export class TaskAges {
 
   /** Every group was synced at this time or later. Null if that is unknown. */
   get groupsSyncedAtMs(): number | null {
-    const times = [this.tasks.get(GROUPS_TASK), ...this.groups.values()].map((age) => age?.succeededAtMs ?? null)
+    const ages = [this.tasks.get(GROUPS_TASK), ...this.groups.values()]
+    const times = [...ages.map((age) => age?.succeededAtMs ?? null), ...this.#heldSinceMs.values()]
     return times.every((time) => time !== null) ? times.reduce((a, b) => Math.min(a, b)) : null
   }
 }

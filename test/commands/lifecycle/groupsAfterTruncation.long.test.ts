@@ -1,7 +1,7 @@
 /** After a truncation, a group is synced on if it has read the lost records, and skips none of them unless the operator is told. */
 import "../../kit/virtualTime.ts"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, type Scope } from "effect"
+import { Clock, Effect, type Scope } from "effect"
 import { groupOf } from "../../kit/embedded/model/group.ts"
 import { commitOffset } from "../../kit/embedded/model/groupOffsets.ts"
 import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
@@ -79,7 +79,11 @@ describe.each(["share", "consumer"])("in %s mode, a group", (protocol) => {
       electUncleanly(world, 3, "UVWXYZ")
       readWithEpoch(world, "X")
       const awaitVerdict = yield* watchVerdict(world)
-      const { findings } = yield* awaitVerdict(false, isHeld)
+      const startedAtMs = yield* Clock.currentTimeMillis
+      yield* Effect.sleep("40 seconds")
+      const { failover, findings } = yield* awaitVerdict(false, isHeld)
+      // The passes since then have not synced it.
+      assert.isFalse(Date.parse(failover!.groupsSyncedAt ?? "") > startedAtMs + 10_000)
       yield* world.until(() => readCopy(world).endsWith("Z"))
       assert.strictEqual(world.west.unread("app", "orders"), "defUVWXYZ")
       const finding = findings.find(({ code }) => code === "unread-before-start")!

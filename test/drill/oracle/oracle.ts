@@ -38,6 +38,7 @@ export type Incident =
   | "source-gap"
   | "source-deleted"
   | "source-restored"
+  | "source-compacted"
   | "target-deleted"
   | "target-expired"
   | "target-grown"

@@ -42,6 +42,11 @@ const judgeGroup = (world: World, statement: Statement, group: string, nowMs: nu
     syncedAtMs,
     "a group rereads more than was reported"
   )
+  // Without `failover.strict`, a held group is a risk that is reported. healing.ts judges whether the hold has a cause.
+  const isReportedHeld = statement.flow.failover?.findings.some(({ code, subject }) =>
+    code === "unread-before-start" && subject.name === group
+  )
+  if (isReportedHeld === true) return
   judgeBefore(standby.rereads, nowMs - DECAY_MS, "ready although a group is no longer synced")
 }
 
