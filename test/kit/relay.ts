@@ -28,7 +28,7 @@ export interface Relay extends Bootstrap {
 
 const HOST = "127.0.0.1"
 const SIZE_BYTES = 4
-const APIS = new Map(makeHandlers("off", true).values().map(({ api }) => [api.key, api]))
+const APIS = new Map(makeHandlers(true, true).values().map(({ api }) => [api.key, api]))
 
 const onFrames = (socket: Socket, onFrame: (frame: Buffer) => void): void => {
   let held = Buffer.alloc(0)
