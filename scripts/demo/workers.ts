@@ -3,7 +3,7 @@ import { endOffsets } from "../../test/kit/admin.ts"
 import type { Bootstrap } from "../../test/kit/loader.ts"
 import { type FlowState, type Onceover, startOnceover } from "../../test/kit/onceover.ts"
 import { until } from "../../test/kit/until.ts"
-import { type DemoContext, formatCount } from "./context.ts"
+import type { DemoContext } from "./context.ts"
 import { type DemoBinding, type Endpoints, makeConfig, SOURCE_TOPICS } from "./variant.ts"
 
 const NAMES = ["worker-a", "worker-b"]
@@ -87,8 +87,7 @@ export class Workers {
       const lagging = [...ends].filter(([name, end]) => (positions.get(name) ?? 0) < end)
       if (lagging.length > 0 && performance.now() - loggedAtMs > PROGRESS_INTERVAL_MS) {
         loggedAtMs = performance.now()
-        const lag = lagging.reduce((sum, [name, end]) => sum + end - (positions.get(name) ?? 0), 0)
-        this.#context.log(`remaining lag: ${formatCount(lag)} offsets in ${lagging.map(([name]) => name).join(", ")}`)
+        this.#context.log(`waiting for the workers to report the end of ${lagging.map(([name]) => name).join(", ")}`)
       }
       return lagging.length === 0
     }, { what: () => `all records to be mirrored${this.describeOutput()}`, timeoutMs: 120_000 })
