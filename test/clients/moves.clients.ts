@@ -202,13 +202,13 @@ describe("a moved group", () => {
   })
 
   it.each(APPLICATIONS)("$group reads the same in a copy with equal offsets", (application) => {
-    assert.strictEqual(compare(application, 1), "the same")
+    assert.strictEqual(compare(application, 1), "correct")
   })
 
   it("of slow workers gets every job once, although an aborted transaction and merged batches lie ahead", () => {
     const workers = APPLICATIONS.find(({ client, isolation }) => client.isShareConsumer && isolation !== "default")!
     assert.isAbove(move.aborted.jobs, 0)
-    assert.strictEqual(compare(workers, 0), "the same")
+    assert.strictEqual(compare(workers, 0), "correct")
   })
 })
 

@@ -80,5 +80,5 @@ export const describeDifference = (
   if ([...seen].join() !== onSource.join()) differences.push("other records")
   else if (again.length > 0 && again.join() === aborted.join()) differences.push("aborted records")
   else if (again.length > 0) differences.push(`${again.length} repeats from record ${onSource.indexOf(again[0]!)} on`)
-  return differences.join(" and ") || "the same"
+  return differences.join(" and ") || "correct"
 }

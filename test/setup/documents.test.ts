@@ -1,8 +1,9 @@
-/** Everything that the documentation refers to exists: files, headings, guards and npm scripts. */
+/** Everything that the documentation refers to exists: files, headings, finding codes and npm scripts. */
 import { assert, describe, it } from "@effect/vitest"
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { dirname, join } from "node:path"
-import { makeGuards } from "../../src/guards/guards.ts"
+import { findDefinition } from "../../src/catalog/catalog.ts"
+import { GUARD_FINDINGS } from "../../src/catalog/codes/guards.ts"
 import { projectRoot } from "../kit/paths.ts"
 
 const pagesIn = (folder: string): ReadonlyArray<string> =>
@@ -67,12 +68,14 @@ describe("the documentation", () => {
     assert.deepStrictEqual(numbers, Array.from({ length: 25 }, (_, n) => n + 1))
   })
 
-  it("has a troubleshooting row for each guard", () => {
-    const page = read("docs/guides/troubleshooting.md")
-    assert.deepStrictEqual(
-      makeGuards().map(({ task }) => task).filter((task) => !page.includes(`\n| \`${task}\` |`)),
-      []
+  it("has a troubleshooting row for each problem that a guard reports, and none for an unknown code", () => {
+    const tables = read("docs/guides/troubleshooting.md").split("\n\n").filter((block) => block.startsWith("| code |"))
+    const listed = [...tables.join("\n").matchAll(/^\| `(.+?)` \|/gm)].map(([, code = ""]) => code)
+    const problems = Object.entries(GUARD_FINDINGS).flatMap(([code, { severity }]) =>
+      severity === "problem" ? code : []
     )
+    assert.deepStrictEqual(problems.filter((code) => !listed.includes(code)), [])
+    assert.deepStrictEqual(listed.filter((code) => findDefinition(code) === undefined), [])
   })
 
   it("names only npm scripts that exist", () => {
