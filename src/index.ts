@@ -27,6 +27,7 @@ import type { ResolvedConfig } from "./config/types.ts"
 import type { ServiceError } from "./flow/errors.ts"
 import { type RunningService, startService } from "./service/service.ts"
 
+export { type CommandOutput, executeCommand } from "./cli/executeCommand.ts"
 export {
   checkService,
   offsetsOf,
@@ -46,7 +47,7 @@ export { loadConfig, parseConfig, resolveConfig } from "./config/load.ts"
 export { ConfigError } from "./config/problems.ts"
 export type { ResolvedConfig, ResolvedFlow } from "./config/types.ts"
 export { CommandError } from "./flow/commands/sender.ts"
-export { ServiceError } from "./flow/errors.ts"
+export { type FlowFailure, ServiceError } from "./flow/errors.ts"
 export { readiness, StatusDocument, type StatusInput } from "./metrics/status.ts"
 export type {
   CreateTransform,

@@ -4,7 +4,7 @@
  * Exit codes: 0 for success, 1 for a run-time failure, 2 for an invalid command line or configuration. Each failure or configuration
  * problem is printed as one line, never as a stack trace.
  */
-import { Cause, Effect, Option, Predicate } from "effect"
+import { Cause, Effect, Layer, Option, Predicate } from "effect"
 import type { Logger as Pino } from "pino"
 import type { InitArgumentError } from "../commands/init/init.ts"
 import { showProgress } from "../commands/progress.ts"
@@ -44,6 +44,8 @@ export interface CommandIo<Code = unknown> {
   readonly screen: Screen | null
   /** Loads the code that carries out the command. */
   readonly pipeline: Effect.Effect<Code>
+  /** Set in a call of the library. It replaces the file, and the program's logger gets the log. */
+  readonly programConfig?: ResolvedConfig
   /** Waits for the next request to read the file again. */
   readonly awaitReload?: Effect.Effect<void>
   /** Reports the configured shutdown timeout, in milliseconds. */
@@ -101,7 +103,7 @@ export const findAudience = ({ all }: WithAll<object>, io: CommandIo): Audience 
 
 /** Loads the file, and checks that `--flow` names one of its flows. */
 export const loadFile = Effect.fnUntraced(function*(file: string, io: CommandIo, flow: string | null = null) {
-  const config = yield* loadConfig(file, io.env)
+  const config = io.programConfig ?? (yield* loadConfig(file, io.env))
   if (flow === null || findFlow(config, flow) !== undefined) return config
   const names = config.flows.map(({ name }) => name)
   return yield* new UsageError({ what: `--flow is "${flow}"; allowed: ${names.join(", ")}${suggest(flow, names)}` })
@@ -138,9 +140,11 @@ export const runWithLog = (
   io: CommandIo,
   { format, level }: ResolvedConfig["log"]
 ) => {
-  const log = makePino({ format, level, fd: 2, isTerminal: io.terminals.err })
+  const logging = io.programConfig === undefined
+    ? layerLogging(makePino({ format, level, fd: 2, isTerminal: io.terminals.err }), level)
+    : Layer.empty
   const shown = showProgress((line) => printError(io, line))(work)
-  return Effect.matchCause(Effect.provide(shown, layerLogging(log, level)), {
+  return Effect.matchCause(Effect.provide(shown, logging), {
     onSuccess: (isOk) => isOk ? EXIT_OK : EXIT_FAILED,
     onFailure: (cause) => reportFailure(cause, io)
   })

@@ -5,6 +5,7 @@
  * It opens no connection and changes nothing.
  */
 import { Effect, identity, Result, Semaphore } from "effect"
+import { existsSync, statSync } from "node:fs"
 import { dirname, resolve } from "node:path"
 import { isDeepStrictEqual } from "node:util"
 import { adminSettings, sourceSettings, targetSettings } from "./clients.ts"
@@ -18,6 +19,7 @@ import { type ConfigError, failWith, locateProblem, type ConfigProblem, problem 
 import { toTree } from "./mm2/toTree.ts"
 import { importMm2, listWarnings } from "./mm2/import.ts"
 import { readMm2 } from "./mm2/parse.ts"
+import { NO_FILE } from "./noFile.ts"
 import { readProperties } from "./properties.ts"
 import { readText } from "./readText.ts"
 import { type Environment, type LoadedFile, listJavaValues, referencedFiles, replaceReferences } from "./references.ts"
@@ -191,29 +193,37 @@ const resolveParsed = Effect.fnUntraced(
   }
 )
 
-/**
- * Like `loadConfig`, but from text. `path` names the file in messages, and relative references start from its
- * directory.
- */
-export const parseConfig = Effect.fn("parseConfig")(
+/** For the text of a file that exists, or is about to be written. */
+export const parseFileText = Effect.fnUntraced(
   function*(text: string, env: Environment, path: string): Effect.fn.Return<ResolvedConfig, ConfigError> {
     if (text.length <= MAX_FILE_BYTES) return yield* resolveParsed(parse(path, text), env, path)
     return yield* failWith(path, [problem("", `is larger than the limit of ${MAX_FILE_BYTES} bytes`)])
   }
 )
 
+/** Remedies name the configuration's file, so a path that is only a label must not reach them. */
+const keepPathOfFile = (config: ResolvedConfig, path: string | undefined): ResolvedConfig =>
+  path !== undefined && existsSync(path) && statSync(path).isFile() ? config : { ...config, path: NO_FILE }
+
+/**
+ * Like `loadConfig`, but from text. `path` names the file in messages, and relative references start from its
+ * directory.
+ */
+export const parseConfig = (text: string, env: Environment, path: string): Effect.Effect<ResolvedConfig, ConfigError> =>
+  Effect.map(parseFileText(text, env, path), (config) => keepPathOfFile(config, path))
+
 /**
  * Like `parseConfig`, but from an object with the keys of the file. Without `env`, it has no environment variables for
  * `${env:NAME}`. Without `path`, relative paths start from the working directory.
  */
-export const resolveConfig = Effect.fn("resolveConfig")(function*(
+export const resolveConfig = Effect.fnUntraced(function*(
   input: ConfigInput,
   env: Environment = {},
-  path: string = "config"
+  path?: string
 ): Effect.fn.Return<ResolvedConfig, ConfigError> {
   const { problems: syntaxErrors, root } = readInput(input)
   const parsed: Parsed = { tree: toSourceTree(root), syntaxErrors, lookalikes: [], warnings: [], locate: identity }
-  return yield* resolveParsed(parsed, env, path)
+  return keepPathOfFile(yield* resolveParsed(parsed, env, path ?? "config"), path)
 })
 
 /**
@@ -221,10 +231,10 @@ export const resolveConfig = Effect.fn("resolveConfig")(function*(
  *
  * Fails with ConfigError if the file is unreadable or has invalid syntax, keys, values or references.
  */
-export const loadConfig = Effect.fn("loadConfig")(
+export const loadConfig = Effect.fnUntraced(
   function*(path: string, env: Environment): Effect.fn.Return<ResolvedConfig, ConfigError> {
     const read = yield* Effect.result(readText(path))
     if (Result.isFailure(read)) return yield* failWith(path, [problem("", `cannot be read: ${read.failure}`)])
-    return yield* parseConfig(read.success, env, path)
+    return yield* parseFileText(read.success, env, path)
   }
 )

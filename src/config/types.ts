@@ -62,7 +62,7 @@ export interface ResolvedFlow extends ComposedFlow, FieldsOf<typeof directSettin
 }
 
 export interface ResolvedConfig {
-  /** The file's path as given on the command line. */
+  /** The file's path as given on the command line, or NO_FILE (noFile.ts) if only a program has the configuration. */
   readonly path: string
   readonly clusters: ReadonlyMap<string, ResolvedCluster>
   /** All flows, including disabled ones, in file order. */

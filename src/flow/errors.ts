@@ -10,6 +10,25 @@ import type { SettingsError } from "../kafka/wire/settings.ts"
 /** The flow needs an operator and is not restarted, for example after a source gap with on.source.gap: fail. */
 export class FlowStopped extends plainError("FlowStopped") {}
 
+/** Where a record is on the source. */
+export interface RecordPosition {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+}
+
+/** A transform has failed on a record, which the flow can neither skip nor dead-letter. */
+export class StoppedAtRecord extends FlowStopped {
+  readonly position: RecordPosition
+  override readonly cause: Error
+
+  constructor(what: string, position: RecordPosition, cause: Error) {
+    super({ what })
+    this.position = position
+    this.cause = cause
+  }
+}
+
 /** The flow has stopped cleanly to switch to another binding, and restarts at once. */
 export class GuaranteeChanged extends plainError("GuaranteeChanged") {}
 
@@ -45,10 +64,36 @@ export type OpenError = WireError | ClusterUnusable | FlowStopped | SettingsErro
 /** A step needs something that is missing or could not be read, such as the offset map or a part of a snapshot. */
 export class Unavailable extends plainError("Unavailable") {}
 
+/** Why one flow has stopped, or could not start. */
+export interface FlowFailure extends Partial<RecordPosition> {
+  readonly flow: string
+  /** What the program's transform has thrown or failed with, as the same value. Otherwise it is onceover's error. */
+  readonly cause: unknown
+}
+
 /** The failure of the whole service, with one line per reason. */
 export class ServiceError
   extends Schema.TaggedError<ServiceError>()("ServiceError", { lines: Schema.Array(Schema.String) })
 {
+  // No field of the schema, so that a log or JSON never has it: a cause may quote a record, or be circular.
+  readonly #failures: ReadonlyArray<FlowFailure>
+
+  constructor(
+    { failures = [], ...fields }: {
+      readonly lines: ReadonlyArray<string>
+      readonly failures?: ReadonlyArray<FlowFailure>
+    },
+    options?: Schema.MakeOptions
+  ) {
+    super(fields, options)
+    this.#failures = failures
+  }
+
+  /** One entry for each flow that has stopped or could not start. */
+  get failures(): ReadonlyArray<FlowFailure> {
+    return this.#failures
+  }
+
   override get message(): string {
     return this.lines.map(escapeControls).join("\n")
   }

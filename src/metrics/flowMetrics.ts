@@ -7,7 +7,7 @@
  * Latency histograms observe half of a batch's records at its oldest timestamp and half at its newest. The batch header has these two,
  * and decoding the records would cost more than mirroring them. Counts are therefore exact, and quantiles accurate to one batch.
  */
-import { Effect, type Scope } from "effect"
+import { Effect, Metric, type Scope } from "effect"
 import { BROKER_PROBLEM_CAUSES, type BrokerProblem } from "../kafka/wire/cluster.ts"
 import type { FailoverStatus } from "./failoverStatus.ts"
 import { INSTRUMENTS, type InstrumentName, type Mode, OUTCOMES, SKIP_REASONS } from "./instruments.ts"
@@ -55,10 +55,8 @@ const observeBatch = (histogram: Histogram, oldest: number, newest: number, reco
   histogram.observe(Math.max(0, newest), half)
 }
 
-/** Adds to `open` what must be removed with the flow. */
 const build = (
   series: ReturnType<typeof makeSeries>,
-  open: Array<Series>,
   flow: string,
   mode: Mode,
   live: LiveFlowState,
@@ -73,8 +71,15 @@ const build = (
         : UNREGISTERED
     }
   const [counter, gauge, histogram] = [creator(series.counter), creator(series.gauge), creator(series.histogram)]
+  const all: Array<Series> = []
+  /** The series that mean nothing once the flow has stopped. */
+  const gauges: Array<Series> = []
   const keep = <S extends Series>(created: S): S => {
-    open.push(created)
+    all.push(created)
+    return created
+  }
+  const whileRunning = <S extends Series>(created: S): S => {
+    gauges.push(created)
     return created
   }
   const byKey = <S extends Series>(create: (key: string) => S) => keep(new SeriesMap(create))
@@ -82,11 +87,11 @@ const build = (
     keep(series.observedGauge(name, INSTRUMENTS[name].help, { flow }, read))
   /** Returns a function that sets the given series of a gauge, and removes its others. */
   const replacing = (name: InstrumentName) => {
-    const gauges = byKey((labels) => gauge(name, JSON.parse(labels) as Labels))
+    const byLabels = whileRunning(byKey((labels) => gauge(name, JSON.parse(labels) as Labels)))
     return (samples: ReadonlyArray<readonly [Labels, number]>): void => {
       const values = new Map(samples.map(([labels, value]) => [JSON.stringify(labels), value]))
-      gauges.retain(values)
-      for (const [labels, value] of values) gauges.get(labels).set(value)
+      byLabels.retain(values)
+      for (const [labels, value] of values) byLabels.get(labels).set(value)
     }
   }
 
@@ -118,10 +123,10 @@ const build = (
   )
   const setUnmatched = replacing("onceover_mask_unmatched")
   const gap = keep(counter("onceover_source_gap_records_total"))
-  observe("onceover_blocked_partitions", () => live.blockedCount)
+  whileRunning(observe("onceover_blocked_partitions", () => live.blockedCount))
   observe("onceover_flow_running", () => live.state === "running" ? 1 : 0)
-  observe("onceover_paused_topics", () => live.pausedTopics?.length ?? 0)
-  const count = keep(gauge("onceover_partition_count"))
+  whileRunning(observe("onceover_paused_topics", () => live.pausedTopics?.length ?? 0))
+  const count = whileRunning(keep(gauge("onceover_partition_count")))
   const commit = keep(histogram("onceover_offset_commit_seconds"))
   const outcomes = byKey((outcome) => counter("onceover_transactions_total", { outcome }))
   for (const outcome of OUTCOMES) outcomes.get(outcome)
@@ -131,9 +136,9 @@ const build = (
   const schemas = keep(counter("onceover_schemas_copied_total"))
   const throttles = byKey((cluster) => counter("onceover_throttle_seconds_total", { cluster }))
   const controlChanges = byKey((task) => counter("onceover_control_changes_total", { task }))
-  const controlProblems = byKey((task) => gauge("onceover_control_problems", { task }))
+  const controlProblems = whileRunning(byKey((task) => gauge("onceover_control_problems", { task })))
   const topics = keep(makeTopicSeries({ counter, gauge, histogram }, flow, level))
-  const lagAges = byKey((topic) => gauge("onceover_lag_seconds", { topic }))
+  const lagAges = whileRunning(byKey((topic) => gauge("onceover_lag_seconds", { topic })))
   const setBrokerProblems = replacing("onceover_broker_problems")
   const setInfo = replacing("onceover_flow_info")
   const setClustersDown = replacing("onceover_cluster_down")
@@ -197,8 +202,8 @@ const build = (
     },
     masks,
     /** Replaces the warnings about masks. */
-    unmatchedMasks: (all: ReadonlyArray<Readonly<Record<"transform" | "topic", string>>>) =>
-      setUnmatched(all.map(({ topic, transform }) => [{ transform, topic }, 1])),
+    unmatchedMasks: (unmatched: ReadonlyArray<Readonly<Record<"transform" | "topic", string>>>) =>
+      setUnmatched(unmatched.map(({ topic, transform }) => [{ transform, topic }, 1])),
     sourceGap: (records: number) => gap.add(records),
     loopsPrevented: (records: number) => loops.add(records),
     schemasCopied: (versions: number) => schemas.add(versions),
@@ -237,7 +242,7 @@ const build = (
     failover: (status: Pick<FailoverStatus, "ready" | "findings"> | null) => {
       const byCode = Map.groupBy(status?.findings ?? [], ({ code }) => code)
       setReady(status === null ? [] : [[{}, Number(status.ready)]])
-      setFindings([...byCode].map(([code, all]) => [{ code, severity: all[0]?.severity ?? "" }, all.length]))
+      setFindings([...byCode].map(([code, same]) => [{ code, severity: same[0]?.severity ?? "" }, same.length]))
     },
     secondsAtRisk: (seconds: number | null) => setAtRisk(seconds === null ? [] : [[{}, seconds]]),
     /** Replaces the states of all target topics. */
@@ -252,6 +257,15 @@ const build = (
       topics.removeLags()
       lagAges.remove()
       setAtRisk([])
+    },
+    /** Removes every gauge but `onceover_flow_running`. */
+    removeGauges: () => {
+      topics.removeLags()
+      for (const one of gauges) one.remove()
+    },
+    /** Removes every series of the flow. */
+    remove: () => {
+      for (const one of all) one.remove()
     },
     /** Removes the series of a topic that this process no longer mirrors. */
     forgetTopic: (topic: string) => [topics, lagAges, masks].forEach((byTopic) => byTopic.delete(topic)),
@@ -276,9 +290,18 @@ const build = (
   }
 }
 
+/** A program may run flows with ever new names, so each start removes the series of all stopped flows but the latest. */
+const KEPT_STOPPED_FLOWS = 20
+
+/** For each registry, the series of the flows that have stopped, the oldest first. */
+const stoppedFlows = new WeakMap<Metric.MetricRegistry, Map<string, Series>>()
+
 /**
- * Registers a flow's metrics in the current registry until the scope closes. Call it once per flow, outside its retries, or the
- * counters would reset. `live` is the flow's live state.
+ * Registers a flow's metrics in the current registry. Call it once per flow, outside its retries, or the counters would reset.
+ * `live` is the flow's live state.
+ *
+ * Closing the scope removes the gauges, which would go stale. The counters, the histograms and `onceover_flow_running` stay for the
+ * program's exporter, until the flow starts again.
  */
 export const makeFlowMetrics = Effect.fnUntraced(function*(
   flow: string,
@@ -286,7 +309,24 @@ export const makeFlowMetrics = Effect.fnUntraced(function*(
   live: LiveFlowState = { state: "starting", blockedCount: 0 },
   level: MetricsLevel = "partition"
 ): Effect.fn.Return<FlowMetrics, never, Scope.Scope> {
-  const open: Array<Series> = []
-  yield* Effect.addFinalizer(() => Effect.sync(() => open.forEach((series) => series.remove())))
-  return build(makeSeries(yield* Effect.context<never>()), open, flow, mode, live, level)
+  const registry = yield* Metric.MetricRegistry
+  const key = JSON.stringify([flow, yield* Metric.CurrentMetricAttributes])
+  const stopped = stoppedFlows.get(registry) ?? new Map<string, Series>()
+  stoppedFlows.set(registry, stopped)
+  const forget = (one: string): void => {
+    stopped.get(one)?.remove()
+    stopped.delete(one)
+  }
+  forget(key)
+  for (const oldest of [...stopped.keys()].slice(0, -KEPT_STOPPED_FLOWS)) forget(oldest)
+  const metrics = build(makeSeries(yield* Effect.context<never>()), flow, mode, live, level)
+  yield* Effect.addFinalizer(() =>
+    Effect.sync(() => {
+      metrics.removeGauges()
+      // Another service of the program may have run the same flow meanwhile.
+      forget(key)
+      stopped.set(key, metrics)
+    })
+  )
+  return metrics
 })

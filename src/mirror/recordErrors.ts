@@ -9,7 +9,7 @@ import { encodeBatch, iterateRecords, type Rec } from "../kafka/wire/batch/recor
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { ProtocolError } from "../kafka/wire/protocol/bytes.ts"
 import { MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE } from "../kafka/wire/protocol/errorCodes.ts"
-import { FlowStopped } from "../flow/errors.ts"
+import { type FlowStopped, StoppedAtRecord } from "../flow/errors.ts"
 import { type CopyFailure, type DeadLetter, type Output, sourceOffset } from "./copy/copyUnit.ts"
 import { type DeadLetters, groupIntoBatches } from "./copy/deadLetters.ts"
 import { MAX_MERGED_BYTES } from "./copy/planBatches.ts"
@@ -38,8 +38,13 @@ const PARTITION_QUIET_MS = FIRST_BACKOFF_MS
 const STORE_POSITION =
   ". Change that topic's configs, or set errors.deadletterqueue.content: position to store only the record's position and the error's class"
 
-const stopFlow = ({ reason, remedies = [] }: BlockReason): FlowStopped =>
-  new FlowStopped({ what: describeFinding({ message: reason, remedies }) })
+const stopFlow = (
+  { reason, remedies = [] }: BlockReason,
+  { partition, topic }: Delivery,
+  offset: number,
+  cause: Error
+): FlowStopped =>
+  new StoppedAtRecord(describeFinding({ message: reason, remedies }), { topic, partition, offset }, cause)
 
 const toTargetCause = (error: ProduceFailure): FindingCause => ({
   cluster: "target",
@@ -155,7 +160,7 @@ export const divertFailures = Effect.fnUntraced(function*<E>(
   const why = error instanceof RetriesExhausted
     ? `${message}, and there is no dead-letter topic. Fix the cause and restart the flow`
     : `${message} (errors.tolerance is none and there is no dead-letter topic)`
-  return yield* stopFlow(suggestSkip(skips, why, delivery, offset))
+  return yield* stopFlow(suggestSkip(skips, why, delivery, offset), delivery, offset, error)
 })
 
 const handleRejectedLetters = Effect.fnUntraced(function*<E>(
@@ -179,7 +184,7 @@ const handleRejectedLetters = Effect.fnUntraced(function*<E>(
   }
   const advised = suggestSkip(skips, reason, delivery, offset)
   if (first.stage === "TRANSFORMATION" && isPermanentRejection(error) && !isMissing(error)) {
-    return yield* stopFlow(advised)
+    return yield* stopFlow(advised, delivery, offset, first.error)
   }
   return { ...advised, quietMs: PARTITION_QUIET_MS }
 })

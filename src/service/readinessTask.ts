@@ -1,5 +1,6 @@
 /** Connects the periodic failover check to the flow's connections and offset map, and its result to /status, the metrics and the log. */
 import { Clock, Effect } from "effect"
+import { adviseReload } from "../config/noFile.ts"
 import { locateClients } from "../failover/locations.ts"
 import type { FlowReader } from "../failover/reader.ts"
 import { judgeForFlow, makeReadinessCheck } from "../failover/readiness.ts"
@@ -34,9 +35,9 @@ const findUnusableBootstraps = ({ config, flow }: FlowReader, clusters: FlowClus
         const message = `a new process could not connect to "${flow[end]}" through its bootstrap.servers, ${
           clusters[end].address.bootstrap
         }: ${reason}`
-        const text = `Fix that, or list running brokers of "${
-          flow[end]
-        }" in ${config.path}, and send the processes SIGHUP`
+        const text = `Fix that, or list running brokers of "${flow[end]}" in ${config.path}, and ${
+          adviseReload(config.path)
+        }`
         return [makeFinding("bootstrap-unusable", aboutFlow(flow.name), message, { remedies: [{ text }] })]
       }),
     { concurrency: 2 }

@@ -11,7 +11,7 @@
 import {
   Cause,
   Clock,
-  type Context,
+  Context,
   Deferred,
   Duration,
   Effect,
@@ -20,7 +20,8 @@ import {
   FiberHandle,
   Random,
   Schedule,
-  Scope
+  Scope,
+  Tracer
 } from "effect"
 import { toAdvice } from "../flow/findings/remedy.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
@@ -35,13 +36,15 @@ import { PackageUnavailable } from "../util/lazyRequire.ts"
 import { pluralize } from "../util/plural.ts"
 import { CatchUp } from "./catchUp.ts"
 import {
+  type FlowFailure,
   FlowStopped,
   GuaranteeChanged,
   isOutage,
   type OpenError,
   RequirementsUnmet,
   RestartRequested,
-  ServiceError
+  ServiceError,
+  StoppedAtRecord
 } from "../flow/errors.ts"
 import { runFlow } from "./flow.ts"
 import type { FlowHandle } from "./flowHandle.ts"
@@ -54,6 +57,7 @@ import { checkConditions, reportStatus } from "./summary/report.ts"
 import { listDirections } from "../config/reverseFlow.ts"
 import type { FlowError } from "./errors.ts"
 import { findCause } from "../flow/findings/finding.ts"
+import { unwrapThrown } from "../mirror/transforms/userErrors.ts"
 import { makeLog } from "../util/log.ts"
 
 export interface ServiceOptions {
@@ -83,6 +87,8 @@ interface Supervised {
   readonly firstStart: Deferred.Deferred<string | null>
   /** Whether the first start failed, and none has succeeded since; null until it is known. */
   failedFirst: boolean | null
+  /** Why its last failed run has ended. */
+  lastFailure: FlowFailure | null
   /** Asks the flow to finish its open transactions and end. */
   readonly requestStop: () => void
   /** Owns the flow's metrics. */
@@ -103,6 +109,12 @@ const describeCause = (cause: Cause.Cause<unknown>): string => {
   const error = Cause.squash(cause)
   return error instanceof Error ? error.message : String(error)
 }
+
+const toFailure = (flow: string, error: unknown): FlowFailure => ({
+  flow,
+  cause: unwrapThrown(error),
+  ...error instanceof StoppedAtRecord && error.position
+})
 
 const makeSupervised = Effect.fnUntraced(function*(
   config: ResolvedConfig,
@@ -136,7 +148,7 @@ const makeSupervised = Effect.fnUntraced(function*(
     startReverseFlow
   }
   const firstStart = yield* Deferred.make<string | null>()
-  return { handle, firstStart, failedFirst: null, scope, requestStop: () => void (stopping = true) }
+  return { handle, firstStart, failedFirst: null, lastFailure: null, scope, requestStop: () => void (stopping = true) }
 })
 
 /** What the service gives the supervisor of each flow. */
@@ -182,6 +194,7 @@ const supervise = (
       const reason = describeCause(exit.cause)
       const began = Deferred.isDoneUnsafe(handle.started)
       error = Cause.squash(exit.cause)
+      supervised.lastFailure = toFailure(handle.flow.name, error)
       const waits = waitsForClusters && (isOutage(error) || error instanceof RequirementsUnmet)
       const firstFailure = addSentence(reason, isOutage(error) ? outageAdvice : undefined)
       yield* Deferred.succeed(supervised.firstStart, began || waits ? null : firstFailure)
@@ -227,10 +240,20 @@ const supervise = (
     yield* Effect.logInfo(
       `the flow has stopped; since it was started it has ${[`mirrored ${records}`, ...others].join(", ")}`
     )
-  }).pipe(Effect.scoped, Effect.annotateLogs({ flow: supervised.handle.flow.name }))
+  }).pipe(
+    Effect.scoped,
+    Effect.annotateLogs({ flow: supervised.handle.flow.name }),
+    // A flow runs for weeks. Under the span that has started it, its periodic tasks would make one trace that never ends.
+    Effect.updateContext((services: Context.Context<never>) => Context.omit(Tracer.ParentSpan)(services))
+  )
 
-const failIfAny = (lines: ReadonlyArray<string>): Effect.Effect<void, ServiceError> =>
-  lines.length === 0 ? Effect.void : Effect.fail(new ServiceError({ lines }))
+const makeServiceError = (lines: ReadonlyArray<string>, failed: ReadonlyArray<Supervised>): ServiceError =>
+  new ServiceError({ lines, failures: failed.flatMap(({ lastFailure }) => lastFailure ?? []) })
+
+const failIfAny = (
+  lines: ReadonlyArray<string>,
+  failed: ReadonlyArray<Supervised> = []
+): Effect.Effect<void, ServiceError> => lines.length === 0 ? Effect.void : Effect.fail(makeServiceError(lines, failed))
 
 const describeFailure = ({ flow }: FlowHandle, reason: string | null): string =>
   `flow ${flow.name}: ${reason ?? "ended"}`
@@ -238,23 +261,27 @@ const describeFailure = ({ flow }: FlowHandle, reason: string | null): string =>
 /** Fails if no flow could start. The cause is then usually the configuration or the network, so retrying would hide it. */
 const firstStarts = Effect.fnUntraced(function*(all: ReadonlyArray<Supervised>) {
   const reasons = yield* Effect.forEach(all, ({ firstStart }) => Deferred.await(firstStart))
-  if (!reasons.includes(null)) yield* failIfAny(all.map(({ handle }, n) => describeFailure(handle, reasons[n] ?? null)))
+  if (reasons.includes(null)) return
+  yield* failIfAny(all.map(({ handle }, n) => describeFailure(handle, reasons[n] ?? null)), all)
 })
 
 const awaitAll = (all: ReadonlyArray<StartedFlow>): Effect.Effect<void> =>
   Effect.forEach(all, ({ fiber }) => Fiber.await(fiber), { concurrency: "unbounded", discard: true })
 
 const failUnlessStopped = (all: ReadonlyArray<StartedFlow>): Effect.Effect<void, ServiceError> => {
-  const failed = all.map(({ handle }) => handle).filter(({ state }) => state.state !== "stopped")
-  return failIfAny(failed.map((handle) => describeFailure(handle, handle.state.reason)))
+  const failed = all.filter(({ handle }) => handle.state.state !== "stopped")
+  return failIfAny(failed.map(({ handle }) => describeFailure(handle, handle.state.reason)), failed)
 }
 
 /** Returns what the flow could not mirror. Fails if it ends first. */
-const awaitCaughtUp = Effect.fnUntraced(function*({ fiber, handle }: StartedFlow) {
+const awaitCaughtUp = Effect.fnUntraced(function*(started: StartedFlow, running: Running) {
+  const { fiber, handle } = started
   const { catchUp, flow, state } = handle
   if (catchUp === null) return []
   const describeEnd = () => describeFailure(handle, state.reason ?? "ended before it had caught up")
-  const ended = Effect.flatMap(Fiber.await(fiber), () => Effect.fail(new ServiceError({ lines: [describeEnd()] })))
+  const listFailed = () =>
+    running.flows.filter((one) => one.handle.state.state === "failed" || (one === started && state.state !== "stopped"))
+  const ended = Effect.flatMap(Fiber.await(fiber), () => Effect.fail(makeServiceError([describeEnd()], listFailed())))
   const messages = yield* Effect.raceFirst(Deferred.await(catchUp.result), ended)
   yield* Effect.logInfo(
     messages.length === 0
@@ -267,7 +294,7 @@ const awaitCaughtUp = Effect.fnUntraced(function*({ fiber, handle }: StartedFlow
 /** Completes when every flow has caught up. Fails if a flow failed permanently or could not mirror everything. */
 const allCaughtUp = Effect.fnUntraced(function*(running: Running) {
   const awaitEach = (all: ReadonlyArray<StartedFlow>) =>
-    Effect.forEach(all, awaitCaughtUp, { concurrency: "unbounded" })
+    Effect.forEach(all, (one) => awaitCaughtUp(one, running), { concurrency: "unbounded" })
   const first = running.flows
   // A flow has started its reverse flow by the time it has caught up.
   yield* failIfAny([...yield* awaitEach(first), ...yield* awaitEach(running.flows.slice(first.length))].flat())
@@ -322,7 +349,10 @@ const reload = Effect.fnUntraced(
     yield* stop(outdated, config.shutdownTimeoutMs)
     // Uninterruptible, so that a shutdown finds every flow that was started.
     yield* Effect.uninterruptible(Effect.gen(function*() {
-      for (const { scope } of outdated) yield* Scope.close(scope, Exit.void)
+      for (const { handle, scope } of outdated) {
+        yield* Scope.close(scope, Exit.void)
+        handle.metrics.remove()
+      }
       running.config = next
       running.flows = running.flows.filter((one) => !outdated.includes(one))
       const listed = yield* Effect.forEach(enabled, (flow) => {

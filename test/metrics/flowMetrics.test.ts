@@ -177,12 +177,42 @@ describe("a flow's metrics", () => {
       assert.notInclude(yield* prometheusText, "topic=\"t\"")
     }))))
 
-  it.effect("are removed with the flow", () =>
+  it.effect("keep their counters and histograms after the flow has stopped, and no gauge but that it does not run", () =>
     isolated(Effect.gen(function*() {
-      const scope = yield* Scope.make()
-      tellAll(yield* Effect.provideService(makeFlowMetrics("f", "share"), Scope.Scope, scope))
-      yield* Scope.close(scope, Exit.void)
-      assert.strictEqual(yield* prometheusText, "")
+      yield* Effect.scoped(Effect.map(makeFlowMetrics("f", "share"), tellAll))
+      const text = yield* prometheusText
+      const isKept = (name: string) => !name.endsWith(" gauge") || name === "onceover_flow_running gauge"
+      assert.deepStrictEqual(namesIn(text), expected("share").filter(isKept))
+      assert.includeMembers([...seriesIn(text)], [
+        "onceover_flow_running{flow=\"f\"} 0",
+        "onceover_records_mirrored_total{flow=\"f\",topic=\"east.orders\",partition=\"3\"} 10"
+      ])
+    })))
+
+  it.effect("start from 0 when the flow starts again, without the topics of its last run", () =>
+    isolated(Effect.gen(function*() {
+      yield* Effect.scoped(Effect.map(makeFlowMetrics("f", "share"), tellAll))
+      yield* makeFlowMetrics("f", "share")
+      assert.include(seriesIn(yield* prometheusText), "onceover_dead_letters_total{flow=\"f\"} 0")
+      assert.notInclude(yield* prometheusText, "east.orders")
+    })))
+
+  it.effect("are left alone by an earlier run of the flow that stops later", () =>
+    isolated(Effect.gen(function*() {
+      const earlier = yield* Scope.make()
+      yield* Scope.provide(makeFlowMetrics("f", "share"), earlier)
+      tellAll(yield* makeFlowMetrics("f", "share", { state: "running", blockedCount: 2 }))
+      const before = yield* prometheusText
+      yield* Scope.close(earlier, Exit.void)
+      assert.strictEqual(yield* prometheusText, before)
+    })))
+
+  it.effect("do not pile up in a program that runs flows with ever new names", () =>
+    isolated(Effect.gen(function*() {
+      yield* makeFlowMetrics("lasting", "share")
+      for (let n = 0; n < 50; n++) yield* Effect.scoped(Effect.map(makeFlowMetrics(`job-${n}`, "share"), tellAll))
+      const flows = new Set((yield* prometheusText).match(/(?<=flow=")[^"]+/g))
+      assert.deepStrictEqual([...flows], ["lasting", ...Array.from({ length: 21 }, (_, n) => `job-${29 + n}`)])
     })))
 
   it.effect("ignore negative counter increments and non-finite observations", () =>

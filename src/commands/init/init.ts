@@ -1,7 +1,7 @@
 /** `onceover init`: composes a first file that fits two clusters and a purpose. Changes nothing on the clusters. */
 import { Effect, Schema } from "effect"
 import { createHash } from "node:crypto"
-import { parseConfig } from "../../config/load.ts"
+import { parseFileText } from "../../config/load.ts"
 import { type ConfigProblem, locateProblem, renderProblem } from "../../config/problems.ts"
 import type { Environment } from "../../config/references.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
@@ -204,7 +204,7 @@ const loadDraft = (file: FirstFile, parts: ReadonlyArray<ClusterPart>, { out }: 
     return section?.part?.describe({ ...problem, path: problem.path.slice(section.prefix.length) }) ??
       renderProblem(problem)
   }
-  return parseConfig(renderFirstFile(file), env, out).pipe(
+  return parseFileText(renderFirstFile(file), env, out).pipe(
     Effect.map((config) => ({ config, flow: config.flows[0] as ResolvedFlow })),
     Effect.mapError(({ problems }) => new InitArgumentError({ message: problems.map(describe).join("\n") }))
   )

@@ -1,5 +1,7 @@
-/** Formats a command for a message, so that an operator can paste it into a shell. */
+/** Formats a command for a message, so that an operator can paste it into a shell, or into a program that has no file. */
 import { resolve } from "node:path"
+import { NO_FILE } from "../../config/noFile.ts"
+import { escapeControls } from "../../util/escapeControls.ts"
 import { quoteWord } from "../../util/quoteWord.ts"
 
 /** A program and its arguments, without quotes. */
@@ -8,8 +10,19 @@ export type CommandWords = ReadonlyArray<string>
 /** An array repeats its option, `true` is a flag, and null or `false` omits it. */
 export type CommandOptions = Readonly<Record<string, string | number | boolean | ReadonlyArray<string> | null>>
 
+/** Whether only the program that has the configuration can run the command. */
+export const isLibraryCall = (words: CommandWords): boolean => words[0] === "onceover" && words.includes(NO_FILE)
+
+/** What `executeCommand` takes: the words without the program's name and the file. */
+export const toCallWords = (words: CommandWords): CommandWords =>
+  isLibraryCall(words) ? words.toSpliced(words.indexOf(NO_FILE), 1).slice(1) : words
+
+const formatCall = (words: CommandWords): string =>
+  `executeCommand(config, [${toCallWords(words).map((word) => escapeControls(JSON.stringify(word))).join(", ")}])`
+
 /** The result is one line without control characters. */
-export const formatWords = (words: CommandWords): string => words.map(quoteWord).join(" ")
+export const formatWords = (words: CommandWords): string =>
+  isLibraryCall(words) ? formatCall(words) : words.map(quoteWord).join(" ")
 
 /** A value that starts with "-" would be taken for the next option. */
 const toOption = (name: string, value: string): CommandWords =>
@@ -25,7 +38,7 @@ export const toOptionWords = (options: CommandOptions): CommandWords =>
 export const makeCommand = (command: string, file: string, options: CommandOptions): CommandWords => [
   "onceover",
   ...command.split(" "),
-  resolve(file),
+  file === NO_FILE ? file : resolve(file),
   ...toOptionWords(options)
 ]
 

@@ -1,5 +1,5 @@
 /** A finding is what onceover tells an operator about a flow or its failover, as data. Guards, commands and the status show the same ones. */
-import { type CommandWords, formatWords } from "../commands/commandText.ts"
+import { type CommandWords, formatWords, isLibraryCall } from "../commands/commandText.ts"
 import { CATALOG, type FindingCode } from "../../catalog/catalog.ts"
 import type { Severity } from "../../catalog/definition.ts"
 import type { FindingCause } from "../../metrics/failoverStatus.ts"
@@ -72,7 +72,9 @@ export const followsCommand = (steps: ReadonlyArray<Remedy>, n: number): boolean
 
 const appendRemedy = ({ command, text }: Remedy, n: number, all: ReadonlyArray<Remedy>): string => {
   if (command === undefined) return `. ${text}`
-  return followsCommand(all, n) ? ` && ${formatWords(command)}` : `. ${text}, run ${formatWords(command)}`
+  return followsCommand(all, n) && !isLibraryCall(command)
+    ? ` && ${formatWords(command)}`
+    : `. ${text}, run ${formatWords(command)}`
 }
 
 /** The message and its remedies on one line, for the text fields of JSON. People get `layOutRemedies`. */

@@ -35,7 +35,10 @@ const openModule = Effect.fnUntraced(function*(
   const attempt = <A>(failure: string, limitMs: number, run: () => A | PromiseLike<A>) =>
     Effect.tryPromise({
       try: async () => await run(),
-      catch: (cause) => unusable(`${failure}: ${wrapThrown(cause, null).message}`)
+      catch: (thrown) => {
+        const cause = wrapThrown(thrown, null)
+        return Object.assign(unusable(`${failure}: ${cause.message}`), { cause })
+      }
     }).pipe(
       Effect.timeoutOrElse({ duration: limitMs, orElse: () => unusable(`${failure} within ${limitMs / 1_000} s`) })
     )

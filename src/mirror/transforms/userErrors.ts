@@ -76,6 +76,10 @@ export class UserCodeError extends Error {
     this.#thrown = thrown
   }
 
+  unwrap(): unknown {
+    return this.#thrown
+  }
+
   summarize(): string {
     return summarizeThrown(this.#thrown)
   }
@@ -92,6 +96,12 @@ const findUserError = (error: Error): UserCodeError | undefined =>
 
 /** For a dead-letter record that contains the source's record anyway. */
 export const revealError = (error: Error): Pick<Error, "message" | "stack"> => findUserError(error)?.reveal() ?? error
+
+/** For the program that embeds a flow: what its own code has thrown, if that has caused the error. Otherwise the error itself. */
+export const unwrapThrown = (error: unknown): unknown => {
+  const wrapped = listCauses(error).find((one) => one instanceof UserCodeError)
+  return wrapped === undefined ? error : wrapped.unwrap()
+}
 
 /** For the part of a command's report that may be stored on the target. */
 export const summarizeError = (error: Error): string => findUserError(error)?.summarize() ?? error.message

@@ -4,6 +4,7 @@
  * writes, and that is not the only copy of records which the source has lost.
  */
 import { Effect } from "effect"
+import { adviseReload } from "../../config/noFile.ts"
 import { CATALOG, findDefinition } from "../../catalog/catalog.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { oppositeOf } from "../../config/reverseFlow.ts"
@@ -100,7 +101,7 @@ const listSteps = (
   }
   const purpose = flow.onTargetRecreated === "refill"
     ? "To get an exact copy, let the flow refill it"
-    : `To get an exact copy, set on.target.recreated: refill in ${path}, and restart every process of the flow or send it SIGHUP`
+    : `To get an exact copy, set on.target.recreated: refill in ${path}, and ${adviseReload(path)}`
   return [
     { text: `${purpose}. ${deletion}. ${loss}` },
     ...readCommands(records).may("records", topic.source) ? [] : [resume]

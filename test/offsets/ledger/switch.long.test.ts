@@ -280,13 +280,6 @@ const moveGroup = (world: FlowWorld, offset: number) =>
     }, { maxVersion: 9 })
   }))
 
-/** A flow's metric series are removed when it ends. */
-class KeptMetrics extends Map {
-  override delete(): boolean {
-    return false
-  }
-}
-
 describe("consumer mode: the ledger decides where a partition starts", () => {
   itVirtual(
     "resetting the group forward loses no record, and resetting it back duplicates none",
@@ -331,7 +324,7 @@ describe("consumer mode: the ledger decides where a partition starts", () => {
 
   itVirtual("a gap that stops the flow is counted in the metric", () =>
     Effect.scoped(Effect.gen(function*() {
-      const registry = new KeptMetrics()
+      const registry = new Map()
       const world = yield* makeFlowWorld({ "group.protocol": "consumer", ...EXACT })
       world.east.createTopic(TOPIC)
       world.append(TOPIC, 0, ...record(0, 10))
