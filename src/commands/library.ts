@@ -2,27 +2,25 @@
  * The commands as calls of the library. Each refuses an invalid option with CommandError, before it connects. `checkService` and
  * `verify` have no error type, which is public API, so for them it is a defect.
  */
-import { Effect } from "effect"
+import { Effect, Predicate, Record, Schema } from "effect"
 import { isDeepStrictEqual } from "node:util"
 import { ACCEPTABLE_CODES } from "../catalog/catalog.ts"
+import type { OffsetStore } from "../config/mm2/offsetStores.ts"
 import { translatePattern } from "../config/pattern.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { type CommandError, refuse } from "../flow/commands/sender.ts"
 import type { OpenError } from "../flow/errors.ts"
 import { isObject } from "../util/json.ts"
+import { inSpan } from "../util/span.ts"
 import { type CheckOptions, type CheckReport, checkService as checkFlows } from "./check/check.ts"
 import {
-  checkOptions,
-  flag,
+  decodeOptions,
+  Flag,
   flowOf,
-  listOf,
   name,
-  oneOf,
+  objectWith,
   type OptionalOptions,
-  type OptionRule,
-  type OptionRules,
-  pattern,
-  required,
+  Pattern,
   selection,
   wholeNumber
 } from "./libraryOptions.ts"
@@ -35,20 +33,30 @@ import { findConflict, type VerifyOptions } from "./verify/options.ts"
 import type { VerifyReport } from "./verify/report.ts"
 import { failFlow, verifyService } from "./verify/verify.ts"
 
-const TOPIC = name("a topic's name")
-const TOPICS = selection("topic names")
-const GROUP = name("a group's id")
-const FROM_ZERO = wholeNumber(0)
-const FUNCTION: OptionRule = { allowed: "a function", test: (value) => typeof value === "function" }
+const Topic = name("a topic's name")
+const Topics = selection("topic names")
+const Group = name("a group's id")
+const FromZero = wholeNumber(0)
+
+const CheckSchema = Schema.Struct({
+  sample: Schema.optionalKey(FromZero),
+  checksFailover: Schema.optionalKey(Flag),
+  onFlowChecked: Schema.optionalKey(
+    Schema.declare((value): value is () => void => Predicate.isFunction(value), { description: "a function" })
+  ),
+  offsetStores: Schema.optionalKey(
+    Schema.Array(Schema.declare((value): value is OffsetStore => isObject(value)))
+      .annotate({ description: "a list of MirrorMaker 2's offset stores" })
+  )
+})
 
 /** Does what `onceover check` does, and returns its `--json` report. Check the report's `ok`. */
 export const checkService = (config: ResolvedConfig, options: CheckOptions = {}): Effect.Effect<CheckReport> =>
-  checkOptions("checkService", options, {
-    sample: FROM_ZERO,
-    checksFailover: flag,
-    onFlowChecked: FUNCTION,
-    offsetStores: listOf({ allowed: "MirrorMaker 2's offset stores", test: isObject })
-  }).pipe(Effect.orDie, Effect.flatMap((given) => checkFlows(config, given)))
+  decodeOptions("checkService", CheckSchema, options).pipe(
+    Effect.orDie,
+    Effect.flatMap((given) => checkFlows(config, given)),
+    inSpan("checkService")
+  )
 
 export type VerifySelection = OptionalOptions<
   Pick<VerifyOptions, "flow" | "from" | "to" | "sample"> & {
@@ -58,17 +66,24 @@ export type VerifySelection = OptionalOptions<
   }
 >
 
-const BOUND: OptionRule = {
-  allowed: "{ offset } with a source offset, or { timeMs } with the milliseconds since 1970",
-  test: (value) =>
-    isObject(value) && Object.keys(value).length === 1 &&
-    (FROM_ZERO.test(value["offset"]) === true || Number.isFinite(value["timeMs"]))
-}
+const Bound = Schema.Union([Schema.Struct({ offset: FromZero }), Schema.Struct({ timeMs: Schema.Finite })])
+  .annotate({ description: "{ offset } with a source offset, or { timeMs } with the milliseconds since 1970" })
 
-const TOPICS_OR_MATCHER: OptionRule = {
-  allowed: `${TOPICS.allowed}, or a RegExp`,
-  test: (value) => (isObject(value) && typeof value["test"] === "function") || TOPICS.test(value)
-}
+const Matcher = Schema.declare((value): value is Pick<RegExp, "test"> =>
+  isObject(value) && Predicate.isFunction(value["test"])
+)
+
+const makeVerifySchema = (config: ResolvedConfig) =>
+  Schema.Struct({
+    flow: Schema.optionalKey(flowOf(config)),
+    topics: Schema.optionalKey(
+      Schema.Union([Topics, Matcher]).annotate({ description: "a list of one or more topic names, or a RegExp" })
+    ),
+    from: Schema.optionalKey(Bound),
+    to: Schema.optionalKey(Bound),
+    sample: Schema.optionalKey(wholeNumber(1)),
+    incremental: Schema.optionalKey(Flag)
+  })
 
 const selectTopics = (topics: VerifySelection["topics"]): Pick<VerifyOptions, "topics" | "topicNames"> => {
   if (topics === undefined || topics === null) return { topics: null }
@@ -81,14 +96,7 @@ const readVerifyOptions = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   selected: VerifySelection
 ): Effect.fn.Return<VerifyOptions, CommandError> {
-  const { incremental = false, topics, ...given } = yield* checkOptions("verify", selected, {
-    flow: flowOf(config),
-    topics: TOPICS_OR_MATCHER,
-    from: BOUND,
-    to: BOUND,
-    sample: wholeNumber(1),
-    incremental: flag
-  })
+  const { incremental = false, topics, ...given } = yield* decodeOptions("verify", makeVerifySchema(config), selected)
   const options: VerifyOptions = {
     flow: null,
     from: null,
@@ -115,14 +123,28 @@ export const verify = Effect.fnUntraced(function*(
     ({ message }) =>
       Effect.succeed({ equal: false, flows: selectFlows(config, options.flow).map((flow) => failFlow(flow, message)) })
   )
-})
+}, inSpan("verify"))
 
 export type PromoteOptions = OptionalOptions<PromoteRequest>
 
-const MILLISECONDS: OptionRule = {
-  allowed: "a number from 0",
-  test: (value) => typeof value === "number" && value >= 0
-}
+const makePromoteSchema = (config: ResolvedConfig) =>
+  Schema.Struct({
+    flow: Schema.optionalKey(flowOf(config)),
+    topics: Schema.optionalKey(Topics),
+    topicPattern: Schema.optionalKey(Pattern),
+    groups: Schema.optionalKey(selection("group ids")),
+    groupPattern: Schema.optionalKey(Pattern),
+    to: Schema.optionalKey(name("a cluster's alias")),
+    allow: Schema.optionalKey(
+      Schema.Array(Schema.Literals(ACCEPTABLE_CODES))
+        .annotate({ description: `a list of ${ACCEPTABLE_CODES.join(", ")}` })
+    ),
+    waitMs: Schema.optionalKey(
+      Schema.Number.check(Schema.isGreaterThanOrEqualTo(0)).annotate({ description: "a number from 0" })
+    ),
+    force: Schema.optionalKey(Flag),
+    dryRun: Schema.optionalKey(Flag)
+  })
 
 const isEmptyList = (value: unknown): boolean => Array.isArray(value) && value.length === 0
 
@@ -139,18 +161,7 @@ export const promote = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   options: PromoteOptions = {}
 ): Effect.fn.Return<PromoteReport, CommandError> {
-  const given = yield* checkOptions("promote", dropEmptyLists(options), {
-    flow: flowOf(config),
-    topics: TOPICS,
-    topicPattern: pattern,
-    groups: selection("group ids"),
-    groupPattern: pattern,
-    to: name("a cluster's alias"),
-    allow: listOf(oneOf(ACCEPTABLE_CODES)),
-    waitMs: MILLISECONDS,
-    force: flag,
-    dryRun: flag
-  })
+  const given = yield* decodeOptions("promote", makePromoteSchema(config), dropEmptyLists(options))
   const unforced = (["waitMs", "groups", "groupPattern"] as const).find((option) => option in given)
   if (given.force === true && unforced !== undefined) {
     return yield* refuse(`promote: "${unforced}" cannot be combined with "force"`)
@@ -165,43 +176,69 @@ export const promote = Effect.fnUntraced(function*(
     ...topicPattern === undefined ? {} : { topicPattern: translatePattern(topicPattern) },
     ...groupPattern === undefined ? {} : { groupPattern: translatePattern(groupPattern) }
   })
-})
+}, inSpan("promote"))
 
 export type DeadLettersOptions =
   & Pick<DeadLettersRequest, "topic" | "yes">
   & OptionalOptions<Pick<DeadLettersRequest, "flow" | "partition">>
+
+const makeDeadLettersSchema = (config: ResolvedConfig) =>
+  Schema.Struct({
+    flow: Schema.optionalKey(flowOf(config)),
+    topic: Topic,
+    partition: Schema.optionalKey(FromZero),
+    yes: Schema.optionalKey(Flag)
+  })
 
 /** Does what `onceover replay --dead-letters` does, and returns its `--json` report. */
 export const replayDeadLetters = (
   config: ResolvedConfig,
   options: DeadLettersOptions
 ): Effect.Effect<DeadLettersReport, CommandError> =>
-  checkOptions("replayDeadLetters", options, {
-    flow: flowOf(config),
-    topic: required(TOPIC),
-    partition: FROM_ZERO,
-    yes: flag
-  }).pipe(Effect.flatMap(({ flow = null, partition = null, topic, yes = false }) =>
-    runDeadLetterReplay(config, { command: "replay", deadLetters: true, flow, topic, partition, yes })
-  ))
+  decodeOptions("replayDeadLetters", makeDeadLettersSchema(config), options).pipe(
+    Effect.flatMap(({ flow = null, partition = null, topic, yes = false }) =>
+      runDeadLetterReplay(config, { command: "replay", deadLetters: true, flow, topic, partition, yes })
+    ),
+    inSpan("replayDeadLetters")
+  )
 
 /** Spark's -1 and -2 are offsets too. */
-const POSITION = { topic: required(TOPIC), partition: required(FROM_ZERO), offset: required(wholeNumber(-2)) }
+const POSITION = { topic: Topic, partition: FromZero, offset: wholeNumber(-2) }
 
-const POSITIONS = listOf({
-  allowed: "{ topic, partition, offset }",
-  test: (value) => isObject(value) && Object.entries(POSITION).every(([key, { test }]) => test(value[key]))
-})
+const FalseByDefault = Flag.pipe(Schema.withDecodingDefaultKey(Effect.succeed(false)))
 
-const QUESTIONS: { readonly [Question in OffsetsQuestion as Question["kind"]]: OptionRules<Omit<Question, "kind">> } = {
-  list: { group: GROUP },
-  position: { ...POSITION, reverse: flag },
-  checkpoint: { positions: required(POSITIONS), reverse: flag },
-  group: { group: required(GROUP), reverse: flag, commit: flag, rewind: flag, as: GROUP },
-  "all-groups": { reverse: flag, commit: flag }
+const QUESTIONS = {
+  list: Schema.Struct({
+    kind: Schema.Literal("list"),
+    group: Schema.NullOr(Group).annotate({ description: "a group's id" })
+      .pipe(Schema.withDecodingDefaultKey(Effect.succeed(null)))
+  }),
+  position: Schema.Struct({ kind: Schema.Literal("position"), ...POSITION, reverse: FalseByDefault }),
+  checkpoint: Schema.Struct({
+    kind: Schema.Literal("checkpoint"),
+    positions: Schema.Array(objectWith(POSITION)).annotate({ description: "a list of { topic, partition, offset }" }),
+    reverse: FalseByDefault
+  }),
+  group: Schema.Struct({
+    kind: Schema.Literal("group"),
+    group: Group,
+    reverse: FalseByDefault,
+    commit: FalseByDefault,
+    rewind: Schema.optionalKey(Flag),
+    as: Schema.optionalKey(Group)
+  }),
+  "all-groups": Schema.Struct({ kind: Schema.Literal("all-groups"), reverse: FalseByDefault, commit: FalseByDefault })
 }
 
-const KIND = oneOf(Object.keys(QUESTIONS))
+const KINDS = Record.keys(QUESTIONS)
+
+/** The question's own options are decoded once its kind is known, so that each mistake is reported by its name. */
+const makeOffsetsSchema = (config: ResolvedConfig) =>
+  Schema.Struct({
+    flow: Schema.optionalKey(flowOf(config)),
+    question: objectWith({ kind: Schema.Literals(KINDS) })
+      .annotate({ description: `an object whose kind is one of ${KINDS.join(", ")}` })
+  })
 
 /** A record may be spread into a position. If `reverse` is given, none of its other keys can be a misspelled option. */
 const dropRecordFields = (question: OffsetsQuestion): OffsetsQuestion => {
@@ -215,20 +252,11 @@ export const offsetsOf = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   request: Pick<OffsetsRequest, "question"> & OptionalOptions<Pick<OffsetsRequest, "flow">>
 ): Effect.fn.Return<ReadonlyArray<OffsetRow>, OpenError | CommandError> {
-  const { flow = null, question } = yield* checkOptions("offsetsOf", request, {
-    flow: flowOf(config),
-    question: required({
-      allowed: `an object whose kind is one of ${KIND.allowed}`,
-      test: (value) => isObject(value) && KIND.test(value["kind"])
-    })
-  })
-  const given = yield* checkOptions<object>("offsetsOf's question", dropRecordFields(question), {
-    kind: KIND,
-    ...QUESTIONS[question.kind]
-  })
+  const { flow = null, question: { kind } } = yield* decodeOptions("offsetsOf", makeOffsetsSchema(config), request)
+  const given = dropRecordFields(request.question)
+  const question = yield* decodeOptions<OffsetsQuestion>("offsetsOf's question", QUESTIONS[kind], given)
   if (question.kind === "group" && question.rewind === true && !question.commit) {
     return yield* refuse(`offsetsOf's question: "rewind" needs "commit"`)
   }
-  const defaults = question.kind === "list" ? { group: null } : { reverse: false }
-  return yield* translateOffsets(config, { flow, question: { ...defaults, ...given } as OffsetsQuestion })
-})
+  return yield* translateOffsets(config, { flow, question })
+}, inSpan("offsetsOf"))

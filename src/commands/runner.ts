@@ -3,6 +3,7 @@ import { Effect, Result, type Scope } from "effect"
 import { type CommandFailure, toFailures } from "./session/errors.ts"
 import type { Finding } from "../flow/findings/finding.ts"
 import { type FindingPolicy, mustStop } from "../flow/findings/verdict.ts"
+import { inSpan } from "../util/span.ts"
 import type { WatchedRun } from "./commandRun.ts"
 
 export interface StagedRun extends WatchedRun {
@@ -19,8 +20,8 @@ export type StageOf<Run, Outcome> = (
   before: Outcome
 ) => Effect.Effect<Partial<Outcome>, CommandFailure, Scope.Scope>
 
-/** Stages that run one after the other, whatever they find, until one fails. */
-export type PhaseOf<Run, Outcome> = ReadonlyArray<StageOf<Run, Outcome>>
+/** Stages that run one after the other, whatever they find, until one fails. Each has a name for its span. */
+export type PhaseOf<Run, Outcome> = ReadonlyArray<readonly [name: string, stage: StageOf<Run, Outcome>]>
 
 export interface StagedFlow<Run, Outcome> {
   readonly run: Run
@@ -48,8 +49,9 @@ export const makeRunner = <Run extends StagedRun, Outcome extends StagedOutcome>
 
   const runPhase = Effect.fnUntraced(function*(phase: PhaseOf<Run, Outcome>, { outcome, run }: Staged) {
     let current = outcome
-    for (const stage of phase) {
-      const result = yield* Effect.result(run.watch(stage(run, current)))
+    for (const [name, stage] of phase) {
+      const trace = inSpan(`stage ${name}`, { "onceover.flow": run.flow.name })
+      const result = yield* Effect.result(trace(run.watch(stage(run, current))))
       const learned = Result.getOrElse(result, (error) => ({ findings: toFailures(run.flow, error) }))
       current = { ...current, ...learned, findings: [...current.findings, ...learned.findings ?? []] }
       if (Result.isFailure(result)) break

@@ -1,6 +1,7 @@
 /** Runs the guards, for `check` and for a running flow. Owns their timeouts and retries, and reports their findings. */
 import { Clock, Effect } from "effect"
 import { pluralize } from "../util/plural.ts"
+import { inSpan } from "../util/span.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import type { ControlRecord } from "../flow/control/recordKind.ts"
 import { FlowStopped } from "../flow/errors.ts"
@@ -50,8 +51,9 @@ const beginPass = (context: GuardContext, selection: TopicSelection, isLastPass 
       facts = makeFacts(context, selection, isLastPass)
       result = yield* runOnce(guard, facts)
     }
+    yield* Effect.annotateCurrentSpan("onceover.findings", result.findings.length)
     return result
-  })
+  }, (work, { task }) => inSpan(`guard ${task}`, { "onceover.flow": context.flow.name })(work))
 }
 
 const isProblem = ({ severity }: Finding): boolean => severity === "problem"
@@ -123,7 +125,7 @@ export class FlowGuards {
         if (findings.length > 0) this.#report(guard, { findings, atMs: yield* Clock.currentTimeMillis, topics: "" })
       }
       return due
-    })
+    }).pipe(this.#inSpan("start"))
   }
 
   /** Runs the guards that are due, writes their control records and reports their findings. */
@@ -139,7 +141,7 @@ export class FlowGuards {
       for (const { accepted = [], findings, guard } of results) {
         this.#report(guard, { accepted, findings, atMs, topics })
       }
-    })
+    }).pipe(this.#inSpan("refresh"))
   }
 
   /**
@@ -155,6 +157,11 @@ export class FlowGuards {
     return [...this.#states].flatMap(([guard, { findings }]) =>
       select(guard) ? limitFindings(this.#context, guard, findings.filter(isProblem)) : []
     )
+  }
+
+  /** Makes one trace of the guards that run together. */
+  #inSpan(phase: GuardPhase) {
+    return inSpan(`guards ${phase}`, { "onceover.flow": this.#context.flow.name })
   }
 
   #isDue(guard: Guard, topics: string, wallMs: number): boolean {

@@ -26,7 +26,9 @@ const makePlan = <Known extends FactName>(
   current: PromotionPhase
 ): StagePlan<Known> => {
   // The runner's type has every fact as optional, but the earlier stages have returned those in `Known`.
-  const add = (stages: NamedStages<unknown>): PromotionPhase => [...current, ...Object.values(stages) as PromotionPhase]
+  const add = (
+    stages: NamedStages<unknown>
+  ): PromotionPhase => [...current, ...Object.entries(stages) as PromotionPhase]
   return {
     phases: [...earlier, current],
     run: (stages) => makePlan(earlier, add(stages)),

@@ -33,7 +33,7 @@ import { refuse } from "../../flow/commands/sender.ts"
 import { SECOND_FLOW } from "../../topics/withheldTopics.ts"
 import { listFindings } from "../../failover/assess.ts"
 import { type FailoverScope, WHOLE_FLOW } from "../../failover/scope.ts"
-import { asFindings, makeRunner, policyOf, type StagedFlow } from "../runner.ts"
+import { asFindings, makeRunner, type PhaseOf, policyOf, type StagedFlow } from "../runner.ts"
 import { requireKnown } from "../../flow/findings/observed.ts"
 import { toNames } from "../../failover/topicInventory.ts"
 import { readSnapshot, readTopicSnapshot } from "../../failover/snapshot.ts"
@@ -88,22 +88,24 @@ const turnAccess: ReversalStage = Effect.fnUntraced(function*(reversal) {
   return { findings: yield* blockReversed(opposite.session, reversal, listOpening(plan)) }
 })
 
-type ReversalPhase = ReadonlyArray<ReversalStage>
+type ReversalPhase = PhaseOf<PlannedReversal, ReversalOutcome>
 
 const ifComparing = (stage: ReversalStage): ReversalStage => (reversal, before) =>
   before.comparesRecords ? stage(reversal, before) : Effect.succeed({})
 
-const CHECKS: ReversalPhase = [
+const CHECKS: ReversalPhase = Object.entries({
   checkReversible,
   checkTimestampType,
-  ...[checkStranded, takeOpeningSnapshot, checkTargetOnlyRecords].map(ifComparing)
-]
+  checkStranded: ifComparing(checkStranded),
+  takeOpeningSnapshot: ifComparing(takeOpeningSnapshot),
+  checkTargetOnlyRecords: ifComparing(checkTargetOnlyRecords)
+})
 
 const CHANGES: ReadonlyArray<ReversalPhase> = [
-  [finishTimestampType],
-  [closeDirection],
-  [turnAccess],
-  [carryChangesBack, openDirection, confirmOpening]
+  Object.entries({ finishTimestampType }),
+  Object.entries({ closeDirection }),
+  Object.entries({ turnAccess }),
+  Object.entries({ carryChangesBack, openDirection, confirmOpening })
 ]
 
 /** If these topics have stranded records, the others are likely to have some too, and `reverse` refuses without a choice. */

@@ -22,7 +22,15 @@ const makeProgram = Effect.fnUntraced(function*(settings: Plain = {}, topics: Re
   for (const topic of topics) east.write(topic, "abc")
   const config = yield* library.resolveConfig({
     clusters: { east: { "bootstrap.servers": east.bootstrap }, west: { "bootstrap.servers": west.bootstrap } },
-    flows: topics.map((name) => ({ name, source: "east", target: "west", topics: [name], "group.id": name, ...PROVIDED, ...settings })),
+    flows: topics.map((name) => ({
+      name,
+      source: "east",
+      target: "west",
+      topics: [name],
+      "group.id": name,
+      ...PROVIDED,
+      ...settings
+    })),
     http: { listen: false }
   } as library.ConfigInput)
   return { config, east, west }

@@ -85,6 +85,18 @@ describe("a library call", () => {
     ["offsetsOf", { question: { ...position, revers: true } }, /revers is not an option/],
     ["offsetsOf", { question: { ...position, offset: 1.5 } }, /offset is 1.5/],
     ["offsetsOf", { question: { kind: "group", group: "app", rewind: true } }, /"rewind" needs "commit"/],
+    ["offsetsOf", { question: { ...position, reverse: 1 } }, /reverse is 1; allowed: true, false$/],
+    ["offsetsOf", { question: { kind: "list", group: 5 } }, /group is 5; allowed: a group's id$/],
+    [
+      "offsetsOf",
+      { question: { kind: "checkpoint", positions: [{}] } },
+      /positions has an entry that is a map; allowed/
+    ],
+    ["offsetsOf", {}, /question is missing; allowed: an object/],
+    ["verify", { topics: ["orders", 5] }, /topics has an entry that is 5; allowed: a list/],
+    ["verify", { from: { offset: 1, timeMs: 1 } }, /from is a map; allowed: { offset }/],
+    ["promote", { waitMs: NaN, dryrun: undefined }, /dryrun is not an option.*\n.*waitMs is NaN; allowed: a number/],
+    ["checkService", { onFlowChecked: 1 }, /onFlowChecked is 1; allowed: a function$/],
     ["checkService", { sample: -1 }, /sample is -1; allowed: a whole number from 0/]
   ] as const
 
