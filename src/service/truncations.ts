@@ -13,6 +13,7 @@ import { listMapped } from "../offsets/map/snapshotReader.ts"
 import { nameOf, toRequestedLogs } from "../offsets/truncation/checkLogs.ts"
 import type { MappedCopies } from "../offsets/truncation/compareCopies.ts"
 import { TruncationWatch } from "../offsets/truncation/truncationWatch.ts"
+import { needsProvenance } from "../topics/provenance.ts"
 import { doneEnd } from "../txn/ledger/positions.ts"
 import { endOf } from "../util/offsetRanges.ts"
 import { Clusters, Control, Flow, Ledger, Monitor, OffsetMapping, Topics } from "./services.ts"
@@ -70,10 +71,13 @@ export const openTruncationWatch = Effect.gen(function*() {
     readProcessed,
     progressIn: ledger === null ? mode : "ledger",
     hasOffsetMap: mapReader !== null,
+    mayLackCopies: (topic) =>
+      mapReader === null || flow.transforms.length > 0 || needsProvenance(config, flow, clusters, topic.source),
     readCopies: mapReader === null ? Effect.succeed(null) : readCopies(mapReader),
     onGaps: (yield* Monitor).onGaps
   })
   unchecked?.checkWith(watch.awaitIntact)
   yield* Effect.forkScoped(watch.run)
+  yield* Effect.forkScoped(watch.storeRecentBatches)
   return watch
 })

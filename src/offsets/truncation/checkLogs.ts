@@ -3,7 +3,8 @@
  *
  * Leader epochs show where an unclean election has truncated a log (KIP-320). They cannot show a restore from a backup, whose
  * brokers use the lost epochs again, and a new replica lacks the epochs that compaction has emptied. So the records decide whenever
- * the epochs raise a suspicion, or the flow has not been connected since the last check.
+ * the epochs raise a suspicion, or the flow has not been connected since the last check. A restore affects many logs, so one that is
+ * proven in any log puts in doubt those whose last records could not be compared.
  */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../config/types.ts"
@@ -28,6 +29,7 @@ import {
   readFirstRecords
 } from "./compareCopies.ts"
 import type { KnownLog, LogDoubt, LostOffsets } from "./knownLogs.ts"
+import { forEachLeader } from "./leaderGroups.ts"
 import { makeLogSampler, type ReadLog } from "./logSampler.ts"
 
 export interface CheckedPartition extends MirroredPartition {
@@ -42,6 +44,8 @@ export interface CheckedPartition extends MirroredPartition {
   readonly isProgressKnown: boolean
   /** What a consumer has found when it validated its position. */
   readonly reported: LostOffsets | null
+  /** An earlier check has found a restore in another log, and this one has not been checked since. */
+  readonly followsRestore?: boolean
 }
 
 export interface Truncation extends LostOffsets {
@@ -56,9 +60,19 @@ export type LogVerdict =
   /** `mappedEnd`: the offset after the last one that the offset map has as processed. */
   | { readonly kind: "truncated"; readonly truncation: Truncation; readonly mappedEnd: number }
   /** The log may hold other records than those that were mirrored, from an offset that could not be determined. */
-  | { readonly kind: "doubtful"; readonly log: DoubtfulLog }
+  | { readonly kind: "doubtful"; readonly log: DoubtfulLog; readonly mayReuseFrom: number }
   /** Only the high watermark is too low. A new leader's can briefly be (KIP-207), so the next check must find that too. */
   | { readonly kind: "short" }
+
+/** `showsRestore`: the log has lost records or epochs, and no election explains that. */
+export type CheckedLog = readonly [at: CheckedPartition, verdict: LogVerdict, showsRestore: boolean]
+
+interface Judgment {
+  readonly verdict: LogVerdict
+  readonly showsRestore?: boolean
+  /** Replaces the verdict if another log shows a restore. */
+  readonly afterRestore?: LogVerdict
+}
 
 export interface CheckedFlow {
   readonly flow: ResolvedFlow
@@ -82,9 +96,8 @@ interface LogSample extends CheckedPartition {
   readonly knownEpoch: number
 }
 
-/** So many partitions share a Fetch. */
+/** Of all leaders together. Those of one leader share a Fetch. */
 const PARTITIONS_AT_ONCE = 250
-const SAMPLE_TIMEOUT_MS = 5_000
 
 export const nameOf = ({ partition, topic }: MirroredPartition): string => partitionName(topic.source, partition)
 
@@ -128,7 +141,7 @@ const sampleLogs = Effect.fnUntraced(function*(source: Cluster, partitions: Read
     const epochEnd = requested < 0 ? null : ends.get(nameOf(at))
     return epochEnd === undefined ? [] : [{ ...at, epochEnd }]
   })
-}, (sampling) => Effect.timeoutOrElse(sampling, { duration: SAMPLE_TIMEOUT_MS, orElse: () => Effect.succeed([]) }))
+})
 
 /** A malformed batch or a missing ACL takes one kind of evidence away, and must not hold the partition forever. */
 const orIfLasting = <A, B>(reading: Effect.Effect<A, WireError>, fallback: B): Effect.Effect<A | B, WireError> =>
@@ -182,8 +195,8 @@ const isFromCurrentLeader = Effect.fnUntraced(function*(source: Cluster, sample:
 })
 
 /**
- * Compares the last batch that a lane has taken with the log, which needs no copy. "current" means that it is there, and that
- * no later record was processed. Compaction changes a batch's checksum, but never raises a timestamp.
+ * Compares the last batch that a lane has taken with the log, which needs no copy. "present" means that it is there, and
+ * "current" also that no later record was processed. Compaction changes a batch's checksum, but never raises a timestamp.
  */
 const compareLastBatch = Effect.fnUntraced(function*({ readSource }: ComparingFlow, sample: LogSample) {
   const { lastBatch } = sample.known ?? {}
@@ -191,7 +204,7 @@ const compareLastBatch = Effect.fnUntraced(function*({ readSource }: ComparingFl
   const [batch, next] = excerpt?.batches ?? []
   if (lastBatch === undefined || !excerpt || batch === undefined) return "unknown"
   if (batch.lastOffset === lastBatch.lastOffset && batch.crc === lastBatch.crc) {
-    return sample.isProgressKnown && sample.processed <= (next?.baseOffset ?? excerpt.next) ? "current" : "unknown"
+    return sample.isProgressKnown && sample.processed <= (next?.baseOffset ?? excerpt.next) ? "current" : "present"
   }
   const { lastOffset, maxTimestamp } = lastBatch
   const [record] = (yield* readFirstRecords(readSource, toSourcePartition(sample), lastOffset, lastOffset + 1)) ?? []
@@ -217,7 +230,13 @@ interface LossEvidence {
   readonly suspect: LostOffsets | null
   /** The last batch is in the log, so its records need no comparison with their copies. */
   readonly isCurrent: boolean
+  /** The offset after the last batch, if that is in the log. Otherwise 0. */
+  readonly intactBelow: number
 }
+
+/** Markers, aborted records and offsets that compaction has emptied cannot be skipped. */
+const hasRecords = (read: ReadLog, at: MirroredPartition, from: number, to: number) =>
+  Effect.map(readFirstRecords(read, toSourcePartition(at), from, to), (found) => found?.length !== 0)
 
 const examineSource = Effect.fnUntraced(function*(
   flow: ComparingFlow,
@@ -227,24 +246,30 @@ const examineSource = Effect.fnUntraced(function*(
   const { known, now, processed, reported } = sample
   const common = findCommonEnd(sample)
   const retained = Math.max(common, logStart)
-  // Markers, aborted records and offsets that compaction has emptied cannot be skipped.
-  const hasRecordsBelow = (to: number, read: ReadLog) =>
-    Effect.map(readFirstRecords(read, toSourcePartition(sample), retained, to), (found) => found?.length !== 0)
   const knownEnd = known?.end ?? 0
   const isLost = reported !== null || findEpochEnd(sample) < knownEnd || now.end < processed ||
-    (yield* hasRecordsBelow(knownEnd, flow.readSource))
+    (yield* hasRecords(flow.readSource, sample, retained, knownEnd))
   const lastBatch = yield* orIfLasting(compareLastBatch(flow, sample), "unknown" as const)
   const replacedAt = lastBatch === "replaced" ? known?.lastBatch?.lastOffset ?? Infinity : Infinity
+  const intactBelow = lastBatch === "present" || lastBatch === "current" ? (known?.lastBatch?.lastOffset ?? -1) + 1 : 0
   if (isLost || lastBatch === "replaced") {
-    return { lostFrom: Math.min(common, replacedAt), suspect: null, isCurrent: false }
+    return { lostFrom: Math.min(common, replacedAt), suspect: null, isCurrent: false, intactBelow }
   }
-  const isSuspect = lastBatch !== "current" && (yield* hasRecordsBelow(processed, flow.readVisible))
+  const isSuspect = lastBatch !== "current" && (yield* hasRecords(flow.readVisible, sample, retained, processed))
   return {
     lostFrom: null,
     suspect: isSuspect ? { from: retained, to: processed } : null,
-    isCurrent: lastBatch === "current"
+    isCurrent: lastBatch === "current",
+    intactBelow
   }
 })
+
+/** A copy that differs from a record which is known to be intact was changed by a transform, even if the flow no longer has it. */
+const omitTransformed = (compared: CopyEvidence, { intactBelow }: LossEvidence): CopyEvidence =>
+  (compared.difference?.offset ?? Infinity) < intactBelow ? { ...compared, difference: null, sameBelow: null } : compared
+
+const wasElected = ({ epochEnd, knownEpoch, now, reported }: LogSample): boolean =>
+  reported !== null || (epochEnd !== null && now.epoch > knownEpoch)
 
 /** Null if the log is intact. */
 const weighEvidence = (
@@ -265,41 +290,68 @@ const weighEvidence = (
     return isUnread || (sameBelow ?? 0) > suspect.from ? null : { ...suspect, isTruncated: false }
   }
   // An election truncates the log where the known epoch ends. A difference before that offset is the work of a restore.
-  const wasElected = sample.reported !== null || (sample.epochEnd !== null && sample.now.epoch > sample.knownEpoch)
-  if (isRecreated(sample) || (wasElected && common <= upTo && common < to)) return { from: common, to }
+  if (isRecreated(sample) || (wasElected(sample) && common <= upTo && common < to)) return { from: common, to }
   return sameBelow === null ? { from: upTo, to, isTruncated: true } : { from: Math.min(sameBelow, upTo), to }
 }
+
+const isLostByRestore = (sample: LogSample, lost: LostOffsets | LogDoubt): boolean => {
+  if ("isTruncated" in lost) return lost.isTruncated
+  return !isRecreated(sample) && (!wasElected(sample) || lost.from < findCommonEnd(sample))
+}
+
+/** The processed offsets whose records neither the last batch nor a copy has shown to be intact. Null if there are none. */
+const findUnproven = Effect.fnUntraced(function*(flow: ComparingFlow, sample: LogSample, from: number) {
+  // At a start without the ledger, the progress is the group's, which a restore takes back together with the log.
+  if (!sample.isProgressKnown) return null
+  const to = sample.processed
+  return (yield* orIfLasting(hasRecords(flow.readVisible, sample, from, to), true)) ? { from, to } : null
+})
+
+const toDoubtful = (log: KnownLog, doubt: LogDoubt, logStart: number): LogVerdict => ({
+  kind: "doubtful",
+  log: { ...log, doubt },
+  mayReuseFrom: doubt.isTruncated ? logStart : doubt.from
+})
 
 /** Null if the next check must decide. */
 const judgeByRecords = Effect.fnUntraced(function*(
   flow: ComparingFlow,
   given: LogSample,
   logStart: number
-): Effect.fn.Return<LogVerdict | null, WireError> {
+): Effect.fn.Return<Judgment | null, WireError> {
   const log = advanceLog(flow, given)
   const sample = omitReplayed(flow, given, logStart)
   const evidence = yield* examineSource(flow, sample, logStart)
   const copies = evidence.isCurrent ? null : yield* flow.readCopies
   const isSuspect = evidence.lostFrom !== null || evidence.suspect !== null
-  const compared = copies === null ?
-    NO_EVIDENCE :
-    yield* orIfLasting(compareCopies(flow, copies, sample, { logStart, isSuspect }), NO_EVIDENCE)
+  const compared = omitTransformed(
+    copies === null ?
+      NO_EVIDENCE :
+      yield* orIfLasting(compareCopies(flow, copies, sample, { logStart, isSuspect }), NO_EVIDENCE),
+    evidence
+  )
   const lost = weighEvidence(sample, evidence, compared)
-  if (lost === null && !hasLowerEpoch(sample)) return { kind: "intact", log }
   // The hidden map records may have copies that a replay would duplicate.
-  if (lost !== null && copies?.isMapComplete === false && compared.difference === null && !sample.wasShort) {
-    return { kind: "short" }
+  const awaitsMap = copies?.isMapComplete === false && compared.difference === null && !sample.wasShort
+  if (lost === null) {
+    if (hasLowerEpoch(sample) && !(yield* isFromCurrentLeader(flow.clusters.source, sample))) return null
+    const intact: Judgment = {
+      verdict: { kind: "intact", log },
+      showsRestore: (log.restores ?? 0) > (given.known?.restores ?? 0)
+    }
+    const provenEnd = Math.max(logStart, evidence.intactBelow, compared.sameBelow ?? 0)
+    const unproven = evidence.isCurrent ? null : yield* findUnproven(flow, sample, provenEnd)
+    if (unproven === null) return intact
+    const doubtful = toDoubtful(log, { ...unproven, isTruncated: false }, logStart)
+    return { ...intact, afterRestore: awaitsMap ? { kind: "short" } : doubtful }
   }
   const hasProof = sample.epochEnd !== null || sample.reported !== null || compared.difference !== null
-  if (lost !== null && !hasProof && !sample.wasShort) return { kind: "short" }
+  if (awaitsMap || (!hasProof && !sample.wasShort)) return { verdict: { kind: "short" } }
   if (!(yield* isFromCurrentLeader(flow.clusters.source, sample))) return null
-  if (lost === null) return { kind: "intact", log }
-  if ("isTruncated" in lost) return { kind: "doubtful", log: { ...log, doubt: lost } }
-  return {
-    kind: "truncated",
-    truncation: { ...lost, foundIn: log.generation },
-    mappedEnd: endOf(compared.covered ?? [])
-  }
+  const verdict: LogVerdict = "isTruncated" in lost
+    ? toDoubtful(log, lost, logStart)
+    : { kind: "truncated", truncation: { ...lost, foundIn: log.generation }, mappedEnd: endOf(compared.covered ?? []) }
+  return { verdict, showsRestore: isLostByRestore(sample, lost) }
 })
 
 const judgeByEpochs = (flow: CheckedFlow, sample: LogSample): LogVerdict | null => {
@@ -307,41 +359,65 @@ const judgeByEpochs = (flow: CheckedFlow, sample: LogSample): LogVerdict | null 
   if (known?.doubt === undefined) return needsRecords(sample) ? null : { kind: "intact", log: advanceLog(flow, sample) }
   // The operator has decided where the logs diverge.
   if (known.generation < findGeneration(flow, sample)) return { kind: "intact", log: advanceLog(flow, sample) }
-  return { kind: "doubtful", log: { ...known, doubt: known.doubt } }
+  return toDoubtful(known, known.doubt, known.doubt.from)
 }
 
-/** Omits the partitions that could not be checked. */
-export const checkLogs = Effect.fnUntraced(function*(
-  flow: CheckedFlow,
-  partitions: ReadonlyArray<CheckedPartition>
-): Effect.fn.Return<ReadonlyArray<readonly [CheckedPartition, LogVerdict]>, WireError> {
-  const { source, target } = flow.clusters
-  const verdicts: Array<readonly [CheckedPartition, LogVerdict]> = []
+const logFailure = ({ message }: WireError) => Effect.logDebug(`could not check a source log: ${message}`)
+
+const judgeLogs = Effect.fnUntraced(function*(
+  flow: ComparingFlow,
+  partitions: ReadonlyArray<CheckedPartition>,
+  atOnce: number,
+  onJudgment: (at: CheckedPartition, judgment: Judgment) => void
+) {
+  const { source } = flow.clusters
   const open: Array<LogSample> = []
   for (const sample of yield* sampleLogs(source, partitions)) {
     const verdict = judgeByEpochs(flow, sample)
     if (verdict === null) open.push(sample)
-    else verdicts.push([sample, verdict])
+    else onJudgment(sample, { verdict })
   }
-  if (open.length === 0) return verdicts
+  if (open.length === 0) return
   const starts = (yield* reachableStarts(source, toRequestedLogs(open))).found
-  const comparing = {
-    ...flow,
-    readSource: makeLogSampler(source, false),
-    readVisible: makeLogSampler(source, flow.flow.isolationLevel === "read_committed"),
-    readTarget: makeLogSampler(target, false),
-    readCopies: yield* Effect.cached(orIfLasting(flow.readCopies, null))
-  }
   const judge = Effect.fnUntraced(function*(sample: LogSample) {
     const logStart = starts.get(nameOf(sample))
-    const verdict = logStart === undefined ? null : yield* judgeByRecords(comparing, sample, logStart)
-    if (verdict !== null) verdicts.push([sample, verdict])
-  }, Effect.catch(({ message }) => Effect.logDebug(`could not compare a source log with its copy: ${message}`)))
-  for (let first = 0; first < open.length; first += PARTITIONS_AT_ONCE) {
-    yield* Effect.forEach(open.slice(first, first + PARTITIONS_AT_ONCE), judge, {
-      concurrency: "unbounded",
-      discard: true
-    })
+    const judgment = logStart === undefined ? null : yield* judgeByRecords(flow, sample, logStart)
+    if (judgment !== null) onJudgment(sample, judgment)
+  }, Effect.catch(logFailure))
+  for (let first = 0; first < open.length; first += atOnce) {
+    yield* Effect.forEach(open.slice(first, first + atOnce), judge, { concurrency: "unbounded", discard: true })
   }
-  return verdicts
+}, Effect.catch(logFailure))
+
+/** Omits the partitions that could not be checked. `onChecked` gets each of the others as soon as it has a verdict. */
+export const checkLogs = Effect.fnUntraced(function*(
+  flow: CheckedFlow,
+  partitions: ReadonlyArray<CheckedPartition>,
+  onChecked: (log: CheckedLog) => void = () => {}
+): Effect.fn.Return<ReadonlyArray<CheckedLog>, WireError> {
+  const { source, target } = flow.clusters
+  const checked: Array<CheckedLog> = []
+  const unproven: Array<readonly [CheckedPartition, Judgment]> = []
+  const conclude = (...log: CheckedLog): void => {
+    checked.push(log)
+    onChecked(log)
+  }
+  const onJudgment = (at: CheckedPartition, judgment: Judgment): void => {
+    if (judgment.afterRestore === undefined) conclude(at, judgment.verdict, judgment.showsRestore === true)
+    else unproven.push([at, judgment])
+  }
+  const readTarget = makeLogSampler(target, false)
+  const readCopies = yield* Effect.cached(orIfLasting(flow.readCopies, null))
+  yield* forEachLeader(source, partitions, (led, leaders) => {
+    const readSource = makeLogSampler(source, false)
+    const readVisible = makeLogSampler(source, flow.flow.isolationLevel === "read_committed")
+    const comparing = { ...flow, readSource, readVisible, readTarget, readCopies }
+    return judgeLogs(comparing, led, Math.ceil(PARTITIONS_AT_ONCE / leaders), onJudgment)
+  })
+  const wasRestored = checked.some(([, , showsRestore]) => showsRestore) ||
+    unproven.some(([, { showsRestore }]) => showsRestore)
+  for (const [at, { afterRestore, showsRestore = false, verdict }] of unproven) {
+    conclude(at, wasRestored || at.followsRestore === true ? afterRestore ?? verdict : verdict, showsRestore)
+  }
+  return checked
 })

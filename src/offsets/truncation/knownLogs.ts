@@ -140,7 +140,7 @@ export class KnownLogs {
 
   /**
    * The records that store the later epochs among `logs`. A higher offset alone counts only `withEnds`, because
-   * regular writes would grow a topic that every start reads in full.
+   * a write for each one would grow a topic that every start reads in full.
    */
   planRecords(
     topic: MirroredTopic,
@@ -156,7 +156,9 @@ export class KnownLogs {
       const isFurther = other !== undefined && (own.end > other.end || findLastOffset(own) > findLastOffset(other))
       const isLater = order > 0 || (order === 0 && withEnds && isFurther)
       const key = [topic.source, topic.sourceId, String(partition)] as const
-      return isLater ? [SourceEpochRecord.make(key, toStoredValue(turn, own))] : []
+      // Another process may have stored a later batch.
+      const log = order === 0 ? mergeProgress(own, other) : own
+      return isLater ? [SourceEpochRecord.make(key, toStoredValue(turn, log))] : []
     })
   }
 }

@@ -69,24 +69,25 @@ const readShared = Effect.fnUntraced(function*(
 
 const makeResolver = (cluster: Cluster, readCommitted: boolean) =>
   RequestResolver.make<SharedRead>(Effect.fnUntraced(function*(entries) {
-    // A Fetch can name a partition only once.
-    const reads = [...new Map(entries.map(({ request }) => [partitionNameOf(request.at), request])).values()]
-    const topics = yield* Effect.option(cluster.leaders([...new Set(reads.map(({ at }) => at.topic))]))
+    const topics = yield* Effect.option(cluster.leaders([...new Set(entries.map(({ request }) => request.at.topic))]))
     const byLeader = Map.groupBy(
-      reads,
-      ({ at }) => topics._tag === "Some" ? topics.value.get(at.topic)?.partitions[at.partition]?.leader ?? -1 : -1
+      entries,
+      ({ request: { at } }) =>
+        topics._tag === "Some" ? topics.value.get(at.topic)?.partitions[at.partition]?.leader ?? -1 : -1
     )
-    byLeader.delete(-1)
-    const results = yield* Effect.forEach(
-      byLeader,
-      ([leader, own]) => Effect.orElseSucceed(readShared(cluster, readCommitted, leader, own), () => []),
-      { concurrency: "unbounded" }
-    )
-    const found = new Map(results.flatMap((some) => [...some]))
-    for (const entry of entries) {
-      const result = found.get(entry.request)
-      entry.completeUnsafe(Exit.succeed(result === undefined ? "alone" : result))
-    }
+    const readFrom = Effect.fnUntraced(function*(leader: number, own: ReadonlyArray<typeof entries[number]>) {
+      // A Fetch can name a partition only once.
+      const reads = [...new Map(own.map(({ request }) => [partitionNameOf(request.at), request])).values()]
+      const found = leader < 0 ? null : yield* Effect.orElseSucceed(
+        readShared(cluster, readCommitted, leader, reads),
+        () => null
+      )
+      for (const entry of own) {
+        const result = found?.get(entry.request)
+        entry.completeUnsafe(Exit.succeed(result === undefined ? "alone" : result))
+      }
+    })
+    yield* Effect.forEach(byLeader, ([leader, own]) => readFrom(leader, own), { concurrency: "unbounded" })
   }))
 
 export const makeLogSampler = (cluster: Cluster, readCommitted: boolean): ReadLog => {

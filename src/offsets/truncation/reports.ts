@@ -83,14 +83,13 @@ export const toDoubtProblem = (at: MirroredPartition, doubt: LogDoubt, context: 
     generation: lastGeneration === 0 ? null : lastGeneration + 1,
     yes: true
   })
-  const narrower = "To duplicate fewer records, give --from the time of the backup instead"
   return {
     subject: aboutTopic(at.topic.source),
     partition: at.partition,
     message: `${nameOf(at)}: ${describeDoubt(doubt, context)}. Its new records wait for a replay`,
     remedies: [
       { text: "To mirror every record that may be new", command },
-      ...doubt.isTruncated ? [{ text: narrower }] : []
+      { text: "To duplicate fewer records after a restore, give --from the time of the backup instead" }
     ]
   }
 }

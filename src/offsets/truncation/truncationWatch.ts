@@ -5,7 +5,7 @@
  * A lane holds a partition's records after a start, a lost connection or an election, until the log has been checked (checkLogs.ts)
  * and its epoch stored (knownLogs.ts). So it mirrors no new record before the replay does, and they arrive once and in order.
  */
-import { Effect, type Scope } from "effect"
+import { Effect, Fiber, Option, type Scope } from "effect"
 import type { FlowCommands } from "../../flow/commands/flowCommands.ts"
 import { findLastGeneration, findReplay } from "../../flow/commands/replays.ts"
 import type { FlowState } from "../../flow/status/flowState.ts"
@@ -15,24 +15,26 @@ import type { GapError } from "../../kafka/group/errors.ts"
 import { skipAvoidedBrokers } from "../../kafka/wire/avoidedBrokers.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { partitionIndexes, partitionName } from "../../kafka/wire/partitionName.ts"
+import { nowMs } from "../../kafka/wire/retry.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { WaitReason } from "../../mirror/queueItem.ts"
-import { type Delivery, lastOffsetOf } from "../../mirror/sources/delivery.ts"
+import { type DeliveredBatch, type Delivery, lastOffsetOf } from "../../mirror/sources/delivery.ts"
 import type { ConnectedFlow } from "../../topics/connectedFlow.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../topics/selectTopics.ts"
 import { Signal } from "../../util/signal.ts"
 import type { FoundGap } from "../gaps/sourceGaps.ts"
 import { type MirroredPartition, toSourcePartition } from "../map/snapshot.ts"
 import { orderReplays } from "../replay/orderReplays.ts"
+import { BatchBudget, STORE_INTERVAL_MS, type StoredBatchState } from "./batchBudget.ts"
 import {
   type CheckedFlow,
+  type CheckedLog,
   type CheckedPartition,
   checkLogs,
-  type DoubtfulLog,
   nameOf,
   type Truncation
 } from "./checkLogs.ts"
-import { compareEpochs, type KnownLog, KnownLogs, type LogDoubt, type LostOffsets, mergeProgress } from "./knownLogs.ts"
+import { type BatchPrint, compareEpochs, type KnownLog, KnownLogs, type LogDoubt, type LostOffsets, mergeProgress } from "./knownLogs.ts"
 import {
   describeDoubt,
   type DoubtContext,
@@ -42,7 +44,7 @@ import {
   toTruncationProblem,
   TRUNCATIONS
 } from "./reports.ts"
-import { planGapResets, planSkipRemovals } from "./reusedOffsets.ts"
+import { planGapResets, planSkipRemovals, type ReusedOffsets } from "./reusedOffsets.ts"
 
 export interface WatchedFlow
   extends
@@ -62,17 +64,21 @@ export interface WatchedFlow
   /** A consumer group's members validate its offsets themselves, and an operator may have reset them. A restore resets either group. */
   readonly progressIn: "ledger" | "share" | "consumer"
   readonly hasOffsetMap: boolean
+  /** Whether a record of the topic may have no copy to compare it with. Only a stored batch then reveals a restore after a kill. */
+  readonly mayLackCopies: (topic: MirroredTopic) => boolean
   readonly onGaps: (gaps: ReadonlyArray<FoundGap>) => Effect.Effect<void, WireError>
 }
 
 /** What this run of the flow has found out about a partition. */
-interface PartitionWatch {
+interface PartitionWatch extends StoredBatchState {
   /** The interruption after which the last check has passed (`Cluster.findInterruption`). Null before the first. */
   checkedAfterMs: number | null
   /** The last check has left nothing open. */
   isSettled: boolean
   /** Since that check, a lane has taken records that it had fetched before the interruption. */
   hasUncheckedRecords: boolean
+  /** The last batch that a lane has taken before the log was known. */
+  firstBatch: BatchPrint | null
   reported: LostOffsets | null
   isChecking: boolean
   wasShort: boolean
@@ -83,6 +89,13 @@ interface PartitionWatch {
   passedEpoch: number
   /** It stays until the flow restarts for the replay. */
   found: { readonly truncation: Truncation; isReported: boolean; refusal: string | null } | null
+}
+
+/** By partition name: what was true when a check began. */
+interface StartedCheck {
+  readonly before: ReadonlyMap<string, Pick<PartitionWatch, "checkedAfterMs" | "passedEpoch">>
+  /** What another process had stored, if that is later than what this one knew. */
+  readonly later: ReadonlyMap<string, KnownLog | undefined>
 }
 
 const CHECKING: WaitReason = {
@@ -96,6 +109,8 @@ const CONTROL_TIMEOUT_MS = 2_000
 /** One election moves many partitions, and one check serves them all. */
 const GATHER_MS = 10
 const RETRY_MS = 500
+/** How long a partition that has its verdict waits for the others of its check. */
+const VERDICT_WAIT_MS = 1_000
 /** A log that is too short takes two checks, and a broker that has just started may fail some. */
 const MAX_CHECKS = 4
 const VERDICT_POLL_MS = 50
@@ -105,6 +120,12 @@ const keyOf = ({ source, sourceId }: MirroredTopic): string => `${source} ${sour
 const listPartitions = (topics: ReadonlyArray<MirroredTopic>): ReadonlyArray<MirroredPartition> =>
   topics.flatMap((topic) => partitionIndexes(topic.partitions).map((partition) => ({ topic, partition })))
 
+const toBatchPrint = (batch: DeliveredBatch): BatchPrint => ({
+  lastOffset: lastOffsetOf(batch),
+  maxTimestamp: Number(batch.view.maxTimestamp),
+  crc: batch.view.crc
+})
+
 export class TruncationWatch {
   readonly #flow: WatchedFlow
   readonly #logs: KnownLogs
@@ -112,6 +133,8 @@ export class TruncationWatch {
   readonly #watches = new Map<string, Array<PartitionWatch>>()
   readonly #due = new Map<string, MirroredPartition>()
   readonly #hasWork = new Signal()
+  readonly #budget = new BatchBudget()
+  #hasFoundRestore = false
 
   constructor(flow: WatchedFlow) {
     this.#flow = flow
@@ -142,6 +165,9 @@ export class TruncationWatch {
       checkedAfterMs: null,
       isSettled: false,
       hasUncheckedRecords: false,
+      hasRecentBatch: false,
+      batchStoredAtMs: 0,
+      firstBatch: null,
       reported: null,
       isChecking: false,
       wasShort: false,
@@ -212,6 +238,9 @@ export class TruncationWatch {
     const logs = this.#logs.of(topic)
     const known = logs[partition]
     if (known === undefined) {
+      if (last !== undefined && lastOffsetOf(last) > (watch.firstBatch?.lastOffset ?? -1)) {
+        Object.assign(watch, { firstBatch: toBatchPrint(last), hasRecentBatch: true })
+      }
       this.#request(at)
       return null
     }
@@ -230,9 +259,10 @@ export class TruncationWatch {
       this.#markTruncated(at, { from: known.earlier.end, to: end })
     } else if (known.epoch < 0 || epoch <= Math.max(known.epoch, watch.passedEpoch)) {
       if (end <= (known.lastBatch?.lastOffset ?? -1) + 1) return null
-      const lastBatch = { lastOffset: end - 1, maxTimestamp: Number(last.view.maxTimestamp), crc: last.view.crc }
+      const lastBatch = toBatchPrint(last)
       logs[partition] = { ...known, end: epoch === known.epoch ? Math.max(end, known.end) : known.end, lastBatch }
       watch.hasUncheckedRecords ||= isFromBefore
+      watch.hasRecentBatch = true
       return null
     }
     watch.heldEpoch = Math.max(watch.heldEpoch, epoch)
@@ -307,6 +337,7 @@ export class TruncationWatch {
           known,
           wasShort,
           reported,
+          followsRestore: this.#hasFoundRestore && checkedAfterMs === null,
           wasInterrupted: hasUncheckedRecords || this.#wasInterrupted(at),
           isProgressKnown: !isOutdated && (progressIn === "ledger" || checkedAfterMs !== null),
           processed: isOutdated || progressIn === "consumer" ? 0 : processed.get(nameOf(at)) ?? 0,
@@ -331,7 +362,9 @@ export class TruncationWatch {
       }
       for (const { log, partition, topic } of accepted) {
         const logs = this.#logs.of(topic)
-        const known = logs[partition]
+        const watch = this.#watchOf({ topic, partition })
+        const known = logs[partition] ?? (watch.firstBatch === null ? undefined : { ...log, lastBatch: watch.firstBatch })
+        watch.firstBatch = null
         // A lane may have admitted more records of the earlier epoch during the check.
         if (
           !("doubt" in log) && known !== undefined && known.epoch === log.earlier?.epoch && known.end > log.earlier.end
@@ -341,6 +374,14 @@ export class TruncationWatch {
       }
     }
   )
+
+  #forgetOffsets(reused: ReadonlyArray<ReusedOffsets>): Effect.Effect<void, WireError> {
+    const { controlLog } = this.#flow
+    return Effect.flatMap(
+      controlLog.read,
+      (records) => controlLog.write([...planSkipRemovals(records, reused), ...planGapResets(records, reused)])
+    )
+  }
 
   readonly #replay = Effect.fnUntraced(
     { self: this },
@@ -357,9 +398,7 @@ export class TruncationWatch {
       this.#reportProblems()
       const unreported = truncated.filter(({ found }) => !found.isReported)
       const reused = unreported.map(({ at, found }) => ({ ...toSourcePartition(at), from: found.truncation.from }))
-      const { controlLog } = this.#flow
-      const records = yield* controlLog.read
-      yield* controlLog.write([...planSkipRemovals(records, reused), ...planGapResets(records, reused)])
+      yield* this.#forgetOffsets(reused)
       yield* this.#flow.onGaps(
         unreported.map(({ at, found }) =>
           toTruncationGap(
@@ -383,18 +422,40 @@ export class TruncationWatch {
   /** The operator's replay will end these doubts, and the log's history with them. */
   readonly #storeDoubts = Effect.fnUntraced(
     { self: this },
-    function*(this: TruncationWatch, doubtful: ReadonlyArray<MirroredPartition & { readonly log: DoubtfulLog }>) {
-      const { controlLog, onGaps } = this.#flow
-      const fresh = doubtful.filter((at) => this.#findDoubt(at) === null)
+    function*(this: TruncationWatch, checked: ReadonlyArray<CheckedLog>) {
+      const fresh = checked.flatMap(([at, verdict]) =>
+        verdict.kind === "doubtful" && this.#findDoubt(at) === null ? [{ ...at, ...verdict }] : []
+      )
       if (fresh.length === 0) return
-      const reused = fresh.map((at) => ({
-        ...toSourcePartition(at),
-        from: at.log.doubt.isTruncated ? 0 : at.log.doubt.from
-      }))
-      yield* controlLog.write(planSkipRemovals(controlLog.cached(), reused))
-      yield* onGaps(fresh.map((at) => toDoubtfulGap(at, at.log, this.#describeFlow(at))))
+      yield* this.#forgetOffsets(fresh.map((at) => ({ ...toSourcePartition(at), from: at.mayReuseFrom })))
+      yield* this.#flow.onGaps(fresh.map((at) => toDoubtfulGap(at, at.log, this.#describeFlow(at))))
       yield* this.#accept(fresh)
       this.#reportProblems()
+    }
+  )
+
+  readonly #applyVerdicts = Effect.fnUntraced(
+    { self: this },
+    function*(this: TruncationWatch, checked: ReadonlyArray<CheckedLog>, { before, later }: StartedCheck) {
+      this.#hasFoundRestore ||= checked.some(([, , showsRestore]) => showsRestore)
+      const intact = checked.flatMap(([at, verdict]) => {
+        const watch = this.#watchOf(at)
+        watch.wasShort = verdict.kind === "short"
+        if (verdict.kind === "truncated") {
+          watch.found ??= { truncation: verdict.truncation, isReported: false, refusal: null }
+          watch.processedEnd = Math.max(watch.processedEnd, verdict.mappedEnd)
+        }
+        return verdict.kind === "intact" ? [{ ...at, log: later.get(nameOf(at)) ?? verdict.log }] : []
+      })
+      yield* this.#accept(intact)
+      for (const at of intact.filter((one) => later.get(nameOf(one)) === undefined)) {
+        const watch = this.#watchOf(at)
+        // Some brokers report a lower epoch than their batches have.
+        Object.assign(watch, before.get(nameOf(at)), { isSettled: true })
+        if (this.#logs.of(at.topic)[at.partition]?.lastBatch === at.known?.lastBatch) watch.hasUncheckedRecords = false
+        if (at.log.restores !== at.known?.restores) Object.assign(watch, { heldEpoch: -1, passedEpoch: -1 })
+      }
+      yield* this.#storeDoubts(checked)
     }
   )
 
@@ -412,30 +473,19 @@ export class TruncationWatch {
       const processed = yield* readProcessed(partitions)
       yield* Effect.ignore(Effect.timeout(controlLog.read, CONTROL_TIMEOUT_MS))
       const open = this.#listChecked(partitions.filter((at) => this.#watchOf(at).found === null), processed)
-      const verdicts = open.length === 0 ? [] : yield* checkLogs(this.#flow, open)
-      const later = new Map(open.map((at) => [nameOf(at), at.later]))
-      const intact = verdicts.flatMap(([at, verdict]) => {
-        const watch = this.#watchOf(at)
-        watch.wasShort = verdict.kind === "short"
-        if (verdict.kind === "truncated") {
-          watch.found ??= { truncation: verdict.truncation, isReported: false, refusal: null }
-          watch.processedEnd = Math.max(watch.processedEnd, verdict.mappedEnd)
-        }
-        return verdict.kind === "intact" ? [{ ...at, log: later.get(nameOf(at)) ?? verdict.log }] : []
-      })
-      yield* this.#accept(intact)
-      for (const at of intact.filter((one) => later.get(nameOf(one)) === undefined)) {
-        const watch = this.#watchOf(at)
-        // Some brokers report a lower epoch than their batches have.
-        Object.assign(watch, before.get(nameOf(at)), { isSettled: true })
-        if (this.#logs.of(at.topic)[at.partition]?.lastBatch === at.known?.lastBatch) watch.hasUncheckedRecords = false
-        if (at.log.restores !== at.known?.restores) Object.assign(watch, { heldEpoch: -1, passedEpoch: -1 })
+      const started = { before, later: new Map(open.map((at) => [nameOf(at), at.later])) }
+      const pending: Array<CheckedLog> = []
+      const checking = yield* Effect.forkScoped(checkLogs(this.#flow, open, (log) => pending.push(log)))
+      while (Option.isNone(yield* Effect.timeoutOption(Fiber.join(checking), VERDICT_WAIT_MS))) {
+        const checked = pending.splice(0)
+        yield* this.#applyVerdicts(checked, started)
+        // These may need their next check before the slowest partition has its verdict.
+        for (const [at, { kind }] of checked) if (kind === "intact") this.#watchOf(at).isChecking = false
       }
-      yield* this.#storeDoubts(
-        verdicts.flatMap(([at, verdict]) => verdict.kind === "doubtful" ? [{ ...at, log: verdict.log }] : [])
-      )
+      yield* this.#applyVerdicts(pending, started)
       yield* this.#replay(partitions, processed)
     },
+    Effect.scoped,
     Effect.catch(({ message }) => Effect.logDebug(`could not check the source for a truncation: ${message}`)),
     skipAvoidedBrokers
   )
@@ -502,6 +552,23 @@ export class TruncationWatch {
       return [...new Set(topics).difference(new Set(doubtful.map(({ topic }) => topic)))]
     }
   )
+
+  /** Keeps some stored batches recent, for a start after a kill. */
+  get storeRecentBatches(): Effect.Effect<never> {
+    return Effect.gen({ self: this }, function*() {
+      yield* Effect.sleep(STORE_INTERVAL_MS)
+      const recent = listPartitions(this.#listTopics().filter(this.#flow.mayLackCopies))
+        .filter((at) => this.#watchOf(at).hasRecentBatch && this.#isIntact(at))
+        .map((at) => ({ ...at, watch: this.#watchOf(at) }))
+      const selected = this.#budget.select(recent, yield* nowMs)
+      const records = [...Map.groupBy(selected, ({ topic }) => topic)].flatMap(([topic, own]) => {
+        const chosen = new Set(own.map(({ partition }) => partition))
+        return this.#logs.planRecords(topic, this.#logs.of(topic).map((log, n) => chosen.has(n) ? log : undefined), true)
+      })
+      if (yield* Effect.isSuccess(Effect.timeout(this.#flow.controlLog.write(records), CONTROL_TIMEOUT_MS))) return
+      for (const { watch } of selected) watch.hasRecentBatch = true
+    }).pipe(Effect.forever)
+  }
 
   /** Stores each log's end and last batch, so that the next start can check it without the offset map. */
   get storeEnds(): Effect.Effect<void, WireError> {

@@ -40,8 +40,19 @@ export const readCopy = ({ west }: World): string => {
   return batches.flatMap((view) => decodeRecords(view)).map(({ value }) => String(value)).join("")
 }
 
-const rewriteKnownLogs = Effect.fnUntraced(function*({ west }: World, rewrite: (log: StoredLog) => StoredLog | null) {
-  const controlLog = yield* makeControlLog({ target: yield* west.cluster("old"), flow: "standby", log: () => {} })
+export const openControlLog = Effect.fnUntraced(function*({ west }: World) {
+  return yield* makeControlLog({ target: yield* west.cluster("old"), flow: "standby", log: () => {} })
+})
+
+/** Returns an effect that takes back what the flow has stored about its logs since this call, as a kill would have. */
+export const saveKnownLogs = Effect.fnUntraced(function*(world: World) {
+  const controlLog = yield* openControlLog(world)
+  const stored = SourceEpochRecord.list(yield* controlLog.read)
+  return Effect.suspend(() => controlLog.write(stored.map(([key, value]) => SourceEpochRecord.make(key, value))))
+})
+
+const rewriteKnownLogs = Effect.fnUntraced(function*(world: World, rewrite: (log: StoredLog) => StoredLog | null) {
+  const controlLog = yield* openControlLog(world)
   const stored = SourceEpochRecord.list(yield* controlLog.read)
   assert.isNotEmpty(stored)
   yield* controlLog.write(stored.map(([key, value]) => {

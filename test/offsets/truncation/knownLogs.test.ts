@@ -35,3 +35,10 @@ it("a process that stops does not overwrite another one's doubt", () => {
   const records = new Map(new KnownLogs(() => new Map()).planRecords(TOPIC, [doubtful]))
   assert.isEmpty(new KnownLogs(() => records).planRecords(TOPIC, [{ ...inEpoch(6), end: 20 }], true))
 })
+
+it("a process that stores a higher end offset keeps the later batch that another one has stored", () => {
+  const withBatch = (lastOffset: number) => ({ ...inEpoch(5), lastBatch: { lastOffset, maxTimestamp: 1700, crc: 42 } })
+  const before = new Map(new KnownLogs(() => new Map()).planRecords(TOPIC, [withBatch(9)]))
+  const after = new Map(new KnownLogs(() => before).planRecords(TOPIC, [{ ...withBatch(3), end: 20 }], true))
+  assert.deepStrictEqual(new KnownLogs(() => after).readStored(TOPIC)[0], { ...withBatch(9), end: 20 })
+})
