@@ -73,6 +73,9 @@ export const toDoubtfulGap = (
   return { ...toSourcePartition(at), kind, from, to, generation, records: to - from, message, isAccepted: true }
 }
 
+const NARROWER_REPLAY =
+  "To duplicate fewer records after a restore, give --from the time of the backup instead. Without --partition, that replays the whole topic"
+
 export const toDoubtProblem = (at: MirroredPartition, doubt: LogDoubt, context: DoubtContext): FlowProblem => {
   const { file, flow, lastGeneration } = context
   const command = makeCommand("replay", file, {
@@ -89,7 +92,7 @@ export const toDoubtProblem = (at: MirroredPartition, doubt: LogDoubt, context: 
     message: `${nameOf(at)}: ${describeDoubt(doubt, context)}. Its new records wait for a replay`,
     remedies: [
       { text: "To mirror every record that may be new", command },
-      { text: "To duplicate fewer records after a restore, give --from the time of the backup instead" }
+      { text: NARROWER_REPLAY }
     ]
   }
 }
