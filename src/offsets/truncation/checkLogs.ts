@@ -264,9 +264,14 @@ const examineSource = Effect.fnUntraced(function*(
   }
 })
 
-/** A copy that differs from a record which is known to be intact was changed by a transform, even if the flow no longer has it. */
-const omitTransformed = (compared: CopyEvidence, { intactBelow }: LossEvidence): CopyEvidence =>
-  (compared.difference?.offset ?? Infinity) < intactBelow ? { ...compared, difference: null, sameBelow: null } : compared
+/**
+ * A copy that differs from an intact record was changed by a transform that the flow no longer has. The later differences then
+ * prove nothing either.
+ */
+const discountTransformed = (compared: CopyEvidence, { intactBelow }: LossEvidence): CopyEvidence =>
+  compared.difference?.isProven === true && compared.difference.offset < intactBelow
+    ? { ...compared, sameBelow: intactBelow, difference: { offset: intactBelow, isProven: false } }
+    : compared
 
 const wasElected = ({ epochEnd, knownEpoch, now, reported }: LogSample): boolean =>
   reported !== null || (epochEnd !== null && now.epoch > knownEpoch)
@@ -324,7 +329,7 @@ const judgeByRecords = Effect.fnUntraced(function*(
   const evidence = yield* examineSource(flow, sample, logStart)
   const copies = evidence.isCurrent ? null : yield* flow.readCopies
   const isSuspect = evidence.lostFrom !== null || evidence.suspect !== null
-  const compared = omitTransformed(
+  const compared = discountTransformed(
     copies === null ?
       NO_EVIDENCE :
       yield* orIfLasting(compareCopies(flow, copies, sample, { logStart, isSuspect }), NO_EVIDENCE),

@@ -133,12 +133,12 @@ it("a healthy flow stores one batch for hundreds of partitions, and after a kill
     })
   ))
 
-it("a transform that was removed after a kill does not make the log seem restored", () =>
+it("the copies of a transform that was removed after a kill put only the last records in doubt, and start no replay", () =>
   inWorld(
     { transforms: ["own"], "transforms.own.type": "provided" },
     Effect.fnUntraced(function*(world) {
       const transforms = provideTransforms({
-        own: (record) => ({ ...record, value: Buffer.from("*"), timestamp: record.timestamp - 1_000n })
+        own: (record) => ({ ...record, value: Buffer.from("*"), timestamp: record.timestamp - 1_000 })
       })
       yield* Effect.provide(world.catchUp, transforms)
       const forgetRun = yield* saveKnownLogs(world)
@@ -147,9 +147,8 @@ it("a transform that was removed after a kill does not make the log seem restore
       yield* forgetRun
       yield* world.configure({ transforms: undefined, "transforms.own.type": undefined })
       world.east.write("orders", "i")
-      yield* world.catchUp
-      assert.strictEqual(readCopy(world), "********i")
-      assert.isEmpty(listReports(world))
+      assert.match((yield* awaitStall(world)).text, /replaced the records at offsets 6 to \d could not be determined/)
+      assert.strictEqual(readCopy(world), "********")
     })
   ))
 
