@@ -228,8 +228,8 @@ interface LossEvidence {
   readonly lostFrom: number | null
   /** These processed offsets hold records of a later epoch than the known one. */
   readonly suspect: LostOffsets | null
-  /** The last batch is in the log, so its records need no comparison with their copies. */
-  readonly isCurrent: boolean
+  /** If it is "current", the records need no comparison with their copies. */
+  readonly lastBatch: "current" | "present" | "replaced" | "unknown"
   /** The offset after the last batch, if that is in the log. Otherwise 0. */
   readonly intactBelow: number
 }
@@ -253,13 +253,13 @@ const examineSource = Effect.fnUntraced(function*(
   const replacedAt = lastBatch === "replaced" ? known?.lastBatch?.lastOffset ?? Infinity : Infinity
   const intactBelow = lastBatch === "present" || lastBatch === "current" ? (known?.lastBatch?.lastOffset ?? -1) + 1 : 0
   if (isLost || lastBatch === "replaced") {
-    return { lostFrom: Math.min(common, replacedAt), suspect: null, isCurrent: false, intactBelow }
+    return { lostFrom: Math.min(common, replacedAt), suspect: null, lastBatch, intactBelow }
   }
   const isSuspect = lastBatch !== "current" && (yield* hasRecords(flow.readVisible, sample, retained, processed))
   return {
     lostFrom: null,
     suspect: isSuspect ? { from: retained, to: processed } : null,
-    isCurrent: lastBatch === "current",
+    lastBatch,
     intactBelow
   }
 })
@@ -327,7 +327,8 @@ const judgeByRecords = Effect.fnUntraced(function*(
   const log = advanceLog(flow, given)
   const sample = omitReplayed(flow, given, logStart)
   const evidence = yield* examineSource(flow, sample, logStart)
-  const copies = evidence.isCurrent ? null : yield* flow.readCopies
+  const [isCurrent, isReplaced] = [evidence.lastBatch === "current", evidence.lastBatch === "replaced"]
+  const copies = isCurrent ? null : yield* flow.readCopies
   const isSuspect = evidence.lostFrom !== null || evidence.suspect !== null
   const compared = discountTransformed(
     copies === null ?
@@ -345,18 +346,21 @@ const judgeByRecords = Effect.fnUntraced(function*(
       showsRestore: (log.restores ?? 0) > (given.known?.restores ?? 0)
     }
     const provenEnd = Math.max(logStart, evidence.intactBelow, compared.sameBelow ?? 0)
-    const unproven = evidence.isCurrent ? null : yield* findUnproven(flow, sample, provenEnd)
+    const unproven = isCurrent ? null : yield* findUnproven(flow, sample, provenEnd)
     if (unproven === null) return intact
     const doubtful = toDoubtful(log, { ...unproven, isTruncated: false }, logStart)
     return { ...intact, afterRestore: awaitsMap ? { kind: "short" } : doubtful }
   }
-  const hasProof = sample.epochEnd !== null || sample.reported !== null || compared.difference !== null
-  if (awaitsMap || (!hasProof && !sample.wasShort)) return { verdict: { kind: "short" } }
+  const hasProof = isReplaced || sample.epochEnd !== null || sample.reported !== null || compared.difference !== null
+  const showsRestore = isLostByRestore(sample, lost)
+  if (awaitsMap || (!hasProof && !sample.wasShort)) {
+    return { verdict: { kind: "short" }, showsRestore: showsRestore && isReplaced }
+  }
   if (!(yield* isFromCurrentLeader(flow.clusters.source, sample))) return null
   const verdict: LogVerdict = "isTruncated" in lost
     ? toDoubtful(log, lost, logStart)
     : { kind: "truncated", truncation: { ...lost, foundIn: log.generation }, mappedEnd: endOf(compared.covered ?? []) }
-  return { verdict, showsRestore: isLostByRestore(sample, lost) }
+  return { verdict, showsRestore }
 })
 
 const judgeByEpochs = (flow: CheckedFlow, sample: LogSample): LogVerdict | null => {

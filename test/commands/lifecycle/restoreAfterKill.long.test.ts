@@ -7,7 +7,7 @@ import { listStoredGaps } from "../../../src/offsets/gaps/storedGaps.ts"
 import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
 import { backUp, inWorld, listReports, openControlLog, readCopy, saveKnownLogs } from "./truncationWorld.ts"
 
-const WITHOUT_MAP = { "offset.map.enabled": false, "sync.group.offsets.enabled": false }
+const WITHOUT_MAP = { "offset.map.enabled": false, "sync.group.offsets.enabled": false, "failover.strict": false }
 const CLICKS = 260
 
 const runUntilKilled = Effect.fnUntraced(function*<A, E>(world: World, work: Effect.Effect<A, E>) {

@@ -24,7 +24,7 @@ it("a broker that is slow to return records holds only the partitions that it le
       yield* world.until(() => readCopy(world) === "abcdefg")
       assert.strictEqual(west.read("invoices"), "a")
       yield* world.until(() => west.read("invoices") === "ab")
-      assert.isEmpty(listReports(world))
+      assert.match(listReports(world).join("\n"), /^.*invoices-0.*could not yet be checked for a truncation.*$/)
     })
   ))
 
