@@ -34,7 +34,15 @@ import {
   nameOf,
   type Truncation
 } from "./checkLogs.ts"
-import { type BatchPrint, compareEpochs, type KnownLog, KnownLogs, type LogDoubt, type LostOffsets, mergeProgress } from "./knownLogs.ts"
+import {
+  type BatchPrint,
+  compareEpochs,
+  type KnownLog,
+  KnownLogs,
+  type LogDoubt,
+  type LostOffsets,
+  mergeProgress
+} from "./knownLogs.ts"
 import {
   describeDoubt,
   type DoubtContext,
@@ -363,7 +371,8 @@ export class TruncationWatch {
       for (const { log, partition, topic } of accepted) {
         const logs = this.#logs.of(topic)
         const watch = this.#watchOf({ topic, partition })
-        const known = logs[partition] ?? (watch.firstBatch === null ? undefined : { ...log, lastBatch: watch.firstBatch })
+        const known = logs[partition] ??
+          (watch.firstBatch === null ? undefined : { ...log, lastBatch: watch.firstBatch })
         watch.firstBatch = null
         // A lane may have admitted more records of the earlier epoch during the check.
         if (
@@ -377,10 +386,8 @@ export class TruncationWatch {
 
   #forgetOffsets(reused: ReadonlyArray<ReusedOffsets>): Effect.Effect<void, WireError> {
     const { controlLog } = this.#flow
-    return Effect.flatMap(
-      controlLog.read,
-      (records) => controlLog.write([...planSkipRemovals(records, reused), ...planGapResets(records, reused)])
-    )
+    const records = controlLog.cached()
+    return controlLog.write([...planSkipRemovals(records, reused), ...planGapResets(records, reused)])
   }
 
   readonly #replay = Effect.fnUntraced(
@@ -398,6 +405,7 @@ export class TruncationWatch {
       this.#reportProblems()
       const unreported = truncated.filter(({ found }) => !found.isReported)
       const reused = unreported.map(({ at, found }) => ({ ...toSourcePartition(at), from: found.truncation.from }))
+      yield* this.#flow.controlLog.read
       yield* this.#forgetOffsets(reused)
       yield* this.#flow.onGaps(
         unreported.map(({ at, found }) =>
@@ -563,7 +571,11 @@ export class TruncationWatch {
       const selected = this.#budget.select(recent, yield* nowMs)
       const records = [...Map.groupBy(selected, ({ topic }) => topic)].flatMap(([topic, own]) => {
         const chosen = new Set(own.map(({ partition }) => partition))
-        return this.#logs.planRecords(topic, this.#logs.of(topic).map((log, n) => chosen.has(n) ? log : undefined), true)
+        return this.#logs.planRecords(
+          topic,
+          this.#logs.of(topic).map((log, n) => chosen.has(n) ? log : undefined),
+          true
+        )
       })
       if (yield* Effect.isSuccess(Effect.timeout(this.#flow.controlLog.write(records), CONTROL_TIMEOUT_MS))) return
       for (const { watch } of selected) watch.hasRecentBatch = true

@@ -79,7 +79,8 @@ const killLargeFlow = Effect.fnUntraced(function*(world: World) {
   const writeAll = (value: string) => indexes.forEach((n) => east.append("clicks", n, [{ value }]))
   const countCopies = () =>
     west.has("clicks")
-      ? indexes.flatMap((n) => west.log("clicks", n).batches).filter(({ view }) => !view.isControl).length
+      ? indexes.flatMap((n) => west.log("clicks", n).batches).filter(({ view }) => !view.isControl)
+        .reduce((sum, { view }) => sum + view.recordCount, 0)
       : 0
   const countStored = () => west.read("__onceover_control_standby").split("lastBatch").length - 1
   writeAll("a")
