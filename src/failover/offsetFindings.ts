@@ -78,7 +78,7 @@ const countMissed = (offsets: Offsets): number | null => {
   return counts.every((count) => count !== null) ? sum(counts) : null
 }
 
-/** For a group that was moved earlier, whose offsets on the source no longer show what it has read. */
+/** Reports unread records that the target has deleted, for a moved group, whose source offsets no longer show what it has read. */
 export const reportOvertaken = ({ flow }: TopicSnapshot, group: string, offsets: Offsets): Finding => {
   const records = countMissed(offsets)
   const what = `${records === null ? "records" : pluralize(records, "record")} of ${listPartitions(offsets)}`
@@ -101,7 +101,7 @@ const findUnread: OffsetRule = ({ flow }, group, offsets) => {
   )]
 }
 
-/** Null unless each of these early offsets has a count. */
+/** Sums the records that a group would read again. Returns null unless each of these early offsets has a count. */
 export const countReadAgain = (early: ReadonlyArray<Pick<AssessedOffset, "readAgain">>): number | null =>
   early.every(({ readAgain }) => readAgain > 0) ? sum(early.map(({ readAgain }) => readAgain)) : null
 

@@ -31,7 +31,7 @@ import {
 /** The records in more offsets than this are not counted, because that would read too much of the log. */
 const MAX_COUNTED_OFFSETS = 100_000
 
-/** Null if there may be records, but they could not be counted. */
+/** Counts the records at these offsets, without markers and aborted ones. Returns null if they could not all be read. */
 const countRecords = (
   scanner: RecordScanner | null,
   at: IdentifiedPartition,
@@ -64,7 +64,7 @@ export class Translator {
     return Effect.map(this.#reader.targets, ({ topics }) => topics)
   }
 
-  /** The snapshot has every record that was mirrored before the call, unless a transaction is still open. */
+  /** Reads a snapshot, which has every record that was mirrored before the call, unless a transaction is still open. */
   get read(): Effect.Effect<TranslationSnapshot, WireError> {
     return Effect.map(this.#reader.read, (snapshot) => this.#latest = snapshot)
   }
