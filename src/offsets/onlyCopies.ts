@@ -21,6 +21,7 @@ import { CreatedTopicRecord, OnlyCopyRecord, OwnershipRecord } from "../topics/c
 import type { TargetRef } from "../topics/ownership.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
+import { listDiverged } from "./equal/controlRecords.ts"
 import { listStoredGaps, type StoredGap } from "./gaps/storedGaps.ts"
 
 /** "lost": the source had the records. "written": clients have written them on the target. */
@@ -60,10 +61,16 @@ interface OnlyCopyCause {
 export const listTruncations = (records: ControlRecords): ReadonlyArray<StoredGap> =>
   listStoredGaps(records).filter(({ kind }) => kind === "truncated" || kind === "rewound")
 
+/** A source topic in which the flow has found a truncation since this wall-clock time, with translated or with equal offsets. */
+export const findTruncatedSince = (records: ControlRecords, sinceMs: number): string | undefined =>
+  listTruncations(records).find(({ foundAtMs }) => foundAtMs > sinceMs)?.topic ??
+    listDiverged(records).find(({ truncatedAtMs = -Infinity }) => truncatedAtMs > sinceMs)?.topic
+
 /** By target topic, for those that have a cause. Pure. */
 const listCauses = (records: ControlRecords, topics: ReadonlyArray<MirroredTopic>) => {
   const written = Map.groupBy(listStoredRoutes(records, ["target", "routed"]), ({ target }) => target)
   const truncations = Map.groupBy(listTruncations(records), ({ topic }) => topic)
+  const diverged = Map.groupBy(listDiverged(records), ({ target }) => target)
   const cuts = Map.groupBy(listCutsWithRecords(records), ({ target }) => target)
   const passedOver = Map.groupBy(PassedOverRecord.list(records), ([[name]]) => name)
   const listOfTarget = (name: string, routes: ReadonlyArray<MirroredTopic>): ReadonlyArray<OnlyCopyCause> => {
@@ -88,6 +95,11 @@ const listCauses = (records: ControlRecords, topics: ReadonlyArray<MirroredTopic
         kind: "lost",
         key: `log ${topicId} ${partition} ${from} ${to}`,
         targetId: ""
+      } as const)),
+      ...(diverged.get(name) ?? []).map(({ offset, partition, targetId, truncatedAtMs }) => ({
+        kind: truncatedAtMs === undefined ? "written" : "lost",
+        key: `diverged ${partition} ${offset}`,
+        targetId
       } as const)),
       ...(cuts.get(name) ?? []).map((
         { targetId, version }

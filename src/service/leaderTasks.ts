@@ -9,11 +9,8 @@ import { makeControlTasks } from "./controlTasks.ts"
 import { watchReadiness } from "./readinessTask.ts"
 import { Clusters, Control, Flow, Ledger, OffsetMapping, Routing, Topics, Truncations } from "./services.ts"
 import { CONTROL_TOPIC } from "../failover/readiness/serviceFindings.ts"
-import { reachableEnds } from "../kafka/admin/listOffsets.ts"
-import { partitionName } from "../kafka/wire/partitionName.ts"
 import { REPAIR_TASK } from "../mirror/repair/repairs.ts"
-import { type SelectIntact, selectUnshrunk } from "../offsets/onlyCopies.ts"
-import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
+import { makeEqualLogCheck } from "../offsets/equal/sourceHistory.ts"
 
 /** Keeps a control topic that the target rejects in the status and the metrics of each process that it affects. */
 const reportControlTopic = Effect.gen(function*() {
@@ -22,23 +19,6 @@ const reportControlTopic = Effect.gen(function*() {
   const { state } = yield* Flow
   state.problems.report(CONTROL_TOPIC, reason === null ? [] : [{ message, cause: { cluster: "target" } }])
 }).pipe(Effect.repeat(Schedule.spaced("5 seconds")))
-
-/** With equal offsets, the target's end offsets are the progress, and a lane blocks a partition whose logs have diverged. */
-const checkEqualLogs = Effect.gen(function*() {
-  const { state } = yield* Flow
-  const { source, target } = yield* Clusters
-  const selectIntact: SelectIntact = Effect.fnUntraced(function*(topics: ReadonlyArray<MirroredTopic>) {
-    const copies = topics.map((topic) => ({ ...topic, source: topic.target }))
-    const { found } = yield* reachableEnds(target, copies, false)
-    const unshrunk = yield* selectUnshrunk(
-      source,
-      topics,
-      (topic, n) => found.get(partitionName(topic.target, n)) ?? Infinity
-    )
-    return unshrunk.filter((topic) => listSourcePartitions(topic).every((at) => state.findBlock(at) === undefined))
-  }, Effect.orElseSucceed(() => []))
-  return selectIntact
-})
 
 export const runLeaderTasks = Effect.gen(function*() {
   const run = yield* Flow
@@ -51,7 +31,7 @@ export const runLeaderTasks = Effect.gen(function*() {
   const { ledger, repairs } = yield* Ledger
   const runAll = (all: ReadonlyArray<ControlTask>): Effect.Effect<never> =>
     runTasks(all, { state, changed: topics.changed, onPass: metrics.controlChanges })
-  const selectIntact = (yield* Truncations)?.selectIntact ?? (yield* checkEqualLogs)
+  const selectIntact = (yield* Truncations)?.selectIntact ?? makeEqualLogCheck(clusters, controlLog.read)
   const syncTasks = makeControlTasks({ ...run, clusters, chain, naming, controlLog, follower, selectIntact, topics })
   const clearGroupMetrics = Effect.sync(() => metrics.groups([]))
   // Of the topics that a transform chooses per record, only those that this process has written are known.

@@ -36,7 +36,7 @@ import { metadata } from "../kafka/wire/messages/metadata.ts"
 import { TOPIC_AUTHORIZATION_FAILED } from "../kafka/wire/protocol/errorCodes.ts"
 import { SourceStorageRecord } from "./controlRecords.ts"
 import { listWriters, type OtherFlows, readOtherFlows } from "../topics/otherFlows.ts"
-import { findOnlyCopies, listTruncations, type SelectIntact } from "../offsets/onlyCopies.ts"
+import { findOnlyCopies, findTruncatedSince, type SelectIntact } from "../offsets/onlyCopies.ts"
 import { makePermission } from "../topics/permission.ts"
 import { indexOwnership } from "../topics/ownership.ts"
 
@@ -139,10 +139,10 @@ const ACCIDENT_MS = 24 * 3_600_000
 const findAccidents = Effect.fnUntraced(function*(
   target: Cluster,
   records: ControlRecords,
-  { topics, writers }: Pick<DeletedTopics, "topics" | "writers">
+  { topics, writers }: Pick<DeletedTopics, "topics" | "writers">,
+  sinceMs: number
 ) {
-  const wallMs = yield* Clock.currentTimeMillis
-  const recent = listTruncations(records).find(({ foundAtMs }) => wallMs - foundAtMs < ACCIDENT_MS)
+  const truncated = findTruncatedSince(records, sinceMs)
   const targetsOf = Map.groupBy(writers, ({ sourceId }) => sourceId)
   // Each name's last topic is the one that was deleted on purpose.
   const routes = [...topics].flatMap(([source, ids]) => {
@@ -150,8 +150,8 @@ const findAccidents = Effect.fnUntraced(function*(
     return [...ids.keys()].flatMap((id) => targetsOf.get(id) ?? [])
       .map((route) => ({ source, sourceId, target: route.target, partitions: 0 }))
   })
-  if (recent !== undefined) {
-    const why = `the source has also lost records of ${recent.topic}, so it may have been restored from a backup`
+  if (truncated !== undefined) {
+    const why = `the source has also lost records of ${truncated}, so it may have been restored from a backup`
     return new Map(routes.map((route) => [route.target, why]))
   }
   const onlyCopies = yield* findOnlyCopies(target, records, routes)
@@ -252,14 +252,17 @@ export const makeDeleteSync = (options: DeletionOptions): Effect.Effect<TaskRepo
     before = gone
     if (topics.size === 0) return { changed: 0, problems: [], notes: [] }
     if (yield* storage.mayBeRebuilt) return { changed: 0, problems: [SOURCE_REBUILT], notes: [] }
-    const others = options.topics()
+    const sinceMs = (yield* Clock.currentTimeMillis) - ACCIDENT_MS
+    // After a truncation, every copy is kept. That decision must not wait for the checks below, which could outlast ACCIDENT_MS.
+    const mayDelete = findTruncatedSince(records, sinceMs) === undefined
+    const others = mayDelete ? options.topics() : []
     const intact = yield* options.selectIntact?.(others) ?? Effect.succeed(others)
     if (intact.length < others.length) return { changed: 0, problems: [], notes: [SOURCE_UNCHECKED] }
     const outputs = yield* findTargets(options, records, topics)
-    const accidents = yield* findAccidents(options.targetAdmin, options.controlLog.cached(), { ...outputs, topics })
+    const accidents = yield* findAccidents(options.targetAdmin, options.controlLog.cached(), { ...outputs, topics }, sinceMs)
     const otherFlows = yield* readOtherFlows(options.targetAdmin, { except: [options.flow] })
     const unread = otherFlows.unread.map(({ name }) => controlTopicName(name))
-    if (unread.length > 0) {
+    if (mayDelete && unread.length > 0) {
       const why = `${unread.join(", ")} cannot be read, and may show that another flow mirrors to the same topics`
       const problem =
         `topic deletes are not synced: ${why}. If that flow was removed permanently, delete its control topic`

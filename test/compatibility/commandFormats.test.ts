@@ -112,6 +112,13 @@ describe("the control records of commands", () => {
     assert.deepStrictEqual(Kinds.SourceClusterRecord.make([], "id"), [`["source-cluster"]`, "id"])
   })
 
+  it("keep the bytes of a partition with equal offsets whose source was truncated", () => {
+    assert.deepStrictEqual(Kinds.DivergedRecord.make(["id", "0"], { offset: 8, problem: "why", truncatedAtMs: 5 }), [
+      `["diverged","id","0"]`,
+      `{"offset":8,"problem":"why","truncatedAtMs":5}`
+    ])
+  })
+
   it("keep the bytes of an ownership that another flow's promotion has ended", () => {
     assert.deepStrictEqual(Kinds.OwnershipRecord.make(["orders"], { id: "id", use: "promoted", by: "new", cut: [3] }), [
       `["ownership","orders"]`,

@@ -1,7 +1,7 @@
 /** The control records of `offsets: equal`. */
 import { Schema } from "effect"
 import { json, Text, TwoParts } from "../../flow/control/fields.ts"
-import { defineKind, withFlow } from "../../flow/control/recordKind.ts"
+import { type ControlRecords, defineKind, withFlow } from "../../flow/control/recordKind.ts"
 
 /** []: the producer id that all processes share under `offsets: equal`, in decimal. Ordered. */
 export const EqualProducerRecord = defineKind("equal-producer", Schema.Tuple([]), Text, withFlow("flow"))
@@ -18,6 +18,22 @@ export const EqualStartRecord = defineKind(
 export const DivergedRecord = defineKind(
   "diverged",
   TwoParts,
-  json(Schema.Struct({ offset: Schema.Number, problem: Text })),
+  json(Schema.Struct({
+    offset: Schema.Number,
+    problem: Text,
+    /** When the flow found that the source has lost these records. Absent for other causes, and from earlier releases. */
+    truncatedAtMs: Schema.optionalKey(Schema.Number)
+  })),
   withFlow("topic")
 )
+
+/** The partitions that have diverged, also those of target topics that were deleted since. */
+export const listDiverged = (records: ControlRecords) => {
+  const diverged = DivergedRecord.list(records)
+  if (diverged.length === 0) return []
+  const names = new Map(EqualStartRecord.list(records).map(([[targetId], topics]) => [targetId, topics]))
+  return diverged.flatMap(([[targetId, partition], value]) => {
+    const topics = names.get(targetId)
+    return topics === undefined ? [] : [{ ...topics, ...value, targetId, partition: Number(partition) }]
+  })
+}

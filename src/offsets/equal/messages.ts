@@ -12,14 +12,14 @@ export const nameTarget = ({ partition, target }: Names): string => `${partition
 const startOver = ({ target, topic }: Names, cause: string): string =>
   `${cause}. To start over with what ${topic} has now, save any records that only ${target} has, and delete that topic on the target`
 
-/** The source has lost records that the target has, so the first remedy keeps them. */
-const keepOrStartOver = (at: Names, cause: string): string =>
-  startOver(at, `${cause}. It may be the only copy of those records. To keep it, add ${at.topic} to topics.exclude`)
+/** The target has records that the source lacks, so the first remedy keeps them. */
+const keepOrStartOver = (at: Names, cause: string, records = "those records"): string =>
+  startOver(at, `${cause}. ${at.target} on the target may be the only copy of ${records}. To keep it, add ${at.topic} to topics.exclude`)
 
 const TRANSLATE = "mirror this topic in a flow without offsets: equal"
 
 export const describeForeign = (at: Names, offset: number): string =>
-  startOver(
+  keepOrStartOver(
     at,
     `${nameTarget(at)} has records that this flow did not write, from offset ${offset}. Stop their producer`
   )
@@ -28,7 +28,7 @@ const SHIFT =
   "the broker appended a batch at another offset than the source's. Check that no other producer writes there, and that producer.id.expiration.ms exceeds the age of the records"
 
 export const describeShift = (at: Names, offset: number): string =>
-  startOver(at, `${nameTarget(at)} is shifted from offset ${offset}: ${SHIFT}`)
+  keepOrStartOver(at, `${nameTarget(at)} is shifted from offset ${offset}: ${SHIFT}`, "another producer's records")
 
 export const describeUnknownEnd = (at: Names, end: number): string =>
   startOver(at, `${nameTarget(at)} is empty and ends at offset ${end}, past what the flow is known to have mirrored`)
@@ -46,7 +46,7 @@ export const describeLoop = ({ topic }: Names): string =>
   `another flow of this file mirrors ${topic} back, and offsets: equal adds no header that would end that loop. Disable that flow, or exclude the topic from it`
 
 export const describeOvertaken = (at: Names, from: number, to: number): string =>
-  startOver(at, `the source deleted offsets ${from} to ${to - 1} before they were mirrored, and the target needs them`)
+  keepOrStartOver(at, `the source deleted offsets ${from} to ${to - 1} before they were mirrored, and the target needs them`, "the earlier records")
 
 export const describeTruncatedSource = (at: Names): string =>
   keepOrStartOver(at, `the source's log was truncated, so ${nameTarget(at)} has offsets that the source has lost`)

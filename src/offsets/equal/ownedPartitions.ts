@@ -1,5 +1,5 @@
 /** The partitions that the group has assigned to one lane: what their target logs hold, and whether they may be written. */
-import { Effect, Option } from "effect"
+import { Clock, Effect, Option } from "effect"
 import { describeTopicConfigs, valuesOf } from "../../kafka/admin/describeConfigs.ts"
 import { reachableEnds, reachableStarts, type TopicLogs } from "../../kafka/admin/listOffsets.ts"
 import type { GapError } from "../../kafka/group/errors.ts"
@@ -159,10 +159,15 @@ export class OwnedPartitions {
   }
 
   /** Blocks the partition permanently. That is stored, because retention will delete the evidence. */
-  diverge(at: OwnedPartition, log: TargetLog, offset: number, problem: string): Effect.Effect<void> {
-    this.#diverged.set(...DivergedRecord.make([log.targetId, String(at.partition)], { offset, problem }))
+  diverge(at: OwnedPartition, log: TargetLog, offset: number, problem: string, truncatedAtMs?: number): Effect.Effect<void> {
+    const value = { offset, problem, ...truncatedAtMs !== undefined && { truncatedAtMs } }
+    this.#diverged.set(...DivergedRecord.make([log.targetId, String(at.partition)], value))
     this.setLog(at, { ...log, problem })
     return Effect.andThen(this.#onChange(at), Effect.ignore(this.#storeDiverged()))
+  }
+
+  #divergeFromTruncated(at: OwnedPartition, log: TargetLog, offset: number): Effect.Effect<void> {
+    return Effect.flatMap(Clock.currentTimeMillis, (wallMs) => this.diverge(at, log, offset, describeTruncatedSource(at), wallMs))
   }
 
   #storeDiverged(): Effect.Effect<void, WireError> {
@@ -225,7 +230,7 @@ export class OwnedPartitions {
     const { gap, position } = at
     const next = nextOffsetOf(log)
     if (gap !== null && gap.kind !== "expired" && gap.to < next) {
-      return this.diverge(at, log, gap.to, describeTruncatedSource(at))
+      return this.#divergeFromTruncated(at, log, gap.to)
     }
     if (position > next || (gap !== null && (gap.kind !== "expired" || gap.to <= next))) {
       this.#options.restart(`restarting the flow, because the target needs ${partitionNameOf(at)} from offset ${next}`)
@@ -270,7 +275,7 @@ export class OwnedPartitions {
       const interruptedAtMs = this.#options.source.findInterruption(at.topic, at.partition)
       const lost = yield* this.#findLostOffset(at, log)
       if (lost === null) at.comparedAfterMs = interruptedAtMs
-      else if (at.log?.targetId === log.targetId) yield* this.diverge(at, at.log, lost, describeTruncatedSource(at))
+      else if (at.log?.targetId === log.targetId) yield* this.#divergeFromTruncated(at, at.log, lost)
     })
     return Effect.forEach(partitions, (at) => Effect.ignore(skipAvoidedBrokers(compare(at))), {
       concurrency: COMPARISONS_AT_ONCE,

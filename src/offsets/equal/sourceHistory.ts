@@ -6,12 +6,17 @@ import { Effect } from "effect"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { logStartOffset } from "../../kafka/admin/listOffsets.ts"
+import { partitionName, partitionNameOf } from "../../kafka/wire/partitionName.ts"
+import type { ControlRecords } from "../../flow/control/recordKind.ts"
+import type { MirroredTopic } from "../../topics/selectTopics.ts"
+import { type SelectIntact, selectUnshrunk } from "../onlyCopies.ts"
 import { readFirstRecords } from "../truncation/compareCopies.ts"
 import { makeLogSampler } from "../truncation/logSampler.ts"
-import type { EqualPartition, TargetLog } from "./targetLogs.ts"
+import { type EqualPartition, listPartitions, readTargetLogs, type TargetLog } from "./targetLogs.ts"
 
 /** A new leader's high watermark can briefly be too low (KIP-207). */
 const CONFIRM_AFTER_MS = 500
+const CONCURRENCY = 8
 
 /** Returns the first offset whose record the source has lost, or null if it has lost none. */
 export type FindLostOffset = (at: EqualPartition, log: TargetLog) => Effect.Effect<number | null, WireError>
@@ -49,4 +54,37 @@ export const makeLostOffsetSearch = (source: Cluster, target: Cluster): FindLost
     }
     return high
   })
+}
+
+/**
+ * Does not rely on the lanes, which may run in other processes or wait for their partitions. Like them, it compares a log again
+ * only after an interruption. Leaves out a topic that has diverged, or that could not be checked.
+ */
+export const makeEqualLogCheck = (
+  { source, target }: { readonly source: Cluster; readonly target: Cluster },
+  read: Effect.Effect<ControlRecords, WireError>
+): SelectIntact => {
+  const findLostOffset = makeLostOffsetSearch(source, target)
+  /** By partition name: the interruption after which the source was found to have the records. */
+  const compared = new Map<string, number>()
+  const isIntact = Effect.fnUntraced(function*(at: EqualPartition, log: TargetLog | string) {
+    if (typeof log === "string" || log.problem !== null) return false
+    const interruptedAtMs = source.findInterruption(at.topic, at.partition)
+    const wasCompared = compared.get(partitionNameOf(at)) === interruptedAtMs
+    if (!wasCompared && (yield* findLostOffset(at, log)) !== null) return false
+    compared.set(partitionNameOf(at), interruptedAtMs)
+    return true
+  }, Effect.orElseSucceed(() => false))
+  return Effect.fnUntraced(function*(topics: ReadonlyArray<MirroredTopic>) {
+    const logs = yield* readTargetLogs(target, read, listPartitions(topics))
+    const ends = new Map(logs.flatMap(([at, log]) => typeof log === "string" ? [] : [[partitionNameOf(at), log.end]]))
+    const unshrunk = yield* selectUnshrunk(source, topics, (topic, n) => ends.get(partitionName(topic.source, n)) ?? Infinity)
+    const doubtful = yield* Effect.forEach(
+      logs,
+      ([at, log]) => Effect.map(isIntact(at, log), (intact) => intact ? [] : [at.topic]),
+      { concurrency: CONCURRENCY }
+    )
+    const names = new Set(doubtful.flat())
+    return unshrunk.filter((topic) => !names.has(topic.source))
+  }, Effect.orElseSucceed((): ReadonlyArray<MirroredTopic> => []))
 }

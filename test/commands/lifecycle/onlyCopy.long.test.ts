@@ -3,22 +3,22 @@ import { inVirtualTime } from "../../kit/virtualTime.ts"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, type Scope } from "effect"
 import { describeTopicConfigs, valuesOf } from "../../../src/kafka/admin/describeConfigs.ts"
+import { COORDINATOR_LOAD_IN_PROGRESS } from "../../../src/kafka/wire/protocol/errorCodes.ts"
 import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
 import { OnlyCopyRecord } from "../../../src/topics/controlRecords.ts"
 import type { Plain } from "../../kit/configFile.ts"
 import { listCodes, makeRecoveryWorld, type World } from "./recoveryWorld.ts"
-import type { FlowWorld } from "../../service/flowWorld.ts"
-import { makeLifecycleWorld } from "./world.ts"
 
 const HOUR = "3600000"
 const WEEK = "604800000"
 /** The config sync then precedes the topic refresh. */
 const EAGER_SYNC = { "sync.topic.configs.interval.seconds": 1, "refresh.topics.interval.seconds": 10 }
+const EQUAL = { offsets: "equal", "group.protocol": "consumer", "on.source.gap": "fail" }
 
 const test = <E>(body: (world: World) => Effect.Effect<void, E, Scope.Scope>, settings: Plain = {}) =>
   inVirtualTime(Effect.flatMap(makeRecoveryWorld(["logs"], { name: "standby", ...EAGER_SYNC, ...settings }), body))
 
-const readConfig = Effect.fnUntraced(function*({ west }: Pick<FlowWorld, "west">, name: string, topic = "orders") {
+const readConfig = Effect.fnUntraced(function*({ west }: World, name: string, topic = "orders") {
   const described = yield* describeTopicConfigs(yield* west.cluster("test"), [topic])
   return valuesOf(described.get(topic).settings).get(name)
 })
@@ -36,6 +36,32 @@ const recreate = ({ east }: World, letters: string, settings: Record<string, str
   east.createTopic("orders", { settings })
   east.write("orders", letters)
 }
+
+const recreateAfterReversal = Effect.fnUntraced(function*(world: World) {
+  yield* world.catchUp
+  yield* world.run("promote")
+  yield* world.run("reverse")
+  recreate({ ...world, east: world.west }, "d", { "retention.ms": HOUR })
+})
+
+/** Returns a function that restores east from a backup, which has a shorter retention of "orders", and lacks d, e, f and "later". */
+const backUp = ({ east }: World) => {
+  east.configure("topic", "orders", { "retention.ms": HOUR })
+  const backup = east.backUp()
+  east.configure("topic", "orders", { "retention.ms": WEEK })
+  east.write("orders", "def")
+  east.write("later", "xyz")
+  return () => east.restore(backup)
+}
+
+/** `grown`: the records that east gets afterwards. */
+const restoreWhileStopped = Effect.fnUntraced(function*(world: World, grown = "") {
+  const restore = backUp(world)
+  yield* world.catchUp
+  restore()
+  yield* Effect.sleep("1 second")
+  world.east.write("orders", grown)
+})
 
 const listAdvice = ({ findings }) => findings.flatMap(({ remedies }) => remedies.map(({ text }) => text)).join("\n")
 
@@ -90,11 +116,8 @@ describe("a source topic that is recreated with other configs", () => {
 
   it("is held in a reversed flow, even before that has run", () =>
     test(Effect.fnUntraced(function*(world) {
-      const { east, run, west } = world
-      yield* world.catchUp
-      yield* run("promote")
-      yield* run("reverse")
-      recreate({ ...world, east: west }, "d", { "retention.ms": HOUR })
+      const { east } = world
+      yield* recreateAfterReversal(world)
       yield* runFor(world, 2)
       assert.deepStrictEqual([east.read("orders"), yield* readConfig({ ...world, west: east }, "retention.ms")], [
         "abcd",
@@ -105,10 +128,7 @@ describe("a source topic that is recreated with other configs", () => {
   it("is not advised first in a reversed flow whose operator has raised the copy's retention", () =>
     test(Effect.fnUntraced(function*(world) {
       const { east, run, west } = world
-      yield* world.catchUp
-      yield* run("promote")
-      yield* run("reverse")
-      recreate({ ...world, east: west }, "d", { "retention.ms": HOUR })
+      yield* recreateAfterReversal(world)
       east.configure("topic", "orders", { "retention.ms": "-1" })
       yield* runFor(world, 2)
       const [keep] = (yield* run("promote --to east --dry-run", 1)).find("config-conflict", "orders").remedies
@@ -142,65 +162,67 @@ describe("a source that is restored from a backup", () => {
   it("neither shortens the copy's retention, nor deletes the copy of a later topic", () =>
     test(
       Effect.fnUntraced(function*(world) {
-        const { east, west } = world
-        east.configure("topic", "orders", { "retention.ms": HOUR })
-        const backup = east.backUp()
-        east.configure("topic", "orders", { "retention.ms": WEEK })
-        east.write("orders", "def")
-        east.write("later", "xyz")
-        yield* runFor(world, 60, () => east.restore(backup))
-        assert.deepStrictEqual([yield* readConfig(world, "retention.ms"), west.read("later")], [WEEK, "xyz"])
+        yield* runFor(world, 60, backUp(world))
+        assert.deepStrictEqual([yield* readConfig(world, "retention.ms"), world.west.read("later")], [WEEK, "xyz"])
         ;(yield* world.run("check")).find("config-deletes-records", "orders")
       }),
       { "sync.topic.deletes": true }
     ))
 })
 
-describe("a source that is restored while the flow is stopped", () => {
-  const restore = Effect.fnUntraced(function*({ catchUp, east }: World) {
-    east.configure("topic", "orders", { "retention.ms": HOUR })
-    const backup = east.backUp()
-    east.configure("topic", "orders", { "retention.ms": WEEK })
-    east.write("orders", "def")
-    yield* catchUp
-    east.restore(backup)
-  })
-
-  it("does not get its shorter retention to the copy through promote, which syncs that of an intact topic", () =>
+describe.each([["translated", {}], ["equal", EQUAL]])("a source that is restored while the flow is stopped (%s offsets)", (_, mode) => {
+  it.each(["", "wxyz"])("does not get its shorter retention to the copy through promote, unlike an intact topic (new records: '%s')", (grown) =>
     test(Effect.fnUntraced(function*(world) {
-      yield* restore(world)
+      yield* restoreWhileStopped(world, grown)
       world.east.configure("topic", "logs", { "retention.ms": HOUR })
       yield* world.run("promote", 1)
       assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
       assert.strictEqual(yield* readConfig(world, "retention.ms", "logs"), HOUR)
-    })))
+    }), mode))
+})
 
-  it("does not through promote once its log has grown back", () =>
+describe("with equal offsets", () => {
+  const SYNCED_DELETES = { ...EQUAL, "sync.topic.deletes": true, "refresh.topics.interval.seconds": 1 }
+
+  it.each(["", "wxyz"])("a restore leaves the copies' retention and a later topic, also once the blocked topic is excluded (new records: '%s')", (grown) =>
     test(Effect.fnUntraced(function*(world) {
-      yield* restore(world)
-      yield* Effect.sleep("1 second")
-      world.east.write("orders", "wxyz")
-      yield* world.run("promote", 1)
-      assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
-    })))
-
-  it("does not with equal offsets, which sync it for the other topics", () =>
-    inVirtualTime(Effect.gen(function*() {
-      const world = yield* makeLifecycleWorld({ offsets: "equal", ...EAGER_SYNC })
-      const { east } = world
-      east.createTopic("logs")
-      east.configure("topic", "orders", { "retention.ms": HOUR })
-      const backup = east.backUp()
-      east.configure("topic", "orders", { "retention.ms": WEEK })
-      world.append("orders", 0, "d")
-      yield* world.catchUp
-      east.restore(backup)
-      east.configure("topic", "logs", { "retention.ms": HOUR })
-      yield* world.run
-      yield* Effect.sleep("5 seconds")
+      yield* restoreWhileStopped(world, grown)
+      world.east.configure("topic", "logs", { "retention.ms": HOUR })
+      yield* runFor(world, 10)
       assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
       assert.strictEqual(yield* readConfig(world, "retention.ms", "logs"), HOUR)
-    })))
+      assert.match(world.log.join("\n"), /only copy of those records. To keep it, add orders to topics.exclude/)
+      assert.notInclude(listAdvice(yield* world.run("promote --dry-run", 1)), "delete orders on")
+      // The operator takes longer than the day for which a truncation holds every deletion.
+      yield* Effect.sleep("25 hours")
+      yield* world.configure({ "topics.exclude": ["orders"] })
+      yield* runFor(world, 5, () => world.east.remove("logs"))
+      const { west } = world
+      assert.deepStrictEqual([west.read("orders"), west.read("later"), west.has("logs")], ["abcdef", "xyz", false])
+    }), SYNCED_DELETES))
+
+  it("a restore leaves a later topic before any lane has compared the logs", () =>
+    test(Effect.fnUntraced(function*(world) {
+      yield* restoreWhileStopped(world, "wxyz")
+      world.east.faults(({ apiName }) =>
+        apiName === "ConsumerGroupHeartbeat" ? { kind: "answer", response: { errorCode: COORDINATOR_LOAD_IN_PROGRESS } } : null
+      )
+      yield* runFor(world, 10)
+      assert.strictEqual(world.west.read("later"), "xyz")
+    }), SYNCED_DELETES))
+
+  it("each block of a copy with records that the source lacks says so, and first advises to keep it", () =>
+    test(Effect.fnUntraced(function*(world) {
+      yield* world.catchUp
+      world.west.write("logs", "x")
+      world.east.write("orders", "de")
+      world.east.expireBefore("orders", "e")
+      yield* runFor(world, 5)
+      for (const topic of ["orders", "logs"]) {
+        const line = world.log.find((one) => one.includes(`${topic}-0 is blocked`))
+        assert.match(line ?? world.log.join("\n"), /only copy of .* To keep it, add \w+ to topics.exclude\. To start over/)
+      }
+    }), EQUAL))
 })
 
 describe("records that clients have written on the standby", () => {

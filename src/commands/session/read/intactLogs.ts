@@ -4,6 +4,7 @@ import { offsetModeOf } from "../../../config/offsetMode.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import type { FlowClusters } from "../../../flow/connect.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
+import { makeEqualLogCheck } from "../../../offsets/equal/sourceHistory.ts"
 import { selectUnshrunk } from "../../../offsets/onlyCopies.ts"
 import { type CheckedPartition, checkLogs, nameOf } from "../../../offsets/truncation/checkLogs.ts"
 import { KnownLogs } from "../../../offsets/truncation/knownLogs.ts"
@@ -16,6 +17,7 @@ const ONLY_CHECK = { wasShort: true, wasInterrupted: true, isProgressKnown: fals
 /** Leaves out a topic that could not be checked. A log that the flow has stored nothing about only has to be long enough. */
 export const selectIntactLogs = Effect.fnUntraced(
   function*(flow: ResolvedFlow, clusters: FlowClusters, records: ControlRecords, topics: ReadonlyArray<MirroredTopic>) {
+    if (offsetModeOf(flow).keepsOffsets) return yield* makeEqualLogCheck(clusters, Effect.succeed(records))(topics)
     const toStored = (topic: MirroredTopic) => ({ ...topic, clusterId: clusters.sourceId })
     const mirrored = yield* readMirroredTopics(clusters.target, flow, topics.map(toStored), records)
     const findProcessed = (topic: MirroredTopic, partition: number) =>

@@ -294,7 +294,7 @@ export const planResumeCuts = Effect.fnUntraced(function*(
     return yield* refuse(
       `"${flow.target}" has grown past the flow's last record of ${
         listTopics([...withOwnRecords])
-      }, so later records cannot get their source offsets. If no application uses such a topic there, then to mirror it again, save the records that only its target topic has, and delete that topic. To resume the others, name them with --topic`
+      }, so later records cannot get their source offsets. Such a target topic may be the only copy of its later records. To keep it, name the other topics with --topic. To mirror it again if no application uses it there, save those records, and delete that topic`
     )
   }
   const wasPromoted = (topic: string): boolean => isPromoted(stateOf(topic)) || mayBePromoted(topic)
