@@ -12,6 +12,7 @@ import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { makeCommand } from "../flow/commands/commandText.ts"
 import { findPassedOver } from "../flow/commands/cuts.ts"
 import { findOpenings } from "../flow/commands/directions.ts"
+import { controlTopicName } from "../flow/control/controlLog.ts"
 import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { type ForeignOffsets, TargetClassifier } from "../offsets/map/classifier.ts"
 import { type CopyIndex, listCopies, selectEverMapped } from "../offsets/map/copyIndex.ts"
@@ -26,6 +27,8 @@ import { makePermission } from "../topics/permission.ts"
 export interface StandbyWrite extends MirroredPartition {
   /** Target offsets that hold foreign records. There may be more. */
   readonly offsets: RangeSet
+  /** Another flow of the file may have written them, and its control topic is denied. */
+  readonly mayBeShared: boolean
 }
 
 /** The offsets of a target partition in which only the flow should have written. */
@@ -58,7 +61,7 @@ const listWatchedRanges = (
   const may = makePermission(records)
   return topics.filter((topic) => may("groups", topic)).flatMap((topic) => {
     const copy = target.topics.get(topic.target)
-    if (copy === undefined || isShared(topic.target, topic.sourceId) || isTwoWay(topic.source) !== false) return []
+    if (copy === undefined || isShared(topic.target, topic.sourceId) === true || isTwoWay(topic.source) !== false) return []
     const [openings, passedOver] = [findOpenings(records, topic, copy.id), findPassedOver(records, copy)]
     const hasPredecessor = routes.get(topic.target)?.some(({ sourceId }) => sourceId !== topic.sourceId) === true
     return copy.partitions.map(({ partition }) => {
@@ -111,7 +114,8 @@ export class StandbyWatch {
         ranges.flatMap(({ at, from, partition, topic }) => {
           const { foreign } = this.#recall(at)
           const offsets = foreign.length === 0 ? foreign : intersect(foreign, between(from, Infinity))
-          return offsets.length === 0 ? [] : [{ topic, partition, offsets }]
+          if (offsets.length === 0) return []
+          return [{ topic, partition, offsets, mayBeShared: snapshot.isShared(topic.target, topic.sourceId) === null }]
         })
     )
   }
@@ -168,5 +172,7 @@ export const findStandbyWrites = (
     const command = makeCommand("resume", file, { flow: flow.name, topic, "pass-over": true })
     const text =
       `Move the producer to "${flow.source}". Then, to leave these records on the standby, where a group that has not yet passed them still reads them`
-    return makeFinding("records-on-standby", aboutTopic(topic), message, { records, remedies: [{ text, command }] })
+    const grant = `Another flow in ${file} may have written them. To determine that, grant READ on ${controlTopicName("")}* on "${flow.target}"`
+    const remedies = [...ofTopic.some(({ mayBeShared }) => mayBeShared) ? [{ text: grant }] : [], { text, command }]
+    return makeFinding("records-on-standby", aboutTopic(topic), message, { records, remedies })
   })

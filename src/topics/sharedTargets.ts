@@ -23,9 +23,9 @@ import { failIfUnavailable } from "./otherFlows.ts"
 
 /**
  * Whether another flow writes a different source topic to `target`. `sourceId` is the id of the topic that this flow
- * mirrors there.
+ * mirrors there. Null: the other flow's settings allow that, and the principal may not read its control topic.
  */
-export type IsSharedTarget = (target: string, sourceId: string) => boolean
+export type IsSharedTarget = (target: string, sourceId: string) => boolean | null
 /** Reads the other flows' control topics. The returned test is valid only for the target topics passed in. */
 export type FindSharedTargets = (topics: ReadonlyMap<string, TopicMetadata>) => Effect.Effect<IsSharedTarget, WireError>
 
@@ -38,7 +38,7 @@ export const watchOtherWriters = (config: ResolvedConfig, flow: ResolvedFlow, ta
   const ids = new Map<string, { readonly id: string; readonly sinceMs: number }>()
   return Effect.fnUntraced(function*(topics) {
     const writers = new Map<string, Array<{ readonly sourceId: string; readonly cluster: string }>>()
-    const declared = new Set<string>()
+    const [declared, unknown] = [new Set<string>(), new Set<string>()]
     const atMs = yield* nowMs
     for (const [name, { id }] of topics) {
       const before = ids.get(name)
@@ -53,9 +53,12 @@ export const watchOtherWriters = (config: ResolvedConfig, flow: ResolvedFlow, ta
       if (Result.isFailure(read)) {
         yield* failIfUnavailable({ unread: [read.failure] })
         // A flow whose control topic exists has run, so it writes the topics that it names. A pattern proves nothing, and a
-        // denial may last. If that flow does write such a topic, the failover check reports its records as another producer's.
-        if (read.failure.cause !== "denied" || other.source === flow.source) continue
-        for (const name of topics.keys()) if (namesSourceOf(config, other, name)) declared.add(name)
+        // denial may last, so group sync then checks the target's records instead (offsets/map/searches.ts).
+        const hasRun = read.failure.cause === "denied" && other.source !== flow.source
+        for (const name of topics.keys().filter(mayWrite)) {
+          if (hasRun && namesSourceOf(config, other, name)) declared.add(name)
+          else unknown.add(name)
+        }
         continue
       }
       for (const { sourceId, target: name, targetId } of listStoredRoutes(read.success, ["target", "routed"])) {
@@ -68,9 +71,10 @@ export const watchOtherWriters = (config: ResolvedConfig, flow: ResolvedFlow, ta
         writers.set(name, [...writers.get(name) ?? [], { sourceId, cluster: other.source }])
       }
     }
-    return (name: string, ownId: string) =>
-      declared.has(name) ||
-      writers.get(name)?.some(({ cluster, sourceId }) => cluster !== flow.source || wasRecreated(sourceId, ownId)) ===
-        true
+    return (name: string, ownId: string) => {
+      const hasOtherSource = writers.get(name)?.some(({ cluster, sourceId }) => cluster !== flow.source || wasRecreated(sourceId, ownId))
+      if (declared.has(name) || hasOtherSource === true) return true
+      return unknown.has(name) ? null : false
+    }
   })
 }

@@ -23,7 +23,7 @@ import { deletesMore, TOPIC_LIMITS } from "../../topics/topicLimits.ts"
 import { needsProvenance } from "../../topics/provenance.ts"
 import { OriginReader } from "../../topics/provenanceHeader.ts"
 import { partitionIndexes, partitionName } from "../../kafka/wire/partitionName.ts"
-import { watchOtherWriters } from "../../topics/sharedTargets.ts"
+import { type IsSharedTarget, watchOtherWriters } from "../../topics/sharedTargets.ts"
 import { listStoredRoutes } from "../../topics/targetIds.ts"
 import { toTargetRanges } from "../../offsets/map/run.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
@@ -323,7 +323,7 @@ const readFormerCopies = Effect.fnUntraced(
 const findOtherWriters = (
   { allTopics, chain, clusters, config, controlRecords, flow }: PlanRequest,
   selected: ReadonlyArray<ComparedRange>,
-  isShared: (targetTopic: string, sourceId: string) => boolean,
+  isShared: IsSharedTarget,
   formerCopies: ReadonlyMap<string, RangeSet | null>
 ): Comparison["otherWriters"] => {
   const names = new Set(selected.map(({ partition, topic }) => partitionName(topic, partition)))
@@ -343,7 +343,7 @@ const findOtherWriters = (
     const former = formerCopies.get(partitionName(targetTopic, partition))
     if (isMerged || former === null) return "unmarked"
     const isFormer = former?.length ? ({ offset }: Rec) => contains(former, offset) : null
-    const isHub = sources.some(({ topicId }) => isShared(targetTopic, topicId))
+    const isHub = sources.some(({ topicId }) => isShared(targetTopic, topicId) === true)
     if (sources.some(({ targetClusterId }) => targetClusterId === null)) return isHub ? "unmarked" : isFormer
     const isTwoWay = hasInboundFlow && sources.some(({ topic }) => loopsBack(config, flow, topic))
     const origins = new OriginReader(clusters.targetId, targetTopic)

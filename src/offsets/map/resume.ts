@@ -5,6 +5,7 @@
  */
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { findReplay } from "../../flow/commands/replays.ts"
+import { controlTopicName } from "../../flow/control/controlLog.ts"
 import {
   type BoundName,
   findRuns,
@@ -37,6 +38,8 @@ export const TWO_WAY =
 const FOREIGN_TARGET = "others use the target topic, so the flow does not change the offsets of groups in it"
 const SHARED_TARGET =
   "another flow in this configuration writes to the same target topic, and the consumer's position in its records is unknown"
+const MAYBE_SHARED =
+  `the offset may be early: it is held before records that another flow in this configuration may have written. Grant READ on ${controlTopicName("")}* on the target, so that the flow can determine that`
 
 const APPROXIMATE =
   "the offset may be early: some records after it were mirrored without the offset map, or so long ago that the map no longer has them"
@@ -110,7 +113,7 @@ const findOtherWriter = (snapshot: TranslationSnapshot, { partition, target, top
   const isFailback = back?.isRead === true && snapshot.transactional &&
     (back.hasCut || snapshot.cutTopics.has(topic.source))
   if (snapshot.isTwoWay(topic.source) === true && !isFailback) return TWO_WAY
-  if (snapshot.isShared(target.topic, topic.sourceId)) return SHARED_TARGET
+  if (snapshot.isShared(target.topic, topic.sourceId) === true) return SHARED_TARGET
   return suitsUse("groups", topic) ? null : FOREIGN_TARGET
 }
 
@@ -134,5 +137,7 @@ export const findResumePoint = (
   const logStart = snapshot.target.starts.get(partitionNameOf(request.target)) ?? 0
   const point = chooseLowest([...listBounds(snapshot, request), ...found], logStart)
   const otherWriter = findOtherWriter(snapshot, request)
-  return otherWriter === null ? point : withhold(point, otherWriter)
+  if (otherWriter !== null) return withhold(point, otherWriter)
+  const mayBeShared = point.bound === "unlisted-record" && snapshot.isShared(request.target.topic, request.topic.sourceId) === null
+  return mayBeShared ? { ...point, reason: MAYBE_SHARED } : point
 }

@@ -76,8 +76,8 @@ export interface TranslationSnapshot extends MapSnapshot {
   readonly cutTopics: ReadonlySet<string>
   /** Whether another flow writes to the source topic from this flow's target. Null: it may, but the source is down. */
   readonly isTwoWay: (topic: string) => boolean | null
-  /** Whether another flow also writes to the target topic. */
-  readonly isShared: (target: string, sourceId: string) => boolean
+  /** Whether another flow also writes to the target topic. Null: it may, but its control topic is denied. */
+  readonly isShared: (target: string, sourceId: string) => boolean | null
 }
 
 export interface ProgressSnapshot extends TranslationSnapshot {
