@@ -8,7 +8,7 @@ import { AclIndex } from "./authorizer.ts"
 import { isLimitedBy } from "./denies.ts"
 import { type ClusterAccess, makeMirrorAcls, makeOpenFilter, toTargetPattern } from "./openTarget.ts"
 import type { AclRoute } from "./topicCopies.ts"
-import { makePermission } from "../topics/permission.ts"
+import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
 import { OwnershipRecord } from "../topics/controlRecords.ts"
 
 const selectOnTopics = (
@@ -45,7 +45,7 @@ export const planRestore = ({ deleted, mirror, promoted, records, target }: Rest
   const copied = listCopiedAcls(records)
   const may = makePermission(records)
   const foreign = OwnershipRecord.list(records).map(([[name]]) => ({ source: name, target: name }))
-    .filter((route) => !may("management", route))
+    .filter((route) => !may("management", route, LAST_REFRESH))
   const onLiveTopics = [...selectOnTopics([...copied, ...target.acls], [...promoted, ...foreign])]
   const moved = new Set(onLiveTopics.filter(isAllow).map(({ principal }) => principal))
   const isOpen = makeOpenFilter(target)

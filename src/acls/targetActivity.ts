@@ -26,7 +26,7 @@ import { expandToNames } from "./fullCopies.ts"
 import { getPrincipalMapping, listMirrorPrincipals, mapPrincipals } from "./principals.ts"
 import { listTransactionalIds } from "./resources.ts"
 import { failIfUnavailable, readOtherFlows } from "../topics/otherFlows.ts"
-import { makePermission } from "../topics/permission.ts"
+import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
 
 /** A group or transactional id of the target. */
 export interface TargetClient {
@@ -51,8 +51,8 @@ const readOtherStandbys = Effect.fnUntraced(function*(target: Cluster, flow: str
   for (const { records } of flows) {
     const may = makePermission(records)
     for (const { source, target } of listEverStoredTopics(records)) {
-      if (target === null || !may("management", { source, target })) continue
-      const topics = may("acls", { source, target }) ? standby : promoted
+      if (target === null || !may("management", { source, target }, LAST_REFRESH)) continue
+      const topics = may("acls", { source, target }, LAST_REFRESH) ? standby : promoted
       topics.add(target)
     }
   }

@@ -22,7 +22,7 @@ import { findSourceMap, type MirroredPartition, type TranslationSnapshot } from 
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
 import type { TopicSnapshot } from "./snapshot.ts"
-import { makePermission } from "../topics/permission.ts"
+import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
 
 export interface StandbyWrite extends MirroredPartition {
   /** Target offsets that hold foreign records. There may be more. */
@@ -59,7 +59,7 @@ const listWatchedRanges = (
   const routes = Map.groupBy(listStoredRoutes(records, ["target", "routed"]), (route) => route.target)
   // The control records were read after the end offsets, so a topic that has just been promoted is left out.
   const may = makePermission(records)
-  return topics.filter((topic) => may("groups", topic)).flatMap((topic) => {
+  return topics.filter((topic) => may("groups", topic, LAST_REFRESH)).flatMap((topic) => {
     const copy = target.topics.get(topic.target)
     if (copy === undefined || isShared(topic.target, topic.sourceId) === true || isTwoWay(topic.source) !== false) return []
     const [openings, passedOver] = [findOpenings(records, topic, copy.id), findPassedOver(records, copy)]

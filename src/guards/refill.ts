@@ -15,7 +15,7 @@ import { hasNoRecords } from "../offsets/progress/emptyTail.ts"
 import { isRefilled } from "../topics/refillGate.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
 import type { Facts } from "./facts.ts"
-import { makePermission } from "../topics/permission.ts"
+import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
 
 const CONCURRENCY = 4
 
@@ -62,7 +62,7 @@ export const orderRefills = Effect.fnUntraced(function*(
   const may = makePermission(records)
   // `reverse` orders the replay of a new copy itself.
   const wanted = recreated.filter((topic) =>
-    isRefilled(flow, topic) && may("management", topic) && may("replays", topic) &&
+    isRefilled(flow, topic) && may("management", topic, LAST_REFRESH) && may("replays", topic, LAST_REFRESH) &&
     DirectionRecord.get(records, [topic.source])?.awaitsReplay !== true
   )
   const inspect = (topic: MirroredTopic) =>

@@ -10,7 +10,7 @@ import { predictTargetConfigs } from "../topics/predictConfigs.ts"
 import { aboutFlow, type Finding, makeFinding, NEXT_STEP } from "../flow/findings/finding.ts"
 import { makeBrokerConfigCommand, makeTopicConfigCommand, toClusterAddress } from "../flow/commands/adminCommand.ts"
 import type { ClusterAddress } from "../kafka/wire/clusterAddress.ts"
-import { makePermission } from "../topics/permission.ts"
+import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
 import { inOrder } from "../flow/findings/remedy.ts"
 import { listTopics } from "../util/plural.ts"
 import type { Facts } from "./facts.ts"
@@ -70,7 +70,7 @@ const findBothAppending = (
   const names = topics.filter((topic) => {
     const source = sourceConfigs.get(topic.source)
     const types = [source?.ok === true ? valuesOf(source.settings) : undefined, targetConfigs.get(topic.target)]
-    return types.every((values) => values?.get(TIMESTAMP_TYPE) === APPEND_TIME) && may("configs", topic) &&
+    return types.every((values) => values?.get(TIMESTAMP_TYPE) === APPEND_TIME) && may("configs", topic, LAST_REFRESH) &&
       isUnchosen(topic.target)
   }).map(({ target }) => target)
   // `reverse` sets the config itself.

@@ -14,7 +14,7 @@ import type { FlowTopics } from "../topics/flowTopics.ts"
 import { type ManagedTargets, findManagedTargets } from "../topics/managedTargets.ts"
 import type { Log } from "../util/log.ts"
 import type { SelectIntact } from "../offsets/onlyCopies.ts"
-import { makePermission } from "../topics/permission.ts"
+import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
 
 export interface ControlParts extends ConnectedFlow {
   readonly follower: Pick<CommandFollower, "commands" | "withCommands">
@@ -43,7 +43,7 @@ export const makeControlTasks = (parts: ControlParts): ReadonlyArray<ControlTask
         "topic configs",
         Effect.fnUntraced(function*(own) {
           const may = makePermission(controlLog.cached(), follower.commands)
-          const synced = [...own.topics, ...own.routed].filter((topic) => may("configs", topic))
+          const synced = [...own.topics, ...own.routed].filter((topic) => may("configs", topic, LAST_REFRESH))
           return yield* syncTopicConfigs({
             ...clusters,
             topics: () => synced,

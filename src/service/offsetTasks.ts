@@ -23,7 +23,7 @@ import { UnchangedOffsets } from "../sync/unchangedOffsets.ts"
 import { UncheckedLogs } from "../sync/uncheckedLogs.ts"
 import { makeFlowTranslator, type TranslatedFlow } from "./flowTranslator.ts"
 import { type GroupSyncOptions, syncGroups } from "../sync/groupSync.ts"
-import { makePermission } from "../topics/permission.ts"
+import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
 import type { CommandFollower } from "../flow/commands/follower.ts"
 import { RestartRequested, Unavailable } from "../flow/errors.ts"
 import type { Leadership } from "../flow/control/leader.ts"
@@ -230,7 +230,7 @@ const groupTask = (
     commit: settings.syncGroups,
     topics: () => {
       const may = makePermission(options.controlLog.cached(), follower.commands)
-      return topics().filter((topic) => may("groups", topic))
+      return topics().filter((topic) => may("groups", topic, LAST_REFRESH))
     },
     withCommands: follower.withCommands,
     // After a `reverse`, the members on the target were this application's own.

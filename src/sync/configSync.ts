@@ -150,7 +150,8 @@ const omitReplaced = Effect.fnUntraced(function*<E>(
   const differing = plans.filter(({ changes, held }) => changes.length + held.length > 0).map(({ topic }) => topic)
   if (may === undefined || differing.length === 0) return plans
   const current = yield* targetAdmin.retrying(targetAdmin.topics(differing))
-  const denied = topics().filter((route) => !may("configs", route, current.get(route.target)?.id))
+  const names = new Set(differing)
+  const denied = topics().filter((route) => names.has(route.target) && !may("configs", route, current.get(route.target)?.id))
   const replaced = new Set(denied.map(({ target }) => target))
   return plans.filter(({ topic }) => !replaced.has(topic))
 })

@@ -83,7 +83,7 @@ const renewSynced = Effect.fnUntraced(function*(
     if (!("_tag" in positions)) found.push({ id, positions: [...positions.values()] })
     else if (!isDenied(positions)) problems.push(describeFailure(target, id, positions.message))
   }
-  const selectPermitted = ({ hasMoved, may }: FlowCommands, { id, positions }: GroupRenewal): GroupRenewal => ({
+  const selectRenewable = ({ hasMoved, may }: FlowCommands, { id, positions }: GroupRenewal): GroupRenewal => ({
     id,
     positions: positions.filter(({ topic }) => {
       const source = sourceTopics.get(topic)
@@ -92,7 +92,7 @@ const renewSynced = Effect.fnUntraced(function*(
   })
   const failures = yield* forEachBatch(
     found,
-    (batch) => withCommands((commands) => renewGroups(target, batch.map((one) => selectPermitted(commands, one))))
+    (batch) => withCommands((commands) => renewGroups(target, batch.map((one) => selectRenewable(commands, one))))
   )
   return [...problems, ...failures.flatMap((ofBatch) => [...ofBatch.values()])]
 })

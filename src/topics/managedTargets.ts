@@ -14,7 +14,7 @@ import { listTopics } from "../util/plural.ts"
 import type { Naming } from "./naming.ts"
 import { findTwoWayTopics } from "./twoWayTopics.ts"
 import { isRerouted, listOtherRoutes, routeName } from "../mirror/transforms/routed.ts"
-import { makePermission, suitsUse } from "./permission.ts"
+import { LAST_REFRESH, makePermission, suitsUse } from "./permission.ts"
 
 export interface ManagedTargets {
   readonly topics: ReadonlyArray<MirroredTopic>
@@ -57,7 +57,7 @@ export const findManagedTargets = Effect.fnUntraced(function*(
         const verdict = naming.verdict(topic)
         if (!verdict.mirrored) return verdict
         const isManaged = routeName(flow, verdict.target) === verdict.target && !isTwoWay(topic) &&
-          !others.has(verdict.target) && may("management", { source: topic, target: verdict.target })
+          !others.has(verdict.target) && may("management", { source: topic, target: verdict.target }, LAST_REFRESH)
         return isManaged
           ? verdict
           : { mirrored: false, loop: false, reason: "the flow does not manage its target topic" }

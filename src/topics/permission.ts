@@ -1,6 +1,9 @@
 /**
  * Decides whether a flow may do something to a target topic. Three things must agree: the topic's state (flow/commands/topicStates.ts),
  * who uses the target topic (ownership.ts), and that the proof is about the topic that has the name now. Pure.
+ *
+ * The lanes and the checks of the source need only the state, and use `FlowCommands.may`: they get no topic that the flow may not
+ * append to.
  */
 import { type FlowCommands, readCommands } from "../flow/commands/flowCommands.ts"
 import type { TargetUse, TopicAction } from "../flow/commands/topicStates.ts"
@@ -26,11 +29,14 @@ export interface PermissionRoute {
   readonly needsCreation?: boolean
 }
 
+/** In place of a topic id, for a caller that deliberately reads none. The result is then as old as the last topic refresh. */
+export const LAST_REFRESH = Symbol("last refresh")
+
 /**
- * `targetId` is the target topic's id now. Kafka addresses configs, ACLs and offsets by name, so read it just before the change.
- * Without it, the result is as old as the last topic refresh.
+ * `targetId` is the target topic's id now, as the broker reports it, also if that has no topic ids. Kafka addresses configs, ACLs
+ * and offsets by name, so read it just before the change. Undefined, as for a topic that the response lacks, permits nothing.
  */
-export type Permission = (action: TargetAction, route: PermissionRoute, targetId?: string) => boolean
+export type Permission = (action: TargetAction, route: PermissionRoute, targetId: string | undefined | typeof LAST_REFRESH) => boolean
 
 const APPENDING: ReadonlyArray<TargetAction> = ["records", "schemas", "replays"]
 
@@ -63,9 +69,10 @@ export const makePermission = (
   return (action, route, targetId) => {
     const { needsCreation = action === "deletion", source, sourceId = "", target: name } = route
     if (action !== "management" && !commands.may(action === "replacement" ? "replays" : action, source)) return false
-    if (!suitsUse(action, route)) return false
+    if (targetId === undefined || !suitsUse(action, route)) return false
     // A command's routes come from the control topic and have no `use`.
-    const id = targetId ?? (action === "management" ? OwnershipRecord.get(records, [name])?.id : undefined)
+    const storedId = () => action === "management" ? OwnershipRecord.get(records, [name])?.id : undefined
+    const id = targetId === LAST_REFRESH ? storedId() : targetId
     if (id === undefined) return true
     // The offset map describes the earlier topic until the topic refresh has stored the new id.
     if (action === "groups" && wasRecreated(findTargetId(records, name, sourceId) ?? id, id)) return false

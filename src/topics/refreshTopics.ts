@@ -40,7 +40,7 @@ import { claimTargets, type ForeignTopic, type TargetClaims, withdrawClaims } fr
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { isDenied } from "../kafka/wire/denied.ts"
 import { describeLoop, describePossibleLoop, findLoops, planProfile } from "./oppositeFlows.ts"
-import { makePermission } from "./permission.ts"
+import { LAST_REFRESH, makePermission } from "./permission.ts"
 
 interface Lookup extends Omit<ConnectedFlow, "chain"> {
   /** False for every refresh but the one at start-up. */
@@ -304,7 +304,7 @@ const ensureTargets = Effect.fnUntraced(function*(
   const readWanted = Effect.timeout(controlLog.read, "2 seconds").pipe(
     Effect.orElseSucceed(controlLog.cached),
     Effect.map((records) => makePermission(records)),
-    Effect.map((may) => listTopicSpecs(due.filter((topic) => may("partitions", topic))))
+    Effect.map((may) => listTopicSpecs(due.filter((topic) => may("partitions", topic, LAST_REFRESH))))
   )
   const errors = yield* ensureTopics(targetAdmin, yield* readWanted, replicationFactor, creation, readWanted)
   // A retriable CreatePartitions error does not stop a topic. Its partitions are added on demand (outputTopics.ts).

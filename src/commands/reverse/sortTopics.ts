@@ -15,7 +15,7 @@ import { isTopicId } from "../../kafka/wire/topicId.ts"
 import type { StoredTopic } from "../../topics/storedTopics.ts"
 import type { CutTopic, ReversalInventory } from "../session/read/reversalInventory.ts"
 import { listTruncations } from "../../offsets/onlyCopies.ts"
-import { makePermission } from "../../topics/permission.ts"
+import { LAST_REFRESH, makePermission } from "../../topics/permission.ts"
 
 type Prospect =
   /** The opposite direction can continue at the cut. */
@@ -126,7 +126,7 @@ const makeAssessor = (inventory: ReversalInventory) => {
     if (cut?.topicId !== here.id || cut.targetId !== there.id || !isPair(cut)) {
       return here.hasHadRecords === "never" ? { kind: "deleted" } : diverge("topic-recreated", "it was recreated")
     }
-    if (!may("management", { source: name, target: name })) {
+    if (!may("management", { source: name, target: name }, LAST_REFRESH)) {
       return refuse(`others used it on "${flow.target}" before the flow did`)
     }
     const truncation = describeTruncation(inventory, cut)

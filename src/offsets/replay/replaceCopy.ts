@@ -29,7 +29,7 @@ import { loopsBack } from "../../topics/topology.ts"
 import { findOnlyCopies } from "../onlyCopies.ts"
 import { listUnpredictable } from "../../mirror/transforms/routed.ts"
 import { findReader, findWriter, readOtherFlows } from "../../topics/otherFlows.ts"
-import { makePermission } from "../../topics/permission.ts"
+import { LAST_REFRESH, makePermission } from "../../topics/permission.ts"
 import { namingOf } from "../../topics/naming.ts"
 import { hasMembers, isMirrorGroup, readGroupsByTopic } from "../../topics/targetEvidence.ts"
 import { adviseReading } from "../../topics/withheldTopics.ts"
@@ -141,7 +141,7 @@ export const readReplacements = Effect.fnUntraced(
     const sources = sourcesByTarget(topics)
     const moved = [...readMovedGroups(records).values()]
     const unshared = topics.filter((topic) =>
-      damaged.has(topic.source) && may("replacement", topic) && topic.otherTargets === undefined &&
+      damaged.has(topic.source) && may("replacement", topic, LAST_REFRESH) && topic.otherTargets === undefined &&
       sources.get(topic.target)?.length === 1 && !loopsBack(config, flow, topic.source) &&
       !moved.some((ofGroup) => ofGroup.has(topic.source))
     )

@@ -39,7 +39,7 @@ import { makeAdvisedError } from "../../../flow/findings/remedy.ts"
 import { applyRouting, listTargetNames, type RoutedTopic } from "../../../mirror/transforms/routed.ts"
 import { namingOf } from "../../../topics/naming.ts"
 import { loopsBack } from "../../../topics/topology.ts"
-import { makePermission } from "../../../topics/permission.ts"
+import { LAST_REFRESH, makePermission } from "../../../topics/permission.ts"
 import { readLaterPromotions } from "../../../topics/laterPromotions.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
 
@@ -152,9 +152,9 @@ const listPassedTargets = (
   const stored = new Set(selected.map(({ source }) => source))
   const inFile = named.flatMap((source) =>
     listTargetNames(applyRouting(flow, { target: targetName(source) }))
-      .filter((target) => !may("management", { source, target }) || !stored.has(source))
+      .filter((target) => !may("management", { source, target }, LAST_REFRESH) || !stored.has(source))
   )
-  const own = selected.filter(({ source, target }) => named.includes(source) || may("management", { source, target }))
+  const own = selected.filter(({ source, target }) => named.includes(source) || may("management", { source, target }, LAST_REFRESH))
   return [...own.map(({ target }) => target), ...inFile]
 }
 

@@ -17,7 +17,7 @@ import type { AclSite } from "../../../acls/applySteps.ts"
 import type { FlowSide } from "../../../acls/principals.ts"
 import type { SendContext } from "../context.ts"
 import { assertSameSource } from "../../../topics/sourceCluster.ts"
-import { makePermission } from "../../../topics/permission.ts"
+import { LAST_REFRESH, makePermission } from "../../../topics/permission.ts"
 
 /** A command's reads and writes fail if the control topic is unusable, so there is no problem left to ask for. */
 export const toAclLog = ({ read, write }: CommandSender): AclLog => ({ read, write, problem: () => null })
@@ -99,12 +99,12 @@ export const blockResumed = Effect.fnUntraced(
     const { flow, sender: { records } } = direction
     const may = makePermission(records)
     const topics = listStoredTopics(flow, records).flatMap(({ source, target }) =>
-      target !== null && isSelected(source) && may("management", { source, target }) ? [{ source, target }] : []
+      target !== null && isSelected(source) && may("management", { source, target }, LAST_REFRESH) ? [{ source, target }] : []
     )
     const isWritable = (route: AclRoute): boolean =>
-      may("acls", route) && WritableTopicRecord.get(records, [route.target]) === true
+      may("acls", route, LAST_REFRESH) && WritableTopicRecord.get(records, [route.target]) === true
     yield* blockTopics(direction, topics.filter(isWritable))
-    return yield* prepareStandby(direction, topics.filter((route) => !may("acls", route)))
+    return yield* prepareStandby(direction, topics.filter((route) => !may("acls", route, LAST_REFRESH)))
   }
 )
 
