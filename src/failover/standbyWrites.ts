@@ -61,7 +61,9 @@ const listWatchedRanges = (
   const may = makePermission(records)
   return topics.filter((topic) => may("groups", topic, LAST_REFRESH)).flatMap((topic) => {
     const copy = target.topics.get(topic.target)
-    if (copy === undefined || isShared(topic.target, topic.sourceId) === true || isTwoWay(topic.source) !== false) return []
+    if (copy === undefined || isShared(topic.target, topic.sourceId) === true || isTwoWay(topic.source) !== false) {
+      return []
+    }
     const [openings, passedOver] = [findOpenings(records, topic, copy.id), findPassedOver(records, copy)]
     const hasPredecessor = routes.get(topic.target)?.some(({ sourceId }) => sourceId !== topic.sourceId) === true
     return copy.partitions.map(({ partition }) => {
@@ -172,7 +174,9 @@ export const findStandbyWrites = (
     const command = makeCommand("resume", file, { flow: flow.name, topic, "pass-over": true })
     const text =
       `Move the producer to "${flow.source}". Then, to leave these records on the standby, where a group that has not yet passed them still reads them`
-    const grant = `Another flow in ${file} may have written them. To determine that, grant READ on ${controlTopicName("")}* on "${flow.target}"`
+    const grant = `Another flow in ${file} may have written them. To determine that, grant READ on ${
+      controlTopicName("")
+    }* on "${flow.target}"`
     const remedies = [...ofTopic.some(({ mayBeShared }) => mayBeShared) ? [{ text: grant }] : [], { text, command }]
     return makeFinding("records-on-standby", aboutTopic(topic), message, { records, remedies })
   })

@@ -70,7 +70,8 @@ const findBothAppending = (
   const names = topics.filter((topic) => {
     const source = sourceConfigs.get(topic.source)
     const types = [source?.ok === true ? valuesOf(source.settings) : undefined, targetConfigs.get(topic.target)]
-    return types.every((values) => values?.get(TIMESTAMP_TYPE) === APPEND_TIME) && may("configs", topic, LAST_REFRESH) &&
+    return types.every((values) => values?.get(TIMESTAMP_TYPE) === APPEND_TIME) &&
+      may("configs", topic, LAST_REFRESH) &&
       isUnchosen(topic.target)
   }).map(({ target }) => target)
   // `reverse` sets the config itself.

@@ -151,7 +151,9 @@ const omitReplaced = Effect.fnUntraced(function*<E>(
   if (may === undefined || differing.length === 0) return plans
   const current = yield* targetAdmin.retrying(targetAdmin.topics(differing))
   const names = new Set(differing)
-  const denied = topics().filter((route) => names.has(route.target) && !may("configs", route, current.get(route.target)?.id))
+  const denied = topics().filter((route) =>
+    names.has(route.target) && !may("configs", route, current.get(route.target)?.id)
+  )
   const replaced = new Set(denied.map(({ target }) => target))
   return plans.filter(({ topic }) => !replaced.has(topic))
 })

@@ -259,7 +259,12 @@ export const makeDeleteSync = (options: DeletionOptions): Effect.Effect<TaskRepo
     const intact = yield* options.selectIntact?.(others) ?? Effect.succeed(others)
     if (intact.length < others.length) return { changed: 0, problems: [], notes: [SOURCE_UNCHECKED] }
     const outputs = yield* findTargets(options, records, topics)
-    const accidents = yield* findAccidents(options.targetAdmin, options.controlLog.cached(), { ...outputs, topics }, sinceMs)
+    const accidents = yield* findAccidents(
+      options.targetAdmin,
+      options.controlLog.cached(),
+      { ...outputs, topics },
+      sinceMs
+    )
     const otherFlows = yield* readOtherFlows(options.targetAdmin, { except: [options.flow] })
     const unread = otherFlows.unread.map(({ name }) => controlTopicName(name))
     if (mayDelete && unread.length > 0) {

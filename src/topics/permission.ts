@@ -36,7 +36,11 @@ export const LAST_REFRESH = Symbol("last refresh")
  * `targetId` is the target topic's id now, as the broker reports it, also if that has no topic ids. Kafka addresses configs, ACLs
  * and offsets by name, so read it just before the change. Undefined, as for a topic that the response lacks, permits nothing.
  */
-export type Permission = (action: TargetAction, route: PermissionRoute, targetId: string | undefined | typeof LAST_REFRESH) => boolean
+export type Permission = (
+  action: TargetAction,
+  route: PermissionRoute,
+  targetId: string | undefined | typeof LAST_REFRESH
+) => boolean
 
 const APPENDING: ReadonlyArray<TargetAction> = ["records", "schemas", "replays"]
 

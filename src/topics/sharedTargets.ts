@@ -72,7 +72,9 @@ export const watchOtherWriters = (config: ResolvedConfig, flow: ResolvedFlow, ta
       }
     }
     return (name: string, ownId: string) => {
-      const hasOtherSource = writers.get(name)?.some(({ cluster, sourceId }) => cluster !== flow.source || wasRecreated(sourceId, ownId))
+      const hasOtherSource = writers.get(name)?.some(({ cluster, sourceId }) =>
+        cluster !== flow.source || wasRecreated(sourceId, ownId)
+      )
       if (declared.has(name) || hasOtherSource === true) return true
       return unknown.has(name) ? null : false
     }

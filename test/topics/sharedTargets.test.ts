@@ -107,7 +107,10 @@ describe("a group whose target topic another flow also writes to", () => {
           assert.match(JSON.stringify(report), grant)
           // Only under exactly-once does the failover check search for foreign records.
           const checked = JSON.stringify(yield* checkService(config, { checksFailover: true }))
-          assert.strictEqual(/may have written them. To determine that, grant READ/.test(checked), guarantee === "exactly-once")
+          assert.strictEqual(
+            /may have written them. To determine that, grant READ/.test(checked),
+            guarantee === "exactly-once"
+          )
         })
     )
   }

@@ -14,7 +14,10 @@ const startOver = ({ target, topic }: Names, cause: string): string =>
 
 /** The target has records that the source lacks, so the first remedy keeps them. */
 const keepOrStartOver = (at: Names, cause: string, records = "those records"): string =>
-  startOver(at, `${cause}. ${at.target} on the target may be the only copy of ${records}. To keep it, add ${at.topic} to topics.exclude`)
+  startOver(
+    at,
+    `${cause}. ${at.target} on the target may be the only copy of ${records}. To keep it, add ${at.topic} to topics.exclude`
+  )
 
 const TRANSLATE = "mirror this topic in a flow without offsets: equal"
 
@@ -46,7 +49,11 @@ export const describeLoop = ({ topic }: Names): string =>
   `another flow of this file mirrors ${topic} back, and offsets: equal adds no header that would end that loop. Disable that flow, or exclude the topic from it`
 
 export const describeOvertaken = (at: Names, from: number, to: number): string =>
-  keepOrStartOver(at, `the source deleted offsets ${from} to ${to - 1} before they were mirrored, and the target needs them`, "the earlier records")
+  keepOrStartOver(
+    at,
+    `the source deleted offsets ${from} to ${to - 1} before they were mirrored, and the target needs them`,
+    "the earlier records"
+  )
 
 export const describeTruncatedSource = (at: Names): string =>
   keepOrStartOver(at, `the source's log was truncated, so ${nameTarget(at)} has offsets that the source has lost`)

@@ -159,7 +159,13 @@ export class OwnedPartitions {
   }
 
   /** Blocks the partition permanently. That is stored, because retention will delete the evidence. */
-  diverge(at: OwnedPartition, log: TargetLog, offset: number, problem: string, truncatedAtMs?: number): Effect.Effect<void> {
+  diverge(
+    at: OwnedPartition,
+    log: TargetLog,
+    offset: number,
+    problem: string,
+    truncatedAtMs?: number
+  ): Effect.Effect<void> {
     const value = { offset, problem, ...truncatedAtMs !== undefined && { truncatedAtMs } }
     this.#diverged.set(...DivergedRecord.make([log.targetId, String(at.partition)], value))
     this.setLog(at, { ...log, problem })
@@ -167,7 +173,10 @@ export class OwnedPartitions {
   }
 
   #divergeFromTruncated(at: OwnedPartition, log: TargetLog, offset: number): Effect.Effect<void> {
-    return Effect.flatMap(Clock.currentTimeMillis, (wallMs) => this.diverge(at, log, offset, describeTruncatedSource(at), wallMs))
+    return Effect.flatMap(
+      Clock.currentTimeMillis,
+      (wallMs) => this.diverge(at, log, offset, describeTruncatedSource(at), wallMs)
+    )
   }
 
   #storeDiverged(): Effect.Effect<void, WireError> {

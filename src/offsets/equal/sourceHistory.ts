@@ -78,7 +78,11 @@ export const makeEqualLogCheck = (
   return Effect.fnUntraced(function*(topics: ReadonlyArray<MirroredTopic>) {
     const logs = yield* readTargetLogs(target, read, listPartitions(topics))
     const ends = new Map(logs.flatMap(([at, log]) => typeof log === "string" ? [] : [[partitionNameOf(at), log.end]]))
-    const unshrunk = yield* selectUnshrunk(source, topics, (topic, n) => ends.get(partitionName(topic.source, n)) ?? Infinity)
+    const unshrunk = yield* selectUnshrunk(
+      source,
+      topics,
+      (topic, n) => ends.get(partitionName(topic.source, n)) ?? Infinity
+    )
     const doubtful = yield* Effect.forEach(
       logs,
       ([at, log]) => Effect.map(isIntact(at, log), (intact) => intact ? [] : [at.topic]),

@@ -39,7 +39,9 @@ const FOREIGN_TARGET = "others use the target topic, so the flow does not change
 const SHARED_TARGET =
   "another flow in this configuration writes to the same target topic, and the consumer's position in its records is unknown"
 const MAYBE_SHARED =
-  `the offset may be early: it is held before records that another flow in this configuration may have written. Grant READ on ${controlTopicName("")}* on the target, so that the flow can determine that`
+  `the offset may be early: it is held before records that another flow in this configuration may have written. Grant READ on ${
+    controlTopicName("")
+  }* on the target, so that the flow can determine that`
 
 const APPROXIMATE =
   "the offset may be early: some records after it were mirrored without the offset map, or so long ago that the map no longer has them"
@@ -138,6 +140,7 @@ export const findResumePoint = (
   const point = chooseLowest([...listBounds(snapshot, request), ...found], logStart)
   const otherWriter = findOtherWriter(snapshot, request)
   if (otherWriter !== null) return withhold(point, otherWriter)
-  const mayBeShared = point.bound === "unlisted-record" && snapshot.isShared(request.target.topic, request.topic.sourceId) === null
+  const mayBeShared = point.bound === "unlisted-record" &&
+    snapshot.isShared(request.target.topic, request.topic.sourceId) === null
   return mayBeShared ? { ...point, reason: MAYBE_SHARED } : point
 }

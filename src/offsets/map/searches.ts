@@ -81,7 +81,11 @@ const selectUnlisted = (snapshot: TranslationSnapshot, request: ResumeRequest, p
  * Only the target's log can show whether a flow whose control topic is denied writes there too. Every gap is fetched, because a
  * single record of that flow looks like a marker in the map.
  */
-const selectPossiblyShared = (snapshot: TranslationSnapshot, { target, topic }: ResumeRequest, passed: RangeSet): RangeSet => {
+const selectPossiblyShared = (
+  snapshot: TranslationSnapshot,
+  { target, topic }: ResumeRequest,
+  passed: RangeSet
+): RangeSet => {
   if (snapshot.isShared(target.topic, topic.sourceId) !== null) return EMPTY
   const { partition, topic: name, topicId: id } = toTargetPartition(snapshot, target)
   const passedOver = findPassedOver(snapshot.records, { name, id })[partition] ?? 0
@@ -100,7 +104,10 @@ export const listSearches = (
   if (passed.length === 0) return []
   const searches: ReadonlyArray<BoundSearch> = [
     { name: "foreign-record", offsets: selectAfterCut(snapshot, request, passed) },
-    { name: "unlisted-record", offsets: union(selectUnlisted(snapshot, request, passed), selectPossiblyShared(snapshot, request, passed)) }
+    {
+      name: "unlisted-record",
+      offsets: union(selectUnlisted(snapshot, request, passed), selectPossiblyShared(snapshot, request, passed))
+    }
   ]
   return searches.filter(({ offsets }) => offsets.length > 0)
 }

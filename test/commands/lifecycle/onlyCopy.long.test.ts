@@ -5,6 +5,7 @@ import { Effect, type Scope } from "effect"
 import { describeTopicConfigs, valuesOf } from "../../../src/kafka/admin/describeConfigs.ts"
 import { COORDINATOR_LOAD_IN_PROGRESS } from "../../../src/kafka/wire/protocol/errorCodes.ts"
 import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
+import { DivergedRecord } from "../../../src/offsets/equal/controlRecords.ts"
 import { OnlyCopyRecord } from "../../../src/topics/controlRecords.ts"
 import type { Plain } from "../../kit/configFile.ts"
 import { listCodes, makeRecoveryWorld, type World } from "./recoveryWorld.ts"
@@ -170,59 +171,90 @@ describe("a source that is restored from a backup", () => {
     ))
 })
 
-describe.each([["translated", {}], ["equal", EQUAL]])("a source that is restored while the flow is stopped (%s offsets)", (_, mode) => {
-  it.each(["", "wxyz"])("does not get its shorter retention to the copy through promote, unlike an intact topic (new records: '%s')", (grown) =>
-    test(Effect.fnUntraced(function*(world) {
-      yield* restoreWhileStopped(world, grown)
-      world.east.configure("topic", "logs", { "retention.ms": HOUR })
-      yield* world.run("promote", 1)
-      assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
-      assert.strictEqual(yield* readConfig(world, "retention.ms", "logs"), HOUR)
-    }), mode))
-})
+describe.each([["translated", {}], ["equal", EQUAL]])(
+  "a source that is restored while the flow is stopped (%s offsets)",
+  (_, mode) => {
+    it.each(["", "wxyz"])(
+      "does not get its shorter retention to the copy through promote, unlike an intact topic (new records: '%s')",
+      (grown) =>
+        test(
+          Effect.fnUntraced(function*(world) {
+            yield* restoreWhileStopped(world, grown)
+            world.east.configure("topic", "logs", { "retention.ms": HOUR })
+            yield* world.run("promote", 1)
+            assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
+            assert.strictEqual(yield* readConfig(world, "retention.ms", "logs"), HOUR)
+          }),
+          mode
+        )
+    )
+  }
+)
 
 describe("with equal offsets", () => {
   const SYNCED_DELETES = { ...EQUAL, "sync.topic.deletes": true, "refresh.topics.interval.seconds": 1 }
 
-  it.each(["", "wxyz"])("a restore leaves the copies' retention and a later topic, also once the blocked topic is excluded (new records: '%s')", (grown) =>
-    test(Effect.fnUntraced(function*(world) {
-      yield* restoreWhileStopped(world, grown)
-      world.east.configure("topic", "logs", { "retention.ms": HOUR })
-      yield* runFor(world, 10)
-      assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
-      assert.strictEqual(yield* readConfig(world, "retention.ms", "logs"), HOUR)
-      assert.match(world.log.join("\n"), /only copy of those records. To keep it, add orders to topics.exclude/)
-      assert.notInclude(listAdvice(yield* world.run("promote --dry-run", 1)), "delete orders on")
-      // The operator takes longer than the day for which a truncation holds every deletion.
-      yield* Effect.sleep("25 hours")
-      yield* world.configure({ "topics.exclude": ["orders"] })
-      yield* runFor(world, 5, () => world.east.remove("logs"))
-      const { west } = world
-      assert.deepStrictEqual([west.read("orders"), west.read("later"), west.has("logs")], ["abcdef", "xyz", false])
-    }), SYNCED_DELETES))
+  it.each(["", "wxyz"])(
+    "a restore leaves the copies' retention and a later topic, also once the blocked topic is excluded (new records: '%s')",
+    (grown) =>
+      test(
+        Effect.fnUntraced(function*(world) {
+          yield* restoreWhileStopped(world, grown)
+          world.east.configure("topic", "logs", { "retention.ms": HOUR })
+          yield* runFor(world, 10)
+          assert.strictEqual(yield* readConfig(world, "retention.ms"), WEEK)
+          assert.strictEqual(yield* readConfig(world, "retention.ms", "logs"), HOUR)
+          assert.match(world.log.join("\n"), /only copy of those records. To keep it, add orders to topics.exclude/)
+          assert.notInclude(listAdvice(yield* world.run("promote --dry-run", 1)), "delete orders on")
+          // The operator takes longer than the day for which a truncation holds every deletion.
+          const log = yield* makeControlLog({ target: yield* world.west.cluster("t"), flow: "standby", log: () => {} })
+          yield* log.write(
+            DivergedRecord.list(yield* log.read).map(([key, value]) =>
+              DivergedRecord.make(key, { ...value, truncatedAtMs: (value.truncatedAtMs ?? 0) - 25 * Number(HOUR) })
+            )
+          )
+          yield* world.configure({ "topics.exclude": ["orders"] })
+          yield* runFor(world, 5, () => world.east.remove("logs"))
+          const { west } = world
+          assert.deepStrictEqual([west.read("orders"), west.read("later"), west.has("logs")], ["abcdef", "xyz", false])
+        }),
+        SYNCED_DELETES
+      )
+  )
 
   it("a restore leaves a later topic before any lane has compared the logs", () =>
-    test(Effect.fnUntraced(function*(world) {
-      yield* restoreWhileStopped(world, "wxyz")
-      world.east.faults(({ apiName }) =>
-        apiName === "ConsumerGroupHeartbeat" ? { kind: "answer", response: { errorCode: COORDINATOR_LOAD_IN_PROGRESS } } : null
-      )
-      yield* runFor(world, 10)
-      assert.strictEqual(world.west.read("later"), "xyz")
-    }), SYNCED_DELETES))
+    test(
+      Effect.fnUntraced(function*(world) {
+        yield* restoreWhileStopped(world, "wxyz")
+        world.east.faults(({ apiName }) =>
+          apiName === "ConsumerGroupHeartbeat"
+            ? { kind: "answer", response: { errorCode: COORDINATOR_LOAD_IN_PROGRESS } }
+            : null
+        )
+        yield* runFor(world, 10)
+        assert.strictEqual(world.west.read("later"), "xyz")
+      }),
+      SYNCED_DELETES
+    ))
 
   it("each block of a copy with records that the source lacks says so, and first advises to keep it", () =>
-    test(Effect.fnUntraced(function*(world) {
-      yield* world.catchUp
-      world.west.write("logs", "x")
-      world.east.write("orders", "de")
-      world.east.expireBefore("orders", "e")
-      yield* runFor(world, 5)
-      for (const topic of ["orders", "logs"]) {
-        const line = world.log.find((one) => one.includes(`${topic}-0 is blocked`))
-        assert.match(line ?? world.log.join("\n"), /only copy of .* To keep it, add \w+ to topics.exclude\. To start over/)
-      }
-    }), EQUAL))
+    test(
+      Effect.fnUntraced(function*(world) {
+        yield* world.catchUp
+        world.west.write("logs", "x")
+        world.east.write("orders", "de")
+        world.east.expireBefore("orders", "e")
+        yield* runFor(world, 5)
+        for (const topic of ["orders", "logs"]) {
+          const line = world.log.find((one) => one.includes(`${topic}-0 is blocked`))
+          assert.match(
+            line ?? world.log.join("\n"),
+            /only copy of .* To keep it, add \w+ to topics.exclude\. To start over/
+          )
+        }
+      }),
+      EQUAL
+    ))
 })
 
 describe("records that clients have written on the standby", () => {

@@ -154,7 +154,9 @@ const listPassedTargets = (
     listTargetNames(applyRouting(flow, { target: targetName(source) }))
       .filter((target) => !may("management", { source, target }, LAST_REFRESH) || !stored.has(source))
   )
-  const own = selected.filter(({ source, target }) => named.includes(source) || may("management", { source, target }, LAST_REFRESH))
+  const own = selected.filter(({ source, target }) =>
+    named.includes(source) || may("management", { source, target }, LAST_REFRESH)
+  )
   return [...own.map(({ target }) => target), ...inFile]
 }
 

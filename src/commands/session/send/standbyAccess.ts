@@ -99,7 +99,9 @@ export const blockResumed = Effect.fnUntraced(
     const { flow, sender: { records } } = direction
     const may = makePermission(records)
     const topics = listStoredTopics(flow, records).flatMap(({ source, target }) =>
-      target !== null && isSelected(source) && may("management", { source, target }, LAST_REFRESH) ? [{ source, target }] : []
+      target !== null && isSelected(source) && may("management", { source, target }, LAST_REFRESH)
+        ? [{ source, target }]
+        : []
     )
     const isWritable = (route: AclRoute): boolean =>
       may("acls", route, LAST_REFRESH) && WritableTopicRecord.get(records, [route.target]) === true
