@@ -45,13 +45,9 @@ const isSourceUnused = Effect.fnUntraced(function*({ claims, clusters, topics }:
   return topics.every(({ source }) => hasHadRecords(source) === "never")
 })
 
-/** Whether `mistakenFlow` may refuse the flow: it has stored no topic yet, and `reverse` has not checked it. */
-export const isNewFlow = ({ controlLog, flow }: Pick<Facts, "controlLog" | "flow">): boolean =>
-  listKnownTopics(controlLog.cached()) === null && flow.reverses === undefined
-
 const findRefusals = Effect.fnUntraced(function*(facts: Facts) {
-  const { claims, config, flow } = facts
-  if (!isNewFlow(facts)) return []
+  const { claims, config, controlLog, flow } = facts
+  if (listKnownTopics(controlLog.cached()) !== null || flow.reverses !== undefined) return []
   const swapped = yield* findOwnControlTopic(facts)
   if (swapped.length > 0) return swapped
   const leftOut = claims?.leftOut ?? []

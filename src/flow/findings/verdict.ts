@@ -51,12 +51,15 @@ const compareText = (a: string, b: string): number => Number(a > b) - Number(a <
 const compareFindings = (a: Finding, b: Finding): number =>
   compareSeverity(a, b) || compareText(a.code, b.code) || compareText(a.subject.name, b.subject.name)
 
+/** Code and subject alone do not make two findings the same: each one about several topics has the flow as its subject. */
+export const toDistinctKey = ({ code, message, subject }: Finding): string => JSON.stringify([code, subject, message])
+
 /** Returns each finding once, the most severe first. */
 export const judgeFindings = (
   policy: FindingPolicy,
   findings: ReadonlyArray<Finding>
 ): ReadonlyArray<JudgedFinding> => {
-  const distinct = new Map(findings.map((one) => [JSON.stringify([one.code, one.subject, one.message]), one]))
+  const distinct = new Map(findings.map((one) => [toDistinctKey(one), one]))
   return [...distinct.values()].map((finding) => judge(policy, finding)).sort(compareFindings)
 }
 

@@ -20,12 +20,10 @@ import { checkOtherProcesses } from "../../../flow/control/otherProcesses.ts"
 import type { FindingCode } from "../../../catalog/catalog.ts"
 import { aboutFlow, type Finding, makeFindings } from "../../../flow/findings/finding.ts"
 import { requireKnown } from "../../../flow/findings/observed.ts"
-import { type JudgedFinding, judgeForRun } from "../../../flow/findings/verdict.ts"
+import { type JudgedFinding, judgeForRun, toDistinctKey } from "../../../flow/findings/verdict.ts"
 import { findUnmetRequirements } from "../../../flow/requirements.ts"
 import { readTopicMapping } from "../../../topics/readMapping.ts"
 import type { FlowReader } from "../../../failover/reader.ts"
-import { identifyFinding } from "../../../failover/readiness/verdict.ts"
-import { isNewFlow } from "../../../guards/foreignTargets.ts"
 import { previewInternalTopics } from "../../../guards/internalTopics.ts"
 import { checkGuards } from "../../../guards/runner.ts"
 import { planImport } from "../../../mirrormaker/importOffsets.ts"
@@ -158,9 +156,9 @@ export const previewStart = Effect.fnUntraced(function*(
   findings.push(...atStart)
   // `run` would mirror the other topics, but `check` passes only if it would mirror all.
   const leftOut = groupByOwnership(claims.leftOut).map((same) => describeLeftOut(config.path, flow, same))
-  // The start of a new flow is refused for some of them, which the guards have reported.
-  const refused = new Set(isNewFlow(connected) ? atStart.map(identifyFinding) : [])
-  add(leftOut.filter((finding) => !refused.has(identifyFinding(finding))))
+  // The guard that refuses a new flow has reported some of these findings already.
+  const reported = new Set(atStart.map(toDistinctKey))
+  add(leftOut.filter((finding) => !reported.has(toDistinctKey(finding))))
   findings.push(...yield* checkGuards(guarded, { ...selection, claims: { ...claims, leftOut: [] } }, ["refresh"]))
   const isEmpty = topics.length + claims.leftOut.length + claims.undecided.length === 0
   if (isEmpty) report("nothing-to-mirror", "no source topic currently matches the flow")
