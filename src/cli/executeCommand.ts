@@ -16,7 +16,7 @@ export interface CommandOutput {
 }
 
 /** These take no configuration of onceover, and would mistake the file's path for their own argument. */
-const WITHOUT_CONFIG: ReadonlySet<string> = new Set(["init", "import-mm2", "completion"])
+const WITHOUT_CONFIG: ReadonlySet<string> = new Set(["init", "import-mm2", "completion", "help", "--help", "version", "--version"])
 
 /** Most programs run no command, and need neither the command line's code nor its logger. */
 const loadCommandLine = Effect.promise(() =>
@@ -25,7 +25,7 @@ const loadCommandLine = Effect.promise(() =>
 
 /**
  * Does what `onceover` does with these words and the configuration's file. Fails if the command refuses, or ends without a report.
- * Otherwise, check `ok`.
+ * Otherwise, check `ok`. The command `run` is `runService`, so it neither reloads a file nor takes over MirrorMaker 2's offsets.
  */
 export const executeCommand = Effect.fnUntraced(function*(
   config: ResolvedConfig,
@@ -34,9 +34,14 @@ export const executeCommand = Effect.fnUntraced(function*(
   if (!Array.isArray(command) || command.length === 0 || command.some((word) => typeof word !== "string")) {
     return yield* refuse(`executeCommand takes a list of strings, such as ["pause", "--topic", "orders"]`)
   }
-  const words = toCallWords(command)
+  const words = toCallWords(command, config.path)
   const [name = ""] = words
   if (WITHOUT_CONFIG.has(name)) return yield* refuse(`executeCommand cannot run ${name}; run onceover ${name} instead`)
+  if (name === "onceover") {
+    return yield* refuse(
+      `this command is not for ${config.path}. Leave out "onceover" and the file, or run it in a shell`
+    )
+  }
   const [{ parseCommandLine }, { loadPipeline }, { program }] = yield* loadCommandLine
   // The file comes before the options, so that one which lacks its value cannot take it.
   const firstOption = words.findIndex((word) => word.startsWith("-"))
@@ -46,6 +51,10 @@ export const executeCommand = Effect.fnUntraced(function*(
     const { listen = config.http, untilCaughtUp, waitsForClusters } = line
     yield* runService({ ...config, http: listen }, { untilCaughtUp, waitsForClusters })
     return { ok: true, report: "", messages: "" }
+  }
+  // The report would grow without end, and the caller would never get it.
+  if ("command" in line && line.command === "status" && line.watch) {
+    return yield* refuse("executeCommand cannot run status --watch; repeat the call without --watch instead")
   }
   const printed = { report: "", messages: "" }
   const exitCode = yield* program(line, {

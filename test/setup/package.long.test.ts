@@ -31,7 +31,7 @@ const install = async (folder: string): Promise<void> => {
 
 const PROGRAM = `
 import { Effect, Exit, Layer, Result } from "effect"
-import { ConfigError, Mirror, parseConfig, type ServiceError, VERSION } from "onceover"
+import { ConfigError, executeCommand, Mirror, parseConfig, type ServiceError, VERSION } from "onceover"
 
 const text = "clusters: { a: { bootstrap.servers: '127.0.0.1:1' }, b: { bootstrap.servers: '127.0.0.1:2' } }\\n" +
   "flows: [{ source: a, target: b, topics: [t] }]\\nhttp: { listen: '127.0.0.1:0' }\\n"
@@ -45,13 +45,29 @@ const program = Effect.gen(function*() {
 })
 const exit = await Effect.runPromiseExit(Effect.scoped(program.pipe(Effect.provide(layer))))
 const wrong = await Effect.runPromise(Effect.result(parseConfig("flows: 1", {}, "wrong.yaml")))
+const acls = await Effect.runPromise(
+  Effect.flatMap(parseConfig(text, {}, "here.yaml"), (config) => executeCommand(config, ["check", "--print-acls"]))
+)
 console.log(JSON.stringify({
+  acls: acls.report,
   version: VERSION,
   failed: Exit.isFailure(exit) && String(exit.cause.reasons.map((r) => r._tag === "Fail" ? r.error.message : "")),
   wrong: Result.isFailure(wrong) && wrong.failure instanceof ConfigError
 }))
 process.exit(0)
 `
+
+/** The example of a stopped flow in the library's reference, after the names that it leaves to the reader. */
+const readStopExample = (): string => {
+  const page = readFileSync(join(projectRoot, "docs/reference/library.md"), "utf8")
+  const [, example] = /^## When a flow stops$.*?^```ts$(.*?)^```$/ms.exec(page) ?? []
+  assert.isDefined(example)
+  return `import { Data, Effect } from "effect"
+import { executeCommand, type FlowFailure, type ResolvedConfig, runService } from "onceover"
+class UnknownCustomer extends Data.TaggedError("UnknownCustomer") {}
+declare const config: ResolvedConfig
+${example}`
+}
 
 describe("the npm package", () => {
   const folder = mkdtempSync(join(tmpdir(), "onceover-package-"))
@@ -105,6 +121,7 @@ describe("the npm package", () => {
 
   it("can be embedded as a layer, whose types a strict program takes and whose failures are values", async () => {
     writeFileSync(join(folder, "program.ts"), PROGRAM)
+    writeFileSync(join(folder, "stopped.ts"), readStopExample())
     cpSync(join(inside, "examples/library"), join(folder, "example"), { recursive: true })
     cpSync(join(projectRoot, "test/fixtures/typedConfig.ts"), join(folder, "typedConfig.ts"))
     writeFileSync(
@@ -121,7 +138,7 @@ describe("the npm package", () => {
           allowImportingTsExtensions: true,
           noEmit: true
         },
-        files: ["program.ts", "typedConfig.ts", "example/main.mts", "example/flow.test.mts"]
+        files: ["program.ts", "stopped.ts", "typedConfig.ts", "example/main.mts", "example/flow.test.mts"]
       })
     )
     await run(join(projectRoot, "node_modules/.bin/tsc"), ["-p", folder], options)
@@ -129,6 +146,7 @@ describe("the npm package", () => {
     const told = JSON.parse(stdout.trim().split("\n").at(-1) ?? "") as Record<string, unknown>
     assert.match(String(told["failed"]), /^flow a->b: .*127\.0\.0\.1:/)
     assert.isTrue(told["wrong"])
+    assert.include(String(told["acls"]), "kafka-acls")
   })
 
   it("holds what runs and nothing of the tests or the machine it was made on", () => {

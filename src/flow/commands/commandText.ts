@@ -10,12 +10,18 @@ export type CommandWords = ReadonlyArray<string>
 /** An array repeats its option, `true` is a flag, and null or `false` omits it. */
 export type CommandOptions = Readonly<Record<string, string | number | boolean | ReadonlyArray<string> | null>>
 
-/** Whether only the program that has the configuration can run the command. */
-export const isLibraryCall = (words: CommandWords): boolean => words[0] === "onceover" && words.includes(NO_FILE)
+/** The path is absolute, so that the command works in any folder. */
+const toFileWord = (file: string): string => file === NO_FILE ? file : resolve(file)
 
-/** What `executeCommand` takes: the words without the program's name and the file. */
-export const toCallWords = (words: CommandWords): CommandWords =>
-  isLibraryCall(words) ? words.toSpliced(words.indexOf(NO_FILE), 1).slice(1) : words
+const isCommandOn = (words: CommandWords, file: string): boolean =>
+  words[0] === "onceover" && words.includes(toFileWord(file))
+
+/** Whether only the program that has the configuration can run the command. */
+export const isLibraryCall = (words: CommandWords): boolean => isCommandOn(words, NO_FILE)
+
+/** What `executeCommand` takes: the words of a command on `file`, without the program's name and the file. */
+export const toCallWords = (words: CommandWords, file: string = NO_FILE): CommandWords =>
+  isCommandOn(words, file) ? words.toSpliced(words.indexOf(toFileWord(file)), 1).slice(1) : words
 
 const formatCall = (words: CommandWords): string =>
   `executeCommand(config, [${toCallWords(words).map((word) => escapeControls(JSON.stringify(word))).join(", ")}])`
@@ -38,7 +44,7 @@ export const toOptionWords = (options: CommandOptions): CommandWords =>
 export const makeCommand = (command: string, file: string, options: CommandOptions): CommandWords => [
   "onceover",
   ...command.split(" "),
-  file === NO_FILE ? file : resolve(file),
+  toFileWord(file),
   ...toOptionWords(options)
 ]
 

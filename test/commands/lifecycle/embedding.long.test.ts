@@ -113,6 +113,16 @@ describe("a ServiceError", () => {
   })
 })
 
+itVirtual("a program with a file runs a remedy's command as a report has it", () =>
+  Effect.gen(function*() {
+    const { config: withoutFile } = yield* makeProgram()
+    const config = { ...withoutFile, path: "onceover.yaml" }
+    yield* Effect.flip(catchUp(config))
+    const skip = makeCommand("skip", config.path, { topic: "orders", partition: 0, offset: 1 })
+    assert.include((yield* library.executeCommand(config, skip)).report, "skipped offset 1 of orders-0")
+    yield* catchUp(config)
+  }).pipe(quietly, failingWith(() => Effect.fail("no"))))
+
 describe("a program without a file", () => {
   itVirtual(
     "follows the remedy of a stopped flow as it is printed, and then reads the flow's counters",
@@ -162,6 +172,9 @@ describe("a program without a file", () => {
       ["skip", /takes a list of strings/],
       [["skip", "--offset", 1], /takes a list of strings/],
       [["init"], /cannot run init/],
+      [["--help"], /cannot run --help/],
+      [["status", "--watch"], /cannot run status --watch/],
+      [makeCommand("pause", "other.yaml", {}), /is not for the program's configuration/],
       [["paus"], /there is no command "paus"/],
       [["pause", "--topic"], /--topic needs a value/],
       [["pause", "--flow", "other"], /--flow is "other"/]
