@@ -6,7 +6,7 @@ import { listFirst } from "../util/text.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { makeCommand } from "../flow/commands/commandText.ts"
 import { controlTopicName } from "../flow/control/controlLog.ts"
-import { hasPadding, listPartitions, MISSING, readProducerId, readTargetLogs } from "../offsets/equal/targetLogs.ts"
+import { hasPadding, listPartitions, MISSING, findStoredProducerId, readTargetLogs } from "../offsets/equal/targetLogs.ts"
 import { offsetsTopicName } from "../offsets/map/offsetsTopic.ts"
 import type { Facts } from "./facts.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
@@ -16,7 +16,7 @@ import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
 const findRefusal = Effect.fnUntraced(
   function*({ clusters: { source, target }, config, controlLog, flow, topics }: Facts) {
     const isEqual = offsetModeOf(flow).name === "equal"
-    if (!isEqual && readProducerId(controlLog.cached()) === null) return null
+    if (!isEqual && findStoredProducerId(controlLog.cached()) === null) return null
     const names = [ledgerTopicName(flow.name), offsetsTopicName(flow.name)]
     // With the control topic, because a request fails if the principal may describe none of its topics.
     const existing = yield* target.retrying(target.topics([...names, controlTopicName(flow.name)]))

@@ -5,7 +5,7 @@ import { parseProducerSettings } from "../txn/producer/producerSettings.ts"
 import { readExpirationMs } from "../offsets/equal/append.ts"
 import { EqualLane } from "../offsets/equal/binding.ts"
 import { ensureProducerId } from "../offsets/equal/equalFlow.ts"
-import { describeLoop, describeShared } from "../offsets/equal/messages.ts"
+import { describeLoopBack, describeShared } from "../offsets/equal/messages.ts"
 import { RestartRequested } from "../flow/errors.ts"
 import { loopsBack } from "../topics/topology.ts"
 import { Clusters, Control, Flow, Topics } from "./services.ts"
@@ -40,7 +40,7 @@ export const openEqualLane = Effect.fnUntraced(function*(name: string, n: number
     },
     topicIdOf: (topic) => topics.find(topic)?.sourceId,
     findConflict: (at, isNew) => {
-      if (loopsBack(config, flow, at.topic, "enabled flows")) return describeLoop(at)
+      if (loopsBack(config, flow, at.topic, "enabled flows")) return describeLoopBack(at)
       // The broker would take the batches of one source topic for repeats of the other's.
       const rival = isNew && topics.list.find((one) => one.target === at.target && one.source !== at.topic)
       return rival ? describeShared(at, rival.source) : null

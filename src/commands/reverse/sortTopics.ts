@@ -3,7 +3,7 @@ import { oppositeOf } from "../../config/reverseFlow.ts"
 import { makeCommand } from "../../flow/commands/commandText.ts"
 import type { Cut } from "../../flow/commands/cuts.ts"
 import { readCommands } from "../../flow/commands/flowCommands.ts"
-import { isPromoted } from "../../flow/commands/topicStates.ts"
+import { isPromotedState } from "../../flow/commands/topicStates.ts"
 import { DirectionRecord } from "../../flow/commands/controlRecords.ts"
 import { TargetIdRecord } from "../../topics/controlRecords.ts"
 import { aboutTopic, type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
@@ -143,8 +143,8 @@ export const sortTopics = (inventory: ReversalInventory): SortedTopics => {
   const { begun, current, onSource, records, stored } = inventory
   const { defaultState, stateOf } = readCommands(records)
   const assess = makeAssessor(inventory)
-  const promoted = stored.filter(({ source }) => isPromoted(stateOf(source)))
-  const others = current.filter((topic) => !isPromoted(stateOf(topic)))
+  const promoted = stored.filter(({ source }) => isPromotedState(stateOf(source)))
+  const others = current.filter((topic) => !isPromotedState(stateOf(topic)))
   // An earlier `reverse --topic` may have taken all the promoted topics.
   const hasFailedOver = defaultState === "paused" &&
     (promoted.length > 0 || DirectionRecord.list(records).some(([, { isOpen }]) => !isOpen))
@@ -156,6 +156,6 @@ export const sortTopics = (inventory: ReversalInventory): SortedTopics => {
     promoted: promoted.map((topic) => ({ name: topic.source, ...assess(topic) })),
     live: others.filter((topic) => !isLate(topic)),
     late: others.filter(isLate),
-    gone: [...known].filter((topic) => !isPromoted(stateOf(topic)) && !onSource.has(topic))
+    gone: [...known].filter((topic) => !isPromotedState(stateOf(topic)) && !onSource.has(topic))
   }
 }

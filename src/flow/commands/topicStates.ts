@@ -9,7 +9,7 @@ export type LifecycleState = TopicState | "stranded" | "closed"
 
 export type StateCommand = "pause" | "resume" | "promote" | "copy stranded" | "close" | "open"
 
-export const isPromoted = (state: LifecycleState): boolean => state === "promoted" || state === "stranded"
+export const isPromotedState = (state: LifecycleState): boolean => state === "promoted" || state === "stranded"
 
 /** Null: the command is refused in this state. */
 export const nextState = (state: LifecycleState, command: StateCommand): LifecycleState | null => {
@@ -17,13 +17,13 @@ export const nextState = (state: LifecycleState, command: StateCommand): Lifecyc
   if (state === "closed") return null
   switch (command) {
     case "pause":
-      return isPromoted(state) ? "promoted" : "paused"
+      return isPromotedState(state) ? "promoted" : "paused"
     case "resume":
       return "mirroring"
     case "promote":
       return "promoted"
     case "copy stranded":
-      return isPromoted(state) ? "stranded" : null
+      return isPromotedState(state) ? "stranded" : null
     case "close":
       return state === "promoted" ? "closed" : null
   }

@@ -22,7 +22,7 @@ import { exactRun } from "../map/run.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { describePadding, nameTarget } from "./messages.ts"
 import type { EqualPartition, TargetLog } from "./targetLogs.ts"
-import { hasPadding, listPartitions, MISSING, readProducerId, readTargetLogs } from "./targetLogs.ts"
+import { hasPadding, listPartitions, MISSING, findStoredProducerId, readTargetLogs } from "./targetLogs.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { poll } from "../../kafka/wire/poll.ts"
 
@@ -60,9 +60,9 @@ export const ensureProducerId = Effect.fnUntraced(function*(target: Cluster, con
   yield* orderRecords(
     controlLog,
     (records) =>
-      controlLog.problem() === null && readProducerId(records) === null ? target.retrying(request) : Effect.succeed([])
+      controlLog.problem() === null && findStoredProducerId(records) === null ? target.retrying(request) : Effect.succeed([])
   )
-  const producerId = controlLog.problem() === null ? readProducerId(controlLog.cached()) : null
+  const producerId = controlLog.problem() === null ? findStoredProducerId(controlLog.cached()) : null
   return producerId ?? (yield* new BindingStopped({
     binding: "equal-offsets",
     what: `could not store the flow's producer id: ${controlLog.problem()}`

@@ -1,6 +1,6 @@
 /** Finds the source offsets that a producer cannot reproduce: transactions, and offsets without a record. Pure. */
 import { type Delivery, deliveryBelow, deliveryFrom, lastOffsetOf } from "../../mirror/sources/delivery.ts"
-import { describeGap, describeTransaction } from "./messages.ts"
+import { describeGap, describeTransactionalBatch } from "./messages.ts"
 
 export interface Obstacle {
   readonly offset: number
@@ -14,7 +14,7 @@ export const findObstacle = ({ batches, ranges }: Pick<Delivery, "batches" | "ra
     const { baseOffset, view } = batch
     if (lastOffsetOf(batch) < offset) continue
     if (offset > last || baseOffset > offset || view.recordCount <= view.lastOffsetDelta) break
-    if (view.isTransactional) return { offset, reason: describeTransaction(offset) }
+    if (view.isTransactional) return { offset, reason: describeTransactionalBatch(offset) }
     offset = lastOffsetOf(batch) + 1
   }
   return offset > last ? null : { offset, reason: describeGap(offset) }

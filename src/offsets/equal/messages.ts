@@ -45,7 +45,7 @@ export const describeRecreatedSource = (at: Names): string =>
 export const describeShared = (at: Names, other: string): string =>
   `${nameTarget(at)} is also the target of topic ${other}. Give one of them another target with topic.mapping`
 
-export const describeLoop = ({ topic }: Names): string =>
+export const describeLoopBack = ({ topic }: Names): string =>
   `another flow of this file mirrors ${topic} back, and offsets: equal adds no header that would end that loop. Disable that flow, or exclude the topic from it`
 
 export const describeOvertaken = (at: Names, from: number, to: number): string =>
@@ -61,7 +61,7 @@ export const describeTruncatedSource = (at: Names): string =>
 export const describeGap = (offset: number): string =>
   `offset ${offset} has no record (compaction or a transaction), and the target cannot skip it; ${TRANSLATE}`
 
-export const describeTransaction = (offset: number): string =>
+export const describeTransactionalBatch = (offset: number): string =>
   `offset ${offset} was written in a transaction, whose markers cannot be mirrored; ${TRANSLATE}`
 
 /** Why a source partition whose log starts at this offset cannot be begun, or null. */

@@ -24,7 +24,7 @@ import {
   type EqualPartition,
   isUnbegun,
   MISSING,
-  readProducerId,
+  findStoredProducerId,
   readTargetLogs,
   type TargetLog,
   toSequence
@@ -216,7 +216,7 @@ export class OwnedPartitions {
         else if (!isUnbegun(log)) {
           // A process may have been killed between its last write and its offset commit.
           const isKnown = log.end <= start ||
-            (yield* hasWrittenUpTo(target, at, readProducerId(yield* controlLog.read), log.end))
+            (yield* hasWrittenUpTo(target, at, findStoredProducerId(yield* controlLog.read), log.end))
           if (!isKnown) logs.set(at, { ...log, problem: describeUnknownEnd(at, log.end) })
         } else if (start > (log.firstOffset ?? -1)) {
           const problem = findStartProblem(compacted.has(topic), start, maxPadding)

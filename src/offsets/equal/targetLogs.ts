@@ -57,7 +57,7 @@ export const listPartitions = (topics: ReadonlyArray<MirroredTopic>): ReadonlyAr
     partitionIndexes(partitions).map((partition) => ({ topic, topicId, partition, target }))
   )
 
-export const readProducerId = (records: ControlRecords): ProducerId | null => {
+export const findStoredProducerId = (records: ControlRecords): ProducerId | null => {
   const text = EqualProducerRecord.get(records, [])
   return text === undefined ? null : Number.isSafeInteger(Number(text)) ? Number(text) : BigInt(text)
 }
@@ -99,7 +99,7 @@ const inspectLog = Effect.fnUntraced(function*(
   if (first.topicId !== at.topicId) {
     return end + first.offset === 0 ? unused : { ...unused, problem: describeRecreatedSource(at) }
   }
-  const producerId = readProducerId(records)
+  const producerId = findStoredProducerId(records)
   const isEqual = (batch: Header): boolean =>
     batch.producerId === producerId && batch.baseSequence === toSequence(batch.baseOffset)
   const last = start < end ? yield* readHeader(cluster, at, targetId, end - 1) : null

@@ -3,6 +3,7 @@
  * because a share group leaves no trace of what it has skipped.
  */
 import { Clock, Deferred, Effect, Semaphore } from "effect"
+import { getTurn } from "../../flow/commands/turns.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { Log } from "../../util/log.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
@@ -14,7 +15,6 @@ import {
   keepTruncations,
   listStoredGaps,
   makeGapRules,
-  readTurn,
   type StoredGap,
   toGapRecord
 } from "./storedGaps.ts"
@@ -70,7 +70,7 @@ export class GapPolicy {
 
   #toStored(gap: FoundGap, foundAtMs: number): StoredGap {
     const records = this.#options.store.cached()
-    const turn = readTurn(records, gap.topic)
+    const turn = getTurn(records, gap.topic)
     const stored = findStoredGap(records, gap, gap.kind)
     const earlier = stored?.turn === turn ? stored : undefined
     // A gap that grows while the flow is stopped includes the earlier one.

@@ -8,10 +8,11 @@ import {
   withFlow,
   withTopic
 } from "../../flow/control/recordKind.ts"
-import { DirectionRecord, PromotedRecord, StrandedRecord } from "../../flow/commands/controlRecords.ts"
+import { PromotedRecord, StrandedRecord } from "../../flow/commands/controlRecords.ts"
 import { between, type RangeSet, union } from "../../util/offsetRanges.ts"
 import { findOpenings } from "../../flow/commands/directions.ts"
 import { findReplay, mirroredBefore } from "../../flow/commands/replays.ts"
+import { getTurn } from "../../flow/commands/turns.ts"
 
 const { fromJsonString: json, String: Text } = Schema
 
@@ -66,9 +67,6 @@ export type StoredGap = SourcePartition & typeof GapValue.Type & { readonly kind
 
 export const ACCEPT_GAP = "To accept the loss, start the flow once with on.source.gap: continue"
 
-export const readTurn = (records: ControlRecords, topic: string): number =>
-  DirectionRecord.get(records, [topic])?.turn ?? 0
-
 export const findStoredGap = (records: ControlRecords, at: SourcePartition, kind: LossKind) =>
   SourceGapRecord.get(records, [at.topic, at.topicId, String(at.partition), kind])
 
@@ -102,7 +100,7 @@ export const toGapRecord = ({ kind, partition, topic, topicId, ...value }: Store
 export const listStoredGaps = (records: ControlRecords): ReadonlyArray<StoredGap> =>
   SourceGapRecord.list(records)
     .map(([[topic, topicId, partition, kind], gap]) => ({ ...gap, topic, topicId, partition: Number(partition), kind }))
-    .filter(({ topic, turn }) => turn === readTurn(records, topic))
+    .filter(({ topic, turn }) => turn === getTurn(records, topic))
 
 // How a failover or an accepted gap changes the meaning of offsets that the source has deleted before the flow read them.
 

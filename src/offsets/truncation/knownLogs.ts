@@ -9,7 +9,7 @@ import type { EpochEnd } from "../../kafka/admin/epochEnds.ts"
 import { partitionIndexes } from "../../kafka/wire/partitionName.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
-import { readTurn } from "../gaps/storedGaps.ts"
+import { getTurn } from "../../flow/commands/turns.ts"
 
 export interface LostOffsets {
   /** The first offset that holds another record than before, or none. */
@@ -116,7 +116,7 @@ export class KnownLogs {
   /** By partition, as the control topic has them. */
   readStored({ partitions, source, sourceId }: MirroredTopic): ReadonlyArray<KnownLog | undefined> {
     const records = this.#records()
-    const turn = readTurn(records, source)
+    const turn = getTurn(records, source)
     return partitionIndexes(partitions).map((partition) => {
       const stored = SourceEpochRecord.get(records, [source, sourceId, String(partition)])
       return stored?.turn === turn ? toKnownLog(stored) : undefined
@@ -125,7 +125,7 @@ export class KnownLogs {
 
   /** By partition, as this process knows them. The caller may replace an element. */
   of(topic: MirroredTopic): Array<KnownLog | undefined> {
-    const turn = readTurn(this.#records(), topic.source)
+    const turn = getTurn(this.#records(), topic.source)
     const known = this.#topics.get(topic.source)
     if (known?.turn === turn && !wasRecreated(known.topicId, topic.sourceId)) return known.partitions
     const partitions = [...this.readStored(topic)]
@@ -148,7 +148,7 @@ export class KnownLogs {
     withEnds = false
   ): ReadonlyArray<ControlRecord> {
     const stored = this.readStored(topic)
-    const turn = readTurn(this.#records(), topic.source)
+    const turn = getTurn(this.#records(), topic.source)
     return stored.flatMap((other, partition) => {
       const own = logs[partition]
       if (own === undefined) return []

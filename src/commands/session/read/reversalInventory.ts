@@ -5,7 +5,7 @@ import { checkHasHadRecords } from "../../../kafka/admin/hasHadRecords.ts"
 import { startOffsets } from "../../../kafka/admin/listOffsets.ts"
 import { type Cut, listCurrentCuts } from "../../../flow/commands/cuts.ts"
 import { readCommands } from "../../../flow/commands/flowCommands.ts"
-import { isPromoted } from "../../../flow/commands/topicStates.ts"
+import { isPromotedState } from "../../../flow/commands/topicStates.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import { TargetRecreatedRecord } from "../../../topics/controlRecords.ts"
 import { readSourceEnds, type SourceEnds } from "../../../failover/sourceEnds.ts"
@@ -88,8 +88,8 @@ export const readInventory = Effect.fnUntraced(
     const isInFile = makeFileFilter(reader.config, flow)
     const isSelected = (topic: string): boolean => isInFile(topic) && isApplicationTopic(flow, topic)
     const stored = listStoredTopics(flow, records).filter(({ source }) => isSelected(source))
-    const promoted = stored.filter(({ source }) => isPromoted(stateOf(source)))
-    const paused = stored.filter(({ source }) => !may("records", source) && !isPromoted(stateOf(source)))
+    const promoted = stored.filter(({ source }) => isPromotedState(stateOf(source)))
+    const paused = stored.filter(({ source }) => !may("records", source) && !isPromotedState(stateOf(source)))
     const mirrored = yield* readMirroredTopics(clusters.target, flow, [...promoted, ...paused], records)
     const hasBegun = (topic: StoredTopic): boolean =>
       partitionIndexes(mirrored.countPartitions(topic)).some((partition) =>
@@ -99,7 +99,7 @@ export const readInventory = Effect.fnUntraced(
     const cuts = [...promoted.flatMap((topic) => mirrored.cutsOf(topic, Infinity)), ...listCurrentCuts(records)]
     const current = listed.topics.filter(({ onSource, source }) => onSource !== "deleted" && isSelected(source))
     const named = current.filter(({ source }) =>
-      isPromoted(stateOf(source)) && request.named?.includes(source) !== false
+      isPromotedState(stateOf(source)) && request.named?.includes(source) !== false
     )
     const inventory: ReversalInventory = {
       file,

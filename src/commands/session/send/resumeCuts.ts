@@ -34,7 +34,7 @@ import { makeChangeRecord } from "../../../sync/changedCopies.ts"
 import { CLEANUP_POLICY } from "../../../topics/topicLimits.ts"
 import { isAppendedRecord } from "../../../failover/debeziumRecovery.ts"
 import { makeCommand } from "../../../flow/commands/commandText.ts"
-import { isPromoted } from "../../../flow/commands/topicStates.ts"
+import { isPromotedState } from "../../../flow/commands/topicStates.ts"
 import { makeAdvisedError } from "../../../flow/findings/remedy.ts"
 import { applyRouting, listTargetNames, type RoutedTopic } from "../../../mirror/transforms/routed.ts"
 import { namingOf } from "../../../topics/naming.ts"
@@ -299,7 +299,7 @@ export const planResumeCuts = Effect.fnUntraced(function*(
       }, so later records cannot get their source offsets. Such a target topic may be the only copy of its later records. To keep it, name the other topics with --topic. To mirror it again if no application uses it there, save those records, and delete that topic`
     )
   }
-  const wasPromoted = (topic: string): boolean => isPromoted(stateOf(topic)) || mayBePromoted(topic)
+  const wasPromoted = (topic: string): boolean => isPromotedState(stateOf(topic)) || mayBePromoted(topic)
   // A file that also mirrors a topic back expects producers on both clusters.
   const written = [...withOwnRecords].filter((topic) =>
     wasPromoted(topic) && !loopsBack(config, flow, topic, "enabled flows")
