@@ -15,7 +15,7 @@ import { pointToReference, renderFindings } from "./findingLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { indent, table } from "./table.ts"
 
-interface CheckArgs {
+export interface CheckArgs {
   readonly file: string
   readonly json: boolean
   readonly sample?: number

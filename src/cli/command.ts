@@ -213,7 +213,7 @@ export const runReporter = Effect.fnUntraced(function*<Request extends FlowReque
   return yield* runWithLog(work, io, { ...config.log, level })
 })
 
-interface ReportCommand<Request, Code, Report> extends CommandInfo, Reporter<Request, Code, Report> {
+export interface ReportCommand<Request, Code, Report> extends CommandInfo, Reporter<Request, Code, Report> {
   /** Throws UsageError. */
   readonly parseRequest: (options: Options) => Request
   readonly load: () => Promise<Code>

@@ -16,7 +16,15 @@ export interface CommandOutput {
 }
 
 /** These take no configuration of onceover, and would mistake the file's path for their own argument. */
-const WITHOUT_CONFIG: ReadonlySet<string> = new Set(["init", "import-mm2", "completion", "help", "--help", "version", "--version"])
+const WITHOUT_CONFIG: ReadonlySet<string> = new Set([
+  "init",
+  "import-mm2",
+  "completion",
+  "help",
+  "--help",
+  "version",
+  "--version"
+])
 
 /** Most programs run no command, and need neither the command line's code nor its logger. */
 const loadCommandLine = Effect.promise(() =>

@@ -11,7 +11,7 @@ import { parseFile } from "./arguments.ts"
 import { type CommandIo, defineCommand, runWithLog, EXIT_FAILED, EXIT_OK, loadFile, printError } from "./command.ts"
 import { writeImport } from "./outputFile.ts"
 
-interface ImportArgs {
+export interface ImportArgs {
   readonly file: string
   readonly out: string | null
   readonly takeOver: boolean

@@ -13,7 +13,7 @@ import { type CommandIo, defineCommand, EXIT_OK, loadFile, reportFailure } from 
 import { takeOver } from "./importMm2Command.ts"
 import { layerLogging, makePino } from "./logging.ts"
 
-interface RunArgs {
+export interface RunArgs {
   readonly file: string
   readonly untilCaughtUp: boolean
   readonly waitsForClusters: boolean

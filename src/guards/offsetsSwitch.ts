@@ -6,7 +6,13 @@ import { listFirst } from "../util/text.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { makeCommand } from "../flow/commands/commandText.ts"
 import { controlTopicName } from "../flow/control/controlLog.ts"
-import { hasPadding, listPartitions, MISSING, findStoredProducerId, readTargetLogs } from "../offsets/equal/targetLogs.ts"
+import {
+  hasPadding,
+  listPartitions,
+  MISSING,
+  findStoredProducerId,
+  readTargetLogs
+} from "../offsets/equal/targetLogs.ts"
 import { offsetsTopicName } from "../offsets/map/offsetsTopic.ts"
 import type { Facts } from "./facts.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"

@@ -60,7 +60,9 @@ export const ensureProducerId = Effect.fnUntraced(function*(target: Cluster, con
   yield* orderRecords(
     controlLog,
     (records) =>
-      controlLog.problem() === null && findStoredProducerId(records) === null ? target.retrying(request) : Effect.succeed([])
+      controlLog.problem() === null && findStoredProducerId(records) === null
+        ? target.retrying(request)
+        : Effect.succeed([])
   )
   const producerId = controlLog.problem() === null ? findStoredProducerId(controlLog.cached()) : null
   return producerId ?? (yield* new BindingStopped({
