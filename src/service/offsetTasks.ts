@@ -365,7 +365,7 @@ export const openFlowOffsets = (
     const synced = new SyncedOffsets(options.controlLog)
     yield* Effect.addFinalizer(() => synced.store(() => true))
     let rows: ReadonlyArray<GroupOffset> = []
-    const unchecked = new UncheckedLogs(clusters.source)
+    const unchecked = new UncheckedLogs()
     const groups = groupTask(options, { translator, synced, unchecked }, endUnmapped, (found) => {
       rows = found
       options.onGroups(found)

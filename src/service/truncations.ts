@@ -76,7 +76,7 @@ export const openTruncationWatch = Effect.gen(function*() {
     readCopies: mapReader === null ? Effect.succeed(null) : readCopies(mapReader),
     onGaps: (yield* Monitor).onGaps
   })
-  unchecked?.checkWith(watch.awaitIntact)
+  unchecked?.checkWith(watch.confirmIntact)
   yield* Effect.forkScoped(watch.run)
   yield* Effect.forkScoped(watch.storeRecentBatches)
   return watch

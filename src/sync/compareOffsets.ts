@@ -34,6 +34,8 @@ export interface PassContext {
   /** Returns the group's start offset in a partition that it has not consumed yet, or why that is unknown. */
   readonly findStartOffset: (group: SourceGroup, name: string) => number | string
   readonly findDivergence: FindDivergence
+  /** The names of the source partitions whose logs are not known to be the ones that the offset map describes. */
+  readonly uncheckedLogs: ReadonlySet<string>
   /** Whether the flow has mirrored everything before the position. */
   readonly hasMirrored: (request: ResumeRequest) => Effect.Effect<boolean, WireError>
   /** An upper bound of the group's position on the source, fetched after its offsets on the target. */
@@ -60,6 +62,14 @@ export interface PlannedOffset {
   readonly source: ReadPosition
   readonly commit: CommitPlan["commit"]
 }
+
+const UNCHECKED_LOG = {
+  state: "unmapped",
+  targetPosition: null,
+  exact: false,
+  isLogUnchecked: true,
+  reason: "the source's log is not known to be intact, so the group's offset on the target stays where it is"
+} as const
 
 const byPartition = (a: GroupPosition, b: GroupPosition): number =>
   a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1
@@ -166,7 +176,9 @@ const checkAdvance = Effect.fnUntraced(function*(
   if (row.firstOffset && !(yield* hasMirrored(request))) {
     return amend(offset, { state: "unbegun", reason: "the mirror has not reached the group's start offset yet" })
   }
+  // A group without an offset gets one even in an unchecked log, because it might otherwise start at the end.
   if (current === null) return offset
+  if (context.uncheckedLogs.has(partitionNameOf(row))) return amend(offset, UNCHECKED_LOG)
   const evidence = gatherEvidence(context, offset, there, current)
   const lost = yield* translator.findUnreadLost(snapshot, request, evidence, row.targetPosition ?? current)
   const unmirroredRecords = lost?.records ?? (yield* translator.countUnmirrored(snapshot, request, current))

@@ -16,6 +16,9 @@ const STATE_TEXT: Readonly<Record<string, string>> = {
   failed: "cannot be synced to the target"
 }
 
+/** The check of an intact log may take this long after an election, or under a quota. */
+const SLOW_CHECK_MS = 30_000
+
 /** A rejected commit names the target partition, since a transform may have chosen it. */
 const partitionToReport = (row: GroupOffset): string =>
   row.state === "failed"
@@ -38,7 +41,8 @@ export const describeGroupStates = (
       id: describe(first),
       message: first.topic === "" ? message : `${message} (${where})`,
       // A group that reads a new topic has no translated offset for a pass or two.
-      ...first.isTargetMissing === true && { graceMs: 3 * intervalMs }
+      ...first.isTargetMissing === true && { graceMs: 3 * intervalMs },
+      ...first.isLogUnchecked === true && { graceMs: 3 * intervalMs + SLOW_CHECK_MS }
     }]
   })
 }

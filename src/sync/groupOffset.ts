@@ -68,6 +68,8 @@ export interface GroupOffset {
   readonly isHeld?: boolean
   /** The pass has found no target partition, as for a topic that the flow is just starting. */
   readonly isTargetMissing?: boolean
+  /** The group is not moved until the source's log is known to be intact, or is replayed. */
+  readonly isLogUnchecked?: boolean
   /** How many records the group reads again even when it is synced. Only the service's group sync counts them. */
   readonly rereads?: number
   /** How many records a share group has finished on the source, and would get again on the target. */

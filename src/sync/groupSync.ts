@@ -133,7 +133,8 @@ const readContext = Effect.fnUntraced(function*(
   { groups, since }: GroupSnapshot,
   sourceOffsets: ReadonlyMap<string, Positions>
 ): Effect.fn.Return<PassContext, WireError> {
-  const { source, translator } = options
+  const { source, translator, unchecked } = options
+  const uncheckedLogs = unchecked ? yield* unchecked.find(options.topics(), sourceOffsets) : new Set<string>()
   const unbegun = [...sourceOffsets].flatMap(([id, positions]) =>
     positions.values().some(({ offset }) => offset === NOT_STARTED) ? [id] : []
   )
@@ -148,6 +149,7 @@ const readContext = Effect.fnUntraced(function*(
     snapshot,
     commands: readCommands(snapshot.records),
     topics: byName,
+    uncheckedLogs,
     findDivergence: yield* readDivergences(source, snapshot.records, byName, sourceOffsets),
     findStartOffset: ({ id }, name) =>
       resolveStartOffset(resets.get(id), snapshot.sourceStarts?.get(name), since.get(id)?.get(name)),
@@ -201,11 +203,13 @@ const applyOutcome = (
 }
 
 /** An offset that already was the exact translation counts too, such as one that an earlier release has synced. */
-const rememberSynced = ({ snapshot, synced }: PassContext, request: ResumeRequest, row: GroupOffset): void => {
+const rememberSynced = (context: PassContext, request: ResumeRequest, row: GroupOffset): void => {
+  const { snapshot, synced, uncheckedLogs } = context
   const { group, position, state, targetCommitted, targetPosition } = row
   if (state !== "synced" || position === null || targetCommitted === null || targetCommitted !== targetPosition) return
-  // An early offset must not count as evidence that the group has read the lost records after it.
-  if (hasPassedLostCopies(snapshot, request, targetCommitted)) return
+  // An early offset must not count as evidence that the group has read the lost records after it. Nor must one that
+  // may be from a log which the offset map does not describe.
+  if (uncheckedLogs.has(partitionNameOf(row)) || hasPassedLostCopies(snapshot, request, targetCommitted)) return
   synced.add(group, request.target, [position, targetCommitted])
 }
 
@@ -341,7 +345,6 @@ export const syncGroups = Effect.fnUntraced(function*(
   if (changed.size === 0 && kept.length > 0 && latest !== null && latest.rule !== "samples") {
     return { rows: [...failed, ...kept], snapshot: latest }
   }
-  if (options.unchecked !== undefined) yield* options.unchecked.check(options.topics(), changed)
   const context = yield* readContext(options, listing, changed)
   const { snapshot } = context
   if (listing.groups.length === 0) return { rows: [], snapshot }

@@ -1,58 +1,59 @@
 /**
- * Lets the flow check a source log before group sync translates an offset in it. Until the flow has found a truncation, its offset
- * map takes the new records for the lost ones, so a group that has read the former would be moved past the latter.
+ * Finds the source logs in which group sync must not move a group, because they are not known to be intact. Until a truncated log
+ * is replayed, the offset map takes the new records for the lost ones, so a group that has read the former would pass the latter.
  */
 import { Effect } from "effect"
 import type { Positions } from "../kafka/admin/groupOffsets.ts"
-import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { MirroredPartition } from "../offsets/map/snapshot.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 
-/** A log that cannot be checked has no leader, or a slow one. Its groups' last offsets must still reach the target. */
-const CHECK_TIMEOUT = "3 seconds"
+/** A healthy log's check ends well within this time, so the same pass syncs its groups. */
+const CHECK_WAIT = "3 seconds"
+const POLL_MS = 50
 
-interface CheckedLog {
-  /** See `Cluster.findInterruption`. */
-  readonly interruption: number
-  /** The latest leader epoch that a group has committed. */
-  readonly epoch: number
+/** `epoch`: the latest leader epoch that a group has committed in the log, or -1. */
+type CommittedLog = MirroredPartition & { readonly epoch: number }
+/** Whether the log is known to be intact. If it is not, this requests its check. */
+type ConfirmIntact = (log: CommittedLog) => boolean
+
+/** By partition name. */
+const listCommittedLogs = (topics: ReadonlyArray<MirroredTopic>, offsets: ReadonlyMap<string, Positions>) => {
+  const byName = new Map(topics.map((topic) => [topic.source, topic]))
+  const logs = new Map<string, CommittedLog>()
+  for (const positions of offsets.values()) {
+    for (const [name, { leaderEpoch: epoch = -1, partition, topic: source }] of positions) {
+      const topic = byName.get(source)
+      if (topic === undefined || partition >= topic.partitions) continue
+      if (epoch > (logs.get(name)?.epoch ?? -Infinity)) logs.set(name, { topic, partition, epoch })
+    }
+  }
+  return logs
 }
 
-type CommittedLog = MirroredPartition & Pick<CheckedLog, "epoch">
-type AwaitIntact = (logs: ReadonlyArray<CommittedLog>) => Effect.Effect<void>
-
 export class UncheckedLogs {
-  readonly #source: Cluster
-  #awaitIntact: AwaitIntact = () => Effect.void
-  /** By partition name. */
-  readonly #checked = new Map<string, CheckedLog>()
-
-  constructor(source: Cluster) {
-    this.#source = source
-  }
+  #confirmIntact: ConfirmIntact = () => true
+  /** The last pass's result. A pass does not wait for these logs again, because that would delay all the others. */
+  #unchecked: ReadonlySet<string> = new Set()
 
   /** The truncation watch needs the offset map, so it is opened after group sync. */
-  checkWith(awaitIntact: AwaitIntact): void {
-    this.#awaitIntact = awaitIntact
+  checkWith(confirmIntact: ConfirmIntact): void {
+    this.#confirmIntact = confirmIntact
   }
 
-  /** Waits for the check of these offsets' logs, once after each start, lost connection or election. */
-  check(topics: ReadonlyArray<MirroredTopic>, offsets: ReadonlyMap<string, Positions>): Effect.Effect<void> {
-    return Effect.suspend(() => {
-      const byName = new Map(topics.map((topic) => [topic.source, topic]))
-      const due = new Map<string, CommittedLog>()
-      for (const positions of offsets.values()) {
-        for (const [name, { leaderEpoch: epoch = -1, partition, topic: source }] of positions) {
-          const topic = byName.get(source)
-          if (topic === undefined) continue
-          const [last, interruption] = [this.#checked.get(name), this.#source.findInterruption(source, partition)]
-          if (last?.interruption === interruption && epoch <= last.epoch) continue
-          this.#checked.set(name, { interruption, epoch })
-          due.set(name, { topic, partition, epoch })
-        }
+  /** Returns the names of these offsets' partitions whose logs are not known to be intact. Call it after reading the offsets. */
+  readonly find = Effect.fnUntraced(
+    { self: this },
+    function*(this: UncheckedLogs, topics: ReadonlyArray<MirroredTopic>, offsets: ReadonlyMap<string, Positions>) {
+      const open = listCommittedLogs(topics, offsets)
+      const isWorthWaiting = (): boolean => {
+        for (const [name, log] of open) if (this.#confirmIntact(log)) open.delete(name)
+        return open.keys().some((name) => !this.#unchecked.has(name))
       }
-      if (due.size === 0) return Effect.void
-      return Effect.asVoid(Effect.timeoutOption(this.#awaitIntact([...due.values()]), CHECK_TIMEOUT))
-    })
-  }
+      if (isWorthWaiting()) {
+        yield* Effect.timeoutOption(Effect.repeat(Effect.sleep(POLL_MS), { while: isWorthWaiting }), CHECK_WAIT)
+      }
+      this.#unchecked = new Set(open.keys())
+      return this.#unchecked
+    }
+  )
 }

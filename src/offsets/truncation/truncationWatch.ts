@@ -95,13 +95,16 @@ interface PartitionWatch extends StoredBatchState {
   /** The latest epoch that a lane has held, and the latest that was held before a successful check. */
   heldEpoch: number
   passedEpoch: number
+  /** The same for the epochs that groups have committed. */
+  committedEpoch: number
+  passedCommittedEpoch: number
   /** It stays until the flow restarts for the replay. */
   found: { readonly truncation: Truncation; isReported: boolean; refusal: string | null } | null
 }
 
 /** By partition name: what was true when a check began. */
 interface StartedCheck {
-  readonly before: ReadonlyMap<string, Pick<PartitionWatch, "checkedAfterMs" | "passedEpoch">>
+  readonly before: ReadonlyMap<string, Pick<PartitionWatch, "checkedAfterMs" | "passedEpoch" | "passedCommittedEpoch">>
   /** What another process had stored, if that is later than what this one knew. */
   readonly later: ReadonlyMap<string, KnownLog | undefined>
 }
@@ -121,7 +124,6 @@ const RETRY_MS = 500
 const VERDICT_WAIT_MS = 1_000
 /** A log that is too short takes two checks, and a broker that has just started may fail some. */
 const MAX_CHECKS = 4
-const VERDICT_POLL_MS = 50
 
 const keyOf = ({ source, sourceId }: MirroredTopic): string => `${source} ${sourceId}`
 
@@ -182,6 +184,8 @@ export class TruncationWatch {
       processedEnd: 0,
       heldEpoch: -1,
       passedEpoch: -1,
+      committedEpoch: -1,
+      passedCommittedEpoch: -1,
       found: null
     }
   }
@@ -474,6 +478,7 @@ export class TruncationWatch {
       const { controlLog, readProcessed } = this.#flow
       const before = new Map(partitions.map((at) => [nameOf(at), {
         passedEpoch: this.#watchOf(at).heldEpoch,
+        passedCommittedEpoch: this.#watchOf(at).committedEpoch,
         checkedAfterMs: this.#findInterruption(at)
       }]))
       for (const at of partitions) this.#watchOf(at).isSettled = false
@@ -535,20 +540,18 @@ export class TruncationWatch {
     })
   }
 
-  /** Waits until these logs are known to be intact up to the given leader epochs. Their regular checks serve for that. */
-  readonly awaitIntact = Effect.fnUntraced(
-    { self: this },
-    function*(this: TruncationWatch, logs: ReadonlyArray<MirroredPartition & { readonly epoch: number }>) {
-      const isOpen = (at: typeof logs[number]): boolean => {
-        const known = this.#logs.of(at.topic)[at.partition]
-        return known !== undefined && this.#isWatched(at.topic) && (!this.#isIntact(at) || at.epoch > known.epoch)
-      }
-      for (let open = logs.filter(isOpen); open.length > 0; open = open.filter(isOpen)) {
-        for (const { partition, topic } of open) this.#request({ topic, partition })
-        yield* Effect.sleep(VERDICT_POLL_MS)
-      }
-    }
-  )
+  /**
+   * Whether the log is known to be intact up to a leader epoch that a group has committed. Otherwise this requests its check.
+   * A client may commit any epoch, so one check is enough for an epoch that the log does not have.
+   */
+  readonly confirmIntact = ({ epoch, ...at }: MirroredPartition & { readonly epoch: number }): boolean => {
+    if (!this.#isWatched(at.topic)) return true
+    const [watch, known] = [this.#watchOf(at), this.#logs.of(at.topic)[at.partition]]
+    watch.committedEpoch = epoch
+    if (this.#isIntact(at) && (epoch <= (known?.epoch ?? -1) || epoch === watch.passedCommittedEpoch)) return true
+    if (watch.found === null && this.#findDoubt(at) === null) this.#request(at)
+    return false
+  }
 
   /** Checks the topics' logs now, and returns the topics whose logs are all intact. */
   readonly selectIntact = Effect.fnUntraced(

@@ -2,20 +2,21 @@
 import "../../kit/virtualTime.ts"
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, type Scope } from "effect"
+import { SourceEpochRecord } from "../../../src/offsets/truncation/knownLogs.ts"
 import { groupOf } from "../../kit/embedded/model/group.ts"
 import { commitOffset } from "../../kit/embedded/model/groupOffsets.ts"
 import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
-import { electUncleanly, inWorld, readCopy } from "./truncationWorld.ts"
+import { backUp, electUncleanly, inWorld, listReports, openControlLog, readCopy } from "./truncationWorld.ts"
 
 /** Commits as Java's consumer does, with the leader epoch of the last record. */
-const readWithEpoch = ({ east }: World, letter: string): void => {
+const readWithEpoch = ({ east }: World, letter: string, epoch?: number): void => {
   const offset = east.offsetOf("orders", letter)
   const leaderEpoch = east.log("orders", 0).batches.find(({ base }) => base === offset)!.view.partitionLeaderEpoch
   commitOffset(groupOf(east.state, "app"), {
     topic: "orders",
     partition: 0,
     offset: offset + 1,
-    leaderEpoch,
+    leaderEpoch: epoch ?? leaderEpoch,
     metadata: ""
   })
 }
@@ -103,6 +104,90 @@ describe.each(["share", "consumer"])("in %s mode, a group", (protocol) => {
       const { records } = (yield* world.run("promote", 1)).find("unread-before-start", "app")
       assert.deepStrictEqual([records, world.west.unread("app", "orders")], [3, "defUVWXYZ12"])
     })))
+})
+
+describe("until a log's check is settled, a group stays where it is in that partition", () => {
+  const assertForcedFailover = Effect.fnUntraced(function*(world: World, unread: string) {
+    assert.strictEqual(world.west.unread("app", "orders"), unread)
+    yield* world.run("promote --force")
+    assert.strictEqual(world.west.unread("app", "orders"), unread)
+  })
+
+  const delayChecks = ({ east }: World, responseMs: number) =>
+    east.faults(({ apiName, purpose }) =>
+      apiName === "Fetch" && purpose.includes("truncation") ? { kind: "delay", requestMs: 0, responseMs } : null
+    )
+
+  it("while the replay is refused, and is synced in its other partitions", () =>
+    inWorld(
+      { "group.protocol": "share", topics: ["orders", "refunds"] },
+      Effect.fnUntraced(function*(world) {
+        const { east, west } = world
+        east.write("refunds", "abc")
+        const awaitVerdict = yield* watchVerdict(world)
+        yield* awaitVerdict(true)
+        yield* east.consumeThrough("app", "refunds", "a")
+        // The replay is refused while another flow uses the share group.
+        yield* world.configure({ name: "other", topics: ["invoices"] })
+        yield* world.start
+        yield* world.configure({ name: "standby", topics: ["orders", "refunds"] })
+        yield* Effect.sleep("10 seconds")
+        electUncleanly(world, 3, "UVWXYZ")
+        readWithEpoch(world, "V")
+        yield* awaitVerdict(false, (flow) => listCodes(flow.failover).includes("partition-stalled"))
+        yield* east.consumeThrough("app", "refunds", "b")
+        yield* world.until(() => west.unread("app", "refunds") === "c")
+        yield* Effect.sleep("10 seconds")
+        yield* assertForcedFailover(world, "def")
+      })
+    ))
+
+  it("while a doubt is open", () =>
+    inWorld(
+      { "group.protocol": "consumer" },
+      Effect.fnUntraced(function*(world) {
+        const restore = yield* backUp(world, false)
+        const controlLog = yield* openControlLog(world)
+        const doubt = { from: 6, to: 10, isTruncated: false }
+        yield* controlLog.write(
+          SourceEpochRecord.list(yield* controlLog.read).filter(([[topic]]) => topic === "orders")
+            .map(([key, value]) => SourceEpochRecord.make(key, { ...value, doubt }))
+        )
+        restore("UVWXY")
+        readWithEpoch(world, "V")
+        const awaitVerdict = yield* watchVerdict(world)
+        yield* awaitVerdict(false, (flow) => listCodes(flow.failover).includes("partition-stalled"))
+        yield* Effect.sleep("10 seconds")
+        yield* assertForcedFailover(world, "defghij")
+      })
+    ))
+
+  it("while the check is slow", () =>
+    inWorld(
+      { "group.protocol": "consumer" },
+      Effect.fnUntraced(function*(world) {
+        yield* world.catchUp
+        electUncleanly(world, 3, "UVWXYZ")
+        readWithEpoch(world, "V")
+        delayChecks(world, 25_000)
+        yield* world.start
+        yield* Effect.sleep("15 seconds")
+        yield* assertForcedFailover(world, "def")
+      })
+    ))
+
+  it("and is then synced without an alarm if the log is intact, whatever epoch it has committed", () =>
+    inWorld(
+      { "group.protocol": "consumer" },
+      Effect.fnUntraced(function*(world) {
+        yield* world.catchUp
+        readWithEpoch(world, "e", 99)
+        delayChecks(world, 10_000)
+        yield* assertSynced(world, "f")
+        assert.isEmpty(listReports(world))
+        assert.notMatch(world.log.join("\n"), /group app|not ready/)
+      })
+    ))
 })
 
 it("the first remedy keeps the offsets that the source has lost with its topic", () =>
