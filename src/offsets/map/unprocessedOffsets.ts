@@ -10,7 +10,7 @@ import { Effect } from "effect"
 import { findReplay, keptBelow } from "../../flow/commands/replays.ts"
 import type { ControlLog } from "../../flow/control/controlLog.ts"
 import type { ControlRecord } from "../../flow/control/recordKind.ts"
-import { shareStartOffsets } from "../../kafka/admin/groupOffsets.ts"
+import { type ShareStartOffset, shareStartOffsets } from "../../kafka/admin/groupOffsets.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { type PartitionById, partitionNameOf, type SourcePartition } from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
@@ -32,6 +32,7 @@ import {
   union
 } from "../../util/offsetRanges.ts"
 import { countPartitions, type FlowGroup, readProcessedPartitions } from "../ledger/groupState.ts"
+import { readPeriods } from "../ledger/periods.ts"
 import { findGeneration, isChecking, planStartOfCheck } from "./checkedOffsets.ts"
 import { CheckedOffsetsRecord } from "./controlRecords.ts"
 import { applyReplays, readGenerations } from "./generations.ts"
@@ -177,13 +178,21 @@ export class UnprocessedOffsets {
   })
 
   readonly #readStarts = Effect.fnUntraced({ self: this }, function*(this: UnprocessedOffsets) {
-    const { groupId, source } = this.#group
+    const { controlLog, groupId, source, topics } = this.#group
     const reported = (yield* shareStartOffsets(source, groupId)).filter(({ startOffset }) => startOffset >= 0)
-    // The reported start offset is stale. Beginning there is safe, but without a history it duplicates the last records.
-    const needsProgress = reported.length > 0 && !this.#evidence.some(({ hasHistory }) => hasHistory)
-    const passed = needsProgress ? yield* Effect.orElseSucceed(readProcessedPartitions(this.#group), () => []) : []
+    // The reported start offset is stale. Beginning there is safe, but duplicates the last records if no evidence can cover them.
+    const hasHistory = this.#evidence.some((one) => one.hasHistory)
+    const periods = new Map(topics().map((topic) => [topic.source, readPeriods(controlLog.cached(), topic)]))
+    const lacksEvidence = ({ partition, startOffset, topic }: ShareStartOffset): boolean =>
+      !hasHistory || startOffset < (periods.get(topic)?.(partition).unmappedInShareMode ?? 0)
+    const passed = reported.some(lacksEvidence)
+      ? yield* Effect.orElseSucceed(readProcessedPartitions(this.#group), () => [])
+      : []
     const later = new Map(passed.map((at) => [partitionNameOf(at), firstUncovered(at.ranges, 0)]))
-    return reported.map((at) => ({ ...at, offset: later.get(partitionNameOf(at)) ?? at.startOffset }))
+    return reported.map((at) => ({
+      ...at,
+      offset: lacksEvidence(at) ? later.get(partitionNameOf(at)) ?? at.startOffset : at.startOffset
+    }))
   })
 
   #planChecked(): ReadonlyArray<ControlRecord> {

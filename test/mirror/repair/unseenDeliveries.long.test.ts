@@ -10,7 +10,8 @@ import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
 import { showHostPort } from "../../../src/kafka/wire/settings.ts"
 import { Repairs } from "../../../src/mirror/repair/repairs.ts"
 import { listStoredGaps } from "../../../src/offsets/gaps/storedGaps.ts"
-import { ProcessedRecord } from "../../../src/offsets/map/controlRecords.ts"
+import { UnmappedModeRecord } from "../../../src/offsets/ledger/controlRecords.ts"
+import { CheckedOffsetsRecord, CheckingRecord, ProcessedRecord } from "../../../src/offsets/map/controlRecords.ts"
 import { offsetsTopicName } from "../../../src/offsets/map/offsetsTopic.ts"
 import { ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
 import { type Embedded, makeEmbedded } from "../../kit/embedded/embedded.ts"
@@ -346,6 +347,32 @@ describe("around a change of the offset map", () => {
         world.east.faults(() => null)
         yield* awaitCopies(world, 9)
         assertCopies(world, 9)
+      })
+  )
+
+  itVirtual(
+    "KIP-1289 duplicates nothing that an earlier release has mirrored without the map",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld(KIP_1289)
+        for (let run = 0; run < 2; run++) {
+          append(world)
+          yield* world.runAs({}, CAUGHT_UP)
+        }
+        // Such a release has left an unmapped period, and no checked offsets.
+        const control = yield* makeControlLog({
+          target: yield* world.west.cluster("test"),
+          flow: "flow",
+          log: () => {}
+        })
+        const checked = CheckedOffsetsRecord.list(yield* control.read).map(([key]) =>
+          CheckedOffsetsRecord.tombstone(key)
+        )
+        yield* control.write([...checked, CheckingRecord.tombstone(["flow"]), UnmappedModeRecord.make([], "share")])
+        yield* removeTopic(world.west, MAP)
+        append(world)
+        yield* world.runAs({}, CAUGHT_UP)
+        assertCopies(world, 12)
       })
   )
 
