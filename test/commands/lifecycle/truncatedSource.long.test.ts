@@ -2,6 +2,7 @@
 import { inVirtualTime } from "../../kit/virtualTime.ts"
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, type Scope } from "effect"
+import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import { makeTransactionalProducer } from "../../../src/txn/producer/transactionalProducer.ts"
 import { encodeBatch } from "../../kit/batches.ts"
 import type { Plain } from "../../kit/configFile.ts"
@@ -134,6 +135,11 @@ describe.each(["share", "consumer"])("in %s mode", (protocol) => {
       Effect.fnUntraced(function*(world) {
         yield* world.catchUp
         yield* forgetEnds(world)
+        if (protocol === "consumer") {
+          // With an epoch in its committed offset, the consumer may prove the truncation before the flow stores its doubt.
+          const offset = { topic: "orders", partition: 0, offset: 6, metadata: "" }
+          yield* alterGroupOffsets(yield* world.east.cluster("admin"), "standby", "consumer", [offset])
+        }
         electUncleanly(world, 3, "UVW")
         const { message } = yield* Effect.flip(world.catchUp)
         const [, command] = /offsets 3 to 5 could not be determined.* run onceover (.*--yes)/.exec(message)!
