@@ -1,6 +1,6 @@
 /**
  * Decides when `--until-caught-up` abandons a blocked partition. A normal run waits indefinitely for a missing target
- * topic, a rejected record or a source topic that has disappeared, but a job must end.
+ * topic, a rejected record, a replay or a source topic that has disappeared, but a job must end.
  */
 import { Effect } from "effect"
 import type { WireError } from "../../kafka/wire/errors.ts"
@@ -8,7 +8,8 @@ import { partitionName, topicIn } from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { FlowState } from "../../flow/status/flowState.ts"
 import { ABANDON_AFTER_MS } from "./awaitTopics.ts"
-import { formatProblem } from "../../flow/status/problems.ts"
+import { type FlowProblem, formatProblem, nameSubject } from "../../flow/status/problems.ts"
+import { TRUNCATIONS } from "../truncation/reports.ts"
 
 /** Returns null if the target topic exists, otherwise why it could not be created. */
 export type EnsureOutput = (
@@ -22,7 +23,7 @@ interface Refusal {
   readonly sinceMs: number
 }
 
-/** Passed to `#isStalled` for a topic that is not being mirrored. No real record count equals it. */
+/** Passed to `#isStalled` for a partition that is not being mirrored. No real record count equals it. */
 const NO_COUNT = -1
 
 export class BlockedPartitions {
@@ -34,6 +35,8 @@ export class BlockedPartitions {
   readonly #refusals = new Map<string, Map<string, Refusal>>()
   /** Each partition's count of mirrored records, and the time when it last changed. */
   readonly #lastProgress = new Map<string, { readonly mirrored: number; readonly sinceMs: number }>()
+  /** By partition name, as of one poll. A restore can affect thousands of partitions. */
+  #truncations = { atMs: NaN, problems: new Map<string | null, FlowProblem>() }
 
   /** `leftOut` returns why a source topic is not being mirrored, or null if it is. `whyStopped`: why a command has stopped it. */
   constructor(
@@ -81,10 +84,19 @@ export class BlockedPartitions {
     return false
   }
 
+  /** A truncation that waits for the operator. One without a remedy is about to restart the flow for its replay. */
+  #findTruncation(name: string, atMs: number): FlowProblem | undefined {
+    if (this.#truncations.atMs !== atMs) {
+      const waiting = this.#state.problems.listOf(TRUNCATIONS).filter(({ remedies = [] }) => remedies.length > 0)
+      this.#truncations = { atMs, problems: new Map(waiting.map((problem) => [nameSubject(problem), problem])) }
+    }
+    return this.#truncations.problems.get(name)
+  }
+
   /**
    * Returns why the partition is abandoned, or null to keep waiting. It is abandoned after 30 seconds in which its topic
-   * was not mirrored, its target topic was missing, or the target rejected a record and accepted no other. A paused or
-   * promoted one is abandoned at once, as is one that the share group cannot deliver.
+   * was not mirrored, its target topic was missing, its truncated log waited for the operator, or the target rejected a record
+   * and accepted no other. A paused or promoted one is abandoned at once, as is one that the share group cannot deliver.
    */
   abandonReason(name: string, atMs: number): string | null {
     const stopped = this.#whyStopped(topicIn(name)) ?? this.#whyStuck(name)
@@ -93,6 +105,8 @@ export class BlockedPartitions {
     if (leftOut !== null) {
       return this.#isStalled(NO_COUNT, name, atMs) ? `${name} is not mirrored to its end: ${leftOut}` : null
     }
+    const truncation = this.#findTruncation(name, atMs)
+    if (truncation !== undefined) return this.#isStalled(NO_COUNT, name, atMs) ? formatProblem(truncation) : null
     if (this.#lastProgress.get(name)?.mirrored === NO_COUNT) this.#lastProgress.delete(name)
     const at = this.#state.partitions.get(name)
     const block = at && this.#state.findBlock(at)

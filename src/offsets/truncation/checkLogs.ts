@@ -266,12 +266,20 @@ const examineSource = Effect.fnUntraced(function*(
 
 /**
  * A copy that differs from an intact record was changed by a transform that the flow no longer has. The later differences then
- * prove nothing either.
+ * prove nothing either, so only the records that were processed after the intact ones are in doubt.
  */
-const discountTransformed = (compared: CopyEvidence, { intactBelow }: LossEvidence): CopyEvidence =>
-  compared.difference?.isProven === true && compared.difference.offset < intactBelow
-    ? { ...compared, sameBelow: intactBelow, difference: { offset: intactBelow, isProven: false } }
-    : compared
+const discountTransformed = Effect.fnUntraced(function*(
+  flow: ComparingFlow,
+  sample: LogSample,
+  compared: CopyEvidence,
+  { intactBelow }: LossEvidence
+): Effect.fn.Return<CopyEvidence, WireError> {
+  const { covered, difference } = compared
+  if (difference?.isProven !== true || difference.offset >= intactBelow) return compared
+  const hasLater = covered === null ||
+    (yield* orIfLasting(hasRecords(flow.readVisible, sample, intactBelow, endOf(covered)), true))
+  return { ...compared, sameBelow: intactBelow, difference: hasLater ? { offset: intactBelow, isProven: false } : null }
+})
 
 const wasElected = ({ epochEnd, knownEpoch, now, reported }: LogSample): boolean =>
   reported !== null || (epochEnd !== null && now.epoch > knownEpoch)
@@ -330,7 +338,9 @@ const judgeByRecords = Effect.fnUntraced(function*(
   const [isCurrent, isReplaced] = [evidence.lastBatch === "current", evidence.lastBatch === "replaced"]
   const copies = isCurrent ? null : yield* flow.readCopies
   const isSuspect = evidence.lostFrom !== null || evidence.suspect !== null
-  const compared = discountTransformed(
+  const compared = yield* discountTransformed(
+    flow,
+    sample,
     copies === null ?
       NO_EVIDENCE :
       yield* orIfLasting(compareCopies(flow, copies, sample, { logStart, isSuspect }), NO_EVIDENCE),

@@ -44,6 +44,21 @@ it.each(["share", "consumer"])(
     )
 )
 
+it.each(["share", "consumer"])(
+  "a doubt that holds new records ends --until-caught-up with the advised replay (%s)",
+  (protocol) =>
+    inWorld(
+      { "group.protocol": protocol, ...WITHOUT_MAP },
+      Effect.fnUntraced(function*(world) {
+        const restore = yield* backUp(world, false)
+        restore("UVWXY")
+        const { message } = yield* Effect.flip(Effect.timeout(world.catchUp, "2 minutes"))
+        assert.lengthOf(message.match(/orders-0: .*? wait for a replay.*? run onceover replay /g) ?? [], 1, message)
+        assert.strictEqual(readCopy(world), "abcdefghij")
+      })
+    )
+)
+
 it("new records arrive although the flow has filtered out all the lost ones", () =>
   inWorld(
     {
@@ -152,6 +167,30 @@ it("the copies of a transform that was removed after a kill put only the last re
       assert.strictEqual(readCopy(world), "********")
     })
   ))
+
+it.each(["share", "consumer"])(
+  "the copies of a transform that was removed after a clean stop put nothing in doubt (%s)",
+  (protocol) =>
+    inWorld(
+      {
+        "group.protocol": protocol,
+        transforms: ["own"],
+        "transforms.own.type": "provided",
+        "delivery.guarantee": "at-least-once"
+      },
+      Effect.fnUntraced(function*(world) {
+        const transforms = provideTransforms({
+          own: (record) => ({ ...record, value: Buffer.from("*"), timestamp: record.timestamp - 1_000 })
+        })
+        yield* Effect.provide(world.catchUp, transforms)
+        yield* world.configure({ transforms: undefined, "transforms.own.type": undefined })
+        world.east.write("orders", "g")
+        yield* world.catchUp
+        assert.strictEqual(readCopy(world), "******g")
+        assert.isEmpty(listReports(world))
+      })
+    )
+)
 
 it("a doubt ends the accepted gap at the reused offsets, so that the deletion of their new records is reported", () =>
   inWorld(
