@@ -6,6 +6,7 @@
  * - The topic is in the state "mirroring", and the target topic was never promoted. No other flow has it promoted either.
  * - The source reported the topic as unknown in two consecutive passes. An authorization error does not count.
  * - The cluster that reported it is the one that had the topic. If a lost source was replaced, the target has the only copy.
+ * - That cluster has not been rebuilt under its old id. `__consumer_offsets` shows that, or else a topic that has kept its id.
  * - The target topic had no records that the source topic lacked (offsets/onlyCopies.ts).
  * - The source has not just lost the end of a log. A restore from a backup also loses the topics that were created after it.
  * - The topic is not paused. After a failover, the target topic is the one in use.
@@ -46,6 +47,8 @@ import { indexOwnership } from "../topics/ownership.ts"
 export interface SourceStorage {
   /** Stores the id, unless one is stored. */
   readonly remember: Effect.Effect<void, WireError>
+  /** False if the source has never shown the id, as without DESCRIBE on that topic. */
+  readonly isKnown: () => boolean
   /** True if an id is stored, and the source no longer shows it. */
   readonly mayBeRebuilt: Effect.Effect<boolean, WireError>
 }
@@ -67,12 +70,23 @@ const makeSourceStorage = (source: Cluster, sourceId: string, controlLog: Contro
       isDenied = errorCode === TOPIC_AUTHORIZATION_FAILED
       if (isTopicId(topicId)) yield* controlLog.write([SourceStorageRecord.make([sourceId], topicId)])
     }),
+    isKnown: () => readStored() !== undefined,
     mayBeRebuilt: Effect.gen(function*() {
       const stored = readStored()
       return stored !== undefined && stored !== (yield* describe())?.topicId
     })
   }
 }
+
+/** A rebuilt source has no topic left, or has them with new ids. */
+const hasSurvivor = (records: ControlRecords, mirrored: ReadonlyArray<MirroredTopic>): boolean => {
+  const identities = readIdentities(records)
+  return mirrored.some(({ source }) => identities.get(source)?.size === 1)
+}
+
+const NO_SURVIVOR =
+  "no other topic of the flow has kept its id, so the source may have been rebuilt. " +
+  `To let the flow rule that out in future, grant it DESCRIBE on the source's ${CONSUMER_OFFSETS}, and restart it`
 
 const SOURCE_REBUILT =
   "topic deletes are not synced: the source no longer shows the id that __consumer_offsets had, so it may have been rebuilt, " +
@@ -136,13 +150,22 @@ const findTargets = Effect.fnUntraced(function*(
 /** For this long after a truncation, a missing topic may have been lost in the same accident. */
 const ACCIDENT_MS = 24 * 3_600_000
 
+/** Why the source may have lost its topics by accident, or null. */
+const findSourceAccident = (options: DeletionOptions, storage: SourceStorage, sinceMs: number): string | null => {
+  const records = options.controlLog.cached()
+  const truncated = findTruncatedSince(records, sinceMs)
+  if (truncated !== undefined) {
+    return `the source has also lost records of ${truncated}, so it may have been restored from a backup`
+  }
+  return storage.isKnown() || hasSurvivor(records, options.topics()) ? null : NO_SURVIVOR
+}
+
 const findAccidents = Effect.fnUntraced(function*(
   target: Cluster,
   records: ControlRecords,
   { topics, writers }: Pick<DeletedTopics, "topics" | "writers">,
-  sinceMs: number
+  ofWholeSource: string | null
 ) {
-  const truncated = findTruncatedSince(records, sinceMs)
   const targetsOf = Map.groupBy(writers, ({ sourceId }) => sourceId)
   // Each name's last topic is the one that was deleted on purpose.
   const routes = [...topics].flatMap(([source, ids]) => {
@@ -150,10 +173,7 @@ const findAccidents = Effect.fnUntraced(function*(
     return [...ids.keys()].flatMap((id) => targetsOf.get(id) ?? [])
       .map((route) => ({ source, sourceId, target: route.target, partitions: 0 }))
   })
-  if (truncated !== undefined) {
-    const why = `the source has also lost records of ${truncated}, so it may have been restored from a backup`
-    return new Map(routes.map((route) => [route.target, why]))
-  }
+  if (ofWholeSource !== null) return new Map(routes.map((route) => [route.target, ofWholeSource]))
   const onlyCopies = yield* findOnlyCopies(target, records, routes)
   return new Map(onlyCopies.keys().map((name) => [name, "it has records that the deleted topic did not have"]))
 })
@@ -187,11 +207,11 @@ const makeDecider = (options: DeletionOptions, gone: DeletedTopics) => {
     if (code !== undefined && routed.has(name)) {
       return { shouldDelete: false, why: `your code in transform ${code} may have sent other topics' records to it` }
     }
+    if (!may("deletion", { source: topic, target: name }, now.id)) {
+      return { shouldDelete: false, why: "this flow did not create it, and it may hold other producers' records" }
+    }
     const accident = accidents.get(name)
-    if (accident !== undefined) return { shouldDelete: false, why: accident }
-    return may("deletion", { source: topic, target: name }, now.id)
-      ? { shouldDelete: true }
-      : { shouldDelete: false, why: "this flow did not create it, and it may hold other producers' records" }
+    return accident === undefined ? { shouldDelete: true } : { shouldDelete: false, why: accident }
   }
 }
 
@@ -263,7 +283,7 @@ export const makeDeleteSync = (options: DeletionOptions): Effect.Effect<TaskRepo
       options.targetAdmin,
       options.controlLog.cached(),
       { ...outputs, topics },
-      sinceMs
+      findSourceAccident(options, storage, sinceMs)
     )
     const otherFlows = yield* readOtherFlows(options.targetAdmin, { except: [options.flow] })
     const unread = otherFlows.unread.map(({ name }) => controlTopicName(name))

@@ -145,7 +145,8 @@ describe("topic delete sync", () => {
   const deletions = (topics: ReadonlyArray<MirroredTopic> = [], sourceId = EAST) =>
     Effect.gen(function*() {
       const clusters = yield* two
-      const { source, target } = clusters
+      const { east, source, target } = clusters
+      east.createTopic("__consumer_offsets")
       const controlLog = yield* makeControlLog({ target, flow: "f", log: () => undefined })
       const pass = makeDeleteSync({
         flow: "f",

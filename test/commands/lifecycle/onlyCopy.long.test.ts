@@ -150,6 +150,7 @@ describe("a source topic that is recreated with other configs", () => {
   it("keeps its copy when it is deleted again, although deletions are synced", () =>
     test(
       Effect.fnUntraced(function*(world) {
+        world.east.createTopic("__consumer_offsets")
         yield* world.catchUp
         recreate(world, "d")
         yield* runFor(world, 40, () => ["orders", "logs"].forEach(world.east.remove))
