@@ -1,5 +1,6 @@
 /** Runs a command inside a program, on the program's configuration. With it, a program can follow every remedy without a file. */
 import { Effect } from "effect"
+import { withRemedyPath } from "../config/noFile.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { type CommandWords, toCallWords } from "../flow/commands/commandText.ts"
 import { CommandError, refuse } from "../flow/commands/sender.ts"
@@ -36,9 +37,10 @@ const loadCommandLine = Effect.promise(() =>
  * Otherwise, check `ok`. The command `run` is `runService`, so it neither reloads a file nor takes over MirrorMaker 2's offsets.
  */
 export const executeCommand = Effect.fnUntraced(function*(
-  config: ResolvedConfig,
+  given: ResolvedConfig,
   command: CommandWords
 ): Effect.fn.Return<CommandOutput, CommandError | ServiceError> {
+  const config = withRemedyPath(given)
   if (!Array.isArray(command) || command.length === 0 || command.some((word) => typeof word !== "string")) {
     return yield* refuse(`executeCommand takes a list of strings, such as ["pause", "--topic", "orders"]`)
   }

@@ -6,6 +6,7 @@ import { Effect, Predicate, Record, Schema } from "effect"
 import { isDeepStrictEqual } from "node:util"
 import { ACCEPTABLE_CODES } from "../catalog/catalog.ts"
 import type { OffsetStore } from "../config/mm2/offsetStores.ts"
+import { withRemedyPath } from "../config/noFile.ts"
 import { translatePattern } from "../config/pattern.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { type CommandError, refuse } from "../flow/commands/sender.ts"
@@ -54,7 +55,7 @@ const CheckSchema = Schema.Struct({
 export const checkService = (config: ResolvedConfig, options: CheckOptions = {}): Effect.Effect<CheckReport> =>
   decodeOptions("checkService", CheckSchema, options).pipe(
     Effect.orDie,
-    Effect.flatMap((given) => checkFlows(config, given)),
+    Effect.flatMap((given) => checkFlows(withRemedyPath(config), given)),
     inSpan("checkService")
   )
 
@@ -119,7 +120,7 @@ export const verify = Effect.fnUntraced(function*(
 ): Effect.fn.Return<VerifyReport> {
   const options = yield* Effect.orDie(readVerifyOptions(config, selected))
   return yield* Effect.catch(
-    verifyService(config, options, () => {}),
+    verifyService(withRemedyPath(config), options, () => {}),
     ({ message }) =>
       Effect.succeed({ equal: false, flows: selectFlows(config, options.flow).map((flow) => failFlow(flow, message)) })
   )
@@ -167,7 +168,7 @@ export const promote = Effect.fnUntraced(function*(
     return yield* refuse(`promote: "${unforced}" cannot be combined with "force"`)
   }
   const { groupPattern, topicPattern } = given
-  return yield* promoteService(config, {
+  return yield* promoteService(withRemedyPath(config), {
     flow: null,
     topics: null,
     force: false,
@@ -197,7 +198,7 @@ export const replayDeadLetters = (
 ): Effect.Effect<DeadLettersReport, CommandError> =>
   decodeOptions("replayDeadLetters", makeDeadLettersSchema(config), options).pipe(
     Effect.flatMap(({ flow = null, partition = null, topic, yes = false }) =>
-      runDeadLetterReplay(config, { command: "replay", deadLetters: true, flow, topic, partition, yes })
+      runDeadLetterReplay(withRemedyPath(config), { command: "replay", deadLetters: true, flow, topic, partition, yes })
     ),
     inSpan("replayDeadLetters")
   )
@@ -258,5 +259,5 @@ export const offsetsOf = Effect.fnUntraced(function*(
   if (question.kind === "group" && question.rewind === true && !question.commit) {
     return yield* refuse(`offsetsOf's question: "rewind" needs "commit"`)
   }
-  return yield* translateOffsets(config, { flow, question })
+  return yield* translateOffsets(withRemedyPath(config), { flow, question })
 }, inSpan("offsetsOf"))

@@ -19,7 +19,6 @@ import { type ConfigError, failWith, locateProblem, type ConfigProblem, problem 
 import { toTree } from "./mm2/toTree.ts"
 import { importMm2, listWarnings } from "./mm2/import.ts"
 import { readMm2 } from "./mm2/parse.ts"
-import { NO_FILE } from "./noFile.ts"
 import { readProperties } from "./properties.ts"
 import { readText } from "./readText.ts"
 import { type Environment, type LoadedFile, listJavaValues, referencedFiles, replaceReferences } from "./references.ts"
@@ -202,15 +201,15 @@ export const parseFileText = Effect.fnUntraced(
 )
 
 /** Remedies name the configuration's file, so a path that is only a label must not reach them. */
-const keepPathOfFile = (config: ResolvedConfig, path: string | undefined): ResolvedConfig =>
-  path !== undefined && existsSync(path) && statSync(path).isFile() ? config : { ...config, path: NO_FILE }
+const markMissingFile = (config: ResolvedConfig, path: string | undefined): ResolvedConfig =>
+  path !== undefined && existsSync(path) && statSync(path).isFile() ? config : { ...config, hasNoFile: true }
 
 /**
  * Like `loadConfig`, but from text. `path` names the file in messages, and relative references start from its
  * directory.
  */
 export const parseConfig = (text: string, env: Environment, path: string): Effect.Effect<ResolvedConfig, ConfigError> =>
-  Effect.map(parseFileText(text, env, path), (config) => keepPathOfFile(config, path))
+  Effect.map(parseFileText(text, env, path), (config) => markMissingFile(config, path))
 
 /**
  * Like `parseConfig`, but from an object with the keys of the file. Without `env`, it has no environment variables for
@@ -223,7 +222,7 @@ export const resolveConfig = Effect.fnUntraced(function*(
 ): Effect.fn.Return<ResolvedConfig, ConfigError> {
   const { problems: syntaxErrors, root } = readInput(input)
   const parsed: Parsed = { tree: toSourceTree(root), syntaxErrors, lookalikes: [], warnings: [], locate: identity }
-  return keepPathOfFile(yield* resolveParsed(parsed, env, path ?? "config"), path)
+  return markMissingFile(yield* resolveParsed(parsed, env, path ?? "config"), path)
 })
 
 /**

@@ -62,8 +62,10 @@ export interface ResolvedFlow extends ComposedFlow, FieldsOf<typeof directSettin
 }
 
 export interface ResolvedConfig {
-  /** The file's path as given on the command line, or NO_FILE (noFile.ts) if only a program has the configuration. */
+  /** The file's path as given on the command line. */
   readonly path: string
+  /** Only a program has the configuration, so `path` is just a label (noFile.ts). */
+  readonly hasNoFile?: boolean
   readonly clusters: ReadonlyMap<string, ResolvedCluster>
   /** All flows, including disabled ones, in file order. */
   readonly flows: ReadonlyArray<ResolvedFlow>

@@ -24,6 +24,7 @@ import {
   Tracer
 } from "effect"
 import { toAdvice } from "../flow/findings/remedy.ts"
+import { withRemedyPath } from "../config/noFile.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { makeFlowMetrics } from "../metrics/flowMetrics.ts"
 import { History, recordHistory } from "../metrics/history.ts"
@@ -406,10 +407,11 @@ export interface RunningService {
 
 /** Starts every enabled flow. Fails if none is enabled, or if the HTTP server or the metrics exporter cannot start. */
 export const startService = Effect.fnUntraced(function*(
-  config: ResolvedConfig,
+  given: ResolvedConfig,
   options: ServiceOptions = { untilCaughtUp: false },
   run: RunFlow = runFlow
 ): Effect.fn.Return<RunningService, ServiceError, Scope.Scope> {
+  const config = withRemedyPath(given)
   const { before = () => Effect.void } = options
   const startedAtMs = yield* Clock.currentTimeMillis
   const enabled = config.flows.filter((flow) => flow.enabled)

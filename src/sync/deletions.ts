@@ -84,8 +84,7 @@ const hasSurvivor = (records: ControlRecords, mirrored: ReadonlyArray<MirroredTo
   return mirrored.some(({ source }) => identities.get(source)?.size === 1)
 }
 
-const NO_SURVIVOR =
-  "no other topic of the flow has kept its id, so the source may have been rebuilt. " +
+const NO_SURVIVOR = "no other topic of the flow has kept its id, so the source may have been rebuilt. " +
   `To let the flow rule that out in future, grant it DESCRIBE on the source's ${CONSUMER_OFFSETS}, and restart it`
 
 const SOURCE_REBUILT =

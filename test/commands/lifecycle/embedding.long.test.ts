@@ -3,7 +3,7 @@ import { itVirtual } from "../../kit/virtualTime.ts"
 import { assert, describe, it } from "@effect/vitest"
 import { Data, Effect, Logger, Schema } from "effect"
 import { inspect } from "node:util"
-import { NO_FILE } from "../../../src/config/noFile.ts"
+import { NO_FILE, withRemedyPath } from "../../../src/config/noFile.ts"
 import { makeCommand } from "../../../src/flow/commands/commandText.ts"
 import { describeFinding, NEXT_STEP } from "../../../src/flow/findings/finding.ts"
 import * as library from "../../../src/index.ts"
@@ -116,7 +116,7 @@ describe("a ServiceError", () => {
 itVirtual("a program with a file runs a remedy's command as a report has it", () =>
   Effect.gen(function*() {
     const { config: withoutFile } = yield* makeProgram()
-    const config = { ...withoutFile, path: "onceover.yaml" }
+    const config = { ...withoutFile, path: "onceover.yaml", hasNoFile: false }
     yield* Effect.flip(catchUp(config))
     const skip = makeCommand("skip", config.path, { topic: "orders", partition: 0, offset: 1 })
     assert.include((yield* library.executeCommand(config, skip)).report, "skipped offset 1 of orders-0")
@@ -155,7 +155,7 @@ describe("a program without a file", () => {
           "transforms.lookup.type": undefined
         })
         const follow = (command: string, options = {}) =>
-          library.executeCommand(config, makeCommand(command, config.path, options))
+          library.executeCommand(config, makeCommand(command, NO_FILE, options))
         yield* follow("run", { "until-caught-up": true })
         assert.strictEqual(west.read("east.orders"), "abc")
         assert.include((yield* follow("offsets translate", { topic: "orders", offset: 1 })).report, "east.orders-0")
@@ -188,7 +188,10 @@ describe("a program without a file", () => {
   it.effect("is not sent to a path that is only a label", () =>
     Effect.gen(function*() {
       const pathFor = (path: string) =>
-        Effect.map(library.parseConfig(JSON.stringify(minimal()), {}, path), (config) => config.path)
+        Effect.map(library.parseConfig(JSON.stringify(minimal()), {}, path), (config) => {
+          assert.strictEqual(config.path, path)
+          return withRemedyPath(config).path
+        })
       assert.strictEqual(yield* pathFor("my-service"), NO_FILE)
       assert.strictEqual(yield* pathFor(import.meta.dirname), NO_FILE)
       assert.strictEqual(yield* pathFor(import.meta.filename), import.meta.filename)
