@@ -13,6 +13,9 @@
  * - No other topic, of this flow or another, is or was mirrored to the same target topic. While any flow's control topic
  *   is unreadable, nothing is deleted.
  * - If a router names the target topic, no transform runs the user's code, which may send other topics' records there too.
+ *
+ * The decision is made once. The flow forgets a source topic only if no copy is left, because the stored id is what shows that a
+ * successor was recreated, and that groups have yet to read the records of its predecessor.
  */
 import { Clock, Effect } from "effect"
 import { deleteTopic } from "../kafka/admin/deleteTopic.ts"
@@ -27,7 +30,7 @@ import { readCommands } from "../flow/commands/flowCommands.ts"
 import type { Naming } from "../topics/naming.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
 import { type ControlLog, controlTopicName } from "../flow/control/controlLog.ts"
-import { readIdentities, type TopicIdentity } from "../topics/topicIds.ts"
+import { type Identities, readIdentities, type TopicIdentity } from "../topics/topicIds.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import type { TaskReport } from "../flow/control/tasks.ts"
@@ -125,6 +128,16 @@ interface DeletedTopics {
   readonly accidents: ReadonlyMap<string, string>
 }
 
+/** The stored source topics, without the deleted ones whose copies the flow has decided to keep. */
+const readUndecided = (records: ControlRecords): Identities =>
+  readIdentities(
+    new Map(
+      SourceTopicRecord.list(records).flatMap(([key, value]) =>
+        value.isKept ? [] : [SourceTopicRecord.make(key, value)]
+      )
+    )
+  )
+
 /** Finds the target topics of the deleted topics, and fetches their metadata. */
 const findTargets = Effect.fnUntraced(function*(
   { naming, targetAdmin }: DeletionOptions,
@@ -183,7 +196,7 @@ type Decision = { readonly shouldDelete: true } | { readonly shouldDelete: false
 const makeDecider = (options: DeletionOptions, gone: DeletedTopics) => {
   const { accidents, existing, otherFlows, records, topics, writers } = gone
   const targets = new Set(options.topics().map((topic) => topic.target))
-  const left = new Map([...readIdentities(records).values()].flatMap((ids) => [...ids]))
+  const left = new Map([...readUndecided(records).values()].flatMap((ids) => [...ids]))
   const ids = new Set([...topics.values()].flatMap((some) => [...some.keys()]))
   for (const id of ids) left.delete(id)
   const cuts = listCuts(records)
@@ -221,7 +234,8 @@ const deleteTargets = Effect.fnUntraced(function*(options: DeletionOptions, gone
   const notes: Array<string> = []
   for (const [topic, ids] of gone.topics) {
     const prefix = `topic ${topic} was deleted on the source`
-    const names = new Set(gone.writers.filter(({ sourceId }) => ids.has(sourceId)).map(({ target }) => target))
+    const routes = gone.writers.filter(({ sourceId }) => ids.has(sourceId))
+    const names = new Set(routes.map(({ target }) => target))
     if (names.size === 0) notes.push(`${prefix}: its target topic is kept because the control topic does not name it`)
     let failed = false
     for (const name of names.difference(deleted)) {
@@ -239,7 +253,15 @@ const deleteTargets = Effect.fnUntraced(function*(options: DeletionOptions, gone
         problems.push(`${prefix}, and ${name} cannot be deleted: ${problem}`)
       }
     }
-    if (!failed) yield* options.controlLog.write([...ids.keys()].map((id) => SourceTopicRecord.tombstone([topic, id])))
+    // If the topic has been recreated meanwhile, its new id must remain the last that was written.
+    if (failed || options.topics().some(({ source }) => source === topic)) continue
+    const hasCopy = (id: string): boolean =>
+      routes.some(({ sourceId, target }) => sourceId === id && gone.existing.has(target) && !deleted.has(target))
+    yield* options.controlLog.write([...ids].map(([id, { suffix }]) =>
+      hasCopy(id)
+        ? SourceTopicRecord.make([topic, id], { suffix, cluster: options.sourceId, isKept: true })
+        : SourceTopicRecord.tombstone([topic, id])
+    ))
   }
   return { changed: deleted.size, problems, notes }
 })
@@ -260,7 +282,7 @@ export const makeDeleteSync = (options: DeletionOptions): Effect.Effect<TaskRepo
     const mirrored = new Set(options.topics().map((topic) => topic.source))
     const { may } = readCommands(records)
     const missed = new Map(
-      [...readIdentities(records)].filter(([topic]) =>
+      [...readUndecided(records)].filter(([topic]) =>
         !mirrored.has(topic) && may("deletion", topic) && options.naming.verdict(topic).mirrored
       )
         .map(([topic, ids]) => [topic, new Map([...ids].filter(isFromThisCluster))] as const)

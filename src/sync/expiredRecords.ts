@@ -52,7 +52,7 @@ const listFormerTopics = (
   map: OffsetMap
 ): ReadonlyArray<FormerTopic> => {
   const mirrored = new Set(topics().map(({ source }) => source))
-  // Deletion sync has removed the first kind.
+  // Deletion sync may have removed the first kind.
   const stored = [SourceTopicRecord, Topics.TargetNamesRecord, Topics.LogStartsRecord]
     .flatMap((kind) => kind.list(records).map(([key]) => key))
     .filter(([source]) => !mirrored.has(source))

@@ -3,11 +3,14 @@ import { Schema } from "effect"
 import { Flag, json, OnePart, Text, TwoParts } from "./fields.ts"
 import { defineKind, untilDeleted, withTopic } from "./recordKind.ts"
 
-/** [source topic, its id]: the suffix of its target topic ("" or ".2"), and the id of the cluster that had it. */
+/**
+ * [source topic, its id]: the suffix of its target topic ("" or ".2"), and the id of the cluster that had it. `isKept`: the topic
+ * was deleted, and deletion sync has decided to keep its copy.
+ */
 export const SourceTopicRecord = defineKind(
   "topic",
   TwoParts,
-  json(Schema.Struct({ suffix: Text, cluster: Schema.optionalKey(Text) })),
+  json(Schema.Struct({ suffix: Text, cluster: Schema.optionalKey(Text), isKept: Schema.optionalKey(Schema.Boolean) })),
   withTopic("source topic id", 1)
 )
 

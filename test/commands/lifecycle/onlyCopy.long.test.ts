@@ -3,6 +3,7 @@ import { inVirtualTime } from "../../kit/virtualTime.ts"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, type Scope } from "effect"
 import { describeTopicConfigs, valuesOf } from "../../../src/kafka/admin/describeConfigs.ts"
+import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import { COORDINATOR_LOAD_IN_PROGRESS } from "../../../src/kafka/wire/protocol/errorCodes.ts"
 import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
 import { DivergedRecord } from "../../../src/offsets/equal/controlRecords.ts"
@@ -160,6 +161,59 @@ describe("a source topic that is recreated with other configs", () => {
     ))
 })
 
+describe("a deleted topic whose copy is kept, although deletions are synced", () => {
+  /** No topic survives, so nothing rules out a rebuilt source. */
+  const keepCopy = Effect.fnUntraced(function*(world: World) {
+    world.east.write("orders", "de")
+    yield* world.catchUp
+    yield* runFor(world, 30, () => ["orders", "logs"].forEach(world.east.remove))
+    assert.match(world.log.join("\n"), /orders is kept because/)
+  })
+
+  it("is known to have a successor, so that no group is moved past its records", () =>
+    test(
+      Effect.fnUntraced(function*(world) {
+        yield* keepCopy(world)
+        const unread = world.west.unread("app", "orders")
+        assert.include(unread, "de")
+        world.east.write("orders", "fg")
+        const position = { topic: "orders", partition: 0, offset: 1, metadata: "" }
+        yield* alterGroupOffsets(yield* world.east.cluster("test"), "app", "consumer", [position])
+        yield* runFor(world, 30)
+        assert.strictEqual(world.west.unread("app", "orders"), `${unread}fg`)
+        ;(yield* world.run("promote --dry-run", 1)).find("deleted-records-kept", "orders")
+      }),
+      { "sync.topic.deletes": true }
+    ))
+
+  it("gets no records of its successor under on.topic.recreated: pause", () =>
+    test(
+      Effect.fnUntraced(function*(world) {
+        yield* keepCopy(world)
+        world.east.write("orders", "fg")
+        yield* runFor(world, 5)
+        assert.strictEqual(world.west.read("orders"), "abcde")
+      }),
+      { "sync.topic.deletes": true, "on.topic.recreated": "pause" }
+    ))
+
+  it("is not deleted once the reason to keep it has ended", () =>
+    test(
+      Effect.fnUntraced(function*(world) {
+        yield* keepCopy(world)
+        world.east.write("later", "xyz")
+        yield* runFor(world, 30)
+        assert.strictEqual(world.west.read("orders"), "abcde")
+        const log = yield* makeControlLog({ target: yield* world.west.cluster("t"), flow: "standby", log: () => {} })
+        const stored = [...yield* log.read].filter(([key]) => key.startsWith(`["topic","orders",`))
+        assert.deepStrictEqual(stored.map(([, value]) => value), [
+          `{"suffix":"","cluster":"${world.east.state.clusterId}","isKept":true}`
+        ])
+      }),
+      { "sync.topic.deletes": true }
+    ))
+})
+
 describe("a source that is restored from a backup", () => {
   it("neither shortens the copy's retention, nor deletes the copy of a later topic", () =>
     test(
@@ -200,6 +254,7 @@ describe("with equal offsets", () => {
     (grown) =>
       test(
         Effect.fnUntraced(function*(world) {
+          world.east.createTopic("__consumer_offsets")
           yield* restoreWhileStopped(world, grown)
           world.east.configure("topic", "logs", { "retention.ms": HOUR })
           yield* runFor(world, 10)
