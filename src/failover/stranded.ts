@@ -124,20 +124,25 @@ const adviseOnStranded = (
 ): ReadonlyArray<Remedy> => {
   const { name, target } = flow
   const options = { flow: name, topic }
+  const command = makeCommand("resume", file, options)
   if (whyIrreversible(flow.reverses ?? flow) === null) {
     const advise = (stranded: string, what: string): Remedy => ({
       text: `To ${what}, and mirror "${target}" back`,
       command: makeCommand("reverse", file, { ...options, stranded })
     })
     const leave = advise("leave", "go on without those records")
-    return isCompacted ? [leave] : [advise("mirror", "copy those records"), leave]
+    const callOff = {
+      text: `If the topic's clients have not moved to "${target}", to call off the promotion and copy those records`,
+      command
+    }
+    // The first remedy must lose nothing. `resume` refuses once a client has written to the target.
+    return isCompacted ? [callOff, leave] : [advise("mirror", "copy those records"), leave, callOff]
   }
   if (isCompacted) {
     return [{
       text: `They stay there: after the newer records on "${target}", compaction could keep their older values`
     }]
   }
-  const command = makeCommand("resume", file, options)
   return [
     { text: `If no client has written to the topic on "${target}" yet, and you want to copy them`, command },
     { text: `Otherwise the topic belongs to its clients there, so produce them again on "${target}"` }

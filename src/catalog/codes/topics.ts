@@ -106,7 +106,7 @@ export const TOPIC_FINDINGS = {
       `If a producer still writes to "${source}", stop it`
     ],
     about:
-      "The old primary has records of a promoted topic that were never mirrored. They were in flight at an outage, or a producer still writes there. Stop any such producer. Then run `reverse` with `--stranded mirror` to copy the records, or with `--stranded leave` to go on without them."
+      "The old primary has records of a promoted topic that were never mirrored. They were in flight at an outage, or a producer still writes there. Stop any such producer. Then run `reverse` with `--stranded mirror` to copy the records, or with `--stranded leave` to go on without them. If the promotion was a mistake and the clients have not moved, run `resume` instead."
   },
   "target-topic-missing": {
     ...STATE,

@@ -82,6 +82,25 @@ describe("promote", () => {
       }))
   )
 
+  it.each([["", 0, "abcs"], ["x", 1, "abcx"]] as const)(
+    "records-past-cut: the first remedy for a compacted topic calls off the promotion, unless clients have moved (%#)",
+    (written, code, expected) =>
+      inVirtualTime(Effect.gen(function*() {
+        const { catchUp, east, follow, run, west } = yield* makeRecoveryWorld(["logs"])
+        yield* catchUp
+        yield* run("promote --force --topic orders")
+        east.write("orders", "s")
+        east.configure("topic", "orders", { "cleanup.policy": "compact" })
+        if (written !== "") west.write("orders", written)
+        const finding = (yield* run("promote --topic orders", 1)).find("records-past-cut", "orders")
+        assert.include(finding.remedies[1].command, "leave")
+        yield* follow(finding, code)
+        if (code === 0) yield* catchUp
+        else assert.include((yield* Effect.flip(catchUp)).message, "it is promoted")
+        assert.strictEqual(west.read("orders"), expected)
+      }))
+  )
+
   it.each([{ "group.protocol": "share" }, { "group.protocol": "consumer" }, EQUAL])(
     "target-topic-missing: restores the deleted copy of a paused topic (%o)",
     (settings) =>
