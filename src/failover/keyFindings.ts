@@ -17,6 +17,9 @@ export const reportDeletedKeys = (file: string, flow: ResolvedFlow, topic: strin
     {
       records: count,
       remedies: [{
+        text:
+          `If the applications have not deleted those keys and still need them, produce them again on "${flow.source}"`
+      }, {
         text: "To delete the keys again, once the topic's producers have stopped",
         command: makeKeysCommand(file, flow, topic, true)
       }]

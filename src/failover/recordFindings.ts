@@ -126,14 +126,14 @@ const reportChangedKeys = (snapshot: FailoverSnapshot, { source, target }: FlowT
     text: "Once the flow has caught up, to compare the keys, which ends this finding if they are equal",
     command: makeVerifyCommand(snapshot, source)
   }
-  const deleteKeys = {
-    text:
-      `If clients have added keys, stop the topic's producers on "${flow.source}" for a moment. To delete those keys`,
-    command: makeCommand("keys", file, { flow: (flow.reverses ?? flow).name, topic: source, delete: true })
+  // The target has the only copy of those keys, so the operator must see them first. `keys` prints how to delete them.
+  const listKeys = {
+    text: "To list the keys that clients have added, which you must then produce again or delete",
+    command: makeCommand("keys", file, { flow: (flow.reverses ?? flow).name, topic: source })
   }
   const inPlace = inOrder(
     { text: "To give every key its value again", command: makeNextReplay(snapshot, source) },
-    ...knownOr(compacted, []).some((topic) => topic.source === source) ? [deleteKeys] : [],
+    ...knownOr(compacted, []).some((topic) => topic.source === source) ? [listKeys] : [],
     compare
   )
   const remedies = offsetModeOf(flow).resumesFromTarget ? [compare] : inPlace

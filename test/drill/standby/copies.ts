@@ -131,7 +131,9 @@ const followAdvice = Effect.fnUntraced(function*(subject: Subject) {
   for (const { command } of steps) {
     const args = command!.slice(1).filter((word) => word !== FILE)
     if (args[0] === "verify") yield* awaitEqual(subject)
-    yield* runCommand(world, args)
+    const { command: run } = yield* runCommand(world, args)
+    // `keys` has listed the client's keys, and the operator does not need them.
+    if (args[0] === "keys" && run.code === 1) yield* runCommand(world, [...args, "--delete"])
   }
 })
 
