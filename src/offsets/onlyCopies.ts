@@ -17,7 +17,7 @@ import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
 import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
 import { listOtherRoutes } from "../mirror/transforms/routed.ts"
-import { CreatedTopicRecord, OnlyCopyRecord, OwnershipRecord } from "../topics/controlRecords.ts"
+import { CreatedTopicRecord, INHERITED_CAUSE, OnlyCopyRecord, OwnershipRecord } from "../topics/controlRecords.ts"
 import type { TargetRef } from "../topics/ownership.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
@@ -89,7 +89,10 @@ const listCauses = (records: ControlRecords, topics: ReadonlyArray<MirroredTopic
       const examined = OwnershipRecord.get(records, [name])
       return examined?.id === id ? examined.use !== "owned" : CreatedTopicRecord.get(records, [name]) !== id
     })
+    const known = OnlyCopyRecord.get(records, [name])
+    const inherited = known?.causes.includes(INHERITED_CAUSE) === true ? [known.id] : []
     return [
+      ...inherited.map((targetId) => ({ kind: "lost", key: INHERITED_CAUSE, targetId } as const)),
       ...former.map(({ sourceId, targetId }) => ({ kind: "lost", key: `topic ${sourceId}`, targetId } as const)),
       ...truncated.map(({ from, partition, to, topicId }) => ({
         kind: "lost",

@@ -5,7 +5,7 @@
 import { Effect, Result } from "effect"
 import type { ControlRecord } from "../flow/control/recordKind.ts"
 import { listOtherRoutes, listTargetNames } from "../mirror/transforms/routed.ts"
-import { OwnershipRecord } from "./controlRecords.ts"
+import { INHERITED_CAUSE, OnlyCopyRecord, OwnershipRecord } from "./controlRecords.ts"
 import {
   type Examination,
   type ExamineOptions,
@@ -212,6 +212,8 @@ export const claimTargets = Effect.fnUntraced(function*(
     if (despite !== undefined) claims.duplicated.push({ topic, target, ownership: despite })
     const reason = outcome?.success.denial
     if (reason !== undefined) claims.uncompared.push({ topic: topic.source, reason })
+    const ends = outcome?.success.onlyCopyEnds
+    if (ends !== undefined) records.set(...OnlyCopyRecord.make([target], { id, causes: [INHERITED_CAUSE], ends }))
     const stored = OwnershipRecord.get(cached, [target])
     // After `resume --pass-over`, the record still shows that others have used the topic (offsets/onlyCopies.ts).
     const isGiven = stored?.id === id && PassedOverRecord.get(cached, [target, id]) !== undefined

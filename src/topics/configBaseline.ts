@@ -104,7 +104,8 @@ export const selectChanges = (
 /** Whether the difference began on the target. Without a baseline, the source's owner has usually just raised a retention. */
 const mayHaveChangedOnTarget = (history: ConfigHistory | undefined, name: string, { source, target }: ConfigPair) => {
   const earlier = history === undefined ? null : findEarlier(history, name)
-  if (earlier === null) return name === CLEANUP_POLICY
+  // An only copy may have the policy of a deleted source topic. Advice to revert that would delete its records.
+  if (earlier === null) return name === CLEANUP_POLICY && !(history?.turn === 0 && history.isOnlyCopy)
   const before = earlier === undefined ? history?.baseline?.defaults?.[name] : earlier.target.value
   return before === undefined ? target.isOverride || !source.isOverride : before !== target.value
 }

@@ -8,6 +8,8 @@ import { isDenied } from "../kafka/wire/denied.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { ProtocolError } from "../kafka/wire/protocol/bytes.ts"
 import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
+import { sum } from "../util/sum.ts"
+import { OnlyCopyRecord } from "./controlRecords.ts"
 import { SEARCH_CONCURRENCY } from "./copies.ts"
 import { isHeartbeatTopic } from "./naming.ts"
 import { OWNED, type Ownership } from "./ownership.ts"
@@ -36,6 +38,8 @@ export interface Examination {
   readonly despite?: Ownership
   /** Why the records of the two topics could not be compared, if the principal may not read them. */
   readonly denial?: string
+  /** The flow's predecessor has found that the topic has the only copy of its records below these offsets. */
+  readonly onlyCopyEnds?: ReadonlyArray<number>
 }
 
 interface Case extends ExamineOptions {
@@ -103,6 +107,11 @@ const findPredecessor: Rule = Effect.fnUntraced(function*(one) {
   const isOwned = same.some(({ findOwnership }) =>
     findOwnership({ name: route.target, id: route.targetId })?.use === "owned"
   )
+  const [onlyCopy] = (yield* evidence.writers).flows.filter(({ name }) => same.some((other) => other.flow === name))
+    .flatMap(({ records }) => OnlyCopyRecord.get(records, [route.target]) ?? [])
+    .filter(({ id }) => !wasRecreated(id, route.targetId))
+    .sort((a, b) => sum(b.ends) - sum(a.ends))
+  const inherited = onlyCopy && { onlyCopyEnds: onlyCopy.ends }
   const mayRepeat = same.length > 0 && !(yield* hasProgress(one)) &&
     (yield* evidence.targetHasHadRecords)(route.target) !== "never"
   for (const other of mayRepeat ? same : []) {
@@ -110,10 +119,10 @@ const findPredecessor: Rule = Effect.fnUntraced(function*(one) {
     if (!hasCopies) continue
     const copies: Ownership = { use: "copies", ...nameFlow(other) }
     // Transforms may select other records than the other flow's did.
-    if (hasBacklog(route.source) && flow.transforms.length === 0) return decide(copies)
-    return { ownership: isOwned ? OWNED : { use: "records" }, despite: copies }
+    if (hasBacklog(route.source) && flow.transforms.length === 0) return { ownership: copies, ...inherited }
+    return { ownership: isOwned ? OWNED : { use: "records" }, despite: copies, ...inherited }
   }
-  return isOwned ? decide(OWNED) : null
+  return isOwned ? { ownership: OWNED, ...inherited } : null
 })
 
 /** Another flow mirrors the target topic to the source topic, so the target has the originals. */
