@@ -17,11 +17,11 @@ import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
 import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
 import { listOtherRoutes } from "../mirror/transforms/routed.ts"
-import { CreatedTopicRecord, INHERITED_CAUSE, OnlyCopyRecord, OwnershipRecord } from "../topics/controlRecords.ts"
-import type { TargetRef } from "../topics/ownership.ts"
+import { CreatedTopicRecord, OnlyCopyRecord, OwnershipRecord } from "../topics/controlRecords.ts"
+import { INHERITED_CAUSE, type TargetRef } from "../topics/ownership.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
-import { listDiverged } from "./equal/controlRecords.ts"
+import { DivergedRecord, EqualStartRecord } from "./equal/controlRecords.ts"
 import { listStoredGaps, type StoredGap } from "./gaps/storedGaps.ts"
 
 /** "lost": the source had the records. "written": clients have written them on the target. */
@@ -60,6 +60,17 @@ interface OnlyCopyCause {
 /** The gaps in which the source has lost the end of a log, as in an unclean election or a restore from a backup. */
 export const listTruncations = (records: ControlRecords): ReadonlyArray<StoredGap> =>
   listStoredGaps(records).filter(({ kind }) => kind === "truncated" || kind === "rewound")
+
+/** The partitions that have diverged, also those of target topics that were deleted since. */
+const listDiverged = (records: ControlRecords) => {
+  const diverged = DivergedRecord.list(records)
+  if (diverged.length === 0) return []
+  const names = new Map(EqualStartRecord.list(records).map(([[targetId], topics]) => [targetId, topics]))
+  return diverged.flatMap(([[targetId, partition], value]) => {
+    const topics = names.get(targetId)
+    return topics === undefined ? [] : [{ ...topics, ...value, targetId, partition: Number(partition) }]
+  })
+}
 
 /** A source topic in which the flow has found a truncation since this wall-clock time, with translated or with equal offsets. */
 export const findTruncatedSince = (records: ControlRecords, sinceMs: number): string | undefined =>

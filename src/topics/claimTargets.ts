@@ -5,7 +5,7 @@
 import { Effect, Result } from "effect"
 import type { ControlRecord } from "../flow/control/recordKind.ts"
 import { listOtherRoutes, listTargetNames } from "../mirror/transforms/routed.ts"
-import { INHERITED_CAUSE, OnlyCopyRecord, OwnershipRecord } from "./controlRecords.ts"
+import { OnlyCopyRecord, OwnershipRecord } from "./controlRecords.ts"
 import {
   type Examination,
   type ExamineOptions,
@@ -16,6 +16,7 @@ import {
 import {
   applyConsent,
   indexOwnership,
+  INHERITED_CAUSE,
   isWritable,
   makePromotedTargetFilter,
   OWNED,

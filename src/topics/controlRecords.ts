@@ -103,9 +103,6 @@ export const OnlyCopyRecord = defineKind(
   withTopic("target topic", 0)
 )
 
-/** The cause in an OnlyCopyRecord that a flow has taken over from its predecessor, whose control records had the real ones. */
-export const INHERITED_CAUSE = "inherited"
-
 /** []: the id of the source cluster, if its brokers have no topic ids (sourceCluster.ts). */
 export const SourceClusterRecord = defineKind("source-cluster", Schema.Tuple([]), Text, withFlow("flow"))
 

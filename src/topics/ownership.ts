@@ -23,6 +23,9 @@ import { CreatedTopicRecord, OwnershipRecord, TargetNamesRecord } from "./contro
 import { listEverStoredTopics, type StoredTopic } from "./storedTopics.ts"
 import { findTargetId, listStoredRoutes } from "./targetIds.ts"
 
+/** The cause in an OnlyCopyRecord that a flow has taken over from its predecessor, whose control records had the real ones. */
+export const INHERITED_CAUSE = "inherited"
+
 export interface Ownership {
   readonly use: TargetUse
   /** The other flow, or the group, that uses the topic. */

@@ -1,7 +1,7 @@
 /** The control records of `offsets: equal`. */
 import { Schema } from "effect"
 import { json, Text, TwoParts } from "../../flow/control/fields.ts"
-import { type ControlRecords, defineKind, withFlow } from "../../flow/control/recordKind.ts"
+import { defineKind, withFlow } from "../../flow/control/recordKind.ts"
 
 /** []: the producer id that all processes share under `offsets: equal`, in decimal. Ordered. */
 export const EqualProducerRecord = defineKind("equal-producer", Schema.Tuple([]), Text, withFlow("flow"))
@@ -26,14 +26,3 @@ export const DivergedRecord = defineKind(
   })),
   withFlow("topic")
 )
-
-/** The partitions that have diverged, also those of target topics that were deleted since. */
-export const listDiverged = (records: ControlRecords) => {
-  const diverged = DivergedRecord.list(records)
-  if (diverged.length === 0) return []
-  const names = new Map(EqualStartRecord.list(records).map(([[targetId], topics]) => [targetId, topics]))
-  return diverged.flatMap(([[targetId, partition], value]) => {
-    const topics = names.get(targetId)
-    return topics === undefined ? [] : [{ ...topics, ...value, targetId, partition: Number(partition) }]
-  })
-}
