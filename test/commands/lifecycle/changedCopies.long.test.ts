@@ -249,11 +249,15 @@ describe("keys that a test has changed in a compacted copy", () => {
         const awaitVerdict = yield* watchVerdict(world)
         const problems = (yield* awaitVerdict(false)).findings.filter(({ outcome }) => outcome === "stops")
         assert.deepStrictEqual(problems.map(({ code, subject }) => `${code} ${subject.name}`), ["copy-changed users"])
-        const [replay, deleteKeys, compare] = listInPlace(problems[0]!).map((remedy) => ({ remedies: [remedy] }))
+        const [replay, listKeys, compare] = listInPlace(problems[0]!).map((remedy) => ({ remedies: [remedy] }))
         yield* follow(replay!)
         yield* world.until(() => west.read("users").endsWith("abc"))
-        if (strays.some(({ key }) => key === "z")) yield* follow(compare!, 1)
-        yield* follow(deleteKeys!)
+        const hasAddedKey = strays.some(({ key }) => key === "z")
+        yield* follow(listKeys!, hasAddedKey ? 1 : 0)
+        if (hasAddedKey) {
+          yield* follow(compare!, 1)
+          yield* run("keys --topic users --delete")
+        }
         yield* world.until(() => String(readKeys(west)) === "a=a,b=b,c=c")
         yield* follow(compare!)
         yield* awaitVerdict(true)
