@@ -200,6 +200,11 @@ describe("a failover with two flows", () => {
       await createTopic(east, topic, { partitions: PARTITIONS })
       await load(east, makeRecords({ topic, count: 10, partitions: PARTITIONS, prefix: "n" }))
       const both = { ...mirrorConfig(east, west, {}), flows: [flows.forth, flows.back] }
+      // The forward flow has mirrored another cluster, so it takes the new east only with the operator's consent.
+      const refused = await runOnceover({ config: both, args: ["run", "--until-caught-up"] })
+      assert.strictEqual(refused.code, 1, refused.output)
+      assert.include(refused.output, `--flow ${flows.forth.name} --yes`)
+      await command(`retire --flow ${flows.forth.name} --yes`, both)
       await command("run --until-caught-up", both)
       const counts = [await counted(east, saved), await counted(east, back), await counted(west, copy)]
       assert.deepStrictEqual(counts, [kept.length, 40, kept.length + 10])
