@@ -24,6 +24,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The upgrade test builds earlier releases from the history.
+          fetch-depth: 0
       - uses: ./.github/actions/setup
         with:
           cache: release-${{ matrix.shard }}
