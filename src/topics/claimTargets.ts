@@ -41,7 +41,7 @@ import { partitionNames } from "../kafka/wire/partitionName.ts"
 import { readRunningSettings } from "../flow/control/otherProcesses.ts"
 import { fetchOffsetsOfGroups, type GroupPosition } from "../kafka/admin/groupOffsets.ts"
 import { listAllGroups } from "../kafka/admin/groups.ts"
-import { readLastingPromotions, readLaterPromotions } from "./laterPromotions.ts"
+import { planMissedPromotions, readLastingPromotions, readLaterPromotions } from "./laterPromotions.ts"
 import { findTargetId } from "./targetIds.ts"
 
 /** A source topic whose target topic someone else uses. */
@@ -273,7 +273,11 @@ export const claimTargets = Effect.fnUntraced(function*(
   const promotions = yield* readLaterPromotions(options.clusters.target, flow.name, controlLog.cached(), existing)
   const replaced = [...topics, ...listOtherRoutes(topics)]
     .filter(({ target }) => !onTarget.has(target) || outcomes.has(target))
-  const lasting = yield* readLastingPromotions(options.clusters.target, flow.name, controlLog.cached(), replaced)
+  const missed = options.isFirst === false
+    ? []
+    : yield* planMissedPromotions(options.clusters.target, flow.name, controlLog.cached(), replaced)
+  const withMissed = missed.length === 0 ? controlLog.cached() : new Map([...controlLog.cached(), ...missed])
+  const lasting = yield* readLastingPromotions(options.clusters.target, flow.name, withMissed, replaced)
   const cached = controlLog.cached()
   const findOwnership = indexOwnership(cached)
   const isPromotedTarget = makePromotedTargetFilter(cached)
@@ -312,7 +316,7 @@ export const claimTargets = Effect.fnUntraced(function*(
     duplicated: claims.duplicated.filter((one) => !inherited.has(one)),
     unwritable: claims.leftOut.map(({ target }) => target),
     examined: new Set(outcomes.keys()),
-    records: [...passedOver, ...new Map(claims.records)]
+    records: [...passedOver, ...new Map([...missed, ...claims.records])]
   }
   return result
 })

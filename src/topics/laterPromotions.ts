@@ -49,6 +49,27 @@ export const readLaterPromotions = Effect.fnUntraced(
 )
 
 /**
+ * Takes the routes whose target topic is missing or new, and finds those whose deleted topic another flow had promoted. Returns the
+ * records that the flow would have stored, had it started before the deletion.
+ */
+export const planMissedPromotions = Effect.fnUntraced(function*(
+  cluster: Cluster,
+  flow: string,
+  records: ControlRecords,
+  routes: ReadonlyArray<Omit<OwnedRoute, "targetId">>
+) {
+  const former = routes.flatMap(({ sourceId, target }) => {
+    const targetId = findTargetId(records, target, sourceId)
+    return targetId === undefined ? [] : [{ sourceId, target, targetId }]
+  })
+  const promotions = yield* readLaterPromotions(cluster, flow, records, former)
+  return former.flatMap(({ target, targetId: id }) => {
+    const promotion = promotions.get(target)
+    return promotion === undefined ? [] : [OwnershipRecord.make([target], { ...promotion, id })]
+  })
+})
+
+/**
  * A promotion outlives its target topic, because the applications will create that again. Takes the routes whose target topic is
  * missing or new, and finds those that the flow had lost to a flow which still has them promoted. By target topic.
  */

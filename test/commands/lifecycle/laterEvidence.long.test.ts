@@ -107,6 +107,42 @@ describe("a deployment that is rolled back to the file from before a rename", ()
       assert.strictEqual(west.read("orders"), "abcs")
     })))
 
+  it.each(["deleted", "recreated"])(
+    "leaves out a topic that was %s before the rollback, and mirrors the others",
+    (how) =>
+      test(Effect.fnUntraced(function*(world) {
+        const { catchUp, configure, east, log, run, start, until, west } = world
+        yield* catchUp
+        yield* moveUnderNewName(world)
+        deleteTopic(west.state, west.state.topics.get("orders")!)
+        if (how === "recreated") west.createTopic("orders")
+        east.write("logs", "l")
+        yield* configure({ topics: ["orders", "logs"] })
+        yield* start
+        yield* Effect.sleep("1 minute")
+        assert.strictEqual(west.read("logs"), "l")
+        assert.strictEqual(west.state.topics.has("orders"), how === "recreated")
+        if (how === "deleted") west.createTopic("orders")
+        assert.strictEqual(west.read("orders"), "")
+        assert.match(log.join("\n"), /flow second has promoted orders/)
+        yield* run("resume --topic orders --pass-over")
+        yield* until(() => west.read("orders") === "abcs")
+      }))
+  )
+
+  it("refills a topic that is deleted after the operator has given it back", () =>
+    test(Effect.fnUntraced(function*(world) {
+      const { catchUp, run, west } = world
+      yield* catchUp
+      yield* moveUnderNewName(world)
+      yield* Effect.flip(catchUp)
+      yield* run("resume --topic orders --pass-over")
+      yield* catchUp
+      deleteTopic(west.state, west.state.topics.get("orders")!)
+      yield* catchUp
+      assert.strictEqual(west.read("orders"), "abcs")
+    })))
+
   it("does not resume it", () =>
     test(Effect.fnUntraced(function*(world) {
       yield* world.catchUp
