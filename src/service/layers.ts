@@ -67,6 +67,7 @@ import { blockNewTopics } from "../acls/changeBlocks.ts"
 import { protectNewTopics } from "../acls/newTopics.ts"
 import { planOnlyCopyRecords } from "../offsets/onlyCopies.ts"
 import { assertSameSource, planSourceChange } from "../topics/sourceCluster.ts"
+import { planInheritedOffsets } from "../sync/inheritedOffsets.ts"
 import { adoptMovedTopics } from "../offsets/movedTopics.ts"
 import { planCohort } from "../sync/rebuiltSource.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
@@ -207,7 +208,8 @@ const makeTopicPreparation = (connected: ConnectedFlow, usesLedger: boolean): Fl
     const { clusters, controlLog } = connected
     yield* adoptMovedTopics({ ...connected, usesLedger }, selected, isFirst)
     const onlyCopies = yield* planOnlyCopyRecords(clusters.target, controlLog.cached(), selected, onTarget)
-    return [...onlyCopies, ...planCohort(controlLog.cached(), selected)]
+    const synced = yield* planInheritedOffsets(connected, selected, onTarget)
+    return [...onlyCopies, ...synced, ...planCohort(controlLog.cached(), selected)]
   })
 
 /** No step before `correctInternalTopics` changes a cluster, except to store a source gap, or to forget an unused source. */

@@ -4,7 +4,7 @@ import { Effect } from "effect"
 import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import type { Plain } from "../../kit/configFile.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
-import { makeRecoveryWorld } from "./recoveryWorld.ts"
+import { listCodes, makeRecoveryWorld } from "./recoveryWorld.ts"
 
 const SHARE = { "group.protocol": "share" }
 const AT_LEAST_ONCE = { ...SHARE, "delivery.guarantee": "at-least-once" }
@@ -33,6 +33,42 @@ const makeWorld = Effect.fnUntraced(function*(settings: Plain) {
   return { ...world, select, setOffset }
 })
 
+describe("a lagging group in a moved topic", () => {
+  itVirtual("keeps its synced offset under a new flow too", () =>
+    Effect.gen(function*() {
+      const { catchUp, configure, run, west } = yield* makeWorld(SHARE)
+      yield* Effect.andThen(configure({ name: "new" }), catchUp)
+      yield* run("promote --allow group-rereads")
+      assert.strictEqual(west.unread("slow", "orders"), "bcd")
+    }))
+
+  itVirtual("is ahead if it has read on in the copy", () =>
+    Effect.gen(function*() {
+      const { catchUp, run, west } = yield* makeWorld(SHARE)
+      yield* west.consumeThrough("slow", "orders", "b")
+      yield* catchUp
+      assert.include(listCodes(yield* run("promote --allow group-rereads", 1)), "group-ahead")
+    }))
+
+  itVirtual("is rewound if it was reset on the source", () =>
+    Effect.gen(function*() {
+      const { catchUp, run, setOffset, west } = yield* makeWorld({ "group.protocol": "consumer" })
+      yield* setOffset("slow", 0)
+      yield* catchUp
+      yield* run("promote --allow group-rereads")
+      assert.strictEqual(west.unread("slow", "orders"), "abcd")
+    }))
+
+  itVirtual("raises no risk once it has caught up", () =>
+    Effect.gen(function*() {
+      const { catchUp, east, run, west } = yield* makeWorld(SHARE)
+      yield* east.consumeThrough("slow", "orders", "d")
+      yield* catchUp
+      yield* run("promote")
+      assert.strictEqual(west.unread("slow", "orders"), "")
+    }))
+})
+
 describe("a topic that is moved to a flow which has run before", () => {
   for (const [name, settings] of Object.entries(WITH_MAP)) {
     itVirtual(`continues at the group's offsets, and can be promoted, ${name}`, () =>
@@ -43,7 +79,7 @@ describe("a topic that is moved to a flow which has run before", () => {
         yield* catchUp
         assert.strictEqual(west.read("orders"), "abcd")
         // The offsets of the other flow's copies translate only approximately.
-        yield* run("promote --allow group-rereads --allow group-ahead")
+        yield* run("promote --allow group-rereads")
         assert.strictEqual(west.unread("slow", "orders"), "bcd")
       }))
 
