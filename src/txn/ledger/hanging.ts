@@ -14,7 +14,8 @@ import type { Cluster } from "../../kafka/wire/cluster.ts"
 import {
   INVALID_PRODUCER_EPOCH,
   LEADER_NOT_AVAILABLE,
-  TRANSACTIONAL_ID_NOT_FOUND
+  TRANSACTIONAL_ID_NOT_FOUND,
+  UNKNOWN_SERVER_ERROR
 } from "../../kafka/wire/protocol/errorCodes.ts"
 import { BrokerError, type WireError } from "../../kafka/wire/errors.ts"
 import { describeProducers } from "../../kafka/wire/messages/describeProducers.ts"
@@ -159,8 +160,8 @@ export const writeMarker = Effect.fnUntraced(function*(
   committed: boolean,
   version: 1 | 2
 ): Effect.fn.Return<void, WireError> {
-  const brokerError = (code: number) =>
-    new BrokerError({ api: writeTxnMarkers.name, code, subject: partitionNameOf(at), detail: null })
+  const brokerError = (code: number, detail: string | null = null) =>
+    new BrokerError({ api: writeTxnMarkers.name, code, subject: partitionNameOf(at), detail })
   // The leader lookup has a timeout, because the lane's other partitions wait meanwhile.
   const { leader } = yield* Effect.timeoutOrElse(cluster.leader(at.topic, at.partition), {
     duration: TIMEOUT_MS,
@@ -176,8 +177,9 @@ export const writeMarker = Effect.fnUntraced(function*(
       transactionVersion: version
     }]
   }, { purpose, timeoutMs: 2 * TIMEOUT_MS })
-  const code = response.markers.flatMap(({ topics }) => topics.flatMap(({ partitions }) => partitions))[0]?.errorCode ??
-    0
+  const [result] = response.markers.flatMap(({ topics }) => topics.flatMap(({ partitions }) => partitions))
+  if (result === undefined) return yield* brokerError(UNKNOWN_SERVER_ERROR, "the response omits the partition")
+  const code = result.errorCode
   // The leader rejects the epoch if the marker has already arrived.
   if (code !== 0 && code !== INVALID_PRODUCER_EPOCH) return yield* brokerError(code)
 })

@@ -195,6 +195,20 @@ it.effect("a marker that fails with UNKNOWN_SERVER_ERROR is retried, and the lan
     assert.isTrue(fault.used)
   })))
 
+it.effect("a marker whose partition the response omits is written again", () =>
+  Effect.scoped(Effect.gen(function*() {
+    const { lane, target } = yield* make()
+    const binding = yield* lane
+    yield* losing(target, [OUT], commit(binding, 0))
+    let requests = 0
+    target.faults(({ apiKey }) =>
+      apiKey === writeTxnMarkers.key && ++requests === 1 ? { kind: "answer", response: { markers: [] } } : null
+    )
+    for (const offset of [1, 2]) assert.strictEqual(yield* commit(binding, offset), "committed")
+    assert.strictEqual(requests, 2)
+    assert.deepStrictEqual(yield* seenInTheEnd(target), ["v0", "v1", "v2"])
+  })))
+
 it.effect("a lane that loses the ACL for markers continues if its unconfirmed marker is in the log", () =>
   Effect.scoped(Effect.gen(function*() {
     const { lane, target } = yield* make()
