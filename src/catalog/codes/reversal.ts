@@ -190,6 +190,13 @@ export const REVERSAL_FINDINGS = {
     about:
       "A promoted topic has running consumers on the old primary, and neither consumers nor new records on the new one. Its applications have probably not moved, for example because `promote --force` was run by mistake. `reverse` would make their topic the standby, and with `standby.read.only` it would block their writes. Move the applications, or call the move off with `resume`. Pass `--allow` only if no producer uses the topic on the old primary."
   },
+  "clients-not-checked": {
+    ...STATE,
+    severity: "note",
+    isOnlyInCommands: true,
+    about:
+      "`reverse` could not check whether the applications have moved. It could not read some groups, and has found neither consumers nor new records in the named topics on the new primary. That does not stop the command, because the new primary needs a standby. Check yourself that no application still uses those topics on the old primary."
+  },
   "written-since-reversal": {
     ...STATE,
     severity: "problem",

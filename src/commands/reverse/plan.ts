@@ -22,8 +22,7 @@ const reportKeptTopic = (
   if (onTarget.has(topic)) {
     return [describeWithheld(file, oppositeOf(flow), { topic, reason: { kind: "partner deleted" } })]
   }
-  const message =
-    `${topic} was deleted on "${flow.target}", or the mirror may not DESCRIBE it there. It stays on "${flow.source}", and is no longer mirrored`
+  const message = `${topic} was deleted on "${flow.target}". It stays on "${flow.source}", and is no longer mirrored`
   return onSource.has(topic) ? [makeFinding("deleted-topic-kept", aboutTopic(topic), message)] : []
 }
 
