@@ -67,7 +67,7 @@ export interface LaneOptions<E> {
   /** The records that an operator has told the flow to leave out. Null if the flow cannot leave any out. */
   readonly skips?: Skips | null
   /** Returns why a delivery must wait before the lane mirrors or acknowledges any of it, or null. */
-  readonly admit?: ((delivery: Delivery) => WaitReason | null) | undefined
+  readonly admit: (delivery: Delivery) => WaitReason | null
   readonly interceptCopy?: InterceptCopy | undefined
   readonly onRecordRefused: "block" | "deadletter"
   readonly errorsTolerance: "none" | "all"

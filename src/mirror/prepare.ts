@@ -301,7 +301,7 @@ export const prepareWork = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, 
       continue
     }
     const before = waiting.length
-    const held = lane.options.admit?.(taken.delivery) ?? null
+    const held = lane.options.admit(taken.delivery)
     const { ours, wait } = held === null
       ? yield* deduplicate(lane, taken.delivery)
       : { ours: null, wait: taken.delivery }

@@ -271,7 +271,8 @@ const runPipeline = Effect.fnUntraced(function*(lane: LaneParts, source: LaneInp
     ...(offsetMapBatches === null ? {} : { offsetMapBatches }),
     targetConfigs: (topic) => readTopicConfigs(targetAdmin, topic),
     skips: yield* makeSkips,
-    admit: truncations?.admit,
+    // With equal offsets there is no watch, because the lane compares the logs itself.
+    admit: truncations === null ? () => null : truncations.admit,
     interceptCopy: schemas?.translateIds,
     onRecordRefused: flow.onRecordRefused,
     errorsTolerance: flow.errorsTolerance,

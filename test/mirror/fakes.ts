@@ -192,6 +192,7 @@ export const makeWorld = (options: WorldOptions): World => {
     resolveTarget: () => Effect.succeed({ ok: true, rules: { targetTopic: "t", chain } }),
     ensureOutput: () => Effect.succeed(null),
     onTopicMissing: nothing,
+    admit: () => null,
     deadLetter: options.deadLetters === true
       ? (letters) => ({
         topic: `dlq:${letters[0].stage}`,

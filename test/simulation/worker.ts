@@ -413,6 +413,7 @@ export class Worker {
       resolveTarget: () => Effect.succeed({ ok: true, rules: { targetTopic: TARGET_TOPIC, chain: null } }),
       ensureOutput: () => Effect.succeed(null),
       onTopicMissing: () => {},
+      admit: () => null,
       deadLetter: null,
       onRecordRefused: "block",
       errorsTolerance: "none",

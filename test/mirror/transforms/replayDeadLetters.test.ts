@@ -7,6 +7,8 @@ import { isOperateOk, operate, renderOperate } from "../../commands/operate.ts"
 import { verifyService } from "../../../src/commands/verify/verify.ts"
 import * as library from "../../../src/index.ts"
 import { endTxn } from "../../../src/kafka/wire/messages/endTxn.ts"
+import { produce } from "../../../src/kafka/wire/messages/produce.ts"
+import type { RequestOf } from "../../../src/kafka/wire/protocol/schema.ts"
 import { connectTarget } from "../../../src/flow/connect.ts"
 import { makeLeadership } from "../../../src/flow/control/leader.ts"
 import { DeadLetterStartRecord } from "../../../src/offsets/progress/controlRecords.ts"
@@ -15,6 +17,7 @@ import { controlTopicName } from "../../../src/flow/control/controlLog.ts"
 import { offsetsTopicName } from "../../../src/offsets/map/offsetsTopic.ts"
 import { format } from "../../../src/util/offsetRanges.ts"
 import type { Plain } from "../../kit/configFile.ts"
+import { deleteTopic } from "../../kit/embedded/model/topics.ts"
 import type { FlowWorld } from "../../service/flowWorld.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
 import {
@@ -214,6 +217,27 @@ describe("replay --dead-letters", () => {
         yield* assertEqual(world)
       }).pipe(fixed)
   )
+
+  itVirtual("writes nothing to a target topic that is recreated while it runs", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      const { west } = world
+      const original = west.state.topics.get("east.orders")!
+      west.faults(({ apiKey, request }) => {
+        const isCopy = apiKey === produce.key && (request as RequestOf<typeof produce>).transactionalId !== null
+        if (isCopy && west.state.topics.get("east.orders") === original) {
+          deleteTopic(west.state, original)
+          west.createTopic("east.orders")
+        }
+        return null
+      })
+      const outcome = yield* Effect.match(replay(world), {
+        onSuccess: ({ text }) => text,
+        onFailure: ({ message }) => message
+      })
+      assert.deepStrictEqual(readValues(world), [])
+      assert.include(outcome, "not the one that these records were meant for")
+    }).pipe(fixed))
 
   itVirtual("is refused where it would do harm, and names the alternative", () =>
     Effect.gen(function*() {
