@@ -177,6 +177,10 @@ const reportMissingMap = (options: FlowOffsetsOptions, reason: string): Readonly
   }))
 }
 
+const describeRestoreRisk = ({ flow: { source } }: FlowOffsetsOptions): string =>
+  `without an offset map, a flow that was killed can miss that "${source}" is restored from a backup, and then skips new records. ` +
+  `After a restore, let the flow reach "${source}" before the producers do, or run verify`
+
 /** Under KIP-1289, only the map shows which archived records are mirrored. The flow keeps trying to start. */
 const refuseKip1289 = (reason: string): BindingStopped =>
   new BindingStopped({
@@ -248,6 +252,7 @@ const WITHOUT_MAP: FlowOffsets = {
 /** The control topic gets the period without a map, so that no later translation skips the copies from that time. */
 const startWithoutMap = Effect.fnUntraced(function*(options: FlowOffsetsOptions, rejection: string | null) {
   yield* beginUnmappedPeriod(options.controlLog, options.flow.groupProtocol.value)
+  options.log(rejection === null ? "info" : "warn", describeRestoreRisk(options))
   const reports = rejection === null ? [] : reportMissingMap(options, rejection)
   return { ...WITHOUT_MAP, tasks: [...reports, ...yield* mm2Tasks(options, null)] }
 })

@@ -27,6 +27,15 @@ const awaitStall = Effect.fnUntraced(function*(world: World) {
   return findings.find(({ code }) => code === "partition-stalled")!
 })
 
+it("a flow without an offset map logs that it can miss a restore", () =>
+  inWorld(
+    WITHOUT_MAP,
+    Effect.fnUntraced(function*({ catchUp, log }) {
+      yield* catchUp
+      assert.match(log.join("\n"), /without an offset map.*"east" is restored from a backup/)
+    })
+  ))
+
 it.each(["share", "consumer"])(
   "without an offset map, a log that has grown back keeps the flow from being ready until the advised replay (%s)",
   (protocol) =>
