@@ -9,6 +9,8 @@ import { targetSettings } from "../../../config/clients.ts"
 import type { Codec } from "../../../kafka/wire/batch/recordBatch.ts"
 import { encodeBatch } from "../../../kafka/wire/batch/records.ts"
 import { poll } from "../../../kafka/wire/poll.ts"
+import { wasRecreated } from "../../../kafka/wire/topicId.ts"
+import { findTargetId } from "../../../topics/targetIds.ts"
 import type { BoundTransaction } from "../../../txn/binding.ts"
 import { transactionalIdOf } from "../../../txn/ledger/knownTransactions.ts"
 import { ledger } from "../../../txn/ledger/ledgerBinding.ts"
@@ -54,7 +56,7 @@ const encodeOutputs = (source: DeadLetteredOffsets, copies: ReadonlyArray<LateCo
     offsets: records.map(({ offset }) => offset)
   }))
 
-const openBinding = Effect.fnUntraced(function*({ clusters, config, flow }: DeadLetterReplay) {
+const openBinding = Effect.fnUntraced(function*({ clusters, config, flow, mirrored, records }: DeadLetterReplay) {
   const name = `${flow.name}-0`
   const prefix = transactionalIdOf(INSTANCE_PREFIX, name)
   // The open transaction of a killed command would hide the new copies until it times out. A live command retries its own.
@@ -73,8 +75,8 @@ const openBinding = Effect.fnUntraced(function*({ clusters, config, flow }: Dead
     // The writer reads the topic's state in each transaction.
     afterInit: Effect.void,
     beforeUnfencedWrite: Effect.void,
-    // The command has just inspected each target topic (refusals.ts).
-    mayWriteTo: undefined
+    // A target topic may be recreated after the command has inspected it (refusals.ts).
+    mayWriteTo: (topic) => !wasRecreated(findTargetId(records, topic.name, mirrored.sourceId) ?? topic.id, topic.id)
   })
   yield* binding.start
   return binding
