@@ -28,7 +28,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   "stores-no-fingerprint": {
     invariant: 11,
     file: "offsets/map/laneRecords.ts",
-    find: /headers: encodePrints\(record\)/,
+    find: /headers: encodeFingerprints\(record\)/,
     replace: "headers: []",
     script: "restore-after-a-kill"
   },

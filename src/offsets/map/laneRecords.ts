@@ -8,10 +8,10 @@ import { rangeSet } from "../../util/offsetRanges.ts"
 import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
 import { isTopicId } from "../../kafka/wire/topicId.ts"
 import { BATCH_BYTES, countBytes, encodeInternalBatch, groupByBatchSize, type KeyValue } from "./batching.ts"
-import { encodePrints } from "./batchPrint.ts"
+import { encodeFingerprints } from "./batchFingerprint.ts"
 import type { GenerationOf } from "./generations.ts"
 import { splitRecord } from "./splitRecords.ts"
-import { type BatchPrint, encodeMapRecord, type MapRecord, type SourceEntry } from "./record.ts"
+import { type BatchFingerprint, encodeMapRecord, type MapRecord, type SourceEntry } from "./record.ts"
 import { exactRun, openRun, type Run } from "./run.ts"
 import { Runs } from "./runs.ts"
 import type { WrittenBatch, MapRecordBuilder } from "../../mirror/laneTransaction.ts"
@@ -34,10 +34,10 @@ const runsOf = ({ offsets, recordCount }: WrittenBatch["output"], baseOffset: nu
 }
 
 /** The last batch that this process has taken from a partition, in the generation that it writes. */
-export type FindLastBatch = (at: SourcePartition) => BatchPrint | undefined
+export type FindLastBatch = (at: SourcePartition) => BatchFingerprint | undefined
 
 interface Draft {
-  readonly lastBatch: BatchPrint | undefined
+  readonly lastBatch: BatchFingerprint | undefined
   readonly topicId: string
   readonly partition: number
   readonly ranges: Array<{ readonly first: number; readonly last: number }>
@@ -100,7 +100,7 @@ export const buildMapRecord = (
 export const toKeyValue = (record: MapRecord): KeyValue => ({
   key: null,
   value: encodeMapRecord(record),
-  headers: encodePrints(record)
+  headers: encodeFingerprints(record)
 })
 
 /** Encodes a map record for the offset-map topic. Only an unusually large one is split. */

@@ -8,7 +8,7 @@ import type { BatchView } from "../../kafka/wire/batch/recordBatch.ts"
 import type { Header } from "../../mirror/transforms/transform.ts"
 import { decodeRecords } from "../../kafka/wire/batch/records.ts"
 import { countBytes } from "./batching.ts"
-import { addPrints } from "./batchPrint.ts"
+import { addFingerprints } from "./batchFingerprint.ts"
 import { decodeSnapshotKey } from "./historyBlock.ts"
 import type { OffsetMap } from "./offsetMap.ts"
 import { decodeMapRecord } from "./record.ts"
@@ -50,11 +50,11 @@ export class MapCursor {
     const bytes = countBytes({ key, value, headers })
     const snapshot = decodeSnapshotKey(key)
     if (snapshot === null) {
-      this.map.add(addPrints(decodeMapRecord(value), headers))
+      this.map.add(addFingerprints(decodeMapRecord(value), headers))
       this.newBytes += bytes
       return
     }
-    if (!this.isWhole) this.map.add(addPrints(snapshot.addLinks(decodeMapRecord(value)), headers))
+    if (!this.isWhole) this.map.add(addFingerprints(snapshot.addLinks(decodeMapRecord(value)), headers))
     if (snapshot.asOf > this.compactedBelow) {
       this.compactedBelow = snapshot.asOf
       this.snapshotBytes = 0

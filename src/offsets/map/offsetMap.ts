@@ -9,8 +9,8 @@
  */
 import { partitionName, partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { add, between, EMPTY, intersect, type RangeSet, union } from "../../util/offsetRanges.ts"
-import { chooseLater } from "./batchPrint.ts"
-import type { BatchPrint, MapGeneration, MapRecord, SourceEntry } from "./record.ts"
+import { chooseLater } from "./batchFingerprint.ts"
+import type { BatchFingerprint, MapGeneration, MapRecord, SourceEntry } from "./record.ts"
 import { Runs, runsBelow, runsFrom } from "./runs.ts"
 
 export interface SourcePartitionMap {
@@ -20,7 +20,7 @@ export interface SourcePartitionMap {
   /** Source offsets that the flow has processed: mirrored, filtered out, or without a record. */
   covered: RangeSet
   /** The highest batch that a lane has taken in this generation. */
-  lastBatch?: BatchPrint | undefined
+  lastBatch?: BatchFingerprint | undefined
   /** By target partition, "topic/partition". */
   readonly targets: Map<string, TargetPartitionMap>
 }

@@ -43,7 +43,7 @@ export interface MapGeneration {
 }
 
 /** The fingerprint of a source batch. */
-export interface BatchPrint {
+export interface BatchFingerprint {
   readonly lastOffset: number
   readonly maxTimestamp: number
   readonly crc: number
@@ -58,8 +58,8 @@ export interface SourceEntry {
   /** Absent before the partition's first replay. */
   readonly replay?: MapGeneration | undefined
   readonly covered: RangeSet
-  /** Stored in a header of the record (batchPrint.ts). */
-  readonly lastBatch?: BatchPrint | undefined
+  /** Stored in a header of the record (batchFingerprint.ts). */
+  readonly lastBatch?: BatchFingerprint | undefined
   readonly targets: ReadonlyArray<TargetEntry>
 }
 

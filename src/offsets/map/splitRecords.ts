@@ -1,7 +1,7 @@
 /** Splits map records into pieces that fit in a batch and need little memory to read. Pure. */
 import type { RangeSet } from "../../util/offsetRanges.ts"
 import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
-import type { BatchPrint, MapGeneration, MapRecord } from "./record.ts"
+import type { BatchFingerprint, MapGeneration, MapRecord } from "./record.ts"
 import type { Runs } from "./runs.ts"
 
 /** The maximum number of ranges or runs in one piece. */
@@ -15,7 +15,7 @@ interface Splittable {
     readonly partition: number
     readonly replay?: MapGeneration | undefined
     readonly covered: RangeSet
-    readonly lastBatch?: BatchPrint | undefined
+    readonly lastBatch?: BatchFingerprint | undefined
     readonly targets: ReadonlyMap<unknown, TopicPartition & { readonly runs: Pick<Runs, "size" | "slice"> }>
   }>
 }

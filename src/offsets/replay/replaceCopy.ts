@@ -139,7 +139,7 @@ const readReaders = Effect.fnUntraced(function*({ clusters: { target }, config, 
 })
 
 /** Another flow that has lost its control records, so that only its offset map shows that it has mirrored to the target. */
-const findForgetfulFlow = Effect.fnUntraced(
+const findFlowWithLostRecords = Effect.fnUntraced(
   function*({ clusters: { target }, flow }: ReplacingFlow, others: OtherFlows) {
     // Records that could not be read are not lost. `findWriter` reports those as unknown.
     if (others.unread.length > 0) return undefined
@@ -150,7 +150,7 @@ const findForgetfulFlow = Effect.fnUntraced(
   }
 )
 
-const adviseOnForgetful = (other: string): Remedy => ({
+const adviseOnLostRecords = (other: string): Remedy => ({
   text: `A new copy is not advised yet, because flow ${other} has lost its control records, and may use the topic. ` +
     `Once that flow has run again, or its topic ${offsetsTopicName(other)} is gone, this finding has the steps`
 })
@@ -178,7 +178,7 @@ export const readReplacements = Effect.fnUntraced(
     const others = yield* readOtherFlows(target, { except: [flow.name], countsHidden: true })
     // A flow of another file that mirrors the copy back shows that clients write to it.
     const back = yield* readOtherFlows(source, { except: [oppositeOf(flow).name], countsHidden: true })
-    const forgetful = yield* findForgetfulFlow(context, others)
+    const withLostRecords = yield* findFlowWithLostRecords(context, others)
     const listReaders = yield* readReaders(context)
     const onlyCopies = yield* findOnlyCopies(target, records, unshared)
     const logStarts = (yield* listReachableStartOffsets(source, unshared)).found
@@ -194,7 +194,7 @@ export const readReplacements = Effect.fnUntraced(
       if (users.some((user) => user.isKnown && user.value !== null)) return []
       const unknown = users.find((user) => !user.isKnown)
       if (unknown !== undefined) return [[topic.source, { instead: adviseReading(unknown.reason) }]]
-      if (forgetful !== undefined) return [[topic.source, { instead: adviseOnForgetful(forgetful) }]]
+      if (withLostRecords !== undefined) return [[topic.source, { instead: adviseOnLostRecords(withLostRecords) }]]
       const goal = isOnlyCopy ? `${IF_INTENDED}, to get a copy without the old records` : "To get an exact copy"
       const steps = listSteps(context, topic, goal, listIrreplaceable(context, topic, copy, logStarts, findings))
       return [[topic.source, { steps, readers: listReaders(copy.name), isOnlyCopy }]]

@@ -3,7 +3,7 @@
  *
  * While the flow stays connected, the leader epochs decide. They cannot show a restore from a backup, whose brokers use the lost
  * epochs again. So after a start or a lost connection, the check also looks for the last batch that the flow has read, by its
- * fingerprint ("print"). `checkLeader` takes these steps for the partitions of each leader:
+ * fingerprint. `checkLeader` takes these steps for the partitions of each leader:
  *
  * 1. `sampleLogs` reads each log's epoch and end offset (`now`). The sample also has what this process knew (`known`): an epoch, an
  *    end offset, its last batch, and perhaps a `doubt`, which is a loss that an earlier check could not locate.
@@ -24,12 +24,12 @@ import { brokerError, type WireError } from "../../kafka/wire/errors.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { OFFSET_OUT_OF_RANGE } from "../../kafka/wire/protocol/errorCodes.ts"
 import { endOf } from "../../util/offsetRanges.ts"
-import { chooseLater, endOfBatch } from "../map/batchPrint.ts"
+import { chooseLater, endOfBatch } from "../map/batchFingerprint.ts"
 import { generationOf, type OffsetMap } from "../map/offsetMap.ts"
-import type { BatchPrint } from "../map/record.ts"
+import type { BatchFingerprint } from "../map/record.ts"
 import { findSourceMap, type MirroredPartition, toSourcePartition } from "../map/snapshot.ts"
 import type { CurrentMap } from "./compareCopies.ts"
-import { findByTimestamp, type LostLookups } from "./comparePrints.ts"
+import { findByTimestamp, type LostLookups } from "./compareFingerprints.ts"
 import { judgeLog, type LogReaders, type LogVerdict, orIfLasting } from "./judgeLog.ts"
 import { forEachLeader } from "./leaderGroups.ts"
 import {
@@ -117,10 +117,10 @@ const omitEarlierBatch = (sample: LogSample): LogSample =>
 
 const confirmBatches = Effect.fnUntraced(
   function*(source: Cluster, samples: ReadonlyArray<LogSample>, lost: LostLookups) {
-    const toPrinted = ({ partition, topic }: LogSample, print: BatchPrint | undefined) =>
-      print === undefined ? [] : [{ topic, partition, print }]
-    const own = yield* findByTimestamp(source, samples.flatMap((one) => toPrinted(one, one.known?.lastBatch)), lost)
-    const stored = yield* findByTimestamp(source, samples.flatMap((one) => toPrinted(one, one.storedBatch)), lost)
+    const toKnownBatch = ({ partition, topic }: LogSample, fingerprint: BatchFingerprint | undefined) =>
+      fingerprint === undefined ? [] : [{ topic, partition, fingerprint }]
+    const own = yield* findByTimestamp(source, samples.flatMap((one) => toKnownBatch(one, one.known?.lastBatch)), lost)
+    const stored = yield* findByTimestamp(source, samples.flatMap((one) => toKnownBatch(one, one.storedBatch)), lost)
     return new Set([...own, ...stored])
   }
 )

@@ -4,7 +4,7 @@
  *
  * `judgeLog` takes three steps:
  *
- * 1. `examineSource` compares the log `now` with what the flow has `known` of it, and with the fingerprint ("print") of the last
+ * 1. `examineSource` compares the log `now` with what the flow has `known` of it, and with the fingerprint of the last
  *    batch that was read. It returns a suspicion, or null.
  * 2. `compareCopies` finds `sameBelow`, the offset below which the records still equal their copies, and the `different` ones after
  *    it.
@@ -17,12 +17,11 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
-import type { WireError } from "../../kafka/wire/errors.ts"
-import { OFFSET_OUT_OF_RANGE } from "../../kafka/wire/protocol/errorCodes.ts"
+import { isOutOfRange, type WireError } from "../../kafka/wire/errors.ts"
 import { isRetriable } from "../../kafka/wire/retry.ts"
 import { between, endOf, intersect, type RangeSet } from "../../util/offsetRanges.ts"
-import { chooseLater, endOfBatch, isUsableTimestamp } from "../map/batchPrint.ts"
-import type { BatchPrint } from "../map/record.ts"
+import { chooseLater, endOfBatch, isUsableTimestamp } from "../map/batchFingerprint.ts"
+import type { BatchFingerprint } from "../map/record.ts"
 import { findSourceMap, type MirroredPartition, toSourcePartition } from "../map/snapshot.ts"
 import {
   compareCopies,
@@ -32,7 +31,7 @@ import {
   NO_EVIDENCE,
   readFirstRecords
 } from "./compareCopies.ts"
-import { type BatchPresence, fetchAndCompare } from "./comparePrints.ts"
+import { type BatchPresence, fetchAndCompare } from "./compareFingerprints.ts"
 import type { KnownLog, LogDoubt, LostOffsets } from "./knownLogs.ts"
 import {
   advanceLog,
@@ -74,7 +73,7 @@ export interface JudgedLog extends LogSample {
   readonly generation: number
   readonly logStart: number
   /** The batches that need no Fetch, because their timestamps were found. */
-  readonly confirmed: ReadonlySet<BatchPrint>
+  readonly confirmed: ReadonlySet<BatchFingerprint>
 }
 
 type Suspicion =
@@ -86,10 +85,10 @@ type Suspicion =
    */
   | { readonly kind: "unproven"; readonly from: number; readonly to: number }
 
-/** Retention or a purge has overtaken the check. The next one reads the log's bounds again. */
-const isOutOfRange = (error: WireError): boolean => error._tag === "BrokerError" && error.code === OFFSET_OUT_OF_RANGE
-
-/** A malformed batch or a missing ACL takes one kind of evidence away, and must not hold the partition forever. */
+/**
+ * A malformed batch or a missing ACL takes one kind of evidence away, and must not hold the partition forever. An offset out of range
+ * does not last: retention or a purge has overtaken the check, and the next one reads the log's bounds again.
+ */
 export const orIfLasting = <A, B>(reading: Effect.Effect<A, WireError>, fallback: B): Effect.Effect<A | B, WireError> =>
   Effect.catchIf(reading, (error) => !isRetriable(error) && !isOutOfRange(error), () => Effect.succeed(fallback))
 
@@ -101,11 +100,11 @@ const hasRecords = (read: ReadLog, at: MirroredPartition, from: number, to: numb
 const findBatch = (
   readers: LogReaders,
   log: JudgedLog,
-  print: BatchPrint | undefined
+  fingerprint: BatchFingerprint | undefined
 ): Effect.Effect<BatchPresence, WireError> => {
-  if (print === undefined || print.lastOffset >= log.now.end) return Effect.succeed("unknown")
-  if (log.confirmed.has(print)) return Effect.succeed("present")
-  return orIfLasting(fetchAndCompare(readers.readSource, { ...log, print }, log.logStart), "unknown" as const)
+  if (fingerprint === undefined || fingerprint.lastOffset >= log.now.end) return Effect.succeed("unknown")
+  if (log.confirmed.has(fingerprint)) return Effect.succeed("present")
+  return orIfLasting(fetchAndCompare(readers.readSource, { ...log, fingerprint }, log.logStart), "unknown" as const)
 }
 
 /** Null if the source gives no reason for suspicion. */
@@ -117,10 +116,12 @@ const examineSource = Effect.fnUntraced(function*(
   const common = Math.min(findCommonEnd(log), now.end)
   // A log loses only its end, so a batch that is still there vouches for all earlier offsets.
   let intactBelow = 0
-  for (const print of [known?.lastBatch, storedBatch].filter((one) => one !== undefined)) {
-    const presence = yield* findBatch(readers, log, print)
-    if (presence === "replaced") return { kind: "lost", from: Math.min(common, print.lastOffset), isReplaced: true }
-    if (presence === "present") intactBelow = endOfBatch(print)
+  for (const fingerprint of [known?.lastBatch, storedBatch].filter((one) => one !== undefined)) {
+    const presence = yield* findBatch(readers, log, fingerprint)
+    if (presence === "replaced") {
+      return { kind: "lost", from: Math.min(common, fingerprint.lastOffset), isReplaced: true }
+    }
+    if (presence === "present") intactBelow = endOfBatch(fingerprint)
   }
   const retained = Math.max(common, logStart)
   const knownEnd = known?.end ?? 0

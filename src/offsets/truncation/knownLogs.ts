@@ -7,8 +7,8 @@ import { json, Text } from "../../flow/control/fields.ts"
 import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../../flow/control/recordKind.ts"
 import type { EpochEnd } from "../../kafka/admin/epochEnds.ts"
 import { getTurn } from "../../flow/commands/turns.ts"
-import { chooseLater, endOfBatch } from "../map/batchPrint.ts"
-import type { BatchPrint } from "../map/record.ts"
+import { chooseLater, endOfBatch } from "../map/batchFingerprint.ts"
+import type { BatchFingerprint } from "../map/record.ts"
 import type { MirroredPartition } from "../map/snapshot.ts"
 
 export interface LostOffsets {
@@ -32,7 +32,7 @@ export interface KnownLog {
   /** The epoch that the flow knew before this one, and where it ended. */
   readonly earlier: EpochEnd | null
   /** The highest batch that a lane has taken in this generation. */
-  readonly lastBatch?: BatchPrint
+  readonly lastBatch?: BatchFingerprint
   /** How often the epoch has gone back in this generation, because a restore has lost elections but no record. */
   readonly restores?: number
   /** The lanes hold the partition until an operator requests a replay. */

@@ -12,8 +12,8 @@ import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { partitionName, type SourcePartition } from "../../kafka/wire/partitionName.ts"
 import { isTopicId, wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
-import { endOfBatch } from "../map/batchPrint.ts"
-import type { BatchPrint } from "../map/record.ts"
+import { endOfBatch } from "../map/batchFingerprint.ts"
+import type { BatchFingerprint } from "../map/record.ts"
 import { type MirroredPartition, toSourcePartition } from "../map/snapshot.ts"
 import type { KnownLog, LostOffsets } from "./knownLogs.ts"
 
@@ -23,7 +23,7 @@ export interface CheckedPartition extends MirroredPartition {
   /** The offset after the last one that the flow had processed in the known epoch or before. 0 if that is unknown. */
   readonly processed: number
   /** The last batch that any process has stored, and the end of the offsets in the offset map. Both may be of a later epoch. */
-  readonly storedBatch?: BatchPrint | undefined
+  readonly storedBatch?: BatchFingerprint | undefined
   readonly mappedEnd?: number
   /** The offset map may have a later batch. */
   readonly needsMap: boolean

@@ -7,7 +7,7 @@ import { visibleBatches } from "../../kafka/group/fetch/readCommitted.ts"
 import { type BatchView, splitBatches } from "../../kafka/wire/batch/recordBatch.ts"
 import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSize.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
-import type { WireError } from "../../kafka/wire/errors.ts"
+import { isOutOfRange, type WireError } from "../../kafka/wire/errors.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { NONE, OFFSET_OUT_OF_RANGE } from "../../kafka/wire/protocol/errorCodes.ts"
 
@@ -99,10 +99,7 @@ export const makeLogSampler = (cluster: Cluster, readCommitted: boolean, urgency
     const shared = yield* Effect.request(new SharedRead({ at, offset }), resolver)
     if (shared !== "alone") return shared
     return yield* permits.withPermit(fetchPartition(options, at, offset)).pipe(
-      Effect.catchIf(
-        (error) => error._tag === "BrokerError" && error.code === OFFSET_OUT_OF_RANGE,
-        () => Effect.succeed(null)
-      )
+      Effect.catchIf(isOutOfRange, () => Effect.succeed(null))
     )
   })
 }

@@ -10,8 +10,8 @@
  * an operator. `log` has the last checked leader epoch, the `end` that the log has reached in it, where the `earlier` epoch ended,
  * and the fingerprint of the last batch that a lane has taken. `applyLogEvent` is the entry point.
  */
-import { chooseLater } from "../map/batchPrint.ts"
-import type { BatchPrint } from "../map/record.ts"
+import { chooseLater } from "../map/batchFingerprint.ts"
+import type { BatchFingerprint } from "../map/record.ts"
 import type { DoubtfulLog, LogVerdict, Truncation } from "./judgeLog.ts"
 import { compareEpochs, type KnownLog, type LostOffsets, mergeProgress } from "./knownLogs.ts"
 
@@ -28,7 +28,7 @@ export interface CheckScope {
 /** The lanes mirror a partition only in the first three states. */
 export type LogState =
   /** The flow has stored nothing to check the log against. */
-  | { readonly kind: "new"; readonly log?: undefined; readonly lastBatch: BatchPrint | undefined }
+  | { readonly kind: "new"; readonly log?: undefined; readonly lastBatch: BatchFingerprint | undefined }
   | { readonly kind: "intact"; readonly log: KnownLog; readonly passed: CheckScope }
   /** Since the check, a lane has taken records that it had fetched before the interruption. Later ones wait for another check. */
   | { readonly kind: "draining"; readonly log: KnownLog; readonly passed: CheckScope }
@@ -62,7 +62,7 @@ export type LogEvent =
     readonly kind: "delivery"
     readonly epoch: number
     readonly end: number
-    readonly lastBatch: BatchPrint | undefined
+    readonly lastBatch: BatchFingerprint | undefined
     readonly acquiredAtMs: number
   }
   | { readonly kind: "lag-poll"; readonly epoch: number; readonly end: number }
@@ -86,7 +86,7 @@ export const awaitsReplay = (state: LogState): state is StateOf<"truncated" | "d
 /** Whether the process has stayed connected since it read or checked the last batch. */
 export const trustsLastBatch = ({ kind }: LogState): boolean => kind === "intact" || kind === "elected"
 
-export const getLastBatch = (state: LogState): BatchPrint | undefined =>
+export const getLastBatch = (state: LogState): BatchFingerprint | undefined =>
   state.kind === "new" ? state.lastBatch : state.log?.lastBatch
 
 /** `generation` is that of this run of the flow. A replay ends the doubts of earlier ones. */

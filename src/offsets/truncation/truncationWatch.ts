@@ -40,14 +40,14 @@ import { type Delivery, lastOffsetOf } from "../../mirror/sources/delivery.ts"
 import type { ConnectedFlow } from "../../topics/connectedFlow.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../topics/selectTopics.ts"
 import type { FoundGap } from "../gaps/sourceGaps.ts"
-import { chooseLater, endOfBatch, printLastBatch } from "../map/batchPrint.ts"
-import type { BatchPrint } from "../map/record.ts"
+import { chooseLater, endOfBatch, fingerprintLastBatch } from "../map/batchFingerprint.ts"
+import type { BatchFingerprint } from "../map/record.ts"
 import { type MirroredPartition, toSourcePartition } from "../map/snapshot.ts"
 import { orderReplays } from "../replay/orderReplays.ts"
 import { BatchBudget, STORE_INTERVAL_MS } from "./batchBudget.ts"
 import { type CheckedFlow, checkLogs, findGeneration } from "./checkLogs.ts"
 import { CheckQueue, RETRY_MS } from "./checkQueue.ts"
-import type { LostLookups } from "./comparePrints.ts"
+import type { LostLookups } from "./compareFingerprints.ts"
 import { type FindIntactLogs, listLogs, type QueriedLog } from "./intactLogs.ts"
 import type { LogVerdict } from "./judgeLog.ts"
 import { compareEpochs, findStoredLog, type KnownLog, planEpochRecord, planProgressRecord } from "./knownLogs.ts"
@@ -251,7 +251,13 @@ export class TruncationWatch {
     const last = batches.at(-1)
     const epoch = last?.view.partitionLeaderEpoch ?? -1
     const end = last === undefined ? 0 : lastOffsetOf(last) + 1
-    const state = this.#apply(watch, { kind: "delivery", epoch, end, lastBatch: printLastBatch(batches), acquiredAtMs })
+    const state = this.#apply(watch, {
+      kind: "delivery",
+      epoch,
+      end,
+      lastBatch: fingerprintLastBatch(batches),
+      acquiredAtMs
+    })
     if (state.kind === "elected") watch.requested = { ...watch.requested, batchEpoch: epoch }
     if (state.kind === "new") this.#requestIdle(watch)
     else if (!isIntact(state)) {
@@ -263,7 +269,7 @@ export class TruncationWatch {
   }
 
   /** For the offset map's record of a transaction, whose deliveries were admitted. */
-  readonly findLastBatch = (at: SourcePartition): BatchPrint | undefined => {
+  readonly findLastBatch = (at: SourcePartition): BatchFingerprint | undefined => {
     const watch = this.#findWatch(at)
     if (watch === undefined) return undefined
     const { log } = watch.state

@@ -3,7 +3,7 @@ import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { offsetForLeaderEpoch } from "../../../src/kafka/wire/messages/offsetForLeaderEpoch.ts"
 import { deliveredBatches } from "../../../src/mirror/sources/delivery.ts"
-import { printLastBatch } from "../../../src/offsets/map/batchPrint.ts"
+import { fingerprintLastBatch } from "../../../src/offsets/map/batchFingerprint.ts"
 import { type CheckedFlow, checkLogs } from "../../../src/offsets/truncation/checkLogs.ts"
 import type { KnownLog } from "../../../src/offsets/truncation/knownLogs.ts"
 import { makeTransactionalProducer } from "../../../src/txn/producer/transactionalProducer.ts"
@@ -79,7 +79,7 @@ it.live("without the end of an epoch, only a high watermark that is too low twic
 it.live("an open transaction at the lost offsets does not refute a doubt", () =>
   Effect.gen(function*() {
     const { check, east, source } = yield* makeWorld
-    const lastBatch = printLastBatch(deliveredBatches(east.log("orders", 0).batches.map(({ view }) => view)))!
+    const lastBatch = fingerprintLastBatch(deliveredBatches(east.log("orders", 0).batches.map(({ view }) => view)))!
     const producer = yield* makeTransactionalProducer({ cluster: source, transactionalId: "loader", purpose: "app" })
     const bytes = encodeBatch([{ offset: 0, timestamp: 5n, key: null, value: null, headers: [] }], { codec: "none" })
     yield* producer.begin

@@ -13,7 +13,7 @@ import { ByteReader, ByteWriter } from "../../kafka/wire/protocol/bytes.ts"
 import { type DeliveredBatch, lastOffsetOf } from "../../mirror/sources/delivery.ts"
 import { readNumber, writeNumber } from "../../txn/ledger/entry.ts"
 import { endOf } from "../../util/offsetRanges.ts"
-import type { BatchPrint, MapRecord } from "./record.ts"
+import type { BatchFingerprint, MapRecord } from "./record.ts"
 import { readSigned, writeSigned } from "./runBytes.ts"
 
 const HEADER_KEY = Buffer.from("b")
@@ -27,7 +27,7 @@ export const isUncompacted = ({ hasDeleteHorizon, lastOffsetDelta, recordCount }
   recordCount === lastOffsetDelta + 1 && !hasDeleteHorizon
 
 /** A compacted batch has no fingerprint, because each replica compacts its own log. */
-export const printLastBatch = (batches: ReadonlyArray<DeliveredBatch>): BatchPrint | undefined => {
+export const fingerprintLastBatch = (batches: ReadonlyArray<DeliveredBatch>): BatchFingerprint | undefined => {
   const batch = batches.findLast(({ view }) => isUncompacted(view))
   if (batch === undefined) return undefined
   const timestamp = Number(batch.view.maxTimestamp)
@@ -40,16 +40,18 @@ export const printLastBatch = (batches: ReadonlyArray<DeliveredBatch>): BatchPri
 }
 
 /** The offset after the batch, or 0 without one. */
-export const endOfBatch = (print: BatchPrint | undefined): number => (print?.lastOffset ?? -1) + 1
+export const endOfBatch = (fingerprint: BatchFingerprint | undefined): number => (fingerprint?.lastOffset ?? -1) + 1
 
 /** The first offset that is known to be in the batch. */
-export const startOfBatch = ({ count = 1, lastOffset }: BatchPrint): number => lastOffset + 1 - count
+export const startOfBatch = ({ count = 1, lastOffset }: BatchFingerprint): number => lastOffset + 1 - count
 
 /** Returns `a` unless `b` ends later. */
-export const chooseLater = (a: BatchPrint | undefined, b: BatchPrint | undefined): BatchPrint | undefined =>
-  endOfBatch(b) > endOfBatch(a) ? b : a
+export const chooseLater = (
+  a: BatchFingerprint | undefined,
+  b: BatchFingerprint | undefined
+): BatchFingerprint | undefined => endOfBatch(b) > endOfBatch(a) ? b : a
 
-export const encodePrints = ({ sources }: MapRecord): ReadonlyArray<Header> => {
+export const encodeFingerprints = ({ sources }: MapRecord): ReadonlyArray<Header> => {
   if (sources.every(({ lastBatch }) => lastBatch?.count === undefined)) return []
   const out = new ByteWriter()
   let timestamp = 0
@@ -65,7 +67,7 @@ export const encodePrints = ({ sources }: MapRecord): ReadonlyArray<Header> => {
 }
 
 /** Throws ProtocolError if the header is too short. */
-export const addPrints = (record: MapRecord, headers: ReadonlyArray<Header>): MapRecord => {
+export const addFingerprints = (record: MapRecord, headers: ReadonlyArray<Header>): MapRecord => {
   const bytes = headers.find(({ key }) => key.equals(HEADER_KEY))?.value ?? null
   if (bytes === null) return record
   const reader = new ByteReader(bytes)

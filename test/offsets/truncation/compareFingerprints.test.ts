@@ -4,8 +4,8 @@ import { Effect } from "effect"
 import { crc32c } from "../../../src/kafka/wire/batch/crc32c.ts"
 import { at, splitBatches } from "../../../src/kafka/wire/batch/recordBatch.ts"
 import { deliveredBatches } from "../../../src/mirror/sources/delivery.ts"
-import { printLastBatch } from "../../../src/offsets/map/batchPrint.ts"
-import { fetchAndCompare, findByTimestamp } from "../../../src/offsets/truncation/comparePrints.ts"
+import { fingerprintLastBatch } from "../../../src/offsets/map/batchFingerprint.ts"
+import { fetchAndCompare, findByTimestamp } from "../../../src/offsets/truncation/compareFingerprints.ts"
 import { makeLogSampler } from "../../../src/offsets/truncation/logSampler.ts"
 import { makeTransactionalProducer } from "../../../src/txn/producer/transactionalProducer.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
@@ -19,10 +19,10 @@ const makeWorld = Effect.fnUntraced(function*(read = READ) {
   const east = yield* makeEmbedded()
   east.createTopic("before")
   east.append("before", 0, read)
-  const print = printLastBatch(deliveredBatches(east.log("before", 0).batches.map(({ view }) => view)))!
+  const fingerprint = fingerprintLastBatch(deliveredBatches(east.log("before", 0).batches.map(({ view }) => view)))!
   const topic = { source: "orders", sourceId: east.createTopic("orders").id, target: "", partitions: 1 }
   const cluster = yield* east.cluster("test")
-  const batch = { topic, partition: 0, print }
+  const batch = { topic, partition: 0, fingerprint }
   const compare = Effect.gen(function*() {
     if ((yield* findByTimestamp(cluster, [batch], new Map())).length > 0) return "found without a fetch"
     return yield* fetchAndCompare(makeLogSampler(cluster, false), batch, east.log("orders", 0).startOffset)
@@ -66,7 +66,7 @@ it.live("a batch from which compaction has removed a record is not replaced, and
     const batches = splitBatches(bytes)
     const read = () => Effect.succeed({ batches, next: 3, firstMarker: Infinity })
     assert.strictEqual(yield* fetchAndCompare(read, batch, 0), "unknown")
-    assert.isUndefined(printLastBatch(deliveredBatches(batches)))
+    assert.isUndefined(fingerprintLastBatch(deliveredBatches(batches)))
   }))
 
 it.live("a marker at one of the batch's offsets has replaced it", () =>

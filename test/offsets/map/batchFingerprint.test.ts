@@ -1,6 +1,6 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { addPrints } from "../../../src/offsets/map/batchPrint.ts"
+import { addFingerprints } from "../../../src/offsets/map/batchFingerprint.ts"
 import { toKeyValue } from "../../../src/offsets/map/laneRecords.ts"
 import { OffsetMap } from "../../../src/offsets/map/offsetMap.ts"
 import { ensureOffsetsTopic, openOffsetsTopic } from "../../../src/offsets/map/offsetsTopic.ts"
@@ -19,7 +19,7 @@ it("fingerprints keep their bytes, and leave the key and the value as earlier re
     "b 0300d00ffedcba98000101d10f00000001"
   ])
   assert.deepStrictEqual([key, value], [null, encodeMapRecord(toRecord(ENTRY, ENTRY, ENTRY))])
-  assert.deepStrictEqual(addPrints(decodeMapRecord(value), headers), record)
+  assert.deepStrictEqual(addFingerprints(decodeMapRecord(value), headers), record)
 })
 
 it("a replay ends the fingerprints of earlier generations, in whichever order they are read", () => {
@@ -37,7 +37,9 @@ it.live("the highest fingerprint survives a compaction of the map", () =>
     yield* ensureOffsetsTopic(cluster, "standby")
     const leader = yield* openOffsetsTopic(cluster, "standby", "east")
     const earlier = { ...lastBatch, lastOffset: 6 }
-    yield* leader.append([lastBatch, earlier, undefined].map((print) => toRecord({ ...ENTRY, lastBatch: print })))
+    yield* leader.append(
+      [lastBatch, earlier, undefined].map((fingerprint) => toRecord({ ...ENTRY, lastBatch: fingerprint }))
+    )
     yield* leader.read
     yield* leader.compact(() => Effect.void)
     const restarted = yield* openOffsetsTopic(cluster, "standby", "east")

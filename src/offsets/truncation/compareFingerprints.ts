@@ -1,7 +1,7 @@
 /**
  * Determines whether a source log still has the batches that the flow has read there. It needs no copy.
  *
- * A "print" is a batch's fingerprint: its last offset, highest timestamp, checksum and record count. Other records at its offsets
+ * A batch's fingerprint is its last offset, highest timestamp, checksum and record count. Other records at its offsets
  * show that the log has lost its end and has grown again, as after a restore from a backup.
  */
 import { Effect } from "effect"
@@ -14,14 +14,14 @@ import type { Cluster, Destination } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { listOffsets } from "../../kafka/wire/messages/listOffsets.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
-import { isUncompacted, isUsableTimestamp, startOfBatch } from "../map/batchPrint.ts"
-import type { BatchPrint } from "../map/record.ts"
+import { isUncompacted, isUsableTimestamp, startOfBatch } from "../map/batchFingerprint.ts"
+import type { BatchFingerprint } from "../map/record.ts"
 import { type MirroredPartition, toSourcePartition } from "../map/snapshot.ts"
 import { nameOf, toRequestedLogs } from "./logEnds.ts"
 import type { ReadLog } from "./logSampler.ts"
 
-export interface PrintedBatch extends MirroredPartition {
-  readonly print: BatchPrint
+export interface KnownBatch extends MirroredPartition {
+  readonly fingerprint: BatchFingerprint
 }
 
 /** "unknown": retention or compaction may have removed the batch, which is no reason for suspicion. */
@@ -42,31 +42,31 @@ const MAX_LOST_LOOKUPS = 2
  */
 export const findByTimestamp = Effect.fnUntraced(function*(
   source: Cluster,
-  batches: ReadonlyArray<PrintedBatch>,
+  batches: ReadonlyArray<KnownBatch>,
   lostLookups: LostLookups
-): Effect.fn.Return<ReadonlyArray<BatchPrint>, WireError> {
+): Effect.fn.Return<ReadonlyArray<BatchFingerprint>, WireError> {
   const countLost = (name: string): number => lostLookups.get(name) ?? 0
   const dated = batches.filter((at) =>
-    isUsableTimestamp(at.print.maxTimestamp) && countLost(nameOf(at)) < MAX_LOST_LOOKUPS
+    isUsableTimestamp(at.fingerprint.maxTimestamp) && countLost(nameOf(at)) < MAX_LOST_LOOKUPS
   )
   if (dated.length === 0) return []
-  const prints = new Map(dated.map((at) => [nameOf(at), at.print]))
+  const fingerprints = new Map(dated.map((at) => [nameOf(at), at.fingerprint]))
   const logs = new Map(toRequestedLogs(dated).map(({ only = [], source: name }) => [name, only]))
   const toQuery = (topic: string, partitionIndex: number) => ({
     partitionIndex,
-    timestamp: prints.get(partitionName(topic, partitionIndex))?.maxTimestamp ?? 0
+    timestamp: fingerprints.get(partitionName(topic, partitionIndex))?.maxTimestamp ?? 0
   })
   const send = (leader: Destination, led: PartitionsByTopic) => {
     const topics = () => [...led].map(([name, numbers]) => ({ name, partitions: numbers.map((n) => toQuery(name, n)) }))
     return requestOffsets(source, leader, topics, false)
   }
-  const found: Array<BatchPrint> = []
+  const found: Array<BatchFingerprint> = []
   const metadata = yield* source.leaders([...logs.keys()])
   const errors = yield* sendToLeaders(source, listOffsets.name, metadata, logs, send, (name, { offset, timestamp }) => {
     lostLookups.delete(name)
-    const print = prints.get(name)
-    if (print?.maxTimestamp !== timestamp || offset > print.lastOffset) return
-    if (print.count === undefined || offset >= startOfBatch(print)) found.push(print)
+    const fingerprint = fingerprints.get(name)
+    if (fingerprint?.maxTimestamp !== timestamp || offset > fingerprint.lastOffset) return
+    if (fingerprint.count === undefined || offset >= startOfBatch(fingerprint)) found.push(fingerprint)
   })
   for (const [name, error] of errors) {
     if (error._tag === "ConnectionError") lostLookups.set(name, countLost(name) + 1)
@@ -87,13 +87,13 @@ const listTimestamps = (batches: ReadonlyArray<BatchView>, first: number, last: 
  */
 export const fetchAndCompare = Effect.fnUntraced(function*(
   read: ReadLog,
-  { print, ...at }: PrintedBatch,
+  { fingerprint, ...at }: KnownBatch,
   logStart: number
 ): Effect.fn.Return<BatchPresence, WireError> {
-  const { count, crc, lastOffset, maxTimestamp } = print
+  const { count, crc, lastOffset, maxTimestamp } = fingerprint
   const isDated = isUsableTimestamp(maxTimestamp)
   let olderRecords = 0
-  for (let offset = Math.max(logStart, startOfBatch(print)); offset <= lastOffset;) {
+  for (let offset = Math.max(logStart, startOfBatch(fingerprint)); offset <= lastOffset;) {
     const first = offset
     const excerpt = yield* read(toSourcePartition(at), first)
     if (excerpt === null || excerpt.next <= first) break
