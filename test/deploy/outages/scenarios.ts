@@ -29,8 +29,10 @@ const omit = (name: string, pattern: RegExp): Scrape =>
 
 const HEALTHY = change("healthy", { "onceover_failover_at_risk_seconds{flow=\"f\"}": 3 })
 const BEFORE: Phase = { minutes: 20, pods: { a: HEALTHY, b: HEALTHY }, firing: [] }
+/** A process that has not tried a cluster yet. The capture can be too late for that moment. */
+const STARTING = omit("starting", /broker_problems|cluster_down/)
 /** Both pods are replaced, and none is scraped for a while. */
-const RESTART: ReadonlyArray<Phase> = [{ minutes: 3, pods: {} }, { minutes: 1, pods: { c: readScrape("starting") } }]
+const RESTART: ReadonlyArray<Phase> = [{ minutes: 3, pods: {} }, { minutes: 1, pods: { c: STARTING } }]
 const RECOVERY: Phase = { minutes: 40, pods: { c: HEALTHY }, firing: [] }
 
 const listOutagePhases = (end: "source" | "target"): ReadonlyArray<Phase> => [
