@@ -173,7 +173,9 @@ export const expireCopies = Effect.fnUntraced(function*(world: World, oracle: Or
     if (!oracle.readers.get(group.name)!.hasMoved) yield* consume(world, oracle, log, group, Infinity)
   }
   world.note(`set retention.ms of ${log.topic} to 1 on both clusters`)
-  for (const { side, topic } of [log, target]) yield* world.clients[side].setConfig(topic, "retention.ms", "1")
-  oracle.hasShortRetention = true
+  for (const { side, topic, topicId } of [log, target]) {
+    yield* world.clients[side].setConfig(topic, "retention.ms", "1")
+    oracle.shortRetentionIds.add(topicId)
+  }
   yield* deleteRecords(world, oracle, target, 1)
 })

@@ -88,8 +88,8 @@ export class Oracle {
   readonly unreportedLosses = new Set<Written>()
   /** No reader sees a copy whose transaction commits after the operator has deleted the target topic. */
   readonly #mayHaveDeletedCopy = new Set<Written>()
-  /** The topic's retention.ms explains any deletion, on both clusters. */
-  hasShortRetention = false
+  /** The ids of the topics whose retention.ms is 1. A recreated topic does not inherit that. */
+  readonly shortRetentionIds = new Set<string>()
   /** The operator has allowed dead-letter records. */
   mayDeadLetter = false
   /** The manual or the report says that a frozen process may still write. */
@@ -125,6 +125,10 @@ export class Oracle {
   }
   get targets(): ReadonlyArray<Log> {
     return this.#view.logs(this.route.target, this.route.targetTopic)
+  }
+  /** Every record of the present source topic is past its retention. */
+  get hasShortRetention(): boolean {
+    return this.sources.some(({ topicId }) => this.shortRetentionIds.has(topicId))
   }
   /** The flow has mirrored a record of the present source topic. */
   get isStarted(): boolean {
