@@ -128,13 +128,27 @@ const judgeGroups = Effect.fnUntraced(function*(site: HealthySite) {
   }
 })
 
+/** Whether the records that both clusters have are in another order on the standby. */
+const isReordered = (site: HealthySite): boolean =>
+  site.listPartitions("primary").some((at) => {
+    const originals = readSent(site, site.log("primary", at))
+    const places = site.listPartitions("standby")
+      .flatMap((copy) => readSent(site, site.log("standby", copy)))
+      .map((record) => originals.indexOf(record))
+      .filter((place) => place >= 0)
+    return places.some((place, n) => n > 0 && place < places[n - 1]!)
+  })
+
 /** Follows docs/guides/move.md. Returns false if the history cannot go on. */
 export const move = Effect.fnUntraced(function*(site: HealthySite, { race }: HealthyStepOf<"move">) {
   yield* converge(site, 0)
   // An at-least-once flow has duplicated a record, which `promote` rightly reports.
   if (site.records.values().some(({ copies }) => copies > 1)) return false
   if (race !== undefined) armRace(site, race)
-  const promote = yield* startCommand(site, "promote", FILE, "--to", site.standby, "--wait", "10m", "--json")
+  // No offset divides reordered records into read and unread ones, and this file has given up their order.
+  const allowed = !keepsOrder(site.scene) && isReordered(site) ? ["--allow", "group-rereads"] : []
+  const flags = ["--to", site.standby, "--wait", "10m", "--json", ...allowed]
+  const promote = yield* startCommand(site, "promote", FILE, ...flags)
   const isWaiting = () => promote.lines.some((line) => line.includes("waiting for the clients"))
   yield* expect(site, "the prompt of promote", () => isWaiting() || promote.code !== null)
   if (promote.code === null) {
