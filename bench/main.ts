@@ -7,7 +7,7 @@ import { measureShapes } from "./measure.ts"
 import { HELP, type Options, parseOptions } from "./options.ts"
 import { publishFigures } from "./publish.ts"
 import { formatFigures, formatTables, replaceGenerated } from "./report.ts"
-import { describeConditions, readResults, type Results } from "./results.ts"
+import { describeConditions, readResults, readVersion, type Results } from "./results.ts"
 import { openSession } from "./session.ts"
 import { SHAPES } from "./shapes.ts"
 
@@ -16,7 +16,12 @@ const log = (message: string): void => print(`${process.uptime().toFixed(0).padS
 
 const measure = async (options: Options, args: ReadonlyArray<string>): Promise<Results> => {
   if (process.platform !== "linux") throw new Error("the benchmark reads /proc, so it needs Linux")
-  const results: Results = { conditions: describeConditions(args), measurements: [], failures: [] }
+  const results: Results = {
+    conditions: describeConditions(args),
+    version: readVersion(),
+    measurements: [],
+    failures: []
+  }
   const file = join(projectRoot, ".work/bench", `${new Date().toISOString().slice(0, 19).replaceAll(":", "")}.json`)
   mkdirSync(dirname(file), { recursive: true })
   const save = () => writeFileSync(file, JSON.stringify(results, null, 2))

@@ -1,7 +1,7 @@
 /** The results as Markdown tables. Each table answers one question, and each cell is the median of its rounds. */
 import { type Figures, type Latency, median, type Throughput } from "./figures.ts"
 import { formatRow } from "./publishedTables.ts"
-import type { Column, Measurement, Results } from "./results.ts"
+import type { Column, Results } from "./results.ts"
 import { type Peer, PEERS, type Shape } from "./shapes.ts"
 
 export interface Table {
@@ -103,8 +103,8 @@ const describeSpread = (cells: ReadonlyArray<ReadonlyArray<number>>): ReadonlyAr
 }
 
 /** Leaves out the rows and columns that have no measurement. Null if that is all of them. */
-const formatTable = (table: Table, all: ReadonlyArray<Measurement>, shapes: ReadonlyArray<Shape>): string | null => {
-  const runs = all.flatMap(({ column, figures, shape }) => {
+const formatTable = (table: Table, { measurements, version }: Results, shapes: ReadonlyArray<Shape>): string | null => {
+  const runs = measurements.flatMap(({ column, figures, shape }) => {
     const value = table.read(figures)
     return value === undefined ? [] : [{ column, shape, value }]
   })
@@ -120,11 +120,13 @@ const formatTable = (table: Table, all: ReadonlyArray<Measurement>, shapes: Read
     ...(cells[row] ?? []).map((rounds) => rounds.length === 0 ? "-" : formatFigure(median(rounds), table))
   ])
   const lines = [header, header.map(() => "---"), ...body].map(formatRow)
-  return [`### ${table.question}`, lines.join("\n"), ...describeSpread(cells.flat())].join("\n\n")
+  const origin = version === undefined ? [] : [`Measured with onceover ${version}.`]
+  const caption = [...origin, ...describeSpread(cells.flat())].join(" ")
+  return [`### ${table.question}`, lines.join("\n"), caption].join("\n\n").trimEnd()
 }
 
-export const formatTables = ({ measurements }: Results, shapes: ReadonlyArray<Shape>): string =>
-  Object.values(TABLES).flatMap((table) => formatTable(table, measurements, shapes) ?? []).join("\n\n")
+export const formatTables = (results: Results, shapes: ReadonlyArray<Shape>): string =>
+  Object.values(TABLES).flatMap((table) => formatTable(table, results, shapes) ?? []).join("\n\n")
 
 const END = "<!-- End of generated text. -->"
 

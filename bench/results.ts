@@ -18,6 +18,8 @@ export interface Measurement {
 
 export interface Results {
   readonly conditions: string
+  /** onceover's version. Results that were saved before 0.9.0 have it only in `conditions`. */
+  readonly version?: string
   readonly measurements: Array<Measurement>
   readonly failures: Array<string>
 }
@@ -27,12 +29,13 @@ export const readResults = (file: string): Results => JSON.parse(readFileSync(fi
 const outputOf = (command: string, ...args: ReadonlyArray<string>): string =>
   spawnSync(command, args, { cwd: projectRoot, encoding: "utf8" }).stdout?.trim() || "unknown"
 
+export const readVersion = (): string =>
+  (JSON.parse(readFileSync(join(projectRoot, "package.json"), "utf8")) as { readonly version: string }).version
+
 export const describeConditions = (args: ReadonlyArray<string>, script = "bench"): string => {
   const command = [`npm run ${script}`, ...args.length > 0 ? ["--", ...args] : []].join(" ")
   const java = /\d[\d.]*/.exec(outputOf(jdkCommand("java"), "--version"))?.[0] ?? "unknown"
-  const { version } = JSON.parse(readFileSync(join(projectRoot, "package.json"), "utf8")) as {
-    readonly version: string
-  }
+  const version = readVersion()
   return [
     `Measured with \`${command}\` on ${cpus().length} cores (${cpus()[0]?.model})`,
     `with ${Math.round(totalmem() / 1e9)} GB of memory:`,

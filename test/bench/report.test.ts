@@ -33,6 +33,13 @@ describe("the benchmark's tables", () => {
     ])
   })
 
+  it("each name the version that was measured", () => {
+    const results = { conditions: "", version: "1.2.3", failures: [], measurements: [backlog("share", 130, 4)] }
+    const sections = formatTables(results, SHAPES).split("### ").slice(1)
+    assert.isNotEmpty(sections)
+    for (const section of sections) assert.include(section, "Measured with onceover 1.2.3.")
+  })
+
   it("keep the shapes of one workload apart, and mark what was not measured", () => {
     assert.deepStrictEqual(
       linesOf("ownCpu", backlog("share", 130, 4), { ...backlog("mm2", 50, 8), shape: "far-target" })?.slice(1),
