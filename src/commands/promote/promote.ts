@@ -45,11 +45,12 @@ import type { PromoteReport, PromoteRequest } from "./report.ts"
 import { checkReturning, forgetMoves, returnGroups } from "./returnGroups.ts"
 import { recallVerdict } from "./serviceVerdict.ts"
 import { EMPTY_PLAN, type StagePlan } from "./stagePlan.ts"
-import { awaitClients, findLasting } from "./wait.ts"
+import { awaitClients, findLasting, preloadMap } from "./wait.ts"
 import type { CommandError } from "../../flow/commands/sender.ts"
 import { readReplacementsIn } from "../../failover/readiness.ts"
 import { movesAnything } from "../../failover/snapshot.ts"
 import { makeRunner } from "../runner.ts"
+import { keepOffsetMaps } from "../session/keptMaps.ts"
 import { collectFindings, summarizeFailure, summarizePromotion } from "./summary.ts"
 
 /** Flows that are promoted at the same time. */
@@ -123,7 +124,7 @@ const DRY_RUN_PHASES = CHECKS.run({ predictDenials }).inOnePhase().phases
 /** No operator is asked to stop the clients while a flow has a finding that this would not clear. Each check above belongs here too. */
 const BEFORE_WAITING = EMPTY_PLAN
   .run({ checkTarget, findStranded, predictDenials, checkLibraries, ...SYNC_TASKS })
-  .run({ drainEarly, findDuplicates, findDeletedKeys, checkTimestampType, findLasting })
+  .run({ drainEarly, findDuplicates, findDeletedKeys, checkTimestampType, findLasting, preloadMap })
 
 const BEFORE_FORCING = EMPTY_PLAN
   .run({ refusePadding, recallGroupsAhead })
@@ -159,7 +160,7 @@ const promoteOnceStopped = Effect.fnUntraced(function*(command: PromoteCommand, 
     onProgress(`the clients have not stopped within ${(request.waitMs ?? 0) / 1000} s`)
     return report
   }
-})
+}, keepOffsetMaps)
 
 /** Fails, before it changes anything, if no flow mirrors a requested topic. Other problems are in the report. */
 export const promoteService = Effect.fnUntraced(function*(

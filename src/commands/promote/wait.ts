@@ -2,12 +2,12 @@
  * The stages of `promote --wait` that run while the source's clients do. They keep comparing, so that little is left once the
  * clients have stopped. The planned promotion then repeats every check.
  */
-import { Effect, FiberSet } from "effect"
+import { Deferred, Effect, FiberSet } from "effect"
 import { findActiveClients, findActiveGroups } from "../../failover/activity.ts"
 import { movesAnything, readSnapshot } from "../../failover/snapshot.ts"
 import { listFirst } from "../../util/text.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
-import { drainEarly } from "./catchUp.ts"
+import { drainUntil } from "./catchUp.ts"
 import { readActivity } from "./clients.ts"
 import type { Promotion, PromotionState, Stage } from "./promotion.ts"
 import { poll } from "../../kafka/wire/poll.ts"
@@ -17,6 +17,7 @@ import { mustStop } from "../../flow/findings/verdict.ts"
 import { forecastFindings } from "../../failover/forecast.ts"
 import type { ListedGroup } from "../../failover/groupInventory.ts"
 import { inStep } from "../progress.ts"
+import { readOffsetMap } from "../session/read/mirroredTopics.ts"
 import { policyOf } from "../runner.ts"
 import { identifyFinding } from "../../failover/readiness/verdict.ts"
 import { scanForShareGroups } from "./readers.ts"
@@ -68,6 +69,10 @@ export const findLasting: Stage = Effect.fnUntraced(function*(promotion, before)
   return { findings: lasting, warned }
 })
 
+/** The cuts need the offset map of every source cluster, which the groups' translation does not read. */
+export const preloadMap: Stage = ({ flow, session }, { topics: { pending, records } }) =>
+  pending.length === 0 ? Effect.succeed({}) : Effect.as(Effect.ignore(readOffsetMap(session.target, flow, records)), {})
+
 /** Ends when the clients seem to have stopped, or at the deadline. */
 export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before) {
   const { deadlineMs, flow, onStep, onWait } = promotion
@@ -76,8 +81,9 @@ export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before
   // What these two find may be transient, so they only warn. The promotion checks again.
   const silent = { ...promotion, onStep: () => {}, onWait: () => {} }
   const warned = new Set(before.warned)
+  const stopped = yield* Deferred.make<void>()
   const compare = Effect.map(
-    drainEarly(silent, before),
+    drainUntil(Deferred.await(stopped))(silent, before),
     ({ findings = [] }) => warnOfRefusals(promotion, warned, findings)
   )
   yield* forecast(silent, before).pipe(
@@ -101,6 +107,7 @@ export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before
       const secondsLeft = Math.max(0, Math.ceil((deadlineMs - now) / 1000))
       onWait(`${listFirst(active.map(({ message }) => message), 3, "; ")} (${secondsLeft} s left)`)
     } else if (topics.pending.length === 0 || now - grownAtMs >= QUIET_MS) {
+      yield* Deferred.succeed(stopped, undefined)
       return yield* Effect.as(FiberSet.awaitEmpty(comparing), true)
     }
     const isDue = now - comparedAtMs > COMPARE_EVERY_MS || now - grownAtMs >= QUIET_MS / 3

@@ -31,7 +31,7 @@ export interface HashOptions {
  * header is left out, because copies that MirrorMaker wrote before a take-over lack it.
  */
 export class RecordHasher {
-  #scratch = Buffer.allocUnsafe(65_536)
+  #scratch = Buffer.alloc(0)
   /** The hash of the most recent record. */
   readonly words = new Uint32Array(4)
   readonly #bytes = new Uint8Array(this.words.buffer)

@@ -5,7 +5,7 @@
  */
 import { Effect } from "effect"
 import { fetchPartition } from "../../kafka/group/fetch/fetchPartition.ts"
-import { lengthOf, type PartitionRange, type RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
+import { lengthOf, type PartitionRange } from "../../kafka/group/fetch/rangeReader.ts"
 import { isProvenance } from "../../topics/provenanceHeader.ts"
 import { overlaps } from "../../util/offsetRanges.ts"
 import { LARGE_BATCH_BYTES } from "../../kafka/wire/batch/compression.ts"
@@ -16,6 +16,7 @@ import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSize.ts"
 import { ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
 import { isUnprocessed } from "./expected.ts"
 import type { Comparison, RangePair, Reach, ComparedRange } from "./ranges.ts"
+import { type ComparedCluster, fetchSmallRange, SMALL_RANGE } from "./smallFetches.ts"
 
 /** A position in one partition. */
 class Cursor {
@@ -79,11 +80,14 @@ class Cursor {
   }
 
   /** Fetches if no batch is left. Offsets from `announced` on are not reported as progress. */
-  fill(reading: RangeReadOptions, announced: number) {
+  fill(reading: ComparedCluster, announced: number) {
     const [range, offset] = [this.#range, this.fetched]
     if (this.batch !== undefined || offset >= range.to) return Effect.void
     const options = { ...reading, readCommitted: reading.committed, line: this.#line }
-    return Effect.map(reading.cluster.retrying(fetchPartition(options, range, offset), range), (found) => {
+    const fetch = offset === range.from && lengthOf([range]) <= SMALL_RANGE
+      ? fetchSmallRange(options, range)
+      : reading.cluster.retrying(fetchPartition(options, range, offset), range)
+    return Effect.map(fetch, (found) => {
       this.fetched = found.next > offset ? found.next : Math.max(offset, found.end)
       this.#batches = found.batches
       this.#index = 0

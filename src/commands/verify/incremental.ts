@@ -31,6 +31,7 @@ import {
   trimToReplay
 } from "./ranges.ts"
 import type { VerifiedPartition } from "./report.ts"
+import { SMALL_RANGE } from "./smallFetches.ts"
 
 type VerifiedPrefix = NonNullable<ReturnType<typeof VerifiedPrefixRecord.get>>
 type LogPosition = VerifiedPrefix["source"]
@@ -125,6 +126,13 @@ const addEarlier = (report: VerifiedPartition, earlier: VerifiedPrefix | undefin
 /** The most offsets that count as few, so that many such partitions can be compared at once. */
 const FEW_OFFSETS = 5_000
 
+/** Whether even a complete comparison reads only a few records. */
+const isTiny = Effect.fnUntraced(function*({ findTarget }: Comparison, { routed, sources: [source] }: MergedSources) {
+  if (routed || source === undefined || source.optionalTo - source.logStart > SMALL_RANGE) return false
+  const target = yield* findTarget(source.targetTopic, source.partition)
+  return target === null || target.to - target.from <= SMALL_RANGE
+})
+
 /** Runs a comparison when there is memory for it. */
 export type Schedule = <A, E>(isSmall: boolean, work: Effect.Effect<A, E>) => Effect.Effect<A, E>
 
@@ -189,7 +197,7 @@ export const openPrefixes = Effect.fnUntraced(
       }
       if (results?.every(isConclusive) !== true) {
         valid.clear()
-        results = yield* schedule(false, compareGroup(comparison, group))
+        results = yield* schedule(yield* isTiny(comparison, group), compareGroup(comparison, group))
       }
       const reports = results.map(({ report }) => addEarlier(report, earlierIn(report.targetTopic)))
       for (const source of group.sources) {

@@ -3,44 +3,48 @@
  * show them: only the log cleaner leaves offsets without a record, and a broker marks each batch whose timestamps it has set.
  */
 import { Effect } from "effect"
-import { fetchPartition } from "../../kafka/group/fetch/fetchPartition.ts"
+import { fetchPartition, type PartitionFetchResult } from "../../kafka/group/fetch/fetchPartition.ts"
 import { lengthOf, type PartitionRange, type RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
 import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSize.ts"
-import type { WireError } from "../../kafka/wire/errors.ts"
 import { between, size, subtract } from "../../util/offsetRanges.ts"
 import { sum } from "../../util/sum.ts"
 import type { Comparison, ComparedRange, TargetRange } from "./ranges.ts"
+import { type ComparedCluster, fetchSmallRange, SMALL_FETCH_BYTES } from "./smallFetches.ts"
 
-const readHistory = Effect.fnUntraced(
-  function*(reading: RangeReadOptions, range: PartitionRange, maxFetches = Infinity) {
-    const options = { ...reading, readCommitted: false, line: new FetchSizeOnTimeout() }
-    let [cleanedOffsets, hasAppendTime] = [0, false]
-    for (let [offset, fetches] = [range.from, 0]; offset < range.to && fetches < maxFetches; fetches++) {
-      const fetched = yield* reading.cluster.retrying(fetchPartition(options, range, offset), range)
-      const next = Math.min(range.to, fetched.next > offset ? fetched.next : fetched.end)
-      if (next <= offset) break
-      const batches = fetched.batches.filter(({ baseOffset, recordCount }) => baseOffset < next && recordCount > 0)
-      cleanedOffsets += size(subtract(between(offset, next), fetched.stored))
-      cleanedOffsets += sum(batches.map(({ lastOffsetDelta, recordCount }) => lastOffsetDelta + 1 - recordCount))
-      hasAppendTime ||= batches.some(({ timestampType }) => timestampType === "logAppend")
-      reading.onProgress(next - offset)
-      offset = next
-    }
-    return { cleanedOffsets, hasAppendTime }
+/** What one response shows, for the offsets from `from` up to `next`. */
+const inspectFetched = (fetched: PartitionFetchResult, { from, to }: PartitionRange) => {
+  const next = Math.max(from, Math.min(to, fetched.next > from ? fetched.next : fetched.end))
+  const batches = fetched.batches.filter(({ baseOffset, recordCount }) => baseOffset < next && recordCount > 0)
+  const betweenBatches = size(subtract(between(from, next), fetched.stored))
+  const withinBatches = sum(batches.map(({ lastOffsetDelta, recordCount }) => lastOffsetDelta + 1 - recordCount))
+  const hasAppendTime = batches.some(({ timestampType }) => timestampType === "logAppend")
+  return { next, cleanedOffsets: betweenBatches + withinBatches, hasAppendTime }
+}
+
+const readHistory = Effect.fnUntraced(function*(reading: RangeReadOptions, range: PartitionRange) {
+  const options = { ...reading, readCommitted: false, line: new FetchSizeOnTimeout() }
+  const history = { cleanedOffsets: 0, hasAppendTime: false }
+  for (let from = range.from; from < range.to;) {
+    const fetched = yield* reading.cluster.retrying(fetchPartition(options, range, from), range)
+    const { cleanedOffsets, hasAppendTime, next } = inspectFetched(fetched, { ...range, from })
+    if (next === from) break
+    history.cleanedOffsets += cleanedOffsets
+    history.hasAppendTime ||= hasAppendTime
+    reading.onProgress(next - from)
+    from = next
   }
-)
-
-const SAMPLE_BYTES = 32 * 1024
+  return history
+})
 
 /**
  * Whether the log cleaner has removed some of a range's oldest records, which it does first. Takes one small fetch, so it misses a
  * compaction that has kept all of those.
  */
-export const hasCleanedStart = (reading: RangeReadOptions, range: PartitionRange): Effect.Effect<boolean, WireError> =>
-  Effect.map(
-    readHistory({ ...reading, maxBytes: SAMPLE_BYTES, onProgress: () => {} }, range, 1),
-    ({ cleanedOffsets }) => cleanedOffsets > 0
-  )
+export const hasCleanedStart = Effect.fnUntraced(function*(reading: ComparedCluster, range: PartitionRange) {
+  if (range.from >= range.to) return false
+  const options = { ...reading, maxBytes: SMALL_FETCH_BYTES, readCommitted: false, line: new FetchSizeOnTimeout() }
+  return inspectFetched(yield* fetchSmallRange(options, range), range).cleanedOffsets > 0
+})
 
 const markCleaned = <Range extends ComparedRange | TargetRange>(range: Range, cleanedOffsets: number): Range =>
   range.compacted || cleanedOffsets === 0 ? range : { ...range, compacted: true, cleanedOffsets }

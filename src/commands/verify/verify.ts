@@ -18,6 +18,7 @@ import { type CopyChange, listUncomparedChanges, makeComparedRecord } from "../.
 import { loopsBack } from "../../topics/topology.ts"
 import { reportUnknownTopics } from "../../guards/unknownTopics.ts"
 import { openPrefixes, type Schedule, storePrefixes } from "./incremental.ts"
+import { makeSmallFetch } from "./smallFetches.ts"
 import { compareGroup } from "./compare.ts"
 import type { VerifyOptions } from "./options.ts"
 import { type VerifyProgress, VerifyTracker } from "./progress.ts"
@@ -259,13 +260,16 @@ const verifyFlow = Effect.fnUntraced(function*(
   if (options.from !== null && "offset" in options.from && options.from.offset > plan.highestEnd) {
     return failFlow(flow, `--from ${options.from.offset} is past the end offset of every source partition`)
   }
-  const makeReading = (cluster: typeof source, committed: boolean, side: string) => ({
-    cluster,
-    committed,
-    purpose: `verify-${side}-${flow.name}`,
-    maxBytes: FETCH_BYTES,
-    onProgress: () => {}
-  })
+  const makeReading = (cluster: typeof source, committed: boolean, side: string) => {
+    const connection = { cluster, purpose: `verify-${side}-${flow.name}` }
+    return {
+      ...connection,
+      committed,
+      maxBytes: FETCH_BYTES,
+      onProgress: () => {},
+      fetchSmall: makeSmallFetch(connection)
+    }
+  }
   const readers = {
     source: makeReading(source, flow.isolationLevel === "read_committed", "source"),
     target: makeReading(target, true, "target"),
@@ -301,12 +305,15 @@ const verifyFlow = Effect.fnUntraced(function*(
     )
   }
   progress.expect(plan.groups)
-  const compareAll = Effect.forEach(plan.groups, compareOrFail, { concurrency: CONCURRENCY })
+  const keepPrefixes = Effect.sync(() => prefixes?.changes.forEach((value, key) => unsaved.set(key, value)))
+  const compareAll = Effect.onInterrupt(
+    Effect.forEach(plan.groups, compareOrFail, { concurrency: CONCURRENCY }),
+    () => schemas === null ? keepPrefixes : Effect.void
+  )
   const partitions = (yield* Effect.raceFirst(compareAll, schemas?.awaitFailure ?? Effect.never)).flat()
   const ids = schemas === null ? null : yield* schemas.report
   // A later comparison would not see the records whose schemas are missing.
-  const verified = (ids?.problems.length ?? 0) === 0 ? prefixes?.changes : undefined
-  for (const change of verified ?? []) unsaved.set(...change)
+  if ((ids?.problems.length ?? 0) === 0) yield* keepPrefixes
   if (incremental?.stores === true) warnings.push(...yield* storePrefixes(controlLog, unsaved, onSource))
   if (incremental?.stores !== false && isWhole(options)) {
     warnings.push(...yield* clearCopyChanges(controlLog, copyChanges, partitions))

@@ -16,6 +16,7 @@ import { ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
+import { isTopicId } from "../../kafka/wire/topicId.ts"
 import { SAFE_REPLICAS } from "../../kafka/admin/createTopics.ts"
 import {
   tryEnsureInternalTopic,
@@ -68,6 +69,9 @@ export interface OffsetsTopic extends OffsetMapReader {
   readonly isNew: Effect.Effect<boolean, WireError>
 }
 
+/** What closed readers have read, by topic id and source cluster. It holds within its leader epoch, because one leader only appends. */
+export type KeptMaps = Map<string, { readonly epoch: number; readonly cursor: MapCursor }>
+
 class OffsetMapTopic implements OffsetsTopic {
   readonly name: string
   readonly history: BlockReader
@@ -76,9 +80,12 @@ class OffsetMapTopic implements OffsetsTopic {
   readonly #log: InternalTopic
   #cursor: MapCursor
   #id = ""
+  readonly #kept: KeptMaps | null
+  #keptAs: { readonly key: string; readonly epoch: number } | null = null
   readonly #lock = Semaphore.makeUnsafe(1)
 
-  constructor(cluster: Cluster, flow: string, sourceId: string, producer: Producer) {
+  constructor(cluster: Cluster, flow: string, sourceId: string, producer: Producer, kept: KeptMaps | null) {
+    this.#kept = kept
     this.#cluster = cluster
     this.#producer = producer
     this.#cursor = new MapCursor(new OffsetMap(sourceId), -1)
@@ -136,9 +143,10 @@ class OffsetMapTopic implements OffsetsTopic {
 
   get read(): Effect.Effect<boolean, WireError> {
     return this.#lock.withPermit(Effect.gen({ self: this }, function*() {
-      const { id } = (yield* findTopic(this.#cluster, this.name)) ?? { id: "" }
+      const topic = yield* findTopic(this.#cluster, this.name)
+      const id = topic?.id ?? ""
       if (id !== this.#id || this.#cursor.next < 0) {
-        this.#cursor = yield* this.#openCursor
+        this.#cursor = yield* this.#resumeCursor(id, topic?.partitions[0]?.leaderEpoch ?? -1)
         this.#id = id
       }
       if (!(yield* this.#advance(this.#cursor, yield* this.#log.end))) return false
@@ -153,6 +161,26 @@ class OffsetMapTopic implements OffsetsTopic {
 
   get #openCursor(): Effect.Effect<MapCursor, WireError> {
     return Effect.map(this.#log.start, (start) => new MapCursor(new OffsetMap(this.map.clusterId), start))
+  }
+
+  /** Takes a kept cursor if the topic still has exactly the records that it has read. Otherwise it opens a new one. */
+  #resumeCursor(id: string, epoch: number): Effect.Effect<MapCursor, WireError> {
+    return Effect.gen({ self: this }, function*() {
+      this.#keptAs = null
+      const fresh = yield* this.#openCursor
+      if (this.#kept === null || !isTopicId(id) || epoch < 0) return fresh
+      const key = JSON.stringify([id, fresh.map.clusterId])
+      const kept = this.#kept.get(key)
+      this.#kept.delete(key)
+      const isCurrent = kept?.epoch === epoch && kept.cursor.start === fresh.start &&
+        kept.cursor.next <= (yield* this.#log.end)
+      this.#keptAs = { key, epoch }
+      return isCurrent ? kept.cursor : fresh
+    })
+  }
+
+  keep(): void {
+    if (this.#keptAs !== null) this.#kept?.set(this.#keptAs.key, { epoch: this.#keptAs.epoch, cursor: this.#cursor })
   }
 
   /** Switches to another map once that has caught up. Translations in progress keep the previous one. */
@@ -190,9 +218,12 @@ class OffsetMapTopic implements OffsetsTopic {
 export const openOffsetsTopic = (
   cluster: Cluster,
   flow: string,
-  sourceId: string
+  sourceId: string,
+  kept: KeptMaps | null = null
 ): Effect.Effect<OffsetsTopic, never, Scope.Scope> =>
   Effect.gen(function*() {
     const producer = yield* makeProducer({ cluster, purpose: `offsets-${flow}` })
-    return new OffsetMapTopic(cluster, flow, sourceId, producer)
+    const topic = new OffsetMapTopic(cluster, flow, sourceId, producer, kept)
+    yield* Effect.addFinalizer(() => Effect.sync(() => topic.keep()))
+    return topic
   })

@@ -13,8 +13,9 @@ import { SyncedOffsets } from "../../../sync/syncedOffsets.ts"
 import { groupsOfMirrors, ownGroups } from "../../../sync/internalGroups.ts"
 import { readTopicMapping } from "../../../topics/readMapping.ts"
 import { makeGroupPass, type OpenFlow, type RunGroupPass } from "../../../sync/groupPass.ts"
-import { offsetsTopicName, openOffsetsTopic } from "../../../offsets/map/offsetsTopic.ts"
+import { offsetsTopicName } from "../../../offsets/map/offsetsTopic.ts"
 import { makeLogCheck } from "../read/intactLogs.ts"
+import { openKeptMap } from "../keptMaps.ts"
 
 /** Reads the flow's guarantee, its control records, its topic mapping and onceover's own groups. */
 const readFlowState = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
@@ -44,7 +45,7 @@ export const openFlow = (config: ResolvedConfig, flow: ResolvedFlow, known: Stor
       })
     }
     const offsets = isStored
-      ? yield* openOffsetsTopic(clusters.target, flow.name, clusters.sourceId)
+      ? yield* openKeptMap(clusters.target, flow.name, clusters.sourceId)
       : openIdentityMap(clusters.target, clusters.sourceId, controlLog.read)
     const translator = yield* makeFlowTranslator({ ...state, config, flow, topics: () => topics }, offsets)
     const findIntact = makeLogCheck({ flow, clusters, readRecords: controlLog.read, mapReader: offsets })

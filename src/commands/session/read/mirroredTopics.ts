@@ -16,7 +16,7 @@ import { readFlowLedger } from "../../../txn/ledger/readLedger.ts"
 import { applyReplays } from "../../../offsets/map/generations.ts"
 import { topicIdOf } from "../../../offsets/map/laneRecords.ts"
 import { ANY_CLUSTER, OffsetMap } from "../../../offsets/map/offsetMap.ts"
-import { offsetsTopicName, openOffsetsTopic } from "../../../offsets/map/offsetsTopic.ts"
+import { offsetsTopicName } from "../../../offsets/map/offsetsTopic.ts"
 import { NO_HISTORY } from "../../../offsets/map/restoreRuns.ts"
 import { restoreCopies } from "../../../offsets/map/restoreSnapshot.ts"
 import { TargetClassifier } from "../../../offsets/map/classifier.ts"
@@ -33,6 +33,7 @@ import { between, endOf, firstUncovered, subtract, union } from "../../../util/o
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
 import { openIdentityMap } from "../../../offsets/equal/equalFlow.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
+import { openKeptMap } from "../keptMaps.ts"
 
 /** `isComplete` is false if an open transaction hides map records. */
 export const readOffsetMap = (target: Cluster, flow: ResolvedFlow, records: ControlRecords) =>
@@ -41,7 +42,7 @@ export const readOffsetMap = (target: Cluster, flow: ResolvedFlow, records: Cont
     const isStored = offsetModeOf(flow).storesMap
     if (isStored && (yield* findTopic(target, offsetsTopicName(flow.name))) === undefined) return none
     const topic = isStored
-      ? yield* openOffsetsTopic(target, flow.name, ANY_CLUSTER)
+      ? yield* openKeptMap(target, flow.name, ANY_CLUSTER)
       : openIdentityMap(target, ANY_CLUSTER, Effect.succeed(records))
     const read = Effect.map(topic.read, (isComplete) => ({
       map: topic.map,

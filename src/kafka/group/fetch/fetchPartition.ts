@@ -41,6 +41,24 @@ export interface PartitionFetchResult extends ReturnType<typeof visibleBatches> 
   readonly end: number
 }
 
+/** Decodes a partition's part of a response to a Fetch at `offset`. */
+export const decodeFetched = Effect.fnUntraced(function*(
+  found: Effect.Success<ReturnType<typeof fetchOnePartition>>,
+  offset: number,
+  readCommitted: boolean
+): Effect.fn.Return<PartitionFetchResult, WireError> {
+  const records = found.records ?? Buffer.alloc(0)
+  const visible = yield* tryDecode(() => {
+    const views = splitBatches(records)
+    const spans = views.filter((view) => view.recordCount > 0).map((view) => ({
+      first: view.baseOffset,
+      last: view.lastOffset
+    }))
+    return { ...visibleBatches(views, found.abortedTransactions ?? [], offset, readCommitted), stored: rangeSet(spans) }
+  })
+  return { ...visible, bytes: records.length, end: readCommitted ? found.lastStableOffset : found.highWatermark }
+})
+
 /** Fetches once from the given broker. Fails on any error code, including OFFSET_OUT_OF_RANGE, and on corrupt batches. */
 export const fetchAt = Effect.fnUntraced(function*(
   options: FetchOptions & { readonly maxWaitMs: number },
@@ -53,16 +71,7 @@ export const fetchAt = Effect.fnUntraced(function*(
     .pipe(
       Effect.tapError(() => cluster.invalidate(at.topic))
     )
-  const records = found.records ?? Buffer.alloc(0)
-  const visible = yield* tryDecode(() => {
-    const views = splitBatches(records)
-    const spans = views.filter((view) => view.recordCount > 0).map((view) => ({
-      first: view.baseOffset,
-      last: view.lastOffset
-    }))
-    return { ...visibleBatches(views, found.abortedTransactions ?? [], offset, readCommitted), stored: rangeSet(spans) }
-  })
-  return { ...visible, bytes: records.length, end: readCommitted ? found.lastStableOffset : found.highWatermark }
+  return yield* decodeFetched(found, offset, readCommitted)
 })
 
 const MAX_WAIT_MS = 500
