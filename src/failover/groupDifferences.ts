@@ -121,7 +121,7 @@ export const readGroupDifferences = Effect.fnUntraced(
   }
 )
 
-/** On the target, the records that a truncation has cost the source lie before the copies of those that have reused their offsets. */
+/** On the target, the records that the source has lost in a truncation lie before the copies of those that have reused their offsets. */
 const mayPrecedeLostRecords = (
   truncations: ReadonlyArray<StoredGap>,
   { partition, position, topic }: PurgedOffset
@@ -149,15 +149,15 @@ const reportPurged = (
     })
   }))
   const truncated = offsets.filter((offset) => mayPrecedeLostRecords(truncations, offset)).map(partitionNameOf)
-  const leave = {
-    text:
-      `Leave the group where it is if it needs the records that "${source}" has lost in the truncation of ${
-        listFirst(truncated)
-      }. ` +
-      `Only "${target}" has those, and moving the group may skip them too`
+  if (truncated.length === 0) {
+    return makeFinding("group-reads-deleted", aboutGroup(group), message, { records, remedies: inOrder(...steps) })
   }
-  const remedies = [...truncated.length > 0 ? [leave] : [], ...inOrder(...steps)]
-  return makeFinding("group-reads-deleted", aboutGroup(group), message, { records, remedies })
+  // The warning is part of the message, because a forced promotion repeats only the remedies that have a command.
+  const where = listFirst(truncated)
+  const warning =
+    `Moving it may also skip the records that "${source}" has lost in the truncation of ${where}, which only "${target}" has`
+  const remedies = [{ text: "Leave the group where it is if it needs the lost records" }, ...inOrder(...steps)]
+  return makeFinding("group-reads-deleted", aboutGroup(group), `${message}. ${warning}`, { records, remedies })
 }
 
 const reportConfigs = (

@@ -8,6 +8,7 @@ import { describeConfigs } from "../../../src/kafka/wire/messages/describeConfig
 import { GROUP_AUTHORIZATION_FAILED } from "../../../src/kafka/wire/protocol/errorCodes.ts"
 import { editResponses } from "../../kit/embedded/intercept.ts"
 import { offsetKey } from "../../kit/embedded/model/groupOffsets.ts"
+import { truncate } from "../../kit/embedded/model/partitionLog.ts"
 import { listCodes, makeRecoveryWorld } from "./recoveryWorld.ts"
 
 const CHECK = "35 seconds"
@@ -65,6 +66,23 @@ describe("records that were purged before a group read them", () => {
       assert.deepStrictEqual((yield* afterCheck).failover.findings, [])
       yield* west.consumeThrough("slow", "logs", "e")
       assert.strictEqual((yield* run("promote --dry-run", 1)).find("group-ahead", "slow").records, 1)
+    })))
+
+  it("come with a warning that the command may skip a truncation's records, also in a forced promotion", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* makeRecoveryWorld(["logs"])
+      const { catchUp, east, run } = world
+      yield* east.consumeThrough("slow", "logs", "a")
+      yield* catchUp
+      truncate(east.log("logs", 0), 2)
+      const afterCheck = yield* startService(world)
+      yield* afterCheck
+      east.write("logs", "def")
+      yield* afterCheck
+      east.expireBefore("logs", "f")
+      yield* Effect.repeat(afterCheck, { times: 2 })
+      const { message } = (yield* run("promote --force")).find("group-reads-deleted", "slow")
+      assert.include(message, "Moving it may also skip the records")
     })))
 
   it("count only while the standby has them, and not if the topic's retention has deleted them", () =>
