@@ -1,5 +1,5 @@
 /** The stages that mirror the remaining records, and compare source and target. */
-import { Effect } from "effect"
+import { type Deferred, Effect } from "effect"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import { findReplay } from "../../flow/commands/replays.ts"
@@ -127,13 +127,21 @@ export const reportBacklog = (
   })
 }
 
-const compare = Effect.fnUntraced(function*(promotion: Promotion, topics: ReadonlyArray<FlowTopic>, isFinal: boolean) {
+interface Purpose {
+  /** The clients should have stopped, so the verified prefixes are stored at once. */
+  readonly isFinal: boolean
+  /** Ends the comparison early, but not a drain, which would be slow to start again. */
+  readonly superseded?: Deferred.Deferred<void>
+}
+
+const compare = Effect.fnUntraced(function*(promotion: Promotion, topics: ReadonlyArray<FlowTopic>, purpose: Purpose) {
+  const { isFinal, superseded } = purpose
   const { comparisons, request } = promotion
   const now = yield* nowMs
   const stores = !request.dryRun && (isFinal || now - comparisons.storedAtMs > STORE_EVERY_MS)
   if (stores) comparisons.storedAtMs = now
   return yield* verifyTopics(promotion, new Set(toNames(topics)), {
-    incremental: { stores, unsaved: comparisons.unsaved }
+    incremental: { stores, unsaved: comparisons.unsaved, superseded }
   })
 })
 
@@ -164,46 +172,36 @@ const readStalledTopics = Effect.fnUntraced(function*({ flow, sender, session }:
   return new Set(isRunning ? stalls.map(({ subject }) => subject.name) : [])
 })
 
-interface ComparisonRole {
-  /** The clients should have stopped, so the verified prefixes are stored at once. */
-  readonly isFinal: boolean
-  /** Interrupts the stage when it completes, though not during a drain, which would be slow to start again. */
-  readonly superseded?: Effect.Effect<void>
-}
-
-const drainAndCompare = Effect.fnUntraced(
-  function*(promotion: Promotion, snapshot: TopicSnapshot, role: ComparisonRole) {
-    const { isFinal, superseded = Effect.never } = role
-    const { deadlineMs, flow, session, request: { dryRun } } = promotion
-    const topics = snapshot.pending.filter(({ onSource }) => onSource !== "deleted" && onSource !== "hidden")
-    if (topics.length === 0) return { comparison: null }
-    const { source } = yield* session.clusters
-    const canDrain = flow.enabled && !dryRun && topics.some(({ state }) => state === "mirroring")
-    const verify = Effect.raceFirst(Effect.andThen(superseded, Effect.interrupt), compare(promotion, topics, isFinal))
-    // `verify` waits for a running flow. Its members may belong to a killed process, though, and then a backlog remains.
-    const isLeftToFlow = !canDrain ||
-      (!topics.some(isUncreated) && (yield* hasActiveMembers(source, flow.groupId)) &&
-        !(yield* awaitsReplay(promotion, topics)))
-    let compared = new Map(promotion.sender.records)
-    const first = isLeftToFlow ? yield* verify : null
-    const drained = canDrain && (first === null || first.partitions.some(({ backlog }) => backlog > 0))
-    const errors = drained ? yield* drain(promotion, deadlineMs) : []
-    if (drained) compared = new Map(yield* promotion.sender.read)
-    const verified = drained ? yield* verify : first
-    const findings = [
-      ...yield* separateChangedContents(promotion, findDifferences(snapshot, verified)),
-      ...assessAbsentRecords(snapshot, listAbsentRecords(verified)),
-      ...reportBacklog(snapshot, verified, dryRun, dryRun ? yield* readStalledTopics(promotion) : undefined),
-      ...errors
-    ]
-    return {
-      drained,
-      comparison: { records: compared, verified },
-      findings,
-      topics: { ...snapshot, scope: { ...snapshot.scope, areRecordsCompared: true } }
-    }
+const drainAndCompare = Effect.fnUntraced(function*(promotion: Promotion, snapshot: TopicSnapshot, purpose: Purpose) {
+  const { deadlineMs, flow, session, request: { dryRun } } = promotion
+  const topics = snapshot.pending.filter(({ onSource }) => onSource !== "deleted" && onSource !== "hidden")
+  if (topics.length === 0) return { comparison: null }
+  const { source } = yield* session.clusters
+  const canDrain = flow.enabled && !dryRun && topics.some(({ state }) => state === "mirroring")
+  const verify = compare(promotion, topics, purpose)
+  // `verify` waits for a running flow. Its members may belong to a killed process, though, and then a backlog remains.
+  const isLeftToFlow = !canDrain ||
+    (!topics.some(isUncreated) && (yield* hasActiveMembers(source, flow.groupId)) &&
+      !(yield* awaitsReplay(promotion, topics)))
+  let compared = new Map(promotion.sender.records)
+  const first = isLeftToFlow ? yield* verify : null
+  const drained = canDrain && (first === null || first.partitions.some(({ backlog }) => backlog > 0))
+  const errors = drained ? yield* drain(promotion, deadlineMs) : []
+  if (drained) compared = new Map(yield* promotion.sender.read)
+  const verified = drained ? yield* verify : first
+  const findings = [
+    ...yield* separateChangedContents(promotion, findDifferences(snapshot, verified)),
+    ...assessAbsentRecords(snapshot, listAbsentRecords(verified)),
+    ...reportBacklog(snapshot, verified, dryRun, dryRun ? yield* readStalledTopics(promotion) : undefined),
+    ...errors
+  ]
+  return {
+    drained,
+    comparison: { records: compared, verified },
+    findings,
+    topics: { ...snapshot, scope: { ...snapshot.scope, areRecordsCompared: true } }
   }
-)
+})
 
 export const drainAndVerify: Stage<"firstReading", "comparison"> = (promotion, { firstReading, topics }) =>
   drainAndCompare(promotion, topics, { isFinal: firstReading !== null })
@@ -211,6 +209,6 @@ export const drainAndVerify: Stage<"firstReading", "comparison"> = (promotion, {
 /** The clients still run, so no promotion may rely on this comparison. It only shortens the final one. */
 export const drainEarly: Stage = (promotion, { topics }) => drainAndCompare(promotion, topics, { isFinal: false })
 
-/** Like `drainEarly`, but leaves the partitions that it has not compared by then to the final comparison. */
-export const drainUntil = (superseded: Effect.Effect<void>): Stage => (promotion, { topics }) =>
+/** Like `drainEarly`, but once `superseded` completes, it leaves the remaining partitions to the final comparison. */
+export const drainUntil = (superseded: Deferred.Deferred<void>): Stage => (promotion, { topics }) =>
   drainAndCompare(promotion, topics, { isFinal: false, superseded })

@@ -83,7 +83,7 @@ export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before
   const warned = new Set(before.warned)
   const stopped = yield* Deferred.make<void>()
   const compare = Effect.map(
-    drainUntil(Deferred.await(stopped))(silent, before),
+    drainUntil(stopped)(silent, before),
     ({ findings = [] }) => warnOfRefusals(promotion, warned, findings)
   )
   yield* forecast(silent, before).pipe(

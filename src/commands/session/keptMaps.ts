@@ -3,11 +3,16 @@ import { Context, Effect } from "effect"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { type KeptMaps, openOffsetsTopic } from "../../offsets/map/offsetsTopic.ts"
 
-const CommandMaps = Context.Reference<KeptMaps | null>("onceover/CommandMaps", { defaultValue: () => null })
+/** A translation applies the stored replays to its map, so a comparison cannot share that one. */
+type MapUse = "translation" | "comparison"
+
+const CommandMaps = Context.Reference<Readonly<Record<MapUse, KeptMaps>> | null>("onceover/CommandMaps", {
+  defaultValue: () => null
+})
 
 /** Within `work`, a reader from `openKeptMap` continues where a closed one has stopped. */
 export const keepOffsetMaps = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.suspend(() => Effect.provideService(work, CommandMaps, new Map()))
+  Effect.suspend(() => Effect.provideService(work, CommandMaps, { translation: new Map(), comparison: new Map() }))
 
-export const openKeptMap = (target: Cluster, flow: string, sourceId: string) =>
-  CommandMaps.use((kept) => openOffsetsTopic(target, flow, sourceId, kept))
+export const openKeptMap = (target: Cluster, flow: string, sourceId: string, use: MapUse) =>
+  CommandMaps.use((kept) => openOffsetsTopic(target, flow, sourceId, kept?.[use]))

@@ -127,8 +127,10 @@ const addEarlier = (report: VerifiedPartition, earlier: VerifiedPrefix | undefin
 const FEW_OFFSETS = 5_000
 
 /** Whether even a complete comparison reads only a few records. */
-const isTiny = Effect.fnUntraced(function*({ findTarget }: Comparison, { routed, sources: [source] }: MergedSources) {
-  if (routed || source === undefined || source.optionalTo - source.logStart > SMALL_RANGE) return false
+const isTiny = Effect.fnUntraced(function*({ findTarget }: Comparison, { routed, sources }: MergedSources) {
+  const [source] = sources
+  if (routed || source === undefined) return false
+  if (sources.some(({ logStart, optionalTo }) => optionalTo - logStart > SMALL_RANGE)) return false
   const target = yield* findTarget(source.targetTopic, source.partition)
   return target === null || target.to - target.from <= SMALL_RANGE
 })

@@ -1,4 +1,5 @@
 /** The options of `onceover verify`, and its progress events. */
+import type { Deferred } from "effect"
 
 /** A source offset, or a time in milliseconds since the epoch. */
 export type Bound = { readonly offset: number } | { readonly timeMs: number }
@@ -21,8 +22,14 @@ export interface VerifyOptions {
   readonly sample: number | null
   /** Compares records by key and timestamp alone. Not for use with `incremental`. */
   readonly ignoresContents?: boolean
-  /** Continues from the verified prefixes. `unsaved` carries those that are not stored yet from one comparison to the next. */
-  readonly incremental?: { readonly stores: boolean; readonly unsaved?: Map<string, string | null> }
+  /** Continues from the verified prefixes. */
+  readonly incremental?: {
+    readonly stores: boolean
+    /** Carries the prefixes that are not stored yet from one comparison to the next. */
+    readonly unsaved?: Map<string, string | null>
+    /** Once this completes, the comparison finishes the partitions that it has begun, keeps their prefixes, and is interrupted. */
+    readonly superseded?: Deferred.Deferred<void> | undefined
+  }
 }
 
 const isEmptyRange = (from: Bound, to: Bound): boolean =>

@@ -2,7 +2,7 @@
  * `onceover verify`: checks by content that the target holds the source's records. It reads both clusters as a consumer
  * would, and writes only to the control topic. Whatever could not be compared is in the report.
  */
-import { Effect, type Scope, Semaphore } from "effect"
+import { Deferred, Effect, type Scope, Semaphore } from "effect"
 import { readCallSettings } from "../../config/transforms.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { listTopics, pluralize } from "../../util/plural.ts"
@@ -238,6 +238,7 @@ const verifyFlow = Effect.fnUntraced(function*(
     : yield* openSchemaCheck(session, { topics: () => allTopics, clusters })
   const { incremental } = options
   const unsaved = incremental?.unsaved ?? new Map<string, string | null>()
+  const superseded = incremental?.superseded ?? Deferred.makeUnsafe<void>()
   const prefixes = incremental === undefined ? null : yield* openPrefixes(flow, controlLog.cached(), unsaved)
   const copyChanges = listUncomparedChanges(controlLog.cached())
   const findRuns = yield* openRuns(clusters, flow.name)
@@ -256,7 +257,7 @@ const verifyFlow = Effect.fnUntraced(function*(
     mapIds: schemas?.mapIds,
     options,
     onWait: (what) => progress.setWaiting(what)
-  })
+  }).pipe(Effect.raceFirst(Effect.andThen(Deferred.await(superseded), Effect.interrupt)))
   if (options.from !== null && "offset" in options.from && options.from.offset > plan.highestEnd) {
     return failFlow(flow, `--from ${options.from.offset} is past the end offset of every source partition`)
   }
@@ -298,6 +299,7 @@ const verifyFlow = Effect.fnUntraced(function*(
     prefixes?.compare(comparison, group, schedule) ??
       Effect.map(schedule(false, compareGroup(comparison, group)), (all) => all.map(({ report }) => report))
   const compareOrFail = (group: MergedSources) => {
+    if (Deferred.isDoneUnsafe(superseded)) return Effect.succeed([])
     const { finish, tracked } = progress.track(comparison, group)
     return restartIfOvertaken(compare, tracked, group).pipe(
       Effect.catch((error) => Effect.succeed(failGroup(group, error.message))),
@@ -305,15 +307,13 @@ const verifyFlow = Effect.fnUntraced(function*(
     )
   }
   progress.expect(plan.groups)
-  const keepPrefixes = Effect.sync(() => prefixes?.changes.forEach((value, key) => unsaved.set(key, value)))
-  const compareAll = Effect.onInterrupt(
-    Effect.forEach(plan.groups, compareOrFail, { concurrency: CONCURRENCY }),
-    () => schemas === null ? keepPrefixes : Effect.void
-  )
+  const compareAll = Effect.forEach(plan.groups, compareOrFail, { concurrency: CONCURRENCY })
   const partitions = (yield* Effect.raceFirst(compareAll, schemas?.awaitFailure ?? Effect.never)).flat()
   const ids = schemas === null ? null : yield* schemas.report
   // A later comparison would not see the records whose schemas are missing.
-  if ((ids?.problems.length ?? 0) === 0) yield* keepPrefixes
+  if ((ids?.problems.length ?? 0) === 0) prefixes?.changes.forEach((value, key) => unsaved.set(key, value))
+  // Partitions may have been left out, so there is no result.
+  if (Deferred.isDoneUnsafe(superseded)) return yield* Effect.interrupt
   if (incremental?.stores === true) warnings.push(...yield* storePrefixes(controlLog, unsaved, onSource))
   if (incremental?.stores !== false && isWhole(options)) {
     warnings.push(...yield* clearCopyChanges(controlLog, copyChanges, partitions))

@@ -76,22 +76,29 @@ itVirtual(
     })
 )
 
-itVirtual("does not wait for an early comparison once the clients have stopped", () =>
-  Effect.gen(function*() {
-    const world = yield* makeWorld(4)
-    let isWaiting = false
-    let lost = 0
-    world.west.faults((request) => {
-      if (!isWaiting || !isComparing(request)) return null
-      lost++
-      return { kind: "loseRequest", then: "silence" }
+itVirtual(
+  "lets a slow early comparison finish only the partitions that it has begun, and continues from there",
+  () =>
+    Effect.gen(function*() {
+      const count = 100
+      const world = yield* makeWorld(count)
+      let isWaiting = false
+      world.west.faults((request) =>
+        isWaiting && isComparing(request) ? { kind: "delay", requestMs: 0, responseMs: 1_500 } : null
+      )
+      const { flows: [flow], ok } = yield* promoteService(world.loaded, WAIT, (line) => {
+        const wasWaiting = isWaiting
+        isWaiting = line.includes("waiting for the clients")
+        if (!isWaiting || wasWaiting) return
+        for (let n = 0; n < count; n++) world.append(`t${n}`, 0, "d")
+      })
+      assert.isTrue(ok)
+      const partitions = flow!.verified!.partitions
+      assert.lengthOf(partitions, count)
+      const counts = partitions.map(({ earlier, source }) => `${earlier?.records} early, ${source.records} final`)
+      assert.sameMembers([...new Set(counts)], ["4 early, 0 final", "3 early, 1 final"])
     })
-    const { ok } = yield* promoteService(world.loaded, WAIT, (line) => {
-      isWaiting = line.includes("waiting for the clients")
-    })
-    assert.isTrue(ok)
-    assert.strictEqual(lost, 1)
-  }))
+)
 
 const MAP = offsetsTopicName("flow")
 
@@ -100,9 +107,12 @@ itVirtual.each([false, true])(
   (hasElection) =>
     Effect.gen(function*() {
       const world = yield* makeWorld(4)
+      // A comparison needs the map only for a log that has lost its first records.
+      world.east.deleteRecords("t3", 0, 1)
       let readsFromStart = 0
       const { ok } = yield* world.promoteWith("waiting for the clients", () => {
         world.append("t2", 0, "d")
+        world.west.deleteRecords("t3", 0, 1)
         for (const leader of hasElection ? [-1, 1] : []) world.west.moveLeader(MAP, 0, leader)
         world.west.control(fetch, ({ purpose, request }) => {
           const [topic] = (request as RequestOf<typeof fetch>).topics
@@ -111,7 +121,7 @@ itVirtual.each([false, true])(
         })
       })
       assert.isTrue(ok)
-      assert.strictEqual(readsFromStart, hasElection ? 2 : 0)
+      assert.strictEqual(readsFromStart, hasElection ? 3 : 0)
       assert.deepStrictEqual(world.unread("of-t2", "t2"), ["b", "c", "d"])
       // A cut from an outdated map would precede the last copy, which resume would refuse as a client's record.
       yield* world.command("resume")

@@ -45,7 +45,7 @@ export const openFlow = (config: ResolvedConfig, flow: ResolvedFlow, known: Stor
       })
     }
     const offsets = isStored
-      ? yield* openKeptMap(clusters.target, flow.name, clusters.sourceId)
+      ? yield* openKeptMap(clusters.target, flow.name, clusters.sourceId, "translation")
       : openIdentityMap(clusters.target, clusters.sourceId, controlLog.read)
     const translator = yield* makeFlowTranslator({ ...state, config, flow, topics: () => topics }, offsets)
     const findIntact = makeLogCheck({ flow, clusters, readRecords: controlLog.read, mapReader: offsets })

@@ -42,7 +42,7 @@ export const readOffsetMap = (target: Cluster, flow: ResolvedFlow, records: Cont
     const isStored = offsetModeOf(flow).storesMap
     if (isStored && (yield* findTopic(target, offsetsTopicName(flow.name))) === undefined) return none
     const topic = isStored
-      ? yield* openKeptMap(target, flow.name, ANY_CLUSTER)
+      ? yield* openKeptMap(target, flow.name, ANY_CLUSTER, "translation")
       : openIdentityMap(target, ANY_CLUSTER, Effect.succeed(records))
     const read = Effect.map(topic.read, (isComplete) => ({
       map: topic.map,

@@ -6,8 +6,9 @@ import type { FlowClusters } from "../../../flow/connect.ts"
 import { topicIdOf } from "../../../offsets/map/laneRecords.ts"
 import { listLateRuns, omitLateRuns } from "../../../offsets/map/lateCopies.ts"
 import { targetMapOf } from "../../../offsets/map/offsetMap.ts"
-import { offsetsTopicName, openOffsetsTopic } from "../../../offsets/map/offsetsTopic.ts"
+import { offsetsTopicName } from "../../../offsets/map/offsetsTopic.ts"
 import { restoreRuns } from "../../../offsets/map/restoreRuns.ts"
+import { openKeptMap } from "../keptMaps.ts"
 
 export interface RangeStart extends SourcePartition {
   readonly from: number
@@ -16,7 +17,7 @@ export interface RangeStart extends SourcePartition {
 export const openRuns = Effect.fnUntraced(function*({ sourceId, target }: FlowClusters, flow: string) {
   const read = Effect.gen(function*() {
     if ((yield* findTopic(target, offsetsTopicName(flow))) === undefined) return null
-    const topic = yield* openOffsetsTopic(target, flow, sourceId)
+    const topic = yield* openKeptMap(target, flow, sourceId, "comparison")
     yield* topic.read
     return topic
   })
