@@ -18,6 +18,7 @@ import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { type Finding, IF_INTENDED, NEXT_STEP, type Remedy } from "../../flow/findings/finding.ts"
 import { inOrder } from "../../flow/findings/remedy.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
+import { findTopic } from "../../kafka/admin/internalTopic.ts"
 import { listReachableStartOffsets } from "../../kafka/admin/listOffsets.ts"
 import type { TopicMetadata } from "../../kafka/wire/cluster.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
@@ -35,7 +36,8 @@ import { namingOf } from "../../topics/naming.ts"
 import { hasMembers, isMirrorGroup, readGroupsByTopic } from "../../topics/targetEvidence.ts"
 import { adviseReading } from "../../topics/withheldTopics.ts"
 import { listFirst } from "../../util/text.ts"
-import { flowOfTopic } from "../../txn/ledger/ledgerTopic.ts"
+import { flowOfTopic, ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
+import { checkLostLedger, isLedgerUnused } from "../ledger/checkLedger.ts"
 import { offsetsTopicName } from "../map/offsetsTopic.ts"
 
 const TIMEOUT_MS = 10_000
@@ -59,7 +61,7 @@ type Replacement =
     /** Only the copy has the records of a deleted source topic. */
     readonly isOnlyCopy: boolean
   }
-  /** Only a control topic that is unreadable or lost stands in the way. */
+  /** Only an internal topic that is unreadable or lost stands in the way. */
   | { readonly instead: Remedy }
 
 /** By source topic: how to replace its copy. */
@@ -155,6 +157,21 @@ const adviseOnLostRecords = (other: string): Remedy => ({
     `Once that flow has run again, or its topic ${offsetsTopicName(other)} is gone, this finding has the steps`
 })
 
+/** A flow that has lost its ledger refuses to start, so it would not fill a deleted copy again. */
+const isStoppedByLostLedger = Effect.fnUntraced(function*({ clusters: { target }, flow }: ReplacingFlow) {
+  if (flow.deliveryGuarantee === "at-least-once" || !offsetModeOf(flow).bindings.includes("ledger")) return false
+  const name = ledgerTopicName(flow.name)
+  const topic = yield* findTopic(target, name)
+  if (topic !== undefined && !(yield* isLedgerUnused(target, topic))) return false
+  const { problems } = yield* checkLostLedger({ binding: "ledger", flow, target }, name, topic !== undefined)
+  return problems.length > 0
+})
+
+const adviseOnLostLedger = ({ config }: ReplacingFlow): Remedy => ({
+  text: "A new copy is not advised yet, because the flow has lost its ledger, and could not fill it. " +
+    `Once you have set on.ledger.lost: adopt in ${config.path} and started the flow, this finding has the steps`
+})
+
 /**
  * `topics` are all that the flow mirrors from the source now. Sends no request unless a finding is about a damaged copy, and advises
  * nothing if a request fails.
@@ -179,6 +196,7 @@ export const readReplacements = Effect.fnUntraced(
     // A flow of another file that mirrors the copy back shows that clients write to it.
     const back = yield* readOtherFlows(source, { except: [oppositeOf(flow).name], countsHidden: true })
     const withLostRecords = yield* findFlowWithLostRecords(context, others)
+    const hasLostLedger = yield* isStoppedByLostLedger(context)
     const listReaders = yield* readReaders(context)
     const onlyCopies = yield* findOnlyCopies(target, records, unshared)
     const logStarts = (yield* listReachableStartOffsets(source, unshared)).found
@@ -195,6 +213,7 @@ export const readReplacements = Effect.fnUntraced(
       const unknown = users.find((user) => !user.isKnown)
       if (unknown !== undefined) return [[topic.source, { instead: adviseReading(unknown.reason) }]]
       if (withLostRecords !== undefined) return [[topic.source, { instead: adviseOnLostRecords(withLostRecords) }]]
+      if (hasLostLedger) return [[topic.source, { instead: adviseOnLostLedger(context) }]]
       const goal = isOnlyCopy ? `${IF_INTENDED}, to get a copy without the old records` : "To get an exact copy"
       const steps = listSteps(context, topic, goal, listIrreplaceable(context, topic, copy, logStarts, findings))
       return [[topic.source, { steps, readers: listReaders(copy.name), isOnlyCopy }]]
