@@ -67,7 +67,10 @@ const judgeFlow = (site: HealthySite, host: string, { failover, name, partitions
   site.object(`not ready for ${cause?.code}`, `${host}: ${name}: ${cause?.message}`)
 }
 
-const listAlertSymptoms = Effect.fnUntraced(function*(process: Process, flows: ReadonlyArray<Flow>) {
+/** This notice is true after a kill: another process has mirrored the records whose locks the dead one held. */
+const KILL_NOTICE = "OnceoverRecordsRepaired"
+
+const listAlertSymptoms = Effect.fnUntraced(function*(site: HealthySite, process: Process, flows: ReadonlyArray<Flow>) {
   const samples = (yield* process.metrics).flatMap(({ attributes = {}, id, state }): ReadonlyArray<Sample> =>
     "value" in state || "incremental" in state
       ? [{ name: id, labels: attributes, value: Number("value" in state ? state.value : state.count) }]
@@ -75,7 +78,8 @@ const listAlertSymptoms = Effect.fnUntraced(function*(process: Process, flows: R
   )
   const causes = flows.flatMap(({ summary }) => summary?.causes ?? [])
   const detail = causes.map(({ evidence, headline }) => evidence?.message ?? headline).join("; ")
-  return (alerts ??= readAlerts()).flatMap(({ holds, isImmediate, name }) =>
+  const judged = (alerts ??= readAlerts()).filter(({ name }) => !site.hasKilled || name !== KILL_NOTICE)
+  return judged.flatMap(({ holds, isImmediate, name }) =>
     samples.filter(holds).map(({ labels }): Symptom => ({
       rule: `the condition of ${name} holds`,
       subject: `${process.name} ${JSON.stringify(labels)}`,
@@ -102,7 +106,7 @@ export const scrape = Effect.fnUntraced(function*(site: HealthySite) {
       notePositions(site, flow)
       judgeFlow(site, host, flow)
     }
-    symptoms.push(...yield* listAlertSymptoms(process, flows))
+    symptoms.push(...yield* listAlertSymptoms(site, process, flows))
   }
   site.symptomsSinceMs = new Map(symptoms.map(({ detail, limitMs, rule, subject }) => {
     const sinceMs = site.symptomsSinceMs.get(rule + subject) ?? site.nowMs

@@ -31,6 +31,8 @@ export interface Application {
   isProtected: boolean
   /** It has written to its topic since it came to its cluster. */
   hasWritten: boolean
+  /** It has not run since a forced failover, so its groups have read further on the old primary. */
+  isAheadOnOldPrimary?: boolean
   /** Its running consumer. */
   member: Member | null
   /** Every value that its topic has had. */
@@ -148,6 +150,7 @@ export const work = (site: Site, application: Application, count: number): void 
     commit("batch", role === "stray" ? log.endOffset : Math.max(log.startOffset, log.endOffset - count))
   }
   application.hasWritten ||= count > 0
+  application.isAheadOnOldPrimary = false
 }
 
 /** From now on, the topic is judged. */

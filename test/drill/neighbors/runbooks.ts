@@ -82,11 +82,14 @@ export const move = Effect.fnUntraced(function*(site: Site, { isForced, topic }:
   }
   for (const application of moving) yield* stop(site, application)
   const flags = [...toScope(topic), ...isForced ? ["--force"] : [], ...site.hasReversed ? ["--to", to] : []]
-  const promoted = yield* runRunbookCommand(site, ["promote", ...flags])
+  // docs/guides/recovery.md has this step for a group that had read that far before the outage.
+  const allowed = moving.some((one) => one.isAheadOnOldPrimary === true) ? ["--allow", "group-ahead"] : []
+  const promoted = yield* runRunbookCommand(site, ["promote", ...flags, ...allowed])
   for (const application of moving) {
     if (promoted.includes(application.topic)) {
       site.note(`the application of ${application.topic} moves to ${to}`)
       Object.assign(application, { cluster: to, isPromoted: true, isProtected: false, hasWritten: false })
+      application.isAheadOnOldPrimary = isForced === true
       // The owner tunes the topic, so that a sync of the old primary's configs would show.
       site.embedded[to].configure("topic", application.topic, { "max.message.bytes": `${MESSAGE_BYTES + site.next()}` })
     }
