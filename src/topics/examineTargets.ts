@@ -18,6 +18,7 @@
  */
 import { Effect, type Result, type Scope } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
+import { DirectionRecord } from "../flow/commands/controlRecords.ts"
 import { isDenied } from "../kafka/wire/denied.ts"
 import { OperationFailed, type WireError } from "../kafka/wire/errors.ts"
 import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
@@ -208,6 +209,15 @@ const findUnused: Rule = Effect.fnUntraced(function*(one) {
 /** Takes `starts` or `ends` of a sample: for each sampled target partition, whether its first or last record is a copy. */
 const isAllTrue = (results: ReadonlyArray<boolean>): boolean => results.length > 0 && !results.includes(false)
 
+/** Whether another flow's `reverse` has made the source topic a standby. The source still shows that after the target was rebuilt. */
+const isSourceStandby = Effect.fnUntraced(function*({ evidence, route }: Case) {
+  const { flows } = yield* evidence.feeders
+  return flows.some(({ records }) => {
+    const direction = DirectionRecord.get(records, [route.target])
+    return direction?.isOpen === true && isTopicId(route.sourceId) && direction.targetId === route.sourceId
+  })
+})
+
 /** No flow explains the topic's records, so their contents decide. */
 const compareRecords = Effect.fnUntraced(function*(one: Case) {
   const { evidence, hasBacklog, known, route: { source }, sample } = one
@@ -219,7 +229,7 @@ const compareRecords = Effect.fnUntraced(function*(one: Case) {
     // The operator has given the flow the offsets of an earlier mirror. Later records show that clients have moved since.
     const { ends, hasAny } = yield* sample
     if (isAllTrue(ends)) return decide(OWNED)
-    if (hasAny) return decide({ use: "forgotten" })
+    if (hasAny || (yield* isSourceStandby(one))) return decide({ use: "forgotten" })
   } else if (hasBacklog(source) && (yield* sample).hasAny) {
     return decide({ use: "copies", ...!isAllTrue((yield* sample).ends) && { hasLaterRecords: true } })
   }
