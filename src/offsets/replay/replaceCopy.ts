@@ -21,6 +21,7 @@ import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { findTopic } from "../../kafka/admin/internalTopic.ts"
 import { listReachableStartOffsets } from "../../kafka/admin/listOffsets.ts"
 import type { TopicMetadata } from "../../kafka/wire/cluster.ts"
+import { orIfDenied } from "../../kafka/wire/denied.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import type { ConnectedFlow } from "../../topics/connectedFlow.ts"
 import { sourcesByTarget } from "../../topics/destinations.ts"
@@ -196,7 +197,8 @@ export const readReplacements = Effect.fnUntraced(
     // A flow of another file that mirrors the copy back shows that clients write to it.
     const back = yield* readOtherFlows(source, { except: [oppositeOf(flow).name], countsHidden: true })
     const withLostRecords = yield* findFlowWithLostRecords(context, others)
-    const hasLostLedger = yield* isStoppedByLostLedger(context)
+    // A flow that runs without the ledger needs no ACL for it.
+    const hasLostLedger = yield* orIfDenied(isStoppedByLostLedger(context), false)
     const listReaders = yield* readReaders(context)
     const onlyCopies = yield* findOnlyCopies(target, records, unshared)
     const logStarts = (yield* listReachableStartOffsets(source, unshared)).found
