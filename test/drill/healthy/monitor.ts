@@ -67,19 +67,28 @@ const judgeFlow = (site: HealthySite, host: string, { failover, name, partitions
   site.object(`not ready for ${cause?.code}`, `${host}: ${name}: ${cause?.message}`)
 }
 
-/** This notice is true after a kill: another process has mirrored the records whose locks the dead one held. */
-const KILL_NOTICE = "OnceoverRecordsRepaired"
+/** By process and flow. */
+const repairedAfterKills = new WeakMap<Process, Map<string | undefined, number>>()
+
+/** Soon after a kill, another process rightly repairs the records whose locks the dead one held. Those are not counted. */
+const omitRepairsOfKills = (site: HealthySite, process: Process, sample: Sample): Sample => {
+  if (sample.name !== "onceover_records_repaired_total") return sample
+  const repaired = repairedAfterKills.get(process) ?? new Map<string | undefined, number>()
+  repairedAfterKills.set(process, repaired)
+  const flow = sample.labels["flow"]
+  if (site.nowMs - site.killedAtMs < PASSING_MS) repaired.set(flow, sample.value)
+  return { ...sample, value: sample.value - (repaired.get(flow) ?? 0) }
+}
 
 const listAlertSymptoms = Effect.fnUntraced(function*(site: HealthySite, process: Process, flows: ReadonlyArray<Flow>) {
   const samples = (yield* process.metrics).flatMap(({ attributes = {}, id, state }): ReadonlyArray<Sample> =>
     "value" in state || "incremental" in state
       ? [{ name: id, labels: attributes, value: Number("value" in state ? state.value : state.count) }]
       : []
-  )
+  ).map((sample) => omitRepairsOfKills(site, process, sample))
   const causes = flows.flatMap(({ summary }) => summary?.causes ?? [])
   const detail = causes.map(({ evidence, headline }) => evidence?.message ?? headline).join("; ")
-  const judged = (alerts ??= readAlerts()).filter(({ name }) => !site.hasKilled || name !== KILL_NOTICE)
-  return judged.flatMap(({ holds, isImmediate, name }) =>
+  return (alerts ??= readAlerts()).flatMap(({ holds, isImmediate, name }) =>
     samples.filter(holds).map(({ labels }): Symptom => ({
       rule: `the condition of ${name} holds`,
       subject: `${process.name} ${JSON.stringify(labels)}`,

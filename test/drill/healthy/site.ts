@@ -42,7 +42,7 @@ export class HealthySite extends Transcript implements Machine {
   primary: Side = "east"
   transforms: ReadonlyArray<Change>
   hasEditedTransforms = false
-  hasKilled = false
+  killedAtMs = -Infinity
   /** The member of the consumer group. Null while the applications are stopped. */
   member: Member | null = null
   /** False from a promotion until its `reverse`. */

@@ -56,7 +56,14 @@ export const loseRecords = (site: Site, accident: () => void): void => {
   site.change(() => {
     const before = readPrimary()
     accident()
-    const lost = before.difference(readPrimary())
+    const after = readPrimary()
+    const lost = before.difference(after)
+    // A restore can bring back what an earlier accident has destroyed.
+    const regained = after.difference(before)
+    const earlier = site.onlyCopies.map((copy) => ({
+      ...copy,
+      records: copy.records.filter(({ value }) => !regained.has(value))
+    }))
     const found = listMirrored(site).flatMap(({ cluster: primary, topic: name }): ReadonlyArray<OnlyCopy> => {
       const cluster = opposite(primary)
       const { state } = site.embedded[cluster]
@@ -68,7 +75,7 @@ export const loseRecords = (site: Site, accident: () => void): void => {
       ).filter(({ value }) => lost.has(value))
       return copy && records ? [{ cluster, name, id: copy.id, records, retention: readRetention(state, name) }] : []
     })
-    site.onlyCopies = [...site.onlyCopies, ...found]
+    site.onlyCopies = [...earlier, ...found]
   })
 }
 

@@ -3,7 +3,16 @@ import { Effect } from "effect"
 import { settingOf } from "../../kit/embedded/model/settings.ts"
 import type { FlowReport } from "../invocation.ts"
 import { FILE } from "../setup.ts"
-import { type Application, listMirrored, readValues, removeTopic, start, stop, work } from "./applications.ts"
+import {
+  type Application,
+  listGroups,
+  listMirrored,
+  readValues,
+  removeTopic,
+  start,
+  stop,
+  work
+} from "./applications.ts"
 import { isRight, opposite, RIGHT_FILE } from "./files.ts"
 import type { Site } from "./site.ts"
 import type { ClusterName, NeighborStepOf } from "./steps.ts"
@@ -47,23 +56,38 @@ const hasShorterRetention = (site: Site, topic: string): boolean =>
     return read(cluster) < read(opposite(cluster))
   })
 
+const listStops = (flows: ReadonlyArray<FlowReport>) =>
+  flows.flatMap(({ findingDetails = [] }) => findingDetails).filter(({ outcome }) => outcome === "stops")
+
 const isRetentionHeld = (site: Site, flows: ReadonlyArray<FlowReport>): boolean => {
-  const stops = flows.flatMap(({ findingDetails = [] }) => findingDetails).filter(({ outcome }) => outcome === "stops")
+  const stops = listStops(flows)
   return stops.length > 0 &&
     stops.every(({ code, subject }) => code === "config-deletes-records" && hasShorterRetention(site, subject.name))
 }
 
+/** docs/guides/recovery.md allows `group-ahead` for a group that had read that far before the outage. */
+const areOnlyIdleGroupsAhead = (site: Site, flows: ReadonlyArray<FlowReport>): boolean => {
+  const idle = listMirrored(site).filter((one) => one.isAheadOnOldPrimary).flatMap(({ topic }) => listGroups(topic))
+  const stops = listStops(flows)
+  return stops.length > 0 && stops.every(({ code, subject }) => code === "group-ahead" && idle.includes(subject.name))
+}
+
 /** Returns the topics that the command reports as done. Without a mistake, a runbook must work as it is written. */
-const runRunbookCommand = Effect.fnUntraced(function*(site: Site, args: ReadonlyArray<string>) {
-  const { code, out } = yield* site.runCommand([...args, FILE, "--json"])
-  site.refusal = code === 0 ? null : out
-  const { flows = [] } = JSON.parse(out || "{}") as { readonly flows?: ReadonlyArray<FlowReport> }
-  if (code === 0) return flows.flatMap((one) => one.topics ?? [])
-  const detail = flows.flatMap(({ problems = [] }) => problems).join("; ") || out
-  if (args[0] === "reverse" && isRetentionHeld(site, flows)) return []
-  if (site.isOrdinary) site.fail({ invariant: 5, rule: `${args[0]} failed among neighbors`, detail })
-  return []
-})
+const runRunbookCommand = Effect.fnUntraced(
+  function*(site: Site, args: ReadonlyArray<string>): Effect.fn.Return<ReadonlyArray<string>> {
+    const { code, out } = yield* site.runCommand([...args, FILE, "--json"])
+    site.refusal = code === 0 ? null : out
+    const { flows = [] } = JSON.parse(out || "{}") as { readonly flows?: ReadonlyArray<FlowReport> }
+    if (code === 0) return flows.flatMap((one) => one.topics ?? [])
+    if (!args.includes("--allow") && areOnlyIdleGroupsAhead(site, flows)) {
+      return yield* runRunbookCommand(site, [...args, "--allow", "group-ahead"])
+    }
+    const detail = flows.flatMap(({ problems = [] }) => problems).join("; ") || out
+    if (args[0] === "reverse" && isRetentionHeld(site, flows)) return []
+    if (site.isOrdinary) site.fail({ invariant: 5, rule: `${args[0]} failed among neighbors`, detail })
+    return []
+  }
+)
 
 /** The applications of one cluster stop, and start on the other if `promote` has succeeded for their topic. */
 export const move = Effect.fnUntraced(function*(site: Site, { isForced, topic }: NeighborStepOf<"move">) {
@@ -82,9 +106,7 @@ export const move = Effect.fnUntraced(function*(site: Site, { isForced, topic }:
   }
   for (const application of moving) yield* stop(site, application)
   const flags = [...toScope(topic), ...isForced ? ["--force"] : [], ...site.hasReversed ? ["--to", to] : []]
-  // docs/guides/recovery.md has this step for a group that had read that far before the outage.
-  const allowed = moving.some((one) => one.isAheadOnOldPrimary === true) ? ["--allow", "group-ahead"] : []
-  const promoted = yield* runRunbookCommand(site, ["promote", ...flags, ...allowed])
+  const promoted = yield* runRunbookCommand(site, ["promote", ...flags])
   for (const application of moving) {
     if (promoted.includes(application.topic)) {
       site.note(`the application of ${application.topic} moves to ${to}`)
