@@ -211,7 +211,8 @@ const isAllTrue = (results: ReadonlyArray<boolean>): boolean => results.length >
 
 /** Whether another flow's `reverse` has made the source topic a standby. The source still shows that after the target was rebuilt. */
 const isSourceStandby = Effect.fnUntraced(function*({ evidence, route }: Case) {
-  const { flows } = yield* evidence.feeders
+  const { flows, routes } = yield* evidence.feeders
+  if (routes.get(route.source)?.some(({ isPromoted }) => isPromoted) === true) return false
   return flows.some(({ records }) => {
     const direction = DirectionRecord.get(records, [route.target])
     return direction?.isOpen === true && isTopicId(route.sourceId) && direction.targetId === route.sourceId
@@ -229,10 +230,11 @@ const compareRecords = Effect.fnUntraced(function*(one: Case) {
     // The operator has given the flow the offsets of an earlier mirror. Later records show that clients have moved since.
     const { ends, hasAny } = yield* sample
     if (isAllTrue(ends)) return decide(OWNED)
-    if (hasAny || (yield* isSourceStandby(one))) return decide({ use: "forgotten" })
+    if (hasAny) return decide({ use: "forgotten" })
   } else if (hasBacklog(source) && (yield* sample).hasAny) {
     return decide({ use: "copies", ...!isAllTrue((yield* sample).ends) && { hasLaterRecords: true } })
   }
+  if (yield* isSourceStandby(one)) return decide({ use: "forgotten" })
   const wasSourceUnused = (yield* evidence.sourceHasHadRecords)(source) === "never"
   return decide({ use: "records", ...wasSourceUnused && { wasSourceUnused } })
 })
