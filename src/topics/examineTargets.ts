@@ -219,6 +219,15 @@ const isSourceStandby = Effect.fnUntraced(function*({ evidence, route }: Case) {
   })
 })
 
+/** The source topic's applications have moved to a deleted topic of the target's name, so its successor's producers are probably theirs. */
+const findEarlierMove: Rule = Effect.fnUntraced(function*(one) {
+  const { evidence, route } = one
+  const promoting = (yield* evidence.writers).routes.get(route.target)
+    ?.find(({ isPromoted, sourceId }) => isPromoted && isTopicId(sourceId) && sourceId === route.sourceId)
+  if (promoting !== undefined) return decide({ use: "promoted", ...nameFlow(promoting) })
+  return (yield* isSourceStandby(one)) ? decide({ use: "forgotten" }) : null
+})
+
 /** No flow explains the topic's records, so their contents decide. */
 const compareRecords = Effect.fnUntraced(function*(one: Case) {
   const { evidence, hasBacklog, known, route: { source }, sample } = one
@@ -234,7 +243,8 @@ const compareRecords = Effect.fnUntraced(function*(one: Case) {
   } else if (hasBacklog(source) && (yield* sample).hasAny) {
     return decide({ use: "copies", ...!isAllTrue((yield* sample).ends) && { hasLaterRecords: true } })
   }
-  if (yield* isSourceStandby(one)) return decide({ use: "forgotten" })
+  const move = yield* findEarlierMove(one)
+  if (move !== null) return move
   const wasSourceUnused = (yield* evidence.sourceHasHadRecords)(source) === "never"
   return decide({ use: "records", ...wasSourceUnused && { wasSourceUnused } })
 })
