@@ -68,8 +68,6 @@ export class BrokerLink {
   wanted: ReadonlyMap<string, TopicIdPartition> = new Map()
   /** Partitions in backoff, with their count of consecutive failures. */
   readonly paused = new Map<string, { untilMs: number; times: number }>()
-  /** By partition: the acknowledgements and renewals in a row that have got a retriable error. */
-  readonly ackFailures = new Map<string, number>()
   /** Size of the fetched data that no poll has taken yet, or null if there is none. */
   buffered: { readonly bytes: number; readonly records: number } | null = null
   /** A prefetch to send without a waiting poll. Its records are kept for the next poll. */

@@ -170,7 +170,6 @@ const renewOnce = Effect.fnUntraced(
       }
       switch (classifyAckError(partition.errorCode)) {
         case "done":
-          handleAckResult(core, link, at, "ok", requestedAtMs)
           for (const hold of holds) {
             hold.renewed(requestedAtMs, lockTimeoutMs > 0 ? lockTimeoutMs : hold.lockTimeoutMs)
             records += Ranges.size(hold.held)

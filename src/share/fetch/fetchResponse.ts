@@ -97,10 +97,10 @@ export const handleAckResult = (
 ): void => {
   if (result === "moved") losePartition(core, link, at, "the broker no longer leads the partition")
   if (result === "again") {
-    const failures = (link.ackFailures.get(partitionKey(at)) ?? 0) + 1
-    link.ackFailures.set(partitionKey(at), failures)
-    link.retryAtMs = Math.max(link.retryAtMs, nowMs + backoffMs(core.options, failures))
-  } else if (link.ackFailures.size > 0) link.ackFailures.delete(partitionKey(at))
+    // The next response resets the count. A growing backoff would pause the broker's other partitions, and let record locks expire.
+    link.failures++
+    link.retryAtMs = nowMs + backoffMs(core.options, link.failures)
+  }
 }
 
 const losePartition = (core: ShareConsumerState, link: BrokerLink, at: TopicIdPartition, why: string): void => {

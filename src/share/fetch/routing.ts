@@ -72,7 +72,6 @@ export const applyRoutes = (core: ShareConsumerState, routes: Routes): ReadonlyA
   for (const link of core.links.values()) {
     link.wanted = routes.byBroker.get(link.broker) ?? new Map()
     for (const key of link.paused.keys()) if (!link.wanted.has(key)) link.paused.delete(key)
-    for (const key of link.ackFailures.keys()) if (!link.wanted.has(key)) link.ackFailures.delete(key)
     link.wake.openUnsafe()
   }
   return started

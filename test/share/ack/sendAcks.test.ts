@@ -117,18 +117,6 @@ describe("an acknowledgement", () => {
       assert.isTrue(link.acquired.isEmpty)
     }))
 
-  it.effect("doubles the backoff until the partition accepts one", () =>
-    Effect.gen(function*() {
-      const responses = [respond(-1), respond(-1), respond(-1), OK, respond(-1)]
-      const { accept, core, link } = makeMember({ ShareAcknowledge: responses })
-      for (const backoffMs of [100, 200, 400, 0, 100]) {
-        if (link.acks.isEmpty) accept()
-        link.retryAtMs = 0
-        yield* sendAcknowledge(core, link, [])
-        assert.strictEqual(link.retryAtMs, backoffMs)
-      }
-    }))
-
   it.effect("waits for a backoff, unless the session closes", () =>
     Effect.gen(function*() {
       const { accept, core, link, sent } = makeMember({ ShareAcknowledge: [OK] })
