@@ -63,7 +63,7 @@ describe("the progress of a command", () => {
         assert.strictEqual(code, 0, err + out)
         const lines = listProgress(err)
         const counts = lines.flatMap((one) => {
-          const found = /(\d+) of (\d+) partitions compared, \d+ offsets? read, about (\d+)%$/.exec(one)
+          const found = /(\d+) of (\d+) partitions compared, [\d,]+ offsets? read, about (\d+)%$/.exec(one)
           return found === null ? [] : [found.slice(1).map(Number)]
         })
         assert.isNotEmpty(counts, lines.join("\n"))
