@@ -1,9 +1,7 @@
 /** Refuses a flow whose ledger was deleted, or whose group has committed offsets that the ledger does not cover. */
 import { Effect } from "effect"
-import { findTopic } from "../kafka/admin/internalTopic.ts"
-import { ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
 import { OperationFailed } from "../kafka/wire/errors.ts"
-import { isLedgerUnused, checkLostLedger } from "../offsets/ledger/checkLedger.ts"
+import { findLedger } from "../offsets/ledger/checkLedger.ts"
 import { checkLedgerGroup } from "../offsets/ledger/knownGroups.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
 import { aboutFlow, makeFinding, makeFindings } from "../flow/findings/finding.ts"
@@ -15,10 +13,9 @@ export const ledgerMismatch: Guard = {
   run: Effect.fnUntraced(function*({ binding, clusters, controlLog, flow, topics }) {
     if (binding !== "ledger") return NO_FINDINGS
     const { source, sourceId, target } = clusters
-    const name = ledgerTopicName(flow.name)
-    const topic = yield* findTopic(target, name)
-    if (topic === undefined || (yield* isLedgerUnused(target, topic))) {
-      const { problems } = yield* checkLostLedger({ binding, flow, target }, name, topic !== undefined)
+    const ledger = yield* findLedger({ binding, flow, target })
+    if (ledger.state === "unused") {
+      const { problems } = ledger.findings
       return {
         findings: makeFindings("ledger-unusable", aboutFlow(flow.name), problems),
         isProvisional: problems.length > 0
@@ -33,7 +30,9 @@ export const ledgerMismatch: Guard = {
       readCommitted: flow.isolationLevel === "read_committed",
       topics: () => topics,
       controlRecords: controlLog.cached()
-    }, topic).pipe(Effect.catchTag("BindingStopped", ({ message }) => new OperationFailed("unreadable", message)))
+    }, ledger.topic).pipe(
+      Effect.catchTag("BindingStopped", ({ message }) => new OperationFailed("unreadable", message))
+    )
     return { findings: message === null ? [] : [makeFinding("ledger-unusable", aboutFlow(flow.name), message)] }
   })
 }

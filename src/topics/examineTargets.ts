@@ -13,6 +13,9 @@
  * | findUnused       | it has never had a record                              | owned, group               |
  * | compareRecords   | its records are copies, or are those of an application | copies, records            |
  *
+ * If the records are an application's, `findEarlierMove` has the last word: "promoted" or "forgotten" if the source's clients have
+ * moved to this cluster before.
+ *
  * The flow manages only an "owned" topic. It leaves out one that is "promoted", "forgotten", "copies" or "originals", because it
  * would undo a failover or duplicate records there. To the others it may append, if the file allows that.
  */
@@ -219,7 +222,10 @@ const isSourceStandby = Effect.fnUntraced(function*({ evidence, route }: Case) {
   })
 })
 
-/** The source topic's applications have moved to a deleted topic of the target's name, so its successor's producers are probably theirs. */
+/**
+ * The source topic's applications moved to the target, and the topic there was deleted and created again since. Its records are
+ * probably theirs, so the flow must not append to it.
+ */
 const findEarlierMove: Rule = Effect.fnUntraced(function*(one) {
   const { evidence, route } = one
   const promoting = (yield* evidence.writers).routes.get(route.target)

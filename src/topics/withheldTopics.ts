@@ -39,7 +39,7 @@ export const adviseFreshCopy = (file: string, flow: NamedDirection, topic: strin
 /** Replaces the advice to delete a topic, while another flow's control topic cannot be read. */
 export const adviseReading = (whyUnread: string): Remedy => ({
   text:
-    `A new copy is not advised yet, because another flow may use the topic, and ${whyUnread}. Once the mirror can read that, this finding has the steps`
+    `A new copy is not advised yet, because another flow may use the topic, and ${whyUnread}. Once the mirror can read that, look here again for the steps`
 })
 
 /** `flow` is the direction from the primary to the standby. */

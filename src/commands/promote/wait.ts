@@ -69,7 +69,7 @@ export const findLasting: Stage = Effect.fnUntraced(function*(promotion, before)
   return { findings: lasting, warned }
 })
 
-/** The cuts need the offset map of every source cluster, which the groups' translation does not read. */
+/** Reads the offset map while the clients still run. The cuts need all of it, and the groups' translation has read only a part. */
 export const preloadMap: Stage = ({ flow, session }, { topics: { pending, records } }) =>
   pending.length === 0 ? Effect.succeed({}) : Effect.as(Effect.ignore(readOffsetMap(session.target, flow, records)), {})
 

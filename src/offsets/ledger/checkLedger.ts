@@ -9,6 +9,7 @@ import type { Cluster, TopicMetadata } from "../../kafka/wire/cluster.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
+import { findTopic } from "../../kafka/admin/internalTopic.ts"
 import { listReachableHighWatermarks, toTopicLogs } from "../../kafka/admin/listOffsets.ts"
 import { groupMembers } from "./groupState.ts"
 import { readLedger, LEDGER_READ_TIMEOUT_MS } from "../../txn/ledger/readLedger.ts"
@@ -27,6 +28,13 @@ export interface LedgerFindings {
   readonly problems: ReadonlyArray<string>
 }
 
+type FindLedgerOptions = Pick<CheckLedgerOptions, "binding" | "flow" | "target">
+
+type FoundLedger =
+  | { readonly state: "used"; readonly topic: TopicMetadata }
+  /** The topic is missing or empty. It has findings only if the flow has lost its ledger. */
+  | { readonly state: "unused"; readonly findings: LedgerFindings }
+
 const NO_FINDINGS: LedgerFindings = { warnings: [], problems: [] }
 const warn = (message: string): LedgerFindings => ({ warnings: [message], problems: [] })
 
@@ -44,8 +52,8 @@ export const isLedgerUnused = (target: Cluster, { name }: TopicMetadata): Effect
  * For a missing or empty ledger topic: reports it as lost if the target knows a transactional id that the flow uses only with
  * a ledger.
  */
-export const checkLostLedger = Effect.fnUntraced(function*(
-  { binding, flow, target }: Pick<CheckLedgerOptions, "binding" | "flow" | "target">,
+const checkLostLedger = Effect.fnUntraced(function*(
+  { binding, flow, target }: FindLedgerOptions,
   name: string,
   isEmpty: boolean
 ): Effect.fn.Return<LedgerFindings, WireError> {
@@ -63,6 +71,15 @@ export const checkLostLedger = Effect.fnUntraced(function*(
   const problem = `${message}. Set on.ledger.lost: adopt to start a new ledger from the group's progress. ${START_OVER}`
   return { warnings: [], problems: [problem] }
 })
+
+export const findLedger = Effect.fnUntraced(
+  function*(options: FindLedgerOptions): Effect.fn.Return<FoundLedger, WireError> {
+    const name = ledgerTopicName(options.flow.name)
+    const topic = yield* findTopic(options.target, name)
+    if (topic !== undefined && !(yield* isLedgerUnused(options.target, topic))) return { state: "used", topic }
+    return { state: "unused", findings: yield* checkLostLedger(options, name, topic !== undefined) }
+  }
+)
 
 /** Describes an open bypass period: a process has recorded that it runs without the ledger (R13). */
 const describeBypass = Effect.fnUntraced(function*(
@@ -93,10 +110,9 @@ const check = (options: CheckLedgerOptions): Effect.Effect<LedgerFindings, WireE
   Effect.gen(function*() {
     const { binding, flow, target } = options
     const name = ledgerTopicName(flow.name)
-    const topic = (yield* target.retrying(target.topics([name]))).get(name)
-    if (topic === undefined) return yield* checkLostLedger(options, name, false)
-    if (yield* isLedgerUnused(target, topic)) return yield* checkLostLedger(options, name, true)
-    const state = yield* readLedger(target, topic)
+    const ledger = yield* findLedger(options)
+    if (ledger.state === "unused") return ledger.findings
+    const state = yield* readLedger(target, ledger.topic)
     if (state === null) {
       return warn(`the ledger ${name} could not be read to its end within ${LEDGER_READ_TIMEOUT_MS / 1000} s`)
     }

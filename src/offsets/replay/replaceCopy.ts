@@ -18,7 +18,6 @@ import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { type Finding, IF_INTENDED, NEXT_STEP, type Remedy } from "../../flow/findings/finding.ts"
 import { inOrder } from "../../flow/findings/remedy.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
-import { findTopic } from "../../kafka/admin/internalTopic.ts"
 import { listReachableStartOffsets } from "../../kafka/admin/listOffsets.ts"
 import type { TopicMetadata } from "../../kafka/wire/cluster.ts"
 import { orIfDenied } from "../../kafka/wire/denied.ts"
@@ -37,8 +36,8 @@ import { namingOf } from "../../topics/naming.ts"
 import { hasMembers, isMirrorGroup, readGroupsByTopic } from "../../topics/targetEvidence.ts"
 import { adviseReading } from "../../topics/withheldTopics.ts"
 import { listFirst } from "../../util/text.ts"
-import { flowOfTopic, ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
-import { checkLostLedger, isLedgerUnused } from "../ledger/checkLedger.ts"
+import { flowOfTopic } from "../../txn/ledger/ledgerTopic.ts"
+import { findLedger } from "../ledger/checkLedger.ts"
 import { offsetsTopicName } from "../map/offsetsTopic.ts"
 
 const TIMEOUT_MS = 10_000
@@ -155,22 +154,19 @@ const findFlowWithLostRecords = Effect.fnUntraced(
 
 const adviseOnLostRecords = (other: string): Remedy => ({
   text: `A new copy is not advised yet, because flow ${other} has lost its control records, and may use the topic. ` +
-    `Once that flow has run again, or its topic ${offsetsTopicName(other)} is gone, this finding has the steps`
+    `Once that flow has run again, or its topic ${offsetsTopicName(other)} is gone, look here again for the steps`
 })
 
 /** A flow that has lost its ledger refuses to start, so it would not fill a deleted copy again. */
 const isStoppedByLostLedger = Effect.fnUntraced(function*({ clusters: { target }, flow }: ReplacingFlow) {
   if (flow.deliveryGuarantee === "at-least-once" || !offsetModeOf(flow).bindings.includes("ledger")) return false
-  const name = ledgerTopicName(flow.name)
-  const topic = yield* findTopic(target, name)
-  if (topic !== undefined && !(yield* isLedgerUnused(target, topic))) return false
-  const { problems } = yield* checkLostLedger({ binding: "ledger", flow, target }, name, topic !== undefined)
-  return problems.length > 0
+  const ledger = yield* findLedger({ binding: "ledger", flow, target })
+  return ledger.state === "unused" && ledger.findings.problems.length > 0
 })
 
 const adviseOnLostLedger = ({ config }: ReplacingFlow): Remedy => ({
   text: "A new copy is not advised yet, because the flow has lost its ledger, and could not fill it. " +
-    `Once you have set on.ledger.lost: adopt in ${config.path} and started the flow, this finding has the steps`
+    `Once you have set on.ledger.lost: adopt in ${config.path} and started the flow, look here again for the steps`
 })
 
 /**
