@@ -11,7 +11,7 @@ metadata:
   labels:
     app.kubernetes.io/name: onceover
     app.kubernetes.io/instance: onceover
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   maxUnavailable: 1
   # A pod that is not ready mirrors nothing: a drain of its node need not wait for it.
@@ -28,7 +28,7 @@ metadata:
   labels:
     app.kubernetes.io/name: onceover
     app.kubernetes.io/instance: onceover
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
 data:
   onceover.yaml: |
     clusters:
@@ -57,7 +57,7 @@ metadata:
   labels:
     app.kubernetes.io/name: onceover
     app.kubernetes.io/instance: onceover
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   clusterIP: None
   # The page says why a pod is not ready: it must be reachable then too.
@@ -75,7 +75,7 @@ metadata:
   labels:
     app.kubernetes.io/name: onceover
     app.kubernetes.io/instance: onceover
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   scaleTargetRef: { apiVersion: apps/v1, kind: StatefulSet, name: onceover }
   minReplicas: 2
@@ -101,7 +101,7 @@ metadata:
   labels:
     app.kubernetes.io/name: onceover
     app.kubernetes.io/instance: onceover
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   serviceName: onceover
   # A pod that is not ready (its target is down, say) must not keep the others from starting.
@@ -115,7 +115,7 @@ spec:
       labels:
         app.kubernetes.io/name: onceover
         app.kubernetes.io/instance: onceover
-        app.kubernetes.io/version: "0.8.0"
+        app.kubernetes.io/version: "0.9.0"
       annotations:
         checksum/config: a59d5710b7c45943e598cee75e2714c0c70f085b94a91e0e48b8ca5504296299
         prometheus.io/path: /metrics
@@ -151,7 +151,7 @@ spec:
             httpGet: { path: /health/ready, port: http }
             periodSeconds: 5
             timeoutSeconds: 5
-          image: "registry.example.org/onceover:0.8.0"
+          image: "registry.example.org/onceover:0.9.0"
           imagePullPolicy: IfNotPresent
           # Commands can name the file as the manual does: onceover.yaml.
           workingDir: /etc/onceover
@@ -192,7 +192,7 @@ metadata:
   labels:
     app.kubernetes.io/name: onceover
     app.kubernetes.io/instance: onceover
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   suspend: true
   schedule: "@yearly"
@@ -209,7 +209,7 @@ spec:
           labels:
             app.kubernetes.io/instance: onceover
             app.kubernetes.io/name: onceover-command
-            app.kubernetes.io/version: 0.8.0
+            app.kubernetes.io/version: 0.9.0
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
@@ -226,7 +226,7 @@ spec:
           containers:
             - name: onceover
               args: ["check", "onceover.yaml"]
-              image: "registry.example.org/onceover:0.8.0"
+              image: "registry.example.org/onceover:0.9.0"
               imagePullPolicy: IfNotPresent
               # Commands can name the file as the manual does: onceover.yaml.
               workingDir: /etc/onceover
