@@ -1,7 +1,7 @@
 /** Refuses a flow whose ledger was deleted, or whose group has committed offsets that the ledger does not cover. */
 import { Effect } from "effect"
 import { OperationFailed } from "../kafka/wire/errors.ts"
-import { findLedger } from "../offsets/ledger/checkLedger.ts"
+import { examineLedger } from "../offsets/ledger/checkLedger.ts"
 import { checkLedgerGroup } from "../offsets/ledger/knownGroups.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
 import { aboutFlow, makeFinding, makeFindings } from "../flow/findings/finding.ts"
@@ -13,7 +13,7 @@ export const ledgerMismatch: Guard = {
   run: Effect.fnUntraced(function*({ binding, clusters, controlLog, flow, topics }) {
     if (binding !== "ledger") return NO_FINDINGS
     const { source, sourceId, target } = clusters
-    const ledger = yield* findLedger({ binding, flow, target })
+    const ledger = yield* examineLedger({ binding, flow, target })
     if (ledger.state === "unused") {
       const { problems } = ledger.findings
       return {

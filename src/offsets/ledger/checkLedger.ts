@@ -28,9 +28,9 @@ export interface LedgerFindings {
   readonly problems: ReadonlyArray<string>
 }
 
-type FindLedgerOptions = Pick<CheckLedgerOptions, "binding" | "flow" | "target">
+type ExamineOptions = Pick<CheckLedgerOptions, "binding" | "flow" | "target">
 
-type FoundLedger =
+type ExaminedLedger =
   | { readonly state: "used"; readonly topic: TopicMetadata }
   /** The topic is missing or empty. It has findings only if the flow has lost its ledger. */
   | { readonly state: "unused"; readonly findings: LedgerFindings }
@@ -53,7 +53,7 @@ export const isLedgerUnused = (target: Cluster, { name }: TopicMetadata): Effect
  * a ledger.
  */
 const checkLostLedger = Effect.fnUntraced(function*(
-  { binding, flow, target }: FindLedgerOptions,
+  { binding, flow, target }: ExamineOptions,
   name: string,
   isEmpty: boolean
 ): Effect.fn.Return<LedgerFindings, WireError> {
@@ -72,8 +72,8 @@ const checkLostLedger = Effect.fnUntraced(function*(
   return { warnings: [], problems: [problem] }
 })
 
-export const findLedger = Effect.fnUntraced(
-  function*(options: FindLedgerOptions): Effect.fn.Return<FoundLedger, WireError> {
+export const examineLedger = Effect.fnUntraced(
+  function*(options: ExamineOptions): Effect.fn.Return<ExaminedLedger, WireError> {
     const name = ledgerTopicName(options.flow.name)
     const topic = yield* findTopic(options.target, name)
     if (topic !== undefined && !(yield* isLedgerUnused(options.target, topic))) return { state: "used", topic }
@@ -110,7 +110,7 @@ const check = (options: CheckLedgerOptions): Effect.Effect<LedgerFindings, WireE
   Effect.gen(function*() {
     const { binding, flow, target } = options
     const name = ledgerTopicName(flow.name)
-    const ledger = yield* findLedger(options)
+    const ledger = yield* examineLedger(options)
     if (ledger.state === "unused") return ledger.findings
     const state = yield* readLedger(target, ledger.topic)
     if (state === null) {

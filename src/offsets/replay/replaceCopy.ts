@@ -37,7 +37,7 @@ import { hasMembers, isMirrorGroup, readGroupsByTopic } from "../../topics/targe
 import { adviseReading } from "../../topics/withheldTopics.ts"
 import { listFirst } from "../../util/text.ts"
 import { flowOfTopic } from "../../txn/ledger/ledgerTopic.ts"
-import { findLedger } from "../ledger/checkLedger.ts"
+import { examineLedger } from "../ledger/checkLedger.ts"
 import { offsetsTopicName } from "../map/offsetsTopic.ts"
 
 const TIMEOUT_MS = 10_000
@@ -160,7 +160,7 @@ const adviseOnLostRecords = (other: string): Remedy => ({
 /** A flow that has lost its ledger refuses to start, so it would not fill a deleted copy again. */
 const isStoppedByLostLedger = Effect.fnUntraced(function*({ clusters: { target }, flow }: ReplacingFlow) {
   if (flow.deliveryGuarantee === "at-least-once" || !offsetModeOf(flow).bindings.includes("ledger")) return false
-  const ledger = yield* findLedger({ binding: "ledger", flow, target })
+  const ledger = yield* examineLedger({ binding: "ledger", flow, target })
   return ledger.state === "unused" && ledger.findings.problems.length > 0
 })
 
