@@ -10,11 +10,16 @@ import { converge, expect } from "./monitor.ts"
 import { describeRecord, judgeNewCopies, lacksCopy, listUnmirrored, readSent } from "./records.ts"
 import type { HealthySite } from "./site.ts"
 import { type HealthyStepOf, isExactlyOnce, isReversible, keepsOrder } from "./steps.ts"
-import { consume, GROUPS, listUnread, produce, startApplications, stopApplications } from "./teams.ts"
+import { consume, GROUPS, listAssigned, listUnread, produce, startApplications, stopApplications } from "./teams.ts"
 import { isLeftOut, toTransformSettings } from "./transforms.ts"
 
 const FIRST_FILE = "/etc/onceover/first.yaml"
 const PLAIN_FLOW = { source: "east", target: "west", topics: [".*"], "replication.policy": "identity" }
+
+const listFindings = ({ out }: Process) => {
+  const report: { readonly flows?: ReadonlyArray<FlowReport> } = out.startsWith("{") ? JSON.parse(out) : {}
+  return report.flows?.flatMap((flow) => flow.findingDetails ?? []) ?? []
+}
 
 /** Returns whether the command has succeeded, as it must. */
 const finish = Effect.fnUntraced(function*(site: HealthySite, command: Process) {
@@ -23,10 +28,7 @@ const finish = Effect.fnUntraced(function*(site: HealthySite, command: Process) 
   site.note(`  ${command.name} exits with ${command.code}`)
   site.note(command.out, true)
   if (command.code === 0 || command.code === null) return command.code === 0
-  const report: { readonly flows?: ReadonlyArray<FlowReport> } = command.out.startsWith("{")
-    ? JSON.parse(command.out)
-    : {}
-  const cause = report.flows?.flatMap((flow) => flow.findingDetails ?? []).find(({ outcome }) => outcome === "stops")
+  const cause = listFindings(command).find(({ outcome }) => outcome === "stops")
   site.object(`${name} refuses for ${cause?.code ?? "an error"}`, cause?.message ?? command.lines.slice(-3).join(" "))
   return false
 })
@@ -129,9 +131,9 @@ const judgeGroups = Effect.fnUntraced(function*(site: HealthySite) {
   }
 })
 
-/** Whether the records that both clusters have are in another order on the standby. */
-const isReordered = (site: HealthySite): boolean =>
-  site.listPartitions("primary").some((at) => {
+/** Whether the records of one of these partitions are in another order on the standby. */
+const isReordered = (site: HealthySite, partitions = site.listPartitions("primary")): boolean =>
+  partitions.some((at) => {
     const originals = readSent(site, site.log("primary", at))
     const places = site.listPartitions("standby")
       .flatMap((copy) => readSent(site, site.log("standby", copy)))
@@ -139,6 +141,16 @@ const isReordered = (site: HealthySite): boolean =>
       .filter((place) => place >= 0)
     return places.some((place, n) => n > 0 && place < places[n - 1]!)
   })
+
+/** `--allow` covers every group, so it would hide a false alarm. */
+const judgeRereads = (site: HealthySite, promote: Process): void => {
+  for (const { message, subject } of listFindings(promote).filter(({ code }) => code === "group-rereads")) {
+    const group = GROUPS.find(({ name }) => name === subject.name)
+    if (group === undefined || !isReordered(site, listAssigned(site, "primary", group))) {
+      site.object("promote reports rereads of records that are in order", message)
+    }
+  }
+}
 
 /** Follows docs/guides/move.md. Returns false if the history cannot go on. */
 export const move = Effect.fnUntraced(function*(site: HealthySite, { race }: HealthyStepOf<"move">) {
@@ -160,6 +172,7 @@ export const move = Effect.fnUntraced(function*(site: HealthySite, { race }: Hea
     site.isProtected = false
   }
   if (!(yield* finish(site, promote))) return false
+  if (allowed.length > 0) judgeRereads(site, promote)
   judgeNewCopies(site)
   for (const record of listUnmirrored(site)) {
     if (lacksCopy(record)) site.object("promoted without a record", describeRecord(record))

@@ -102,7 +102,7 @@ const readPositions = (site: HealthySite, role: Role, group: Group) =>
   })
 
 /** The share group reads only the first topic. */
-const listAssigned = (site: HealthySite, role: Role, { kind }: Group): ReadonlyArray<TopicPartition> =>
+export const listAssigned = (site: HealthySite, role: Role, { kind }: Group): ReadonlyArray<TopicPartition> =>
   site.listPartitions(role, kind === "share" ? site.scene.topics[0]!.name : undefined)
 
 export const listUnread = (site: HealthySite, role: Role, group: Group) =>

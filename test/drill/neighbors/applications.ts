@@ -31,8 +31,8 @@ export interface Application {
   isProtected: boolean
   /** It has written to its topic since it came to its cluster. */
   hasWritten: boolean
-  /** It has not run since a forced failover, so its groups have read further on the old primary. */
-  isAheadOnOldPrimary?: boolean
+  /** By consumer group: how far it had read before a forced failover, if the application has not run since. */
+  readBeforeOutage?: ReadonlyMap<string, string>
   /** Its running consumer. */
   member: Member | null
   /** Every value that its topic has had. */
@@ -151,7 +151,7 @@ export const work = (site: Site, application: Application, count: number): void 
     commit("batch", role === "stray" ? log.endOffset : Math.max(log.startOffset, log.endOffset - count))
   }
   application.hasWritten ||= count > 0
-  application.isAheadOnOldPrimary = false
+  delete application.readBeforeOutage
 }
 
 /** From now on, the topic is judged. */

@@ -3,16 +3,7 @@ import { Effect } from "effect"
 import { settingOf } from "../../kit/embedded/model/settings.ts"
 import type { FlowReport } from "../invocation.ts"
 import { FILE } from "../setup.ts"
-import {
-  type Application,
-  listGroups,
-  listMirrored,
-  readValues,
-  removeTopic,
-  start,
-  stop,
-  work
-} from "./applications.ts"
+import { type Application, listMirrored, readValues, removeTopic, start, stop, work } from "./applications.ts"
 import { isRight, opposite, RIGHT_FILE } from "./files.ts"
 import type { Site } from "./site.ts"
 import type { ClusterName, NeighborStepOf } from "./steps.ts"
@@ -65,9 +56,22 @@ const isRetentionHeld = (site: Site, flows: ReadonlyArray<FlowReport>): boolean 
     stops.every(({ code, subject }) => code === "config-deletes-records" && hasShorterRetention(site, subject.name))
 }
 
+/** By consumer group: the topic's id on that cluster, and the group's offsets. The share group reads nothing. */
+const describeProgress = (site: Site, cluster: ClusterName, topic: string): ReadonlyMap<string, string> => {
+  const { groups, topics } = site.embedded[cluster].state
+  return new Map([`${topic}-live`, `${topic}-batch`].map((group) => {
+    const offsets = [...groups.get(group)?.offsets ?? []].map(([key, { offset }]) => `${key}@${offset}`)
+    return [group, `${topics.get(topic)?.id} ${offsets.sort()}`]
+  }))
+}
+
 /** docs/guides/recovery.md allows `group-ahead` for a group that had read that far before the outage. */
 const areOnlyIdleGroupsAhead = (site: Site, flows: ReadonlyArray<FlowReport>): boolean => {
-  const idle = listMirrored(site).filter((one) => one.isAheadOnOldPrimary).flatMap(({ topic }) => listGroups(topic))
+  const idle = listMirrored(site).flatMap(({ cluster, readBeforeOutage, topic }) =>
+    [...describeProgress(site, opposite(cluster), topic)]
+      .filter(([group, progress]) => readBeforeOutage?.get(group) === progress)
+      .map(([group]) => group)
+  )
   const stops = listStops(flows)
   return stops.length > 0 && stops.every(({ code, subject }) => code === "group-ahead" && idle.includes(subject.name))
 }
@@ -111,7 +115,7 @@ export const move = Effect.fnUntraced(function*(site: Site, { isForced, topic }:
     if (promoted.includes(application.topic)) {
       site.note(`the application of ${application.topic} moves to ${to}`)
       Object.assign(application, { cluster: to, isPromoted: true, isProtected: false, hasWritten: false })
-      application.isAheadOnOldPrimary = isForced === true
+      application.readBeforeOutage = isForced ? describeProgress(site, from, application.topic) : new Map()
       // The owner tunes the topic, so that a sync of the old primary's configs would show.
       site.embedded[to].configure("topic", application.topic, { "max.message.bytes": `${MESSAGE_BYTES + site.next()}` })
     }
