@@ -22,6 +22,7 @@
 import { Effect, type Result, type Scope } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
 import { DirectionRecord } from "../flow/commands/controlRecords.ts"
+import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import { isDenied } from "../kafka/wire/denied.ts"
 import { OperationFailed, type WireError } from "../kafka/wire/errors.ts"
 import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
@@ -212,14 +213,24 @@ const findUnused: Rule = Effect.fnUntraced(function*(one) {
 /** Takes `starts` or `ends` of a sample: for each sampled target partition, whether its first or last record is a copy. */
 const isAllTrue = (results: ReadonlyArray<boolean>): boolean => results.length > 0 && !results.includes(false)
 
-/** Whether another flow's `reverse` has made the source topic a standby. The source still shows that after the target was rebuilt. */
-const isSourceStandby = Effect.fnUntraced(function*({ evidence, route }: Case) {
-  const { flows, routes } = yield* evidence.feeders
-  if (routes.get(route.source)?.some(({ isPromoted }) => isPromoted) === true) return false
-  return flows.some(({ records }) => {
+/**
+ * Whether another flow's `reverse` has made the source topic a standby of the target. The source still shows that after the target
+ * was rebuilt. A target with another cluster id counts only if the flow has mirrored the topic before: it may be a third cluster.
+ */
+const isSourceStandby = Effect.fnUntraced(function*(one: Case) {
+  const { clusters, evidence, route } = one
+  if (!isTopicId(route.sourceId)) return false
+  const feeders = yield* evidence.feeders
+  const writers = listWriters(feeders, { name: route.source, id: route.sourceId })
+  for (const { records } of feeders.flows) {
     const direction = DirectionRecord.get(records, [route.target])
-    return direction?.isOpen === true && isTopicId(route.sourceId) && direction.targetId === route.sourceId
-  })
+    if (direction?.isOpen !== true || direction.targetId !== route.sourceId) continue
+    const hasFailedBack = writers.some(({ isPromoted, sourceId }) => isPromoted && sourceId === direction.topicId)
+    if (hasFailedBack) continue
+    const primaryId = SourceTopicRecord.get(records, [route.target, direction.topicId])?.cluster
+    if (primaryId === clusters.targetId || (yield* hasProgress(one))) return true
+  }
+  return false
 })
 
 /**

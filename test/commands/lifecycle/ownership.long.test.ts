@@ -9,7 +9,7 @@ import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import { composeFirstFile } from "../../../src/commands/init/init.ts"
 import { SAMPLE_TIMEOUT_MS } from "../../../src/topics/sampleCopies.ts"
 import { settingsOf } from "../../kit/embedded/model/settings.ts"
-import { makeRecoveryWorld, watchVerdict, type World } from "./recoveryWorld.ts"
+import { makeRecoveryWorld, startCluster, watchVerdict, type World } from "./recoveryWorld.ts"
 
 const FAST = { "sync.topic.configs.interval.seconds": 2 }
 const POLICIES = ["fail", "continue"] as const
@@ -392,3 +392,34 @@ it("gives a renamed flow the topics of its former name, with their groups", () =
     assert.isTrue(Exit.isSuccess(yield* Effect.exit(catchUp)))
     assert.deepStrictEqual([west.read("orders"), west.unread("app", "orders")], ["abcde", "e"])
   })))
+
+describe("a new flow from a standby into a topic with other producers, under on.target.in.use: continue", () => {
+  const makeReversedWorld = Effect.fnUntraced(function*(target: string) {
+    const world = yield* makeRecoveryWorld([], withPolicy("continue"))
+    yield* world.catchUp
+    yield* world.run("promote")
+    world.west.write("orders", "d")
+    yield* world.run("reverse")
+    const cluster = yield* startCluster("north", 3, 1)
+    cluster.state.clusterId = `recovery-${target}`
+    cluster.write("orders", "xyz")
+    yield* world.pointTargetAt(cluster)
+    yield* world.configure({ name: "second", "group.id": "second" })
+    return { ...world, cluster }
+  })
+
+  it("appends to a third cluster", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, cluster } = yield* makeReversedWorld("north")
+      yield* catchUp
+      assert.strictEqual(cluster.read("orders"), "xyzabc")
+    })))
+
+  it("leaves out the topic of the rebuilt primary", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* makeReversedWorld("west")
+      yield* runBriefly(world)
+      assert.strictEqual(world.cluster.read("orders"), "xyz")
+      yield* findInCheck(world, "already-mirrored")
+    })))
+})
