@@ -29,6 +29,9 @@ const listContents = (logs: ReadonlyArray<Log>): string =>
 const lacksRecords = ({ sources, targets }: Oracle): boolean =>
   !toValues(sources.flatMap((log) => log.slice())).isSubsetOf(toValues(targets.flatMap((log) => log.slice())))
 
+/** A refused command has not moved the groups. */
+const hasMovedGroups = (command: Invocation): boolean => command.code === 0 && !command.has("--dry-run")
+
 const hasMember = ({ name, world }: Claim, side: string): boolean =>
   world.members.entries().some(([group, member]) => group.name === name && member.side === side)
 
@@ -104,12 +107,10 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
     targets.some(({ committed, partition }) => committed.has(name) && !sources[partition]?.committed.has(name)),
   "group-only-on-target": ({ sources, targets }, { name }) =>
     targets.some(({ committed }) => committed.has(name)) && !sources.some(({ committed }) => committed.has(name)),
-  "group-reads-deleted": (oracle, { name }) => listPurgedUnread(oracle, name).length > 0,
-  // A refused command has not moved the group.
+  "group-reads-deleted": (oracle, { command, name }) =>
+    listPurgedUnread(oracle, name, hasMovedGroups(command)).length > 0,
   "group-reads-aborted": ({ targets }, { command, name }) =>
-    targets.some((log) =>
-      log.sliceAborted(command.code === 0 && !command.has("--dry-run") ? log.committed.get(name) : 0).length > 0
-    ),
+    targets.some((log) => log.sliceAborted(hasMovedGroups(command) ? log.committed.get(name) : 0).length > 0),
   // No history has such a client, or that many records.
   "client-reads-markers": () => false,
   "share-group-stalls": () => false,

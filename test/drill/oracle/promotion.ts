@@ -28,14 +28,18 @@ export const predictOutlook = (oracle: Oracle, group: string): Outlook => {
   }
 }
 
-/** The copies that the group has yet to read on the target, of records that the source has deleted before the group read them. */
-export const listPurgedUnread = (oracle: Oracle, group: string): ReadonlyArray<Written> =>
+/**
+ * The copies that the group has yet to read on the target, of records that the source has deleted before the group read them.
+ * Until the group is moved, its offset on the target does not count, because the move may rewind it.
+ */
+export const listPurgedUnread = (oracle: Oracle, group: string, isMoved = true): ReadonlyArray<Written> =>
   oracle.sources.filter(({ committed }) => committed.has(group)).flatMap((source) => {
     const target = oracle.targets[source.partition]
     const purged = toValues(
       source.entries.filter(({ offset }) => offset >= source.committed.get(group)! && offset < source.start)
     )
-    return oracle.toRecords(target?.slice(target.committed.get(group)) ?? []).filter(({ value }) => purged.has(value))
+    const unread = target?.slice(isMoved ? target.committed.get(group) : 0) ?? []
+    return oracle.toRecords(unread).filter(({ value }) => purged.has(value))
   })
 
 export const judgeGroup = (oracle: Oracle, command: Invocation, group: string): void => {
