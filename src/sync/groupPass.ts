@@ -25,7 +25,6 @@ import { syncGroups } from "./groupSync.ts"
 import type { SyncedOffsets } from "./syncedOffsets.ts"
 import { groupFilter, makeGroupRefresh, type SourceGroup } from "./selectGroups.ts"
 import { readSourceExpiry } from "./sourceExpiry.ts"
-import { findPurgedEnd } from "../offsets/map/unreadRecords.ts"
 
 export interface OpenFlow {
   readonly flow: ResolvedFlow
@@ -187,13 +186,15 @@ export const makeGroupPass = (opened: OpenFlow): RunGroupPass =>
     }
     const assessed = yield* Effect.forEach(rows, (row) => assess(row, 0), { concurrency: CONCURRENCY })
     const expiredEnds = yield* readSourceExpiry(clusters.source, assessed.filter(({ missesRecords }) => missesRecords))
-    const omitExpired = (offset: AssessedOffset): Effect.Effect<AssessedOffset> => {
+    const omitExpired = Effect.fnUntraced(function*(offset: AssessedOffset): Effect.fn.Return<AssessedOffset> {
       const request = toRequest(byName.get(offset.topic), offset)
-      if (request === null || !offset.missesRecords) return Effect.succeed(offset)
-      const expiredEnd = Math.max(expiredEnds.get(partitionNameOf(offset)) ?? 0, findPurgedEnd(snapshot, request))
-      if (expiredEnd <= request.position) return Effect.succeed(offset)
-      return Effect.map(assess(offset, expiredEnd), (rest) => ({ ...rest, missesExpired: !rest.missesRecords }))
-    }
+      if (request === null || !offset.missesRecords) return offset
+      const purgedEnd = yield* translator.findPurgedEnd(snapshot, request)
+      const expiredEnd = Math.max(expiredEnds.get(partitionNameOf(offset)) ?? 0, purgedEnd)
+      if (expiredEnd <= request.position) return offset
+      const rest = yield* assess(offset, expiredEnd)
+      return { ...rest, missesExpired: !rest.missesRecords }
+    })
     const offsets = yield* Effect.forEach(assessed, omitExpired, { concurrency: CONCURRENCY })
     return { groups: listing.groups, offsets, own, deletedTopicCopies: listDeletedTopicCopies(snapshot, selected) }
   })

@@ -403,7 +403,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   "owes-a-group-purged-records": {
     invariant: 24,
     file: "sync/groupPass.ts",
-    find: /findPurgedEnd\(snapshot, request\)/,
+    find: /yield\* translator\.findPurgedEnd\(snapshot, request\)/,
     replace: "0",
     script: "purge-before-a-round-trip"
   },

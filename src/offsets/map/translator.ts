@@ -3,6 +3,7 @@
  * snapshot, and fetches the offsets about which the rules need to know more.
  */
 import { Effect } from "effect"
+import { findOpenings } from "../../flow/commands/directions.ts"
 import { type ProgressMap, readReachableProgress } from "../../kafka/admin/groupProgress.ts"
 import type { IdentifiedPartition } from "../../kafka/group/fetch/fetchPartition.ts"
 import { between, intersect, type RangeSet, size, subtract } from "../../util/offsetRanges.ts"
@@ -20,6 +21,7 @@ import { type ProgressSnapshot, toSourcePartition, toTargetPartition, type Trans
 import { TranslationReader, type TranslatorOptions } from "./snapshotReader.ts"
 import {
   countRereads,
+  findPurgedEnd,
   listExpiredOffsets,
   listMissedOffsets,
   listPendingOffsets,
@@ -135,6 +137,12 @@ export class Translator {
       restoreSnapshot(snapshot, request),
       (restored) => countRecords(this.#sourceRecords, toSourcePartition(request), listMissedOffsets(restored, request))
     )
+  }
+
+  /** The source offset below which the target had deleted the records while it was the primary. */
+  findPurgedEnd(snapshot: TranslationSnapshot, request: ResumeRequest): Effect.Effect<number> {
+    const targetStart = findOpenings(snapshot.records, request.topic)?.[request.partition]?.targetStart
+    return Effect.map(restoreSnapshot(snapshot, request, targetStart), (restored) => findPurgedEnd(restored, request))
   }
 
   /** As `countMissed`, for a group that has read the target up to the offset `current`. */
