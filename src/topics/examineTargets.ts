@@ -250,8 +250,10 @@ const compareRecords = Effect.fnUntraced(function*(one: Case) {
   const { evidence, hasBacklog, known, route: { source }, sample } = one
   if (known?.has(source) === true) {
     // Before Kafka 4.1 a Produce request names its topic, so a lane can write to a recreated one before the refresh sees it.
-    const { ends, starts } = yield* sample
+    const { ends, hasAny, starts } = yield* sample
     if (isAllTrue([...starts, ...ends])) return decide(OWNED)
+    // At a start, the copies may be those of another flow that was promoted and retired meanwhile.
+    if (hasAny && one.isFirst !== false) return decide({ use: "forgotten" })
   } else if (yield* hasProgress(one)) {
     // The operator has given the flow the offsets of an earlier mirror. Later records show that clients have moved since.
     const { ends, hasAny } = yield* sample

@@ -41,7 +41,7 @@ const describeUse = (flow: ResolvedFlow, same: SameUse): string => {
         ? `other producers have written records to ${targets}. The flow has run before, but its control topic is new, so it does not know whether the topic was promoted`
         : `flow ${by} has promoted ${targets}, so applications use it there`
     case "forgotten":
-      return `a mirror has copied ${pairs} before, but this flow's control topic does not say so, because it was deleted or the flow is new. Applications may have moved to "${target}" since`
+      return `a mirror has copied ${pairs} before, but this flow's control topic does not say so, because it was deleted, or the flow or the target topic is new. Applications may have moved to "${target}" since`
     case "group":
       return `group ${by} has members that read ${targets}`
     case "shared":
