@@ -2,7 +2,10 @@
 import { Effect } from "effect"
 import { readTopicDefaults } from "../kafka/admin/createTopics.ts"
 import { type ConfigValues, describeTopicConfigs } from "../kafka/admin/describeConfigs.ts"
+import { findTopics } from "../kafka/admin/findTopics.ts"
+import { listReachableStartOffsets } from "../kafka/admin/listOffsets.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
+import { partitionName } from "../kafka/wire/partitionName.ts"
 import {
   type ConfigHistory,
   type ConfigPair,
@@ -14,6 +17,7 @@ import {
 import { type ConfigChange, type ConfigRules, diffConfigs, mergeConfigs, needsDefaults } from "../topics/configs.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { raiseToFloor } from "../topics/retentionFloor.ts"
+import { CLEANUP_POLICY } from "../topics/topicLimits.ts"
 import { aboutTopic } from "../flow/findings/finding.ts"
 import type { FlowProblem } from "../flow/status/problems.ts"
 
@@ -42,6 +46,28 @@ const listFloored = (topic: string, pairs: ConfigPlan["pairs"], rules: ConfigRul
   [...pairs].map(([name, { source, target }]) => ({ name, from: target.value, to: source.value }))
     .filter(({ from, name, to }) => from !== to && from === raiseToFloor(rules.floors, name, to))
     .filter(({ name }) => rules.copies(topic, name))
+
+/**
+ * An operator may create the copy of a compacted topic with Kafka's defaults. Until the first sync it then has the policy "delete".
+ * Unlike compaction, that removes records only from the start, so a log that starts at 0 has lost none.
+ */
+const clearUntouched = Effect.fnUntraced(
+  function*({ histories, targetAdmin }: ConfigPlanOptions, plans: ReadonlyArray<ConfigPlan>) {
+    const hasInitialPolicy = ({ destructive, pairs, topic }: ConfigPlan): boolean => {
+      const history = histories?.get(topic)
+      const isFirstSync = history?.turn === 0 && history.baseline === null
+      return isFirstSync && destructive.length > 0 && pairs.get(CLEANUP_POLICY)?.target.value === "delete"
+    }
+    const names = plans.filter(hasInitialPolicy).map(({ topic }) => topic)
+    if (names.length === 0) return plans
+    const copies = yield* findTopics(targetAdmin, names)
+    const logs = [...copies.values()].map(({ name, partitions }) => ({ source: name, partitions: partitions.length }))
+    const starts = (yield* listReachableStartOffsets(targetAdmin, logs)).found
+    const startsAtZero = (topic: string): boolean =>
+      copies.get(topic)?.partitions.every((_, index) => starts.get(partitionName(topic, index)) === 0) === true
+    return plans.map((plan): ConfigPlan => startsAtZero(plan.topic) ? { ...plan, destructive: [] } : plan)
+  }
+)
 
 /** A topic that either cluster lacks has no plan. `unreadable`: why configs could not be described, by target topic. */
 export const planConfigs = Effect.fnUntraced(function*(options: ConfigPlanOptions) {
@@ -72,7 +98,7 @@ export const planConfigs = Effect.fnUntraced(function*(options: ConfigPlanOption
     const destructive = findDestructive([...changes, ...held], pairs, history)
     plans.push({ topic, pairs, changes, held, destructive, floored: listFloored(topic, pairs, rules) })
   }
-  return { plans, unreadable }
+  return { plans: yield* clearUntouched(options, plans), unreadable }
 })
 
 export const HOLD_REASONS: Readonly<Record<HeldChange["cause"], string>> = {

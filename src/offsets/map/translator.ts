@@ -142,6 +142,7 @@ export class Translator {
   /** The source offset below which the target had deleted the records while it was the primary. */
   findPurgedEnd(snapshot: TranslationSnapshot, request: ResumeRequest): Effect.Effect<number> {
     const targetStart = findOpenings(snapshot.records, request.topic)?.[request.partition]?.targetStart
+    if (targetStart === undefined) return Effect.succeed(0)
     return Effect.map(restoreSnapshot(snapshot, request, targetStart), (restored) => findPurgedEnd(restored, request))
   }
 

@@ -154,7 +154,7 @@ const findFlowWithLostRecords = Effect.fnUntraced(
 
 const adviseOnLostRecords = (other: string): Remedy => ({
   text: `A new copy is not advised yet, because flow ${other} has lost its control records, and may use the topic. ` +
-    `Once that flow has run again, or its topic ${offsetsTopicName(other)} is gone, look here again for the steps`
+    `Once that flow has run again, or its topic ${offsetsTopicName(other)} is gone, onceover check prints the steps`
 })
 
 /** A flow that has lost its ledger refuses to start, so it would not fill a deleted copy again. */
@@ -166,7 +166,7 @@ const isStoppedByLostLedger = Effect.fnUntraced(function*({ clusters: { target }
 
 const adviseOnLostLedger = ({ config }: ReplacingFlow): Remedy => ({
   text: "A new copy is not advised yet, because the flow has lost its ledger, and could not fill it. " +
-    `Once you have set on.ledger.lost: adopt in ${config.path} and started the flow, look here again for the steps`
+    `Once you have set on.ledger.lost: adopt in ${config.path} and started the flow, onceover check prints the steps`
 })
 
 /**

@@ -170,6 +170,37 @@ describe("a config that lets the broker delete copies", () => {
       }))
   )
 
+  it.each([
+    ["delete", "compact", false],
+    ["compact", "delete", true]
+  ])(
+    "is reported for a copy that the operator has created with %s instead of %s: %s",
+    (onTarget, onSource, isReported) =>
+      inVirtualTime(Effect.gen(function*() {
+        const { catchUp, east, run, west } = yield* makeRecoveryWorld()
+        east.createTopic("users", { settings: { "cleanup.policy": onSource } })
+        west.createTopic("users", { settings: { "cleanup.policy": onTarget } })
+        east.write("users", "abc")
+        yield* catchUp
+        assert.strictEqual(listCodes(yield* run("check")).includes("copy-changed"), isReported)
+      }))
+  )
+
+  it("is reported if it has deleted a copy before the first sync", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, configure, east, run, west } = yield* makeRecoveryWorld([], {
+        "sync.topic.configs.enabled": false
+      })
+      east.createTopic("users", { settings: { "cleanup.policy": "compact" } })
+      west.createTopic("users")
+      east.write("users", "abc")
+      yield* catchUp
+      west.expireBefore("users", "b")
+      yield* configure({ "sync.topic.configs.enabled": true })
+      yield* catchUp
+      assert.include(listCodes(yield* run("check")), "copy-changed")
+    })))
+
   it("is a default that was lowered on the target, and not one that was raised on the source", () =>
     inVirtualTime(Effect.gen(function*() {
       const { catchUp, configOf, east, run, west } = yield* makeWorld()

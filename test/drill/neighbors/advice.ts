@@ -32,15 +32,17 @@ interface Report {
   }>
 }
 
-const parseReport = (file: string, out: string | null): ReadonlyArray<Advice> =>
-  (out?.startsWith("{") === true ? (JSON.parse(out) as Report).flows ?? [] : []).flatMap(
+const parseReport = (file: string, out: string): ReadonlyArray<Advice> =>
+  (out.startsWith("{") ? (JSON.parse(out) as Report).flows ?? [] : []).flatMap(
     ({ findingDetails = [], runFindings = [], target }) =>
       [...runFindings, ...findingDetails].map((finding) => ({ ...finding, file, target }))
   )
 
 /** What a refused command, each /status and `check` report. */
 const readAdvice = Effect.fnUntraced(function*(site: Site) {
-  const advice = [...parseReport(FILE, site.refusal)]
+  const { refusal } = site
+  // In a file that was edited since, the aliases of the refusal may name other clusters.
+  const advice = refusal !== null && refusal.fileText === site.files.get(FILE) ? [...parseReport(FILE, refusal.out)] : []
   site.refusal = null
   for (const [host, file] of site.hosts) {
     const process = site.services.get(host)

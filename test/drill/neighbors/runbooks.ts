@@ -80,7 +80,7 @@ const areOnlyIdleGroupsAhead = (site: Site, flows: ReadonlyArray<FlowReport>): b
 const runRunbookCommand = Effect.fnUntraced(
   function*(site: Site, args: ReadonlyArray<string>): Effect.fn.Return<ReadonlyArray<string>> {
     const { code, out } = yield* site.runCommand([...args, FILE, "--json"])
-    site.refusal = code === 0 ? null : out
+    site.refusal = code === 0 ? null : { out, fileText: site.files.get(FILE) }
     const { flows = [] } = JSON.parse(out || "{}") as { readonly flows?: ReadonlyArray<FlowReport> }
     if (code === 0) return flows.flatMap((one) => one.topics ?? [])
     if (!args.includes("--allow") && areOnlyIdleGroupsAhead(site, flows)) {

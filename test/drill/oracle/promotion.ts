@@ -30,7 +30,7 @@ export const predictOutlook = (oracle: Oracle, group: string): Outlook => {
 
 /**
  * The copies that the group has yet to read on the target, of records that the source has deleted before the group read them.
- * Until the group is moved, its offset on the target does not count, because the move may rewind it.
+ * Until the group is moved, an offset that the flow has synced does not count, because the move may rewind it.
  */
 export const listPurgedUnread = (oracle: Oracle, group: string, isMoved = true): ReadonlyArray<Written> =>
   oracle.sources.filter(({ committed }) => committed.has(group)).flatMap((source) => {
@@ -38,7 +38,8 @@ export const listPurgedUnread = (oracle: Oracle, group: string, isMoved = true):
     const purged = toValues(
       source.entries.filter(({ offset }) => offset >= source.committed.get(group)! && offset < source.start)
     )
-    const unread = target?.slice(isMoved ? target.committed.get(group) : 0) ?? []
+    const isFinal = isMoved || oracle.readers.get(group)!.committedSinceMove.has(oracle.route.target)
+    const unread = target?.slice(isFinal ? target.committed.get(group) : 0) ?? []
     return oracle.toRecords(unread).filter(({ value }) => purged.has(value))
   })
 
