@@ -59,7 +59,7 @@ const build = (
   series: ReturnType<typeof makeSeries>,
   flow: string,
   mode: Mode,
-  live: LiveFlowState,
+  readLive: () => LiveFlowState,
   level: MetricsLevel
 ) => {
   const creator =
@@ -123,9 +123,9 @@ const build = (
   )
   const setUnmatched = replacing("onceover_mask_unmatched")
   const gap = keep(counter("onceover_source_gap_records_total"))
-  whileRunning(observe("onceover_blocked_partitions", () => live.blockedCount))
-  observe("onceover_flow_running", () => live.state === "running" ? 1 : 0)
-  whileRunning(observe("onceover_paused_topics", () => live.pausedTopics?.length ?? 0))
+  whileRunning(observe("onceover_blocked_partitions", () => readLive().blockedCount))
+  observe("onceover_flow_running", () => readLive().state === "running" ? 1 : 0)
+  whileRunning(observe("onceover_paused_topics", () => readLive().pausedTopics?.length ?? 0))
   const count = whileRunning(keep(gauge("onceover_partition_count")))
   const commit = keep(histogram("onceover_offset_commit_seconds"))
   const outcomes = byKey((outcome) => counter("onceover_transactions_total", { outcome }))
@@ -321,10 +321,13 @@ export const makeFlowMetrics = Effect.fnUntraced(function*(
   }
   forget(key)
   for (const oldest of [...stopped.keys()].slice(0, -KEPT_STOPPED_FLOWS)) forget(oldest)
-  const metrics = build(makeSeries(yield* Effect.context<never>()), flow, mode, live, level)
+  let current = live
+  const metrics = build(makeSeries(yield* Effect.context<never>()), flow, mode, () => current, level)
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {
       metrics.removeGauges()
+      // The live state reaches the flow's connections and fetched records, which the remaining series must not keep in memory.
+      current = { state: "stopped", blockedCount: 0 }
       // Another service of the program may have run the same flow meanwhile.
       forget(key)
       stopped.set(key, metrics)

@@ -187,7 +187,7 @@ const makeBackoff = Effect.gen(function*() {
 })
 
 export const hasNoFlowStarted = (all: ReadonlyArray<Supervised>): boolean =>
-  all.every(({ startup }) => startup === "failed")
+  all.length > 0 && all.every(({ startup }) => startup === "failed")
 
 /** The service then exits, and prints the reasons itself. */
 const isServiceFailing = (all: ReadonlyArray<Supervised>): boolean =>

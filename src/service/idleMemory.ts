@@ -23,7 +23,7 @@ const GROWN_BYTES = 16 * 1024 * 1024
 const collectHeap = (): void => void globalThis.gc?.({ type: "major", execution: "sync", flavor: "last-resort" })
 
 export interface MemorySource {
-  /** The number of records mirrored so far. */
+  /** The number of records that the current flows have mirrored. */
   readonly mirrored: () => number
   /** Resident memory, bytes. */
   readonly resident?: () => number
@@ -44,6 +44,8 @@ export const releaseIdleMemory = Effect.fnUntraced(function*(
     bufferPool.sweep()
     const now = mirrored()
     if (++checks === WARM_UP_CHECKS) baselineBytes = resident()
+    // The count falls when a reload stops a flow, which leaves garbage too.
+    if (now < (before ?? 0)) collectedAt = Number.NEGATIVE_INFINITY
     const isQuiet = now === before && now - collectedAt >= MIN_RECORDS
     const hasGrown = (): boolean => checks >= CHECKS_UNDER_LOAD && resident() >= baselineBytes + GROWN_BYTES
     if (isQuiet || hasGrown()) {

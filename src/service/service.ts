@@ -97,23 +97,27 @@ export const startService = Effect.fnUntraced(function*(
   const enabled = config.flows.filter((flow) => flow.enabled)
   if (enabled.length === 0) return yield* new ServiceError({ lines: [`${config.path}: no flow is enabled`] })
   const running: Running = { config, flows: [] }
-  // The status is served before the first flows are launched.
-  const all = (): ReadonlyArray<Supervised> => running.flows.length === 0 ? initial : running.flows
+  // The status is served before the first flows are launched. Only `running` keeps them after that, so that a reload frees them.
+  let prepared: ReadonlyArray<Supervised> = []
+  const all = (): ReadonlyArray<Supervised> => running.flows.length === 0 ? prepared : running.flows
   const handles = () => all().map(({ handle }) => handle)
   const { launch, noFlowStarted, prepare, start } = yield* makeLauncher(running, all, options, run)
   yield* registerProcessMetrics(VERSION)
   const collector = yield* toServiceError(exportMetrics(VERSION))
   if (collector !== null) yield* Effect.logInfo(`exporting metrics to ${collector}`)
-  const initial: ReadonlyArray<Supervised> = yield* Effect.forEach(enabled, prepare)
+  prepared = yield* Effect.forEach(enabled, prepare)
   const status = yield* serveStatus(running, handles, startedAtMs)
   yield* Effect.acquireRelease(
-    Effect.map(Effect.forEach(initial, launch), (flows) => running.flows = flows),
+    Effect.map(Effect.suspend(() => Effect.forEach(prepared, launch)), (flows) => {
+      running.flows = flows
+    }),
     () => stop(running.flows, running.config.shutdownTimeoutMs)
   )
   yield* Effect.forkScoped(
     releaseIdleMemory({ mirrored: () => handles().reduce((sum, { state }) => sum + state.mirrored, 0) })
   )
-  const started = awaitFirstStarts(initial)
+  const started = Fiber.join(yield* Effect.forkDetach(awaitFirstStarts(prepared)))
+  prepared = []
   if (options.untilCaughtUp) return { status, started, ended: Effect.andThen(started, awaitAllCaughtUp(running)) }
   const reloads = yield* Effect.forkScoped(
     Effect.andThen(started, followReloads(running, options, start))

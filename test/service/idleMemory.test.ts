@@ -23,6 +23,10 @@ describe("releasing idle memory", () => {
       assert.strictEqual(yield* afterChecks(3), 2)
       mirrored++
       assert.strictEqual(yield* afterChecks(3), 2, "a record now and then")
+      mirrored = 0
+      assert.strictEqual(yield* afterChecks(3), 3, "a reload has stopped the flow")
+      mirrored = 1_000
+      assert.strictEqual(yield* afterChecks(3), 4, "the new flow counts from 0")
     }))
 
   it.effect("under constant load, collects garbage rarely, and only after the process has grown considerably", () =>

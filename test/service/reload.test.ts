@@ -2,6 +2,9 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Logger, Metric, Queue } from "effect"
 import { TestClock } from "effect/testing"
+import { setImmediate } from "node:timers/promises"
+import { setFlagsFromString } from "node:v8"
+import { runInNewContext } from "node:vm"
 import type { ResolvedConfig } from "../../src/config/types.ts"
 import { prometheusText } from "../../src/metrics/text.ts"
 import { isFlowUnchanged } from "../../src/service/reload.ts"
@@ -28,10 +31,12 @@ const configOf = (flows: ReadonlyArray<Plain>, top: Plain = {}): Effect.Effect<R
 const start = Effect.fnUntraced(function*(flows: ReadonlyArray<Plain>) {
   const events: Array<string> = []
   const lines: Array<string> = []
+  const flowStates = new Map<string, WeakRef<object>>()
   const run: RunFlow = (_, { flow: { name, tasksMax }, started, state, stopping }) =>
     Effect.gen(function*() {
       if (tasksMax === 9) return yield* new ProducerRefused({ what: "no route" })
       events.push(`start ${name}`)
+      flowStates.set(name, new WeakRef(state))
       state.setState("running", null, 0)
       yield* Deferred.succeed(started, undefined)
       while (!stopping()) yield* Effect.sleep("100 millis")
@@ -55,10 +60,27 @@ const start = Effect.fnUntraced(function*(flows: ReadonlyArray<Plain>) {
     assert.isUndefined(ended.pollUnsafe())
     return (yield* service.status).flows.map(({ name, state }) => `${name} ${state}`)
   })
-  return { events, lines, reload }
+  return { events, flowStates, lines, reload }
+})
+
+const collectGarbage = Effect.promise(async () => {
+  // A WeakRef keeps its object until the current job ends.
+  await setImmediate()
+  setFlagsFromString("--expose-gc")
+  runInNewContext("gc")()
 })
 
 describe("a reload", () => {
+  it.effect("frees the state of a stopped flow, which can hold its fetched records", () =>
+    Effect.gen(function*() {
+      const { flowStates, reload } = yield* start([flow("first")])
+      yield* reload([flow("second")])
+      yield* reload([flow("third")])
+      yield* collectGarbage
+      const kept = [...flowStates].filter(([, state]) => state.deref() !== undefined).map(([name]) => name)
+      assert.deepStrictEqual(kept, ["third"])
+    }))
+
   it.effect("restarts changed flows, stops removed ones, starts new ones and leaves the others running", () =>
     Effect.gen(function*() {
       const { events, lines, reload } = yield* start([flow("removed"), flow("same"), flow("changed")])

@@ -42,7 +42,9 @@ const parseReport = (file: string, out: string): ReadonlyArray<Advice> =>
 const readAdvice = Effect.fnUntraced(function*(site: Site) {
   const { refusal } = site
   // In a file that was edited since, the aliases of the refusal may name other clusters.
-  const advice = refusal !== null && refusal.fileText === site.files.get(FILE) ? [...parseReport(FILE, refusal.out)] : []
+  const advice = refusal !== null && refusal.fileText === site.files.get(FILE)
+    ? [...parseReport(FILE, refusal.out)]
+    : []
   site.refusal = null
   for (const [host, file] of site.hosts) {
     const process = site.services.get(host)

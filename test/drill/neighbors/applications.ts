@@ -75,8 +75,7 @@ export const NEW_TOPICS: Readonly<Record<NewShape, TopicShape>> = {
 export const STRANGER = "stranger"
 const SHARED_PRINCIPAL = "shop"
 
-const listGroups = (topic: string): ReadonlyArray<string> =>
-  ["live", "batch", "jobs"].map((kind) => `${topic}-${kind}`)
+const listGroups = (topic: string): ReadonlyArray<string> => ["live", "batch", "jobs"].map((kind) => `${topic}-${kind}`)
 
 /** What the application may do, and what others must not gain. */
 export const listRequests = ({ principal, topic }: Application): ReadonlyArray<string> =>
