@@ -191,7 +191,7 @@ export const hasNoFlowStarted = (all: ReadonlyArray<Supervised>): boolean =>
 
 /** The service then exits, and prints the reasons itself. */
 const isServiceFailing = (all: ReadonlyArray<Supervised>): boolean =>
-  hasNoFlowStarted(all) || all.every(({ handle }) => handle.state.state === "failed")
+  hasNoFlowStarted(all) || (all.length > 0 && all.every(({ handle }) => handle.state.state === "failed"))
 
 const toProblem = ({ error, reason }: FailedRun): FlowProblem => {
   const advice = error instanceof Error ? toAdvice(error) : null

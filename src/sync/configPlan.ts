@@ -98,7 +98,8 @@ export const planConfigs = Effect.fnUntraced(function*(options: ConfigPlanOption
     const destructive = findDestructive([...changes, ...held], pairs, history)
     plans.push({ topic, pairs, changes, held, destructive, floored: listFloored(topic, pairs, rules) })
   }
-  return { plans: yield* clearUntouched(options, plans), unreadable }
+  // A failed lookup must not keep a copy at the wrong policy.
+  return { plans: yield* Effect.orElseSucceed(clearUntouched(options, plans), () => plans), unreadable }
 })
 
 export const HOLD_REASONS: Readonly<Record<HeldChange["cause"], string>> = {
