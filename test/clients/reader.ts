@@ -40,6 +40,7 @@ export const startReader = ({ client, group, isolation, topics }: Application, {
     if (kind === "record") records.get(topic)!.push(record.join())
     else log.push(line)
   })
+  const countRecords = (): number => records.values().reduce((sum, { length }) => sum + length, 0)
   const describe = (): string =>
     `${group} has read ${[...records].map(([topic, { length }]) => `${length} of ${topic}`)}\n${
       log.slice(-20).join("\n")
@@ -48,10 +49,15 @@ export const startReader = ({ client, group, isolation, topics }: Application, {
     untilKey: async (key) => {
       const prefix = `${Buffer.from(key).toString("hex")},`
       const hasRead = () => records.values().every((read) => read.some((record) => record.startsWith(prefix)))
-      await until(() => hasRead() || child.exitCode !== null, {
-        timeoutMs: TIMEOUT_MS,
-        what: () => `${key}: ${describe()}`
-      })
+      const isDone = () => hasRead() || child.exitCode !== null
+      // kafka-go commits after each record, which takes minutes on a busy machine. So only a stall fails.
+      while (!isDone()) {
+        const before = countRecords()
+        await until(() => isDone() || countRecords() > before, {
+          timeoutMs: TIMEOUT_MS,
+          what: () => `${key}: ${describe()}`
+        })
+      }
       if (!hasRead()) throw new Error(`the reader has ended: ${describe()}`)
     },
     stop: async () => {
