@@ -23,8 +23,8 @@ const TRANSACTIONAL = ["orders", "jobs"] as const
 /** More than a share group has locks, and than its worker gets done within `LOCK_MS`. */
 const BACKLOG = 5_000
 const UNREAD = 20
-/** Time for about 2,000 jobs. */
-const LOCK_MS = 4_000
+/** Time for about 2,000 jobs. With shorter jobs and locks, the pauses of a busy machine let locks expire. */
+const LOCK_MS = 10_000
 
 const APPLICATIONS = CLIENTS.flatMap((client) =>
   (["default", "read_committed"] as const)

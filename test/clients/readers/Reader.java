@@ -13,7 +13,7 @@ import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 public class Reader {
     private static final Duration POLL = Duration.ofMillis(200);
     /** The time that a share consumer needs for each record. */
-    private static final long JOB_MS = 2;
+    private static final long JOB_MS = 5;
 
     private static volatile boolean isRunning = true;
 
