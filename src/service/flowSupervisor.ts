@@ -186,6 +186,7 @@ const makeBackoff = Effect.gen(function*() {
   })
 })
 
+/** The list is briefly empty during a reload that replaces every flow. */
 export const hasNoFlowStarted = (all: ReadonlyArray<Supervised>): boolean =>
   all.length > 0 && all.every(({ startup }) => startup === "failed")
 

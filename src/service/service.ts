@@ -107,6 +107,7 @@ export const startService = Effect.fnUntraced(function*(
   if (collector !== null) yield* Effect.logInfo(`exporting metrics to ${collector}`)
   prepared = yield* Effect.forEach(enabled, prepare)
   const status = yield* serveStatus(running, handles, startedAtMs)
+  // The scope keeps this effect and its result, so neither may refer to the first flows.
   yield* Effect.acquireRelease(
     Effect.map(Effect.suspend(() => Effect.forEach(prepared, launch)), (flows) => {
       running.flows = flows
@@ -116,6 +117,7 @@ export const startService = Effect.fnUntraced(function*(
   yield* Effect.forkScoped(
     releaseIdleMemory({ mirrored: () => handles().reduce((sum, { state }) => sum + state.mirrored, 0) })
   )
+  // An effect would keep its arguments, but a fiber that has ended keeps only its result.
   const started = Fiber.join(yield* Effect.forkDetach(awaitFirstStarts(prepared)))
   prepared = []
   if (options.untilCaughtUp) return { status, started, ended: Effect.andThen(started, awaitAllCaughtUp(running)) }
