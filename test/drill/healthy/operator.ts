@@ -146,8 +146,9 @@ const isReordered = (site: HealthySite, partitions = site.listPartitions("primar
 const judgeRereads = (site: HealthySite, promote: Process): void => {
   for (const { message, subject } of listFindings(promote).filter(({ code }) => code === "group-rereads")) {
     const group = GROUPS.find(({ name }) => name === subject.name)
-    // An abandoned group may have read any topic.
-    const partitions = group === undefined ? site.listPartitions("primary") : listAssigned(site, "primary", group)
+    const partitions = group === undefined
+      ? site.listPartitions("primary").filter(({ topic }) => topic === site.abandonedGroups.get(subject.name))
+      : listAssigned(site, "primary", group)
     if (!isReordered(site, partitions)) {
       site.object("promote reports rereads of records that are in order", message)
     }

@@ -31,6 +31,8 @@ export class HealthySite extends Transcript implements Machine {
   /** By host, the processes that should be running. */
   readonly services = new Map<string, Process>()
   readonly topics = new Map<string, TopicShape>()
+  /** By group id: the topic that it has read. */
+  readonly abandonedGroups = new Map<string, string>()
   /** By id. */
   readonly records = new Map<number, SentRecord>()
   /** The offset up to which the oracle has read each log. */

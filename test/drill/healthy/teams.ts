@@ -179,6 +179,7 @@ export const setRetention = (site: HealthySite, topic: string, retentionMs: numb
 
 export const abandonGroup = Effect.fnUntraced(function*(site: HealthySite, topic: string) {
   const group: Group = { name: `experiment-${site.next()}`, kind: "consumer" }
+  site.abandonedGroups.set(group.name, topic)
   for (const at of site.listPartitions("primary", topic)) {
     const log = site.log("primary", at)
     yield* site.clients[site.primary].commit(group, undefined, at, readCommitted(log)[1]?.offset ?? log.startOffset)

@@ -8,7 +8,7 @@ import { listAlternatives } from "../../../src/flow/findings/remedy.ts"
 import { settingsOf } from "../../kit/embedded/model/settings.ts"
 import { FILE } from "../setup.ts"
 import { removeTopic } from "./applications.ts"
-import { acceptFile, changeFlow, excludeTopic, isRight, readConfig } from "./files.ts"
+import { acceptFile, changeFlow, describeClusters, excludeTopic, isRight, readConfig } from "./files.ts"
 import { runAclTool, runGroupTool } from "./kafkaTools.ts"
 import { failSharedDeletion, judgeOnlyCopies } from "./onlyCopies.ts"
 import { restoreFile, runOrder } from "./runbooks.ts"
@@ -42,7 +42,7 @@ const parseReport = (file: string, out: string): ReadonlyArray<Advice> =>
 const readAdvice = Effect.fnUntraced(function*(site: Site) {
   const { refusal } = site
   // In a file that was edited since, the aliases of the refusal may name other clusters.
-  const advice = refusal !== null && refusal.fileText === site.files.get(FILE)
+  const advice = refusal !== null && refusal.clusters === describeClusters(site, FILE)
     ? [...parseReport(FILE, refusal.out)]
     : []
   site.refusal = null

@@ -21,6 +21,13 @@ export const opposite = (side: ClusterName): Side => side === "east" ? "west" : 
 
 export const readConfig = (site: Site, path: string): Config => JSON.parse(site.files.get(path)!) as Config
 
+/** The file's aliases, each with its address. */
+export const describeClusters = (site: Site, path: string): string =>
+  Object.entries(readConfig(site, path).clusters)
+    .map(([alias, settings]) => `${alias}=${settings["bootstrap.servers"]}`)
+    .toSorted()
+    .join(" ")
+
 export const nameFlow = (flow: Settings): string => String(flow["name"] ?? `${flow["source"]}->${flow["target"]}`)
 
 export const isRight = (site: Site, path: string): boolean => site.files.get(path) === site.files.get(RIGHT_FILE)

@@ -4,7 +4,7 @@ import { settingOf } from "../../kit/embedded/model/settings.ts"
 import type { FlowReport } from "../invocation.ts"
 import { FILE } from "../setup.ts"
 import { type Application, listMirrored, readValues, removeTopic, start, stop, work } from "./applications.ts"
-import { isRight, opposite, RIGHT_FILE } from "./files.ts"
+import { describeClusters, isRight, opposite, RIGHT_FILE } from "./files.ts"
 import type { Site } from "./site.ts"
 import type { ClusterName, NeighborStepOf } from "./steps.ts"
 
@@ -80,7 +80,7 @@ const areOnlyIdleGroupsAhead = (site: Site, flows: ReadonlyArray<FlowReport>): b
 const runRunbookCommand = Effect.fnUntraced(
   function*(site: Site, args: ReadonlyArray<string>): Effect.fn.Return<ReadonlyArray<string>> {
     const { code, out } = yield* site.runCommand([...args, FILE, "--json"])
-    site.refusal = code === 0 ? null : { out, fileText: site.files.get(FILE) }
+    site.refusal = code === 0 ? null : { out, clusters: describeClusters(site, FILE) }
     const { flows = [] } = JSON.parse(out || "{}") as { readonly flows?: ReadonlyArray<FlowReport> }
     if (code === 0) return flows.flatMap((one) => one.topics ?? [])
     if (!args.includes("--allow") && areOnlyIdleGroupsAhead(site, flows)) {

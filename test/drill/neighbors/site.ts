@@ -46,8 +46,8 @@ export class Site extends Transcript {
   hidesControl = false
   /** The operator has run a command or changed a setting on onceover's advice. */
   hasConsented = false
-  /** The output of the runbook's last command, if that has failed, and the file that it has read. */
-  refusal: { readonly out: string; readonly fileText: string | undefined } | null = null
+  /** The output of the runbook's last command, if that has failed, and the clusters of the file that it has read. */
+  refusal: { readonly out: string; readonly clusters: string } | null = null
   /** The flows have `on.target.in.use: continue`. */
   mayMerge = false
   /** A topic has been reversed, so `promote` needs `--to`. */
