@@ -1,5 +1,6 @@
 /** A test file's folder and suffix say which project runs it. test/README.md lists the suites. */
 import { defineConfig } from "vitest/config"
+import { SlowFirstSequencer } from "./scripts/testOrder.ts"
 
 const ON_BROKERS = ["test/integration/**", "test/versions/**", "test/engines/**", "test/clients/**"]
 
@@ -41,6 +42,7 @@ export const RELEASE_FILES = [release, releaseOnBrokers]
 export default defineConfig({
   test: {
     allowOnly: false,
+    sequence: { sequencer: SlowFirstSequencer },
     teardownTimeout: 30_000,
     projects: [
       defineProject("quick", 1, {
