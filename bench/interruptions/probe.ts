@@ -1,6 +1,6 @@
 /** A steady producer and a read_committed consumer, both librdkafka with its default timeouts. One clock times both. */
 import { listTopics } from "../../test/kit/admin.ts"
-import { readTopics } from "../../test/kit/auditor.ts"
+import { identityOf, readTopics } from "../../test/kit/auditor.ts"
 import { compare, describeComparison } from "../../test/kit/compare.ts"
 import type { Bootstrap } from "../../test/kit/loader.ts"
 import { connect, disconnect, KafkaConsumer, Producer } from "../../test/kit/rdkafka.ts"
@@ -82,10 +82,14 @@ export const startProbe = async (source: Bootstrap, target: Bootstrap, topic: st
     audit: async () => {
       clearInterval(timer)
       await untilDelivered()
-      const result = compare(...await Promise.all([readTopics(source, [topic]), readTopics(target, [topic])]))
+      const [originals, copies] = await Promise.all([readTopics(source, [topic]), readTopics(target, [topic])])
+      const result = compare(originals, copies)
       const faults = [result.lost, result.doubled, result.altered, result.misplaced, result.outOfOrder, result.foreign]
-      if (result.target === sent && faults.flat().length === 0) return sent
-      throw new Error(`the copy of ${topic} is not exact: sent ${sent}, ${describeComparison(result)}`)
+      // When a leader changes, librdkafka can bump its epoch and write a record to the source twice. An exact copy has both.
+      const distinct = new Set(originals.map(identityOf)).size
+      if (distinct !== sent) throw new Error(`${sent} records were sent to ${topic}, but the source has ${distinct}`)
+      if (faults.flat().length > 0) throw new Error(`the copy of ${topic} is not exact: ${describeComparison(result)}`)
+      return originals.length
     },
     close: async () => {
       clearInterval(timer)
