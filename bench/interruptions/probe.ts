@@ -85,9 +85,12 @@ export const startProbe = async (source: Bootstrap, target: Bootstrap, topic: st
       const [originals, copies] = await Promise.all([readTopics(source, [topic]), readTopics(target, [topic])])
       const result = compare(originals, copies)
       const faults = [result.lost, result.doubled, result.altered, result.misplaced, result.outOfOrder, result.foreign]
-      // When a leader changes, librdkafka can bump its epoch and write a record to the source twice. An exact copy has both.
+      // When a partition's leader changes, librdkafka can bump its producer epoch and write a record to the source twice.
+      // An exact copy has both.
       const distinct = new Set(originals.map(identityOf)).size
-      if (distinct !== sent) throw new Error(`${sent} records were sent to ${topic}, but the source has ${distinct}`)
+      if (distinct !== sent) {
+        throw new Error(`the source topic ${topic} has ${distinct} distinct records, but ${sent} were sent`)
+      }
       if (faults.flat().length > 0) throw new Error(`the copy of ${topic} is not exact: ${describeComparison(result)}`)
       return originals.length
     },
