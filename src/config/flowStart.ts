@@ -1,12 +1,15 @@
 /** Where a flow starts in a topic that is new to it: auto.offset.reset and topic.start. */
 import { parseTime } from "../util/parseTime.ts"
 import { OFFSET_RESET } from "./kafkaSettings.ts"
+import { listNames } from "./nameIndex.ts"
 import { makePatternFinder } from "./pattern.ts"
+
+type StartEntry = readonly [pattern: string, start: string]
 
 /** The fields of ResolvedFlow that decide where a topic starts. */
 interface StartSettings {
   readonly autoOffsetReset: string
-  readonly topicStart: ReadonlyArray<readonly [pattern: string, start: string]>
+  readonly topicStart: ReadonlyArray<StartEntry>
 }
 
 export const START_ALLOWED =
@@ -20,13 +23,60 @@ export const parseStartTimestamp = (text: string): number | null => {
 
 export const isStartPosition = (text: string): boolean => OFFSET_RESET.test(text) || parseStartTimestamp(text) !== null
 
-const finders = new WeakMap<StartSettings["topicStart"], (topic: string) => number>()
+/** The entries whose keys list a name, as `orders` and `shop\.orders|shop.clicks` do, and finders for the other topics. */
+interface StartIndex {
+  readonly byName: ReadonlyMap<string, ReadonlyArray<StartEntry>>
+  readonly findFirst: EntryFinder
+  /** One for each distinct start. */
+  readonly findByStart: ReadonlyArray<EntryFinder>
+}
 
-/** The value of the first pattern in topic.start that matches. */
-export const findTopicStart = ({ topicStart }: StartSettings, topic: string): string | undefined => {
-  const find = finders.get(topicStart) ?? makePatternFinder(topicStart.map(([pattern]) => pattern))
-  finders.set(topicStart, find)
-  return topicStart[find(topic)]?.[1]
+type EntryFinder = (topic: string) => StartEntry | undefined
+
+const makeEntryFinder = (entries: ReadonlyArray<StartEntry>): EntryFinder => {
+  const find = makePatternFinder(entries.map(([pattern]) => pattern))
+  return (topic) => entries[find(topic)]
+}
+
+const makeIndex = (entries: ReadonlyArray<StartEntry>): StartIndex => {
+  const byName = new Map<string, Array<StartEntry>>()
+  for (const entry of entries) {
+    for (const name of listNames(entry[0])) byName.set(name, [...byName.get(name) ?? [], entry])
+  }
+  const findByStart = Array.from(Map.groupBy(entries, ([, start]) => start).values(), makeEntryFinder)
+  return { byName, findFirst: makeEntryFinder(entries), findByStart }
+}
+
+const indexes = new WeakMap<StartSettings["topicStart"], StartIndex>()
+
+const getIndex = ({ topicStart }: StartSettings): StartIndex => {
+  const index = indexes.get(topicStart) ?? makeIndex(topicStart)
+  indexes.set(topicStart, index)
+  return index
+}
+
+/** A key that names the topic wins wherever it stands, because Helm and other tools sort the keys of a map. */
+const findEntry = (flow: StartSettings, topic: string): StartEntry | undefined => {
+  const { byName, findFirst } = getIndex(flow)
+  return byName.get(topic)?.[0] ?? findFirst(topic)
+}
+
+/** The topic's value in topic.start. */
+export const findTopicStart = (flow: StartSettings, topic: string): string | undefined => findEntry(flow, topic)?.[1]
+
+/** Two entries of topic.start that give a topic different starts. Only their order decides between them. */
+export interface StartConflict {
+  readonly used: StartEntry
+  readonly unused: StartEntry
+}
+
+export const findStartConflict = (flow: StartSettings, topic: string): StartConflict | null => {
+  const used = findEntry(flow, topic)
+  if (used === undefined) return null
+  const { byName, findByStart } = getIndex(flow)
+  const rivals = byName.get(topic) ?? findByStart.map((find) => find(topic)).filter((entry) => entry !== undefined)
+  const unused = rivals.find(([, start]) => start !== used[1])
+  return unused === undefined ? null : { used, unused }
 }
 
 /** Where the flow starts in a topic that exists when the flow starts. */

@@ -26,13 +26,19 @@ const omitPositions = (name: string, positions: ReadonlyArray<number>): string =
   return rest + name.slice(from)
 }
 
+const hasOnlyNames = (pattern: string): boolean => !OTHER_SYNTAX.test(pattern.replaceAll(ESCAPED, ""))
+
+/** The names that a pattern spells out. It has none if it uses any other syntax. */
+export const listNames = (pattern: string): ReadonlyArray<string> =>
+  hasOnlyNames(pattern) ? pattern.replaceAll("\\", "").split("|") : []
+
 export class NameIndex {
   /** By the names' length, and then by the positions of their dots. */
   readonly #groups = new Map<number, Map<string, NameGroup>>()
 
   /** Returns false, and adds nothing, if the pattern has any other syntax. Call it in the order of the indexes. */
   add(pattern: string, index: number): boolean {
-    if (OTHER_SYNTAX.test(pattern.replaceAll(ESCAPED, ""))) return false
+    if (!hasOnlyNames(pattern)) return false
     for (const written of pattern.split("|")) {
       const name = written.replaceAll("\\", "")
       const dots = Array.from(written.replaceAll(ESCAPED, "_").matchAll(/\./g), (dot) => dot.index)

@@ -1,5 +1,6 @@
 /** The only list of guards. `run` and `check` both execute it, in this order (runner.ts). */
 import { alreadyMirrored } from "./alreadyMirrored.ts"
+import { ambiguousStart } from "./ambiguousStart.ts"
 import { deletedOrigin } from "./deletedOrigin.ts"
 import { duplicateRoutes } from "./duplicateRoutes.ts"
 import { emptyTarget } from "./emptyTarget.ts"
@@ -38,6 +39,7 @@ const makeAllGuards = (): ReadonlyArray<Guard> => [
   deletedOrigin,
   ledgerMismatch,
   ignoredStart,
+  ambiguousStart,
   unreadFlows,
   emptyTarget,
   foreignTargets,

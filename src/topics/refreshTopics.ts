@@ -44,6 +44,9 @@ import { claimTargets, type ForeignTopic, type TargetClaims, withdrawClaims } fr
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { isDenied } from "../kafka/wire/denied.ts"
 import { describeLoop, describePossibleLoop, findLoops, planProfile } from "./oppositeFlows.ts"
+import { describeForLog } from "../flow/findings/finding.ts"
+import type { Log } from "../util/log.ts"
+import { reportStartConflicts } from "./startConflicts.ts"
 import { LAST_REFRESH, makePermission } from "./permission.ts"
 
 interface Lookup extends Omit<ConnectedFlow, "chain"> {
@@ -73,6 +76,7 @@ export interface RefreshTopicsOptions extends ConnectedFlow {
   /** Whether this process is the flow's leader. Only the leader picks names on which processes could disagree. */
   readonly isLeader: () => boolean
   readonly creation: CreationHooks
+  readonly log: Log
   /** Further control records that must be stored before a lane writes to these topics. */
   readonly planRecords: (
     topics: ReadonlyArray<MirroredTopic>,
@@ -177,7 +181,7 @@ const makeStartRecords = Effect.fnUntraced(function*(
   found: ReadonlyArray<ResolvedTopic>,
   unclaimed: ReadonlyArray<ResolvedTopic>
 ) {
-  const { clusters: { source }, controlLog, flow, isFirst } = options
+  const { clusters: { source }, controlLog, flow, isFirst, log } = options
   const startOf = chooseStart(options)
   // The start offsets of a share group with members can no longer be set.
   const mustSkip = !isFirst && flow.groupProtocol.value === "share"
@@ -185,7 +189,13 @@ const makeStartRecords = Effect.fnUntraced(function*(
     found.flatMap(({ resolution, topic }) => resolution.kind === kind ? [topic] : [])
   const readStored = ({ sourceId }: MirroredTopic) => StartPositionRecord.get(controlLog.cached(), [sourceId])
   const deferred = unclaimed.filter(({ resolution }) => resolution.kind === "new").map(({ topic }) => topic)
-  const unseen = [...of("new"), ...deferred].filter((topic) => readStored(topic) === undefined)
+  const isUnseen = (topic: MirroredTopic): boolean => readStored(topic) === undefined
+  const unseen = [...of("new"), ...deferred].filter(isUnseen)
+  // At start-up, a guard has reported the topics that are mirrored.
+  const unreported = isFirst ? deferred.filter(isUnseen) : unseen
+  for (const conflict of reportStartConflicts(flow, unreported.map((topic) => topic.source))) {
+    log("warn", describeForLog(conflict))
+  }
   const starts = yield* resolveStartOffsets(source, unseen, startOf)
   const resolveStart = ({ partitions, source: name }: MirroredTopic) =>
     startOf(name) === "earliest" ? "earliest" : partitionNames(name, partitions).map((at) => starts.get(at) ?? null)

@@ -71,6 +71,7 @@ const bench = Effect.gen(function*() {
         isFirst: true,
         controlLog,
         isLeader: () => leads,
+        log: () => {},
         creation: makeCreationHooks(
           { clusters, controlLog },
           makeConfigRules(flow.control),

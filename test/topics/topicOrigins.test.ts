@@ -37,6 +37,7 @@ const refresh = Effect.fnUntraced(function*(from: Embedded, to: Embedded, settin
     isFirst: true,
     isLeader: () => true,
     creation: null,
+    log: () => {},
     planRecords: () => Effect.succeed([]),
     onMapping: () => {}
   })

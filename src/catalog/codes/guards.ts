@@ -104,6 +104,13 @@ export const GUARD_FINDINGS = {
     about:
       "The flow has a new group and a start other than `earliest`, but it keeps the start that it stored when it first saw each topic. To skip a backlog, give the flow both a new `name` and a new `group.id`."
   },
+  "start-ambiguous": {
+    ...RUN,
+    severity: "risk",
+    isChosen: true,
+    about:
+      "Two keys of `topic.start` give a new topic different starts. The first one applies, but Helm and other tools sort the keys of a map, so that may not be the one that you wrote first. Give the topic a key that is its name, which wins over every pattern, or use patterns that do not overlap. If the flow has already stored a start that is too late, `onceover replay` mirrors the earlier records."
+  },
   "ledger-unusable": {
     ...RUN,
     severity: "problem",

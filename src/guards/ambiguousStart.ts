@@ -1,0 +1,18 @@
+/** Warns before the flow stores a start that depends on the order of keys. The topic refresh does so for topics that appear later. */
+import { Effect } from "effect"
+import { StartPositionRecord } from "../topics/controlRecords.ts"
+import { reportStartConflicts } from "../topics/startConflicts.ts"
+import type { Guard } from "./guard.ts"
+
+export const ambiguousStart: Guard = {
+  task: "topic.start",
+  subject: "whether the keys of topic.start agree",
+  when: "start",
+  run: ({ controlLog, flow, topics }) =>
+    Effect.sync(() => {
+      const unseen = topics.filter(({ sourceId }) =>
+        StartPositionRecord.get(controlLog.cached(), [sourceId]) === undefined
+      )
+      return { findings: reportStartConflicts(flow, unseen.map(({ source }) => source)) }
+    })
+}
