@@ -9,7 +9,7 @@ import type { Logger as Pino } from "pino"
 import type { InitArgumentError } from "../commands/init/init.ts"
 import { showProgress } from "../commands/progress.ts"
 import type { CommandFailure } from "../commands/session/errors.ts"
-import { loadConfig } from "../config/load.ts"
+import { loadCommandConfig } from "../config/load.ts"
 import type { ConfigError } from "../config/problems.ts"
 import type { Environment } from "../config/references.ts"
 import { findFlow } from "../config/reverseFlow.ts"
@@ -103,7 +103,7 @@ export const findAudience = ({ all }: WithAll<object>, io: CommandIo): Audience 
 
 /** Loads the file, and checks that `--flow` names one of its flows. */
 export const loadFile = Effect.fnUntraced(function*(file: string, io: CommandIo, flow: string | null = null) {
-  const config = io.programConfig ?? (yield* loadConfig(file, io.env))
+  const config = io.programConfig ?? (yield* loadCommandConfig(file, io.env))
   if (flow === null || findFlow(config, flow) !== undefined) return config
   const names = config.flows.map(({ name }) => name)
   return yield* new UsageError({ what: `--flow is "${flow}"; allowed: ${names.join(", ")}${suggest(flow, names)}` })

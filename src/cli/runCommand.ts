@@ -9,7 +9,7 @@ import type { HostPort } from "../kafka/wire/settings.ts"
 import { isFlowUnchanged } from "../service/reload.ts"
 import { plainError } from "../util/plainError.ts"
 import { type Options, parseFile } from "./arguments.ts"
-import { type CommandIo, defineCommand, EXIT_OK, loadFile, reportFailure } from "./command.ts"
+import { type CommandIo, defineCommand, EXIT_OK, reportFailure } from "./command.ts"
 import { takeOver } from "./importMm2Command.ts"
 import { layerLogging, makePino } from "./logging.ts"
 
@@ -90,7 +90,7 @@ const OUTAGE_ADVICE = "To stay up until the cluster can be reached, add --wait-f
 const run = Effect.fnUntraced(function*(args: RunArgs, io: CommandIo<RunCode>) {
   const { file, listen, untilCaughtUp, waitsForClusters } = args
   const override = (loaded: ResolvedConfig): ResolvedConfig => ({ ...loaded, http: listen ?? loaded.http })
-  const config = override(yield* loadFile(file, io))
+  const config = override(yield* loadConfig(file, io.env))
   const log = makePino({ ...config.log, fd: 1, isTerminal: io.terminals.out })
   for (const warning of config.warnings) log.warn(warning)
   io.setShutdownTimeout(config.shutdownTimeoutMs)

@@ -23,7 +23,7 @@ import { readProperties } from "./properties.ts"
 import { readText } from "./readText.ts"
 import { type Environment, type LoadedFile, listJavaValues, referencedFiles, replaceReferences } from "./references.ts"
 import { parseRegistryConnection, REGISTRY_SETTINGS } from "./registrySettings.ts"
-import { isTreeMap, readTree, type SourceTree, toSourceTree, type Tree } from "./tree.ts"
+import { isTreeMap, readTree, type SourceTree, toSourceTree, type Tree, type TreeMap } from "./tree.ts"
 import type { ClientSettingValues, ResolvedCluster, ResolvedConfig } from "./types.ts"
 
 const loadProperties = (path: string, folder: string): Effect.Effect<LoadedFile> =>
@@ -156,8 +156,24 @@ const suspectReferences = (
     return found === null ? [] : [problem(path, `refers to a value with ${found}`)]
   })
 
+type ConfigUse = "service" | "command"
+
+const INSTANCE_ID = "instance.id"
+
+/** Turns an unresolved reference in instance.id into a warning, which `check` shows. */
+const omitInstanceId = (parsed: Parsed, root: TreeMap, { what }: ConfigProblem): Parsed => {
+  const { [INSTANCE_ID]: _, ...rest } = root
+  const warning = `${INSTANCE_ID} ${what}; only onceover run uses ${INSTANCE_ID}`
+  return { ...parsed, tree: { ...parsed.tree, root: rest }, warnings: [...parsed.warnings, warning] }
+}
+
 const resolveParsed = Effect.fnUntraced(
-  function*(parsed: Parsed, env: Environment, path: string): Effect.fn.Return<ResolvedConfig, ConfigError> {
+  function*(
+    parsed: Parsed,
+    env: Environment,
+    path: string,
+    use: ConfigUse = "service"
+  ): Effect.fn.Return<ResolvedConfig, ConfigError> {
     const { locate, lookalikes, tree, syntaxErrors, warnings } = parsed
     const fail = (problems: ReadonlyArray<ConfigProblem>) => failWith(path, sortByLine([...lookalikes, ...problems]))
     if (syntaxErrors.length > 0) return yield* fail(syntaxErrors)
@@ -167,6 +183,10 @@ const resolveParsed = Effect.fnUntraced(
     const files = yield* loadFiles
     const replaced = replaceReferences(root, { env, files })
     if (replaced.problems.includes(TOO_MUCH_TEXT)) return yield* fail([TOO_MUCH_TEXT])
+    const unresolvedId = replaced.problems.find((p) => p.path === INSTANCE_ID && p.allowed === null)
+    if (use === "command" && unresolvedId !== undefined && isTreeMap(root)) {
+      return yield* resolveParsed(omitInstanceId(parsed, root, unresolvedId), env, path)
+    }
     const explain = (problems: ReadonlyArray<ConfigProblem>) =>
       locate([...problems, ...suspectReferences(problems, replaced.referenced)])
     const resolution = resolveFile({ path, folder, source: tree, root: replaced.tree })
@@ -194,8 +214,13 @@ const resolveParsed = Effect.fnUntraced(
 
 /** For the text of a file that exists, or is about to be written. */
 export const parseFileText = Effect.fnUntraced(
-  function*(text: string, env: Environment, path: string): Effect.fn.Return<ResolvedConfig, ConfigError> {
-    if (text.length <= MAX_FILE_BYTES) return yield* resolveParsed(parse(path, text), env, path)
+  function*(
+    text: string,
+    env: Environment,
+    path: string,
+    use: ConfigUse = "service"
+  ): Effect.fn.Return<ResolvedConfig, ConfigError> {
+    if (text.length <= MAX_FILE_BYTES) return yield* resolveParsed(parse(path, text), env, path, use)
     return yield* failWith(path, [problem("", `is larger than the limit of ${MAX_FILE_BYTES} bytes`)])
   }
 )
@@ -225,15 +250,20 @@ export const resolveConfig = Effect.fnUntraced(function*(
   return markMissingFile(yield* resolveParsed(parsed, env, path ?? "config"), path)
 })
 
+const readFileText = (path: string): Effect.Effect<string, ConfigError> =>
+  Effect.catch(readText(path), (why) => failWith(path, [problem("", `cannot be read: ${why}`)]))
+
 /**
  * Loads the file at `path`. `env` supplies the values of `${env:NAME}`.
  *
  * Fails with ConfigError if the file is unreadable or has invalid syntax, keys, values or references.
  */
-export const loadConfig = Effect.fnUntraced(
-  function*(path: string, env: Environment): Effect.fn.Return<ResolvedConfig, ConfigError> {
-    const read = yield* Effect.result(readText(path))
-    if (Result.isFailure(read)) return yield* failWith(path, [problem("", `cannot be read: ${read.failure}`)])
-    return yield* parseFileText(read.success, env, path)
-  }
-)
+export const loadConfig = (path: string, env: Environment): Effect.Effect<ResolvedConfig, ConfigError> =>
+  Effect.flatMap(readFileText(path), (text) => parseFileText(text, env, path))
+
+/**
+ * Like `loadConfig`, for every command but `run`. These do not use instance.id, whose value often comes from a variable that only
+ * the service's supervisor sets.
+ */
+export const loadCommandConfig = (path: string, env: Environment): Effect.Effect<ResolvedConfig, ConfigError> =>
+  Effect.flatMap(readFileText(path), (text) => parseFileText(text, env, path, "command"))
