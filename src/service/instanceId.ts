@@ -6,7 +6,7 @@
  * on this host holds. A process holds its number by listening on a local socket, which the kernel frees at exit.
  *
  * Two processes can still get the same id: on hosts or network namespaces with the same host name, or outside Linux when
- * both start at once after a kill. That is safe: they fence each other, and the lane stops with that reason.
+ * they have different users or start at once after a kill. That is safe: they fence each other, and the lane stops with that reason.
  */
 import { Effect, Random, type Scope } from "effect"
 import { createHash } from "node:crypto"
@@ -20,14 +20,19 @@ const MAX_PER_HOST = 100
 /** Keeps the transactional id short and free of unusual characters. */
 const sanitize = (name: string): string => name.replace(/[^A-Za-z0-9._-]/g, "_").slice(0, 60)
 
+const hash = (text: string): string => createHash("sha256").update(text).digest("hex").slice(0, 16)
+
 /**
- * Linux uses an abstract socket, which leaves no file after a kill and cannot be taken by two processes at once. Other
- * systems use a socket file.
+ * Linux uses abstract sockets, which leave no file after a kill and cannot be taken by two processes at once. The first is the same
+ * for all users, because `promote` may run the flow as root beside the service. Releases up to 0.9.0 know only the second.
+ * Other systems use a socket file.
  */
-const pathOf = (flow: string, n: number): string => {
+const listPaths = (flow: string, n: number): ReadonlyArray<string> => {
   // os.userInfo() throws for a user id without a passwd entry, which is common in containers.
-  const id = createHash("sha256").update(`${process.geteuid?.() ?? -1}/${flow}`).digest("hex").slice(0, 16)
-  return process.platform === "linux" ? `\0onceover-${id}-${n}` : join(tmpdir(), `onceover-${id}-${n}.sock`)
+  const ofUser = `onceover-${hash(`${process.geteuid?.() ?? -1}/${flow}`)}-${n}`
+  return process.platform === "linux"
+    ? [`\0onceover-host-${hash(flow)}-${n}`, `\0${ofUser}`]
+    : [join(tmpdir(), `${ofUser}.sock`)]
 }
 
 const listen = (path: string): Effect.Effect<Server | "taken" | "impossible"> =>
@@ -61,14 +66,30 @@ const take = Effect.fnUntraced(function*(path: string): Effect.fn.Return<Server 
   return yield* listen(path)
 })
 
+const release = (servers: ReadonlyArray<Server>): void => servers.forEach((server) => server.close())
+
+/** Takes all of the paths, or none. */
+const takeAll = Effect.fnUntraced(function*(paths: ReadonlyArray<string>) {
+  const servers: Array<Server> = []
+  for (const path of paths) {
+    const taken = yield* take(path)
+    if (typeof taken === "string") {
+      release(servers)
+      return taken
+    }
+    servers.push(taken)
+  }
+  return servers
+})
+
 /** Holds an instance id until the scope closes. Falls back to a random id if no socket can be opened. */
 export const claimInstance = (flow: string, configured: string | null): Effect.Effect<string, never, Scope.Scope> =>
   Effect.gen(function*() {
     if (configured !== null) return configured
     for (let n = 0; n < MAX_PER_HOST; n++) {
       const held = yield* Effect.acquireRelease(
-        take(pathOf(flow, n)),
-        (taken) => typeof taken === "string" ? Effect.void : Effect.sync(() => void taken.close())
+        takeAll(listPaths(flow, n)),
+        (taken) => typeof taken === "string" ? Effect.void : Effect.sync(() => release(taken))
       )
       if (typeof held !== "string") return `${sanitize(hostname())}-${n}`
       if (held === "impossible") break

@@ -1,6 +1,9 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Scope } from "effect"
 import { spawn } from "node:child_process"
+import { createHash } from "node:crypto"
+import { once } from "node:events"
+import { createServer } from "node:net"
 import { claimInstance } from "../../src/service/instanceId.ts"
 import { unique } from "../kit/names.ts"
 import { projectRoot } from "../kit/paths.ts"
@@ -8,10 +11,11 @@ import { projectRoot } from "../kit/paths.ts"
 const claim = (flow: string, scope: Scope.Scope) => Scope.provide(claimInstance(flow, null), scope)
 
 /** Another process that holds a name of the flow until it is killed; resolves with the name. */
-const otherProcess = async (flow: string) => {
+const otherProcess = async (flow: string, prelude = "") => {
   const script = `
     import { Effect, Scope } from "effect"
     import { claimInstance } from "./src/service/instanceId.ts"
+    ${prelude}
     const scope = Effect.runSync(Scope.make())
     console.log(await Effect.runPromise(Scope.provide(claimInstance(${JSON.stringify(flow)}, null), scope)))
     setInterval(() => {}, 1_000)`
@@ -58,6 +62,26 @@ describe("the instance in transactional ids", () => {
     const after = await otherProcess(flow)
     assert.strictEqual(after.name, dead.name)
     await Promise.all([beside.kill(), after.kill()])
+  })
+
+  it.runIf(process.platform === "linux")("differs between two users of one host", async () => {
+    const flow = unique("flow")
+    const service = await otherProcess(flow, "process.geteuid = () => 4242")
+    const command = await otherProcess(flow)
+    await Promise.all([service.kill(), command.kill()])
+    assert.notStrictEqual(command.name, service.name)
+  })
+
+  it.runIf(process.platform === "linux")("differs from that of a process of 0.9.0, until that has ended", async () => {
+    const flow = unique("flow")
+    const id = createHash("sha256").update(`${process.geteuid?.()}/${flow}`).digest("hex").slice(0, 16)
+    const released = createServer().listen(`\0onceover-${id}-0`)
+    await once(released, "listening")
+    const beside = await otherProcess(flow)
+    released.close()
+    const after = await otherProcess(flow)
+    await Promise.all([beside.kill(), after.kill()])
+    assert.deepStrictEqual([beside.name.slice(-2), after.name.slice(-2)], ["-1", "-0"])
   })
 
   it("several that come after a killed one at the same moment have names of their own", async () => {
