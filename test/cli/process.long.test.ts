@@ -12,7 +12,7 @@ import { text } from "node:stream/consumers"
 import { afterAll, beforeAll, onTestFinished } from "vitest"
 import { stringify } from "yaml"
 import { VERSION } from "../../src/version.ts"
-import { CLI_FIXTURE, type CliEnd, runCli, startCli } from "../kit/cli.ts"
+import { CLI_FIXTURE, type CliEnd, runCli, signalEarly, startCli } from "../kit/cli.ts"
 import { minimal, type Plain } from "../kit/configFile.ts"
 import { mirrorConfig, startOnceover } from "../kit/onceover.ts"
 import { projectRoot } from "../kit/paths.ts"
@@ -181,6 +181,16 @@ describe("a service", () => {
       const end = await running.end
       assert.strictEqual(end.code, 0)
       assert.deepStrictEqual(end.errLines, ["started", "released"])
+    })
+
+    // In a container, the process would not end at all without a handler.
+    it(`handles a ${signal} that arrives while it loads`, async () => {
+      const path = file(`early-${signal}.yaml`, config())
+      const service = await runCli(["run", path, "--wait-for-clusters"], signalEarly(signal))
+      assert.deepInclude(service, { code: 0, err: "" })
+      const command = await runCli(["promote", path], signalEarly(signal))
+      assert.strictEqual(command.code, 1)
+      assert.include(command.err, "interrupted before the command finished")
     })
   }
 

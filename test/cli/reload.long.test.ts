@@ -7,21 +7,15 @@ import { type AddressInfo, createServer } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { stringify } from "yaml"
-import { startCli } from "../kit/cli.ts"
+import { signalEarly, startCli } from "../kit/cli.ts"
 import { releasePorts, takePorts } from "../kit/ports.ts"
 import { makeFlowWorld } from "../service/flowWorld.ts"
-
-const HANG_UP_EARLY = {
-  // The fixture waits for a source file to load, so the bundle would not do.
-  script: "src/cli/main.ts",
-  env: { NODE_OPTIONS: `--import=${new URL("../fixtures/hangUpWhileLoading.ts", import.meta.url).href}` }
-}
 
 it("SIGHUP at start-up ends a command that does not reload", async () => {
   const silent = createServer((socket) => socket.on("error", () => {}).resume()).listen(0, "127.0.0.1")
   await once(silent, "listening")
   const url = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`
-  const { code } = await startCli(["status", "--url", url], HANG_UP_EARLY).end
+  const { code } = await startCli(["status", "--url", url], signalEarly("SIGHUP")).end
   silent.close()
   assert.isNull(code)
 })
@@ -48,7 +42,7 @@ it.live(
       write({ topics: ["orders"] })
       const ports = yield* Effect.acquireRelease(Effect.promise(() => takePorts(1)), (taken) =>
         Effect.sync(() => releasePorts(taken)))
-      const running = startCli(["run", path, "--listen", `127.0.0.1:${ports[0]}`], HANG_UP_EARLY)
+      const running = startCli(["run", path, "--listen", `127.0.0.1:${ports[0]}`], signalEarly("SIGHUP"))
       yield* Effect.addFinalizer(() =>
         Effect.sync(() => running.signal("SIGKILL"))
       )

@@ -35,6 +35,16 @@ const bundle = `.tools/program/${sources}/main.js`
 /** As in bin/onceover: the bundle of the current sources starts much faster than they do. */
 const PROGRAM = existsSync(join(projectRoot, bundle)) ? bundle : "src/cli/main.ts"
 
+/** With these options, the process gets the signal while it loads its modules. */
+export const signalEarly = (signal: NodeJS.Signals): CliOptions => ({
+  // The fixture waits for a source file to load, so the bundle would not do.
+  script: "src/cli/main.ts",
+  env: {
+    EARLY_SIGNAL: signal,
+    NODE_OPTIONS: `--import=${new URL("../fixtures/signalWhileLoading.ts", import.meta.url).href}`
+  }
+})
+
 /** Starts `onceover ARGS`. A process that is still there after its time is killed, and its end says so. */
 export const startCli = (
   args: ReadonlyArray<string>,
