@@ -1,4 +1,4 @@
-/** `npm run bench`: onceover against MirrorMaker 2, on the same brokers and records. docs/reference/performance.md has the method. */
+/** `npm run bench`: onceover against MirrorMaker 2, on the same brokers and records. bench/README.md has the method. */
 import { execFileSync } from "node:child_process"
 import { mkdirSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"

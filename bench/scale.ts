@@ -1,11 +1,11 @@
 /**
- * `npm run bench:scale`: what a flow costs with thousands of partitions. docs/reference/sizing.md has the method. Needs Linux.
+ * `npm run bench:scale`: what a flow costs with thousands of partitions. bench/README.md has the method. Needs Linux.
  *
  *   --partitions 5000,500  the sizes, in the order in which they run
  *   --mode share           or consumer
  *   --seconds 30           the window over which CPU time and traffic are measured; it shrinks if time is short
  *   --minutes 10           the time limit; rows that are missing by then are left out
- *   --publish              writes the table into docs/reference/sizing.md
+ *   --publish              writes the table into docs/reference/performance.md
  */
 import { execFileSync } from "node:child_process"
 import { readFileSync, writeFileSync } from "node:fs"
@@ -89,7 +89,7 @@ const table = formatSizes(results.toSorted((a, b) => a.partitions - b.partitions
 const text = `${table}\n\n${describeConditions(process.argv.slice(2), SCRIPT)}`
 console.log(`\n${text}`)
 if (values.publish) {
-  const page = join(projectRoot, "docs/reference/sizing.md")
+  const page = join(projectRoot, "docs/reference/performance.md")
   writeFileSync(page, replaceGenerated(readFileSync(page, "utf8"), text, SCRIPT))
 }
 // The test kit's reapers stop whatever still runs after the time limit.

@@ -1,9 +1,10 @@
 /**
  * The program in few files: what of src and of the packages `onceover` uses, without comments. It starts in a quarter of
- * the time and half the memory that some 2,000 modules cost (docs/design/decisions/packaging.md).
+ * the time and half the memory that some 2,000 modules cost. A worker thread would need its own entry point here.
  *
  * Run by the setup, it writes .tools/program/SUM for bin/onceover, where SUM names the sources (sources.sh): a clone
- * whose sources have changed since runs the sources. `npm run build` puts one into the npm package.
+ * whose sources have changed since runs the sources. `npm run build` puts one into the npm package. SUM does not
+ * cover node_modules, so delete .tools/program after you edit a file there.
  */
 import { spawnSync } from "node:child_process"
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync } from "node:fs"

@@ -28,7 +28,7 @@ RUN npm ci --omit=dev --ignore-scripts --no-audit --no-fund \
     \( -name '*.a' -o -name '*.h' -o -name '*.o' -o -name '*.d' \) -delete \
   && find node_modules \( -name '*.map' -o -name '*.d.ts' -o -name '*.d.mts' -o -name '*.d.cts' \) -type f -delete
 
-# Few files that start in a quarter of the time (docs/design/decisions/packaging.md).
+# Few files that start in a quarter of the time (scripts/bundle.ts).
 FROM packages AS program
 # One folder up, so that npm leaves the packages of the program alone.
 RUN npm install --prefix /opt --no-save --ignore-scripts --no-audit --no-fund \

@@ -45,7 +45,7 @@ tests:
       - { eval_time: 4m, alertname: OnceoverLagTooOld, exp_alerts: [] }
       - eval_time: 6m
         alertname: OnceoverLagTooOld
-        exp_alerts: [{ exp_labels: { severity: warning, flow: f, topic: t }, exp_annotations: { summary: Topic t of flow f lags by 10m 0s., description: "A failover now would lose the records of that period. /status shows whether the topic is paused, blocked or throttled.", runbook: "docs/guides/tuning.md#tuning" } }]
+        exp_alerts: [{ exp_labels: { severity: warning, flow: f, topic: t }, exp_annotations: { summary: Topic t of flow f lags by 10m 0s., description: "A failover now would lose the records of that period. /status shows whether the topic is paused, blocked or throttled.", runbook: "docs/guides/troubleshooting.md#tuning" } }]
 
   - name: a broker problem with the cause login raises its own alert until it ends
     interval: 1m

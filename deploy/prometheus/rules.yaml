@@ -165,7 +165,7 @@ groups:
         annotations:
           summary: The process {{ $labels.instance }} was started {{ $value }} times within an hour.
           description: Its last lines in the log say why. One that was killed for its memory says nothing.
-          runbook: docs/reference/sizing.md#processes-and-memory
+          runbook: docs/reference/performance.md#sizing
 
       # A reverse flow may advance only by skipping records. A promoted topic's lag is its stranded records, which no flow mirrors.
       - alert: OnceoverStalled
@@ -195,7 +195,7 @@ groups:
         annotations:
           summary: Topic {{ $labels.topic }} of flow {{ $labels.flow }} lags by {{ $value | humanizeDuration }}.
           description: A failover now would lose the records of that period. /status shows whether the topic is paused, blocked or throttled.
-          runbook: docs/guides/tuning.md#tuning
+          runbook: docs/guides/troubleshooting.md#tuning
 
       # One alert for each code, so that silencing one cause hides no other. A process of 0.8.0 or earlier may report no code.
       # Risks count as they do under failover.strict. The codes that are left out never make a flow not ready.
@@ -218,7 +218,7 @@ groups:
         annotations:
           summary: Flow {{ $labels.flow }} is not ready to fail over, and reports {{ or $labels.code "a finding" }}.
           description: onceover status names the topics or groups, and prints the remedy.
-          runbook: docs/reference/readiness.md#failover-readiness
+          runbook: docs/reference/cli.md#readiness
 
       # The risks that the alert above does not report. The codes that are left out follow from a team's own choice.
       - alert: OnceoverFailoverRisk
@@ -237,7 +237,7 @@ groups:
         annotations:
           summary: A failover of flow {{ $labels.flow }} may hurt an application, because of {{ $labels.code }}.
           description: onceover status names the topics or groups, and prints the remedy.
-          runbook: docs/reference/readiness.md#alerts
+          runbook: docs/guides/troubleshooting.md#alerts
 
       - alert: OnceoverFailoverUnknown
         expr: |
@@ -248,7 +248,7 @@ groups:
         annotations:
           summary: No process knows whether flow {{ $labels.flow }} could fail over.
           description: The flow or its leader restarts before a failover check ends. The processes' logs say why.
-          runbook: docs/reference/readiness.md#how-old-a-result-may-be
+          runbook: docs/reference/cli.md#readiness
 
       # The lag gauges are absent then, so no alert on their values can fire.
       - alert: OnceoverLagUnknown
@@ -318,7 +318,7 @@ groups:
         annotations:
           summary: "{{ $value }} topics of flow {{ $labels.flow }} have records that their primary lacks."
           description: A producer has written to the standby, or to the old primary after a promotion. onceover status names the topics.
-          runbook: docs/reference/readiness.md#writes-to-the-wrong-cluster
+          runbook: docs/guides/troubleshooting.md#alerts
 
       - alert: OnceoverPartitionsBlocked
         expr: |
@@ -352,7 +352,7 @@ groups:
         annotations:
           summary: Flow {{ $labels.flow }} wants exactly-once and is {{ $labels.effective }}.
           description: Why is in /status and in onceover check. After a crash, records may be doubled.
-          runbook: docs/design/guarantees.md#guarantees
+          runbook: docs/reference/guarantees.md#guarantees
 
       - alert: OnceoverLagGrows
         expr: |
@@ -362,8 +362,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Flow {{ $labels.flow }} falls further behind, now by {{ $value }} records.
-          description: More lanes (tasks.max) or more processes; docs/guides/tuning.md says how to tell what is short.
-          runbook: docs/guides/tuning.md#tuning
+          description: More lanes (tasks.max) or more processes; docs/guides/troubleshooting.md#tuning says how to tell what is short.
+          runbook: docs/guides/troubleshooting.md#tuning
 
       - alert: OnceoverLatencyHigh
         expr: onceover:replication_latency_seconds:p99 > 60
@@ -372,7 +372,7 @@ groups:
         annotations:
           summary: One record in a hundred of flow {{ $labels.flow }} arrives later than {{ $value | humanizeDuration }}.
           description: Counted from the record's timestamp. Old timestamps (a replay on the source) look the same.
-          runbook: docs/guides/tuning.md#tuning
+          runbook: docs/guides/troubleshooting.md#tuning
 
       - alert: OnceoverTransactionsAborted
         expr: |
@@ -384,7 +384,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the transactions of flow {{ $labels.flow }} do not commit."
           description: Nothing is lost, but work is done twice. The log says why each was aborted.
-          runbook: docs/guides/tuning.md#tuning
+          runbook: docs/guides/troubleshooting.md#tuning
 
       - alert: OnceoverFenced
         expr: sum by (flow) (increase(onceover_transactions_total{outcome="fenced"}[15m])) > 3
@@ -448,7 +448,7 @@ groups:
         annotations:
           summary: The task "{{ $labels.task }}" of flow {{ $labels.flow }} has a problem.
           description: onceover status prints it. Some tasks run only in the flow's leader, so check each process.
-          runbook: docs/guides/troubleshooting.md#warnings
+          runbook: docs/guides/troubleshooting.md#alerts
 
       - alert: OnceoverBusy
         expr: nodejs_eventloop_delay_seconds > 0.5 and on (instance, job) onceover_build_info == 1
@@ -457,7 +457,7 @@ groups:
         annotations:
           summary: The process {{ $labels.instance }} has no processor time to spare.
           description: Its timers are late by {{ $value | humanizeDuration }}. Give it a core, or spread the lanes over more processes.
-          runbook: docs/guides/tuning.md#tuning
+          runbook: docs/guides/troubleshooting.md#tuning
 
       - alert: OnceoverLabelRenamed
         expr: |

@@ -72,7 +72,7 @@ const INTRO = `# Configuration
 
 The configuration is one YAML or JSON file. onceover validates the file before it connects to any cluster. If the file has
 problems, onceover prints each one with its line number and exits with code 2. \`onceover check FILE\` validates the file
-too, and then connects to the clusters and reports what \`run\` would do. [Concepts](../design/concepts.md) explains terms
+too, and then connects to the clusters and reports what \`run\` would do. [Design](../design/architecture.md#terms) explains terms
 such as flow, lane and ledger.
 
 \`\`\`yaml
@@ -98,7 +98,7 @@ flows:
   anchors under such keys.
 - The file may be UTF-8 or UTF-16, with or without a byte order mark. onceover reports non-breaking spaces, invisible
   characters, typographic quotes and invalid UTF-8 with their line and column.
-- [Limits](limits.md#sizes) states how large a file, a list and a pattern may be.
+- [Limits](guarantees.md#sizes) states how large a file, a list and a pattern may be.
 
 ## References
 
@@ -197,7 +197,7 @@ ${used((scopes) => scopes.length < 3 && scopes.includes("producer"))}
 
 ### Schema registry
 
-These settings can be set only under a cluster, not in a flow. [Schemas](schemas.md#connecting) explains them.
+These settings can be set only under a cluster, not in a flow. [Schemas](mirrored.md#schemas) explains them.
 
 ${listByPrefix(REGISTRY_SETTINGS)}
 

@@ -13,7 +13,7 @@ A finding is something that endangers a flow, that a failover would leave behind
 
 The *primary* is the cluster that the applications use, and the *standby* has the copies. After a failover, the former standby is the *new primary*,
 and the other cluster is the *old primary*. A *stranded* record is one that the old primary has, but that was never mirrored.
-[Concepts](../design/concepts.md) explains the other terms.
+[Design](../design/architecture.md#terms) explains the other terms.
 
 | severity | meaning | \`promote\` and \`reverse\` |
 | --- | --- | --- |
@@ -47,7 +47,7 @@ const describeCode = (code: FindingCode): string => {
   const subject = CATALOG[code].accept?.onlyName ?? ACCEPTED_SUBJECTS.get(code)?.toUpperCase()
   const entry = subject === undefined
     ? ""
-    : ` To [live with it](readiness.md#accept-a-finding), add \`${code}:${subject}\` to \`failover.accept\`.`
+    : ` To [live with it](cli.md#accept-a-finding), add \`${code}:${subject}\` to \`failover.accept\`.`
   const readiness = leavesReady ? " A running flow stays ready." : ""
   return `## ${code}\n\n${about}\n\nThis is a ${severity}${override}.${readiness}${entry}\n`
 }

@@ -24,7 +24,7 @@ Each onceover process serves these metrics in the Prometheus text format, at \`G
   the other half its newest. The histograms' counts are therefore exact, but their quantiles can be off by up to the time between
   a batch's oldest and newest record.
 - The histogram \`onceover_acknowledge_seconds\` also has one observation for each record, not one for each acknowledgement request.
-- [Concepts](../design/concepts.md) explains terms such as flow and leader.
+- [Design](../design/architecture.md#terms) explains terms such as flow and leader.
 
 | metric | kind | labels | mode | meaning |
 |---|---|---|---|---|

@@ -1,21 +1,20 @@
 /**
  * `npm run docs:output [-- NAME...]`: runs the runbooks' commands between embedded clusters, and writes what they print into
- * the pages. A NAME such as `recovery` selects one page.
+ * the pages. A NAME such as `recovery` selects one runbook.
  */
 import { Effect } from "effect"
 import { writeFileSync } from "node:fs"
-import { basename, join } from "node:path"
+import { join } from "node:path"
 import { projectRoot } from "../../test/kit/paths.ts"
 import { replaceOutputs } from "./runbooks/page.ts"
 import { readPage, type Walkthrough } from "./runbooks/reader.ts"
 import { WALKTHROUGHS } from "./runbooks/walkthroughs.ts"
 
-const nameOf = ({ page }: Walkthrough): string => basename(page, ".md")
-
 const refresh = async ({ page, run, setUpPage }: Walkthrough): Promise<void> => {
   try {
     const outputs = await Effect.runPromise(Effect.scoped(run))
-    for (const path of setUpPage === undefined ? [page] : [setUpPage, page]) {
+    for (const section of setUpPage === undefined ? [page] : [setUpPage, page]) {
+      const [path = ""] = section.split("#")
       writeFileSync(join(projectRoot, path), replaceOutputs(readPage(path), outputs))
       console.log(`Refreshed ${path}.`)
     }
@@ -26,10 +25,10 @@ const refresh = async ({ page, run, setUpPage }: Walkthrough): Promise<void> => 
 }
 
 const names = process.argv.slice(2)
-const known = WALKTHROUGHS.map(nameOf)
+const known = Object.keys(WALKTHROUGHS)
 const unknown = names.filter((name) => !known.includes(name))
 if (unknown.length > 0) {
   console.error(`There is no runbook ${unknown.join(", ")}. Choose from ${known.join(", ")}.`)
   process.exit(2)
 }
-await Promise.all(WALKTHROUGHS.filter((one) => names.length === 0 || names.includes(nameOf(one))).map(refresh))
+await Promise.all((names.length === 0 ? known : names).map((name) => refresh(WALKTHROUGHS[name]!)))

@@ -1,4 +1,4 @@
-/** What src/commands may import from the folders of a flow: types, pure code, and the session (docs/design/mechanisms.md). */
+/** What src/commands may import from the folders of a flow: types, pure code, and the session. */
 import { existsSync, readFileSync } from "node:fs"
 
 /** The only effects of a flow that a command may import. */

@@ -1,5 +1,5 @@
 /**
- * The limits of a configuration, which docs/reference/limits.md states. They are far above any real file, and turn a generated or
+ * The limits of a configuration, which docs/reference/guarantees.md states. They are far above any real file, and turn a generated or
  * wrong one into a short refusal. Below them, loading takes linear time and memory (bench/growth.ts).
  */
 import { type ConfigProblem, problem } from "./problems.ts"

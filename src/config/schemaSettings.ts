@@ -6,7 +6,7 @@ import { oneOf, patterns, seconds, toMillis } from "./setting.ts"
 
 export const schemaSettings = {
   "schemas.mode": oneOf("off", "preserve-ids", "translate-ids").default("off").about(
-    "Whether and how to [mirror schemas](schemas.md). With any value but `off`, both clusters need the setting `schema.registry.url`.\n\n- `preserve-ids`: copy schemas with their ids and versions. Records are not changed.\n- `translate-ids`: let the target registry assign ids, and rewrite the ids in records."
+    "Whether and how to [mirror schemas](mirrored.md#schemas). With any value but `off`, both clusters need the setting `schema.registry.url`.\n\n- `preserve-ids`: copy schemas with their ids and versions. Records are not changed.\n- `translate-ids`: let the target registry assign ids, and rewrite the ids in records."
   ).composed({
     processes: ({ schemas }) => schemas?.mode ?? "off",
     reverse: ({ schemas }) => ({ schemas: schemas?.mode === "translate-ids" ? schemas : null })
@@ -21,7 +21,7 @@ export const schemaSettings = {
     "Source subjects that are not copied, unless a copied schema references them."
   ).composed({ processes: ({ schemas }) => schemas?.subjectsExclude, reverse: "same" }),
   "schemas.ids.always": patterns.default([]).about(
-    "The topics whose keys or values carry [schema ids](schemas.md#finding-ids) although the topic has no subject for them. Write `TOPIC-key` for a topic's keys, and `TOPIC-value` for its values."
+    "The topics whose keys or values carry [schema ids](mirrored.md#translate-ids) although the topic has no subject for them. Write `TOPIC-key` for a topic's keys, and `TOPIC-value` for its values."
   ).composed({ processes: ({ schemas }) => schemas?.ids?.always, reverse: "same" }),
   "schemas.ids.never": patterns.default([]).about(
     "The topics in whose keys or values onceover neither translates nor verifies schema ids. Write `TOPIC-key` for a topic's keys, and `TOPIC-value` for its values. If `schemas.ids.always` matches the same name, this setting wins."

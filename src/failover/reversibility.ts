@@ -8,6 +8,6 @@ export const findIrreversible = (flow: ResolvedFlow): ReadonlyArray<Finding> => 
   if (why === null) return []
   const message = `flow ${flow.name} cannot be reversed after a failover, because ${why}`
   const text =
-    `To fail back, change that setting or plan a second flow (docs/reference/failback.md, "Failback without reverse")`
+    `To fail back, change that setting or plan a second flow (docs/reference/loops.md, "Failback without reverse")`
   return [makeFinding("flow-irreversible", aboutFlow(flow.name), message, { remedies: [{ text }] })]
 }

@@ -7,6 +7,9 @@
  *   poll, so that one poll returns all of a partition's records and they become one batch.
  * - A large transaction takes what has already been fetched and does not wait for more.
  * - The first limit reached ends it: records, bytes, time, acquisition locks, or the budget (transactionBudget.ts).
+ *
+ * Other limits gain little. Smaller transactions free record locks sooner, but each takes as much time as it saves. Collecting for
+ * 500 ms saves 30% of the CPU time under a steady load, but delays every record, and a backlog in share mode too.
  */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"

@@ -110,5 +110,5 @@ export const describeWithheld = (file: string, flow: NamedDirection, { reason, t
 }
 
 export const SECOND_FLOW: Remedy = {
-  text: "Fail back with a second flow instead (docs/reference/failback.md, \"Failback without reverse\")"
+  text: "Fail back with a second flow instead (docs/reference/loops.md, \"Failback without reverse\")"
 }

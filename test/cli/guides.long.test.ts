@@ -9,7 +9,7 @@ import { produce, readPartition, readTopic, startSites } from "../../scripts/doc
 import { WALKTHROUGHS } from "../../scripts/docs/runbooks/walkthroughs.ts"
 
 describe.concurrent("the commands as written", () => {
-  for (const { claim, page, run } of WALKTHROUGHS) it.live(`of ${page} ${claim}`, () => run)
+  for (const { claim, page, run } of Object.values(WALKTHROUGHS)) it.live(`of ${page} ${claim}`, () => run)
 
   it.live("of the README move a group, and a checkpoint can be translated afterwards", () =>
     Effect.gen(function*() {
@@ -49,7 +49,7 @@ describe.concurrent("the commands as written", () => {
 
   it.live("of the masking guide bring no card number to the target", () =>
     Effect.gen(function*() {
-      const page = "docs/guides/writing-a-transform.md"
+      const page = "docs/reference/transforms.md#Mask fields"
       const { east, west } = yield* startSites("orders")
       const reader = yield* openReader(page, { east, west })
       const [, sample = ""] = /^```yaml\n([^]*?)^```/m.exec(readPage(page)) ?? []

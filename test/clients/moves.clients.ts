@@ -195,10 +195,10 @@ const makeRow = (client: ClientLibrary): string => {
 
 describe("a moved group", () => {
   it.each(CLIENTS)("of $name reads an exactly-once copy as the manual says", (client) => {
-    const manual = readFileSync(join(projectRoot, "docs/reference/clients.md"), "utf8")
+    const manual = readFileSync(join(projectRoot, "docs/reference/guarantees.md"), "utf8")
     const row = makeRow(client)
     console.log(row)
-    assert.isTrue(manual.includes(row), `docs/reference/clients.md lacks ${row}`)
+    assert.isTrue(manual.includes(row), `docs/reference/guarantees.md lacks ${row}`)
   })
 
   it.each(APPLICATIONS)("$group reads the same in a copy with equal offsets", (application) => {

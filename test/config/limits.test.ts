@@ -85,7 +85,7 @@ describe("a configuration", () => {
 })
 
 it("the manual states every limit", () => {
-  const page = readFileSync(new URL("../../docs/reference/limits.md", import.meta.url), "utf8")
+  const page = readFileSync(new URL("../../docs/reference/guarantees.md", import.meta.url), "utf8")
   const numbers = [...Object.values(limits), MAX_PROBLEMS, MAX_MASK_DEPTH].filter((value) => typeof value === "number")
   assert.deepStrictEqual(numbers.filter((limit) => !page.includes(`| ${limit.toLocaleString("en-US")}`)), [])
 })

@@ -1,4 +1,4 @@
-/** The steps of docs/guides/spark-and-flink.md, with the real engines. */
+/** The steps of docs/guides/move.md, with the real engines. */
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, it } from "vitest"

@@ -1,38 +1,40 @@
 /** Everything that the documentation refers to exists: files, headings, finding codes and npm scripts. */
 import { assert, describe, it } from "@effect/vitest"
 import { existsSync, readdirSync, readFileSync } from "node:fs"
-import { dirname, join } from "node:path"
+import { dirname, join, relative } from "node:path"
 import { findDefinition } from "../../src/catalog/catalog.ts"
 import { GUARD_FINDINGS } from "../../src/catalog/codes/guards.ts"
 import { projectRoot } from "../kit/paths.ts"
 
-const pagesIn = (folder: string): ReadonlyArray<string> =>
-  readdirSync(join(projectRoot, folder)).filter((name) => name.endsWith(".md")).map((name) => join(folder, name))
+const listFiles = (folder: string): ReadonlyArray<string> =>
+  readdirSync(join(projectRoot, folder), { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile() && !entry.parentPath.includes("node_modules"))
+    .map((entry) => relative(projectRoot, join(entry.parentPath, entry.name)))
 
-const pages = [
-  ".",
-  "docs",
-  "docs/guides",
-  "docs/reference",
-  "docs/design",
-  "docs/design/decisions",
-  "deploy",
-  "browser",
-  "testcontainers",
-  "test",
-  "test/kit",
-  "test/chaos",
-  "test/simulation"
-].flatMap(pagesIn)
+/** The folders of what users get: the program, the deployments with their alerts, and the examples. */
+const SHIPPED = ["bin", "deploy", "examples", "src"]
+const FOLDERS = [...SHIPPED, "bench", "browser", "docs", "scripts", "test", "testcontainers"]
+
+const files = [...readdirSync(projectRoot), ...FOLDERS.flatMap(listFiles)]
+const pages = files.filter((file) => file.endsWith(".md"))
 
 const read = (path: string): string => readFileSync(join(projectRoot, path), "utf8")
 const exists = (path: string): boolean => existsSync(join(projectRoot, path))
 
+const toAnchor = (heading: string): string => heading.toLowerCase().replaceAll(/[^\w -]/g, "").replaceAll(" ", "-")
+
 /** The anchors that GitHub gives a page's headings. */
 const anchorsOf = (page: string): ReadonlyArray<string> =>
-  [...read(page).matchAll(/^#+ (.+)$/gm)].map(([, heading = ""]) =>
-    heading.toLowerCase().replaceAll(/[^\w -]/g, "").replaceAll(" ", "-")
-  )
+  [...read(page).matchAll(/^#+ (.+)$/gm)].map(([, heading = ""]) => toAnchor(heading))
+
+/** Outside a page, a link is `PATH`, `PATH#anchor` or `PATH, "Heading"`, with the path from the project's root. */
+const PRINTED_LINK = /(?<![\w/-])(?:\.*\/)*((?:docs|deploy)\/[\w/-]+\.md)(?:#([a-z0-9][\w-]*)|, \\?"([^"\\]+))?/g
+
+const listPrintedLinks = (text: string) =>
+  [...text.matchAll(PRINTED_LINK)].map(([, page = "", anchor, heading]) => ({
+    page,
+    anchor: heading === undefined ? anchor : toAnchor(heading)
+  }))
 
 describe("the documentation", () => {
   it("links only to files and headings that exist", () => {
@@ -43,6 +45,26 @@ describe("the documentation", () => {
       }).map(([link]) => `${page}: ${link}`)
     )
     assert.deepStrictEqual(broken, [])
+  })
+
+  it("has each page and section that the program, the alerts, the chart and the examples name", () => {
+    const links = SHIPPED.flatMap(listFiles).filter((file) => !pages.includes(file))
+      .flatMap((file) => listPrintedLinks(read(file)).map((link) => ({ file, ...link })))
+    const broken = links.filter(({ anchor, page }) =>
+      !exists(page) || (anchor !== undefined && !anchorsOf(page).includes(anchor))
+    )
+    assert.deepStrictEqual(broken, [])
+    // Each form is found, so that a wrong pattern cannot pass.
+    assert.includeDeepMembers(links, [
+      { file: "src/metrics/page/index.html", page: "docs/reference/findings.md", anchor: undefined },
+      { file: "deploy/prometheus/rules.yaml", page: "docs/guides/recovery.md", anchor: "east-is-down" },
+      { file: "src/failover/deletionFindings.ts", page: "docs/guides/recovery.md", anchor: "a-topic-was-deleted" }
+    ])
+  })
+
+  it("lists each page of the manual in the README", () => {
+    const unlisted = pages.filter((page) => page.startsWith("docs/") && !read("README.md").includes(`](${page})`))
+    assert.deepStrictEqual(unlisted, [])
   })
 
   it("has the section that each alert names as its runbook", () => {
@@ -88,13 +110,9 @@ describe("the documentation", () => {
   })
 })
 
-const listFiles = (folder: string): ReadonlyArray<string> =>
-  readdirSync(join(projectRoot, folder), { recursive: true, encoding: "utf8" }).map((name) => join(folder, name))
-
 const sources = listFiles("src").filter((name) => /\.[jt]s$/.test(name))
 
 it("the source's comments name only files that exist", () => {
-  const files = [...pages, ...["src", "test", "scripts", "bench"].flatMap(listFiles)].map((file) => `/${file}`)
   const cited = sources.flatMap((source) => {
     const comments = read(source).match(/^\s*(\/\*\*|\* |\/\/).*/gm)?.join("\n").replaceAll(/https?:\S+/g, "") ?? ""
     return [...comments.matchAll(/(?<![\w/.*-])[\w./-]*\w\.(?:ts|md)\b/g)].map(([name]) => ({ source, name }))
@@ -102,7 +120,7 @@ it("the source's comments name only files that exist", () => {
   assert.isAbove(cited.length, 25)
   // A comment may give a path from its own folder, or only the end of a path.
   const missing = cited.filter(({ name, source }) =>
-    !exists(join(dirname(source), name)) && !files.some((file) => file.endsWith(`/${name}`))
+    !exists(join(dirname(source), name)) && !files.some((file) => `/${file}`.endsWith(`/${name}`))
   )
   assert.deepStrictEqual(missing, [])
 })

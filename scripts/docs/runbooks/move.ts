@@ -5,7 +5,7 @@ import { Consumer } from "./consumer.ts"
 import { openReader, type Walkthrough } from "./reader.ts"
 import { produce, readTopic, startSites } from "./site.ts"
 
-const page = "docs/guides/move.md"
+const page = "docs/guides/move.md#Move all applications at once"
 
 const run = Effect.gen(function*() {
   const { east, west } = yield* startSites("orders")

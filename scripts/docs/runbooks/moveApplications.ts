@@ -5,7 +5,7 @@ import { Consumer } from "./consumer.ts"
 import { openReader, type Walkthrough } from "./reader.ts"
 import { produce, startSites } from "./site.ts"
 
-const page = "docs/guides/move-applications.md"
+const page = "docs/guides/move.md#Move one application at a time"
 
 const run = Effect.gen(function*() {
   const { east, west } = yield* startSites("orders", "invoices")

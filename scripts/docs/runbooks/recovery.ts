@@ -12,7 +12,7 @@ import { openReader, type Reader, readPage, type Walkthrough } from "./reader.ts
 import { installScram } from "./scram.ts"
 import { produce, readPartition, readTopic, type Site, startSites } from "./site.ts"
 
-const setUpPage = "docs/guides/standby.md"
+const setUpPage = "docs/guides/standby.md#Start the standby"
 const page = "docs/guides/recovery.md"
 
 interface SecuredSite extends Site {

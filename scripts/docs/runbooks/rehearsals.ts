@@ -5,7 +5,7 @@ import { Consumer } from "./consumer.ts"
 import { openReader, type Walkthrough } from "./reader.ts"
 import { produce, readTopic, startSites } from "./site.ts"
 
-const page = "docs/guides/rehearsals.md"
+const page = "docs/guides/standby.md#Rehearse a failover"
 
 const run = Effect.gen(function*() {
   const { east, west } = yield* startSites("orders")

@@ -5,4 +5,9 @@ import type { Walkthrough } from "./reader.ts"
 import { recovery } from "./recovery.ts"
 import { rehearsals } from "./rehearsals.ts"
 
-export const WALKTHROUGHS: ReadonlyArray<Walkthrough> = [move, moveApplications, recovery, rehearsals]
+export const WALKTHROUGHS: Readonly<Record<string, Walkthrough>> = {
+  move,
+  "move-applications": moveApplications,
+  recovery,
+  rehearsals
+}

@@ -46,7 +46,7 @@ export const ACCESS_FINDINGS = {
     headline: ({ target }) => `another client has deleted copied ACLs on "${target}"`,
     remedy: "Make the tool that manages the standby's ACLs keep them",
     about:
-      "Another client has deleted ACLs that onceover created on the standby. The flow creates them again, but not after a failover, so the next deletion would lock the applications out. See [Tools that manage ACLs](acls.md#tools-that-manage-acls). After repeated deletions, the finding stays until an hour has passed without one."
+      "Another client has deleted ACLs that onceover created on the standby. The flow creates them again, but not after a failover, so the next deletion would lock the applications out. See [Tools that manage ACLs](mirrored.md#tools-that-manage-acls). After repeated deletions, the finding stays until an hour has passed without one."
   },
   "acl-copy-missing": {
     ...APPLICATION,

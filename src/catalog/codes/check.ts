@@ -41,7 +41,7 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "note",
     about:
-      "An application's share group has yet to read a backlog, so the flow mirrors those records in [small batches and transactions](clients.md#share-groups). That is slower, and ends with the backlog. If the group will never read the copies, add it to `groups.exclude`, which also ends the sync of its offsets."
+      "An application's share group has yet to read a backlog, so the flow mirrors those records in [small batches and transactions](guarantees.md#small-batches-for-share-groups). That is slower, and ends with the backlog. If the group will never read the copies, add it to `groups.exclude`, which also ends the sync of its offsets."
   },
   "advertised-address": {
     ...RUN,
@@ -140,6 +140,6 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "risk",
     about:
-      "Consumers on the target need `isolation.level=read_committed`, or they also read the records of aborted transactions. onceover cannot see their settings, so `check` always says this. `promote` names the groups that have such records ahead of them. Unless the client ids of the source's groups rule it out, the finding also warns of [libraries that mishandle markers](clients.md)."
+      "Consumers on the target need `isolation.level=read_committed`, or they also read the records of aborted transactions. onceover cannot see their settings, so `check` always says this. `promote` names the groups that have such records ahead of them. Unless the client ids of the source's groups rule it out, the finding also warns of [libraries that mishandle markers](guarantees.md#client-libraries)."
   }
 } as const satisfies FindingDefinitions

@@ -27,7 +27,7 @@ export const FLOW_FINDINGS = {
     ...RUN,
     severity: "note",
     about:
-      "The mirror lacks READ on the `__onceover_control_*` topics of a cluster. The flow runs, but it cannot check what other flows do with its topics, and advises no deletion. If flows of other files use the cluster, [grant that ACL](loops.md#what-a-flow-knows-of-other-flows)."
+      "The mirror lacks READ on the `__onceover_control_*` topics of a cluster. The flow runs, but it cannot check what other flows do with its topics, and advises no deletion. If flows of other files use the cluster, [grant that ACL](loops.md#flows-in-separate-files)."
   },
   "internal-topic-unsafe": {
     ...STATE,

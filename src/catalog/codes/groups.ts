@@ -130,10 +130,10 @@ export const GROUP_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: "group" },
     headline: ({ groups, target }) => `${groups} would read transaction markers on "${target}"`,
-    remedy: "Give the application a client library that skips markers (docs/reference/clients.md)",
+    remedy: "Give the application a client library that skips markers (docs/reference/guarantees.md#client-libraries)",
     acceptableIf: "the application ignores those records",
     about:
-      "The client ids of a group's members show a library that hands transaction markers to the application, as records whose value is six zero bytes. An exactly-once copy has a marker after every transaction. [Change the library or the application](clients.md), or choose a mode without transactions before the first run. kafka-python-ng has the client ids of kafka-python 2.1.0 and 2.2.0 to 2.2.3, so those are reported too. The flow remembers the library until the group has other members on the source. If the application never sees those records, or skips them, accept the finding."
+      "The client ids of a group's members show a library that hands transaction markers to the application, as records whose value is six zero bytes. An exactly-once copy has a marker after every transaction. [Change the library or the application](guarantees.md#client-libraries), or choose a mode without transactions before the first run. kafka-python-ng has the client ids of kafka-python 2.1.0 and 2.2.0 to 2.2.3, so those are reported too. The flow remembers the library until the group has other members on the source. If the application never sees those records, or skips them, accept the finding."
   },
   "group-config-differs": {
     ...APPLICATION,
@@ -195,7 +195,7 @@ export const GROUP_FINDINGS = {
     remedy: "Let the group catch up on the primary first",
     acceptableIf: "the application tolerates duplicates",
     about:
-      "A group will read some records again on the target. The records that it has read and those that it has not are mixed there, for example because they were mirrored out of order. onceover places the group before the first unread one. A share group likewise gets the records again that it has [finished after its start offset](groups.md#share-groups). If the group lags, letting it catch up on the source often avoids that. `promote --group` also reports a group that has read further on the source in a topic that is already promoted, and gives the command that moves it forward."
+      "A group will read some records again on the target. The records that it has read and those that it has not are mixed there, for example because they were mirrored out of order. onceover places the group before the first unread one. A share group likewise gets the records again that it has [finished after its start offset](mirrored.md#share-groups). If the group lags, letting it catch up on the source often avoids that. `promote --group` also reports a group that has read further on the source in a topic that is already promoted, and gives the command that moves it forward."
   },
   "group-ahead": {
     ...APPLICATION,

@@ -198,7 +198,8 @@ export const TOPIC_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: false },
     headline: ({ source, target }) => `some offsets on "${target}" may differ from those on "${source}"`,
-    remedy: "Follow the remedy that the flow's status gives for that partition (docs/reference/equal-offsets.md)",
+    remedy:
+      "Follow the remedy that the flow's status gives for that partition (docs/reference/mirrored.md#equal-offsets)",
     about:
       "With `offsets: equal`, a target partition does not have the source's offsets from some offset on, or could not be read. Stored offsets past that point are not valid on the target."
   },
@@ -209,7 +210,7 @@ export const TOPIC_FINDINGS = {
     headline: ({ source }) => `the schemas of "${source}" are not mirrored`,
     remedy: "Set schema.registry.url for both clusters, and choose a schemas.mode",
     about:
-      "The source has a schema registry, but the flow copies no schemas. A record names its schema by an id, which in another registry means another schema or none. [Mirror the schemas](schemas.md#before-the-first-run), or accept the finding if the clients of both clusters share one registry."
+      "The source has a schema registry, but the flow copies no schemas. A record names its schema by an id, which in another registry means another schema or none. [Mirror the schemas](mirrored.md#schemas), or accept the finding if the clients of both clusters share one registry."
   },
   "debezium-cannot-recover": {
     ...APPLICATION,

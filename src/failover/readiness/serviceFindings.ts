@@ -299,7 +299,7 @@ export const reportUnprotected = (file: string, flow: ResolvedFlow): Finding => 
   const purpose = `To mirror "${target}" to "${source}" once that cluster is back`
   const remedy = whyIrreversible(configured) === null
     ? { text: purpose, command: makeCommand("reverse", file, { flow: configured.name }) }
-    : { text: `${purpose}, add a second flow (docs/reference/failback.md, "Failback without reverse")` }
+    : { text: `${purpose}, add a second flow (docs/reference/loops.md, "Failback without reverse")` }
   const message = `"${target}" is the primary, and it is unprotected: it has no standby while "${source}" is down`
   return makeFinding("primary-unprotected", aboutFlow(name), message, { remedies: [remedy] })
 }

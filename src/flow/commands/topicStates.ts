@@ -1,4 +1,4 @@
-/** The state of a mirrored topic: how commands change it, and what a flow may do in it (docs/reference/failover.md). Pure. */
+/** The state of a mirrored topic: how commands change it, and what a flow may do in it (docs/reference/cli.md). Pure. */
 import type { TopicState } from "../../metrics/status.ts"
 
 /**

@@ -1,6 +1,6 @@
 /**
  * The binding of `offsets: equal`, for one lane. The end of the target's log is its only progress: offsets below it are done,
- * a write is a conditional append (append.ts), and there is nothing to commit. docs/reference/equal-offsets.md has the guarantee.
+ * a write is a conditional append (append.ts), and there is nothing to commit. docs/reference/mirrored.md has the guarantee.
  *
  * `EqualLane` joins the lane in three places. The consumer calls `startAt`, `onForget` and `onGap` as its partitions change.
  * The pipeline calls `binding`. And `runLane` adds two background tasks: one rereads idle logs, and one pads a new target

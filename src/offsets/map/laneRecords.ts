@@ -1,6 +1,9 @@
 /**
  * Builds the offset-map record for a lane's transaction: the target offsets of each source partition's records, and the
  * source offsets that were processed. Pure.
+ *
+ * Writing the record in the next transaction would save a round trip, but a crash between the two would leave offsets that cannot
+ * be translated. It is not compressed, because some hosted targets reject compressed batches.
  */
 import type { StagedRange } from "../../txn/binding.ts"
 import type { Outgoing } from "../../txn/producer/produceState.ts"

@@ -2,7 +2,7 @@
  * The offset map of a flow in memory: for each source partition, the offsets that the flow has processed, and the target offsets of
  * their copies (run.ts). It is the union of the flow's offset-map records. Pure.
  *
- * docs/design/decisions/offset-map.md has a worked example and the invariants of this folder.
+ * docs/design/architecture.md has a worked example and the invariants of this folder.
  *
  * After a replay, a partition's entry leads to the new copies. The earlier ones are still on the target, so they move to a second,
  * "superseded" entry for each generation. Those below the replay's `keptBelow` are not copied again, and stay.

@@ -1,6 +1,6 @@
 /**
  * The exact remedy for a damaged copy: delete it, and let the flow fill it again. A replay into the damaged copy would duplicate the
- * records that it still has. Only this file advises that deletion, and only for a copy that this flow owns, that no other flow
+ * records that it still has. This file advises that deletion (as does offsets/equal/messages.ts for a blocked partition), and only for a copy that this flow owns, that no other flow
  * writes, and that is not the only copy of records which the source has lost. The exception is a source topic that was recreated:
  * its owner may have meant to lose them, so that finding offers the deletion, though never as its first remedy.
  */

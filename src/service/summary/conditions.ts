@@ -67,7 +67,7 @@ export const findBacklog = (
     quota === null ? [] : [quota === "max.bytes.per.second" ? `its setting ${quota}` : `its ${quota} on "${cluster}"`]
   )
   const text = quotas.length === 0
-    ? "If the lag shrinks, wait. If it does not, see docs/guides/tuning.md"
+    ? "If the lag shrinks, wait. If it does not, see docs/guides/troubleshooting.md#tuning"
     : `The flow is throttled. To let it catch up sooner, raise ${quotas.join(" and ")}`
   const message = `it has ${records} to mirror, the oldest ${formatSpan(seconds)} old, mostly in ${listFirst(worst)}`
   return [{ message, remedies: [{ text }], topics: [...new Set(late.map(({ topic }) => topic))] }]

@@ -1,4 +1,9 @@
-/** Builds Produce requests and matches their responses to batches. No I/O. */
+/**
+ * Builds Produce requests and matches their responses to batches. No I/O.
+ *
+ * A producer has one connection to each broker. More would help only with gzip, and Kafka 4.4.0 rejects concurrent requests that
+ * add partitions to one transaction.
+ */
 import { formatBytes } from "../../util/byteSize.ts"
 import type { ConfirmedLimit, RequestSizeLimit } from "../../kafka/wire/client/requestSize.ts"
 import { RECORD_LIST_TOO_LARGE } from "../../kafka/wire/protocol/errorCodes.ts"

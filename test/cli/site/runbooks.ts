@@ -29,7 +29,7 @@ const outage = Effect.sleep("70 seconds")
 
 export const move = Effect.gen(function*() {
   const { consumers, east, west } = yield* startSite
-  const { follow, run, screens, type } = yield* openTerminal("docs/guides/move.md")
+  const { follow, run, screens, type } = yield* openTerminal("docs/guides/move.md#Move all applications at once")
   yield* follow("init", "init")
   yield* follow("check", "check")
   const { status } = yield* run

@@ -1,4 +1,4 @@
-/** An operator moves a topic between two flows that have both run, with the steps of docs/guides/getting-started.md. */
+/** An operator moves a topic between two flows that have both run, with the steps of docs/guides/operating.md. */
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"

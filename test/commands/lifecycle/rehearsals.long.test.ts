@@ -1,4 +1,4 @@
-/** The rehearsals of docs/guides/rehearsals.md, and the ways back from careless ones. Each ends with a real failover. */
+/** The rehearsals of docs/guides/standby.md, and the ways back from careless ones. Each ends with a real failover. */
 import { assert, describe, it } from "vitest"
 import { Effect } from "effect"
 import { makeRecoveryWorld } from "./recoveryWorld.ts"

@@ -95,7 +95,7 @@ export const isExactlyOnce = ({ settings }: FlowScene): boolean => settings["del
 export const keepsOrder = (scene: FlowScene): boolean =>
   scene.settings["group.protocol"] === "consumer" || (isExactlyOnce(scene) && scene.settings["ordering"] !== "none")
 
-/** As docs/reference/failback.md lists it. */
+/** As docs/reference/cli.md lists it. */
 export const isReversible = (scene: FlowScene): boolean =>
   isExactlyOnce(scene) && scene.naming === undefined && scene.transforms.length === 0 &&
   scene.settings["offsets"] !== "equal" && scene.settings["offset.map.enabled"] !== false &&

@@ -1,6 +1,6 @@
 /**
  * If `check` passes, `run` mirrors. Otherwise `init` or `check` soon names the cause, and a remedy that works. The brokers have
- * Kafka's defaults and the settings of common compose files and Helm charts. A relay imitates the services of docs/guides/hosted.md.
+ * Kafka's defaults and the settings of common compose files and Helm charts. A relay imitates the services of docs/reference/guarantees.md.
  */
 import { Effect } from "effect"
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from "node:fs"

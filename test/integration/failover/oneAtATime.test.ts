@@ -1,4 +1,4 @@
-/** Applications move one by one under constant load, by the commands that `plan` prints (docs/guides/move-applications.md). */
+/** Applications move one by one under constant load, by the commands that `plan` prints (docs/guides/move.md). */
 import { execFile } from "node:child_process"
 import { appendFileSync, rmSync } from "node:fs"
 import { delimiter, join } from "node:path"

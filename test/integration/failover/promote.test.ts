@@ -1,4 +1,4 @@
-/** The runbook of docs/reference/failover.md with `promote`: two processes, real brokers, judged by librdkafka. */
+/** The runbook of docs/reference/cli.md with `promote`: two processes, real brokers, judged by librdkafka. */
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
 import type { PromotedFlow, PromoteReport } from "../../../src/commands/promote/report.ts"
 import { createTopic } from "../../kit/admin.ts"

@@ -17,7 +17,7 @@ import { joinGroup } from "../../kit/groups.ts"
 import { configureUser, toProperties } from "../../kit/scram.ts"
 import { asSuperUser, consume, produce, setAcls, startSecuredPair } from "../security/securedPair.ts"
 
-const PAGES = ["docs/guides/standby.md", "docs/guides/recovery.md"]
+const PAGES = ["docs/guides/standby.md#Start the standby", "docs/guides/recovery.md"]
 const ACLS = ["ALLOW shop WRITE topic orders", "ALLOW billing READ topic orders", "ALLOW billing READ group billing"]
 const HISTORY = "shop.ddl"
 

@@ -21,7 +21,7 @@ const DAY_MS = 86_400_000
 const TOOL = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"
 
 const readAdvice = (): string => {
-  const page = readFileSync(join(projectRoot, "docs/reference/topics.md"), "utf8")
+  const page = readFileSync(join(projectRoot, "docs/reference/mirrored.md"), "utf8")
   return [...page.matchAll(/^```sh\n([^]*?)^```/gm)].find(([, block]) => block.includes("--to-datetime"))![1]
 }
 

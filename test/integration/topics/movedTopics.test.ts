@@ -1,4 +1,4 @@
-/** A topic is moved between two share flows that have both run, with the steps of docs/guides/getting-started.md. */
+/** A topic is moved between two share flows that have both run, with the steps of docs/guides/operating.md. */
 import { Effect } from "effect"
 import { it } from "vitest"
 import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"

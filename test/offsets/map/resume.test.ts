@@ -107,7 +107,7 @@ describe("a resume point", () => {
 })
 
 it("the example in the manual translates as its table says", () => {
-  const page = readFileSync(join(projectRoot, "docs/design/decisions/offset-map.md"), "utf8")
+  const page = readFileSync(join(projectRoot, "docs/design/architecture.md"), "utf8")
   const rows = [...page.matchAll(/^\| (\d+) \| (\d+) \|/gm)].map(([, source, target]) =>
     [Number(source), Number(target)] as const
   )

@@ -1,6 +1,7 @@
 /**
- * LZ4 blocks from the system's liblz4, the reference C library, through the optional package koffi. It needs less CPU time
- * than the add-on (docs/design/decisions/speed.md).
+ * LZ4 blocks from the system's liblz4, the reference C library, through the optional package koffi. It needs a third less
+ * CPU time than the add-on to compress, and half as much to decompress. The same library as WebAssembly is slower than the add-on,
+ * and the system's snappy and zstd libraries would gain next to nothing.
  *
  * The library trusts the sizes that it is given, so each call takes them from the `length` of its buffers, or from the
  * space that it has just reserved.
