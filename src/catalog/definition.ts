@@ -95,6 +95,10 @@ interface FindingDetails extends FindingTraits, Partial<Alarm> {
   readonly acceptableIf?: string
   /** Recreating a source topic can cause it, and replacing that topic's copy then ends it. */
   readonly followsRecreation?: true
+  /** A DENY for the mirror on its subject can cause it. Removing that DENY is then its remedy. */
+  readonly followsDenial?: true
+  /** The source has stopped showing its subject to the mirror. The service remembers since when. */
+  readonly hidesSubject?: true
   /** This command removes the cause by itself, so only its dry run reports the finding. */
   readonly resolvedBy?: "promote" | "reverse"
   /** Its count of records may include those that clients have written on the target. */

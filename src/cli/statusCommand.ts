@@ -255,6 +255,11 @@ const judgeGroups = ({ failover, groups = [] }: FlowStatus): ReadonlyArray<Judge
   }))
 }
 
+const formatRereads = ({ behindRecords, isOutOfDate, partitions }: JudgedGroup): string => {
+  if (Object.keys(partitions).length === 0) return "unknown"
+  return isOutOfDate ? `was ${number(behindRecords)}` : number(behindRecords)
+}
+
 /** Groups that are not ready come first, and then those that would read the most again. */
 const formatGroups = (groups: ReadonlyArray<JudgedGroup>, detail: Detail): ReadonlyArray<string> =>
   groups.length === 0 ? [] : [
@@ -267,7 +272,7 @@ const formatGroups = (groups: ReadonlyArray<JudgedGroup>, detail: Detail): Reado
         toRow: (group) => [
           group.group,
           group.ready ? "yes" : group.isOutOfDate ? "out of date" : "no",
-          group.isOutOfDate ? `was ${number(group.behindRecords)}` : number(group.behindRecords),
+          formatRereads(group),
           Object.entries(group.partitions).map(([state, count]) => `${number(count)} ${state}`).join(", ")
         ],
         right: [2],

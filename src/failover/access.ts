@@ -19,6 +19,7 @@ import { namingOf } from "../topics/naming.ts"
 import { resolveTopics } from "../topics/refreshTopics.ts"
 import type { RoutedTopic } from "../mirror/transforms/routed.ts"
 import type { SnapshotContext } from "./context.ts"
+import type { ReadingGroup } from "./openResources.ts"
 import type { FlowReader } from "./reader.ts"
 
 export type OnBothSides<A> = Readonly<Record<FlowSide, A>>
@@ -40,6 +41,8 @@ export interface AccessSnapshot {
   readonly records: ControlRecords
   /** The topics that are assessed. */
   readonly topics: ReadonlyArray<AclRoute & RoutedTopic>
+  /** The groups that move. Empty if they could not be listed. */
+  readonly groups: ReadonlyArray<ReadingGroup>
   readonly acls: Observed<ComparedAcls>
   readonly users: Observed<OnBothSides<ScramUsers>>
   readonly quotas: Observed<OnBothSides<ReadonlyArray<ClientQuota>>>
@@ -77,23 +80,26 @@ const readBoth = <A>(clusters: FlowClusters, fetch: (cluster: Cluster) => Effect
   observe(Effect.all({ source: fetch(clusters.source), target: fetch(clusters.targetAdmin) }))
 
 /** Reads both clusters' ACLs, SCRAM users and quotas. Returns null if the source is down, or no topic would move. */
-export const readAccess = Effect.fnUntraced(function*(reader: FlowReader, { records, topics }: SnapshotContext) {
-  const { config, flow } = reader
-  const clusters = knownOr(reader.clusters, null)
-  if (clusters === null || topics.length === 0) return null
-  const [acls, users] = yield* Effect.all(
-    [observe(readAcls(reader, clusters)), readBoth(clusters, fetchScramUsers)],
-    { concurrency: "unbounded" }
-  )
-  const isSecured = !acls.isKnown || acls.value.source !== null || (users.isKnown && users.value.source.size > 0)
-  const snapshot: AccessSnapshot = {
-    config,
-    flow,
-    records,
-    topics,
-    acls,
-    users: isSecured ? users : toKnown({ source: new Map(), target: new Map() }),
-    quotas: isSecured ? yield* readBoth(clusters, fetchQuotas) : toKnown({ source: [], target: [] })
+export const readAccess = Effect.fnUntraced(
+  function*(reader: FlowReader, { records, topics }: SnapshotContext, groups: AccessSnapshot["groups"]) {
+    const { config, flow } = reader
+    const clusters = knownOr(reader.clusters, null)
+    if (clusters === null || topics.length === 0) return null
+    const [acls, users] = yield* Effect.all(
+      [observe(readAcls(reader, clusters)), readBoth(clusters, fetchScramUsers)],
+      { concurrency: "unbounded" }
+    )
+    const isSecured = !acls.isKnown || acls.value.source !== null || (users.isKnown && users.value.source.size > 0)
+    const snapshot: AccessSnapshot = {
+      config,
+      flow,
+      records,
+      topics,
+      groups,
+      acls,
+      users: isSecured ? users : toKnown({ source: new Map(), target: new Map() }),
+      quotas: isSecured ? yield* readBoth(clusters, fetchQuotas) : toKnown({ source: [], target: [] })
+    }
+    return snapshot
   }
-  return snapshot
-})
+)

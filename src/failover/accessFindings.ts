@@ -1,12 +1,10 @@
 /** Names the applications that could not log in or work after a failover. Pure. */
-import { listTopics } from "../util/plural.ts"
-import { isAllow, isWildcard, omitAcls, toLiteral, TOPIC_RESOURCE } from "../acls/acl.ts"
+import { type Acl, isAllow, omitAcls } from "../acls/acl.ts"
 import { type AclFacts, type AclPlan, planAcls } from "../acls/aclPlan.ts"
 import { copiesAll, listCopiedAcls } from "../acls/aclState.ts"
-import { AclIndex } from "../acls/authorizer.ts"
 import { AccessComparison } from "../acls/compareAccess.ts"
 import { listRecreated } from "../acls/deletedCopies.ts"
-import { makeOpenFilter, toTargetPattern } from "../acls/openTarget.ts"
+import { makeOpenFilter } from "../acls/openTarget.ts"
 import { getPrincipalMapping, listMirrorPrincipals, makePrincipalMapper, mapPrincipals } from "../acls/principals.ts"
 import { listGrantedMirrors } from "../acls/resources.ts"
 import { aboutFlow, aboutPrincipal, type Finding, makeFinding } from "../flow/findings/finding.ts"
@@ -18,6 +16,8 @@ import { findLeftoverBlocks, findUnblockable } from "./blockFindings.ts"
 import { findRepeatedDeletion, reportDeleted, reportPending } from "./copyFindings.ts"
 import { findExposedCopies, listSurplus } from "./exposureFindings.ts"
 import { findDifferingQuotas, findMissingUsers } from "./loginFindings.ts"
+import { findOpenResources } from "./openResources.ts"
+import { movesApplications } from "../config/purpose.ts"
 
 const reportUnchecked = ({ flow }: AccessSnapshot, what: string, reason: string): Finding =>
   makeFinding("not-checked", aboutFlow(flow.name), `could not check ${what}: ${reason}`)
@@ -37,35 +37,20 @@ const findUnreadable = (snapshot: AccessSnapshot): ReadonlyArray<Finding> => {
   return [reportUnchecked(snapshot, `the applications' ${unknown.map(({ name }) => name).join(", ")}`, first.reason)]
 }
 
-/** No list of ACLs shows who uses a topic that is open to everyone. */
-const findOpenTopics = (
+/** `planned`: the target's ACLs after a failover. */
+const findUnknownClients = (
   snapshot: AccessSnapshot,
-  { facts, maySourceBeOpen, source }: ComparedAcls
+  { facts, maySourceBeOpen, source }: ComparedAcls,
+  planned: ReadonlyArray<Acl>
 ): ReadonlyArray<Finding> => {
-  const { flow, topics } = snapshot
-  const isOpen = source === null ? flow.control.isFailoverStrict || copiesAll(flow) : maySourceBeOpen
-  if (facts === null || !isOpen) return []
-  const index = new AclIndex(source?.acls ?? [])
-  const isOpenOnTarget = makeOpenFilter(facts.target)
-  const open = topics.filter((route) => !isOpenOnTarget(toTargetPattern(route)))
-    .filter((route) => index.listCovering(toLiteral(TOPIC_RESOURCE, route.source)).length === 0)
-  if (open.length === 0) return []
-  const mirrors = listMirrors(snapshot).union(new Set(listMirrorPrincipals(snapshot.config, flow, "target")))
-  // An ALLOW on every topic is usually an administrator's.
-  const grants = new AclIndex(
-    facts.target.acls.filter((acl) => isAllow(acl) && !isWildcard(acl) && !mirrors.has(acl.principal))
-  )
-  const byGrant = Map.groupBy(open, (route) => grants.listCovering(toTargetPattern(route)).length > 0)
-  return [...byGrant].map(([isGranted, routes]) => {
-    const names = listTopics(routes.map((route) => route.source))
-    const message =
-      `could not check the clients of ${names}: they may need no ACL on "${flow.source}", but "${flow.target}" has an authorizer`
-    const text = isGranted
-      ? "Make sure that the ACLs there cover them all"
-      : "Grant them access there, by topic name or prefix"
-    return makeFinding(isGranted ? "clients-unknown" : "not-checked", aboutFlow(flow.name), message, {
-      remedies: [{ text }]
-    })
+  const { config, flow } = snapshot
+  const plansFailover = flow.control.isFailoverStrict || copiesAll(flow) || movesApplications(flow)
+  if (facts === null || !(source === null ? plansFailover : maySourceBeOpen)) return []
+  return findOpenResources({
+    ...snapshot,
+    source: { acls: source?.acls ?? [], mayBeOpen: true },
+    target: { acls: planned, mayBeOpen: facts.target.mayBeOpen },
+    mirrors: listMirrors(snapshot).union(new Set(listMirrorPrincipals(config, flow, "target")))
   })
 }
 
@@ -138,7 +123,7 @@ const listAccessFindings = (snapshot: AccessSnapshot): ReadonlyArray<Finding> =>
     ...acls === null
       ? []
       : [
-        ...findOpenTopics(snapshot, acls),
+        ...findUnknownClients(snapshot, acls, target),
         ...findExposedCopies(snapshot, acls, target),
         ...findUnblockable(snapshot, acls, plan?.unblockable ?? [])
       ],

@@ -1,9 +1,10 @@
 /** What a failover would leave behind, as findings. Pure. Clients that still run are no part of it (activity.ts). */
 import { aboutFlow, type Finding, makeFinding } from "../flow/findings/finding.ts"
-import type { Observed } from "../flow/findings/observed.ts"
+import { knownOr, type Observed } from "../flow/findings/observed.ts"
 import { findConfigDifferences } from "./configFindings.ts"
 import { findUnrecoverable } from "./debeziumRecovery.ts"
 import { assessDeletions } from "./deletionFindings.ts"
+import { explainDenials } from "./denialFindings.ts"
 import { assessGaps } from "./gapFindings.ts"
 import { assessGroups, findUnsyncedGroups } from "./groupFindings.ts"
 import { findMissedTombstones } from "./keyFindings.ts"
@@ -40,7 +41,7 @@ export const listFindings = (snapshot: FailoverSnapshot): ReadonlyArray<Finding>
     ...assess("the compacted topics", snapshot.compacted, (topics) => findMissedTombstones(file, flow, topics))
   ]
   if (snapshot.scope.isOpening) return ofTopics
-  return [
+  return explainDenials(knownOr(snapshot.denials, null), [
     ...ofTopics,
     ...assessGaps(snapshot),
     ...findChangedCopies(snapshot),
@@ -49,6 +50,7 @@ export const listFindings = (snapshot: FailoverSnapshot): ReadonlyArray<Finding>
       ? []
       : assess("the internal topics", internalTopics, (unsafe) => reportUnsafeConfigs(flow, unsafe)),
     ...assessAccess(snapshot.access),
+    ...assess("what is denied to the mirror", snapshot.denials, () => []),
     ...assess("for Debezium's schema histories", snapshot.unrecoverable, (topics) => findUnrecoverable(flow, topics)),
     ...findUnsyncedGroups(snapshot),
     ...assess(
@@ -56,5 +58,5 @@ export const listFindings = (snapshot: FailoverSnapshot): ReadonlyArray<Finding>
       snapshot.groups,
       (groups) => [...assessGroups(snapshot, groups), ...assessDeletions(snapshot, groups)]
     )
-  ]
+  ])
 }

@@ -50,7 +50,7 @@ const findHidden = (
       "group-hidden",
       aboutGroup(id),
       `group ${id} is not moved, because the principal may not DESCRIBE it on "${flow.source}"`,
-      { remedies: [{ text: "Grant that ACL, or add the group to groups.exclude" }] }
+      { remedies: [{ text: "Grant that ACL and remove any DENY of it, or add the group to groups.exclude" }] }
     )
   )
   if (isComplete) return denied
@@ -58,7 +58,7 @@ const findHidden = (
     "group-hidden",
     aboutFlow(flow.name),
     `"${flow.source}" lists only the groups that the principal may DESCRIBE, so others may be left behind unnoticed`,
-    { remedies: [{ text: "Grant the principal DESCRIBE on the cluster" }] }
+    { remedies: [{ text: "Grant the principal DESCRIBE on the cluster, and remove any DENY of it" }] }
   )
   return [...denied, unlisted]
 }

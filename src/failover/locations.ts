@@ -32,6 +32,14 @@ export const locateClients = (snapshot: LocatedSnapshot): ClientLocations => {
     // Members on the source read there, wherever their offsets have moved.
     for (const topic of group.empty === false ? topics : remaining) readers.get(topic)?.push(group.id)
   }
+  // The source leaves a hidden topic out of the groups' offsets, so only the synced offsets show who reads it.
+  for (const { source, target } of snapshot.pending.filter(({ onSource }) => onSource === "hidden")) {
+    const synced = knownOr(snapshot.groups, null)?.targetGroups ?? []
+    readers.set(
+      source,
+      synced.filter((one) => one.exclusion === null && listTopicsOf(one).has(target)).map(({ id }) => id)
+    )
+  }
   const topics = [...states].sort(([a], [b]) => a < b ? -1 : 1)
     .map(([topic, state]) => ({ topic, state, moved: isMoved(topic), readers: readers.get(topic) ?? [] }))
   return { groups, topics }

@@ -6,12 +6,13 @@ import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { findUnequal, listBegun } from "../offsets/equal/equalFlow.ts"
-import { knownOr, observe, type Observed, observeFrom, toUnknown } from "../flow/findings/observed.ts"
+import { knownOr, observe, type Observed, observeFrom, toKnown, toUnknown } from "../flow/findings/observed.ts"
 import { type CompactedTopic, readCompactedTopics } from "../sync/tombstones.ts"
 import { type ConfigComparison, readConfigs } from "./configs.ts"
 import type { SnapshotContext } from "./context.ts"
 import { type GroupInventory, listTopicsOf, type MovingOffsets, readGroupInventory } from "./groupInventory.ts"
 import { readUnrecoverable, type UnrecoverableTopic } from "./debeziumRecovery.ts"
+import { type MirrorDenials, readDenials } from "./denials.ts"
 import type { FlowReader } from "./reader.ts"
 import { type FailoverScope, isInScope } from "./scope.ts"
 import { readStrandedTails, type StrandedTail } from "./stranded.ts"
@@ -46,6 +47,7 @@ export interface FailoverSnapshot extends TopicSnapshot {
   readonly sourceOutage: string | null
   readonly groups: Observed<GroupInventory>
   readonly access: AccessSnapshot | null
+  readonly denials: Observed<MirrorDenials | null>
   readonly configs: Observed<ConfigComparison>
   readonly compacted: Observed<ReadonlyArray<CompactedTopic>>
   readonly stranded: Observed<ReadonlyArray<StrandedTail>>
@@ -103,6 +105,12 @@ export const listUsedTopics = (
   return [...new Set([...pending, ...inventory.topics.filter((topic) => read.has(topic.source) && !isPromoted(topic))])]
 }
 
+const listReadingGroups = (inventory: FailoverSnapshot["groups"]): AccessSnapshot["groups"] => {
+  const { groups, offsets } = knownOr(inventory, { groups: [], offsets: [] })
+  const moving = new Set(offsets.map(({ group }) => group))
+  return groups.filter(({ id }) => moving.has(id)).map((group) => ({ id: group.id, topics: listTopicsOf(group) }))
+}
+
 export const readUnequal = ({ clusters, flow, target }: FlowReader, { pending, records }: TopicSnapshot) =>
   findUnequal(flow, target, Effect.succeed(records), listBegun(records, pending), clusters.isKnown)
 
@@ -130,16 +138,20 @@ export const readSnapshot = Effect.fnUntraced(function*(reader: FlowReader, scop
     unrecoverable: scope.isOpening
       ? Effect.succeed(toUnknown("no client moves"))
       : observe(readUnrecoverable(reader.target, reader.flow, listed.pending, listed.promoted)),
-    access: scope.isOpening ? Effect.succeed(null) : readAccess(reader, context),
+    access: scope.isOpening ? Effect.succeed(null) : readAccess(reader, context, listReadingGroups(groups)),
     internalTopics: scope.isOpening || listed.records.size === 0
       ? Effect.succeed(null)
       : observe(readUnsafeConfigs(reader.targetAdmin, reader.flow)),
     unequal: readUnequal(reader, listed)
   }, { concurrency: "unbounded" })
+  const denials = scope.isOpening
+    ? toKnown(null)
+    : yield* observeFrom(clusters, (both) => readDenials(reader, both, { ...listed, access: parts.access, groups }))
   const snapshot: FailoverSnapshot = {
     ...listed,
     ...parts,
     groups,
+    denials,
     sourceOutage: clusters.isKnown ? null : clusters.reason
   }
   return snapshot

@@ -42,7 +42,8 @@ import { awaitEqualEnds } from "../offsets/equal/equalFlow.ts"
 import { offsetModeOf } from "../config/offsetMode.ts"
 import type { FlowError } from "./errors.ts"
 import { describeForLog, findCause } from "../flow/findings/finding.ts"
-import { findHiddenTopics, reportHiddenTopic } from "../offsets/progress/hiddenTopics.ts"
+import { findHiddenTopics } from "../offsets/progress/hiddenTopics.ts"
+import { reportUnlisted } from "../failover/unlistedTopics.ts"
 
 /** The refresh interval while a target topic could not be created: a quota or a missing ACL may pass. */
 const RETRY_MISSING_MS = 10_000
@@ -205,8 +206,8 @@ const makeLastStep = Effect.gen(function*() {
   }))
   const describeHidden = Effect.gen(function*() {
     const { hidden } = yield* findHiddenTopics({ clusters, config, flow }, list)
-    return hidden.filter((topic) => follower.commands.may("records", topic))
-      .map((topic) => describeForLog(reportHiddenTopic(flow, topic)))
+    const missed = hidden.filter((topic) => follower.commands.may("records", topic))
+    return (yield* reportUnlisted({ clusters, config, flow }, missed, null)).map(describeForLog)
   }).pipe(Effect.catch(({ message }) => Effect.succeed([`could not list the source's topics: ${message}`])))
   const finishSchemas = (yield* Schemas)?.finish ?? Effect.succeed([])
   return Effect.zipWith(finishSchemas, describeHidden, (ofSchemas, ofTopics) => [...ofSchemas, ...ofTopics])

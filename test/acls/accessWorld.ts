@@ -35,7 +35,7 @@ export const makeAccessWorld = Effect.fnUntraced(function*(flow: Plain, ...onEas
   const assess = Effect.fnUntraced(function*(settings: Plain = {}) {
     const { context, reader } = yield* open(yield* clusters.config(settings))
     const topics = context.topics as ReadonlyArray<MirroredTopic>
-    return assessAccess(yield* readAccess(reader, { ...reader, records: yield* reader.controlLog.read, topics }))
+    return assessAccess(yield* readAccess(reader, { ...reader, records: yield* reader.controlLog.read, topics }, []))
   }, Effect.scoped)
   return { clusters, east, west, sync, assess }
 })

@@ -62,6 +62,7 @@ export const makeSnapshot = (
     sourceOutage: null,
     groups: toKnown({ ...NO_GROUPS, ...groups }),
     access: null,
+    denials: toKnown(null),
     configs: toKnown({ topics: [] }),
     compacted: toKnown([]),
     stranded: toKnown([]),

@@ -80,7 +80,7 @@ export const ACCESS_FINDINGS = {
     leavesReady: true,
     headline: ({ target }) => `the ACLs on "${target}" may not cover every client`,
     about:
-      "Clients may need no ACL for a topic on the primary, so onceover cannot determine who they are. You have granted access to its copy on the standby. Make sure that the grants cover every application. Until a copy has such a grant, the finding is `not-checked`."
+      "Clients may need no ACL for a topic on the primary, so onceover cannot determine who they are. Some application may write to its copy on the standby. Make sure that the grants cover every application. While no application may write to a copy, or read as one of the groups that move, the finding is `not-checked`. An ALLOW on every topic counts only if it is for every principal, because otherwise it is usually an administrator's."
   },
   "target-without-acls": {
     ...STATE,
@@ -110,6 +110,16 @@ export const ACCESS_FINDINGS = {
     isOnlyInCommands: true,
     about:
       "`promote` could not copy the latest changes of the ACLs. Fix the cause that the message gives, and run it again."
+  },
+  "mirror-denied": {
+    ...STATE,
+    severity: "risk",
+    accept: { flag: true, file: false },
+    headline: ({ groups, subjectKind, topics }) =>
+      `a DENY keeps the mirror from ${subjectKind === "group" ? groups : topics}`,
+    remedy: "Remove that DENY",
+    about:
+      "A DENY on one of the clusters takes away an operation that the mirror needs on a topic or group. No ALLOW overrides a DENY, so remove it with the printed command. If it is a DENY for every principal, first deny the others by name. If the topic or group is not to move, exclude it in the file."
   },
   "user-missing": {
     ...APPLICATION,

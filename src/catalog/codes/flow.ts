@@ -18,6 +18,7 @@ export const FLOW_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: false },
     follows: ["source", "target"],
+    followsDenial: true,
     headline: () => "something that a failover needs could not be checked",
     remedy: "Fix that cause. If the mirror lacks an ACL, check --print-acls prints the grants",
     about:

@@ -30,6 +30,7 @@ export const GROUP_FINDINGS = {
     isForFailover: true,
     clearedBy: "translating",
     follows: ["source", "target"],
+    followsDenial: true,
     headline: ({ groups, target }) => `${groups} cannot be moved to "${target}"`,
     remedy: "Fix that cause or, if the group is not to move, add it to groups.exclude",
     about:
@@ -47,10 +48,12 @@ export const GROUP_FINDINGS = {
     ...APPLICATION,
     severity: "risk",
     accept: { flag: true, file: "group", broader: "groups-left-behind" },
+    followsDenial: true,
+    hidesSubject: true,
     headline: ({ groups, source }) => `the mirror may not describe ${groups} on "${source}"`,
     remedy: "Grant the mirror's principal DESCRIBE on the group and on the cluster",
     about:
-      "The principal may not describe a group, or may not list all groups. Such a group is not moved, and onceover cannot see whether it still runs. Grant the ACL, or exclude the group."
+      "The principal may not describe a group, or may not list all groups. Such a group is not moved, and onceover cannot see whether it still runs. Grant the ACL, remove the DENY that the message names, or exclude the group."
   },
   "groups-not-synced": {
     ...APPLICATION,

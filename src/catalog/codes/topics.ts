@@ -142,6 +142,7 @@ export const TOPIC_FINDINGS = {
     lacks: "all",
     severity: "risk",
     accept: { flag: true, file: "missing-records" },
+    followsDenial: true,
     headline: ({ target, topics }) => `"${target}" has no copy of ${topics}`,
     remedy: "Run the flow, which creates the topic, and fix what its status reports",
     about:
@@ -161,10 +162,22 @@ export const TOPIC_FINDINGS = {
     ...STATE,
     severity: "problem",
     accept: { flag: true, file: "missing-records" },
+    followsDenial: true,
+    hidesSubject: true,
     headline: ({ source, topics }) => `"${source}" no longer shows ${topics} to the mirror`,
     remedy: "Grant the mirror's principal DESCRIBE, READ and DESCRIBE_CONFIGS on the topic",
     about:
-      "The source no longer lists a topic that the flow has mirrored, and does not confirm that it was deleted. Usually the mirror has lost its ACLs on the topic, and the target lacks every record since then. Grant them again. A topic that was deleted together with its ACLs looks the same: add that one to `topics.exclude`."
+      "The source no longer lists a topic that the flow has mirrored, and does not confirm that it was deleted. Usually the mirror has lost its ACLs on the topic, and the target lacks every record since then. Grant them again, or remove the DENY that the message names. A topic that was deleted together with its ACLs looks the same: add that one to `topics.exclude`."
+  },
+  "source-topics-unseen": {
+    ...STATE,
+    lacks: "possibly",
+    severity: "risk",
+    accept: { flag: true, file: "missing-records", broader: "source-topic-hidden" },
+    headline: ({ source, topics }) => `"${source}" may hide ${topics} from the mirror`,
+    remedy: "Let the mirror DESCRIBE those topics, or add them to topics.exclude",
+    about:
+      "The file selects names that the mirror may not DESCRIBE on the source, because of a DENY or because it lacks an ALLOW. Brokers leave such topics out of every listing, so the flow would neither mirror them nor notice them. onceover finds the names in the source's ACLs, and cannot determine whether such a topic exists. Remove the DENY or grant the access. If those topics are to stay behind, add them to `topics.exclude`."
   },
   "source-topic-gone": {
     ...DELETION,

@@ -5,7 +5,7 @@ import type { ResolvedConfig } from "../../config/types.ts"
 import { toToolName } from "../../acls/aclCommands.ts"
 import { UNKNOWN_PRINCIPAL } from "../../acls/openTarget.ts"
 import { type CommandWords, formatWords } from "../../flow/commands/commandText.ts"
-import { coversNames } from "./aclPatterns.ts"
+import { coversNames } from "../../acls/namePatterns.ts"
 import { listRequiredGrants, type MirrorGrant } from "./requiredAcls.ts"
 import { makeAdminCommand, toClusterAddress } from "../../flow/commands/adminCommand.ts"
 

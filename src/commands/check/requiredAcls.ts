@@ -20,7 +20,7 @@ import { checkpointsTopic, HEARTBEATS, namingOf, offsetSyncsTopic } from "../../
 import { applyRouting, listTargetNames } from "../../mirror/transforms/routed.ts"
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import { principalOf } from "../../kafka/wire/security/principal.ts"
-import { type NamePattern, toLiteralName, toNamePatterns, toPrefix } from "./aclPatterns.ts"
+import { type NamePattern, toLiteralName, toNamePatterns, toPrefix } from "../../acls/namePatterns.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 
 /** The reader connects to the source. The writer produces and consumes on the target, and the admin alters it. */

@@ -33,7 +33,8 @@ import { listPartitions } from "../../offsets/equal/targetLogs.ts"
 import type { CommandFailure } from "../session/errors.ts"
 import { openSession } from "../session/flowSession.ts"
 import { describeFinding } from "../../flow/findings/finding.ts"
-import { findHiddenTopics, reportHiddenTopic } from "../../offsets/progress/hiddenTopics.ts"
+import { findHiddenTopics } from "../../offsets/progress/hiddenTopics.ts"
+import { reportUnlisted } from "../../failover/unlistedTopics.ts"
 import { readActual } from "./expected.ts"
 import { DeadLetterIndex } from "./deadLetterIndex.ts"
 import { openRuns } from "../session/read/openRuns.ts"
@@ -216,14 +217,18 @@ const verifyFlow = Effect.fnUntraced(function*(
   const allTopics = [...listing.topics, ...unclaimed.map(({ topic }) => topic)]
   const isSelected = (topic: string): boolean => options.topics === null || options.topics.test(topic)
   const topics = allTopics.filter((topic) => isSelected(topic.source))
-  const findings = yield* reportUnknownTopics(target, { flow, onSource, matching: matched.length })
+  const hidden = listing.hidden.filter(isSelected)
+  const unlisted = yield* reportUnlisted({ clusters, config, flow }, hidden, options.topics === null ? onSource : null)
+  const findings = [
+    ...yield* reportUnknownTopics(target, { flow, onSource, matching: matched.length }),
+    ...unlisted.filter(({ severity }) => severity !== "problem")
+  ]
   const unknown = findings.filter(({ severity }) => severity === "problem").map(describeFinding)
   const warnings = findings.filter(({ severity }) => severity !== "problem").map(describeFinding)
   const paused = matched.flatMap(({ resolution, topic }) =>
     resolution.kind === "paused" && isSelected(topic.source) ? [resolution.reason] : []
   )
-  const hidden = listing.hidden.filter(isSelected)
-  const uncompared = [...paused, ...hidden.map((topic) => describeFinding(reportHiddenTopic(flow, topic)))]
+  const uncompared = [...paused, ...unlisted.filter(({ severity }) => severity === "problem").map(describeFinding)]
   if (topics.length === 0) {
     return {
       ...failFlow(

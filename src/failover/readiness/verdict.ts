@@ -56,12 +56,31 @@ export interface CheckResult {
   readonly locations: ClientLocations | null
 }
 
+/** Dates each topic or group that the source hides by the last check that saw it. The stored verdict keeps that through a restart. */
+const dateHidden = (
+  before: ReadinessVerdict,
+  findings: ReadonlyArray<VerdictFinding>
+): ReadonlyArray<VerdictFinding> => {
+  const earlier = new Map(before.findings.map((finding) => [identifyFinding(finding), finding]))
+  const hasFailed = before.findings.some(({ code }) => findDefinition(code)?.kind === "failure")
+  const checkedAt = hasFailed ? null : formatTime(before.checkedAtMs)
+  return findings.map((finding) => {
+    if (findDefinition(finding.code)?.hidesSubject !== true || finding.subject.kind === "flow") return finding
+    const known = earlier.get(identifyFinding(finding))
+    const lastSeenAt = known === undefined ? checkedAt : known.cause?.lastSeenAt ?? null
+    if (lastSeenAt === null) return finding
+    const message = `${finding.message}. It was not hidden at ${lastSeenAt}`
+    return { ...finding, message, cause: { ...finding.cause, lastSeenAt } }
+  })
+}
+
 /**
  * Only a check that has read both clusters clears a finding. One that has read less than the check before it may have met the
  * beginning of an outage. A part that stays unreadable, usually for lack of an ACL, keeps no finding alive.
  */
 export const applyCheck = (before: ReadinessVerdict, check: CheckResult, hasOutage: boolean): ReadinessVerdict => {
-  const { atMs: checkedAtMs, findings, locations } = check
+  const { atMs: checkedAtMs, locations } = check
+  const findings = dateHidden(before, check.findings)
   if (locations !== null && !hasOutage && countUnread(findings) <= countUnread(before.findings)) {
     return { ...before, checkedAtMs, findings, locations }
   }

@@ -9,6 +9,8 @@ import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
 import { toAdviceStatus } from "../findings/remedy.ts"
 import { nameSubject, adviceOf, type FlowProblem, formatProblem, isNote } from "./problems.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
+import { findDefinition } from "../../catalog/catalog.ts"
+import { GROUPS_TASK } from "./taskAges.ts"
 
 interface ReportedFlow {
   readonly state: FlowState
@@ -72,6 +74,25 @@ const toGroupStatus = (state: FlowState, { behind, group, partitions }: GroupSyn
     partitions: Object.fromEntries(partitions),
     ...(age === undefined ? {} : { syncedAt: formatTime(age.succeededAtMs) })
   }
+}
+
+/** Group sync sees neither a hidden group nor any offset in a hidden topic, so the failover check adds what it knows of those. */
+const listGroups = ({ metrics, state }: ReportedFlow, wallMs: number) => {
+  const { findings = [], topics = [] } = state.failover ?? {}
+  const hidden = findings.filter((one) => findDefinition(one.code)?.hidesSubject === true && !isNote(one))
+  const listHidden = (kind: string) =>
+    new Set(hidden.flatMap(({ subject }) => subject.kind === kind ? [subject.name] : []))
+  const hiddenTopics = listHidden("topic")
+  const readers = topics.flatMap((one) => hiddenTopics.has(one.topic) ? one.readers : [])
+  const unsynced = listHidden("group").union(new Set(readers))
+  const synced = metrics.groupStates().map((group) => toGroupStatus(state, group, wallMs))
+  // Only the leader syncs groups, and a table of the hidden ones alone would look complete.
+  const isSyncing = state.taskAges.tasks.has(GROUPS_TASK)
+  const unlisted = isSyncing ? [...unsynced.difference(new Set(synced.map(({ group }) => group)))] : []
+  return [
+    ...synced.map((one) => unsynced.has(one.group) ? { ...one, ready: false } : one),
+    ...unlisted.map((group) => ({ group, ready: false, behindRecords: 0, partitions: {} }))
+  ]
 }
 
 const IDLE_TASK: FlowProblem = { severity: "note", message: "it has nothing to do, because every topic is promoted" }
@@ -154,7 +175,7 @@ export const buildStatusDocument = (
       ...(state.failover === null && state.topicStates.size === 0 ? {} : { failover: state.failover }),
       pausedTopics: state.pausedTopics,
       topics: [...state.topicStates].map(([topic, topicState]) => ({ topic, state: topicState })),
-      groups: metrics.groupStates().map((group) => toGroupStatus(state, group, service.wallMs)),
+      groups: listGroups({ metrics, state }, service.wallMs),
       control: listTasks(state, service.wallMs),
       ...(masks.length === 0 ? {} : { masks }),
       ...(state.throttling.size === 0 ? {} : { throttling: listThrottling(state, service.wallMs) }),

@@ -12,11 +12,17 @@ import { makeSearchTable } from "./searchTable.js"
 const COLUMNS = ["Group", "Ready to fail over", "Records read again", "Partitions"]
 
 /** @param {JudgedGroup} group */
-const toRow = ({ behindRecords, group, isOutOfDate, partitions, ready }) => [
-  [group],
-  [ready ? "yes" : isOutOfDate ? "out of date" : "no"],
-  [isOutOfDate ? `was ${count(behindRecords)}` : count(behindRecords)],
-  [Object.entries(partitions).map(([state, n]) => `${count(n)} ${state}`).join(", ")]
+const formatRereads = ({ behindRecords, isOutOfDate, partitions }) => {
+  if (Object.keys(partitions).length === 0) return "unknown"
+  return isOutOfDate ? `was ${count(behindRecords)}` : count(behindRecords)
+}
+
+/** @param {JudgedGroup} group */
+const toRow = (group) => [
+  [group.group],
+  [group.ready ? "yes" : group.isOutOfDate ? "out of date" : "no"],
+  [formatRereads(group)],
+  [Object.entries(group.partitions).map(([state, n]) => `${count(n)} ${state}`).join(", ")]
 ]
 
 /**

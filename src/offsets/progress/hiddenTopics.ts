@@ -45,7 +45,10 @@ export const reportHiddenTopic = ({ source, target }: ResolvedFlow, topic: strin
     `"${source}" neither lists ${topic} nor confirms its deletion, so "${target}" may lack any number of its records`,
     {
       remedies: [
-        { text: `Grant the mirror's principal DESCRIBE, READ and DESCRIBE_CONFIGS on topic ${topic} on "${source}"` },
+        {
+          text:
+            `Grant the mirror's principal DESCRIBE, READ and DESCRIBE_CONFIGS on topic ${topic} on "${source}", and remove any DENY for it`
+        },
         { text: "If the topic was deleted together with its ACLs, add it to topics.exclude" }
       ]
     }

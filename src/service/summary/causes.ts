@@ -62,8 +62,10 @@ const listOutages = (facts: SummaryFacts): ReadonlyArray<Outage> =>
     return isTotal || wallMs - sinceMs >= BROKER_RESTART_MS ? [{ end, problems, isTotal, sinceMs }] : []
   })
 
-const findOnset = ({ problem: { foundAt, sinceMs } }: Symptom): number | null =>
-  foundAt === undefined ? sinceMs : Date.parse(foundAt)
+const findOnset = ({ problem: { cause, foundAt, sinceMs } }: Symptom): number | null => {
+  const stored = cause?.lastSeenAt ?? foundAt
+  return stored === undefined ? sinceMs : Date.parse(stored)
+}
 
 /** A problem that is older than the outage will outlast it, and so keeps its own headline. */
 const findOutage = (outages: ReadonlyArray<Outage>, symptom: Symptom): Outage | undefined => {

@@ -6,7 +6,7 @@
  */
 import type { AnswerStatus } from "../../metrics/summaryStatus.ts"
 import { sum } from "../../util/sum.ts"
-import { formatMoment, formatSpan } from "../../util/text.ts"
+import { formatMoment, formatSpan, listFirst } from "../../util/text.ts"
 import {
   countOf,
   hasFinding,
@@ -35,26 +35,60 @@ const describeLags = (lags: ReadonlyArray<number>): string => {
     : `${countOf(sum(lagging), "record")} in ${countOf(lagging.length, "partition")}`
 }
 
-const listPending = ({ partitions, topics = [] }: ReportedFlow): ReportedFlow["partitions"] => {
-  const promoted = new Set(topics.filter(({ state }) => state === "promoted").map(({ topic }) => topic))
-  return partitions.filter(({ topic }) => !promoted.has(topic))
+/** The topics or groups that the source no longer shows to the mirror. */
+interface Hidden {
+  readonly names: ReadonlyArray<string>
+  /** When the first of them was last seen, as a phrase. */
+  readonly since: string
 }
 
-const describeGroups = ({ flow, wallMs }: SummaryFacts): ReadonlyArray<string> => {
+const findHidden = ({ flow, wallMs }: SummaryFacts, kind: "topic" | "group"): Hidden | null => {
+  const findings = (flow.failover?.findings ?? []).filter(({ code, severity, subject }) =>
+    findDefinition(code)?.hidesSubject === true && subject.kind === kind && severity !== "note"
+  )
+  if (findings.length === 0) return null
+  const times = findings.flatMap(({ cause }) => cause?.lastSeenAt ?? []).toSorted()
+  const [first] = times.length === findings.length ? times : []
+  return {
+    names: findings.map(({ subject }) => subject.name),
+    since: first === undefined ? "an unknown time" : formatMoment(Date.parse(first), wallMs)
+  }
+}
+
+/** The partitions whose lag counts. A hidden topic's is out of date, however recent the others' is. */
+const listPending = (facts: SummaryFacts): ReportedFlow["partitions"] => {
+  const { partitions, topics = [] } = facts.flow
+  const promoted = topics.filter(({ state }) => state === "promoted").map(({ topic }) => topic)
+  const omitted = new Set([...promoted, ...findHidden(facts, "topic")?.names ?? []])
+  return partitions.filter(({ topic }) => !omitted.has(topic))
+}
+
+const describeGroups = (facts: SummaryFacts): ReadonlyArray<string> => {
+  const { flow, wallMs } = facts
   if (hasFinding(flow, "groups-not-synced")) {
     return ["Groups are not synced, so they may skip or reread any number of records."]
   }
   const syncedAt = flow.failover?.groupsSyncedAt ?? null
-  if (syncedAt === null) return []
-  return [`Groups would reread what they have read since ${formatMoment(Date.parse(syncedAt), wallMs)}.`]
+  const [groups, topics] = [findHidden(facts, "group"), findHidden(facts, "topic")]
+  const hidden = [
+    ...groups === null ? [] : [`The offsets of ${listFirst(groups.names)} have not been synced since ${groups.since}.`],
+    ...topics === null ? [] : [`Offsets in ${listTopics(topics.names)} have not been synced since ${topics.since}.`]
+  ]
+  if (syncedAt === null) return hidden
+  const since = formatMoment(Date.parse(syncedAt), wallMs)
+  return [
+    ...hidden,
+    `${hidden.length === 0 ? "Groups" : "Otherwise, groups"} would reread what they have read since ${since}.`
+  ]
 }
 
-const recallLoss = ({ flow, lastLags, wallMs }: SummaryFacts, obstacle: string): AnswerStatus => {
+const recallLoss = (facts: SummaryFacts, obstacle: string): AnswerStatus => {
+  const { flow, lastLags, wallMs } = facts
   if (lastLags.length === 0) {
     return { severity: "unknown", verdict: `unknown, because ${obstacle}`, details: ["No earlier lag is known."] }
   }
   const atMs = lastLags.reduce((earliest, one) => Math.min(earliest, one.atMs), Infinity)
-  const unread = listPending(flow).length - lastLags.length
+  const unread = listPending(facts).length - lastLags.length
   const read = new Set(lastLags.map(({ topic }) => topic))
   const others = (flow.topics ?? []).filter(({ state, topic }) => state !== "promoted" && !read.has(topic))
   const scope = unread > 0
@@ -77,23 +111,22 @@ const recallLoss = ({ flow, lastLags, wallMs }: SummaryFacts, obstacle: string):
 /** Why the present lag is unknown, or null if it is known. */
 const findObstacle = (facts: SummaryFacts): string | null => {
   const { flow, isReachedElsewhere } = facts
-  const pending = listPending(flow)
+  const pending = listPending(facts)
   const unknown = pending.filter(({ lag }) => lag === null).length
   if (isCutOff(facts, "source")) {
     return `${isReachedElsewhere ? "this process" : "the flow"} cannot read "${flow.source}"`
   }
   if (!isRunning(flow)) return "the flow is not running"
-  if (hasFinding(flow, "source-topic-hidden")) return `"${flow.source}" hides a topic from the flow`
-  if (pending.length === 0) return "the lag has not been polled yet"
+  if (pending.length === 0 && findHidden(facts, "topic") === null) return "the lag has not been polled yet"
   return unknown === 0 ? null : `"${flow.source}" has not reported the offsets of ${countOf(unknown, "partition")}`
 }
 
-const measureLoss = ({ flow }: SummaryFacts): AnswerStatus => {
-  const { secondsAtRisk = null, source, state } = flow
-  const lags = listPending(flow).map(({ lag }) => lag ?? 0)
+const measureLoss = (facts: SummaryFacts): AnswerStatus => {
+  const { secondsAtRisk = null, source, state } = facts.flow
+  const lags = listPending(facts).map(({ lag }) => lag ?? 0)
   const records = describeLags(lags)
   // The last poll of the lag may precede whatever blocks the flow.
-  if (state === "blocked" && sum(lags) === 0) {
+  if (state === "blocked" && sum(lags) === 0 && findHidden(facts, "topic") === null) {
     return { severity: "warning", verdict: "no records at the last poll, but the flow is blocked", details: [] }
   }
   const age = secondsAtRisk ? `, the oldest ${formatSpan(Math.ceil(secondsAtRisk))} old` : ""
@@ -134,6 +167,14 @@ const listFoundAbsences = ({ failover }: ReportedFlow): ReadonlyArray<Absence> =
     const details = isNamed ? [] : findings.slice(0, MAX_DETAILS).map(({ message }) => `${message}.`)
     return [{ phrase: `${records} of ${topics}`, isExpected: extent === "oldest", details }]
   })
+}
+
+const listHiddenAbsences = (facts: SummaryFacts): ReadonlyArray<Absence> => {
+  const hidden = findHidden(facts, "topic")
+  if (hidden === null) return []
+  const phrase = `every record of ${listTopics(hidden.names)} since ${hidden.since}`
+  const detail = `"${facts.flow.source}" has hidden that from the mirror since, so the lag there is unknown.`
+  return [{ phrase, isExpected: false, details: [detail] }]
 }
 
 /** By task: what the target lacks while that task has a problem. */
@@ -184,7 +225,7 @@ export const describeLoss = (facts: SummaryFacts): AnswerStatus => {
       details: []
     }
   }
-  const found = listFoundAbsences(flow)
+  const found = [...listHiddenAbsences(facts), ...listFoundAbsences(flow)]
   if (isIdle(flow)) {
     const verdict = found.length === 0 ? "the flow has no topics in this direction" : NO_RECORDS
     return addAbsences({ severity: "unknown", verdict, details: [] }, found)

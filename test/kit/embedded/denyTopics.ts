@@ -22,8 +22,11 @@ const READING_APIS = new Set([
 const HEARTBEAT_APIS = new Set(["ConsumerGroupHeartbeat", "ShareGroupHeartbeat"])
 const TOPIC_FIELDS = ["name", "resourceName", "topic", "topicId", "topicName"]
 
+/** A set of names, or a rule that also covers names that do not exist. */
+export type DeniedNames = Pick<ReadonlySet<string>, "has" | "size">
+
 /** `denied` is read at each access, because a long poll may outlast a grant. */
-const hideTopics = (state: ClusterState, denied: ReadonlySet<string>): ClusterState =>
+const hideTopics = (state: ClusterState, denied: DeniedNames): ClusterState =>
   new Proxy(state, {
     get: (_, key: keyof ClusterState) =>
       (key === "topics" || key === "topicsById") && denied.size > 0
@@ -41,8 +44,9 @@ const isListing = (request: unknown): boolean => {
 }
 
 /** Drops the entries of the denied topics from a listing, and gives them the error code in any other response. */
-const editEntries = (response: object, namesAndIds: ReadonlySet<unknown>, drops: boolean): object => {
-  const isDenied = (entry: unknown) => isStruct(entry) && TOPIC_FIELDS.some((field) => namesAndIds.has(entry[field]))
+const editEntries = (response: object, isDeniedKey: (nameOrId: string) => boolean, drops: boolean): object => {
+  const isDenied = (entry: unknown) =>
+    isStruct(entry) && TOPIC_FIELDS.some((field) => typeof entry[field] === "string" && isDeniedKey(entry[field]))
   const edit = (value: unknown, isInEntry: boolean): unknown => {
     if (Array.isArray(value)) {
       return value.filter((one) => !drops || !isDenied(one)).map((one) => edit(one, isInEntry || isDenied(one)))
@@ -58,10 +62,10 @@ const editEntries = (response: object, namesAndIds: ReadonlySet<unknown>, drops:
   return edit(response, false) as object
 }
 
-const serveRead = ({ handle }: Handler, call: Call<unknown>, denied: ReadonlySet<string>): unknown =>
+const serveRead = ({ handle }: Handler, call: Call<unknown>, denied: DeniedNames): unknown =>
   mapResult(handle({ ...call, state: hideTopics(call.state, denied) }) as object, (response) => {
-    const namesAndIds = [...denied].flatMap((name) => [name, call.state.topics.get(name)?.id ?? name])
-    return denied.size === 0 ? response : editEntries(response, new Set(namesAndIds), isListing(call.request))
+    const isDeniedKey = (key: string): boolean => denied.has(call.state.topicsById.get(key)?.name ?? key)
+    return denied.size === 0 ? response : editEntries(response, isDeniedKey, isListing(call.request))
   })
 
 /** The broker checks a subscription only in the heartbeats that carry it. */
@@ -72,12 +76,12 @@ const serveHeartbeat: typeof serveRead = ({ handle }, call, denied) => {
     : handle(call)
 }
 
-/** Returns the names of the denied topics, for the test to change. By default, they are denied to every client. */
-export const denyTopics = (
+/** By default, the topics are denied to every client. */
+export const enforceDeniedTopics = (
   { driver: { engine } }: Embedded,
+  denied: DeniedNames,
   appliesTo: (clientId: string) => boolean = () => true
-): Set<string> => {
-  const denied = new Set<string>()
+): void => {
   for (const handler of [...engine.handlers]) {
     const { api, handle } = handler
     if (!READING_APIS.has(api.name) && !HEARTBEAT_APIS.has(api.name)) continue
@@ -87,5 +91,11 @@ export const denyTopics = (
       handle: (call) => appliesTo(call.connection.clientId) ? serve(handler, call, denied) : handle(call)
     })
   }
+}
+
+/** Returns the names of the denied topics, for the test to change. */
+export const denyTopics = (embedded: Embedded, appliesTo?: (clientId: string) => boolean): Set<string> => {
+  const denied = new Set<string>()
+  enforceDeniedTopics(embedded, denied, appliesTo)
   return denied
 }
