@@ -49,15 +49,23 @@ groups:
       - record: onceover:promoted
         expr: 0 * max by (flow) (onceover_topic_state{state!="promoted"}) or max by (flow) (onceover_topic_state) or 0 * onceover:idle
 
-      # After reverse, the old primary counts as a target.
+      # 1 if reverse has given all of the flow's topics to the opposite direction. That one uses the same clusters, and raises their
+      # alerts. A process that starts during an outage may not know a flow's topics, so the rule keeps its own earlier result.
+      - record: onceover:idle:last
+        expr: |
+          onceover:idle
+            or last_over_time(onceover:idle:last[7d]) and on (flow) last_over_time(onceover_flow_running[7d])
+      - record: onceover:dormant
+        expr: |
+          label_replace(onceover:idle:last == 1, "pair", "$1", "flow", "(.+?)([.]reverse)?")
+            and on (pair) label_replace(onceover:idle:last == 0, "pair", "$1", "flow", "(.+?)([.]reverse)?")
+      - record: onceover:outage:active
+        expr: onceover:outage unless on (flow) onceover:dormant
+
       - alert: OnceoverSourceDown
         expr: |
           group by (job, cluster) (
-            onceover:outage{role="source"}
-              unless on (flow) last_over_time(onceover:promoted[1h]) == 1
-              unless (
-                onceover:outage and on (flow) last_over_time(onceover:idle[7d]) == 1 and on (job, cluster) onceover:outage{role="target"}
-              )
+            onceover:outage:active{role="source"} unless on (flow) last_over_time(onceover:promoted[1h]) == 1
           )
         labels: { severity: critical }
         annotations:
@@ -68,7 +76,7 @@ groups:
       # A cluster that is also a source has that alert.
       - alert: OnceoverTargetDown
         expr: |
-          group by (job, cluster) (onceover:outage{role="target"})
+          group by (job, cluster) (onceover:outage:active{role="target"})
             unless on (job, cluster) ALERTS{alertname="OnceoverSourceDown"}
         labels: { severity: critical }
         annotations:
@@ -77,7 +85,7 @@ groups:
           runbook: docs/guides/troubleshooting.md#a-cluster-is-down
 
       - alert: OnceoverLoginFails
-        expr: max by (flow, cluster) (onceover:broker_problems:max{cause="login"}) > 0
+        expr: max by (flow, cluster) (onceover:broker_problems:max{cause="login"}) > 0 unless on (flow) onceover:dormant
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -90,6 +98,10 @@ groups:
         expr: |
           group by (flow) (
             onceover:outage or last_over_time(ALERTS{alertname="OnceoverLoginFails", alertstate="firing"}[5m])
+              or onceover:dormant and on (pair) label_replace(
+                last_over_time(ALERTS{alertname="OnceoverLoginFails", alertstate="firing"}[5m]),
+                "pair", "$1", "flow", "(.+?)([.]reverse)?"
+              )
           )
 
       - alert: OnceoverGone
@@ -130,6 +142,7 @@ groups:
           group by (flow) (last_over_time(onceover_flow_running[7d]) and on (job, instance) up == 0)
             and on () onceover_build_info
             unless on (flow) onceover_flow_running
+            unless on (flow) onceover:dormant
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -141,6 +154,7 @@ groups:
         expr: |
           max by (flow, cluster) (onceover:broker_problems:max{cause="unreachable"}) > 0
             unless on (flow, cluster) onceover:outage
+            unless on (flow) onceover:dormant
         for: 4m
         labels: { severity: warning }
         annotations:
@@ -152,6 +166,7 @@ groups:
         expr: |
           max by (flow, cluster) (onceover:broker_problems:max{cause="silent"}) > 0
             unless on (flow, cluster) onceover:outage
+            unless on (flow) onceover:dormant
         for: 4m
         labels: { severity: warning }
         annotations:
@@ -289,6 +304,7 @@ groups:
         expr: |
           max by (flow) (onceover_failover_findings{code="control-topic-unusable"}) > 0
             unless on (flow) onceover:outage{role="target"}
+            unless on (flow) (onceover:dormant and on (flow) onceover:outage_or_login)
         for: 4m
         labels: { severity: critical }
         annotations:
@@ -302,7 +318,7 @@ groups:
           group by (flow) (
             onceover_failover_findings{code="primary-unprotected"} > 0
               or onceover:outage{role="source"} and on (flow) last_over_time(onceover:promoted[1h]) == 1
-          ) unless on (flow) (onceover:outage{role="source"} and on (job, cluster) onceover:outage{role="target"})
+          ) unless on (flow) (onceover:outage{role="source"} and on (job, cluster) onceover:outage:active{role="target"})
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -320,15 +336,19 @@ groups:
           description: A producer has written to the standby, or to the old primary after a promotion. onceover status names the topics.
           runbook: docs/guides/troubleshooting.md#alerts
 
+      # A new process has no partitions of a topic that the source hides, so the finding keeps the alert up through a restart.
       - alert: OnceoverPartitionsBlocked
         expr: |
-          max by (flow) (onceover_blocked_partitions) > 0
+          (
+            max by (flow) (onceover_blocked_partitions) > 0
+              or max by (flow) (last_over_time(onceover_failover_findings{code="source-topic-hidden"}[5m])) > 0
+          )
             unless on (flow) onceover:outage_or_login
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} partitions of flow {{ $labels.flow }} are blocked."
-          description: A record is refused, or the source does not give them. Which offset and why is in /status; on.record.refused and errors.* say what is to be done.
+          summary: "At least {{ $value }} partitions of flow {{ $labels.flow }} are blocked."
+          description: The target rejects a record, or the source denies or hides a topic. onceover status names the partitions or topics, and prints the remedy.
           runbook: docs/guides/troubleshooting.md#symptoms
 
       # A counter that is there for the first time with more than 0 has no increase yet.
@@ -494,7 +514,7 @@ groups:
       - record: onceover:flow_state
         expr: |
           group by (flow, state, cluster) (
-            label_replace(last_over_time(onceover:idle[7d]) == 1 and on (flow) last_over_time(onceover_flow_running[15m]), "state", "idle", "", "")
+            label_replace(onceover:idle:last == 1 and on (flow) last_over_time(onceover_flow_running[15m]), "state", "idle", "", "")
             or on (flow) label_replace(last_over_time(onceover:cluster_down:min{role="target"}[15m]) == 1, "state", "target-down", "", "")
             or on (flow) label_replace(
               last_over_time(onceover:cluster_down:min{role="source"}[15m]) == 1 and on (flow) last_over_time(onceover:promoted[1h]) == 1,

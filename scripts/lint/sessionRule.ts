@@ -37,6 +37,7 @@ const ALLOWED_EFFECTS: ReadonlySet<string> = new Set([
   "readStrandedTails",
   "readTargetLogs",
   "reportUnknownTopics",
+  "reportUnlisted",
   "watchOtherWriters"
 ])
 

@@ -38,6 +38,7 @@ export const ALL = toOperation("ALL")
 export const READ = toOperation("READ")
 export const WRITE = toOperation("WRITE")
 export const DESCRIBE = toOperation("DESCRIBE")
+export const DESCRIBE_CONFIGS = toOperation("DESCRIBE_CONFIGS")
 export const IDEMPOTENT_WRITE = toOperation("IDEMPOTENT_WRITE")
 
 const RESOURCE_TYPES: ReadonlyMap<number, { readonly noun: string; readonly operations: ReadonlyArray<number> }> =

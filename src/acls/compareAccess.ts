@@ -4,6 +4,7 @@ import {
   ALL,
   ANY_PRINCIPAL,
   DESCRIBE,
+  DESCRIBE_CONFIGS,
   GROUP_RESOURCE,
   isAllow,
   isDeny,
@@ -36,6 +37,7 @@ export class AccessComparison {
   readonly #targetDenies: AclIndex
   readonly #onTopics: ReadonlyArray<AclCopy>
   readonly #users: ReadonlySet<string>
+  readonly #monitors: ReadonlySet<string>
 
   constructor(source: ReadonlyArray<Acl>, target: ReadonlyArray<Acl>, topics: ReadonlyArray<AclRoute>) {
     this.#sourceAcls = source
@@ -49,11 +51,21 @@ export class AccessComparison {
       )
     )
     this.#users = new Set(this.#onTopics.map(({ acl }) => acl.principal))
+    const grants = Map.groupBy(source.filter(isAllow), ({ principal }) => principal)
+    const onlyDescribes = (acl: Acl): boolean => acl.operation === DESCRIBE || acl.operation === DESCRIBE_CONFIGS
+    this.#monitors = new Set(
+      grants.keys().filter((one) => one !== ANY_PRINCIPAL && grants.get(one)?.every(onlyDescribes))
+    )
   }
 
   /** Whether the principal has an ALLOW on one of the topics. Other applications do not move with them. */
   usesTopics(principal: string): boolean {
     return principal === ANY_PRINCIPAL || this.#users.has(principal) || this.#users.has(ANY_PRINCIPAL)
+  }
+
+  /** Whether the principal may only describe, as a lag exporter does. No application fails for lack of such access. */
+  isMonitor(principal: string): boolean {
+    return this.#monitors.has(principal)
   }
 
   findGap(copy: AclCopy): AccessGap | null {

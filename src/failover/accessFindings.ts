@@ -99,7 +99,7 @@ export const findPendingCopies = (snapshot: AccessSnapshot | null): ReadonlyArra
   if (!facts || snapshot.records.size === 0 || !isPlanApplied(snapshot)) return []
   const mirrors = listMirrors(snapshot)
   const missing = getPlan(facts).copies.missing.filter(({ principal }) => !mirrors.has(principal))
-  return reportPending(snapshot.flow, omitAcls(missing, listCopiedAcls(snapshot.records)))
+  return reportPending(snapshot, omitAcls(missing, listCopiedAcls(snapshot.records)), makeOpenFilter(facts.target))
 }
 
 const listAccessFindings = (snapshot: AccessSnapshot): ReadonlyArray<Finding> => {
@@ -116,7 +116,8 @@ const listAccessFindings = (snapshot: AccessSnapshot): ReadonlyArray<Finding> =>
   // A principal without an ALLOW may be a super user.
   const granted = new Set([...source, ...target].filter(isAllow).map(({ principal }) => principal))
   const moves = (principal: string): boolean =>
-    !mirror.has(principal) && (comparison.usesTopics(principal) || !granted.has(principal))
+    !mirror.has(principal) && !comparison.isMonitor(principal) &&
+    (comparison.usesTopics(principal) || !granted.has(principal))
   const findings = [
     ...findUnreadable(snapshot),
     ...findLeftoverBlocks(snapshot),

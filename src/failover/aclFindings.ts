@@ -89,15 +89,29 @@ const findGaps = (assessment: AclAssessment, isExplained: (acl: Acl) => boolean)
     })
   const narrowed = compare(patterns.filter((acl) => !isOnEveryTopic(acl)))
   const uncopied = compare([...patterns.filter(isOnEveryTopic), ...onCluster])
+  const isMonitor = ({ acl }: AccessGap): boolean => comparison.isMonitor(acl.principal)
+  const ofApplications = (gaps: ReadonlyArray<AccessGap>) => gaps.filter((gap) => !isMonitor(gap))
+  const ofMonitors = [...uncopied, ...narrowed, ...lost].filter(isMonitor)
   return [
-    ...report("access-lost", lost, `would lose access on "${flow.target}"`, "To grant it"),
+    ...report("access-lost", ofApplications(lost), `would lose access on "${flow.target}"`, "To grant it"),
     ...report(
       "access-narrowed",
-      narrowed,
+      ofApplications(narrowed),
       `could use only the names that exist now on "${flow.target}"`,
       "To grant it all the same"
     ),
-    ...report("acl-not-copied", uncopied, `gets no cluster-wide access on "${flow.target}"`, "If it needs that there")
+    ...report(
+      "acl-not-copied",
+      ofApplications(uncopied),
+      `gets no cluster-wide access on "${flow.target}"`,
+      "If it needs that there"
+    ),
+    ...report(
+      "acl-not-copied",
+      ofMonitors,
+      `could not monitor all of "${flow.target}"`,
+      "If it is to monitor that cluster"
+    )
   ]
 }
 

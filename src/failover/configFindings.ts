@@ -124,10 +124,13 @@ const findInPartitions = ({ addresses, flow }: Sides, topic: ComparedTopic): Rea
   } on "${flow.source}" and ${targetPartitions} on "${flow.target}"`
   const message = `${counts}, so after a failover producers may send a key to another partition than before`
   if (targetPartitions > partitions) {
+    const options = { alter: true, topic: source, partitions: targetPartitions }
     const remedies = [{
-      text: "Kafka cannot remove partitions: make sure that no application relies on a key's partition"
+      text:
+        `Kafka cannot remove partitions. If no application relies on a key's partition, to add them on "${flow.source}" too`,
+      command: makeAdminCommand("kafka-topics.sh", addresses.source, options)
     }]
-    return [makeFinding("partitions-differ", subject, message, { remedies })]
+    return [makeFinding("partitions-differ", subject, message, { remedies, cause: { hasExtraPartitions: true } })]
   }
   if (growthError === null) {
     return [makeFinding("config-pending", subject, `${counts}. The next sync or a planned promote adds them`)]

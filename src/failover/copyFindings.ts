@@ -36,9 +36,23 @@ export const reportRestored = (flow: ResolvedFlow, acls: ReadonlyArray<Acl>): Re
   return acls.length === 0 ? [] : [reportDeletion(flow, message)]
 }
 
-export const reportPending = (flow: ResolvedFlow, acls: ReadonlyArray<Acl>): ReadonlyArray<Finding> => {
+/** The commands are for a forced failover, which ends the sync. */
+export const reportPending = (
+  context: RemedyContext,
+  acls: ReadonlyArray<Acl>,
+  isOpen: (acl: Acl) => boolean
+): ReadonlyArray<Finding> => {
+  const { flow } = context
   const message = `"${flow.target}" does not have these ACLs yet: ${describeAcls(acls)}`
-  const remedies = [{ text: "The running flow copies them at its next ACL sync, and so does a planned promote" }]
+  const remedies = [
+    { text: "The running flow copies them at its next ACL sync, and so does a planned promote" },
+    ...toClosingSteps(
+      context,
+      "To create them after a forced failover",
+      acls.filter(isOpen),
+      toCommands(context, "target", "add", acls)
+    )
+  ]
   // Only a sync that copies all ACLs counts as stalled while the target rejects one.
   const code = copiesAll(flow) ? "acl-copy-pending" : "acl-copy-missing"
   return acls.length === 0 ? [] : [makeFinding(code, aboutFlow(flow.name), message, { remedies })]

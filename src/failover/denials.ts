@@ -1,6 +1,16 @@
 /** The part of a snapshot that shows what the clusters deny to the mirror itself. */
 import { Effect } from "effect"
-import { type Acl, DESCRIBE, GROUP_RESOURCE, READ, toLiteral, toOperation, TOPIC_RESOURCE, WRITE } from "../acls/acl.ts"
+import {
+  type Acl,
+  DESCRIBE,
+  DESCRIBE_CONFIGS,
+  GROUP_RESOURCE,
+  READ,
+  toLiteral,
+  toOperation,
+  TOPIC_RESOURCE,
+  WRITE
+} from "../acls/acl.ts"
 import { fetchAcls } from "../acls/aclRequests.ts"
 import { type DeniedNeed, findDeniedNeeds, type MirrorNeed } from "../acls/mirrorDenials.ts"
 import type { FlowSide } from "../acls/principals.ts"
@@ -9,14 +19,14 @@ import { listUnseenPatterns } from "../acls/unseenTopics.ts"
 import { sourceSettings, targetSettings } from "../config/clients.ts"
 import type { FlowClusters } from "../flow/connect.ts"
 import { aboutGroup, aboutTopic, type FindingSubject } from "../flow/findings/finding.ts"
-import { knownOr } from "../flow/findings/observed.ts"
+import { knownOr, type Observed } from "../flow/findings/observed.ts"
 import { orIfDenied } from "../kafka/wire/denied.ts"
 import { principalOf } from "../kafka/wire/security/principal.ts"
-import type { OnBothSides } from "./access.ts"
+import type { AccessSnapshot, OnBothSides } from "./access.ts"
 import type { RemedyContext } from "./aclRemedies.ts"
 import type { GroupInventory } from "./groupInventory.ts"
-import type { FailoverSnapshot, TopicSnapshot } from "./snapshot.ts"
-import { type FlowTopic, toNames } from "./topicInventory.ts"
+import type { FailoverScope } from "./scope.ts"
+import { type FlowTopic, toNames, type TopicInventory } from "./topicInventory.ts"
 
 interface FlowNeed extends MirrorNeed {
   readonly side: FlowSide
@@ -30,10 +40,18 @@ export interface MirrorDenials extends RemedyContext {
   readonly denials: ReadonlyArray<MirrorDenial>
 }
 
+/** The parts of the snapshot that are read first. */
+interface SnapshotParts {
+  readonly scope: FailoverScope
+  readonly inventory: TopicInventory
+  readonly pending: ReadonlyArray<FlowTopic>
+  readonly groups: Observed<GroupInventory>
+  readonly access: AccessSnapshot | null
+}
+
 /** Null if a cluster has no authorizer, or does not show its ACLs. */
 type ListedAcls = ReadonlyArray<Acl> | null
 
-const DESCRIBE_CONFIGS = toOperation("DESCRIBE_CONFIGS")
 const CREATE = toOperation("CREATE")
 
 const requireOriginal = (topic: string): FlowNeed => ({
@@ -92,7 +110,7 @@ const findDenials = Effect.fnUntraced(function*(
 const listAcls = (cluster: FlowClusters["source"]) => orIfDenied(fetchAcls(cluster), null)
 
 /** The check of the applications' access has listed the ACLs, or reports why it could not. It skips a flow that sees no topic. */
-const recallAcls = (clusters: FlowClusters, access: FailoverSnapshot["access"]) => {
+const recallAcls = (clusters: FlowClusters, access: AccessSnapshot | null) => {
   if (access === null) return Effect.all({ source: listAcls(clusters.source), target: listAcls(clusters.targetAdmin) })
   const { facts, source } = knownOr(access.acls, { facts: null, source: null })
   return Effect.succeed({ source: source?.acls ?? null, target: facts?.target.acls ?? null })
@@ -102,7 +120,7 @@ const recallAcls = (clusters: FlowClusters, access: FailoverSnapshot["access"]) 
 export const readDenials = Effect.fnUntraced(function*(
   context: RemedyContext,
   clusters: FlowClusters,
-  { access, groups, inventory, pending, scope }: TopicSnapshot & Pick<FailoverSnapshot, "access" | "groups">
+  { access, groups, inventory, pending, scope }: SnapshotParts
 ) {
   if (pending.length === 0) return null
   const acls = yield* recallAcls(clusters, access)

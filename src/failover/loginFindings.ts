@@ -1,8 +1,8 @@
 /** The findings about SCRAM users and client quotas. Pure. */
 import type { ClientQuota, ScramUsers } from "../acls/logins.ts"
-import { getPrincipalMapping } from "../acls/principals.ts"
+import { type FlowSide, getPrincipalMapping } from "../acls/principals.ts"
 import { toOptionWords } from "../flow/commands/commandText.ts"
-import { aboutFlow, aboutPrincipal, type Finding, makeFinding } from "../flow/findings/finding.ts"
+import { aboutFlow, aboutPrincipal, type Finding, makeFinding, type Remedy } from "../flow/findings/finding.ts"
 import type { AccessSnapshot, OnBothSides } from "./access.ts"
 import { makeAdminCommand, toClusterAddress } from "../flow/commands/adminCommand.ts"
 import { inOrder } from "../flow/findings/remedy.ts"
@@ -46,21 +46,31 @@ const describeEntity = ({ entity }: ClientQuota): string =>
   )
     .toSorted().join(" with ")
 
-const listValues = (quota: ClientQuota | undefined): string =>
-  (quota?.values ?? []).map(({ key, value }) => `${key}=${value}`).toSorted().join()
+const listValues = ({ values }: Pick<ClientQuota, "values">): string =>
+  values.map(({ key, value }) => `${key}=${value}`).toSorted().join()
 
 const findUser = ({ entity }: ClientQuota): string | null =>
   entity.find(({ entityType }) => entityType === "user")?.entityName ?? null
 
-const reportQuota = ({ config, flow }: LoginContext, wanted: ClientQuota, actual: ClientQuota | undefined): Finding => {
-  const extra = (actual?.values ?? []).filter(({ key }) => wanted.values.every((one) => one.key !== key))
+/** A quota under the name that its entity has on one cluster. It has no values if that cluster does not set it. */
+type QuotaPair = OnBothSides<ClientQuota>
+
+/** A quota protects its cluster, so no remedy deletes one. There is none if `to` has all values of `from` already. */
+const adviseOnCopy = (
+  { config, flow }: LoginContext,
+  quotas: QuotaPair,
+  from: FlowSide,
+  to: FlowSide
+): ReadonlyArray<Remedy> => {
+  const values = quotas[from].values.filter(({ key, value }) =>
+    !quotas[to].values.some((other) => other.key === key && other.value === value)
+  )
   const command = [
-    ...makeAdminCommand("kafka-configs.sh", toClusterAddress(config, flow.target), {
+    ...makeAdminCommand("kafka-configs.sh", toClusterAddress(config, flow[to]), {
       alter: true,
-      "add-config": listValues(wanted) || null,
-      "delete-config": extra.map(({ key }) => key).join() || null
+      "add-config": listValues({ values })
     }),
-    ...wanted.entity.flatMap(({ entityName, entityType }) =>
+    ...quotas[to].entity.flatMap(({ entityName, entityType }) =>
       toOptionWords({
         "entity-type": ENTITY_OPTIONS[entityType] ?? entityType,
         "entity-name": entityName,
@@ -68,14 +78,35 @@ const reportQuota = ({ config, flow }: LoginContext, wanted: ClientQuota, actual
       })
     )
   ]
-  const [onSource, onTarget] = [wanted, actual].map((quota) => listValues(quota) || "not set")
-  const message = `the quota of ${
-    describeEntity(wanted)
-  } is ${onSource} on "${flow.source}" and ${onTarget} on "${flow.target}"`
-  const user = findUser(wanted)
-  const subject = user === null ? aboutFlow(flow.name) : aboutPrincipal(USER + user)
-  return makeFinding("quota-differs", subject, message, { remedies: [{ text: "To make them equal", command }] })
+  return values.length === 0 ? [] : [{ text: `To use the quota of "${flow[from]}" on "${flow[to]}" too`, command }]
 }
+
+const reportQuota = (context: LoginContext, quotas: QuotaPair): Finding => {
+  const { flow } = context
+  const [onSource, onTarget] = [quotas.source, quotas.target].map((quota) => listValues(quota) || "not set")
+  const entity = describeEntity(quotas.target)
+  const message = `the quota of ${entity} is ${onSource} on "${flow.source}" and ${onTarget} on "${flow.target}"`
+  const user = findUser(quotas.target)
+  const subject = user === null ? aboutFlow(flow.name) : aboutPrincipal(USER + user)
+  const toTarget = adviseOnCopy(context, quotas, "source", "target")
+  const toSource = adviseOnCopy(context, quotas, "target", "source")
+  const keep = { text: `If the clients can work within the quota of "${flow.target}", keep it` }
+  // The target of a reverse flow was the first primary, so its quota is the one that the applications were sized for.
+  const remedies = flow.reverses === undefined
+    ? toTarget.length > 0 ? toTarget : [keep]
+    : toSource.length > 0
+    ? [keep, ...toSource]
+    : toTarget
+  return makeFinding("quota-differs", subject, message, { remedies })
+}
+
+const renameUser = (mapping: ReadonlyMap<string, string>, { entity }: ClientQuota): ClientQuota["entity"] =>
+  entity.map((part) => {
+    const mapped = part.entityType === "user" && part.entityName !== null
+      ? mapping.get(USER + part.entityName)
+      : undefined
+    return { ...part, entityName: mapped?.slice(mapped.indexOf(":") + 1) ?? part.entityName }
+  })
 
 /** `moves` takes the target's principals. */
 export const findDifferingQuotas = (
@@ -84,22 +115,19 @@ export const findDifferingQuotas = (
   moves: (principal: string) => boolean
 ): ReadonlyArray<Finding> => {
   const mapping = getPrincipalMapping(context.flow)
-  const rename = ({ entity, values }: ClientQuota): ClientQuota => ({
-    values,
-    entity: entity.map((part) => {
-      const mapped = part.entityType === "user" && part.entityName !== null
-        ? mapping.get(USER + part.entityName)
-        : undefined
-      return { ...part, entityName: mapped?.slice(mapped.indexOf(":") + 1) ?? part.entityName }
-    })
-  })
-  const byEntity = (quotas: ReadonlyArray<ClientQuota>) =>
-    new Map(quotas.map((quota) => [describeEntity(quota), quota]))
-  const actual = byEntity(target)
-  const wanted = byEntity([...target.map(({ entity }) => ({ entity, values: [] })), ...source.map(rename)])
-  return [...wanted].flatMap(([name, quota]) => {
-    const user = findUser(quota)
-    const differs = listValues(quota) !== listValues(actual.get(name))
-    return differs && (user === null || moves(USER + user)) ? [reportQuota(context, quota, actual.get(name))] : []
+  const inverse = new Map([...mapping].map(([from, to]) => [to, from]))
+  const pairs = new Map(target.map((quota): [string, QuotaPair] => [
+    describeEntity(quota),
+    { source: { entity: renameUser(inverse, quota), values: [] }, target: quota }
+  ]))
+  for (const quota of source) {
+    const unset = { entity: renameUser(mapping, quota), values: [] }
+    const name = describeEntity(unset)
+    pairs.set(name, { source: quota, target: pairs.get(name)?.target ?? unset })
+  }
+  return [...pairs.values()].flatMap((quotas) => {
+    const user = findUser(quotas.target)
+    const differs = listValues(quotas.source) !== listValues(quotas.target)
+    return differs && (user === null || moves(USER + user)) ? [reportQuota(context, quotas)] : []
   })
 }

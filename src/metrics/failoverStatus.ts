@@ -40,6 +40,8 @@ export const FindingCause = Schema.Struct({
   groupState: Schema.optionalKey(Schema.String),
   /** It began after the whole source had stopped responding, which explains it. */
   followsOutage: Schema.optionalKey(Schema.Boolean),
+  /** The copy has more partitions than its original, which only a new copy can end. */
+  hasExtraPartitions: Schema.optionalKey(Schema.Boolean),
   /** When the source last showed the topic or group to the mirror, in ISO 8601. */
   lastSeenAt: Schema.optionalKey(Schema.String),
   /** The task whose own problem explains this one. */
@@ -55,7 +57,7 @@ export const FindingStatus = Schema.Struct({
   message: Schema.String,
   records: Schema.NullOr(Schema.Number),
   remedies: Remedies,
-  /** Only for some findings of the running service. Absent in older versions. */
+  /** Only for some findings. Absent in older versions. */
   cause: Schema.optionalKey(FindingCause),
   /** The remedies as they are shown. Absent in older versions. */
   remedyLines: Schema.optionalKey(Schema.Array(RemedyLine)),

@@ -155,6 +155,17 @@ describe("access findings", () => {
       })
   )
 
+  itVirtual("only note what a lag exporter could not describe", () =>
+    Effect.gen(function*() {
+      const grants = ["topic *", "group *", "cluster kafka-cluster"].map((name) => `ALLOW exporter DESCRIBE ${name}`)
+      const world = yield* makeAccessWorld(ALL, ...grants)
+      world.east.users.add("exporter")
+      assert.deepStrictEqual(name(yield* world.assess({ "sync.acls": "topics" })), ["acl-not-copied User:exporter"])
+      yield* expectAndFix(world, "acl-not-copied User:exporter")
+      world.east.add("ALLOW exporter READ topic orders")
+      assert.include(name(yield* world.assess()), "user-missing User:exporter")
+    }))
+
   itVirtual("say that writes cannot be blocked if everyone may write", () =>
     Effect.gen(function*() {
       const { assess, sync, west } = yield* makeAccessWorld(

@@ -35,7 +35,7 @@ interface Panel {
 }
 const panels = (JSON.parse(read("grafana/onceover.json")) as { panels: ReadonlyArray<Panel> }).panels
 
-const RECORDED_LABELS = ["flow", "cluster", "role", "state", "cause"]
+const RECORDED_LABELS = ["flow", "cluster", "role", "state", "cause", "pair"]
 
 /** Labels by name of a metric as Prometheus has it, histograms by their parts. */
 const exposed: ReadonlyMap<string, ReadonlySet<string>> = new Map([

@@ -10,8 +10,10 @@
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import { createHash } from "node:crypto"
-import { rmSync, writeFileSync } from "node:fs"
+import { readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { parse } from "yaml"
+import type { FlowStatus } from "../../src/metrics/status.ts"
 import type { Bootstrap } from "./loader.ts"
 import { makeWorkFolder, projectRoot } from "./paths.ts"
 import { releasePorts, takePorts } from "./ports.ts"
@@ -249,3 +251,19 @@ export const mirrorConfig = (source: Bootstrap, target: Bootstrap, flow: Config,
   flows: [{ name: nameOf(flow), source: "east", target: "west", "refresh.topics.interval.seconds": 1, ...flow }],
   ...top
 })
+
+/** Runs the service on the settings of a file, such as one that `init` has written, with a port of its own. */
+export const startOnFile = (file: string, args: ReadonlyArray<string> = ["run"]): Promise<Onceover> => {
+  const { http: _http, ...config } = parse(readFileSync(file, "utf8")) as Config
+  return startOnceover({ config, args })
+}
+
+/** Waits until the status of the service's first flow meets the condition. */
+export const untilStatus = async (service: Onceover, isMet: (flow: FlowStatus) => boolean): Promise<FlowStatus> => {
+  let flow: FlowStatus | undefined
+  await until(async () => {
+    flow = (await service.status())?.flows[0] as FlowStatus | undefined
+    return flow !== undefined && isMet(flow)
+  }, { what: () => `${isMet}; the status is ${JSON.stringify(flow?.summary)}`, everyMs: 500, timeoutMs: 150_000 })
+  return flow as FlowStatus
+}

@@ -61,7 +61,7 @@ export const ACCESS_FINDINGS = {
     ...APPLICATION,
     severity: "note",
     about:
-      "The primary has new ACLs, which the next ACL sync or a planned `promote` copies. If the sync cannot copy them, the flow reports `sync-stalled`. After `promote --force`, create them yourself."
+      "The primary has new ACLs, which the next ACL sync or a planned `promote` copies. If the sync cannot copy them, the flow reports `sync-stalled`. `promote --force` cannot copy them, and reports them as `acl-copy-missing`."
   },
   "copy-unprotected": {
     ...STATE,
@@ -92,7 +92,7 @@ export const ACCESS_FINDINGS = {
     ...APPLICATION,
     severity: "note",
     about:
-      "A principal has an ACL on the cluster, or on every topic. onceover copies no cluster ACL except IDEMPOTENT_WRITE, and copies `*` only to the mirrored topics. Grant it yourself if the principal needs it on the standby."
+      "A principal has an ACL on the cluster, or on every topic. onceover copies no cluster ACL except IDEMPOTENT_WRITE, and copies `*` only to the mirrored topics. The finding also covers all that a monitor, such as a lag exporter, could not describe on the standby. A monitor is a principal that may only DESCRIBE or DESCRIBE_CONFIGS. Grant it yourself if the principal needs it on the standby."
   },
   "acl-revoked": {
     ...STATE,
@@ -129,13 +129,13 @@ export const ACCESS_FINDINGS = {
     remedy: "Create the user on the standby with kafka-configs.sh",
     acceptableIf: "the user does not move",
     about:
-      "A SCRAM user of the primary cannot log in to the standby with the same mechanism. Kafka does not reveal passwords, so create the user with the printed command."
+      "A SCRAM user of the primary cannot log in to the standby with the same mechanism. Kafka does not reveal passwords, so create the user with the printed command. For the same reason, onceover cannot notice a password that was changed on only one cluster."
   },
   "quota-differs": {
     ...APPLICATION,
     severity: "note",
     about:
-      "A client quota differs between the clusters. Quotas depend on the hardware, so onceover does not copy them. The printed command does."
+      "A client quota differs between the clusters. Quotas depend on the hardware, so onceover does not copy them. The printed command does, and never deletes a quota."
   },
   "writes-not-blocked": {
     ...APPLICATION,

@@ -56,7 +56,7 @@ export const CONFIG_FINDINGS = {
     remedy: "Add partitions on the cluster that has fewer",
     acceptableIf: "no application relies on a key's partition",
     about:
-      "A topic has different partition counts on the two clusters, so after a failover producers may send a key to another partition than before. If the standby has fewer, add them. If it has more, make sure that no application relies on a key's partition."
+      "A topic has different partition counts on the two clusters, so after a failover producers may send a key to another partition than before. If the standby has fewer, add them. If it has more, replace its copy with the printed steps. If no application relies on a key's partition, you can instead add the partitions on the primary, or accept the finding."
   },
   "keys-not-compared": {
     ...STATE,

@@ -41,8 +41,11 @@ export const GROUP_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: "group" },
     isOnlyInCommands: true,
+    summarize: (
+      { subjects, target }
+    ) => [`the offsets of ${subjects} on "${target}" may expire before a full offsets.retention.minutes`],
     about:
-      "`promote --force` could not give a group's offsets on the target a full `offsets.retention.minutes`. Either the commit failed, or the group is a classic group that has had members there, whose retention counts from when the last one left. Start its consumers soon: once the offsets have expired, they start at their `auto.offset.reset`."
+      "`promote --force` could not give a group's offsets on the target a full `offsets.retention.minutes`. Either the commit failed, or the group is a classic group that has had members there, whose retention counts from when the last one left. A rehearsal leaves every classic group like that, so this case is only a note and an item of the checklist. Start its consumers soon: once the offsets have expired, they start at their `auto.offset.reset`."
   },
   "group-hidden": {
     ...APPLICATION,

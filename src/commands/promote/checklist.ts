@@ -35,6 +35,8 @@ interface ChecklistFacts {
   readonly dryRun: boolean
   readonly force: boolean
   readonly hasStreamsGroup: boolean
+  /** The applications may log in with SCRAM. */
+  readonly mayUsePasswords: boolean
   /** The findings name every group that has aborted records ahead of it. */
   readonly isAbortedKnown: boolean
 }
@@ -42,7 +44,7 @@ interface ChecklistFacts {
 export const listChecklist = (
   flow: ResolvedFlow,
   promoted: PromotedFlow,
-  { dryRun, force, hasStreamsGroup, isAbortedKnown }: ChecklistFacts
+  { dryRun, force, hasStreamsGroup, isAbortedKnown, mayUsePasswords }: ChecklistFacts
 ): ReadonlyArray<string> => {
   const { groupMove, groups, renamed, source, target, topics } = promoted
   const outputs =
@@ -53,8 +55,19 @@ export const listChecklist = (
   const { isTransactional, keepsOffsets } = offsetModeOf(flow)
   const hasStreams = hasStreamsGroup || topics.some((topic) => /-(changelog|repartition)$/.test(topic))
   const unpredictable = listUnpredictable(flow)
+  const expiring = promoted.findingDetails.flatMap(({ code, subject }) =>
+    code === "offsets-may-expire" ? [subject.name] : []
+  )
   const items: ReadonlyArray<readonly [boolean, string]> = [
     [groupMove !== null, outputs],
+    [
+      mayUsePasswords,
+      `SCRAM passwords are not mirrored, and Kafka cannot show whether they differ: if one was changed only on "${source}", set it on "${target}" too`
+    ],
+    [
+      expiring.length > 0,
+      `start the consumers of ${listFirst(expiring, LISTED_NAMES)} soon: their offsets on "${target}" may expire`
+    ],
     [
       isTransactional,
       isAbortedKnown && groups.length > 0 ? describeNoAborted(promoted, dryRun) : describeIsolation(target)

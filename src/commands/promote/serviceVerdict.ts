@@ -30,6 +30,10 @@ const toFinding = ({ cause, code, message, records, remedies, subject }: Verdict
 const noteSymptom = (finding: Finding): Finding =>
   finding.cause?.followsOutage === true ? { ...finding, severity: "note" } : finding
 
+/** No later sync will copy the ACLs that were waiting for one. */
+const warnOfPending = (finding: VerdictFinding): VerdictFinding =>
+  finding.code === "acl-copy-pending" ? { ...finding, code: "acl-copy-missing" } : finding
+
 const listKnown = ({ flow, scope }: TopicSnapshot, verdict: ReadinessVerdict) => {
   const topicsOf = new Map(verdict.locations.groups.map(({ group, topics }) => [group, topics]))
   const isConcerned = ({ code, subject: { kind, name } }: VerdictFinding): boolean => {
@@ -40,7 +44,8 @@ const listKnown = ({ flow, scope }: TopicSnapshot, verdict: ReadinessVerdict) =>
   }
   // The messages of stalls have their own times.
   const stalls = verdict.findings.filter(({ code }) => findDefinition(code)?.kind === "stall")
-  return [...stalls, ...recallFindings(verdict).map(dateFinding)].filter(isConcerned).map(toFinding).map(noteSymptom)
+  return [...stalls, ...recallFindings(verdict).map(dateFinding)].filter(isConcerned).map(warnOfPending).map(toFinding)
+    .map(noteSymptom)
 }
 
 export const recallVerdict: Stage<never, "recalled"> = ({ flow }, { topics }) =>

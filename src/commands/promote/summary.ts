@@ -166,6 +166,12 @@ const summarizeMoves = ({ atStart, groupMove, sender }: Promotion) => {
   }
 }
 
+/** If the users were not listed, as in a forced promotion, any cluster with logins may have some. */
+const mayUsePasswords = ({ config, flow }: Promotion, { snapshot }: PromotionOutcome): boolean => {
+  const users = snapshot?.access?.users
+  return users?.isKnown === true ? users.value.source.size > 0 : !toClusterAddress(config, flow.target).isPlaintext
+}
+
 export const summarizePromotion = (promotion: Promotion, outcome: PromotionOutcome): PromotedFlow => {
   const { flow, request } = promotion
   const report: PromotedFlow = {
@@ -196,7 +202,12 @@ export const summarizePromotion = (promotion: Promotion, outcome: PromotionOutco
     ...report,
     checklist: [
       ...describeMissingOffsets(listMissingOffsets(outcome), !request.force && report.groupMove === null),
-      ...listChecklist(flow, report, { ...request, hasStreamsGroup, isAbortedKnown })
+      ...listChecklist(flow, report, {
+        ...request,
+        hasStreamsGroup,
+        isAbortedKnown,
+        mayUsePasswords: mayUsePasswords(promotion, outcome)
+      })
     ]
   }
 }

@@ -44,8 +44,12 @@ const TIMEOUT_MS = 10_000
 
 /** Whether the finding says that a topic's copy is damaged, or may be. */
 export const isDamage = (
-  { code, subject }: { readonly code: string; readonly subject: Pick<Finding["subject"], "kind"> }
-): boolean => subject.kind === "topic" && findDefinition(code)?.kind === "damage"
+  { cause, code, subject }: Pick<Finding, "cause"> & {
+    readonly code: string
+    readonly subject: Pick<Finding["subject"], "kind">
+  }
+): boolean =>
+  subject.kind === "topic" && (findDefinition(code)?.kind === "damage" || cause?.hasExtraPartitions === true)
 
 const isRecreation = ({ code }: Finding): boolean => code === "deleted-records-kept"
 

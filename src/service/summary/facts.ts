@@ -27,6 +27,8 @@ export interface SummaryFacts {
   readonly brokerCounts: Readonly<Record<FlowEnd, number>>
   /** Another process of the flow reaches both clusters. */
   readonly isReachedElsewhere: boolean
+  /** The opposite direction runs in this process, and has topics. */
+  readonly hasActiveOpposite?: boolean
   /** This process's instance id, while it has stepped aside. */
   readonly sidelinedAs?: string | undefined
   /** The last lag that the source has reported for each partition that is not promoted. */
@@ -62,6 +64,10 @@ export const isRunning = ({ state }: ReportedFlow): boolean => state === "runnin
  */
 export const hasNoTopics = ({ partitions, topics }: ReportedFlow): boolean =>
   topics?.length === 0 && partitions.length === 0
+
+/** `reverse` has given all topics to the opposite direction, which uses the same clusters. */
+export const isDormant = ({ flow, hasActiveOpposite }: SummaryFacts): boolean =>
+  hasActiveOpposite === true && hasNoTopics(flow)
 
 export const isIdle = (flow: ReportedFlow): boolean => isRunning(flow) && hasNoTopics(flow)
 

@@ -50,9 +50,13 @@ export const checkConditions = (handle: ReportedHandle, config: ReportedService[
 const gatherFacts = (
   handle: ReportedHandle,
   flow: ReportedFlow,
-  { config, wallMs }: ReportedService
+  { config, wallMs }: ReportedService,
+  all: ReadonlyArray<ReportedHandle>
 ): SummaryFacts => {
   const { state } = handle
+  const opposite = all.find((other) =>
+    other.flow.reverses?.name === flow.name || other.flow.name === handle.flow.reverses?.name
+  )
   const ownLags = listLastLags(state)
   return {
     flow,
@@ -61,6 +65,7 @@ const gatherFacts = (
     problems: listShown(state, flow),
     brokerCounts: state.brokerCounts,
     isReachedElsewhere: state.reach.isReachedElsewhere,
+    hasActiveOpposite: opposite !== undefined && opposite.state.topicStates.size > 0,
     sidelinedAs: state.reach.sidelined.find(({ isSelf }) => isSelf)?.instance,
     lastLags: ownLags.length > 0 ? ownLags : state.storedLags,
     makeCommand: bindCommands(handle, config)
@@ -74,7 +79,7 @@ export const reportStatus = (handles: ReadonlyArray<ReportedHandle>, service: Re
     checkConditions(handle, service.config, service.wallMs)
     return buildStatusDocument([handle], service).flows.map((flow) => ({
       ...flow,
-      summary: summarizeFlow(gatherFacts(handle, flow, service))
+      summary: summarizeFlow(gatherFacts(handle, flow, service, handles))
     }))
   })
 })

@@ -21,6 +21,7 @@ import { type Cause, dateCause, diagnose } from "./causes.ts"
 import {
   hasFinding,
   hasNoTopics,
+  isDormant,
   isIdle,
   isIsolated,
   isFlowPromoted,
@@ -57,8 +58,10 @@ const adviseOnOutage = (facts: SummaryFacts, end: "source" | "target"): Readonly
   })
 }
 
-const adviseWithoutCause = ({ flow, makeCommand }: SummaryFacts): ReadonlyArray<Remedy> => {
+const adviseWithoutCause = (facts: SummaryFacts): ReadonlyArray<Remedy> => {
+  const { flow, makeCommand } = facts
   if (isFlowPromoted(flow)) return [{ text: "To see what is left to do", command: makeCommand("plan") }]
+  if (isDormant(facts)) return [{ text: "Nothing needs to be done in this direction" }]
   if (flow.failover === null || (flow.failover === undefined && flow.topics?.length === 0 && !isIdle(flow))) {
     return [{ text: "The flow has not checked yet whether it could fail over. Check its status again in a minute" }]
   }
@@ -150,7 +153,8 @@ const listNotes = (flow: ReportedFlow): ReadonlyArray<AdviceStatus> => {
 export const summarizeFlow = (facts: SummaryFacts): SummaryStatus => {
   const { causes: found, findings } = diagnose(facts, listSymptoms(facts))
   const hasFailedOver = isFlowPromoted(facts.flow)
-  const causes = found.map((cause) =>
+  // The opposite direction reports the same outage, and only there does it stop anything.
+  const causes = found.filter(({ end }) => end === null || !isDormant(facts)).map((cause) =>
     hasFailedOver ? restateAfterFailover(facts, adviseOnStranded(facts, cause)) : cause
   )
     .toSorted((a, b) => Number(a.severity === "warning") - Number(b.severity === "warning"))

@@ -10,20 +10,15 @@ import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { serve } from "../../kit/embedded/server.ts"
 import { mirrorConfig, type Onceover, runOnceover, startOnceover } from "../../kit/onceover.ts"
 import { until } from "../../kit/until.ts"
-import { type Scrape, SCRAPES_FILE } from "./scrapes.ts"
+import { parseScrape, type Scrape, SCRAPES_FILE } from "./scrapes.ts"
 
 /** Long enough for the findings about stalled syncs and partitions. */
 const OUTAGE_MS = 150_000
-/** The metrics of the flows that the alerts on outages and the dashboard's first row read. */
-const KEPT =
-  /^onceover_(?:blocked|broker|cluster|control_problems|failover|flow|lag|records_mirrored|topic_state|transactions)/
 
 const scrapes = new Map<string, Scrape>()
 
 const record = async (name: string, process: Onceover): Promise<void> => {
-  const lines = (await process.get("/metrics")).body.split("\n").filter((line) => KEPT.test(line)).sort()
-  const samples = lines.map((line) => line.split(/ (?=\S+$)/)).map(([series = "", value]) => [series, Number(value)])
-  scrapes.set(name, Object.fromEntries(samples))
+  scrapes.set(name, parseScrape((await process.get("/metrics")).body))
   console.log(`recorded "${name}"`)
 }
 

@@ -91,13 +91,13 @@ const toTest = ({ fired, name, phases }: Scenario, firstRow: ReadonlyArray<Panel
   return { name, interval: "1m", input_series: toInputSeries(phases, labelsOf), promql_expr_test: checks }
 }
 
-export const renderRuleTests = (): string => {
+export const renderRuleTests = (scenarios: ReadonlyArray<Scenario> = SCENARIOS): string => {
   const firstRow = readFirstRow()
   return stringify({
     rule_files: [join(projectRoot, "deploy/prometheus/rules.yaml")],
     evaluation_interval: "1m",
     tests: Object.entries(SETUPS).flatMap(([setup, labelsOf]) =>
-      SCENARIOS.map((scenario) => toTest({ ...scenario, name: `${scenario.name} (${setup})` }, firstRow, labelsOf))
+      scenarios.map((scenario) => toTest({ ...scenario, name: `${scenario.name} (${setup})` }, firstRow, labelsOf))
     )
   }, { lineWidth: 0, aliasDuplicateObjects: false })
 }

@@ -68,6 +68,11 @@ const NOT_READY = change("healthy", {
   "onceover_failover_findings{flow=\"f\",code=\"copies-deleted\",severity=\"problem\"}": 1
 })
 
+const HIDDEN = change("healthy", {
+  "onceover_failover_ready{flow=\"f\"}": 0,
+  "onceover_failover_findings{flow=\"f\",code=\"source-topic-hidden\",severity=\"problem\"}": 1
+})
+
 export const SCENARIOS: ReadonlyArray<Scenario> = [
   {
     name: "a healthy flow is shown as ready",
@@ -267,6 +272,31 @@ export const SCENARIOS: ReadonlyArray<Scenario> = [
       }
     }],
     fired: { OnceoverSourceDown: 1, OnceoverControlTopicUnusable: 1, OnceoverLagUnknown: 1 }
+  },
+  {
+    name: "a topic that the source hides stays a page through a restart",
+    phases: [
+      BEFORE,
+      { minutes: 6, pods: { a: { ...HIDDEN, "onceover_blocked_partitions{flow=\"f\"}": 1 } } },
+      ...RESTART,
+      { minutes: 2, pods: { c: HIDDEN }, firing: ["OnceoverPartitionsBlocked"] },
+      RECOVERY
+    ],
+    fired: { OnceoverPartitionsBlocked: 1 }
+  },
+  {
+    name: "after reverse, a rejected login pages once",
+    phases: [{ minutes: 20, pods: { a: readScrape("reversed") } }, {
+      minutes: 40,
+      pods: {
+        a: {
+          ...omit("reversed, east down", /cluster_down|broker_problems/),
+          "onceover_broker_problems{flow=\"f\",cluster=\"east\",cause=\"login\"}": 3,
+          "onceover_broker_problems{flow=\"f.reverse\",cluster=\"east\",cause=\"login\"}": 3
+        }
+      }
+    }],
+    fired: { OnceoverLoginFails: 1, OnceoverControlTopicUnusable: 1 }
   },
   {
     name: "a rejected login pages once",

@@ -122,12 +122,8 @@ it("moves Streams and Connect to west and back exactly, and by force without ski
   }
   const assertMoved = (report: string) => {
     assert.match(report, new RegExp(`3 groups .*: ${GROUPS.join(", ")}\n`))
-    // A forced promotion always warns that it could not list the source. The classic groups have had members on west by then.
-    assert.notMatch(
-      report,
-      /warning: (?!\[source-not-read\]|\[offsets-may-expire\] group (connect-sink|count-classic) )|left behind/,
-      report
-    )
+    // A forced promotion always warns that it could not list the source.
+    assert.notMatch(report, /warning: (?!\[source-not-read\])|left behind/, report)
     assert.include(report, "state.dir")
   }
 

@@ -1,6 +1,6 @@
 /** Commits the applications' offsets on the target. */
 import { Effect } from "effect"
-import { aboutGroup, makeFinding } from "../../../flow/findings/finding.ts"
+import { aboutGroup, type Finding, makeFinding } from "../../../flow/findings/finding.ts"
 import { requireKnown } from "../../../flow/findings/observed.ts"
 import { toClusterAddress } from "../../../flow/commands/adminCommand.ts"
 import { readMovedGroups } from "../../../flow/commands/movedGroups.ts"
@@ -68,13 +68,15 @@ export const renewOffsets = Effect.fnUntraced(function*(
     id,
     positions: positions?.filter(({ topic }) => targets.has(topic)) ?? []
   }))
-  const messages = yield* renewGroups(reader.target, dryRun ? [] : renewals)
-  for (const { id } of stopped.filter(ignoresRenewal)) {
-    messages.set(
-      id,
-      `group ${id} has had members on "${flow.target}", so its offsets there expire offsets.retention.minutes after the last one left`
-    )
-  }
+  const failures = yield* renewGroups(reader.target, dryRun ? [] : renewals)
   const remedies = [{ text: "Start the group's consumers soon" }]
-  return [...messages].map(([id, message]) => makeFinding("offsets-may-expire", aboutGroup(id), message, { remedies }))
+  const report = (id: string, message: string) =>
+    makeFinding("offsets-may-expire", aboutGroup(id), message, { remedies })
+  // Every classic group is in this state after a rehearsal, and nothing is wrong with its offsets. The checklist names them.
+  const notes = stopped.filter((group) => ignoresRenewal(group) && !failures.has(group.id)).map(({ id }): Finding => {
+    const message =
+      `group ${id} has had members on "${flow.target}", so its offsets there expire offsets.retention.minutes after the last one left`
+    return { ...report(id, message), severity: "note" }
+  })
+  return [...[...failures].map(([id, message]) => report(id, message)), ...notes]
 })
