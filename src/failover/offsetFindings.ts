@@ -186,6 +186,16 @@ const findAhead: OffsetRule = ({ file, flow, records: stored }, group, offsets) 
   )
 }
 
+const findUnverified: OffsetRule = ({ flow }, group, offsets) => {
+  const unverified = offsets.filter(({ isUnverified }) => isUnverified)
+  if (unverified.length === 0) return []
+  const message =
+    `group ${group} keeps its offsets in ${listPartitions(unverified)} on "${flow.target}", which onceover has not ` +
+    "committed. Whether they skip records could not be determined, because the offset map has no exact offsets there"
+  const remedies = [{ text: `Let the group catch up on "${flow.source}" first` }]
+  return [makeFinding("group-unverified", aboutGroup(group), message, { remedies })]
+}
+
 /** Without the source: the groups that were ahead when group sync last compared them. */
 export const findLastKnownAhead = ({ flow, pending, records }: TopicSnapshot): ReadonlyArray<Finding> => {
   const topics = new Set(toNames(pending))
@@ -276,7 +286,16 @@ const findUnsafeMetadata: OffsetRule = ({ flow }, group, offsets) => {
   )]
 }
 
-export const assessOffsets: OffsetRule = (at, group, offsets) =>
-  [findStuck, findUnread, findExpired, findRereads, findAhead, findUnmirrored, findLost, findUnsafeMetadata].flatMap((
-    rule
-  ) => rule(at, group, offsets))
+const RULES = [
+  findStuck,
+  findUnread,
+  findExpired,
+  findRereads,
+  findAhead,
+  findUnverified,
+  findUnmirrored,
+  findLost,
+  findUnsafeMetadata
+]
+
+export const assessOffsets: OffsetRule = (at, group, offsets) => RULES.flatMap((rule) => rule(at, group, offsets))

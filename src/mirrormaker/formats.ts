@@ -51,7 +51,7 @@ export const offsetSyncRecord = ({ downstream, partition, topic, upstream }: Off
   value: Buffer.concat([int(64, upstream), int(64, downstream)])
 })
 
-interface Checkpoint extends OffsetSync {
+export interface Checkpoint extends OffsetSync {
   readonly group: string
   readonly metadata: string
 }
@@ -62,3 +62,17 @@ export const checkpointRecord = (
   key: Buffer.concat([string(group), string(topic), int(32, partition)]),
   value: Buffer.concat([VERSION, int(64, upstream), int(64, downstream), string(metadata)])
 })
+
+/** Null if the record is no checkpoint of version 0. */
+export const parseCheckpoint = (key: Buffer | null, value: Buffer | null): Omit<Checkpoint, "metadata"> | null => {
+  if (key === null || value === null || key.length < 8 || value.length < 18 || value.readInt16BE(0) !== 0) return null
+  const groupEnd = 2 + key.readUInt16BE(0)
+  if (key.length < groupEnd + 6 || key.length !== groupEnd + 6 + key.readUInt16BE(groupEnd)) return null
+  return {
+    group: key.toString("utf8", 2, groupEnd),
+    topic: key.toString("utf8", groupEnd + 2, key.length - 4),
+    partition: key.readInt32BE(key.length - 4),
+    upstream: Number(value.readBigInt64BE(2)),
+    downstream: Number(value.readBigInt64BE(10))
+  }
+}

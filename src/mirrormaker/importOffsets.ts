@@ -13,30 +13,27 @@ import { findTopic } from "../kafka/admin/internalTopic.ts"
 import { findTopicStart, startOf } from "../config/flowStart.ts"
 import type { OffsetStore } from "../config/mm2/offsetStores.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
-import { slotsOf, writeEntries } from "../txn/ledger/bypassPeriods.ts"
 import { ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
-import { makeProducer } from "../txn/producer/producer.ts"
 import { listTopics } from "../util/plural.ts"
 import { listFirst } from "../util/text.ts"
 import { orIfDenied } from "../kafka/wire/denied.ts"
 import { partitionName, partitionNameOf, partitionNames } from "../kafka/wire/partitionName.ts"
-import { OperationFailed } from "../kafka/wire/errors.ts"
+import { OperationFailed, type WireError } from "../kafka/wire/errors.ts"
+import type { Rec } from "../kafka/wire/batch/records.ts"
 import { findReplay } from "../flow/commands/replays.ts"
 import { connectFlow, type FlowClusters } from "../flow/connect.ts"
 import { FlowStopped, type OpenError } from "../flow/errors.ts"
-import { findOffsetSince, openLogs, SEARCH_CONCURRENCY } from "../topics/copies.ts"
+import { findOffsetSince, openLogs, type PartitionLog, SEARCH_CONCURRENCY } from "../topics/copies.ts"
 import { listsAllMirrored, mirroredEndOffset, NO_LEDGER, readFlowLedger } from "../txn/ledger/readLedger.ts"
-import { topicIdOf } from "../offsets/map/laneRecords.ts"
-import { offsetsTopicName, openOffsetsTopic } from "../offsets/map/offsetsTopic.ts"
-import { looseRun } from "../offsets/map/run.ts"
-import { splitRecord } from "../offsets/map/splitRecords.ts"
 import { confirmPositions } from "../sync/sharePositions.ts"
 import { readTopicMapping } from "../topics/readMapping.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { readIdentities } from "../topics/topicIds.ts"
 import { NO_OFFSETS, readStoredOffsets, type StoredOffsets } from "./storedOffsets.ts"
 import { canAdvanceTo, decideImport, type OwnPosition, type PartitionImport } from "./partitionImport.ts"
-import { findResumption, hasRecords } from "./resumption.ts"
+import type { Mm2State } from "./connectorStates.ts"
+import { recordInLedger, recordInMap, type ResumedPartition } from "./recordCopies.ts"
+import { findFirstOriginal, findResumption, hasRecords } from "./resumption.ts"
 import { makeControlLog } from "../flow/control/controlLog.ts"
 import { OwnershipRecord } from "../topics/controlRecords.ts"
 import { OWNED, type TargetRef } from "../topics/ownership.ts"
@@ -67,16 +64,6 @@ interface PlannedPartition {
   readonly decision: PartitionImport
   /** Its records were compared with the target's. */
   readonly isCompared: boolean
-  readonly targetEnd: number
-}
-
-/** A partition in which MirrorMaker has mirrored the records below `offset`. */
-interface ResumedPartition {
-  readonly topic: string
-  readonly topicId: string
-  readonly partition: number
-  readonly offset: number
-  readonly target: string
   readonly targetEnd: number
 }
 
@@ -126,22 +113,57 @@ const readOwnProgress = Effect.fnUntraced(
 )
 type OwnProgress = Effect.Success<ReturnType<typeof readOwnProgress>>
 
-/** The partitions in which MirrorMaker may have got further than the flow. */
-const listCandidates = (flow: ResolvedFlow, own: OwnProgress, { offsets }: StoredOffsets) =>
-  own.topics.flatMap((topic) => {
+/**
+ * The partitions in which MirrorMaker may have got further than the flow. `isSpeculative`: only the records on the target suggest
+ * that, because MirrorMaker may have stopped before it stored any offset of the topic.
+ */
+const listCandidates = (flow: ResolvedFlow, own: OwnProgress, { offsets, state }: StoredOffsets) => {
+  const unexplained = new Set(own.unexplained.map(({ topic }) => topic.source))
+  return own.topics.flatMap((topic) => {
     const names = partitionNames(topic.source, topic.partitions)
     const hasTopicOffsets = names.some((name) => offsets.has(name))
     const startsAtLatest = own.isFirstStart && flow.autoOffsetReset === "latest" &&
       findTopicStart(flow, topic.source) === undefined
-    const takesAll = own.isNew(topic) && (hasTopicOffsets || (startsAtLatest && offsets.size > 0))
+    const isMirrored = hasTopicOffsets || (startsAtLatest && offsets.size > 0)
+    // Unless its workers are known, the copies may be those of a MirrorMaker that still runs.
+    const isSpeculative = !isMirrored && unexplained.has(topic.source) && state.kind !== "not-found" &&
+      (startsAtLatest || startOf(flow, topic.source) === "earliest")
+    const takesAll = own.isNew(topic) && (isMirrored || isSpeculative)
     return names.flatMap((name, partition) => {
       const stored = offsets.get(name)
       const position = own.positionOf(topic, partition)
       const isCandidate = stored === undefined ? takesAll && position.kind === "none" : canAdvanceTo(position, stored)
-      return isCandidate ? [{ topic, partition, stored, position, hasTopicOffsets, startsAtLatest }] : []
+      return isCandidate ? [{ topic, partition, stored, position, hasTopicOffsets, isSpeculative, startsAtLatest }] : []
     })
   })
+}
 type ImportCandidate = ReturnType<typeof listCandidates>[number]
+
+interface CandidateLogs extends ImportCandidate {
+  readonly source: PartitionLog
+  readonly target: PartitionLog | undefined
+}
+
+/**
+ * To MirrorMaker, `latest` meant its own start, and the records that arrived after it stopped are still to be mirrored. Returns a
+ * function that finds a partition's first offset after MirrorMaker's last flush. If there was none, the first copies show its start.
+ */
+const locateLatest = Effect.fnUntraced(function*(all: ReadonlyArray<CandidateLogs>, flushedAtMs: number | undefined) {
+  const firstOriginals = new Map<CandidateLogs, Rec>()
+  const findFirst = Effect.fnUntraced(function*(one: CandidateLogs) {
+    if (!one.startsAtLatest || one.target === undefined) return
+    const original = yield* orIfDenied(findFirstOriginal(one.source, one.target), null)
+    if (original !== null) firstOriginals.set(one, original)
+  })
+  if (flushedAtMs === undefined) yield* Effect.forEach(all, findFirst, { concurrency: SEARCH_CONCURRENCY })
+  const [startedAtMs] = [...firstOriginals.values()].map(({ timestamp }) => Number(timestamp)).sort((a, b) => a - b)
+  const sinceMs = flushedAtMs ?? startedAtMs
+  return (one: CandidateLogs): Effect.Effect<number | null, WireError> => {
+    if (one.stored !== undefined || !one.startsAtLatest || sinceMs === undefined) return Effect.succeed(null)
+    const first = firstOriginals.get(one)
+    return first === undefined ? findOffsetSince(one.source, sinceMs) : Effect.succeed(first.offset)
+  }
+})
 
 /** Reads the facts of each candidate, and decides it. */
 const planPartitions = Effect.fnUntraced(
@@ -152,17 +174,17 @@ const planPartitions = Effect.fnUntraced(
     const sources = yield* openLogs(clusters.source, candidates.map(({ topic }) => topic.source))
     const targets = yield* orIfDenied(openLogs(clusters.target, candidates.map(({ topic }) => topic.target)), null)
     const canCompare = targets !== null && flow.transforms.length === 0
-
-    const planPartition = Effect.fnUntraced(function*(candidate: ImportCandidate) {
-      const { hasTopicOffsets, partition, position, startsAtLatest, stored, topic } = candidate
+    const withLogs = candidates.flatMap((candidate): ReadonlyArray<CandidateLogs> => {
+      const { partition, topic } = candidate
       const source = sources.get(topic.source)?.[partition]
-      const target = targets?.get(topic.target)?.[partition]
-      if (source === undefined) return []
+      return source === undefined ? [] : [{ ...candidate, source, target: targets?.get(topic.target)?.[partition] }]
+    })
+    const findOffsetSinceFlush = yield* locateLatest(withLogs, flushedAtMs)
+
+    const planPartition = Effect.fnUntraced(function*(candidate: CandidateLogs) {
+      const { hasTopicOffsets, isSpeculative, partition, position, source, stored, target, topic } = candidate
       const hasStoredOffset = stored !== undefined
-      // To MirrorMaker, `latest` meant its own start. The records that arrived after it stopped are still to be mirrored.
-      const offsetSinceFlush = !hasStoredOffset && startsAtLatest && flushedAtMs !== undefined
-        ? yield* findOffsetSince(source, flushedAtMs)
-        : null
+      const offsetSinceFlush = yield* findOffsetSinceFlush(candidate)
       // The target topic may be denied, or a transform may have routed the copies to another.
       const mayHaveCopies = target === undefined ? !canCompare : hasRecords(target)
       const logFacts = { source, offsetSinceFlush, mayHaveCopies }
@@ -170,18 +192,25 @@ const planPartitions = Effect.fnUntraced(
       const { isCompared, resumption } = yield* findResumption(search)
       const isNewTopic = own.isNew(topic)
       const decision = decideImport({ ...logFacts, isNewTopic, position, hasStoredOffset, resumption })
-      return [{ topic, partition, decision, isCompared, targetEnd: target?.end ?? 0 } satisfies PlannedPartition]
+      // An application on the target may have written the same key and value, but hardly in the same millisecond.
+      const provesTopic = !isSpeculative || (resumption.kind === "copied" && resumption.keepsTimestamps)
+      return { topic, partition, decision, isCompared, provesTopic, targetEnd: target?.end ?? 0 }
     })
-    return (yield* Effect.forEach(candidates, planPartition, { concurrency: SEARCH_CONCURRENCY })).flat()
+    const planned = yield* Effect.forEach(withLogs, planPartition, { concurrency: SEARCH_CONCURRENCY })
+    const proven = new Set(planned.filter(({ provesTopic }) => provesTopic).map(({ topic }) => topic))
+    return planned.filter(({ topic }) => proven.has(topic)) satisfies ReadonlyArray<PlannedPartition>
   }
 )
 
-const listResumed = (plan: ReadonlyArray<PlannedPartition>): ReadonlyArray<ResumedPartition> =>
-  plan.flatMap(({ decision, partition, targetEnd, topic: { source, sourceId, target } }) =>
-    decision.kind === "resume"
-      ? [{ topic: source, topicId: sourceId, partition, offset: decision.offset, target, targetEnd }]
-      : []
-  )
+const listResumed = (
+  plan: ReadonlyArray<PlannedPartition>,
+  { onTarget }: OwnProgress
+): ReadonlyArray<ResumedPartition> =>
+  plan.flatMap(({ decision, partition, targetEnd, topic: { source, sourceId, target } }) => {
+    if (decision.kind !== "resume") return []
+    const targetId = onTarget.get(target)?.id ?? ""
+    return [{ topic: source, topicId: sourceId, partition, offset: decision.offset, target, targetId, targetEnd }]
+  })
 
 const listGroupOffsets = (plan: ReadonlyArray<PlannedPartition>): ReadonlyArray<GroupPosition> =>
   plan.flatMap(({ decision, partition, topic }) => {
@@ -192,7 +221,8 @@ const listGroupOffsets = (plan: ReadonlyArray<PlannedPartition>): ReadonlyArray<
   })
 
 const COMPARISON_NEEDS = "The comparison needs READ on the target topics, and a flow without transforms"
-const START_ANYWAY = "To start anyway, with possible duplicates, set on.already.mirrored: continue"
+const START_ANYWAY =
+  "As a last resort, to mirror those records from the beginning, which duplicates every one that the target already has, set on.already.mirrored: continue"
 
 /** Null if it is known for every new topic where MirrorMaker stopped. */
 const describeUnclear = ({ target }: ResolvedFlow, plan: ReadonlyArray<PlannedPartition>): string | null => {
@@ -211,7 +241,7 @@ const describeUnexplained = (
   flow: ResolvedFlow,
   own: OwnProgress,
   positioned: ReadonlySet<string>,
-  offsetsTopic: string
+  { offsetsTopic, state }: { readonly offsetsTopic: string; readonly state: Mm2State }
 ): string | null => {
   if (!own.isFirstStart) return null
   const unexplained = own.unexplained.filter(({ ownership, topic: { source } }) =>
@@ -219,7 +249,13 @@ const describeUnexplained = (
   )
   if (unexplained.length === 0) return null
   const topics = listTopics(unexplained.map(({ target }) => target))
-  return `there are already records in ${topics} on "${flow.target}", but ${offsetsTopic} has no MirrorMaker 2 offsets for those topics. If the workers use another topic, set offset.storage.topic (with Strimzi: mirrormaker2-cluster-offsets); if they use a third cluster, commit the connector's offsets plus one for group ${flow.groupId} on "${flow.source}"`
+  const what =
+    `there are already records in ${topics} on "${flow.target}", but ${offsetsTopic} has no MirrorMaker 2 offsets for those topics`
+  const otherWorkers =
+    `If the workers use another topic, set offset.storage.topic (with Strimzi: mirrormaker2-cluster-offsets); if they use a third cluster, commit the connector's offsets plus one for group ${flow.groupId} on "${flow.source}"`
+  return state.kind === "not-found"
+    ? `${what}. ${otherWorkers}`
+    : `${what}, and the flow has found no copy of the source's first records there. It needs READ on those topics for that. If an application on "${flow.target}" writes them, add them to topics.exclude. ${otherWorkers}`
 }
 
 const listWarnings = ({ target }: ResolvedFlow, plan: ReadonlyArray<PlannedPartition>): ReadonlyArray<string> => {
@@ -256,35 +292,6 @@ const explainNoImport = (flow: ResolvedFlow, own: OwnProgress, stored: StoredOff
     ? `${offsetsTopic} on "${flow.target}" has no MirrorMaker 2 offsets for "${flow.sourceAlias}"`
     : "none of MirrorMaker 2's offsets applies to a topic that the flow mirrors"
 }
-
-/** Enters the partitions in an offset map and a ledger that exist already. New ones take the group's offsets by themselves. */
-const recordAsMirrored = Effect.fnUntraced(function*(
-  flow: ResolvedFlow,
-  { sourceId, target }: FlowClusters,
-  resumed: ReadonlyArray<ResumedPartition>,
-  hasLedger: boolean
-) {
-  const all = resumed.map((one) => ({ ...one, ranges: [{ first: 0, last: one.offset - 1 }] }))
-  if (
-    flow.offsets.map && (yield* orIfDenied(findTopic(target, offsetsTopicName(flow.name)), undefined)) !== undefined
-  ) {
-    const map = yield* openOffsetsTopic(target, flow.name, sourceId)
-    const sources = all.map(({ offset, partition, ranges, ...one }) => ({
-      topicId: topicIdOf(one.topic, one.topicId),
-      partition,
-      covered: ranges,
-      targets: one.targetEnd === 0
-        ? []
-        : [{ topic: one.target, partition, runs: [looseRun(0, offset, 0, one.targetEnd - 1)] }]
-    }))
-    if (!(yield* map.isNew)) yield* map.append(splitRecord({ clusterId: sourceId, sources }))
-  }
-  if (!hasLedger) return
-  const producer = yield* makeProducer({ cluster: target, purpose: `take-over-${flow.name}` })
-  const slots = slotsOf(sourceId, all)
-  const what = yield* writeEntries(producer, ledgerTopicName(flow.name), [{ kind: "snapshot", decidedBelow: 0, slots }])
-  if (what !== null) return yield* new OperationFailed("unacknowledged", what)
-})
 
 /**
  * The target topics that become the flow's own: those whose records are MirrorMaker's copies and, at the first start, the empty
@@ -328,28 +335,31 @@ export const planImport = Effect.fnUntraced(function*(config: ResolvedConfig, fl
   const clusters = yield* connectFlow(config, flow)
   const own = yield* readOwnProgress(config, flow, clusters)
   const offsetsTopic = store.connectorOffsetsTopic ?? store.offsetsTopic
-  const read = readStoredOffsets(clusters, store, flow.sourceAlias)
+  const mirrored = { alias: flow.sourceAlias, topics: new Set(own.topics.map(({ source }) => source)) }
+  const read = readStoredOffsets(clusters, store, mirrored)
   // The ACLs for MirrorMaker's topics may be revoked after the take-over.
   const stored = yield* own.isFirstStart && !own.hasOffsets ? read : orIfDenied(read, NO_OFFSETS)
   const plan = yield* planPartitions(flow, clusters, own, stored)
-  const resumed = listResumed(plan)
+  const resumed = listResumed(plan, own)
   const offsets = listGroupOffsets(plan)
   // In its first minute MirrorMaker has mirrored records but flushed no offsets.
-  if (stored.running !== null && (offsets.length > 0 || (own.isFirstStart && !own.hasOffsets))) {
-    return yield* refuse(flow, stored.running)
-  }
+  const takesOver = offsets.length > 0 || (own.isFirstStart && !own.hasOffsets)
+  const { state } = stored
+  if (takesOver && "why" in state) return yield* refuse(flow, state.why)
   const takenOver = listTakenOver(own, resumed)
   const topics = new Set([...offsets.map(({ topic }) => topic), ...takenOver.map(({ topic }) => topic.source)])
   if (flow.onAlreadyMirrored === "fail" && flow.transforms.length === 0) {
-    const doubt = describeUnclear(flow, plan) ?? describeUnexplained(flow, own, topics, offsetsTopic)
+    const doubt = describeUnclear(flow, plan) ?? describeUnexplained(flow, own, topics, { offsetsTopic, state })
     if (doubt !== null) return yield* refuse(flow, `${doubt}. ${START_ANYWAY}`)
   }
-  const warnings = listWarnings(flow, plan)
+  const doubtOfStop = takesOver && state.kind === "not-found" ? state.warning : null
+  const warnings = [...doubtOfStop === null ? [] : [doubtOfStop], ...listWarnings(flow, plan)]
   const reason = resumed.length > 0 ? null : explainNoImport(flow, own, stored, offsetsTopic)
   const commit = Effect.gen(function*() {
     for (const warning of warnings) yield* Effect.logWarning(`flow ${flow.name}: ${warning}`)
     yield* storeOwnership(flow, clusters, takenOver.flatMap(({ target }) => own.onTarget.get(target) ?? []))
-    if (resumed.length > 0) yield* recordAsMirrored(flow, clusters, resumed, own.hasLedger)
+    if (resumed.length > 0) yield* recordInMap(flow, clusters, resumed)
+    if (resumed.length > 0 && own.hasLedger) yield* recordInLedger(flow, clusters, resumed)
     yield* commitGroupOffsets(flow, clusters, offsets, own.hasLedger)
     return { flow: flow.name, offsetsTopic, partitions: resumed.length, reason }
   })

@@ -9,7 +9,8 @@ import { findCopy, isCopy, type PartitionLog, readFrom } from "../topics/copies.
 
 export type Resumption =
   /** "copied": the target has the record before `offset`. "trusted": that could not be checked. */
-  | { readonly kind: "copied" | "trusted"; readonly offset: number }
+  | { readonly kind: "copied"; readonly offset: number; readonly keepsTimestamps: boolean }
+  | { readonly kind: "trusted"; readonly offset: number }
   /** "absent": the target has none of the records. "unclear": it may have some. */
   | { readonly kind: "absent" | "unclear" }
 
@@ -65,12 +66,16 @@ const compareLogs = Effect.fnUntraced(
     if (target === undefined || target.end === 0) return ABSENT
     if (target.start === target.end) return unchecked
     const resumeAfter = (original: Rec, copy: Rec) =>
-      Effect.map(passCopies(source, original, target, copy), (offset): Resumption => ({ kind: "copied", offset }))
+      Effect.map(passCopies(source, original, target, copy), (offset): Resumption => ({
+        kind: "copied",
+        offset,
+        keepsTimestamps: copy.timestamp === original.timestamp
+      }))
     let isRefuted = false
     if (unchecked.kind === "trusted") {
       if (unchecked.offset <= source.start) return unchecked
       // MirrorMaker copies aborted records by default.
-      const [last] = yield* readFrom(source, unchecked.offset - 1, false)
+      const [last] = yield* readFrom(source, unchecked.offset - 1, { committed: false })
       if (last?.offset === unchecked.offset - 1) {
         const ofLast = yield* findCopy(target, last)
         if (ofLast.kind === "found") return yield* resumeAfter(last, ofLast.copy)
@@ -102,11 +107,18 @@ const refuteByTime = Effect.fnUntraced(
     flushedAtMs: number | undefined
   ) {
     if (flushedAtMs === undefined || found.kind !== "trusted" || found.offset <= source.start) return found
-    const [last] = yield* readFrom(source, found.offset - 1, false)
+    const [last] = yield* readFrom(source, found.offset - 1, { committed: false })
     if (last?.offset !== found.offset - 1 || Number(last.timestamp) <= flushedAtMs + CLOCK_SKEW_MS) return found
     return target !== undefined && target.start === target.end ? ABSENT : UNCLEAR
   }
 )
+
+/** The source record that the target partition begins with. Null if there is none. */
+export const findFirstOriginal = Effect.fnUntraced(function*(source: PartitionLog, target: PartitionLog) {
+  const [first] = yield* readFrom(target, target.start)
+  const found = first && (yield* findCopy(source, first))
+  return found?.kind === "found" && found.copy.timestamp === first?.timestamp ? found.copy : null
+})
 
 export interface ResumptionSearch {
   readonly source: PartitionLog

@@ -41,11 +41,12 @@ import {
 } from "../offsets/map/offsetsTopic.ts"
 import type { Translator } from "../offsets/map/translator.ts"
 import { beginUnmappedPeriod, endUnmappedPeriod } from "../offsets/map/unmappedPeriods.ts"
-import { partitionNameOf } from "../kafka/wire/partitionName.ts"
+import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
 import { readAwaitingRepair } from "../offsets/repair/newMap.ts"
 import { type BindingName, BindingStopped } from "../txn/binding.ts"
 import { subtract } from "../util/offsetRanges.ts"
 import { openIdentityMap } from "../offsets/equal/equalFlow.ts"
+import { EarlierRunsRecord } from "../offsets/map/controlRecords.ts"
 import { readEarlierCopies } from "../offsets/map/earlierCopies.ts"
 
 export interface FlowOffsetsOptions
@@ -103,7 +104,8 @@ const buildInitialEntries = Effect.fnUntraced(function*(
 ): Effect.fn.Return<ReadonlyArray<SourceEntry>, WireError> {
   const list = topics()
   const progress = yield* readGroupProgress(flow.groupProtocol.value, clusters.source, flow.groupId, list)
-  const copies = yield* readEarlierCopies(clusters, list, (at) => progress.get(partitionNameOf(at))?.position ?? 0)
+  const positionOf = (at: TopicPartition) => progress.get(partitionNameOf(at))?.position ?? 0
+  const copies = yield* readEarlierCopies(clusters, list, positionOf, recordsAtStart)
   if (copies.length === 0) return []
   const generationOf = readGenerations(recordsAtStart)
   const selectAwaitingRepair = yield* readAwaitingRepair(clusters, flow, yield* controlLog.read)
@@ -146,6 +148,8 @@ const openMap = (
       // A test write. If only a lane learned that the map rejects records, it would write its copies again at every restart.
       yield* topic.append([{ clusterId: clusters.sourceId, sources: [] }])
     }
+    const handedOver = EarlierRunsRecord.list(options.recordsAtStart).map(([key]) => EarlierRunsRecord.tombstone(key))
+    if (handedOver.length > 0) yield* options.controlLog.write(handedOver)
     yield* endUnmapped
     return { kind: "open", topic } as const
   }).pipe(Effect.catchIf(isMapUnusable, (error) => Effect.succeed(toRejected(error.message))))

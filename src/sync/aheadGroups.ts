@@ -1,11 +1,20 @@
 /**
- * Remembers the groups that are ahead on the target, and so would skip records after a failover. `promote --force` cannot compare
- * them with the source, so the control topic keeps, for each such group and topic, the target offsets that skip nothing. Pure.
+ * Recognises and remembers the groups that are ahead on the target, and so would skip records after a failover. `promote --force`
+ * cannot compare them with the source, so the control topic keeps, for each such group and topic, the target offsets that skip
+ * nothing. Pure.
  */
 import { partitionName } from "../kafka/wire/partitionName.ts"
 import { AheadGroupRecord } from "./controlRecords.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
+import { findRuns, listOriginals, type ResumeRequest } from "../offsets/map/bounds.ts"
+import type { TranslationSnapshot } from "../offsets/map/snapshot.ts"
 import type { GroupOffset } from "./groupOffset.ts"
+
+/** Whether the offset map has an unread record that precedes the target offset `current`, wherever in its range that record is. */
+export const hasUnreadBefore = (snapshot: TranslationSnapshot, request: ResumeRequest, current: number): boolean =>
+  [findRuns(snapshot, request), ...listOriginals(snapshot, request)]
+    .flatMap((runs) => runs?.listFrom(request.position) ?? [])
+    .some(({ high, loose, target }) => (loose ? high : target) < current)
 
 const toKey = ({ group, topic }: GroupOffset) => [group, topic] as const
 

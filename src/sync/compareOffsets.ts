@@ -25,6 +25,7 @@ import { findSourceStart, type TranslationSnapshot } from "../offsets/map/snapsh
 import type { Translator } from "../offsets/map/translator.ts"
 import { countOffsetsBeforeUnread } from "../offsets/map/unreadRecords.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
+import { hasUnreadBefore } from "./aheadGroups.ts"
 import { translateMetadata } from "./applicationMetadata.ts"
 import { type CommitPlan, type CommitPolicy, planCommit } from "./groupCommit.ts"
 import { type GroupAhead, type GroupOffset, toBlankOffset } from "./groupOffset.ts"
@@ -127,13 +128,16 @@ export const translateGroup = (
     })
   })
 
-/** Null unless the group's offset on the target, `stored`, is past records that it has read on neither cluster. */
+/**
+ * Null unless the group's offset on the target, `stored`, is past records that it has read on neither cluster. "unverified": it is
+ * only past an approximate translation, as the offset that another mirror has synced would be.
+ */
 const findAhead = Effect.fnUntraced(function*(
   { commands, findLatestPosition, latestSnapshot, policy, snapshot, synced, translator }: PassContext,
   { request, row, source }: PlannedOffset,
   there: TargetGroup,
   stored: GroupPosition
-): Effect.fn.Return<GroupAhead | null, WireError> {
+): Effect.fn.Return<GroupAhead | "unverified" | null, WireError> {
   // A share group's positions are estimates. The target's is too low and the source's too high, if anything.
   const current = maxPosition(stored, snapshot.target.ends.get(partitionNameOf(stored)))
   if (row.firstOffset || row.targetPosition === null || current <= row.targetPosition) return null
@@ -149,10 +153,15 @@ const findAhead = Effect.fnUntraced(function*(
   const covering = position > source.offset ? yield* latestSnapshot : snapshot
   // The group could not read on the source either what that has deleted.
   const next = Math.max(position, findSourceStart(covering, request) ?? 0)
-  const records = yield* translator.countSkipped(covering, { ...request, position: next }, current)
+  const unread = { ...request, position: next }
+  const records = yield* translator.countSkipped(covering, unread, current)
   if (records === 0) return null
-  const writer = wasReset && !there.hasMembers ? "onceover" : "unknown"
-  return { records, writer, hasRunThere: there.hasMembers || there.hasHadMembers }
+  const hasRunThere = there.hasMembers || there.hasHadMembers
+  // A group that the flow has synced was reset on the source, or moved on the target, since.
+  const hasEvidence = row.exact || hasRunThere || synced.has(there.id, stored) ||
+    hasUnreadBefore(covering, unread, current)
+  if (!hasEvidence) return "unverified"
+  return { records, writer: wasReset && !there.hasMembers ? "onceover" : "unknown", hasRunThere }
 })
 
 const describeAhead = ({ records, writer }: GroupAhead): string => {
@@ -284,7 +293,9 @@ export const compareOffset = Effect.fnUntraced(function*(
     ? yield* findAdvance(context, offset, there, stored?.offset, from)
     : row
   if (point.targetPosition === null) return amend(offset, onTarget)
-  const ahead = stored && (yield* findAhead(context, offset, there, stored))
+  const later = stored && (yield* findAhead(context, offset, there, stored))
+  const isUnverified = later === "unverified"
+  const ahead = isUnverified ? null : later
   const translated = { offset: point.targetPosition, metadata: point.metadata }
   const { commit, state } = planCommit(policy, { ...row, translated, current, ahead })
 
@@ -293,7 +304,8 @@ export const compareOffset = Effect.fnUntraced(function*(
     ? yield* boundRereads(context, request, Math.max(translated.offset, from), point.exact)
     : 0
   const finishedAgain = yield* countFinishedAgain(context, offset, ahead?.writer === "onceover" ? 0 : from)
-  const planned = amend(offset, { ...point, ...onTarget, state, ahead, reason, rereads, finishedAgain }, commit)
+  const comparison = { state, ahead, reason, rereads, finishedAgain, ...isUnverified && { isUnverified } }
+  const planned = amend(offset, { ...point, ...onTarget, ...comparison }, commit)
   // The group's clients start after a command, so that must not even confirm an offset in an unchecked log.
   if (policy !== "background" && context.uncheckedLogs.has(partitionNameOf(row))) return amend(planned, UNCHECKED_LOG)
   return state === "behind" ? yield* checkAdvance(context, planned, there, onTarget.targetCurrent) : planned

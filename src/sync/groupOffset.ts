@@ -55,6 +55,8 @@ export interface GroupOffset {
   /** The source's metadata may refer to offsets that differ on the target. If it is known to, `metadata` is empty. */
   readonly hasUnsafeMetadata: boolean
   readonly ahead: GroupAhead | null
+  /** The group keeps a later offset on the target. The translation is too approximate to show whether that skips records. */
+  readonly isUnverified?: boolean
   /** The translated offset is past this many unread records that only the target has. */
   readonly unmirroredRecords: number
   /** The target offset of the first, if the source has lost them. Otherwise they precede the other direction's start. */

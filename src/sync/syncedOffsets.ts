@@ -53,6 +53,12 @@ export class SyncedOffsets {
     return pair?.[1] === offset ? pair[0] : null
   }
 
+  /** Whether the flow has synced any offset of the group in the target partition. */
+  has(group: string, { partition, topic }: TopicPartition): boolean {
+    return this.#topics.get(JSON.stringify([group, topic]))?.partitions.has(partition) === true ||
+      this.#readStored([group, topic]).has(partition)
+  }
+
   add(group: string, { partition, topic }: TopicPartition, pair: OffsetPair): void {
     const key = [group, topic] as const
     const name = JSON.stringify(key)

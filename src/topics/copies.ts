@@ -56,23 +56,28 @@ export const openLogs = Effect.fnUntraced(
   }
 )
 
+interface ScanOptions {
+  readonly committed?: boolean
+  readonly maxBytes?: number
+}
+
 /** Passes the records from an offset on to `onRecords`, until that returns false. */
 export const scanLog = (
   log: PartitionLog,
   from: number,
   onRecords: (records: ReadonlyArray<Rec>) => boolean,
-  committed = true
+  { committed = true, maxBytes = FETCH_BYTES }: ScanOptions = {}
 ) =>
   readRange(
-    { cluster: log.cluster, committed, purpose: PURPOSE, maxBytes: FETCH_BYTES, onProgress: () => undefined },
+    { cluster: log.cluster, committed, purpose: PURPOSE, maxBytes, onProgress: () => undefined },
     { ...log, from: Math.max(from, log.start), to: committed ? log.stable : log.end },
     onRecords
   )
 
 /** The next records from an offset on: those of one Fetch response. */
-export const readFrom = Effect.fnUntraced(function*(log: PartitionLog, from: number, committed = true) {
+export const readFrom = Effect.fnUntraced(function*(log: PartitionLog, from: number, options: ScanOptions = {}) {
   let sample: ReadonlyArray<Rec> = []
-  yield* scanLog(log, from, (records) => (sample = records).length === 0, committed)
+  yield* scanLog(log, from, (records) => (sample = records).length === 0, options)
   return sample
 })
 

@@ -212,6 +212,16 @@ export const GROUP_FINDINGS = {
     about:
       "A group has later offsets on the target, and onceover cannot prove that it committed them itself. If its application already runs on the target, record the move with the printed `promote --group` command, which leaves the offsets of a running group as they are. If a test has used the group's id, the application would skip records unless you rewind the group with `offsets translate --commit --rewind`."
   },
+  "group-unverified": {
+    ...APPLICATION,
+    severity: "risk",
+    accept: { flag: true, file: "group", broader: "group-ahead" },
+    headline: ({ groups, target }) => `the offsets of ${groups} on "${target}" could not be verified`,
+    remedy: "Let the group catch up on the primary first",
+    acceptableIf: "an earlier mirror has synced those offsets, and the group was not reset since",
+    about:
+      "A group lags among records whose target offsets onceover knows only approximately, such as the copies of an earlier mirror. Its offset on the target is within that range, and onceover did not commit it. The group keeps that offset, also under `--rewind`, because the approximate one may be the start of the partition. Once the group has read past those records on the source, its offset is translated exactly."
+  },
   "commit-metadata": {
     ...APPLICATION,
     severity: "risk",

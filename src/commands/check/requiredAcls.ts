@@ -259,10 +259,18 @@ const requireAclChanges = ({ control }: ResolvedFlow): Requirements => {
   ]
 }
 
-const requireTakeOver = (store: OffsetStore): Requirements => [
-  writer("TOPIC", [store.offsetsTopic, store.connectorOffsetsTopic ?? []].flat().map(toLiteralName), ["READ"]),
-  writer("GROUP", [toLiteralName(store.workerGroup)], ["DESCRIBE"])
-]
+const requireTakeOver = ({ offsets, sourceAlias }: ResolvedFlow, store: OffsetStore): Requirements => {
+  const topics = [
+    store.offsetsTopic,
+    store.connectorOffsetsTopic ?? [],
+    store.shared?.statusTopics ?? [],
+    checkpointsTopic(sourceAlias, offsets.internalSeparator)
+  ]
+  return [
+    writer("TOPIC", topics.flat().map(toLiteralName), ["READ"]),
+    writer("GROUP", [toLiteralName(store.workerGroup)], ["DESCRIBE"])
+  ]
+}
 
 /** Lists what one direction of a flow needs. */
 export const listRequirements = (
@@ -331,6 +339,6 @@ export const listRequiredGrants = (
   const store = stores.find(({ source, target }) => source === flow.source && target === flow.target)
   return [
     ...directions.flatMap((direction) => toGrants(config, direction, listRequirements(config, direction))),
-    ...store === undefined ? [] : toGrants(config, flow, requireTakeOver(store))
+    ...store === undefined ? [] : toGrants(config, flow, requireTakeOver(flow, store))
   ]
 }

@@ -52,14 +52,14 @@ const readConfig = (tree: SourceTree, config: JsonEntry, findings: FileFindings)
   return isTreeMap(config.value) ? Object.entries(config.value).flatMap(([key, value]) => flatten(key, value)) : []
 }
 
-const nameConnector = ({ path, value }: JsonEntry): string => {
-  const names = [getIn(value, ["name"]), getIn(value, ["info", "name"]), getIn(value, ["config", "name"]), path[0]]
-  return `connector ${names.find((name) => typeof name === "string") ?? renderPath(path)}`.trim()
-}
+const findName = ({ path, value }: JsonEntry): string | undefined =>
+  [getIn(value, ["name"]), getIn(value, ["info", "name"]), getIn(value, ["config", "name"]), path[0]]
+    .find((name) => typeof name === "string")
 
 /** Reports an entry that is not one of MirrorMaker's connectors, and returns null for it. */
 const readConnector = (tree: SourceTree, entry: JsonEntry, findings: FileFindings): MirrorConnector | null => {
-  const name = nameConnector(entry)
+  const id = findName(entry)
+  const name = `connector ${id ?? renderPath(entry.path)}`.trim()
   const line = tree.line(renderPath(entry.path))
   const keys = findConfigKeys(entry.value)
   if (keys === undefined) {
@@ -75,7 +75,7 @@ const readConnector = (tree: SourceTree, entry: JsonEntry, findings: FileFinding
   }
   const state = getIn(entry.value, ["status", "connector", "state"]) ?? getIn(entry.value, ["initial_state"])
   const isRunning = typeof state !== "string" || !/^(?:PAUSED|STOPPED)$/i.test(state)
-  return { kind, name, line, isRunning, config: readConfig(tree, config, findings) }
+  return { kind, name, id, line, isRunning, config: readConfig(tree, config, findings) }
 }
 
 /** What `cat` makes of several JSON files. */

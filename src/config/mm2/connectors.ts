@@ -12,8 +12,10 @@ export type ConnectorKind = "Source" | CompanionKind
 
 export interface MirrorConnector {
   readonly kind: ConnectorKind
-  /** Its name, or else its path in the file. */
+  /** For messages: its name, or else its path in the file. */
   readonly name: string
+  /** Its name on Connect, if the file has that. */
+  readonly id: string | undefined
   readonly line: number | null
   /** False if the file shows it as paused or stopped. */
   readonly isRunning: boolean
@@ -159,5 +161,6 @@ export const assembleFlow = (
     const isImported = companions.some((one) => one.kind === kind && !isSwitchedOff(source, one))
     if (!isImported) findings.warnings.push(...warnOfMissing(source, kind))
   }
+  findings.connectorNames = [source, ...companions].flatMap(({ id }) => id ?? [])
   return mergeConnectors(source, companions, findings)
 }

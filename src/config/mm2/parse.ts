@@ -32,7 +32,8 @@ const parseProperties = (text: string): Mm2File => {
   const kind = findConnectorKind(type?.value ?? "")
   if (type === undefined || kind === undefined) return { style: "dedicated", properties, problems }
   const findings: FileFindings = { problems, ignored: [], warnings: [] }
-  const connector = { kind, name: "the connector", line: type.line, isRunning: true, config: properties }
+  const id = findProperty(properties, "name")?.value
+  const connector = { kind, name: "the connector", id, line: type.line, isRunning: true, config: properties }
   return { style: "connector", properties: assembleFlow([connector], findings), ...findings }
 }
 

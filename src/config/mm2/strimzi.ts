@@ -212,13 +212,13 @@ const isRunning = (connector: ResourceField): boolean => {
   return connector.isSet && (state.isSet ? state.is("running") : !connector.get("pause").is("true"))
 }
 
-const readConnector = (kind: ConnectorKind, spec: ResourceField, name = spec.path): MirrorConnector => {
+const readConnector = (kind: ConnectorKind, spec: ResourceField, name = spec.path, id?: string): MirrorConnector => {
   const settings = [...spec.get("config").entries()]
   for (const [key, field] of spec.entries("class", "config", "state", "pause")) {
     if (kind === "Source" && key === "tasksMax") settings.push(["tasks.max", field])
     else field.ignore("there are no connectors to manage")
   }
-  return { kind, name, line: spec.line, isRunning: isRunning(spec), config: settings.map(toProperty) }
+  return { kind, name, id, line: spec.line, isRunning: isRunning(spec), config: settings.map(toProperty) }
 }
 
 const readCompanions = (mirror: ResourceField): ReadonlyArray<MirrorConnector> =>
@@ -287,9 +287,10 @@ const convertConnector = (resource: ResourceField, others: ReadonlyArray<Resourc
     one.get("kind").is("KafkaConnect") && cluster.isSet && one.get("metadata").get("name").is(cluster.text())
   )?.get("spec")
   for (const setting of workers?.get("config").entries() ?? []) {
-    if (/^(?:config\.providers|offset\.storage\.topic$)/.test(setting[0])) out.set("", setting)
+    if (/^(?:config\.providers|(?:offset|status)\.storage\.topic$)/.test(setting[0])) out.set("", setting)
   }
-  if (workers !== undefined) out.rename("", workers, { offsetStorageTopic: "offset.storage.topic" })
+  const topicFields = { offsetStorageTopic: "offset.storage.topic", statusStorageTopic: "status.storage.topic" }
+  if (workers !== undefined) out.rename("", workers, topicFields)
   if (!out.properties.has("offset.storage.topic")) {
     out.set("", ["offset.storage.topic", spec, { value: CONNECT_OFFSETS }])
   }
@@ -297,8 +298,9 @@ const convertConnector = (resource: ResourceField, others: ReadonlyArray<Resourc
     const kind = findResourceKind(one)
     if (kind === undefined || (kind === "Source" && one !== resource)) return []
     const name = one.get("metadata").get("name")
+    const id = name.isSet ? name.text() : undefined
     return [
-      readConnector(kind, one.get("spec"), name.isSet ? `connector ${name.text()}` : `the Mirror${kind}Connector`)
+      readConnector(kind, one.get("spec"), id === undefined ? `the Mirror${kind}Connector` : `connector ${id}`, id)
     ]
   })
   out.add("", assembleFlow(connectors, out.findings))

@@ -34,6 +34,8 @@ export interface FileFindings {
   readonly problems: Array<ConfigProblem>
   readonly ignored: Array<IgnoredProperty>
   readonly warnings: Array<string>
+  /** The flow's connectors, by their names on Connect. */
+  connectorNames?: ReadonlyArray<string>
 }
 
 export interface Mm2File {
@@ -46,6 +48,7 @@ export interface Mm2File {
   readonly ignored?: ReadonlyArray<IgnoredProperty>
   /** Where the flow may not do what the connectors did, each with its remedy. */
   readonly warnings?: ReadonlyArray<string>
+  readonly connectorNames?: ReadonlyArray<string>
   readonly properties: ReadonlyArray<Property>
   readonly problems: ReadonlyArray<ConfigProblem>
 }

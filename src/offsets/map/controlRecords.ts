@@ -17,3 +17,26 @@ export const SyncedOffsetsRecord = defineKind(
 
 /** [process id]: this process runs without the offset map. The value is a heartbeat counter. */
 export const UnmappedProcessRecord = defineKind("unnoted by", OnePart, json(Schema.Number), untilDeleted("process"))
+
+/**
+ * [source topic, partition]: the runs of another mirror's copies, which end at `sourceEnd` and `targetEnd`. A take-over leaves them
+ * for the flow, which deletes the record once it has begun its map with them.
+ */
+export const EarlierRunsRecord = defineKind(
+  "earlier-runs",
+  TwoParts,
+  json(Schema.Struct({
+    sourceId: Schema.String,
+    targetId: Schema.String,
+    sourceEnd: Schema.Number,
+    targetEnd: Schema.Number,
+    runs: Schema.Array(Schema.Struct({
+      source: Schema.Number,
+      count: Schema.Number,
+      target: Schema.Number,
+      high: Schema.Number,
+      loose: Schema.Boolean
+    }))
+  })),
+  withTopic("source topic", 0)
+)

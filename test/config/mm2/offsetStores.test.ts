@@ -42,17 +42,21 @@ describe("the location of MirrorMaker's offsets", () => {
   it.effect("is Connect's topic for a connector, and the worker group is derived from the topic's name", () =>
     Effect.gen(function*() {
       const connector = "connector.class = org.apache.kafka.connect.mirror.MirrorSourceConnector\n"
-      assert.deepStrictEqual(yield* storesOf(connector), [
-        { ...EAST, offsetsTopic: "connect-offsets", workerGroup: "connect-cluster", mayBeOnSource: true }
-      ])
-      assert.deepStrictEqual(yield* storesOf(`${connector}offset.storage.topic = mirrormaker2-cluster-offsets\n`), [
-        {
-          ...EAST,
-          offsetsTopic: "mirrormaker2-cluster-offsets",
-          workerGroup: "mirrormaker2-cluster",
-          mayBeOnSource: true
-        }
-      ])
+      assert.deepStrictEqual(yield* storesOf(connector), [{
+        ...EAST,
+        offsetsTopic: "connect-offsets",
+        workerGroup: "connect-cluster",
+        shared: { statusTopics: ["connect-status", "connect-statuses"], connectors: [] },
+        mayBeOnSource: true
+      }])
+      const more = "name = mm\noffset.storage.topic = mirrormaker2-cluster-offsets\nstatus.storage.topic = states\n"
+      assert.deepStrictEqual(yield* storesOf(connector + more), [{
+        ...EAST,
+        offsetsTopic: "mirrormaker2-cluster-offsets",
+        workerGroup: "mirrormaker2-cluster",
+        shared: { statusTopics: ["states"], connectors: ["mm"] },
+        mayBeOnSource: true
+      }])
     }))
 
   it.effect("is unknown for a missing file, and for one that is not MirrorMaker's", () =>

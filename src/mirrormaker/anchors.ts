@@ -1,0 +1,40 @@
+/** Describes MirrorMaker 2's copies of a partition as runs of the offset map. Pure. */
+import { exactRun, looseRun, type Run } from "../offsets/map/run.ts"
+
+/** The copies of the records from the offset `source` on are at or after the offset `target`. */
+export type Anchor =
+  & { readonly source: number; readonly target: number }
+  & (
+    /** `target` is the copy of the source offset `record`, which is the first record from `source` on. */
+    | { readonly kind: "exact"; readonly record: number }
+    /** "early": the records show that. "checkpoint": only MirrorMaker's checkpoint does. */
+    | { readonly kind: "early" | "checkpoint" }
+  )
+
+/** The source offsets below `sourceEnd` have their copies below `targetEnd`. The anchors divide that range. */
+export const toAnchoredRuns = (
+  anchors: ReadonlyArray<Anchor>,
+  sourceEnd: number,
+  targetEnd: number
+): ReadonlyArray<Run> => {
+  const sorted = anchors.toSorted((a, b) => a.source - b.source)
+  const runs: Array<Run> = []
+  let next = { source: 0, target: 0 }
+  const fillUpTo = (source: number): void => {
+    if (source <= next.source) return
+    // A checkpoint may be early, so only an exact anchor shows where the earlier copies end.
+    const end = sorted.find((one) => one.kind === "exact" && one.source >= source)?.target ?? targetEnd
+    runs.push(looseRun(next.source, source - next.source, next.target, end - 1))
+  }
+  for (const anchor of sorted) {
+    // Only markers and aborted records separate this anchor from the previous one.
+    if (anchor.source < next.source) continue
+    fillUpTo(anchor.source)
+    if (anchor.kind === "exact") {
+      runs.push(exactRun(anchor.record, 1, anchor.target))
+      next = { source: anchor.record + 1, target: anchor.target + 1 }
+    } else next = { source: anchor.source, target: Math.max(anchor.target, next.target) }
+  }
+  fillUpTo(sourceEnd)
+  return runs
+}

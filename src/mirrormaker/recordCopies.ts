@@ -1,0 +1,84 @@
+/** Enters the records that MirrorMaker 2 has mirrored in the flow's offset map and ledger. */
+import { Effect } from "effect"
+import { offsetModeOf } from "../config/offsetMode.ts"
+import type { ResolvedFlow } from "../config/types.ts"
+import type { FlowClusters } from "../flow/connect.ts"
+import { makeControlLog } from "../flow/control/controlLog.ts"
+import { findTopic } from "../kafka/admin/internalTopic.ts"
+import { orIfDenied } from "../kafka/wire/denied.ts"
+import { OperationFailed } from "../kafka/wire/errors.ts"
+import { partitionNameOf } from "../kafka/wire/partitionName.ts"
+import { EarlierRunsRecord } from "../offsets/map/controlRecords.ts"
+import { topicIdOf } from "../offsets/map/laneRecords.ts"
+import { offsetsTopicName, openOffsetsTopic } from "../offsets/map/offsetsTopic.ts"
+import { splitRecord } from "../offsets/map/splitRecords.ts"
+import { slotsOf, writeEntries } from "../txn/ledger/bypassPeriods.ts"
+import { ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
+import { makeProducer } from "../txn/producer/producer.ts"
+import { between } from "../util/offsetRanges.ts"
+import { listFirst } from "../util/text.ts"
+import { type Anchor, toAnchoredRuns } from "./anchors.ts"
+import { type CopiedPartition, findAnchors } from "./laggingGroups.ts"
+
+export interface ResumedPartition extends CopiedPartition {
+  readonly topicId: string
+  readonly targetId: string
+  readonly targetEnd: number
+}
+
+const warnOfCheckpoints = (flow: ResolvedFlow, anchors: ReadonlyMap<string, ReadonlyArray<Anchor>>) => {
+  const names = [...anchors].flatMap(([name, all]) => all.some(({ kind }) => kind === "checkpoint") ? [name] : [])
+  return names.length === 0 ? Effect.void : Effect.logWarning(
+    `flow ${flow.name}: the groups that lag in ${
+      listFirst(names)
+    } resume at MirrorMaker 2's checkpoints, which could not be ` +
+      `checked against the records. To get exact offsets, let them catch up on "${flow.source}" before they move`
+  )
+}
+
+/** Null if the flow has yet to begin its map. */
+const openBegunMap = Effect.fnUntraced(function*({ name }: ResolvedFlow, { sourceId, target }: FlowClusters) {
+  if ((yield* orIfDenied(findTopic(target, offsetsTopicName(name)), undefined)) === undefined) return null
+  const map = yield* openOffsetsTopic(target, name, sourceId)
+  return (yield* map.isNew) ? null : map
+})
+
+/** Only the flow begins its map, because a map shows that it has run. The control topic keeps the runs until then. */
+export const recordInMap = Effect.fnUntraced(
+  function*(flow: ResolvedFlow, clusters: FlowClusters, resumed: ReadonlyArray<ResumedPartition>) {
+    if (!flow.offsets.map || !offsetModeOf(flow).storesMap) return
+    const anchors = yield* findAnchors(flow, clusters, resumed.filter(({ targetEnd }) => targetEnd > 0))
+    yield* warnOfCheckpoints(flow, anchors)
+    const toRuns = (one: ResumedPartition) =>
+      toAnchoredRuns(anchors.get(partitionNameOf(one)) ?? [], one.offset, one.targetEnd)
+    const map = yield* openBegunMap(flow, clusters)
+    if (map !== null) {
+      const sources = resumed.map((one) => ({
+        topicId: topicIdOf(one.topic, one.topicId),
+        partition: one.partition,
+        covered: between(0, one.offset),
+        targets: one.targetEnd === 0 ? [] : [{ topic: one.target, partition: one.partition, runs: toRuns(one) }]
+      }))
+      return yield* map.append(splitRecord({ clusterId: clusters.sourceId, sources }))
+    }
+    const records = resumed.filter((one) => anchors.has(partitionNameOf(one))).map((one) => {
+      const { offset: sourceEnd, partition, targetEnd, targetId, topic, topicId: sourceId } = one
+      const value = { sourceId, targetId, sourceEnd, targetEnd, runs: toRuns(one) }
+      return EarlierRunsRecord.make([topic, String(partition)], value)
+    })
+    if (records.length === 0) return
+    const controlLog = yield* makeControlLog({ ...clusters, flow: flow.name, log: () => {} })
+    yield* controlLog.write(records)
+  }
+)
+
+/** For a ledger that exists already. A new one takes the group's offsets by itself. */
+export const recordInLedger = Effect.fnUntraced(
+  function*(flow: ResolvedFlow, { sourceId, target }: FlowClusters, resumed: ReadonlyArray<ResumedPartition>) {
+    const producer = yield* makeProducer({ cluster: target, purpose: `take-over-${flow.name}` })
+    const slots = slotsOf(sourceId, resumed.map((one) => ({ ...one, ranges: between(0, one.offset) })))
+    const entries = [{ kind: "snapshot", decidedBelow: 0, slots } as const]
+    const what = yield* writeEntries(producer, ledgerTopicName(flow.name), entries)
+    if (what !== null) return yield* new OperationFailed("unacknowledged", what)
+  }
+)

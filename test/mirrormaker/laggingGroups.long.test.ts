@@ -1,0 +1,195 @@
+/** Where the groups that lag among MirrorMaker 2's copies resume after a take-over. */
+import { assert, describe } from "@effect/vitest"
+import { Effect, Logger } from "effect"
+import { alterGroupOffsets } from "../../src/kafka/admin/groups.ts"
+import { checkpointRecord } from "../../src/mirrormaker/formats.ts"
+import { importMm2Offsets } from "../../src/mirrormaker/importOffsets.ts"
+import { listCodes, makeRecoveryWorld } from "../commands/lifecycle/recoveryWorld.ts"
+import type { Plain } from "../kit/configFile.ts"
+import { itVirtual } from "../kit/virtualTime.ts"
+
+const STORE = { source: "east", target: "west", offsetsTopic: "mm2-offsets.east.internal", workerGroup: "east-mm2" }
+const CHECKPOINTS = "east.checkpoints.internal"
+
+/** East has "trips" with a to j. MirrorMaker has mirrored a to h as `copies`, which may repeat or change them. */
+const makeWorld = Effect.fnUntraced(function*(copies = "abcdefgh", settings: Plain = {}) {
+  const world = yield* makeRecoveryWorld([], { topics: ["trips"], "group.protocol": "consumer", ...settings })
+  const { east, west } = world
+  const startMs = (yield* Effect.clockWith((clock) => clock.currentTimeMillis)) - 1_000
+  const toRecords = (letters: string) =>
+    letters.split("").map((value) => ({ value, timestampMs: startMs + value.toLowerCase().charCodeAt(0) }))
+  for (const [cluster, letters] of [[east, "abcdefghij"], [west, copies]] as const) {
+    cluster.createTopic("trips")
+    for (const record of toRecords(letters)) cluster.append("trips", 0, [record])
+  }
+  for (const topic of [STORE.offsetsTopic, CHECKPOINTS]) west.createTopic(topic)
+  const key = JSON.stringify(["MirrorSourceConnector", { cluster: "east", partition: 0, topic: "trips" }])
+  west.append(STORE.offsetsTopic, 0, [{ key, value: JSON.stringify({ offset: 7 }) }])
+  const commit = Effect.fnUntraced(function*(cluster: typeof east, group: string, offset: number) {
+    const client = yield* cluster.cluster("tool")
+    yield* alterGroupOffsets(client, group, "consumer", [{ topic: "trips", partition: 0, offset, metadata: "" }])
+  })
+  const checkpoint = (group: string, upstream: number, downstream: number) =>
+    west.append(CHECKPOINTS, 0, [
+      checkpointRecord({ group, topic: "trips", partition: 0, upstream, downstream, metadata: "" })
+    ])
+  const warnings: Array<string> = []
+  const logger = Logger.layer([Logger.make(({ message }) => void warnings.push(String(message)))])
+  return {
+    ...world,
+    warnings,
+    commit,
+    checkpoint,
+    /** The group is at `upstream` on east, and MirrorMaker has synced that as `downstream`. */
+    sync: Effect.fnUntraced(function*(group: string, upstream: number, downstream: number) {
+      yield* commit(east, group, upstream)
+      checkpoint(group, upstream, downstream)
+      yield* commit(west, group, downstream)
+    }),
+    takeOver: Effect.gen(function*() {
+      const { deferred } = yield* Effect.provide(importMm2Offsets(world.config(), [STORE]), logger)
+      assert.deepStrictEqual(deferred, [])
+      yield* world.catchUp
+    })
+  }
+})
+
+const listGroupCodes = (report) => listCodes(report).filter((code: string) => /^(group|unread)-/.test(code))
+
+describe("a group that lags among MirrorMaker's copies", () => {
+  for (const mode of ["consumer", "share"]) {
+    itVirtual(
+      `resumes exactly, whether it was synced, checkpointed or neither (${mode} mode)`,
+      () =>
+        Effect.gen(function*() {
+          const world = yield* makeWorld("abcdefgh", { "group.protocol": mode })
+          yield* world.sync("synced", 5, 3)
+          yield* world.commit(world.east, "checkpointed", 3)
+          world.checkpoint("checkpointed", 3, 1)
+          yield* world.commit(world.east, "neither", 7)
+          yield* world.commit(world.east, "unstarted", 0)
+          yield* world.takeOver
+          assert.isEmpty(listGroupCodes(yield* world.run("promote")))
+          assert.deepStrictEqual(
+            ["synced", "checkpointed", "neither", "unstarted"].map((group) => world.west.unread(group, "trips")),
+            ["fghij", "defghij", "hij", "abcdefghij"]
+          )
+        })
+    )
+  }
+
+  itVirtual(
+    "lacks no record if the target's retention has deleted only those that it has read",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld()
+        yield* world.sync("slow", 5, 3)
+        world.west.expireBefore("trips", "c")
+        yield* world.takeOver
+        assert.isEmpty(listGroupCodes(yield* world.run("promote --dry-run --allow differences")))
+      })
+  )
+
+  itVirtual("keeps its place among the duplicates of a MirrorMaker that was killed", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld("abcdecdefgh")
+      yield* world.sync("slow", 3, 6)
+      yield* world.takeOver
+      assert.isEmpty(listGroupCodes(yield* world.run("promote --allow differences")))
+      assert.strictEqual(world.west.unread("slow", "trips"), "defghij")
+    }))
+
+  itVirtual("is not moved back, and is not ahead, when it reads on", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      yield* world.sync("slow", 3, 2)
+      yield* world.takeOver
+      yield* world.commit(world.east, "slow", 6)
+      yield* world.run("offsets translate --group slow --commit --rewind")
+      assert.deepStrictEqual(listGroupCodes(yield* world.run("promote --allow group-rereads")), ["group-rereads"])
+      assert.strictEqual(world.west.unread("slow", "trips"), "efghij")
+    }))
+
+  itVirtual.each([["MirrorMaker has synced too late an offset", false], ["it was reset on the source", true]] as const)(
+    "is ahead, and is rewound to its next record, if %s",
+    ([, wasReset]) =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld()
+        yield* world.sync("slow", wasReset ? 6 : 2, 6)
+        yield* world.commit(world.east, "slow", 2)
+        yield* world.takeOver
+        const finding = (yield* world.run("promote", 1)).find("group-ahead", "slow")
+        assert.strictEqual(finding.records, 4)
+        yield* world.follow(finding)
+        yield* world.run("promote")
+        assert.strictEqual(world.west.unread("slow", "trips"), "cdefghij")
+      })
+  )
+
+  itVirtual("skips nothing if it is reset after the take-over", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      yield* world.sync("slow", 6, 5)
+      yield* world.takeOver
+      yield* world.commit(world.east, "slow", 2)
+      yield* world.run("promote --allow group-rereads")
+      assert.include(world.west.unread("slow", "trips"), "cdefghij")
+    }))
+})
+
+describe("a group that lags among copies that a transform has changed", () => {
+  const makeMaskedWorld = makeWorld("ABCDEFGH", {
+    transforms: "bare",
+    "transforms.bare.type": "DropHeaders",
+    "transforms.bare.headers": "trace"
+  })
+  const PROMOTE = "promote --allow group-rereads --allow differences"
+
+  itVirtual("gets MirrorMaker's checkpoint, with a warning", () =>
+    Effect.gen(function*() {
+      const world = yield* makeMaskedWorld
+      yield* world.sync("synced", 5, 4)
+      yield* world.commit(world.east, "checkpointed", 3)
+      world.checkpoint("checkpointed", 3, 2)
+      yield* world.takeOver
+      assert.match(world.warnings.join("\n"), /lag in trips-0 resume at MirrorMaker 2's checkpoints/)
+      assert.notInclude(listCodes(yield* world.run(PROMOTE)), "group-ahead")
+      assert.strictEqual(world.west.unread("synced", "trips"), "EFGHij")
+      assert.strictEqual(world.west.unread("checkpointed", "trips"), "CDEFGHij")
+    }))
+
+  itVirtual("does not get a checkpoint that the timestamps refute", () =>
+    Effect.gen(function*() {
+      const world = yield* makeMaskedWorld
+      yield* world.commit(world.east, "slow", 3)
+      world.checkpoint("slow", 3, 6)
+      yield* world.takeOver
+      yield* world.run(PROMOTE)
+      assert.strictEqual(world.west.unread("slow", "trips"), "DEFGHij")
+    }))
+
+  itVirtual(
+    "keeps its offset without a checkpoint, which is reported until it has caught up",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeMaskedWorld
+        yield* world.commit(world.east, "slow", 5)
+        yield* world.commit(world.west, "slow", 4)
+        yield* world.takeOver
+        yield* world.run("offsets translate --group slow --commit --rewind")
+        assert.strictEqual(world.west.unread("slow", "trips"), "EFGHij")
+        assert.sameMembers(listGroupCodes(yield* world.run(PROMOTE, 1)), ["group-rereads", "group-unverified"])
+        yield* world.commit(world.east, "slow", 9)
+        assert.isEmpty(listGroupCodes(yield* world.run(PROMOTE)))
+      })
+  )
+
+  itVirtual("is still ahead if its offset is past all of those copies", () =>
+    Effect.gen(function*() {
+      const world = yield* makeMaskedWorld
+      yield* world.commit(world.east, "slow", 5)
+      yield* world.commit(world.west, "slow", 8)
+      yield* world.takeOver
+      assert.include(listCodes(yield* world.run(PROMOTE, 1)), "group-ahead")
+    }))
+})
