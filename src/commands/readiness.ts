@@ -5,9 +5,12 @@ import { openSession } from "./session/flowSession.ts"
 import type { JudgedFinding } from "../flow/findings/verdict.ts"
 import { judgeForFlow, toUnchecked } from "../failover/readiness.ts"
 import { findIrreversible } from "../failover/reversibility.ts"
+import { findIrreversibleClusters } from "./session/preview/checkFailback.ts"
 import { summarizeUnplanned } from "../failover/unplanned.ts"
 import { readReadiness } from "./session/read/readiness.ts"
 import type { FailoverSnapshot } from "../failover/snapshot.ts"
+import type { FlowReader } from "../failover/reader.ts"
+import { requireKnown } from "../flow/findings/observed.ts"
 import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
 
 /** A flow without control records must not seem ready, because `promote` refuses it. That is normal on its first day. */
@@ -21,22 +24,24 @@ const noteIfNotStarted = (
   return [...findings, ...judgeForFlow(flow, [makeFinding("flow-not-started", aboutFlow(flow.name), message)])]
 }
 
+const readWithReversibility = Effect.fnUntraced(function*(reader: FlowReader) {
+  const { findings, snapshot } = yield* readReadiness(reader)
+  const { clusters, flow } = reader
+  const ofClusters = yield* findIrreversibleClusters(flow, yield* requireKnown(clusters))
+  const ofFailback = judgeForFlow(flow, [...findIrreversible(flow), ...ofClusters])
+  return noteIfNotStarted(snapshot, summarizeUnplanned(snapshot, [...findings, ...ofFailback]))
+})
+
 /** Also reports whether the flow could fail back. A failure is a finding too. */
 export const readFindings = (
   config: ResolvedConfig,
   flow: ResolvedFlow,
   isTakenOver?: (topic: string) => boolean
 ): Effect.Effect<ReadonlyArray<JudgedFinding>> =>
-  Effect.match(
-    Effect.scoped(
-      Effect.flatMap(openSession({ config, flow }), (session) => readReadiness({ ...session.reader, isTakenOver }))
-    ),
-    {
-      onSuccess: ({ findings, snapshot }) =>
-        noteIfNotStarted(
-          snapshot,
-          summarizeUnplanned(snapshot, [...findings, ...judgeForFlow(flow, findIrreversible(flow))])
-        ),
-      onFailure: (error) => judgeForFlow(flow, [toUnchecked(flow, "whether the flow can fail over", error)])
-    }
+  openSession({ config, flow }).pipe(
+    Effect.flatMap((session) => readWithReversibility({ ...session.reader, isTakenOver })),
+    Effect.scoped,
+    Effect.catch((error) =>
+      Effect.succeed(judgeForFlow(flow, [toUnchecked(flow, "whether the flow can fail over", error)]))
+    )
   )

@@ -46,7 +46,7 @@ const listExtraOffsets = (
   })
 }
 
-/** A group that has members on the target, or was moved there, has offsets of its own. */
+/** A group that runs on the target, or was moved there, has offsets of its own. */
 const findOffsetsOnTarget = (snapshot: TopicSnapshot, inventory: GroupInventory): ReadonlyArray<Finding> => {
   const { flow, inventory: { topics }, records } = snapshot
   const moving = listMovingOffsets(snapshot)
@@ -92,7 +92,7 @@ const findOffsetsOnTarget = (snapshot: TopicSnapshot, inventory: GroupInventory)
       }]
     })]
   }
-  return inventory.targetGroups.flatMap(report)
+  return inventory.targetGroups.filter(({ id }) => !inventory.targetApplications.has(id)).flatMap(report)
 }
 
 export const assessDeletions = (snapshot: TopicSnapshot, inventory: GroupInventory): ReadonlyArray<Finding> => [

@@ -12,6 +12,7 @@ import type { DeletedTopicCopy } from "../offsets/map/deletedTopics.ts"
 import type { CommitMode } from "../sync/groupCommit.ts"
 import type { AssessedOffset } from "../sync/groupPass.ts"
 import { ownGroups } from "../sync/internalGroups.ts"
+import { runsOnTarget } from "../sync/originOffsets.ts"
 import { groupFilter, listSourceGroups } from "../sync/selectGroups.ts"
 import { type GroupDifferences, readGroupDifferences } from "./groupDifferences.ts"
 import { commitOriginMoves, type OriginMove, readOriginMoves } from "./originMoves.ts"
@@ -45,6 +46,8 @@ export interface GroupInventory {
   readonly originMoves: ReadonlyArray<OriginMove>
   /** The applications' groups on the target. Empty if no offsets move. */
   readonly targetGroups: ReadonlyArray<ListedGroup>
+  /** The ids of those whose applications run there, in a two-way mirror. */
+  readonly targetApplications: ReadonlySet<string>
   readonly targetAddress: ClusterAddress
   readonly deletedTopicCopies: ReadonlyArray<DeletedTopicCopy>
   readonly differences: GroupDifferences
@@ -147,6 +150,8 @@ export const readGroupInventory = Effect.fnUntraced(
       mirrored: groupTopics.union(compared.topics)
     })
     const offsets = passes.flatMap((pass) => pass.offsets).filter(({ closed }) => closed !== true)
+    const byId = new Map(listed.map((group) => [group.id, group]))
+    const running = targetGroups.filter((group) => runsOnTarget(reader.config, reader.flow, group, byId.get(group.id)))
     const inventory: GroupInventory = {
       groups: applications,
       originMoves: yield* commitOriginMoves(reader, originMoves, commit),
@@ -154,6 +159,7 @@ export const readGroupInventory = Effect.fnUntraced(
       overtakenOffsets: yield* readOvertakenOffsets(reader, topics),
       staleOffsets: yield* readStaleOffsets(reader, compared),
       targetGroups,
+      targetApplications: new Set(running.map(({ id }) => id)),
       targetAddress: toClusterAddress(reader.config, reader.flow.target),
       deletedTopicCopies: passes.flatMap(({ deletedTopicCopies }) => deletedTopicCopies),
       isComplete: yield* mayDescribeCluster(source),

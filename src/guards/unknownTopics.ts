@@ -88,8 +88,14 @@ const filterMatching = (pattern: string, names: Iterable<string>): ReadonlyArray
 const splitAlternatives = (pattern: string): ReadonlyArray<string> =>
   /[([]|\\[|\\]/.test(pattern) ? [pattern] : pattern.split("|").filter((part) => part !== "")
 
+const QUOTES: ReadonlySet<string | null> = new Set(["\"", "'"])
+
 const describeImpossible = (key: string, pattern: string): string | null => {
   const part = findIllegalPart(pattern)
+  if (QUOTES.has(part)) {
+    return `no topic name can match ${pattern} in ${key}, because the quotes are part of the pattern, as in any properties file. ` +
+      "Remove the quotes to make it take effect, or else remove the entry"
+  }
   return part === null
     ? null
     : `no topic name can match "${pattern}" in ${key}: it requires "${part}", and topic names contain only ASCII letters, digits, ".", "_" and "-"`

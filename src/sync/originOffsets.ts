@@ -81,6 +81,24 @@ export const isOnlySynced = (
   hasOriginOffsets && empty !== false && (kind === "share" || protocolType === "") &&
   (positions ?? []).every(({ topic }) => isCopy(topic))
 
+/**
+ * Whether a group of the flow's target belongs to an application that runs there. With flows both ways, such an application reads
+ * the copies beside the originals. `onSource` is the source's group of that id, which group sync may have created.
+ */
+export const runsOnTarget = (
+  config: ResolvedConfig,
+  flow: ResolvedFlow,
+  group: PositionedGroup,
+  onSource: PositionedGroup | undefined
+): boolean => {
+  const opposite = listOppositeFlows(config, flow)
+  if (opposite.length === 0) return false
+  const hasOriginOffsets = group.positions?.some(({ topic }) => isOriginalOnTarget(config, flow, topic)) === true
+  if (onSource === undefined) return hasOriginOffsets || (group.kind === "consumer" && group.protocolType !== "")
+  const isCopy = (topic: string): boolean => opposite.some((other) => writesRenamedCopy(config, other, topic))
+  return isOnlySynced(onSource, isCopy, hasOriginOffsets)
+}
+
 /** `opened` is the flow that has written the copies, and `groups` are on its target. Changes nothing. */
 export const translateOrigins = Effect.fnUntraced(
   function*(config: ResolvedConfig, opened: TranslatingFlow, groups: ReadonlyArray<PositionedGroup>) {

@@ -20,6 +20,7 @@ export const ADDRESS = { alias: "west", bootstrap: "west:9092", isPlaintext: tru
 const NO_GROUPS = {
   groups: [],
   targetGroups: [],
+  targetApplications: new Set(),
   offsets: [],
   overtakenOffsets: [],
   originMoves: [],

@@ -14,29 +14,20 @@ export interface MirrorMaker {
 
 const MAIN = "org.apache.kafka.connect.mirror.MirrorMaker"
 
-/** Runs it with these settings beside what a single broker needs. */
-export const startMirrorMaker = async (
+/** Runs a main class that takes a properties file. */
+export const startWithMirrorMakerJars = async (
+  main: string,
   settings: Readonly<Record<string, string>>
 ): Promise<MirrorMaker> => {
   const jars = await promisify(execFile)(join(projectRoot, "scripts/mirror-maker-jars.sh"), [], { timeout: 600_000 })
   const folder = makeWorkFolder("mirror-maker")
   const file = join(folder, "mm2.properties")
-  const all = {
-    "replication.factor": "1",
-    "checkpoints.topic.replication.factor": "1",
-    "heartbeats.topic.replication.factor": "1",
-    "offset-syncs.topic.replication.factor": "1",
-    "offset.storage.replication.factor": "1",
-    "status.storage.replication.factor": "1",
-    "config.storage.replication.factor": "1",
-    ...settings
-  }
-  writeFileSync(file, Object.entries(all).map(([name, value]) => `${name} = ${value}\n`).join(""))
+  writeFileSync(file, Object.entries(settings).map(([name, value]) => `${name} = ${value}\n`).join(""))
   const java = process.env["JAVA_HOME"] ? join(process.env["JAVA_HOME"], "bin/java") : "java"
   const reaper = startReaper([folder])
   const child = spawn(
     java,
-    ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", join(jars.stdout.trim(), "*"), MAIN, file],
+    ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", join(jars.stdout.trim(), "*"), main, file],
     { stdio: ["ignore", "pipe", "pipe"] }
   )
   if (child.pid !== undefined) reaper.watch([child.pid])
@@ -53,3 +44,16 @@ export const startMirrorMaker = async (
     }
   }
 }
+
+/** Runs it with these settings beside what a single broker needs. */
+export const startMirrorMaker = (settings: Readonly<Record<string, string>>): Promise<MirrorMaker> =>
+  startWithMirrorMakerJars(MAIN, {
+    "replication.factor": "1",
+    "checkpoints.topic.replication.factor": "1",
+    "heartbeats.topic.replication.factor": "1",
+    "offset-syncs.topic.replication.factor": "1",
+    "offset.storage.replication.factor": "1",
+    "status.storage.replication.factor": "1",
+    "config.storage.replication.factor": "1",
+    ...settings
+  })

@@ -76,6 +76,14 @@ export const CONFIG_FINDINGS = {
     about:
       "Keys of a compacted topic have a value on the standby and no record on the primary, so they would come back at a failover. Stop the topic's producers, and write the tombstones again with `onceover keys --delete`."
   },
+  "clusters-irreversible": {
+    ...APPLICATION,
+    severity: "risk",
+    accept: { flag: true, file: false },
+    isOnlyInCommands: true,
+    about:
+      "`reverse` will not work with these clusters. One of them has no topic ids, as before Kafka 2.8, or the source cannot run transactions. Without topic ids, a second flow can mirror back if the first one has added the provenance header from its first run, as it does with the file that `init` writes. This finding is then only a note. If you will not move back, allow it."
+  },
   "flow-irreversible": {
     ...APPLICATION,
     severity: "note",

@@ -17,6 +17,11 @@ import { orIfDenied } from "../../kafka/wire/denied.ts"
 import { metadata } from "../../kafka/wire/messages/metadata.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { MARKER_RISK } from "../../failover/markerClients.ts"
+import {
+  findSourceWithoutTransactions,
+  listWithoutTopicIds,
+  reportMissingTopicIds
+} from "../session/preview/checkFailback.ts"
 import { movesApplications } from "../../config/purpose.ts"
 import { inStep } from "../progress.ts"
 import { checkMarkerClients } from "../session/preview/checkClients.ts"
@@ -163,14 +168,23 @@ export const chooseReplicas = Effect.fnUntraced(function*(target: Cluster) {
 
 const HEADER = "provenance.header.enabled"
 
-/** `reverse` prevents loops with cuts. Only the header can stop a loop through another flow. */
+/** `reverse` prevents loops with cuts. Only the header can stop a loop through another flow, such as one that replaces `reverse`. */
 export const chooseHeader = Effect.fnUntraced(function*(
-  source: Cluster,
+  clusters: FlowClusters,
   flow: ResolvedFlow,
   topics: ReadonlyArray<string>
 ): Effect.fn.Return<FilePart, WireError> {
   if (whyIrreversible(flow) !== null) return NO_PART
-  const others = yield* readOtherFlows(source, { except: [oppositeOf(flow).name] })
+  const withoutIds = yield* listWithoutTopicIds(clusters)
+  if (withoutIds.length > 0) {
+    const comment =
+      "A cluster has no topic ids, so onceover reverse will not work. A second flow can mirror back only with this header."
+    return {
+      lines: [[HEADER, true, comment]],
+      warnings: [describeFinding(reportMissingTopicIds(flow, withoutIds, true))]
+    }
+  }
+  const others = yield* readOtherFlows(clusters.source, { except: [oppositeOf(flow).name] })
   const [inbound] = topics.flatMap((topic) => others.routes.get(topic) ?? [])
   if (inbound === undefined) {
     const comment = "Records arrive unchanged, and onceover reverse needs no header. " +
@@ -187,6 +201,11 @@ export const chooseHeader = Effect.fnUntraced(function*(
       `To mirror both ways at once, both flows need ${HEADER}: true`
     ]
   }
+})
+
+export const warnOfFailback = Effect.fnUntraced(function*(source: Cluster, flow: ResolvedFlow) {
+  const findings = whyIrreversible(flow) === null ? yield* findSourceWithoutTransactions(flow, source) : []
+  return { lines: [], warnings: findings.map(describeFinding) } satisfies FilePart
 })
 
 /** A denied request proves it too, and on the first day the mirror has no ACLs. */

@@ -17,6 +17,7 @@ import {
   chooseMode,
   chooseReplicas,
   warnOfClients,
+  warnOfFailback,
   warnOfTransactions
 } from "./choices.ts"
 import { referToClientFile } from "./clientFile.ts"
@@ -253,7 +254,8 @@ const fitToClusters = Effect.fnUntraced(
       warnOfTransactions(unmet),
       isSourceClosed ? NO_PART : yield* warnOfClients(source, flow, mirrored),
       chooseFallback(flow, yield* readGuarantee(session), needsGrants),
-      yield* chooseHeader(source, flow, names),
+      yield* chooseHeader(clusters, flow, names),
+      yield* warnOfFailback(source, flow),
       yield* chooseAccess(config, flow, clusters),
       yield* chooseReplicas(target)
     ]

@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { listCurrentCuts } from "../../flow/commands/cuts.ts"
 import { findNewTopics } from "../../failover/activity.ts"
 import { findDuplicatedCopies } from "../../failover/duplicates.ts"
+import { findIrreversibleClusters } from "../session/preview/checkFailback.ts"
 import { readSnapshot, readUnequal, type TopicSnapshot } from "../../failover/snapshot.ts"
 import { findStrandedRecords, readStrandedTails } from "../../failover/stranded.ts"
 import { findUnequalOffsets } from "../../failover/topicFindings.ts"
@@ -19,6 +20,14 @@ export const checkTarget: Stage = Effect.fnUntraced(function*({ flow, session, s
   const { padded } = yield* readUnequal(session.reader, topics)
   return { findings: findUnequalOffsets({ flow, unequal: { padded, warnings: [] } }) }
 })
+
+/** The operator must know before the clients move that `reverse` cannot bring them back. */
+export const checkFailback: Stage = ({ flow, session }, { topics }) =>
+  asFindings(
+    topics.pending.length === 0
+      ? Effect.succeed([])
+      : Effect.flatMap(session.clusters, (clusters) => findIrreversibleClusters(flow, clusters))
+  )
 
 export const takeSnapshot: Stage<never, "snapshot"> = Effect.fnUntraced(
   function*({ onStep, session, request }, { topics }) {

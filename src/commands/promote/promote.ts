@@ -15,7 +15,7 @@ import {
   unblockSourceAtEnd,
   unblockTarget
 } from "./access.ts"
-import { checkTarget, findDuplicates, findStranded, takeSnapshot } from "./account.ts"
+import { checkFailback, checkTarget, findDuplicates, findStranded, takeSnapshot } from "./account.ts"
 import { drainAndVerify, drainEarly } from "./catchUp.ts"
 import { checkClients, confirmQuiet, recheckClients } from "./clients.ts"
 import {
@@ -97,7 +97,7 @@ const promoteFlows = Effect.fnUntraced(
 const SYNC_TASKS = { checkGaps, syncConfigs: syncTopics("configs"), syncSchemas: syncTopics("schemas"), syncAccess }
 
 const CHECKS = EMPTY_PLAN
-  .run({ checkTarget, findStranded, checkReturning, checkLibraries })
+  .run({ checkTarget, findStranded, checkReturning, checkLibraries, checkFailback })
   .learn({ checkClients })
   .nextPhase()
   .run(SYNC_TASKS)
@@ -123,7 +123,7 @@ const DRY_RUN_PHASES = CHECKS.run({ predictDenials }).inOnePhase().phases
 
 /** No operator is asked to stop the clients while a flow has a finding that this would not clear. Each check above belongs here too. */
 const BEFORE_WAITING = EMPTY_PLAN
-  .run({ checkTarget, findStranded, predictDenials, checkLibraries, ...SYNC_TASKS })
+  .run({ checkTarget, findStranded, predictDenials, checkLibraries, checkFailback, ...SYNC_TASKS })
   .run({ drainEarly, findDuplicates, findDeletedKeys, checkTimestampType, findLasting, preloadMap })
 
 const BEFORE_FORCING = EMPTY_PLAN

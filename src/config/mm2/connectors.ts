@@ -59,7 +59,7 @@ export const findConnectorKind = (className: string): ConnectorKind | undefined 
 const findValue = ({ config }: MirrorConnector, key: string): string | undefined =>
   config.find((property) => property.key === key)?.value
 
-/** Returns the properties with which a companion overrides the source connector's, and reports its other ones. */
+/** Returns the properties with which a companion overrides the source connector's, and reports those that the flow loses. */
 const importCompanion = (
   source: MirrorConnector,
   companion: MirrorConnector,
@@ -71,9 +71,9 @@ const importCompanion = (
     const { key, value } = property
     const from = { ...property, key: `${key} of ${companion.name}` }
     if (ownKeys.test(key)) own.set(key, property)
-    else if (RUNTIME_KEYS.test(key) || findValue(source, key) === value) {
-      ignored.push({ kind: "unneeded", from, why: "one flow replaces the three connectors" })
-    } else ignored.push({ kind: "unsupported", from, why: "the flow reads this key only from the source connector" })
+    else if (!RUNTIME_KEYS.test(key) && findValue(source, key) !== value) {
+      ignored.push({ kind: "unsupported", from, why: "the flow reads this key only from the source connector" })
+    }
   }
   for (const property of source.config.filter(({ key }) => ownKeys.test(key) && MM2_SETTINGS.has(key))) {
     const from = { ...property, key: `${property.key} of ${source.name}` }

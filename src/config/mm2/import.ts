@@ -6,7 +6,6 @@
  * prefix is ignored here too, and reported.
  */
 import { splitList } from "../../util/text.ts"
-import { pluralize } from "../../util/plural.ts"
 import { ALIAS_ALLOWED } from "../file.ts"
 import { flowSettings } from "../flowSettings.ts"
 import { KAFKA_SETTINGS, type Scope } from "../kafkaSettings.ts"
@@ -423,17 +422,10 @@ const warnAboutReplicationFactor = (flows: ReadonlyArray<FlowDraft>): ReadonlyAr
   ]
 }
 
-/** The warnings to log when a MirrorMaker file is run directly. They name every property that is not applied. */
-export const listWarnings = (draft: ImportDraft, path: string): ReadonlyArray<string> => {
-  const unneeded = [...new Set(listIgnored(draft, "unneeded").map(({ from }) => from.key))]
-  const count = pluralize(unneeded.length, "MirrorMaker 2 setting has", "MirrorMaker 2 settings have")
-  return [
-    ...draft.warnings,
-    ...listIgnored(draft, "unsupported").map(({ from, why }) => `${from.key} is not applied: ${why}`),
-    ...listUnknown(draft).map((one) => locateProblem(path, one)),
-    ...warnAboutReplicationFactor(draft.flows),
-    ...(unneeded.length === 0
-      ? []
-      : [`${count} no effect: ${unneeded.join(", ")}. Run onceover import-mm2 ${path} for the reasons`])
-  ]
-}
+/** The warnings to log when a MirrorMaker file is run directly. A setting that is not needed calls for no action, so only the YAML lists it. */
+export const listWarnings = (draft: ImportDraft, path: string): ReadonlyArray<string> => [
+  ...draft.warnings,
+  ...listIgnored(draft, "unsupported").map(({ from, why }) => `${from.key} is not applied: ${why}`),
+  ...listUnknown(draft).map((one) => locateProblem(path, one)),
+  ...warnAboutReplicationFactor(draft.flows)
+]

@@ -85,10 +85,10 @@ const presentTask = (task: string): Presentation => ({
   traits: [`task ${task}`]
 })
 
-/** A task's name means little to an operator, so a finding keeps its own headline if the catalog has one. */
+/** A task's name means little to an operator, so a finding of the catalog keeps its own headline. */
 const presentTaskProblem = (flow: ReportedFlow, problem: SummarizedProblem): Presentation => {
   const ofTask = presentTask(problem.owner.name)
-  if (findDefinition(problem.code ?? "")?.headline === undefined) return ofTask
+  if (findDefinition(problem.code ?? "") === undefined) return ofTask
   const ofFinding = presentFinding(flow, problem)
   return { ...ofTask, kind: ofFinding.kind, makeHeadline: ofFinding.makeHeadline }
 }

@@ -76,6 +76,55 @@ describe("group sync in a two-way mirror", () => {
     })))
 })
 
+describe("the stopped applications of a two-way mirror", () => {
+  const listGroupFindings = ({ findings }) =>
+    findings.filter(({ subject }) => subject.kind === "group").map(({ code, message }) => `${code}: ${message}`)
+
+  /** On each cluster, one group reads the original, one the copy, and one both. */
+  const makeSites = Effect.fnUntraced(function*(settings = {}) {
+    const world = yield* makeWorld(settings)
+    const sites = [["east", world.east, "c", "west.orders", "y"], [
+      "west",
+      world.west,
+      "y",
+      "east.orders",
+      "b"
+    ]] as const
+    for (const [name, cluster, inOriginal, copy, inCopy] of sites) {
+      for (const id of ["local", "both"]) yield* cluster.consumeThrough(`${name}-${id}`, "orders", inOriginal)
+      for (const id of ["remote", "both"]) yield* cluster.consumeThrough(`${name}-${id}`, copy, inCopy)
+      for (const id of ["local", "remote", "both"]) cluster.state.groups.get(`${name}-${id}`)!.protocolType = "consumer"
+    }
+    yield* world.catchUp
+    return world
+  })
+
+  it.each([true, false])(
+    "get no finding for their offsets, with sync.group.offsets.enabled: %s",
+    (isSynced) =>
+      inVirtualTime(Effect.gen(function*() {
+        const { run } = yield* makeSites({ "sync.group.offsets.enabled": isSynced })
+        for (const line of ["check", "promote --to west --dry-run", "promote --to east --dry-run"]) {
+          assert.deepStrictEqual(listGroupFindings(yield* run(line)), [], line)
+        }
+      }))
+  )
+
+  it("get none in the status", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { status } = yield* (yield* makeSites()).start
+      yield* Effect.sleep("90 seconds")
+      assert.deepStrictEqual((yield* status).flows.map(({ failover }) => listGroupFindings(failover!)), [[], []])
+    })))
+
+  it("still leave a finding if a group is deleted after it was synced", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { east, run } = yield* makeSites()
+      east.state.groups.delete("east-local")
+      assert.include(listCodes(yield* run("promote --to west --dry-run")), "group-only-on-target")
+    })))
+})
+
 describe("a planned promotion of a two-way mirror", () => {
   it("moves groups to the originals, also one that reads only a copy", () =>
     inVirtualTime(Effect.gen(function*() {

@@ -65,6 +65,16 @@ describe.each<[string, (connectors: Connectors) => unknown]>([
     })
   })
 
+  it("the three connectors cause no warning about what they share, in the log or in the YAML", () => {
+    const { draft } = importAll(
+      { ...SOURCE, config: { ...SOURCE.config, "replication.factor": "3" } },
+      CHECKPOINT,
+      HEARTBEAT
+    )
+    assert.deepStrictEqual(listWarnings(draft, "a.json"), [])
+    assert.notMatch(renderYaml(draft, "a.json"), /connector\.class|bootstrap\.servers of/)
+  })
+
   it("the source connector alone gets a warning, in the log and in the YAML", () => {
     const { draft } = importAll(SOURCE)
     for (const text of [listWarnings(draft, "a.json").join(), renderYaml(draft, "a.json")]) {

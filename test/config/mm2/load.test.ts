@@ -154,12 +154,12 @@ describe("a MirrorMaker 2 file as the configuration", () => {
       assert.deepStrictEqual(refused.problems.map(({ line, path: at }) => [line, at]), wanted)
     }).pipe(Effect.scoped))
 
-  it.effect("warns about every ignored setting by name", () =>
+  it.effect("warns about a setting whose loss matters, and not about one that is not needed", () =>
     Effect.gen(function*() {
       const { config } = yield* load("listeners = http://:1\nerrors.tolerance = all\n")
-      assert.strictEqual(config?.warnings.length, 3)
+      assert.strictEqual(config?.warnings.length, 2)
       assert.match(config?.warnings[0] ?? "", /^errors\.tolerance is not applied: /)
-      assert.match(config?.warnings[2] ?? "", /^1 MirrorMaker 2 setting has no effect: listeners\. .*import-mm2/)
+      assert.notInclude(config?.warnings.join(), "listeners")
     }))
 
   it.effect("warns that new topics may get fewer replicas, unless the file sets replication.factor", () =>
