@@ -78,7 +78,7 @@ describe.concurrent("a mask that matches nothing in one topic", () => {
         yield* Schema.decodeEffect(Schema.fromJsonString(StatusDocument))(yield* service.get("/status"))
       )
       assert.include(status, `"mask" read 15 records of east.wrapped, and matched after.email in 0`)
-      assert.match(status, /the task "masks" has a problem.*\n.*masked nothing in east.wrapped/)
+      assert.match(status, /a mask does not match the records.*\n.*masked nothing in east.wrapped/)
       assert.include(yield* service.get("/health/ready"), `"ready":true`)
 
       world.append("wrapped", 0, CHANGE)
