@@ -46,9 +46,9 @@ export interface Session {
   readonly withFar: (far: "source" | "target") => Route
   /**
    * Starts a target of three brokers, whose topics have three replicas and `min.insync.replicas=2`. Returns this session with
-   * that target, and with TLS between the mirror and both clusters. Closing it stops only that target.
+   * that target, and with TLS between the mirror and both clusters. Closing it stops only that target. Its long link has no TLS.
    */
-  readonly withReplicatedTarget: () => Promise<Session>
+  readonly withReplicatedTarget: (version?: string) => Promise<Session>
   readonly folder: string
   /** A name for topics and groups that no other session uses. */
   readonly uniqueName: () => string
@@ -60,6 +60,7 @@ export interface Session {
 /** This listener advertises the port of longLink.ts, so that its clients keep using the link after they bootstrap. */
 const FAR_LISTENER = "FAR"
 const TLS_LISTENER = { name: "TLS", protocol: "SSL" } as const
+const REPLICAS = 3
 const SIDES = ["source", "target"] as const
 
 const makeTlsSettings = (folder: string) => {
@@ -148,12 +149,16 @@ export const openSession = async (
     watch()
     return { ...child, stop: (signal) => child.stop(signal).then(watch) }
   }
-  const link: LinkRequest = {
-    roundTripMs,
-    routes: linkPorts.map((from, n) => ({ from, to: Number(started[n]?.listeners[FAR_LISTENER]?.split(":")[1]) }))
+  /** Leads the ports to the brokers of these clusters, in order. */
+  const startLink = async (ports: ReadonlyArray<number>, clusters: ReadonlyArray<KafkaCluster>): Promise<Child> => {
+    const addresses = clusters.flatMap(({ listeners }) => listeners[FAR_LISTENER]?.split(",") ?? [])
+    const routes = ports.map((from, n) => ({ from, to: Number(addresses[n]?.split(":")[1]) }))
+    const request: LinkRequest = { roundTripMs, routes }
+    const link = spawnChild(process.execPath, [join(import.meta.dirname, "longLink.ts"), JSON.stringify(request)])
+    await link.nextLine("listening")
+    return link
   }
-  await spawnChild(process.execPath, [join(import.meta.dirname, "longLink.ts"), JSON.stringify(link)])
-    .nextLine("listening")
+  await startLink(linkPorts, started)
   const logging = `-Dlog4j2.configurationFile=${join(import.meta.dirname, "log4j2.properties")}`
   const route = { source: source.bootstrap, target: target.bootstrap }
   const session: Session = {
@@ -166,18 +171,32 @@ export const openSession = async (
       if (port === undefined) throw new Error(`a far ${far} needs the benchmark's own brokers`)
       return { ...route, [far]: `127.0.0.1:${port}` }
     },
-    withReplicatedTarget: async () => {
+    withReplicatedTarget: async (version) => {
       const [ownSource] = started
       if (ownSource === undefined) throw new Error("a replicated target needs the benchmark's own brokers")
       const options = brokerOptions("replicas", { ...tls.broker, ...properties })
-      const replicated = await startCluster({ ...options, brokers: 3, listeners: [TLS_LISTENER] })
+      const farPorts = await takePorts(REPLICAS)
+      const replicated = await startCluster({
+        ...options,
+        ...version !== undefined && { version },
+        brokers: REPLICAS,
+        listeners: [{ name: FAR_LISTENER, protocol: "PLAINTEXT", advertised: farPorts }, TLS_LISTENER]
+      })
+      const link = await startLink(farPorts, [replicated])
       const addressOf = ({ listeners }: KafkaCluster): string => listeners[TLS_LISTENER.name] ?? ""
       return {
         ...session,
         target: replicated,
         localClusters: [ownSource, replicated].map(toLocalCluster),
         route: { source: addressOf(ownSource), target: addressOf(replicated), security: tls.client },
-        close: replicated.stop
+        withFar: (far) =>
+          far === "target"
+            ? { ...route, target: `127.0.0.1:${farPorts[0]}` }
+            : { ...session.withFar(far), target: replicated.bootstrap },
+        close: async () => {
+          await Promise.all([link.stop("SIGKILL"), replicated.stop()])
+          releasePorts(farPorts)
+        }
       }
     },
     folder,

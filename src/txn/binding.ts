@@ -150,7 +150,7 @@ export const unsupportedAfter = (error: WireError): Effect.Effect<Support, WireE
 export interface BoundLane {
   readonly name: string
   readonly member?: () => ShareMember | null
-  /** Runs after each InitProducerId of a transactional producer, before it may write. */
+  /** Runs after each InitProducerId that may have undone a fencing of a transactional producer, before it may write. */
   readonly afterInit: Effect.Effect<void>
   /** True while another process may have taken over from this one. A fencing is then an ordinary abort. */
   readonly expectsFencing?: () => boolean

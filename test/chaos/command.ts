@@ -11,6 +11,7 @@ const options = {
   seed: { type: "string", default: "1" },
   minutes: { type: "string", default: "10" },
   scenario: { type: "string" },
+  "target-kafka": { type: "string" },
   keep: { type: "boolean", default: false }
 } as const
 
@@ -21,19 +22,23 @@ interface Run {
   readonly scenario: Scenario
   readonly seed: number
   readonly minutes: number
+  /** The target's version. Default: the pinned one. */
+  readonly targetKafka: string | undefined
   /** Logs also when nothing was wrong. */
   readonly keep: boolean
   readonly print: Print
 }
 
 /** True when nothing was wrong. */
-const runScenario = async ({ keep, minutes, name, print, scenario, seed }: Run): Promise<boolean> => {
+const runScenario = async ({ keep, minutes, name, print, scenario, seed, targetKafka }: Run): Promise<boolean> => {
   const started = performance.now()
   const say: Print = (text) => print(`${((performance.now() - started) / 1000).toFixed(1).padStart(7)} s  ${text}`)
   print(`== ${name}: ${scenario.what}`)
-  print(`replay: npm run chaos -- --seed ${seed} --minutes ${minutes} --scenario ${name}`)
+  const versionOption = targetKafka === undefined ? "" : ` --target-kafka ${targetKafka}`
+  print(`replay: npm run chaos -- --seed ${seed} --minutes ${minutes} --scenario ${name}${versionOption}`)
   const brokers = scenario.brokers ?? 1
-  const specs = [{ name: "chaos-source", brokers }, { name: "chaos-target", brokers }]
+  const version = targetKafka === undefined ? {} : { version: targetKafka }
+  const specs = [{ name: "chaos-source", brokers }, { name: "chaos-target", brokers, ...version }]
   const linked = scenario.hasLinks === true ? await Promise.all(specs.map(startLinkedCluster)) : null
   const [source, target] = linked ?? await startClusters(specs)
   if (source === undefined || target === undefined) throw new Error("two clusters were started, and there are not two")
@@ -78,9 +83,12 @@ export const chaosCommand = async (args: ReadonlyArray<string>, print: Print): P
     print(`--scenario: one of ${[...SCENARIOS.keys()].join(", ")}, or how some of them begin`)
     return 2
   }
+  const targetKafka = values["target-kafka"]
   const failed: Array<string> = []
   for (const [name, scenario] of chosen) {
-    if (!(await runScenario({ name, scenario, seed, minutes, keep: values.keep, print }))) failed.push(name)
+    if (!(await runScenario({ name, scenario, seed, minutes, targetKafka, keep: values.keep, print }))) {
+      failed.push(name)
+    }
   }
   print(`seed ${seed}: ${chosen.length - failed.length} scenarios held, ${failed.length} did not ${failed.join(", ")}`)
   return failed.length === 0 ? 0 : 1

@@ -210,6 +210,17 @@ const version2: ReadonlyArray<Case> = [
       })
   ),
   withId(
+    "a fenced producer that names its identity gets no epoch, but aborts its successor's open transaction",
+    ({ b, id, topic, txn }) =>
+      Effect.gen(function*() {
+        const next = yield* b.initDone(txn)
+        yield* b.sendIn(txn, next, topic, ["new"])
+        is((yield* b.init(txn, { pid: id.pid, epoch: id.epoch })).code, "CONCURRENT_TRANSACTIONS")
+        is((yield* finished(b, txn))?.state, "CompleteAbort")
+        is((yield* b.init(txn, { pid: id.pid, epoch: id.epoch })).code, "PRODUCER_FENCED")
+      })
+  ),
+  withId(
     "fencing an open transaction raises the epoch twice: its marker carries the first",
     ({ b, id, topic, txn }) =>
       Effect.gen(function*() {

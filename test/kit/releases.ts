@@ -9,7 +9,8 @@ const exec = promisify(execFile)
 
 const COMMITS = {
   "0.7.0": "5647b7b3e24b295c589a3b383e05b5207bbe3a85",
-  "0.8.0": "f464b55b16228b271ec9e7a0098d7eb9fc001025"
+  "0.8.0": "f464b55b16228b271ec9e7a0098d7eb9fc001025",
+  "0.9.0": "7730833b11389bbddef9c59b16b115dc8ba889ea"
 } as const
 
 export type Release = keyof typeof COMMITS

@@ -72,6 +72,19 @@ it.each(
   assert.fail("no seed finds it: the simulation proves nothing about this rule")
 })
 
+it.each([1, 2] as const)(
+  "W21: markers that repeat at random expose a kept epoch under transaction version %i",
+  async (transactionVersion) => {
+    const { simulate } = await simulationWith("W21")
+    for (const seed of seedsFrom(1)) {
+      const plan = { ...makePlan({ seed, mode: "consumer" }), transactionVersion, hasOldBrokers: true }
+      const { problem } = await simulate({ ...plan, livenessMs: 60_000 })
+      if (problem !== null) return assert.match(problem, FOUND)
+    }
+    assert.fail("no seed finds it: the simulation proves nothing about this rule")
+  }
+)
+
 it.each(["share", "consumer"] as const)("lanes that evict all waiting records stay exact in %s mode", async (mode) => {
   const { simulate } = await simulationWith("evict")
   for (let seed = 1; seed <= 6; seed++) {
@@ -89,6 +102,7 @@ const scripted = (mutations: Mutations, changes: Partial<Plan>): Plan => ({
   workers: [1, 1],
   partitions: 1,
   transactionVersion: 2,
+  hasOldBrokers: false,
   patienceMs: 1_500,
   transactionTimeoutMs: 5_000,
   livenessMs: 60_000,
@@ -126,4 +140,12 @@ describe("a script that the correct code survives exposes a deliberate bug", () 
   byScript("fences at once", "W12", "thieves", STUCK)
   const stalled = { ordering: "all", transactionTimeoutMs: 60_000 } as const
   byScript("writes expired records after later ones", "W19", "expiredWhileStalled", REORDERED, stalled)
+  for (const transactionVersion of [1, 2] as const) {
+    const old = { transactionVersion, hasOldBrokers: true, workers: [1] }
+    const under = `under transaction version ${transactionVersion}`
+    byScript(`keeps its epoch ${under}`, "W21", "repeatedOutputMarkers", TWICE, old)
+    byScript(`renews its epoch long after its commit ${under}`, "W24", "zombie", /its successor/, old)
+  }
+  byScript("trusts transaction version 2", "W22", "repeatedOutputMarkers", TWICE, { hasOldBrokers: true })
+  byScript("renews its epoch only after an abort", "W23", "repeatedLedgerMarkers", LOST, { transactionVersion: 1 })
 })

@@ -9,6 +9,7 @@ import type { Passing } from "../kit/embedded/faults.ts"
 import { Dice } from "./dice.ts"
 import { Gate, START_MS } from "./loop.ts"
 import { clientOf } from "./network.ts"
+import { repeatMarkers } from "./repeatedMarkers.ts"
 import type { World } from "./simulation.ts"
 import { GROUP, type Worker } from "./worker.ts"
 
@@ -185,6 +186,11 @@ export const scheduleFaults = (world: World): void => {
   every(times.slowMarkers, "slow markers", (dice) => slowMarkers(world, dice))
   if (plan.mode === "kip-1289") every(times.oldBroker, "old broker", (dice) => downgrade(world, dice))
   every(times.brokerStop, "broker stop", (dice) => stopABroker(world, dice))
+  every(
+    times.repeatedMarkers,
+    "repeated markers",
+    (dice) => repeatMarkers(world, () => dice.chance(0.5), dice.int(1, 3))
+  )
   every(times.quota, "quota", (dice) => setQuota(world, dice))
 }
 

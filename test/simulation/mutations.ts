@@ -18,6 +18,9 @@ const patch = (file: string, find: RegExp, replace: string) => ({ patches: [{ fi
 /** The `return` of the function that compares a marker's epoch with an entry's. */
 const MARKER_RULE = /return (?=.*=== 2 \?)/
 
+const PRODUCER = "../producer/transactionalProducer.ts"
+const RENEWAL = "../producer/renewEpoch.ts"
+
 /** No bug: lanes evict all records that wait, which they otherwise do only above many megabytes. */
 const EVICT = { file: "../../mirror/queue.ts", find: /const WAITING_BYTES = .*/, replace: "const WAITING_BYTES = 0" }
 
@@ -82,6 +85,14 @@ export const MUTATIONS: Readonly<Record<string, Mutations>> = {
   W20: {
     patches: [EVICT, { file: "../../mirror/queueItem.ts", find: /, isEvicted: true/, replace: "" }]
   },
+  // Keeps the epoch for the next transaction, which a repeated marker then ends. Duplicates or loss.
+  W21: patch(PRODUCER, /return !isProtected &&/, "return false &&"),
+  // Takes transaction version 2 for proof that the brokers reject repeated markers.
+  W22: patch(PRODUCER, / && this\.#features\.rejectsRepeatedMarkers/, ""),
+  // Renews the epoch only after an abort. A repeated commit marker in the ledger alone still loses records.
+  W23: patch(PRODUCER, /endedInEpoch !== null/, "endedInEpoch?.commit === false"),
+  // Renews the epoch however long ago the producer last had the transactional id. Aborts a successor's transaction.
+  W24: patch(RENEWAL, /const PROOF_MS = .*/, "const PROOF_MS = Infinity"),
   // Takes every offset that the share group has passed for mirrored. Loss without the ledger.
   U1: patch("../../offsets/repair/backlog.ts", /if \(this\.#awaitsRestart\(at\)\) return/, "if (true) return"),
   // Commits a KIP-1289 repair without reading the offset map again. Duplicates.

@@ -17,6 +17,8 @@ const LEDGER = `${ROOT}src/txn/ledger/`
 const COPIED = [
   "src/txn/ledger/",
   "src/txn/kip1289",
+  "src/txn/producer/transactionalProducer",
+  "src/txn/producer/renewEpoch",
   "src/mirror/",
   "src/offsets/",
   "test/simulation/",

@@ -37,6 +37,8 @@ export interface FaultTimes {
   readonly oldBroker: number
   /** A quota of the source throttles the workers for a while. */
   readonly quota: number
+  /** Markers that were written before arrive again. */
+  readonly repeatedMarkers: number
 }
 
 /** Fault probabilities per request. */
@@ -62,6 +64,8 @@ export interface Plan {
   readonly sourceBrokers: number
   readonly targetBrokers: number
   readonly transactionVersion: 1 | 2
+  /** Whether the brokers are older than Kafka 4.2, and accept a repeated marker under either transaction version. */
+  readonly hasOldBrokers: boolean
   readonly records: number
   /** Whether the source has transactions, aborts and compaction gaps. */
   readonly sourceGaps: boolean
@@ -99,7 +103,8 @@ const NEVER: FaultTimes = {
   slowMarkers: Infinity,
   brokerStop: Infinity,
   oldBroker: Infinity,
-  quota: Infinity
+  quota: Infinity,
+  repeatedMarkers: Infinity
 }
 
 const workersOf = (dice: Dice): ReadonlyArray<number> => {
@@ -128,7 +133,8 @@ const timesOf = (dice: Dice, phaseMs: number, hasQuotas: boolean): FaultTimes =>
     brokerStop: kind(0.2, 3),
     oldBroker: kind(0.4, 4),
     takeOver: kind(0.5, 8),
-    quota: hasQuotas ? kind(1, 4) : Infinity
+    quota: hasQuotas ? kind(1, 4) : Infinity,
+    repeatedMarkers: kind(0.7, 300)
   }
 }
 
@@ -184,6 +190,7 @@ export const makePlan = (options: PlanOptions): Plan => {
     sourceBrokers: dice.int(1, 3),
     targetBrokers: dice.int(1, 3),
     transactionVersion: dice.chance(0.65) || mode === "kip-1289" ? 2 : 1,
+    hasOldBrokers: mode !== "kip-1289" && new Dice(seed, "old brokers").chance(0.5),
     records: dice.int(30, 100),
     gatherMs: new Dice(seed, "gathering").pick([0, 20, 100, 500]),
     sourceGaps: options.binding !== "equal-offsets" && new Dice(seed, "gaps").chance(0.4),

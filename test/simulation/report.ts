@@ -15,7 +15,8 @@ const inShort = (plan: Plan): string =>
   `${plan.mode}, ${plan.binding}, lanes ${
     plan.workers.join("+")
   }, ${plan.partitions} partitions, brokers ${plan.sourceBrokers} and ${plan.targetBrokers}, ` +
-  `transactions of version ${plan.transactionVersion}, lock ${plan.lockMs} ms, transaction.timeout.ms ${plan.transactionTimeoutMs}, ` +
+  `transactions of version ${plan.transactionVersion}${plan.hasOldBrokers ? " before Kafka 4.2" : ""}, ` +
+  `lock ${plan.lockMs} ms, transaction.timeout.ms ${plan.transactionTimeoutMs}, ` +
   `patience ${plan.patienceMs} ms, a snapshot every ${plan.snapshotEntries} entries`
 
 export const report = (result: Result, lines: number, mutation?: string): ReadonlyArray<string> => [

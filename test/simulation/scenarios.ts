@@ -11,7 +11,14 @@ import type { Fault, Passing } from "../kit/embedded/faults.ts"
 import { endTxn } from "../../src/kafka/wire/messages/endTxn.ts"
 import { fetch } from "../../src/kafka/wire/messages/fetch.ts"
 import { produce } from "../../src/kafka/wire/messages/produce.ts"
-import { crashFor } from "./faults.ts"
+import { initProducerId } from "../../src/kafka/wire/messages/initProducerId.ts"
+import type { RequestOf } from "../../src/kafka/wire/protocol/schema.ts"
+import { intercept } from "../kit/embedded/intercept.ts"
+import type { Transaction } from "../kit/embedded/model/transaction.ts"
+import { addParticipants, initProducer } from "../kit/embedded/model/transactions.ts"
+import { Violation } from "./checker.ts"
+import { crashFor, freezeFor } from "./faults.ts"
+import { isCommitMarker, repeatMarkers } from "./repeatedMarkers.ts"
 import type { World } from "./simulation.ts"
 import { FLOW, TARGET_TOPIC, TOPIC } from "./worker.ts"
 
@@ -119,6 +126,78 @@ export const staleMarkers = (world: World): void => {
     })
     // The worker is killed before it can send this transaction's EndTxn.
     return { kind: "delay", requestMs: 1, responseMs: 4 * plan.requests.latencyMs }
+  })
+}
+
+const REPEATS = 6
+
+/**
+ * Repeats markers just before a transaction ends, in the partitions that `isRepeated` selects. A commit is lost with its worker,
+ * so that the transaction aborts. Unless it has its own epoch (W21), a repeated commit marker has ended it by then.
+ */
+const repeatBeforeAbort = (isRepeated: (topic: string) => boolean) => (world: World): void => {
+  let left = REPEATS
+  onTarget(world, (passing) => {
+    const worker = world.workers.find(({ client }) => client === passing.client)
+    if (left === 0 || worker === undefined || !isAfterOwnMarker(world, passing)) return null
+    left--
+    repeatMarkers(world, isRepeated)
+    world.loop.after(0, () => crashFor(world, worker, 20))
+    return { kind: "loseRequest", then: "silence" }
+  })
+}
+
+/** Whether the request ends an open transaction of a producer that has ended another since its worker started. */
+const isAfterOwnMarker = ({ target }: World, passing: Passing): boolean => {
+  if (passing.apiKey !== endTxn.key) return false
+  const { producerEpoch, transactionalId } = passing.request as RequestOf<typeof endTxn>
+  const transaction = target.state.transactions.get(transactionalId)
+  if (transaction?.phase !== "Ongoing") return false
+  return target.log(LEDGER, 0).batches.some(({ view }) =>
+    view.isControl && view.producerId === transaction.producerId && view.producerEpoch >= producerEpoch - 1 &&
+    isCommitMarker(view)
+  )
+}
+
+/** The outputs of an aborted transaction become visible, and are mirrored again. */
+export const repeatedOutputMarkers = repeatBeforeAbort((topic) => topic === TARGET_TOPIC)
+
+/** The entry of an aborted transaction counts as committed, and its records are never mirrored. */
+export const repeatedLedgerMarkers = repeatBeforeAbort((topic) => topic === LEDGER)
+
+const ZOMBIE_MS = 3_000
+
+/**
+ * A worker freezes while its commit is confirmed, and a successor with the same transactional id opens a transaction. When the
+ * worker wakes up, it must learn that it is fenced. Its renewal must not abort the successor's transaction (W24).
+ */
+export const zombie = (world: World): void => {
+  const { history, loop, target, workers: [worker] } = world
+  let successor: Transaction | undefined
+  const takeOver = (transactionalId: string): void => {
+    const request = { transactionalId, timeoutMs: 2 * ZOMBIE_MS, producerId: -1, epoch: -1 }
+    const claim = { transactionalId, ...initProducer(target.state, request, loop.nowMs) }
+    addParticipants(target.state, claim, [{ kind: "group", groupId: "successor" }], loop.nowMs)
+    successor = target.state.transactions.get(transactionalId)
+    history.add("world", `a successor opens a transaction with ${transactionalId}`)
+  }
+  let isFrozen = false
+  intercept(target, endTxn, (call, handle) => {
+    if (!isFrozen && worker !== undefined) {
+      isFrozen = true
+      freezeFor(world, worker, ZOMBIE_MS)
+      loop.after(ZOMBIE_MS / 2, () => takeOver(call.request.transactionalId))
+    }
+    return handle(call)
+  })
+  intercept(target, initProducerId, (call, handle) => {
+    const { producerId, transactionalId } = call.request
+    // A recovery names no producer id. It follows a transaction that was reported as fenced (R9).
+    if (transactionalId === successor?.id && producerId < 0) successor = undefined
+    if (transactionalId === successor?.id && successor.phase === "Ongoing") {
+      world.defect ??= new Violation("a fenced producer's renewal aborts the transaction of its successor")
+    }
+    return handle(call)
   })
 }
 

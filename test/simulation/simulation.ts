@@ -5,6 +5,7 @@
 import { Clock, Effect, Random, Scheduler, Scope } from "effect"
 import { type Embedded, makeEmbedded } from "../kit/embedded/embedded.ts"
 import type { Passing } from "../kit/embedded/faults.ts"
+import { METADATA_VERSION_4_1, METADATA_VERSION_4_2 } from "../kit/embedded/model/state.ts"
 import { checkAccepted } from "./acknowledgements.ts"
 import { Checker, Violation } from "./checker.ts"
 import { Coordinator } from "./coordinator.ts"
@@ -82,6 +83,7 @@ const setUp = (plan: Plan, prepare: (world: World) => void): World => {
         brokers,
         seed,
         transactionVersion: plan.transactionVersion,
+        metadataVersion: plan.hasOldBrokers ? METADATA_VERSION_4_1 : METADATA_VERSION_4_2,
         kip1289: plan.mode === "kip-1289",
         markerDelayMs: () => markers.int(1, 10)
       }).pipe(Scope.provide(scope))

@@ -125,8 +125,8 @@ export class CommandFollower {
   }
 
   /**
-   * A lane calls this after every InitProducerId, before it writes. `promote` stores the state and then fences the flow's
-   * producers, so a lane is either fenced or sees the state here. Never returns to an outdated lane.
+   * A lane calls this after every recovery's InitProducerId, before it writes. `promote` stores the state and then fences the
+   * flow's producers, so a lane is either fenced or sees the state here. Never returns to an outdated lane.
    */
   get afterInitProducerId(): Effect.Effect<void> {
     const read = Effect.ignore(Effect.retry(this.refresh, Schedule.spaced(POLL_MS)))

@@ -1,12 +1,12 @@
 /**
  * Exactly-once delivery between two clusters. Each transaction on the target includes a ledger entry that lists the source
  * offsets it mirrors, and the order of entries in the log decides which transaction may commit. docs/design/ledger.md has the rules
- * (R1 to R16) and the safety argument.
+ * (R1 to R17) and the safety argument.
  *
  * Invariant: after a request with an unknown outcome, the lane first recovers. It calls InitProducerId and reads the ledger to
  * its end (R8).
  */
-import { Effect, type Scope, Semaphore } from "effect"
+import { Effect, Latch, type Scope, Semaphore } from "effect"
 import {
   type BindingCandidate,
   type BoundLane,
@@ -24,6 +24,7 @@ import type { ProducerOptions } from "../producer/producer.ts"
 import { makeTransactionalProducer, type TransactionalProducer } from "../producer/transactionalProducer.ts"
 import { LogOnChange } from "../../util/logOnChange.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
+import { poll } from "../../kafka/wire/poll.ts"
 import { initProducerId } from "../../kafka/wire/messages/initProducerId.ts"
 import { endTxn } from "../../kafka/wire/messages/endTxn.ts"
 import { listLaneTransactionalIds, SECOND_ID_SUFFIX } from "./knownTransactions.ts"
@@ -49,6 +50,8 @@ const stopped = (what: string): BindingStopped => new BindingStopped({ binding: 
 const CLOSE_ABORT_MS = 5_000
 /** How often an idle lane checks that its last transactions have ended on every partition. */
 const IDLE_CHECK_MS = 1_000
+/** How a transaction that is about to begin waits for proof that the previous one has ended, before it renews the epoch anyway. */
+const END_CHECKS = { intervalMs: 200, timeoutMs: 5_000, until: (hasEnded: boolean) => hasEnded }
 
 /** One of a lane's two transactional producers, with its recovery state. */
 class LaneProducer implements TransactionLane {
@@ -66,6 +69,8 @@ class LaneProducer implements TransactionLane {
   #open = false
   /** Whether a transaction has begun since the last idle check. */
   #hasBegun = false
+  /** Opens when a transaction has ended, and the next one needs a new epoch (R17). */
+  readonly #renewalDue = Latch.makeUnsafe(false)
 
   constructor(
     ledger: SharedLedger,
@@ -133,6 +138,39 @@ class LaneProducer implements TransactionLane {
   }))
 
   /**
+   * Waits until a transaction has ended, and prepares the next one while the lane's other producer has its turn (R17).
+   *
+   * Under transaction version 2, other processes rely on the coordinator's outcome to end a hanging transaction (R14). A renewal
+   * erases that outcome, so the check for hanging transactions comes first.
+   */
+  readonly renewAhead: Effect.Effect<void, BindingStopped> = Effect.gen({ self: this }, function*() {
+    yield* this.#renewalDue.await
+    this.#renewalDue.closeUnsafe()
+    if ((yield* this.#producer.version) === 1) {
+      yield* this.#producer.renew()
+      yield* this.#betweenTransactions(this.#markerCheck.verifyLast)
+    } else {
+      yield* this.#betweenTransactions(
+        Effect.flatMap(this.#markerCheck.verifyLast, (hasEnded) => hasEnded ? this.#producer.renew() : Effect.void)
+      )
+    }
+  })
+
+  /** Skips the effect if a transaction is open or needs recovery. A check would take an open transaction for a hanging one. */
+  #betweenTransactions(effect: Effect.Effect<unknown, BindingStopped>): Effect.Effect<unknown, BindingStopped> {
+    return this.exclusively(
+      Effect.flatMap(this.needsRecovery, (needsRecovery) => needsRecovery || this.#open ? Effect.void : effect)
+    )
+  }
+
+  /** Completes a renewal that the next transaction has to wait for. The transaction's first write reports a failed check. */
+  *#completeRenewal(): Effect.fn.Return<void> {
+    const { verifyLast } = this.#markerCheck
+    if ((yield* this.#producer.version) === 2) yield* this.#producer.renew(Effect.ignore(poll(verifyLast, END_CHECKS)))
+    else yield* Effect.all([this.#producer.renew(), Effect.ignore(verifyLast)], { concurrency: "unbounded" })
+  }
+
+  /**
    * Splits the ranges into offsets that are already mirrored, in a transaction without a marker yet, or still to be written
    * (R3).
    */
@@ -169,6 +207,7 @@ class LaneProducer implements TransactionLane {
   }
 
   readonly begin: Effect.Effect<PipelinedTransaction, BindingStopped> = Effect.gen({ self: this }, function*() {
+    if (!this.#mayBeUnresolved && this.#producer.needsRenewal()) yield* this.#completeRenewal()
     if (yield* this.needsRecovery) yield* this.start
     yield* Effect.mapError(this.#producer.begin, (error) => stopped(error.message))
     const writer = yield* this.#writer()
@@ -183,11 +222,11 @@ class LaneProducer implements TransactionLane {
   ended(outcome: Outcome): Outcome {
     this.#open = false
     this.#mayBeUnresolved = outcome.kind === "unknown"
+    if (this.#producer.needsRenewal()) this.#renewalDue.openUnsafe()
     return outcome
   }
 }
 
-/** Creates one producer of a lane and starts its idle check. */
 const openProducer = Effect.fnUntraced(function*(
   options: LedgerOptions & Pick<BoundLane, "afterInit" | "expectsFencing" | "mayWriteTo">,
   ledger: SharedLedger,
@@ -211,17 +250,26 @@ const openProducer = Effect.fnUntraced(function*(
     gate: markerCheck,
     onWaiting: (reason) => options.onWaiting?.(transactionalId, reason)
   })
-  const bound = new LaneProducer(ledger, producer, markerCheck, ids)
-  // No other fiber awaits the idle check, so its errors are logged here.
-  const problems = new LogOnChange((_level, message) => options.log("warn", message))
-  const warnOnce = (message: string) => Effect.sync(() => problems.report(transactionalId, "warn", message))
-  const checkIdle = bound.checkIdle.pipe(
-    Effect.catch(({ what }) => warnOnce(what)),
-    Effect.catchDefect((defect) => warnOnce(`ledger: could not check for hanging transactions: ${String(defect)}`))
-  )
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(IDLE_CHECK_MS), checkIdle)))
-  return bound
+  return new LaneProducer(ledger, producer, markerCheck, ids)
 })
+
+/** Starts a producer's idle check and its renewals. No other fiber awaits them, so their errors are logged here. */
+const startBackgroundWork = (
+  bound: LaneProducer,
+  log: LedgerOptions["log"]
+): Effect.Effect<void, never, Scope.Scope> => {
+  const problems = new LogOnChange((_level, message) => log("warn", message))
+  const warnOnce = (message: string) =>
+    Effect.sync(() => problems.report(bound.producer.transactionalId, "warn", message))
+  const repeat = (step: Effect.Effect<void, BindingStopped>) =>
+    step.pipe(
+      Effect.catch(({ what }) => warnOnce(what)),
+      Effect.catchDefect((defect) => warnOnce(`ledger: could not check for hanging transactions: ${String(defect)}`)),
+      Effect.forever,
+      Effect.forkScoped
+    )
+  return Effect.forEach([Effect.delay(bound.checkIdle, IDLE_CHECK_MS), bound.renewAhead], repeat, { discard: true })
+}
 
 /**
  * Alternates a lane's transactions between two producers. Commits stay in order (R10), but one transaction can write while the
@@ -268,6 +316,8 @@ const makeBinding = Effect.fnUntraced(function*(
       { concurrency: "unbounded", discard: true }
     )
   )
+  // The background work is interrupted before that finalizer, which would otherwise wait for a renewal.
+  for (const producer of [first, second]) yield* startBackgroundWork(producer, options.log)
   return alternateProducers([first, second])
 })
 

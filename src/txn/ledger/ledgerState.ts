@@ -6,7 +6,7 @@
  * 1. Only a marker decides an entry (R1). The marker must follow the entry and have the same producer id. Under transaction
  *    version 2 it must have a higher epoch, because every EndTxn, fencing and timeout bumps the epoch before the marker is
  *    written. Under version 1 an equal epoch also matches. So a delayed duplicate of an old marker cannot decide a newer entry,
- *    except under version 1, where it is indistinguishable (KIP-890).
+ *    unless both transactions have one epoch under version 1, which their writer prevents (R17).
  * 2. Done offsets are never removed. A snapshot is merged into them. Only a slot's newest generation is kept (R16).
  * 3. Every batch before `next` has been applied.
  */
@@ -74,6 +74,12 @@ export interface SnapshotContent {
   readonly slots: ReadonlyArray<SlotDone>
 }
 
+/**
+ * The index of an epoch in a set of ranges. Even and odd epochs are apart, because a producer that renews its epoch under
+ * transaction version 2 uses only every second one (R17). Each commit would otherwise add a range.
+ */
+const indexEpoch = (epoch: number): number => (epoch % 2) * 0x8000 + (epoch >> 1)
+
 export class LedgerState {
   readonly #done = new Map<string, { readonly slot: Slot; readonly done: MutableRangeSet }>()
   /** Ascending by offset. */
@@ -86,7 +92,7 @@ export class LedgerState {
   /**
    * For each producer: its newest ended transaction, and every epoch in which it committed. All epochs are kept because a
    * hanging transaction may be old (R14), and an absent epoch counts as aborted. Epochs under transaction version 1 are kept
-   * separately: they span several transactions, of which some may have been aborted.
+   * separately: an earlier release used one for several transactions, of which some may have been aborted.
    */
   readonly #decided = new Map<
     ProducerId,
@@ -133,7 +139,8 @@ export class LedgerState {
     const decided = this.#decided.get(producerId)
     if (decided === undefined) return null
     if (decided.epoch === epoch) return decided.commit ? "committed" : "aborted"
-    const has = (epochs: MutableRangeSet): boolean => epochs.within([{ first: epoch, last: epoch }]).length > 0
+    const index = indexEpoch(epoch)
+    const has = (epochs: MutableRangeSet): boolean => epochs.within([{ first: index, last: index }]).length > 0
     return has(decided.committed[1]) ? "unsure" : has(decided.committed[2]) ? "committed" : null
   }
   /** The partition's last stable offset, as last seen. */
@@ -312,7 +319,7 @@ export class LedgerState {
     this.#decided.set(producerId, { epoch: closed.at(-1)?.epoch ?? -1, commit, committed })
     if (!commit) return
     for (const { done, epoch: entryEpoch, key } of closed) {
-      committed[done.transactionVersion].add(entryEpoch, entryEpoch)
+      committed[done.transactionVersion].add(indexEpoch(entryEpoch), indexEpoch(entryEpoch))
       this.#add(key, done.slot, done.ranges)
     }
   }

@@ -178,6 +178,12 @@ export class MarkerCheck implements PartitionGate {
     return Effect.flatMap(this.#dueForCheck(this.#unverified.values()), (due) => Effect.asVoid(this.#verify(due)))
   }
 
+  /** Between two transactions. Makes one attempt to verify that the last one has ended everywhere, and returns whether it has. */
+  get verifyLast(): Effect.Effect<boolean, BindingStopped> {
+    const listLeft = () => [...this.#unverified.values().filter(({ transaction }) => transaction === this.#last)]
+    return Effect.suspend(() => Effect.map(this.#verify(listLeft()), () => listLeft().length === 0))
+  }
+
   /** For an idle lane with an unknown outcome. True if this producer has a transaction open in any partition. */
   get isAnyOpen(): Effect.Effect<boolean> {
     return Effect.gen({ self: this }, function*() {
@@ -394,7 +400,7 @@ export class MarkerCheck implements PartitionGate {
   #inheritedOutcome(own: TransactionIdentity, version: 1 | 2): KnownOutcome {
     const { outcomeInLedger, isLedgerComplete } = this.#options
     if (outcomeInLedger(own) === null && isLedgerComplete()) return "aborted"
-    // Under version 1, many transactions share an epoch, so it does not identify one.
+    // Under version 1, an earlier release used one epoch for many transactions, so it may not identify one.
     return version === 2 ? this.#recordedOutcome({ own, version }) : null
   }
 }

@@ -5,7 +5,7 @@
  * transaction version 1, end the next transaction. The outcome is reported as unknown instead, and InitProducerId resolves it.
  */
 import { Clock, Effect } from "effect"
-import type { Cluster } from "../../kafka/wire/cluster.ts"
+import type { Cluster, RequestOptions } from "../../kafka/wire/cluster.ts"
 import { UNKNOWN_TOPIC_OR_PARTITION } from "../../kafka/wire/protocol/errorCodes.ts"
 import { BrokerError, isEncodingBug, type WireError } from "../../kafka/wire/errors.ts"
 import { explainDenial } from "../../kafka/wire/denied.ts"
@@ -19,6 +19,7 @@ import { backOff, coordinatorOf } from "./initProducerId.ts"
 import {
   classifyAddPartitionsError,
   classifyEndTxnError,
+  type EndTxnRequest,
   type Outcome,
   type TransactionState
 } from "./transactionState.ts"
@@ -39,16 +40,41 @@ const isUnsent = (error: WireError): boolean =>
   error._tag === "BrokerError" || (error._tag === "ConnectionError" && error.outcome === "unsent")
 
 /** True if the error is not retriable and the request had no effect. */
-const isDenied = (error: WireError): boolean =>
+export const isDenied = (error: WireError): boolean =>
   error._tag === "UnsupportedError" || isEncodingBug(error) ||
   (error._tag === "BrokerError" && error.class === "authorization")
 
-const describeError = (api: string, code: number, { cluster, transactionalId }: Coordinator): string =>
+export const describeError = (api: string, code: number, { cluster, transactionalId }: Coordinator): string =>
   explainDenial(cluster, new BrokerError({ api, code, subject: `transactional id ${transactionalId}`, detail: null }))
     .message
 
 /** Names a second connection for EndTxn, used while a produce quota throttles the producer's own connections. */
 export const endTxnPurpose = (purpose: string): string => `${purpose}-end`
+
+/**
+ * The options of a request that avoids a throttled connection. producer_byte_rate does not apply to the request, and the
+ * transaction could time out while it waits.
+ */
+export const chooseUnthrottled = ({ cluster, purpose, settings }: Coordinator): Effect.Effect<RequestOptions> =>
+  Effect.map(Clock.currentTimeMillis, (now) => ({
+    purpose: cluster.quotas.produceUntilMs > now ? endTxnPurpose(purpose) : purpose,
+    timeoutMs: settings.requestTimeoutMs,
+    waitsForQuota: true
+  }))
+
+/** Sends one EndTxn. */
+export const sendEndTxn = (coordinator: Coordinator, { bumpsEpoch, commit, identity }: EndTxnRequest) => {
+  const { cluster, transactionalId } = coordinator
+  const request = { transactionalId, producerId: identity.producerId, producerEpoch: identity.epoch, committed: commit }
+  return Effect.flatMap(
+    chooseUnthrottled(coordinator),
+    (options) =>
+      cluster.request(coordinatorOf(transactionalId), endTxn, request, {
+        ...options,
+        ...(bumpsEpoch ? { minVersion: 5 } : { maxVersion: 4 })
+      })
+  )
+}
 
 /** `abortReason` is reported with an abort. `bumpsEpoch`: transaction version 2, where EndTxn returns the next producer epoch. */
 export const endTransaction = Effect.fnUntraced(
@@ -58,24 +84,11 @@ export const endTransaction = Effect.fnUntraced(
     abortReason: string,
     bumpsEpoch: boolean
   ): Effect.fn.Return<Outcome> {
-    const identity = coordinator.state.identity ?? { producerId: -1, epoch: -1 }
-    // EndTxn avoids a throttled connection: producer_byte_rate does not apply to it, and the transaction could time out while
-    // it waits.
-    const isThrottled = coordinator.cluster.quotas.produceUntilMs > (yield* Clock.currentTimeMillis)
-    const request = coordinator.cluster.request(coordinatorOf(coordinator.transactionalId), endTxn, {
-      transactionalId: coordinator.transactionalId,
-      producerId: identity.producerId,
-      producerEpoch: identity.epoch,
-      committed: commit
-    }, {
-      purpose: isThrottled ? endTxnPurpose(coordinator.purpose) : coordinator.purpose,
-      timeoutMs: coordinator.settings.requestTimeoutMs,
-      waitsForQuota: true,
-      ...(bumpsEpoch ? { minVersion: 5 } : { maxVersion: 4 })
-    })
+    const request = { identity: coordinator.state.identity ?? { producerId: -1, epoch: -1 }, commit, bumpsEpoch }
     let maybeDone = false
     for (let attempt = 0;; attempt++) {
-      const result = yield* Effect.result(request)
+      const sentAtMs = yield* nowMs
+      const result = yield* Effect.result(sendEndTxn(coordinator, request))
       let reason: string
       if (result._tag === "Failure") {
         reason = result.failure.message
@@ -88,7 +101,7 @@ export const endTransaction = Effect.fnUntraced(
         if (action === "done") {
           yield* coordinator.onWait(null)
           return coordinator.state.ended(
-            commit,
+            { ...request, sentAtMs },
             abortReason,
             bumpsEpoch && producerId >= 0 ? { producerId, epoch: producerEpoch } : null
           )

@@ -98,6 +98,10 @@ export class PartitionSequences<T> {
   get identity(): ProducerIdentity | null {
     return this.#identity
   }
+  /** True if the broker has the producer's state, or accepts only 0 as the first sequence (invariant 7). */
+  get isConfirmed(): boolean {
+    return this.#confirmed
+  }
   get slots(): ReadonlyArray<SequencedBatch<T>> {
     return this.#slots
   }
@@ -119,8 +123,8 @@ export class PartitionSequences<T> {
   /**
    * Switches to another producer id or epoch and restarts the sequences at 0. Nothing may be in flight.
    *
-   * `zeroFirst`: the broker accepts only 0 as the first sequence (transaction version 2), so batches can be pipelined from the
-   * start (invariant 7 is not needed).
+   * `zeroFirst`: the broker accepts only 0 as the first sequence, so batches can be pipelined from the start (invariant 7 is
+   * not needed). That holds under transaction version 2, and if the broker has the state of an earlier epoch.
    */
   assign(identity: ProducerIdentity, options: { readonly zeroFirst?: boolean } = {}): void {
     if (this.inFlight > 0) throw new Error("the producer id or epoch was changed while batches were in flight")

@@ -11,6 +11,8 @@
  *    version 1, a delayed Produce could join the next transaction, and a delayed EndTxn could commit it unchecked.
  * 2. The outcome is "committed" only if the coordinator confirms it, and "aborted" only if no commit request can have taken
  *    effect. Anything else is "unknown".
+ * 3. A producer that learns between two transactions that it was fenced is "superseded". Its next transaction aborts as fenced,
+ *    just as it would have on its first request.
  */
 import type { ProducerIdentity } from "./sequences.ts"
 
@@ -24,10 +26,29 @@ export type Outcome =
 export type Phase =
   | { readonly kind: "unready"; readonly reason: string }
   | { readonly kind: "ready" }
+  | { readonly kind: "superseded"; readonly reason: string }
   /** `touched`: a request was sent that may have started the transaction on the coordinator. */
   | { readonly kind: "open"; readonly touched: boolean }
   | { readonly kind: "mustAbort"; readonly touched: boolean; readonly reason: string; readonly fenced: boolean }
   | { readonly kind: "ending"; readonly commit: boolean }
+
+export interface EndTxnRequest {
+  readonly identity: ProducerIdentity
+  readonly commit: boolean
+  /** True under transaction version 2, where the markers and the next transaction have the next epoch. */
+  readonly bumpsEpoch: boolean
+}
+
+/** An EndTxn request that has succeeded. */
+export interface EndedTransaction extends EndTxnRequest {
+  /** Monotonic time. */
+  readonly sentAtMs: number
+}
+
+/** The result of a request for a new epoch (renewEpoch.ts). After "failed", the producer's epoch is unknown. */
+export type Renewal =
+  | { readonly kind: "renewed"; readonly identity: ProducerIdentity }
+  | { readonly kind: "fenced" | "failed"; readonly reason: string }
 
 /** The meaning of an EndTxn error code. */
 export type EndTxnResult =
@@ -115,6 +136,7 @@ export class TransactionState {
   /** A request of this transaction may still reach a broker, so InitProducerId must precede the next transaction. */
   #dirty = false
   #fencedInARow = 0
+  #endedInEpoch: EndedTransaction | null = null
   readonly #expectsFencing: () => boolean
 
   constructor(expectsFencing: () => boolean = () => false) {
@@ -127,6 +149,14 @@ export class TransactionState {
   get identity(): ProducerIdentity | null {
     return this.#identity
   }
+  /** True if a transaction can begin without `initialised`. */
+  get mayBegin(): boolean {
+    return this.#phase.kind === "ready" || this.#phase.kind === "superseded"
+  }
+  /** The last transaction, if the producer is ready and would begin the next one with the epoch of that transaction's markers. */
+  get endedInEpoch(): EndedTransaction | null {
+    return this.#phase.kind === "ready" ? this.#endedInEpoch : null
+  }
   /** True after two fencings without a commit. Two live producers with one transactional id would fence each other forever. */
   get isFencedPermanently(): boolean {
     return this.#fencedInARow >= 2
@@ -136,13 +166,21 @@ export class TransactionState {
   initialised(identity: ProducerIdentity): void {
     this.#identity = identity
     this.#dirty = false
+    this.#endedInEpoch = null
     this.#phase = { kind: "ready" }
+  }
+
+  applyRenewal(renewal: Renewal): void {
+    if (renewal.kind === "renewed") this.initialised(renewal.identity)
+    else this.#phase = { kind: renewal.kind === "fenced" ? "superseded" : "unready", reason: renewal.reason }
   }
 
   /** False when InitProducerId must come first. */
   begin(): boolean {
-    if (this.#phase.kind !== "ready") return false
+    if (!this.mayBegin) return false
+    const before = this.#phase
     this.#phase = { kind: "open", touched: false }
+    if (before.kind === "superseded") this.fail(before.reason, { fenced: true })
     return true
   }
 
@@ -177,9 +215,11 @@ export class TransactionState {
   }
 
   /** EndTxn has succeeded. `next` is the producer id and epoch for the next transaction, if the response has them. */
-  ended(commit: boolean, reason: string, next: ProducerIdentity | null): Outcome {
+  ended(transaction: EndedTransaction, reason: string, next: ProducerIdentity | null): Outcome {
     this.#finish(next)
-    if (!commit) return { kind: "aborted", reason }
+    const hasNewId = next !== null && next.producerId !== transaction.identity.producerId
+    this.#endedInEpoch = hasNewId ? null : transaction
+    if (!transaction.commit) return { kind: "aborted", reason }
     this.#fencedInARow = 0
     return { kind: "committed" }
   }

@@ -1,7 +1,8 @@
 /**
  * A transactional producer of raw record batches. It uses transaction version 2 (KIP-890) if the target has it: Produce adds
  * partitions implicitly, and EndTxn returns the next epoch. Under version 1 it sends AddPartitionsToTxn first. After a request
- * with an unknown outcome, it calls InitProducerId before the next transaction (transactionState.ts).
+ * with an unknown outcome, it calls InitProducerId before the next transaction (transactionState.ts). If the target would
+ * accept a repeated marker, each transaction also gets a new epoch (renewEpoch.ts).
  *
  * Batches are appended once and in order, as with makeProducer. Sequences are never restarted inside a transaction: a batch
  * that cannot be appended in order aborts it.
@@ -27,12 +28,14 @@ import type { ConnectionError } from "../../kafka/wire/errors.ts"
 import { type ClientIdentity, describeDenial } from "../../kafka/wire/denied.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { backOff, acquireProducerId } from "./initProducerId.ts"
+import { renewEpoch } from "./renewEpoch.ts"
+import { isApacheProducer, OLDEST_FEATURES, toTransactionFeatures, type TransactionFeatures } from "./targetFeatures.ts"
 import { type Outcome, TransactionState } from "./transactionState.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 
 export interface TransactionalOptions extends ProducerOptions {
   readonly gate?: PartitionGate
-  /** Runs after each InitProducerId, before the producer may write. */
+  /** Runs in each `init`, before the producer may write. A renewal needs no such step, because it fails after a fencing. */
   readonly afterInit?: Effect.Effect<void> | undefined
   /** While this is true, a fencing is no sign of a second producer with the same id, and is an ordinary abort. */
   readonly expectsFencing?: (() => boolean) | undefined
@@ -53,6 +56,13 @@ export interface TransactionalProducer extends Producer {
    * when needed. Fails with ProducerFenced after two consecutive fencings.
    */
   readonly init: Effect.Effect<void, ProducerFenced | ProducerRefused>
+  /** True between two transactions if a repeated marker of the first could still end the second. */
+  readonly needsRenewal: () => boolean
+  /**
+   * Gets a new epoch if one is needed, which waits for the last transaction's markers. `begin` calls it, and an earlier call saves
+   * that time. If it fails, the producer is no longer `ready`. `afterMarkers` runs before the coordinator forgets the last outcome.
+   */
+  readonly renew: (afterMarkers?: Effect.Effect<void>) => Effect.Effect<void>
   readonly begin: Effect.Effect<void, ProducerFenced | ProducerRefused>
   /**
    * Like Producer.produce, inside the open transaction. The transaction can still commit if a failed batch was certainly not
@@ -70,12 +80,8 @@ export interface TransactionalProducer extends Producer {
   readonly abort: Effect.Effect<Outcome>
 }
 
-/**
- * Apache Kafka counts producer ids from 0, so an id from this value on comes from another broker implementation, such as
- * kfake. Transaction version 1 is used there: kfake advertises version 2 but does not bump the epoch in its markers, which
- * would give each ledger entry the outcome of the following transaction (ledger rule R1).
- */
-const APACHE_PRODUCER_IDS = 2 ** 40
+/** How often the features of the target are checked. The cluster caches them for metadata.max.age.ms. */
+const FEATURE_CHECK_MS = 60_000
 /** Shorter waits for the transaction coordinator are not reported, because coordinators routinely move and load their state. */
 const REPORT_AFTER_MS = 5_000
 /** The minimum interval between reports of a wait for the coordinator, whose reason changes with each broker that is tried. */
@@ -89,7 +95,11 @@ class Transactions {
   readonly #stallTracker: ReturnType<typeof trackStalls>
   /** Version 1: partitions of the open transaction. */
   readonly #added = new Map<string, Partition>()
+  /** Follows `#features` at each InitProducerId. */
   #version: 1 | 2 = 1
+  #features = OLDEST_FEATURES
+  /** What the last `init` returned. The later epochs of that producer id come from renewals. */
+  #initial: ProducerIdentity | null = null
   readonly #onWaiting: (reason: string | null) => void
   readonly #gate: PartitionGate | undefined
   readonly #afterInit: Effect.Effect<void> | undefined
@@ -126,7 +136,11 @@ class Transactions {
     return this.#version
   }
   get ready(): boolean {
-    return this.#state.phase.kind === "ready"
+    return this.#state.mayBegin
+  }
+  get needsRenewal(): boolean {
+    const isProtected = this.#version === 2 && this.#features.rejectsRepeatedMarkers
+    return !isProtected && this.#state.endedInEpoch !== null
   }
 
   /** Starts timing a coordinator request. */
@@ -156,27 +170,56 @@ class Transactions {
         })
       }
       const identity = yield* acquireProducerId({ cluster, purpose, transactionalId, ...settings, onWait })
-      this.#version = identity.producerId < APACHE_PRODUCER_IDS ? yield* this.#newestVersion : 1
+      this.#features = isApacheProducer(identity) ? yield* this.#awaitFeatures : OLDEST_FEATURES
+      this.#version = this.#features.version
+      this.#initial = identity
       yield* onWait(null)
       if (this.#afterInit !== undefined) yield* this.#afterInit
       this.#state.initialised(identity)
     })
   }
 
-  get #newestVersion(): Effect.Effect<1 | 2> {
+  get #awaitFeatures(): Effect.Effect<TransactionFeatures> {
     return Effect.gen({ self: this }, function*() {
       const { cluster, onWait, settings } = this.#coordinator
       for (let attempt = 0;; attempt++) {
         const features = yield* Effect.result(cluster.features)
-        if (features._tag === "Success") return (features.success.get("transaction.version") ?? 0) >= 2 ? 2 : 1
+        if (features._tag === "Success") return toTransactionFeatures(features.success)
         yield* onWait(features.failure.message)
         yield* backOff(attempt, settings)
       }
     })
   }
 
+  /** Notices that the target was upgraded or downgraded. */
+  readonly refreshFeatures: Effect.Effect<void> = Effect.suspend(() => {
+    if (this.#initial === null || !isApacheProducer(this.#initial)) return Effect.void
+    const apply = (levels: ReadonlyMap<string, number>) => void (this.#features = toTransactionFeatures(levels))
+    return Effect.ignore(Effect.map(this.#coordinator.cluster.features, apply))
+  })
+
+  renew(afterMarkers?: Effect.Effect<void>): Effect.Effect<void> {
+    const { endedInEpoch: ended, identity } = this.#state
+    if (!this.needsRenewal || ended === null || identity === null) return Effect.void
+    const coordinator = this.#coordinator
+    const renewed = Effect.map(renewEpoch({ coordinator, ended, identity, afterMarkers }), (renewal) => {
+      this.#state.applyRenewal(renewal)
+      if (renewal.kind === "renewed") this.#version = this.#features.version
+    })
+    return this.#startTimer.pipe(
+      Effect.andThen(renewed),
+      Effect.onError(() =>
+        Effect.sync(() =>
+          this.#state.applyRenewal({ kind: "failed", reason: "the renewal of the epoch was interrupted" })
+        )
+      ),
+      Effect.andThen(coordinator.onWait(null))
+    )
+  }
+
   readonly begin: Effect.Effect<void, ProducerFenced | ProducerRefused> = Effect.gen({ self: this }, function*() {
-    if (this.#state.phase.kind !== "ready") yield* this.init
+    if (this.needsRenewal) yield* this.renew()
+    if (!this.#state.mayBegin) yield* this.init
     this.#state.begin()
     this.#added.clear()
   })
@@ -187,8 +230,18 @@ class Transactions {
     if (identity === null) return
     for (const { partition, topic } of batches) {
       const { sequences } = this.#partitions.of(topic, partition)
-      if (sequences.identity !== identity) sequences.assign(identity, { zeroFirst: this.#version === 2 })
+      if (sequences.identity === identity) continue
+      sequences.assign(identity, { zeroFirst: this.#version === 2 || this.#isKnownToLeader(sequences, identity) })
     }
+  }
+
+  /**
+   * Whether the partition's leader has acknowledged a batch of this producer id since the last `init`. It then accepts only 0 as
+   * the first sequence of a renewed epoch, so a renewal adds no round trip to a Produce.
+   */
+  #isKnownToLeader({ identity, isConfirmed }: Partition["sequences"], { producerId }: ProducerIdentity): boolean {
+    if (!isConfirmed || identity?.producerId !== producerId) return false
+    return producerId !== this.#initial?.producerId || identity.epoch >= this.#initial.epoch
   }
 
   *#produce(batches: ReadonlyArray<Outgoing>): Effect.fn.Return<ReadonlyArray<ProduceOutcome>, ProducerError> {
@@ -340,12 +393,15 @@ export const makeTransactionalProducer = (
     yield* Effect.addFinalizer(() =>
       Effect.forEach([options.purpose, endTxnPurpose(options.purpose)], options.cluster.release)
     )
+    yield* Effect.forkScoped(Effect.forever(Effect.delay(transactions.refreshFeatures, FEATURE_CHECK_MS)))
     return {
       transactionalId: options.transactionalId,
       identity: Effect.sync(() => transactions.identity),
       version: Effect.sync(() => transactions.version),
       ready: Effect.sync(() => transactions.ready),
       init: oneAtATime.withPermit(Effect.suspend(() => transactions.init)),
+      needsRenewal: () => transactions.needsRenewal,
+      renew: (afterMarkers) => oneAtATime.withPermit(Effect.suspend(() => transactions.renew(afterMarkers))),
       begin: oneAtATime.withPermit(transactions.begin),
       produce: (batches) =>
         batches.length === 0 ? Effect.succeed([]) : oneAtATime.withPermit(transactions.produce(batches)),

@@ -31,7 +31,7 @@ import { type Driver, makeEmbeddedPool } from "./link.ts"
 import { type Operations, operationsOn } from "./operations.ts"
 import type { Quota } from "./quotas.ts"
 import { virtualNetwork } from "./virtualNetwork.ts"
-import type { ModelOptions } from "./model/state.ts"
+import { METADATA_VERSION_4_2, type ModelOptions } from "./model/state.ts"
 
 export interface EmbeddedOptions {
   /** Default "embedded-cluster-000". */
@@ -44,6 +44,8 @@ export interface EmbeddedOptions {
   readonly kip848?: boolean
   /** Finalized transaction.version: 2 (default) as Kafka 4, 1 as Kafka 3, 0. */
   readonly transactionVersion?: 0 | 1 | 2
+  /** Finalized metadata.version. Below METADATA_VERSION_4_2, brokers accept a repeated marker. Default: that version. */
+  readonly metadataVersion?: number
   /** Milliseconds from the answer to EndTxn to each marker; "manual": only by `releaseMarkers`. Default 1. */
   readonly markerDelayMs?: number | (() => number) | "manual"
   /** For ids. Default 1. */
@@ -85,6 +87,7 @@ const modelOptions = (options: EmbeddedOptions): ModelOptions => {
     kip1289: options.kip1289 ?? false,
     kip848: options.kip848 ?? virtualNetwork.clusters !== null,
     transactionVersion: options.transactionVersion ?? 2,
+    metadataVersion: options.metadataVersion ?? METADATA_VERSION_4_2,
     markerDelayMs: delay === "manual" ? null : typeof delay === "number" ? () => delay : delay,
     random: seeded(options.seed ?? 1),
     autoCreateTopics: options.autoCreateTopics ?? false

@@ -108,7 +108,12 @@ describe.each([1, 2] as const)("transaction version %i", (version) => {
 
     it("does not end the producer's next transaction", () => run(version, history))
 
-    it("canary: it does if the lane does not know that the marker is still in flight", () =>
-      expect(run(version, history, delayedMarkers("unsent"))).rejects.toThrow(/to deeply equal/))
+    if (version === 1) {
+      it("does not end it even if the lane does not know of the marker, because it has a new epoch (R17)", () =>
+        run(version, history, delayedMarkers("unsent")))
+    } else {
+      it("canary: it does if the lane does not know that the marker is still in flight", () =>
+        expect(run(version, history, delayedMarkers("unsent"))).rejects.toThrow(/to deeply equal/))
+    }
   })
 })

@@ -152,13 +152,13 @@ it.effect.each([1, 2] as const)(
       const { lane, target } = yield* make(undefined, undefined, undefined, version)
       target.createTopic(OTHER)
       const binding = yield* lane
-      yield* losing(target, [OUT], commit(binding, 0))
-      yield* commit(binding, 1, OTHER)
       const first = target.control(writeTxnMarkers, () => ({ kind: "loseAnswer", then: "close" }))
       target.faults(({ apiKey, request }) => {
         if (apiKey === listOffsets.key) return nothingStable(request)
         return apiKey === writeTxnMarkers.key ? refused(request, NOT_ENOUGH_REPLICAS_AFTER_APPEND) : null
       })
+      yield* losing(target, [OUT], commit(binding, 0))
+      yield* commit(binding, 1, OTHER)
       const transaction = yield* passing(binding.begin)
       const [outcome] = yield* passing(transaction.produce([batch("after it")]))
       assert.isTrue(first.used)

@@ -352,3 +352,13 @@ describe("the outcome of a transaction whose producer has run later ones", () =>
     })
   }
 })
+
+it("remembers the outcome of each epoch of a producer that skips every second one (R17)", () => {
+  const log = new Log()
+  for (const [epoch, outcome] of [[0, "commit"], [2, "commit"], [4, "abort"], [6, "commit"], [7, "commit"]] as const) {
+    log.entry(1, epoch, done(epoch, epoch))
+    log.marker(1, epoch + 1, outcome)
+  }
+  const committed = [0, 1, 2, 3, 4, 5, 6, 7, 8].filter((epoch) => log.state.outcomeOf(1, epoch) === "committed")
+  assert.deepStrictEqual(committed, [0, 2, 6, 7])
+})

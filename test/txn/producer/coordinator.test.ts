@@ -97,7 +97,11 @@ describe("adding partitions to a transaction", () => {
       assert.deepStrictEqual(yield* addPartitions(coordinator, PARTITIONS), new Map())
       assert.lengthOf(coordinator.invalidated, lookups)
       assertFields(coordinator.waits, [expect.any(String), null])
-      coordinator.state.ended(true, "", null)
+      coordinator.state.ended(
+        { identity: { producerId: 7, epoch: 1 }, commit: true, bumpsEpoch: false, sentAtMs: 0 },
+        "",
+        null
+      )
       assert.strictEqual(coordinator.state.phase.kind, next)
     }))
 

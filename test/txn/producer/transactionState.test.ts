@@ -9,6 +9,7 @@ import {
 import { KAFKA_ERRORS } from "../../../src/kafka/wire/protocol/kafkaErrors.ts"
 
 const identity = { producerId: 1, epoch: 0 }
+const endedAs = (commit: boolean) => ({ identity, commit, bumpsEpoch: false, sentAtMs: 0 })
 const open = (): TransactionState => {
   const state = new TransactionState()
   state.initialised(identity)
@@ -41,12 +42,12 @@ describe("a transaction", () => {
   it("takes the epoch from the EndTxn response, and keeps its own if the response has none", () => {
     const state = open()
     state.end(true)
-    state.ended(true, "", { producerId: 1, epoch: 1 })
+    state.ended(endedAs(true), "", { producerId: 1, epoch: 1 })
     assert.deepStrictEqual(state.identity, { producerId: 1, epoch: 1 })
     state.begin()
     state.touch()
     state.end(true)
-    state.ended(true, "", null)
+    state.ended(endedAs(true), "", null)
     assert.deepStrictEqual(state.identity, { producerId: 1, epoch: 1 })
   })
 
@@ -84,7 +85,7 @@ describe("a transaction", () => {
     const state = open()
     state.markRequestUnresolved()
     state.end(true)
-    assert.strictEqual(state.ended(true, "", null).kind, "committed")
+    assert.strictEqual(state.ended(endedAs(true), "", null).kind, "committed")
     assert.isFalse(state.begin())
   })
 
@@ -96,7 +97,7 @@ describe("a transaction", () => {
       state.touch()
       state.end(true)
       if (fenced) state.notEnded(true, "fenced", false, "")
-      else state.ended(true, "", null)
+      else state.ended(endedAs(true), "", null)
     }
     for (const fenced of [true, false, true]) round(fenced)
     assert.isFalse(state.isFencedPermanently)
@@ -144,8 +145,9 @@ describe("a transaction", () => {
             asked = next.kind === "ask" ? next.commit : null
             if (next.kind === "committed") assert.isFalse(touched, "committed without asking")
           } else if (busy && asked !== null) {
-            if (name === "done") assert.strictEqual(state.ended(asked, "", null).kind, asked ? "committed" : "aborted")
-            else if (name === "refused" || name === "unclear" || name === "silence") {
+            if (name === "done") {
+              assert.strictEqual(state.ended(endedAs(asked), "", null).kind, asked ? "committed" : "aborted")
+            } else if (name === "refused" || name === "unclear" || name === "silence") {
               clean = false
               const outcome = name === "silence"
                 ? state.noResponse(asked, "")

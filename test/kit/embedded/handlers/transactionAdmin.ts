@@ -5,7 +5,7 @@ import { listTransactions } from "../../../../src/kafka/wire/messages/listTransa
 import { writeTxnMarkers } from "../../../../src/kafka/wire/messages/writeTxnMarkers.ts"
 import { code } from "../model/codes.ts"
 import { appendMarker } from "../model/partitionLog.ts"
-import { coordinatorOf } from "../model/state.ts"
+import { checkedVersionOf, coordinatorOf } from "../model/state.ts"
 import { ledPartition } from "../model/topics.ts"
 import type { Transaction } from "../model/transaction.ts"
 import { handler } from "./handler.ts"
@@ -102,7 +102,7 @@ export const writeTxnMarkersHandler = handler(writeTxnMarkers, ({ brokerId, nowM
           producerId: marker.producerId,
           epoch: marker.producerEpoch,
           committed: marker.transactionResult,
-          transactionVersion: marker.transactionVersion === 2 ? 2 : 1
+          transactionVersion: checkedVersionOf(state, marker.transactionVersion)
         }, { leaderEpoch: led.leaderEpoch, nowMs, logAppendTime: false })
         return { partitionIndex, errorCode: written ? code.NONE : code.INVALID_PRODUCER_EPOCH }
       })

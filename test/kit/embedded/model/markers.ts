@@ -8,7 +8,7 @@ import { settleGroupOffsets } from "./groupOffsets.ts"
 import { appendMarker } from "./partitionLog.ts"
 import { settlePending } from "./sharePartition.ts"
 import { sharePartitionKey } from "./shareGroup.ts"
-import type { ClusterState } from "./state.ts"
+import { checkedVersionOf, type ClusterState } from "./state.ts"
 import type { PendingMarker } from "./transaction.ts"
 
 const RETRY_MS = 20
@@ -24,7 +24,8 @@ const appendTo = (
   if (partition === undefined) return "gone"
   if (partition.leader < 0) return "later"
   const options = { leaderEpoch: partition.leaderEpoch, nowMs, logAppendTime: false }
-  return appendMarker(partition.log, { ...marker, transactionVersion: marker.version }, options) ? "written" : "refused"
+  const transactionVersion = checkedVersionOf(state, marker.version)
+  return appendMarker(partition.log, { ...marker, transactionVersion }, options) ? "written" : "refused"
 }
 
 /** A duplicate of a marker, arriving late: WriteTxnMarkers sent twice. */

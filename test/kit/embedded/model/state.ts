@@ -37,6 +37,9 @@ export interface Topic {
   readonly partitions: Array<Partition>
 }
 
+export const METADATA_VERSION_4_1 = 27
+export const METADATA_VERSION_4_2 = 29
+
 export interface ModelOptions {
   readonly clusterId: string
   readonly brokers: number
@@ -44,6 +47,8 @@ export interface ModelOptions {
   readonly kip848?: boolean
   /** Finalized transaction.version. */
   readonly transactionVersion: 0 | 1 | 2
+  /** Finalized metadata.version. */
+  readonly metadataVersion: number
   /** How long after the answer to EndTxn a marker is written; null: only when told (releaseMarkers). */
   readonly markerDelayMs: (() => number) | null
   /** For ids; 0 up to 1. */
@@ -103,6 +108,7 @@ export const newState = (options: ModelOptions): ClusterState => {
     settings: new Map(),
     movedCoordinators: new Map(),
     features: new Map([
+      ["metadata.version", { min: 7, max: METADATA_VERSION_4_2, level: options.metadataVersion }],
       ["transaction.version", { min: 0, max: 2, level: options.transactionVersion }],
       ["share.version", { min: 0, max: shareVersion, level: shareVersion }],
       ...options.kip848 === true ? [["group.version", { min: 0, max: 1, level: 1 }] as const] : []
@@ -113,6 +119,10 @@ export const newState = (options: ModelOptions): ClusterState => {
     nextProducerId: 1000
   }
 }
+
+/** The transaction version under which a leader checks a marker's epoch. Before Kafka 4.2, it is not told the version (KIP-1228). */
+export const checkedVersionOf = (state: ClusterState, version: number): 1 | 2 =>
+  version === 2 && (state.features.get("metadata.version")?.level ?? 0) >= METADATA_VERSION_4_2 ? 2 : 1
 
 /** 16 bytes as Kafka prints ids. */
 export const newUuid = (state: ClusterState): string => {

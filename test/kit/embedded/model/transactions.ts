@@ -70,7 +70,9 @@ const bump = (state: ClusterState, transaction: Transaction, request: InitReques
   const expected = request.producerId >= 0 ? request.epoch : -1
   // The same request again, whose answer was lost.
   if (expected >= 0 && transaction.epoch >= 0 && expected !== transaction.epoch) {
-    return expected === transaction.lastEpoch ? identityOf(transaction) : failed(code.PRODUCER_FENCED)
+    if (expected !== transaction.lastEpoch) return failed(code.PRODUCER_FENCED)
+    transaction.phase = "Empty"
+    return identityOf(transaction)
   }
   transaction.timeoutMs = request.timeoutMs
   transaction.phase = "Empty"
@@ -91,7 +93,7 @@ export const initProducer = (state: ClusterState, request: InitRequest, nowMs: n
   if (request.producerId >= 0 && !knows(transaction, request)) return failed(code.PRODUCER_FENCED)
   if (preparing(transaction)) return failed(code.CONCURRENT_TRANSACTIONS)
   if (transaction.phase !== "Ongoing") return bump(state, transaction, request)
-  if (request.producerId >= 0 && request.epoch !== transaction.epoch) return failed(code.PRODUCER_FENCED)
+  // The request's epoch is not compared here, so even a fenced producer aborts its successor's transaction.
   // The epoch of the abort is never given to anybody: the client asks again and gets one above it.
   abortByCoordinator(state, transaction, nowMs)
   return failed(code.CONCURRENT_TRANSACTIONS)

@@ -1,0 +1,148 @@
+/**
+ * Measures what an epoch for each transaction (ledger rule R17) costs, into three replicas of a Kafka before 4.2. This checkout
+ * and release 0.9.0, which keeps its epoch, take turns. Each ratio compares two runs that followed each other.
+ *
+ *   --minutes 7        starts no further pair of runs after this time
+ *   --kafka 3.9.2      the target's Kafka
+ *   --mode consumer    the flow's group.protocol: consumer or share
+ *   --shapes NAMES     some of backlog, steady, far-backlog and far-steady, separated by commas
+ */
+import { dirname } from "node:path"
+import { parseArgs } from "node:util"
+import { projectRoot, versions } from "../test/kit/paths.ts"
+import { buildRelease } from "../test/kit/releases.ts"
+import type { Digest } from "./digest.ts"
+import { percentile } from "./figures.ts"
+import { makeFill } from "./fill.ts"
+import { onceover } from "./peers/onceover.ts"
+import type { Program } from "./peers/peer.ts"
+import { measureBacklog, measureSteady, type Run, warmUp } from "./run.ts"
+import { openSession, type Session } from "./session.ts"
+import { type Backlog, ROUND_TRIP_MS, type Shape, type Steady, type Workload } from "./shapes.ts"
+import { createTopics } from "./topics.ts"
+
+const BASELINE = "0.9.0"
+const BACKLOG: Backlog = { kind: "backlog", records: 600_000, batchSize: 16_384 }
+const STEADY: Steady = { kind: "steady", recordsPerSecond: 1_000, seconds: 4 }
+const WARM_UP_MS = 10_000
+
+const makeShape = (name: string, title: string, load: Workload["load"], rest: Partial<Shape> = {}): Shape => ({
+  name,
+  title,
+  workload: { name: load.kind, codec: "lz4", topics: 1, partitions: 12, load },
+  variant: "plain",
+  peers: [],
+  ...rest
+})
+
+const BACKLOG_SHAPE = makeShape("backlog", "backlog", BACKLOG)
+const STEADY_SHAPE = makeShape("steady", "0.5 MB/s", STEADY)
+const SHAPES: ReadonlyArray<Shape> = [
+  BACKLOG_SHAPE,
+  STEADY_SHAPE,
+  makeShape("far-backlog", `backlog, target ${ROUND_TRIP_MS} ms away`, BACKLOG, { far: "target" }),
+  makeShape("far-steady", `0.5 MB/s, target ${ROUND_TRIP_MS} ms away`, STEADY, { far: "target" })
+]
+
+const { values } = parseArgs({
+  options: {
+    minutes: { type: "string", default: "7" },
+    kafka: { type: "string", default: versions.kafkaOld },
+    mode: { type: "string", default: "consumer" },
+    shapes: { type: "string", default: SHAPES.map(({ name }) => name).join() }
+  }
+})
+const { mode } = values
+if (mode !== "consumer" && mode !== "share") throw new Error(`--mode must be consumer or share, not ${mode}`)
+const minutes = Number(values.minutes)
+if (!(minutes > 0)) throw new Error(`--minutes must be a positive number, not ${values.minutes}`)
+const shapes = values.shapes.split(",").map((name) => {
+  const shape = SHAPES.find((one) => one.name === name)
+  if (shape === undefined) {
+    throw new Error(`--shapes has no ${name}; choose from ${SHAPES.map((one) => one.name).join(", ")}`)
+  }
+  return shape
+})
+
+const print = (line: string): void => void process.stdout.write(`${line}\n`)
+const isOverdue = (): boolean => process.uptime() > 60 * minutes
+
+interface WrittenBacklog {
+  readonly sourcePrefix: string
+  readonly sent: ReadonlyArray<Digest>
+}
+
+const writeBacklog = async (session: Session): Promise<WrittenBacklog> => {
+  const sourcePrefix = `${session.uniqueName()}-backlog-`
+  await createTopics(session.source, sourcePrefix, BACKLOG_SHAPE.workload)
+  return { sourcePrefix, sent: await makeFill(session)(sourcePrefix, BACKLOG_SHAPE.workload, BACKLOG) }
+}
+
+const makeRun = (session: Session, shape: Shape, program: Program, { sourcePrefix }: WrittenBacklog): Run => {
+  const route = shape.far === undefined ? session.route : session.withFar(shape.far)
+  return { session, program, job: { ...shape, ...route, name: session.uniqueName(), sourcePrefix } }
+}
+
+/** The figures of one run, by name. */
+const measure = async (run: Run, { sent }: WrittenBacklog): Promise<Readonly<Record<string, number>>> => {
+  const { load } = run.job.workload
+  if (load.kind === "backlog") return { "MB/s": (await measureBacklog(run, load, sent)).mbPerSecond }
+  const { brokers, medianMs } = await measureSteady(run, load)
+  return { "median latency, ms": medianMs, ...brokers && { "brokers' CPU, % of a core": 100 * brokers.cores } }
+}
+
+interface Pair {
+  /** The first two cells of the table's row. */
+  readonly row: string
+  readonly baseline: number
+  readonly own: number
+}
+
+const printTable = (pairs: ReadonlyArray<Pair>): void => {
+  print(`\n| load | figure | ${BASELINE} | now | ratio | lowest and highest ratio | pairs of runs |`)
+  print(`|${" --- |".repeat(7)}`)
+  for (const [row, own] of Map.groupBy(pairs, (pair) => pair.row)) {
+    const median = (read: (pair: Pair) => number) => percentile(own.map(read), 0.5)
+    const toRatio = (pair: Pair) => pair.own / pair.baseline
+    const range = [Math.min, Math.max].map((pick) => pick(...own.map(toRatio)).toFixed(2)).join(" to ")
+    const figures = [median((pair) => pair.baseline), median((pair) => pair.own)].map(Math.round)
+    print(`| ${[row, ...figures, median(toRatio).toFixed(2), range, own.length].join(" | ")} |`)
+  }
+}
+
+const compare = async (session: Session): Promise<ReadonlyArray<Pair>> => {
+  const makeProgram = (checkout: string) =>
+    onceover(session, { checkout, peer: mode, flow: {}, profileFolder: undefined })
+  const baseline = makeProgram(dirname(dirname(await buildRelease(BASELINE, session.folder))))
+  const own = makeProgram(projectRoot)
+  const backlog = await writeBacklog(session)
+  for (const program of [baseline, own]) {
+    await warmUp(makeRun(session, BACKLOG_SHAPE, program, backlog), BACKLOG, WARM_UP_MS)
+    await measureSteady(makeRun(session, STEADY_SHAPE, program, backlog), STEADY)
+  }
+  const pairs: Array<Pair> = []
+  for (let round = 0; !isOverdue(); round++) {
+    for (const [n, shape] of shapes.entries()) {
+      if (isOverdue()) break
+      // The brokers keep getting warmer, so the programs take turns to go first.
+      const figures = new Map<Program, Readonly<Record<string, number>>>()
+      for (const program of (round + n) % 2 === 0 ? [baseline, own] : [own, baseline]) {
+        figures.set(program, await measure(makeRun(session, shape, program, backlog), backlog))
+      }
+      for (const [name, figure] of Object.entries(figures.get(own) ?? {})) {
+        const pair = { row: `${shape.title} | ${name}`, baseline: figures.get(baseline)?.[name] ?? NaN, own: figure }
+        print(`${Math.round(process.uptime())} s: ${pair.row} | ${pair.baseline.toFixed(0)} | ${pair.own.toFixed(0)}`)
+        pairs.push(pair)
+      }
+    }
+  }
+  return pairs
+}
+
+const session = await openSession()
+try {
+  const replicated = await session.withReplicatedTarget(values.kafka)
+  printTable(await compare(replicated).finally(replicated.close))
+} finally {
+  await session.close()
+}
