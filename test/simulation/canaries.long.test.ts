@@ -34,7 +34,7 @@ describe("random faults expose a deliberate bug", () => {
       const { simulate } = await simulationWith(mutation)
       for (const seed of seedsFrom(first)) {
         const plan = makePlan({ seed, mode: "share", replays, mutations: mutationsOf(mutation) })
-        const { problem } = await simulate({ ...plan, ordering, livenessMs: 60_000 })
+        const { problem } = await simulate({ ...plan, ordering, hasOldBrokers: false, livenessMs: 60_000 })
         if (problem === null) continue
         return assert.match(problem, expected)
       }
@@ -79,7 +79,9 @@ it.each([1, 2] as const)(
     for (const seed of seedsFrom(1)) {
       const plan = { ...makePlan({ seed, mode: "consumer" }), transactionVersion, hasOldBrokers: true }
       const { problem } = await simulate({ ...plan, livenessMs: 60_000 })
-      if (problem !== null) return assert.match(problem, FOUND)
+      if (problem === null) continue
+      assert.isNull((await simulation.simulate(plan)).problem)
+      return assert.match(problem, new RegExp(`${FOUND.source}|${REORDERED.source}`))
     }
     assert.fail("no seed finds it: the simulation proves nothing about this rule")
   }

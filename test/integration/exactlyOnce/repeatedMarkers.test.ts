@@ -62,7 +62,7 @@ describe.each(["2.1.1", "2.8.2", "3.9.2", "4.1.1"])("on Kafka %s", (version) => 
 
   const makeTopic = Effect.promise(async () => {
     const topic = unique("repeated")
-    await createTopic(target, topic, { partitions: 1, configs: { "retention.ms": "-1" } })
+    await createTopic(target, topic, { partitions: 1, replicas: 1, configs: { "retention.ms": "-1" } })
     return topic
   })
 
