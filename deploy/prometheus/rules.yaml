@@ -53,7 +53,7 @@ groups:
       # alerts. A process that starts during an outage may not know a flow's topics, so the rule keeps its own earlier result.
       - record: onceover:idle:last
         expr: |
-          onceover:idle
+          onceover:idle or group by (flow) (onceover_flow_running == 1)
             or last_over_time(onceover:idle:last[7d]) and on (flow) last_over_time(onceover_flow_running[7d])
       - record: onceover:dormant
         expr: |
@@ -514,7 +514,7 @@ groups:
       - record: onceover:flow_state
         expr: |
           group by (flow, state, cluster) (
-            label_replace(onceover:idle:last == 1 and on (flow) last_over_time(onceover_flow_running[15m]), "state", "idle", "", "")
+            label_replace(last_over_time(onceover:idle[7d]) == 1 and on (flow) last_over_time(onceover_flow_running[15m]), "state", "idle", "", "")
             or on (flow) label_replace(last_over_time(onceover:cluster_down:min{role="target"}[15m]) == 1, "state", "target-down", "", "")
             or on (flow) label_replace(
               last_over_time(onceover:cluster_down:min{role="source"}[15m]) == 1 and on (flow) last_over_time(onceover:promoted[1h]) == 1,

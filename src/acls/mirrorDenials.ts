@@ -73,21 +73,26 @@ const selectRejected = Effect.fnUntraced(function*<Need extends MirrorNeed>(
   ]
 })
 
+/** The ACLs that may apply to the mirror. */
+export const indexMirrorAcls = ({ acls, mirrors, principal }: Omit<MirrorClient, "cluster">): AclIndex => {
+  const principals = new Set([ANY_PRINCIPAL, ...principal === null ? mirrors : [principal]])
+  return new AclIndex(acls.filter((acl) => principals.has(acl.principal)))
+}
+
+export const listDeniesOf = (own: AclIndex, { operations, resource }: MirrorNeed): ReadonlyArray<Acl> =>
+  own.listCovering(resource).filter((acl) => isDeny(acl) && operations.some((one) => coversOperation(acl, one)))
+
 /**
  * A DENY that names the mirror's principal on every host counts as it is. The brokers decide the other cases, because the mirror
  * may be a super user, have another principal, or connect from another host. If the ACLs leave no doubt, no request is sent.
  */
 export const findDeniedNeeds = Effect.fnUntraced(function*<Need extends MirrorNeed>(
-  { acls, cluster, mirrors, principal }: MirrorClient,
+  client: MirrorClient,
   needs: ReadonlyArray<Need>
 ): Effect.fn.Return<ReadonlyArray<DeniedNeed<Need>>, WireError> {
-  const principals = new Set([ANY_PRINCIPAL, ...principal === null ? mirrors : [principal]])
-  const own = new AclIndex(acls.filter((acl) => principals.has(acl.principal)))
-  const explain = (need: Need): DeniedNeed<Need> => ({
-    ...need,
-    denies: own.listCovering(need.resource)
-      .filter((acl) => isDeny(acl) && need.operations.some((operation) => coversOperation(acl, operation)))
-  })
+  const { cluster, principal } = client
+  const own = indexMirrorAcls(client)
+  const explain = (need: Need): DeniedNeed<Need> => ({ ...need, denies: listDeniesOf(own, need) })
   const classify = ({ denies, resource, testsGrant = false }: DeniedNeed<Need>) => {
     if (denies.some((deny) => deny.principal === principal && deny.host === WILDCARD)) return "denied"
     if (denies.length > 0) return "doubtful"

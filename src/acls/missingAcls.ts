@@ -19,6 +19,7 @@ import { describeConfigs } from "../kafka/wire/messages/describeConfigs.ts"
 import { incrementalAlterConfigs } from "../kafka/wire/messages/incrementalAlterConfigs.ts"
 import { initProducerId } from "../kafka/wire/messages/initProducerId.ts"
 import { kafkaError } from "../kafka/wire/protocol/kafkaErrors.ts"
+import type { CommandWords } from "../flow/commands/commandText.ts"
 import { OPERATIONS } from "./acl.ts"
 import { allows, readGroupOperations, readTopicOperations } from "../kafka/admin/authorizedOperations.ts"
 
@@ -37,6 +38,8 @@ export interface MissingAcl {
   readonly resource: "TOPIC" | "GROUP" | "CLUSTER" | "TRANSACTIONAL_ID"
   /** Resource names. The cluster's is "kafka-cluster". */
   readonly names: ReadonlyArray<string>
+  /** The commands that remove the DENYs which override any grant of it. Absent if there is none, or the ACLs cannot be listed. */
+  readonly removals?: ReadonlyArray<CommandWords>
 }
 
 export type RequiredAcl = Pick<MissingAcl, "feature" | "operation">

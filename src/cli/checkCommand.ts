@@ -1,4 +1,5 @@
 /** `onceover check`, also with `--sample` and `--print-acls`. */
+import { formatWords } from "../flow/commands/commandText.ts"
 import { Effect } from "effect"
 import { describeMissingAcl } from "../acls/missingAcls.ts"
 import type { CheckReport } from "../commands/check/check.ts"
@@ -91,6 +92,15 @@ const renderTopics = ({ topics }: Flow, detail: Detail): string => {
 const lacksAcls = ({ problems, rights }: Flow): boolean =>
   rights.length > 0 || problems.some((problem) => problem.includes("_AUTHORIZATION_FAILED"))
 
+const adviseOnAcls = (flow: Flow): ReadonlyArray<string> => {
+  if (!lacksAcls(flow)) return []
+  const removals = new Set(flow.rights.flatMap((one) => one.removals ?? []).map((command) => formatWords(command)))
+  const grant = "to get every grant at once, run this command with --print-acls"
+  if (removals.size === 0) return [`${grant}. Also remove any DENY for the mirror`]
+  const remove = ["no ALLOW overrides a DENY. To remove the DENYs, run:", ...removals].join(`\n${" ".repeat(13)}`)
+  return flow.rights.every((one) => one.removals !== undefined) ? [remove] : [remove, grant]
+}
+
 const renderFlow = (flow: Flow, detail: Detail): string => {
   const labelLines = (label: string, texts: ReadonlyArray<string>) =>
     shortenLines(texts, detail).map((text) => `${label.padEnd(10)} ${text}`)
@@ -100,7 +110,7 @@ const renderFlow = (flow: Flow, detail: Detail): string => {
     ...guaranteeLines(flow.guarantee, "none"),
     ...renderFindings(flow.runFindings, detail, "own", flow),
     ...labelLines("ACL", flow.rights.map(describeMissingAcl)),
-    ...labelLines("ACL", lacksAcls(flow) ? ["to get every grant at once, run this command with --print-acls"] : []),
+    ...labelLines("ACL", adviseOnAcls(flow)),
     ...labelLines("change", flow.changes),
     ...(flow.findingDetails === undefined ? [] : renderReadiness(flow.findingDetails, detail, flow)),
     "",

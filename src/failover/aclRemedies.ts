@@ -10,6 +10,8 @@ import { inOrder } from "../flow/findings/remedy.ts"
 
 export type RemedyContext = Pick<AccessSnapshot, "config" | "flow">
 
+export const REMOVE_DENY = "No ALLOW overrides a DENY. To remove it"
+
 export const byPrincipal = <A extends { readonly acl: Acl }>(
   items: ReadonlyArray<A>
 ) => [...Map.groupBy(items, ({ acl }) => acl.principal)]

@@ -16,7 +16,7 @@ import {
   type Remedy
 } from "../flow/findings/finding.ts"
 import { listFirst } from "../util/text.ts"
-import { type RemedyContext, toSteps } from "./aclRemedies.ts"
+import { type RemedyContext, REMOVE_DENY, toSteps } from "./aclRemedies.ts"
 import type { MirrorDenial, MirrorDenials } from "./denials.ts"
 
 type Denials = ReadonlyArray<MirrorDenial>
@@ -41,7 +41,7 @@ const adviseOnDenies = (context: RemedyContext, denials: Denials, kind: FindingS
   const entries = kind === "topic" ? [...new Set(onSource.map(toExclusion))].filter((entry) => entry !== ".*") : []
   const what = entries.length === 0 ? `the ${kind}` : entries.map((entry) => `'${entry}'`).join(" and ")
   return [
-    ...toSteps("No ALLOW overrides a DENY. To remove it", commands),
+    ...toSteps(REMOVE_DENY, commands),
     { text: `${IF_INTENDED}, add ${what} to ${kind}s.exclude` }
   ] satisfies ReadonlyArray<Remedy>
 }

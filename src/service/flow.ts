@@ -42,8 +42,7 @@ import { awaitEqualEnds } from "../offsets/equal/equalFlow.ts"
 import { offsetModeOf } from "../config/offsetMode.ts"
 import type { FlowError } from "./errors.ts"
 import { describeForLog, findCause } from "../flow/findings/finding.ts"
-import { findHiddenTopics } from "../offsets/progress/hiddenTopics.ts"
-import { reportUnlisted } from "../failover/unlistedTopics.ts"
+import { makeHiddenTopicCheck, showHiddenTopics } from "./hiddenTopics.ts"
 
 /** The refresh interval while a target topic could not be created: a quota or a missing ACL may pass. */
 const RETRY_MISSING_MS = 10_000
@@ -69,7 +68,7 @@ const runStartedFlow = Effect.gen(function*() {
   if (catchUp !== null) yield* catchUp.setGoal(yield* trackProgress(null), { ...yield* Topics, lastStep, stopping })
   state.setState("running", null, yield* Clock.currentTimeMillis)
   yield* Deferred.succeed(started, undefined)
-  yield* awaitFirstTopic
+  if ((yield* Topics).topics.list.length === 0) yield* Effect.raceFirst(awaitFirstTopic, showHiddenTopics)
   if (!stopping()) yield* Effect.provide(Effect.scoped(mirror), laneLayer, { local: true })
 })
 
@@ -197,18 +196,10 @@ const trackProgress = Effect.fnUntraced(function*(ledger: SharedLedger | null) {
 
 /** The last step of `--until-caught-up`, which returns what the run has missed outside its partitions. */
 const makeLastStep = Effect.gen(function*() {
-  const { config, flow } = yield* Flow
-  const { controlLog, follower } = yield* Control
-  const clusters = yield* Clusters
-  const list = Effect.map(clusters.source.retrying(clusters.source.allTopics), (all) => ({
-    onSource: new Set(all.map(({ name }) => name)),
-    records: controlLog.cached()
-  }))
-  const describeHidden = Effect.gen(function*() {
-    const { hidden } = yield* findHiddenTopics({ clusters, config, flow }, list)
-    const missed = hidden.filter((topic) => follower.commands.may("records", topic))
-    return (yield* reportUnlisted({ clusters, config, flow }, missed, null)).map(describeForLog)
-  }).pipe(Effect.catch(({ message }) => Effect.succeed([`could not list the source's topics: ${message}`])))
+  const describeHidden = Effect.match(yield* makeHiddenTopicCheck, {
+    onSuccess: (hidden) => hidden.map(describeForLog),
+    onFailure: ({ message }) => [`could not list the source's topics: ${message}`]
+  })
   const finishSchemas = (yield* Schemas)?.finish ?? Effect.succeed([])
   return Effect.zipWith(finishSchemas, describeHidden, (ofSchemas, ofTopics) => [...ofSchemas, ...ofTopics])
 })

@@ -1,4 +1,5 @@
 /** What must hold before a direction is closed and the opposite one opened. Changes nothing. */
+import { REMOVE_DENY, toSteps } from "../../failover/aclRemedies.ts"
 import { Effect } from "effect"
 import { whyIrreversible } from "../../config/reverseFlow.ts"
 import { makeCommand } from "../../flow/commands/commandText.ts"
@@ -61,7 +62,7 @@ export const judgeOppositeFlow = (
         isRequired(name, topics, acl) ? "reverse-flow-blocked" : "reverse-flow-limited",
         aboutFlow(name),
         `flow ${name}: ${describeMissingAcl(acl)}`,
-        { remedies }
+        { remedies: acl.removals === undefined ? remedies : toSteps(REMOVE_DENY, acl.removals) }
       )
     )
   ]

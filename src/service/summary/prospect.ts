@@ -62,7 +62,10 @@ const judgePlanned = ({ flow, wallMs }: SummaryFacts): AnswerStatus => {
 export const describeProspect = (facts: SummaryFacts, open: ReadonlyArray<Symptom>): AnswerStatus => {
   const { flow, isReachedElsewhere } = facts
   if (mirrorsNoTopic(facts)) return { severity: "problem", verdict: "NOT ready: no topic is mirrored", details: [] }
-  if (isIdle(flow)) return { severity: "unknown", verdict: "there is nothing to fail over", details: [] }
+  // A process that has started since the source hid all of the flow's topics has none.
+  if (isIdle(flow) && !hasFinding(flow, "source-topic-hidden")) {
+    return { severity: "unknown", verdict: "there is nothing to fail over", details: [] }
+  }
   if (isIsolated(facts) || (isReachedElsewhere && isCutOff(facts, "target"))) {
     const details = [`This process cannot reach "${flow.target}". The status of another process has the result.`]
     return { severity: "unknown", verdict: "unknown in this process", details }

@@ -103,6 +103,19 @@ it.each(
 )
 
 it(
+  "a process that starts while every topic is hidden is not ready, and says so",
+  withSite(Effect.fnUntraced(function*(site) {
+    site.acls.east.add("DENY ANONYMOUS ALL topic *")
+    const awaitVerdict = yield* watchVerdict(site)
+    const { findings, summary } = yield* awaitVerdict(false)
+    assert.match(summary!.failover.verdict, /^NOT ready/)
+    assert.include(summary!.loss.verdict, "every record of ")
+    site.runFirstRemedy(findings[0]!)
+    yield* awaitVerdict(true)
+  }))
+)
+
+it(
   "the status dates a hidden topic and group, also after a restart",
   withSite(Effect.fnUntraced(function*(site) {
     const { acls, east } = site

@@ -1,5 +1,6 @@
 /** A secured standby with the file that `init` writes, whose administrators DENY the mirror some names. */
 import { afterAll, assert, beforeAll, it, onTestFinished } from "vitest"
+import type { CheckReport } from "../../../src/commands/check/check.ts"
 import type { GrantsReport } from "../../../src/commands/check/printAcls.ts"
 import type { PromoteReport } from "../../../src/commands/promote/report.ts"
 import type { FlowStatus } from "../../../src/metrics/status.ts"
@@ -89,6 +90,12 @@ it("what a DENY hides is named and dated, also after a restart, and the printed 
   const onTarget = (await promote(1, "--dry-run")).findingDetails.filter(({ outcome }) => outcome === "stops")
   assert.deepStrictEqual([...new Set(onTarget.map(({ subject }) => subject.name))], ["app-logs"])
   await runTools([onTarget[0]!.remedies[0]!.command!])
+
+  await deny(west, "mirror", [["WRITE", "TRANSACTIONAL_ID", "*"]])
+  assert.match(await onceover(1, "check", file), /To remove the DENYs, run:\n +kafka-acls\.sh .*--remove/)
+  const [checked] = (JSON.parse(await onceover(1, "check", file, "--json")) as CheckReport).flows
+  await runTools(checked!.rights.flatMap(({ removals = [] }) => removals))
+  await onceover(0, "check", file)
 })
 
 it("a copy with extra partitions is replaced, and the move warns of passwords and keeps east's quota", async () => {

@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { adminSettings, sourceSettings, targetSettings } from "../../../config/clients.ts"
 import { transactionalIdOf } from "../../../txn/ledger/knownTransactions.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
-import { describePrincipal } from "../../../kafka/wire/security/principal.ts"
+import { describePrincipal, UNNAMED_PRINCIPAL } from "../../../kafka/wire/security/principal.ts"
 import type { CheckContext } from "./checkContext.ts"
 import { groupFilter, listSourceGroups } from "../../../sync/selectGroups.ts"
 import {
@@ -17,6 +17,24 @@ import {
   missingToProduce,
   type RequiredAcl
 } from "../../../acls/missingAcls.ts"
+import {
+  type Acl,
+  CLUSTER_RESOURCE,
+  DESCRIBE,
+  GROUP_RESOURCE,
+  toLiteral,
+  toOperation,
+  TOPIC_RESOURCE,
+  TRANSACTIONAL_ID_RESOURCE
+} from "../../../acls/acl.ts"
+import { makeAclCommands } from "../../../acls/aclCommands.ts"
+import { fetchAcls } from "../../../acls/aclRequests.ts"
+import { indexMirrorAcls, listDeniesOf } from "../../../acls/mirrorDenials.ts"
+import { listGrantedMirrors } from "../../../acls/resources.ts"
+import type { ResolvedConfig } from "../../../config/types.ts"
+import { toClusterAddress } from "../../../flow/commands/adminCommand.ts"
+import type { Cluster } from "../../../kafka/wire/cluster.ts"
+import { orIfDenied } from "../../../kafka/wire/denied.ts"
 import { ownGroups } from "../../../sync/internalGroups.ts"
 import {
   type FlowClient,
@@ -93,6 +111,37 @@ const runTest = (flow: string, { names, needs, resource, subject }: AclTest): Mi
   }
 }
 
+const RESOURCE_TYPES: Readonly<Record<MissingAcl["resource"], number>> = {
+  TOPIC: TOPIC_RESOURCE,
+  GROUP: GROUP_RESOURCE,
+  CLUSTER: CLUSTER_RESOURCE,
+  TRANSACTIONAL_ID: TRANSACTIONAL_ID_RESOURCE
+}
+
+/** A broker that denies DESCRIBE on a topic or group reports no other operation on it, so that DENY counts too. */
+const findDenies = (config: ResolvedConfig, acls: ReadonlyArray<Acl>, missing: MissingAcl): ReadonlyArray<Acl> => {
+  const principal = missing.principal === UNNAMED_PRINCIPAL ? null : missing.principal
+  const own = indexMirrorAcls({ acls, principal, mirrors: listGrantedMirrors(config, acls) })
+  const operations = [toOperation(missing.operation), ...missing.resource === "CLUSTER" ? [] : [DESCRIBE]]
+  return missing.names.flatMap((name) =>
+    listDeniesOf(own, { resource: toLiteral(RESOURCE_TYPES[missing.resource], name), operations })
+  )
+}
+
+const addRemovals = Effect.fnUntraced(
+  function*({ clusters, config, flow }: CheckContext, all: ReadonlyArray<MissingAcl>) {
+    const listAcls = (alias: string, cluster: Cluster) =>
+      all.some((one) => one.cluster === alias) ? orIfDenied(fetchAcls(cluster), null) : Effect.succeed(null)
+    const onSource = yield* listAcls(flow.source, clusters.source)
+    const onTarget = yield* listAcls(flow.target, clusters.targetAdmin)
+    return all.map((missing): MissingAcl => {
+      const denies = findDenies(config, (missing.cluster === flow.source ? onSource : onTarget) ?? [], missing)
+      const removals = makeAclCommands(toClusterAddress(config, missing.cluster), "remove", denies)
+      return removals.length === 0 ? missing : { ...missing, removals }
+    })
+  }
+)
+
 /** Returns the missing ACLs, by feature, principal and resource. */
 export const findMissingAcls = Effect.fnUntraced(function*(context: CheckContext) {
   const { clusters, config, flow } = context
@@ -116,8 +165,9 @@ export const findMissingAcls = Effect.fnUntraced(function*(context: CheckContext
     }))
   )
   const isUnlisted = readsGroups && selected["synced groups"].length === 0
-  return yield* collect([
+  const missing = yield* collect([
     ...tests.map((test) => runTest(flow.name, test)),
     missingOnCluster(subjects.reader, isUnlisted ? [{ feature: UNLISTED_GROUPS, operation: "DESCRIBE" }] : [])
   ])
+  return yield* addRemovals(context, missing)
 })
