@@ -11,7 +11,7 @@
 import { type ChildProcess, spawn } from "node:child_process"
 import { createHash } from "node:crypto"
 import { readFileSync, rmSync, writeFileSync } from "node:fs"
-import { join } from "node:path"
+import { join, resolve as resolvePath } from "node:path"
 import { parse } from "yaml"
 import type { FlowStatus } from "../../src/metrics/status.ts"
 import type { Bootstrap } from "./loader.ts"
@@ -154,7 +154,7 @@ export const startOnceover = async (options: StartOptions): Promise<Onceover> =>
   const folder = makeWorkFolder("onceover")
   const [port] = await takePorts(1) as [number]
   const url = `http://127.0.0.1:${port}`
-  const configFile = join(folder, options.file ?? "flows.yaml")
+  const configFile = resolvePath(folder, options.file ?? "flows.yaml")
   const { config } = options
   const text = typeof config === "string"
     ? config
@@ -255,7 +255,8 @@ export const mirrorConfig = (source: Bootstrap, target: Bootstrap, flow: Config,
 /** Runs the service on the settings of a file, such as one that `init` has written, with a port of its own. */
 export const startOnFile = (file: string, args: ReadonlyArray<string> = ["run"]): Promise<Onceover> => {
   const { http: _http, ...config } = parse(readFileSync(file, "utf8")) as Config
-  return startOnceover({ config, args })
+  // Its references are relative to its folder.
+  return startOnceover({ config, args, file: `${file}.served.yaml` })
 }
 
 /** Waits until the status of the service's first flow meets the condition. */

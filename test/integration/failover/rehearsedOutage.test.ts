@@ -104,7 +104,6 @@ it("a site that has rehearsed gets the same alerts and reports as one that has n
   const [plain, rehearsed] = await Promise.all(sites.map(failOver))
   const rules = join(folder, "rules.test.yaml")
   writeFileSync(rules, renderRuleTests([plain!.scenario, rehearsed!.scenario]))
-  writeFileSync("/tmp/access-night.yaml", renderRuleTests([plain!.scenario, rehearsed!.scenario])) // TEMP
   assert.deepStrictEqual(rehearsed!.reports, plain!.reports)
   assert.match(plain!.reports.afterward.join(), /^has failed over/)
   await promisify(execFile)(program, ["test", "rules", rules])
