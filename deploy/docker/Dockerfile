@@ -1,6 +1,6 @@
 # onceover in an image: docker build -f deploy/docker/Dockerfile -t onceover .
 #
-# Not root, nothing written (--read-only works), one process. The configuration is mounted at /etc/onceover; its
+# Not root, and nothing written (--read-only works). The configuration is mounted at /etc/onceover; its
 # http.listen has to be "[::]:8080" for anybody outside of the container to see it.
 ARG NODE_IMAGE=node:24-bookworm-slim
 
@@ -40,7 +40,7 @@ RUN node scripts/bundle.ts dist/program dist
 FROM ${NODE_IMAGE}
 RUN apt-get update \
   && apt-get install -y --no-install-recommends ca-certificates libcurl4 libgssapi-krb5-2 liblz4-1 libsasl2-2 \
-    libsasl2-modules-gssapi-mit libssl3 libstdc++6 libzstd1 zlib1g \
+    libsasl2-modules-gssapi-mit libssl3 libstdc++6 libzstd1 tini zlib1g \
   && rm -rf /var/lib/apt/lists/* \
   && mkdir -p /etc/onceover
 WORKDIR /opt/onceover
@@ -56,16 +56,19 @@ COPY docs/reference/findings.md ./docs/reference/findings.md
 COPY --from=program /opt/onceover/dist/program ./dist/program
 # For --version, since the build context has no .git: --build-arg COMMIT=$(git rev-parse --short HEAD)
 ARG COMMIT=""
+# COPY keeps the modes of the clone, whose umask may have closed its files to other users.
 RUN echo "$COMMIT" > dist/commit \
-  && chmod 755 bin/onceover && ln -s /opt/onceover/bin/onceover /usr/local/bin/onceover \
-  && onceover --version
+  && chmod -R a+rX package.json bin dist docs \
+  && chmod 755 bin/onceover && ln -s /opt/onceover/bin/onceover /usr/local/bin/onceover
 ENV NODE_ENV=production
 # By number, so that runAsNonRoot can be checked.
 USER 1000:1000
+RUN onceover --version
 EXPOSE 8080
 # Alive is not caught up: an orchestrator asks /health/ready for that.
 # Without an agent, the check ignores HTTP_PROXY.
 HEALTHCHECK --interval=15s --timeout=5s --start-period=30s --retries=3 \
   CMD ["node", "-e", "http.get('http://127.0.0.1:8080/health/live', { agent: false }, (r) => process.exit(r.statusCode === 200 ? 0 : 1))"]
-ENTRYPOINT ["/opt/onceover/bin/onceover"]
+# The kernel discards a signal for which process 1 has no handler, and Node has none while it starts. tini passes every signal on.
+ENTRYPOINT ["/usr/bin/tini", "-s", "--", "/opt/onceover/bin/onceover"]
 CMD ["run", "/etc/onceover/onceover.yaml", "--wait-for-clusters"]

@@ -53,6 +53,7 @@ services:
     environment:
       # The same after each restart: a container that takes another's place ends the transaction that it left open.
       INSTANCE_ID: compose-1
+    # The container's user is not yours, so all users must be able to read this file: chmod a+r deploy/docker/onceover.yaml
     volumes: ["./onceover.yaml:/etc/onceover/onceover.yaml:ro"]
     ports: ["127.0.0.1:8080:8080"]
     read_only: true

@@ -3,6 +3,7 @@
  * both onceover's own client and librdkafka log in. The containers use this machine's network, because the brokers listen on loopback.
  */
 import { chmodSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { constants } from "node:os"
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
 import { createTopic } from "../../test/kit/admin.ts"
@@ -22,21 +23,18 @@ import { releasePorts, takePorts } from "../../test/kit/ports.ts"
 import { configureUser, login, requireScram, runKafkaTools } from "../../test/kit/scram.ts"
 import { until } from "../../test/kit/until.ts"
 import { attempt, succeed } from "./command.ts"
+import { IMAGE, ON_THIS_MACHINE, RECORDS } from "./standby.ts"
 
-const IMAGE = process.env["ONCEOVER_TEST_IMAGE"] ?? "onceover"
 const SERVICE = `onceover-image-test-${process.pid}`
 const SECRETS = "/etc/onceover/secrets/mirror.example.org"
 const REGION = "eu-west-1"
-const RECORDS = 1_000
 const RESTRICTIONS = [
   "--read-only",
   "--tmpfs=/tmp:size=16m",
   "--cap-drop=ALL",
   "--security-opt=no-new-privileges",
   "--workdir=/etc/onceover",
-  "--network=host",
-  // scripts/containers.ts removes what a killed run has left.
-  `--label=onceover.run=${process.pid}`
+  ...ON_THIS_MACHINE
 ]
 
 let folder: string
@@ -182,6 +180,28 @@ describe("the image", () => {
     await runCommand(options, "run", "onceover.yaml", "--until-caught-up")
     const values = (await readTopics(west, ["east.iam"])).map(({ value }) => String(value))
     assert.deepStrictEqual(values, Array.from({ length: RECORDS }, () => "hidden"))
+  })
+
+  it("ends on a SIGTERM that arrives before the program has a handler", async ({ onTestFinished }) => {
+    const name = `${SERVICE}-early`
+    onTestFinished(async () => void await attempt("docker", ["rm", "--force", name]))
+    // bin/onceover waits for this `node`, so the program never starts.
+    const node = write("node", "#!/bin/sh\ntouch /tmp/held\nsleep 600\n")
+    chmodSync(node, 0o755)
+    await succeed("docker", [
+      "run",
+      "--detach",
+      `--name=${name}`,
+      ...RESTRICTIONS,
+      `--volume=${node}:/usr/local/sbin/node:ro`,
+      IMAGE
+    ])
+    await until(async () => (await attempt("docker", ["exec", name, "test", "-e", "/tmp/held"])).code === 0, {
+      what: "the script to start Node",
+      everyMs: 500
+    })
+    await succeed("docker", ["stop", "--time=60", name])
+    assert.strictEqual(Number(await succeed("docker", ["wait", name])), 128 + constants.signals.SIGTERM)
   })
 
   // This test stops the source, so it comes last.
