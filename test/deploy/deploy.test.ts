@@ -6,7 +6,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
-import { parse, parseAllDocuments } from "yaml"
+import { parse } from "yaml"
 import { CATALOG, FINDING_CODES } from "../../src/catalog/catalog.ts"
 import { parseCommandLine } from "../../src/cli/commandLine.ts"
 import { SHUTDOWN_TIMEOUT_MS } from "../../src/config/flowSettings.ts"
@@ -144,6 +144,13 @@ describe("the alerts and the dashboard", () => {
     )
   })
 
+  it("are the same in the chart", () => {
+    const [inChart, original] = ["helm/onceover/files/rules.yaml", "prometheus/rules.yaml"].map((path) =>
+      parse(read(path))
+    )
+    assert.deepStrictEqual(inChart, original, "the chart's rules are old; run npm run deploy:manifests")
+  })
+
   it("show every metric of a flow somewhere", () => {
     const shown = new Set(panels.flatMap(({ targets }) => targets ?? []).flatMap(({ expr }) => namesIn(expr)))
     const missing = Object.keys(INSTRUMENTS).filter((name) => !shown.has(name) && !shown.has(`${name}_bucket`))
@@ -166,6 +173,7 @@ interface Manifest {
     readonly serviceName?: string
     readonly scaleTargetRef?: { readonly kind: string; readonly name: string }
     readonly template: {
+      readonly metadata: { readonly annotations: Readonly<Record<string, string>> }
       readonly spec: {
         readonly terminationGracePeriodSeconds: number
         readonly securityContext: { readonly runAsNonRoot: boolean }
@@ -175,7 +183,7 @@ interface Manifest {
   }
   readonly metadata: { readonly name: string }
 }
-const manifests = parseAllDocuments(read("kubernetes/onceover.yaml")).map((document) => document.toJS() as Manifest)
+const manifests = (parse(read("kubernetes/onceover.yaml")) as { items: ReadonlyArray<Manifest> }).items
 const manifest = (kind: string): Manifest => {
   const found = manifests.find((one) => one.kind === kind)
   if (found === undefined) throw new Error(`no ${kind}`)
@@ -217,6 +225,21 @@ describe("the deployments", () => {
     }
   })
 
+  it("change the pods' template when the configuration in the manifests is edited", () => {
+    const edited = parse(read("kubernetes/onceover.yaml").replace("- orders", "- refunds")) as {
+      items: Array<Manifest>
+    }
+    const { template } = edited.items.find(({ kind }) => kind === "StatefulSet")!.spec
+    assert.include(template.metadata.annotations["onceover/config"], "- refunds")
+    assert.notInclude(read("kubernetes/onceover.yaml"), "subPath")
+  })
+
+  it("give the service under systemd the file that a shell has, because the remedies name that file", () => {
+    const unit = read("systemd/onceover.service")
+    assert.match(unit, /^ExecStart=\S+ run \/etc\/onceover\/onceover.yaml /m)
+    assert.notMatch(unit, /\/run\/|Credential|EnvironmentFile/)
+  })
+
   it("give a stop more time than the service takes for one", () => {
     const least = SHUTDOWN_TIMEOUT_MS / 1000 + CLOSING_SECONDS
     const { spec } = manifest("StatefulSet").spec.template
@@ -252,7 +275,7 @@ describe("the deployments", () => {
 
   it("start the image through bin/onceover, which sets up Node and the allocators, and put it on the PATH", () => {
     const image = read("docker/Dockerfile")
-    assert.include(image, "ENTRYPOINT [\"/opt/onceover/bin/onceover\"]")
+    assert.include(image, `ENTRYPOINT ["/usr/bin/tini", "-s", "--", "/opt/onceover/bin/onceover"]`)
     assert.include(image, "ln -s /opt/onceover/bin/onceover /usr/local/bin/onceover")
     assert.include(read("../.dockerignore"), "!bin/onceover\n")
   })

@@ -1,34 +1,14 @@
 /** The chart and job.sh against a real API server and its controllers, in namespaces that enforce Pod Security `restricted`. */
-import { writeFileSync } from "node:fs"
+import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
-import { until } from "../../test/kit/until.ts"
 import { attempt, succeed } from "./command.ts"
 import { type ControlPlane, startControlPlane } from "./controlPlane.ts"
+import { createNamespace, exited, type Pod, running, waitFor } from "./namespace.ts"
 
 const CHART = "deploy/helm/onceover"
 /** The fullnameOverride of ci-values.yaml. */
 const NAME = "standby"
-
-interface Pod {
-  readonly metadata: {
-    readonly name: string
-    readonly uid: string
-    readonly annotations: Readonly<Record<string, string>>
-  }
-  readonly spec: {
-    readonly serviceAccountName: string
-    readonly securityContext: Readonly<Record<string, unknown>>
-    readonly affinity?: unknown
-    readonly volumes: ReadonlyArray<{ readonly name: string; readonly secret?: { readonly secretName: string } }>
-    readonly containers: readonly [{
-      readonly args: ReadonlyArray<string>
-      readonly workingDir: string
-      readonly env: unknown
-      readonly volumeMounts: ReadonlyArray<{ readonly mountPath: string }>
-    }]
-  }
-}
 
 let plane: ControlPlane
 beforeAll(async () => {
@@ -39,21 +19,15 @@ afterAll(() => plane?.stop())
 
 /** A new namespace, and the tools pointed at it. */
 const openNamespace = async (namespace: string) => {
-  const kubectl = (...args: ReadonlyArray<string>) => succeed("kubectl", ["-n", namespace, ...args], plane.env)
-  const listPods = async (selector: string) =>
-    (JSON.parse(await kubectl("get", "pods", "-l", selector, "-o", "json")) as { items: ReadonlyArray<Pod> }).items
-  const waitFor = <A>(what: string, condition: () => Promise<A>) =>
-    until(condition, { what, everyMs: 500, timeoutMs: 120_000 })
-  await kubectl("create", "namespace", namespace)
-  await kubectl("label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
+  const { kubectl, listPods, report } = await createNamespace(plane, namespace)
   return {
     kubectl,
-    waitFor,
+    report,
     /** With every option of ci-values.yaml, except those that need an operator. */
     deploy: (...args: ReadonlyArray<string>) =>
       succeed("helm", [
         ...["upgrade", "--install", "mirror", CHART, "-n", namespace, "-f", join(CHART, "ci-values.yaml")],
-        ...["--set", "podMonitor.enabled=false,autoscaling.enabled=false", ...args]
+        ...["--set", "podMonitor.enabled=false,prometheusRule.enabled=false,autoscaling.enabled=false", ...args]
       ], plane.env),
     servicePods: () =>
       waitFor("two pods to be admitted", async () => {
@@ -61,24 +35,10 @@ const openNamespace = async (namespace: string) => {
         return first !== undefined && second !== undefined && [first, second] as const
       }),
     commandPod: () => waitFor("the Job's pod to be admitted", async () => (await listPods("job-name"))[0]),
-    report: (pod: Pod, status: object) =>
-      kubectl("patch", "pod", pod.metadata.name, "--subresource=status", "-p", JSON.stringify({ status })),
     runJob: (args: ReadonlyArray<string>, env: NodeJS.ProcessEnv = {}) =>
       attempt("deploy/kubernetes/job.sh", ["-n", namespace, NAME, ...args], { ...plane.env, ...env })
   }
 }
-
-const running = (isReady: boolean) => ({
-  phase: "Running",
-  conditions: [{ type: "Ready", status: isReady ? "True" : "False" }]
-})
-
-const exited = (exitCode: number) => ({
-  phase: exitCode === 0 ? "Succeeded" : "Failed",
-  containerStatuses: [
-    { name: "onceover", image: "", imageID: "", ready: false, restartCount: 0, state: { terminated: { exitCode } } }
-  ]
-})
 
 const listMounts = (pod: Pod): ReadonlyArray<string> =>
   pod.spec.containers[0].volumeMounts.map(({ mountPath }) => mountPath)
@@ -94,7 +54,7 @@ describe("the chart", () => {
     assert.includeMembers([...listMounts(pod)], [
       "/vault",
       "/etc/onceover/secrets/mirror.west.example.org",
-      "/etc/onceover/keep.mjs"
+      "/etc/onceover"
     ])
     assert.strictEqual(
       await kubectl("get", "configmap", NAME, "-o", "jsonpath={.data.keep\\.mjs}"),
@@ -109,8 +69,26 @@ describe("the chart", () => {
     assert.deepStrictEqual(pod.spec.securityContext, { runAsNonRoot: true, seccompProfile: { type: "RuntimeDefault" } })
   })
 
+  it("puts the replicas on different nodes, although one node has much more room", async () => {
+    const { deploy, kubectl, servicePods } = await openNamespace("spread")
+    // These nodes are only objects. They are never ready, and the pods of the other tests do not tolerate that.
+    for (const [name, cpu] of [["large", 64], ["small", 1]] as const) {
+      const room = { cpu, memory: `${cpu}Gi`, pods: 10 }
+      const metadata = { name, labels: { "kubernetes.io/hostname": name } }
+      const file = join(plane.folder, `${name}.json`)
+      writeFileSync(file, JSON.stringify({ apiVersion: "v1", kind: "Node", metadata, status: { capacity: room } }))
+      await kubectl("create", "-f", file)
+    }
+    await deploy("--set", "affinity=null,tolerations[0].operator=Exists")
+    const nodes = await waitFor("both pods to be scheduled", async () => {
+      const names = (await servicePods()).map(({ spec }) => spec.nodeName)
+      return !names.includes(undefined) && names
+    })
+    assert.sameMembers(nodes, ["large", "small"])
+  })
+
   it("keeps pods that are not ready in the Service, and one of them through every upgrade", async () => {
-    const { deploy, kubectl, report, servicePods, waitFor } = await openNamespace("outage")
+    const { deploy, kubectl, report, servicePods } = await openNamespace("outage")
     await deploy()
     const pods = await servicePods()
     // These addresses are reserved for documentation, and nothing connects to them.
@@ -209,4 +187,43 @@ it("the manifests are admitted without Helm, and job.sh works with them", async 
   const result = attempt("deploy/kubernetes/job.sh", ["-n", "plain", "onceover", "check", "onceover.yaml"], plane.env)
   await report(await commandPod(), exited(0))
   assert.strictEqual((await result).code, 0)
+})
+
+it("applying the manifests replaces a pod after a change of the configuration", async () => {
+  const { kubectl, servicePods } = await openNamespace("edited")
+  const file = join(plane.folder, "edited.yaml")
+  await kubectl("apply", "-f", "deploy/kubernetes/onceover.yaml")
+  await kubectl("scale", "statefulset", "onceover", "--replicas=2")
+  const [, before] = await servicePods()
+  writeFileSync(file, readFileSync("deploy/kubernetes/onceover.yaml", "utf8").replace("- orders", "- refunds"))
+  await kubectl("apply", "-f", file)
+  await waitFor("a new pod", async () => (await servicePods())[1].metadata.uid !== before.metadata.uid)
+  assert.include(await kubectl("get", "configmap", "onceover", "-o", "jsonpath={.data}"), "- refunds")
+})
+
+describe("an upgrade from 0.9.0, whose volume had another type,", () => {
+  const RELEASED_COMMIT = "7730833b"
+  const findReleased = (path: string): string => join(plane.folder, path)
+  const readVolume = ["get", "statefulset", "onceover", "-o", "jsonpath={.spec.template.spec.volumes[0].projected}"]
+
+  beforeAll(async () => {
+    await succeed("git", ["archive", "--output", findReleased("released.tar"), RELEASED_COMMIT, "deploy"])
+    await succeed("tar", ["-xf", findReleased("released.tar"), "-C", plane.folder])
+  })
+
+  it("works with Helm, after its advice about --reuse-values", async () => {
+    const { kubectl } = await openNamespace("upgrade")
+    const helm = (...args: ReadonlyArray<string>) => attempt("helm", [...args, "-n", "upgrade"], plane.env)
+    await helm("install", "onceover", findReleased(CHART), "-f", join(CHART, "manifest-values.yaml"))
+    assert.include((await helm("upgrade", "onceover", CHART, "--reuse-values")).stderr, "--reset-then-reuse-values")
+    assert.deepInclude(await helm("upgrade", "onceover", CHART, "--reset-then-reuse-values"), { code: 0, stderr: "" })
+    assert.include(await kubectl(...readVolume), "configMap")
+  })
+
+  it("works with the manifests", async () => {
+    const { kubectl } = await openNamespace("reapplied")
+    await kubectl("apply", "-f", findReleased("deploy/kubernetes/onceover.yaml"))
+    await kubectl("apply", "-f", "deploy/kubernetes/onceover.yaml")
+    assert.include(await kubectl(...readVolume), "configMap")
+  })
 })

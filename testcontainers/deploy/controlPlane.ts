@@ -1,6 +1,6 @@
 /**
- * A Kubernetes API server with etcd and the workload controllers, on loopback. The programs must be on the PATH.
- * There is no node, so pods are admitted but never run: a test reports their status, as a kubelet would.
+ * A Kubernetes API server with etcd, the workload controllers and the scheduler, on loopback. The programs must be on the PATH.
+ * There is no kubelet, so pods are admitted but never run: a test reports their status, as a kubelet would.
  */
 import { spawn } from "node:child_process"
 import { generateKeyPairSync, randomUUID } from "node:crypto"
@@ -84,6 +84,7 @@ export const startControlPlane = async (): Promise<ControlPlane> => {
     "leader-elect": false,
     controllers: CONTROLLERS.map((name) => `${name}-controller`).join(",")
   })
+  start("kube-scheduler", { kubeconfig, "secure-port": 0, "leader-elect": false })
   return {
     folder,
     env,

@@ -24,6 +24,7 @@ files:
   keep.mjs: |
     // Helm must leave {{ this }} alone.
     export const transform = (record) => record
+secretFiles: [clients]
 secretMounts: [east, mirror.west.example.org]
 fullnameOverride: standby
 commonLabels: { team: data }
@@ -51,4 +52,7 @@ envFrom: [{ secretRef: { name: kafka } }]
 env: [{ name: OTEL_EXPORTER_OTLP_ENDPOINT, value: "http://collector:4318" }]
 autoscaling: { enabled: true }
 podMonitor: { enabled: true }
+prometheusRule: { enabled: true, labels: { release: monitoring } }
+instanceIdPrefix: dublin
+livenessProbe: { initialDelaySeconds: 3, failureThreshold: 12 }
 priorityClassName: high

@@ -20,10 +20,17 @@ commonLabels: {}
 workload: StatefulSet
 replicas: 2
 
-# The configuration (docs/reference/configuration.md). instance.id, http and shutdown.timeout.ms (for all flows) are set by the chart.
+# The configuration file as text, such as the one that onceover init writes: --set-file configFile=onceover.yaml
+# The chart appends instance.id, http, log and shutdown.timeout.ms. The file is stored in a ConfigMap, so keep secrets out of it.
+configFile: ""
+# The configuration as values, in place of configFile. Helm sorts its keys and drops its comments.
 config:
   clusters: {}
   flows: []
+
+# Begins each pod's instance id, which is otherwise NAMESPACE.POD. If releases in several Kubernetes clusters run the same flows, give
+# each its own, such as the cluster's name.
+instanceIdPrefix: ""
 
 # Files beside the configuration, such as a transform module or krb5.conf. Each key becomes /etc/onceover/KEY.
 # They are stored in a ConfigMap, so keep secrets out of them: --set-file 'files.mask\.mjs=mask.mjs'
@@ -36,6 +43,8 @@ shutdownTimeoutSeconds: 30
 envFrom: []
 # More variables: [{ name: OTEL_EXPORTER_OTLP_ENDPOINT, value: http://collector:4318 }]
 env: []
+# Secrets whose keys become files beside the configuration, such as the client files that onceover init refers to.
+secretFiles: []
 # Secrets mounted as files at /etc/onceover/secrets/NAME, for ${directory:/etc/onceover/secrets/NAME:FILE} or
 # ${file:/etc/onceover/secrets/NAME/FILE:KEY}.
 secretMounts: []
@@ -79,6 +88,11 @@ resources:
   requests: { cpu: 500m, memory: 512Mi }
   limits: { memory: 1Gi }
 
+# The probes' timings. A process has five minutes to start, because it may first request MirrorMaker's offsets from a cluster that is down.
+startupProbe: { periodSeconds: 2, failureThreshold: 150 }
+livenessProbe: { periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
+readinessProbe: { periodSeconds: 5, timeoutSeconds: 5 }
+
 # Pods by lag: needs an adapter that serves the metric as an external one (deploy/README.md has its rule).
 autoscaling:
   enabled: false
@@ -98,6 +112,13 @@ podMonitor:
   interval: 30s
   labels: {}
 
+# The rules of deploy/prometheus/rules.yaml, for the Prometheus operator. They cover every flow that a Prometheus scrapes, so enable
+# them in only one of its releases.
+prometheusRule:
+  enabled: false
+  # The labels that the Prometheus selects rules by, such as { release: kube-prometheus-stack }.
+  labels: {}
+
 # Prometheus without the operator finds the pods by these.
 podAnnotations:
   prometheus.io/scrape: "true"
@@ -106,6 +127,7 @@ podAnnotations:
 podLabels: {}
 nodeSelector: {}
 tolerations: []
+# The pods prefer different nodes, unless you set affinity.podAntiAffinity or topologySpreadConstraints.
 affinity: {}
 topologySpreadConstraints: []
 priorityClassName: ""

@@ -24,16 +24,17 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 {{- end }}
 
-{{- define "onceover.files" -}}
-onceover.yaml: |
-  {{- include "onceover.config" . | nindent 2 }}
-{{- range $name, $content := .Values.files }}
-{{ quote $name }}: {{ toJson $content }}
-{{- end }}
+{{- define "onceover.instanceIdPrefix" -}}
+{{- with .Values.instanceIdPrefix }}{{ . }}.{{ end }}
 {{- end }}
 
-{{- /* What the chart decides goes over what is given; the schema refuses a config that names these. */ -}}
-{{- define "onceover.config" -}}
-{{- $own := dict "instance.id" "${env:INSTANCE_ID}" "http" (dict "listen" "[::]:8080") "log" (dict "format" "json") "shutdown.timeout.ms" (mul 1000 .Values.shutdownTimeoutSeconds) -}}
-{{- merge dict .Values.config $own | toYaml }}
+{{- /* Without a rule of the user's, the pods prefer different nodes. They still start if there is only one. */ -}}
+{{- define "onceover.affinity" -}}
+{{- $affinity := deepCopy (.Values.affinity | default dict) }}
+{{- if not (or (hasKey $affinity "podAntiAffinity") .Values.topologySpreadConstraints) }}
+{{- $selector := dict "matchLabels" (include "onceover.selector" . | fromYaml) }}
+{{- $term := dict "weight" 100 "podAffinityTerm" (dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector) }}
+{{- $_ := set $affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list $term)) }}
+{{- end }}
+{{- with $affinity }}{{ toYaml . }}{{ end }}
 {{- end }}

@@ -33,7 +33,7 @@ env:
     valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
   # Part of the transactional ids: its own for each pod, also of another namespace that runs the same flows.
   - name: INSTANCE_ID
-    value: "$(POD_NAMESPACE).$(POD_NAME)"
+    value: "{{ include "onceover.instanceIdPrefix" . }}$(POD_NAMESPACE).$(POD_NAME)"
   {{- with .Values.env }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- with .Values.envFrom }}
 envFrom: {{- toYaml . | nindent 2 }}
@@ -41,10 +41,24 @@ envFrom: {{- toYaml . | nindent 2 }}
 resources: {{- toYaml .Values.resources | nindent 2 }}
 {{- end }}
 
+{{- /* The path of a single file that the user mounts beside the configuration, if there is one. */ -}}
+{{- define "onceover.nestedFile" -}}
+{{- $path := "" }}
+{{- range .Values.extraVolumeMounts }}
+{{- if and (or .subPath .subPathExpr) (hasPrefix "/etc/onceover/" .mountPath) }}{{ $path = .mountPath }}{{ end }}
+{{- end }}
+{{- $path }}
+{{- end }}
+
+{{- /* Kubernetes updates the files of a mounted folder, but not those with subPath. It cannot mount a file into such a folder. */ -}}
 {{- define "onceover.volumeMounts" -}}
+{{- if include "onceover.nestedFile" . -}}
 - { name: config, mountPath: /etc/onceover/onceover.yaml, subPath: onceover.yaml, readOnly: true }
 {{- range $name, $_ := .Values.files }}
 - { name: config, mountPath: "/etc/onceover/{{ $name }}", subPath: "{{ $name }}", readOnly: true }
+{{- end }}
+{{- else -}}
+- { name: config, mountPath: /etc/onceover, readOnly: true }
 {{- end }}
 - { name: tmp, mountPath: /tmp }
 {{- range $index, $secret := .Values.secretMounts }}
@@ -58,7 +72,15 @@ resources: {{- toYaml .Values.resources | nindent 2 }}
 {{- /* Volumes of Secrets are numbered, because a Secret's name may be longer than a volume's, and may contain dots. */ -}}
 {{- define "onceover.volumes" -}}
 - name: config
-  configMap: { name: {{ include "onceover.name" . }} }
+  projected:
+    {{- if .Values.secretFiles }}
+    defaultMode: 288
+    {{- end }}
+    sources:
+      {{- range .Values.secretFiles }}
+      - secret: { name: {{ quote . }} }
+      {{- end }}
+      - configMap: { name: {{ include "onceover.name" . }} }
 - name: tmp
   emptyDir: { sizeLimit: 16Mi }
 {{- range $index, $secret := .Values.secretMounts }}

@@ -1,7 +1,4 @@
-{{- /* --reuse-values leaves out the defaults that are new in this chart, among them the security contexts. */ -}}
-{{- if not .Values.serviceAccount }}
-{{- fail "the values lack this chart's defaults; upgrade with --reset-then-reuse-values instead of --reuse-values" }}
-{{- end }}
+{{- include "onceover.checkValues" . }}
 {{- $name := include "onceover.name" . -}}
 apiVersion: apps/v1
 kind: {{ .Values.workload }}
@@ -29,8 +26,8 @@ spec:
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       {{- include "onceover.pod" . | nindent 6 }}
-      {{- with .Values.affinity }}
-      affinity: {{- toYaml . | nindent 8 }}
+      {{- with include "onceover.affinity" . }}
+      affinity: {{- . | nindent 8 }}
       {{- end }}
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints: {{- toYaml . | nindent 8 }}
@@ -42,18 +39,13 @@ spec:
             - { name: http, containerPort: 8080 }
           startupProbe:
             httpGet: { path: /health/live, port: http }
-            periodSeconds: 2
-            {{- /* A MirrorMaker file asks the clusters for each flow's offsets first, which is slow during an outage. */}}
-            failureThreshold: 150
+            {{- with .Values.startupProbe }}{{ toYaml . | nindent 12 }}{{ end }}
           livenessProbe:
             httpGet: { path: /health/live, port: http }
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
+            {{- with .Values.livenessProbe }}{{ toYaml . | nindent 12 }}{{ end }}
           readinessProbe:
             httpGet: { path: /health/ready, port: http }
-            periodSeconds: 5
-            timeoutSeconds: 5
+            {{- with .Values.readinessProbe }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- include "onceover.container" . | nindent 10 }}
           volumeMounts: {{- include "onceover.volumeMounts" . | nindent 12 }}
       volumes: {{- include "onceover.volumes" . | nindent 8 }}
