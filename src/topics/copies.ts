@@ -83,7 +83,7 @@ export const readFrom = Effect.fnUntraced(function*(log: PartitionLog, from: num
 
 /** The first offset whose record is not older than this time, or the end offset. */
 export const findOffsetSince = Effect.fnUntraced(function*(log: PartitionLog, timeMs: number | bigint) {
-  const topics = [{ source: log.topic, partitions: log.partition + 1 }]
+  const topics = [{ source: log.topic, partitions: log.partition + 1, only: [log.partition] }]
   const offset =
     (yield* listOffsetsAtTime(log.cluster, topics, Math.max(0, Number(timeMs)))).get(partitionNameOf(log)) ??
       -1

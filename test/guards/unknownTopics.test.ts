@@ -51,6 +51,12 @@ describe("an entry of topics", () => {
     assert.deepStrictEqual(more, [])
   })
 
+  it("is explained by its quotes, which a properties file keeps", () => {
+    const [quoted, ...more] = warned(["orders"], 1, ["\"secret.*\""])
+    assert.match(quoted ?? "", /match "secret\.\*" in topics.exclude, because the quotes are part .* Remove the quotes/)
+    assert.deepStrictEqual(more, [])
+  })
+
   it("is impossible only if every match needs an illegal character", () => {
     const possible = [
       "a ?b",

@@ -29,6 +29,7 @@ export const startConnect = async ({ bootstrap }: Bootstrap, group: string): Pro
     "plugin.discovery": "service_load",
     "key.converter": BYTES,
     "value.converter": BYTES,
+    "header.converter": BYTES,
     "offset.storage.partitions": "2",
     "status.storage.partitions": "2",
     ...Object.fromEntries(stores)

@@ -4,7 +4,7 @@ import { Effect, Logger } from "effect"
 import { alterGroupOffsets } from "../../src/kafka/admin/groups.ts"
 import { checkpointRecord } from "../../src/mirrormaker/formats.ts"
 import { importMm2Offsets } from "../../src/mirrormaker/importOffsets.ts"
-import { listCodes, makeRecoveryWorld } from "../commands/lifecycle/recoveryWorld.ts"
+import { listCodes, makeRecoveryWorld, watchVerdict } from "../commands/lifecycle/recoveryWorld.ts"
 import type { Plain } from "../kit/configFile.ts"
 import { itVirtual } from "../kit/virtualTime.ts"
 
@@ -23,21 +23,29 @@ const makeWorld = Effect.fnUntraced(function*(copies = "abcdefgh", settings: Pla
     for (const record of toRecords(letters)) cluster.append("trips", 0, [record])
   }
   for (const topic of [STORE.offsetsTopic, CHECKPOINTS]) west.createTopic(topic)
-  const key = JSON.stringify(["MirrorSourceConnector", { cluster: "east", partition: 0, topic: "trips" }])
-  west.append(STORE.offsetsTopic, 0, [{ key, value: JSON.stringify({ offset: 7 }) }])
-  const commit = Effect.fnUntraced(function*(cluster: typeof east, group: string, offset: number) {
+  const flush = (partition: number, offset: number) => {
+    const key = JSON.stringify(["MirrorSourceConnector", { cluster: "east", partition, topic: "trips" }])
+    west.append(STORE.offsetsTopic, 0, [{ key, value: JSON.stringify({ offset }) }])
+  }
+  flush(0, 7)
+  const commit = Effect.fnUntraced(function*(cluster: typeof east, group: string, offset: number, partition = 0) {
     const client = yield* cluster.cluster("tool")
-    yield* alterGroupOffsets(client, group, "consumer", [{ topic: "trips", partition: 0, offset, metadata: "" }])
+    yield* alterGroupOffsets(client, group, "consumer", [{ topic: "trips", partition, offset, metadata: "" }])
   })
-  const checkpoint = (group: string, upstream: number, downstream: number) =>
+  const checkpoint = (group: string, upstream: number, downstream: number, partition = 0) =>
     west.append(CHECKPOINTS, 0, [
-      checkpointRecord({ group, topic: "trips", partition: 0, upstream, downstream, metadata: "" })
+      checkpointRecord({ group, topic: "trips", partition, upstream, downstream, metadata: "" })
     ])
   const warnings: Array<string> = []
   const logger = Logger.layer([Logger.make(({ message }) => void warnings.push(String(message)))])
+  const importOffsets = Effect.gen(function*() {
+    const { deferred } = yield* Effect.provide(importMm2Offsets(world.config(), [STORE]), logger)
+    assert.deepStrictEqual(deferred, [])
+  })
   return {
     ...world,
     warnings,
+    flush,
     commit,
     checkpoint,
     /** The group is at `upstream` on east, and MirrorMaker has synced that as `downstream`. */
@@ -46,11 +54,8 @@ const makeWorld = Effect.fnUntraced(function*(copies = "abcdefgh", settings: Pla
       checkpoint(group, upstream, downstream)
       yield* commit(west, group, downstream)
     }),
-    takeOver: Effect.gen(function*() {
-      const { deferred } = yield* Effect.provide(importMm2Offsets(world.config(), [STORE]), logger)
-      assert.deepStrictEqual(deferred, [])
-      yield* world.catchUp
-    })
+    importOffsets,
+    takeOver: Effect.andThen(importOffsets, world.catchUp)
   }
 })
 
@@ -125,6 +130,41 @@ describe("a group that lags among MirrorMaker's copies", () => {
         assert.strictEqual(world.west.unread("slow", "trips"), "cdefghij")
       })
   )
+
+  itVirtual("leaves the flow ready, and resumes exactly after a forced failover", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      yield* world.sync("slow", 5, 3)
+      yield* world.takeOver
+      const ready = yield* Effect.scoped(Effect.flatMap(watchVerdict(world), (until) => until(true)))
+      assert.isEmpty(listGroupCodes(ready))
+      assert.isEmpty(listGroupCodes(yield* world.run("promote --force")))
+      assert.strictEqual(world.west.unread("slow", "trips"), "fghij")
+    }))
+
+  itVirtual("gets its checkpoint, with a warning, once the search has used up its time", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld()
+      const partitions = Array.from({ length: 100 }, (_, partition) => partition)
+      for (const cluster of [world.east, world.west]) cluster.grow("trips", partitions.length)
+      for (const partition of partitions.slice(1)) {
+        const records = ["a", "b", "c"].map((value, timestampMs) => ({ value, timestampMs }))
+        for (const cluster of [world.east, world.west]) cluster.append("trips", partition, records)
+        world.flush(partition, 2)
+        world.checkpoint("slow", 2, 1, partition)
+        yield* world.commit(world.east, "slow", 2, partition)
+      }
+      world.east.faults(({ apiName }) =>
+        apiName === "Fetch" ? { kind: "delay", requestMs: 0, responseMs: 15_000 } : null
+      )
+      yield* world.importOffsets
+      world.east.faults(() => null)
+      assert.match(world.warnings.join("\n"), /resume at MirrorMaker 2's checkpoints/)
+      yield* world.catchUp
+      const { offsets } = world.west.state.groups.get("slow")!
+      assert.sameMembers([...new Set(offsets.values().map(({ offset }) => offset))], [1, 2])
+      assert.strictEqual(offsets.size, partitions.length - 1)
+    }))
 
   itVirtual("skips nothing if it is reset after the take-over", () =>
     Effect.gen(function*() {

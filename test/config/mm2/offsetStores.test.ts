@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { stringify } from "yaml"
 import { readOffsetStores } from "../../../src/config/mm2/offsetStores.ts"
 import { BASE } from "../../kit/mm2File.ts"
 
@@ -57,6 +58,16 @@ describe("the location of MirrorMaker's offsets", () => {
         shared: { statusTopics: ["states"], connectors: ["mm"] },
         mayBeOnSource: true
       }])
+    }))
+
+  it.effect("comes with the names that Strimzi gives the connectors and the status topic", () =>
+    Effect.gen(function*() {
+      const clusters = ["east", "west"].map((alias) => ({ alias, bootstrapServers: `${alias}:9092` }))
+      const mirrors = [{ sourceCluster: "east", targetCluster: "west", sourceConnector: { tasksMax: 1 } }]
+      const resource = stringify({ kind: "KafkaMirrorMaker2", spec: { clusters, mirrors } })
+      const [store] = yield* storesOf(resource, [EAST], "mirror.yaml")
+      assert.include(store?.shared?.statusTopics, "mirrormaker2-cluster-status")
+      assert.include(store?.shared?.connectors, "east->west.MirrorSourceConnector")
     }))
 
   it.effect("is unknown for a missing file, and for one that is not MirrorMaker's", () =>

@@ -51,16 +51,19 @@ const makeConnectors = ({ alias, group, topic }: Site, syncsGroups: boolean) => 
   }))
 }
 
+type Listing = Record<string, { readonly info: { readonly config: object } }>
+
 /** Starts the connectors, and saves them as the guide says. */
 const deploy = async (site: Site, connectors: ReturnType<typeof makeConnectors>) => {
   for (const { config, name } of connectors) {
     await worker.request("PUT", `/connectors/${name}/config`, config)
     await untilMirrored(worker, site)
   }
-  const listing = await worker.request("GET", "/connectors?expand=info&expand=status") as Record<
-    string,
-    { info: { config: object } }
-  >
+  // The listing omits a connector until that has a status.
+  const listing = await until(async () => {
+    const all = await worker.request("GET", "/connectors?expand=info&expand=status") as Listing
+    return connectors.every(({ name }) => name in all) && all
+  }, { what: "the connectors to be listed" })
   const own = Object.fromEntries(connectors.map(({ name }) => [name, listing[name]!]))
   Object.assign(Object.values(own)[0]!.info.config, {
     "offset.storage.topic": `${WORKERS}-offsets`,
@@ -95,7 +98,8 @@ describe("a take-over from connectors, with a group that lags", () => {
     const connectors = makeConnectors(site, syncsGroups)
     const onceover = await deploy(site, connectors)
     await (syncsGroups ? untilSynced : untilCheckpointed)(worker, site)
-    assert.match(await onceover(1, "run", "--until-caught-up"), /still running \(connectors .*-Source\)/)
+    const refusal = await onceover(1, "run", "--until-caught-up")
+    assert.match(refusal, /still running \(connectors .*-Source\)/, refusal)
     for (const { name } of connectors) await worker.request(method, `/connectors/${name}${path}`)
     await move(site, onceover)
   })
