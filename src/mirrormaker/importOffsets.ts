@@ -108,7 +108,22 @@ const readOwnProgress = Effect.fnUntraced(
     const isFirstStart = known.size === 0 && ledger === null
     const hasOffsets = committed.size > 0
     const hasLedger = ledger !== null
-    return { onTarget, idle, unexplained, topics, isNew, positionOf, isFirstStart, hasOffsets, hasLedger }
+    // on.already.mirrored: continue accepts duplicates, but is no reason to write those that can be avoided.
+    const withCopies = new Set([...unexplained, ...claims.duplicated].map(({ topic }) => topic.source))
+    const undecided = claims.undecided.filter(({ topic }) => !known.has(topic))
+    return {
+      onTarget,
+      idle,
+      unexplained,
+      withCopies,
+      undecided,
+      topics,
+      isNew,
+      positionOf,
+      isFirstStart,
+      hasOffsets,
+      hasLedger
+    }
   }
 )
 type OwnProgress = Effect.Success<ReturnType<typeof readOwnProgress>>
@@ -117,16 +132,15 @@ type OwnProgress = Effect.Success<ReturnType<typeof readOwnProgress>>
  * The partitions in which MirrorMaker may have got further than the flow. `isSpeculative`: only the records on the target suggest
  * that, because MirrorMaker may have stopped before it stored any offset of the topic.
  */
-const listCandidates = (flow: ResolvedFlow, own: OwnProgress, { offsets, state }: StoredOffsets) => {
-  const unexplained = new Set(own.unexplained.map(({ topic }) => topic.source))
-  return own.topics.flatMap((topic) => {
+const listCandidates = (flow: ResolvedFlow, own: OwnProgress, { offsets, state }: StoredOffsets) =>
+  own.topics.flatMap((topic) => {
     const names = partitionNames(topic.source, topic.partitions)
     const hasTopicOffsets = names.some((name) => offsets.has(name))
     const startsAtLatest = own.isFirstStart && flow.autoOffsetReset === "latest" &&
       findTopicStart(flow, topic.source) === undefined
     const isMirrored = hasTopicOffsets || (startsAtLatest && offsets.size > 0)
     // Unless its workers are known, the copies may be those of a MirrorMaker that still runs.
-    const isSpeculative = !isMirrored && unexplained.has(topic.source) && state.kind !== "not-found" &&
+    const isSpeculative = !isMirrored && own.withCopies.has(topic.source) && state.kind !== "not-found" &&
       (startsAtLatest || startOf(flow, topic.source) === "earliest")
     const takesAll = own.isNew(topic) && (isMirrored || isSpeculative)
     return names.flatMap((name, partition) => {
@@ -136,7 +150,6 @@ const listCandidates = (flow: ResolvedFlow, own: OwnProgress, { offsets, state }
       return isCandidate ? [{ topic, partition, stored, position, hasTopicOffsets, isSpeculative, startsAtLatest }] : []
     })
   })
-}
 type ImportCandidate = ReturnType<typeof listCandidates>[number]
 
 interface CandidateLogs extends ImportCandidate {
@@ -339,6 +352,12 @@ export const planImport = Effect.fnUntraced(function*(config: ResolvedConfig, fl
   const read = readStoredOffsets(clusters, store, mirrored)
   // The ACLs for MirrorMaker's topics may be revoked after the take-over.
   const stored = yield* own.isFirstStart && !own.hasOffsets ? read : orIfDenied(read, NO_OFFSETS)
+  const mayBeUnflushed = own.isFirstStart && stored.state.kind !== "not-found"
+  const waiting = own.undecided.find(({ topic }) => stored.topics.has(topic) || mayBeUnflushed)
+  // The flow would later start such a topic without MirrorMaker's offsets.
+  if (waiting !== undefined) {
+    return yield* new OperationFailed("unreadable", `the take-over of ${waiting.topic} has to wait: ${waiting.reason}`)
+  }
   const plan = yield* planPartitions(flow, clusters, own, stored)
   const resumed = listResumed(plan, own)
   const offsets = listGroupOffsets(plan)

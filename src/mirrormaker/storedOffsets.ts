@@ -41,12 +41,19 @@ const parseConnectorName = (key: Buffer | null): string => {
 export interface StoredOffsets {
   /** The next offset that MirrorMaker would read, by partition name. */
   readonly offsets: ReadonlyMap<string, number>
+  /** The topics of those partitions. */
+  readonly topics: ReadonlySet<string>
   /** When MirrorMaker last stored one of them. */
   readonly flushedAtMs: number | undefined
   readonly state: Mm2State
 }
 
-export const NO_OFFSETS: StoredOffsets = { offsets: new Map(), flushedAtMs: undefined, state: NOT_FOUND }
+export const NO_OFFSETS: StoredOffsets = {
+  offsets: new Map(),
+  topics: new Set(),
+  flushedAtMs: undefined,
+  state: NOT_FOUND
+}
 
 /** The flow's source, as MirrorMaker's offsets name it. */
 interface MirroredSource {
@@ -86,6 +93,7 @@ const readFromCluster = Effect.fnUntraced(function*(cluster: Cluster, store: Off
   const writers = new Set(all.filter(({ topic }) => source.topics.has(topic)).map(({ connector }) => connector))
   return {
     offsets: new Map(all.map((one) => [partitionNameOf(one), one.offset])),
+    topics: new Set(all.map(({ topic }) => topic)),
     flushedAtMs: all.at(-1)?.atMs,
     state: judgeMm2State(workers, store, writers)
   } satisfies StoredOffsets

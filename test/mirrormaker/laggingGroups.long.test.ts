@@ -154,8 +154,11 @@ describe("a group that lags among MirrorMaker's copies", () => {
         world.checkpoint("slow", 2, 1, partition)
         yield* world.commit(world.east, "slow", 2, partition)
       }
-      world.east.faults(({ apiName }) =>
-        apiName === "Fetch" ? { kind: "delay", requestMs: 0, responseMs: 15_000 } : null
+      // Only the search fetches so little.
+      world.east.faults(({ apiName, request }) =>
+        apiName === "Fetch" && request.maxBytes === 16 * 1024
+          ? { kind: "delay", requestMs: 0, responseMs: 15_000 }
+          : null
       )
       yield* world.importOffsets
       world.east.faults(() => null)

@@ -17,6 +17,7 @@ const makeWorld = Effect.fnUntraced(function*(flow: Plain = {}) {
     )
   return {
     takeOver,
+    east: world.east,
     /** One record per letter, and one text per partition. Later letters are newer. */
     write: (side: "east" | "west", topic: string, partitions: ReadonlyArray<string>, delayMs = 0) => {
       world[side].createTopic(topic, { partitions: partitions.length })
@@ -76,3 +77,19 @@ describe("a topic that has copies and no stored offset", () => {
       })
   )
 })
+
+itVirtual(
+  "a take-over waits while a topic's copies cannot be examined, and then continues after them",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld({ "on.already.mirrored": "continue" })
+      world.write("east", "trips", ["abc"])
+      world.write("west", "trips", ["ab"])
+      world.east.faults(({ apiName }) => apiName === "Fetch" ? { kind: "loseRequest", then: "silence" } : null)
+      const { deferred: [waiting] } = yield* world.takeOver()
+      assert.match(waiting?.error.message ?? "", /take-over of trips has to wait/)
+      world.east.faults(() => null)
+      yield* world.run()
+      assert.strictEqual(world.letters("trips"), "abc")
+    })
+)
