@@ -1,5 +1,5 @@
 /**
- * `npm run bench:blocks`: the longest time for which a process blocks its event loop, at sizes that take real brokers too long to
+ * `npm run bench -- blocks`: the longest time for which a process blocks its event loop, at sizes that take real brokers too long to
  * set up. The clusters are in memory, in this process. The mirror runs as users run it, on the file that `init` writes.
  *
  *   --cases groups,partitions,replay

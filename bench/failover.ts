@@ -1,5 +1,5 @@
 /**
- * `npm run bench:failover`: the downtime of `promote --wait`, and the speed of `verify` beside that of mirroring.
+ * `npm run bench -- failover`: the downtime of `promote --wait`, and the speed of `verify` beside that of mirroring.
  *
  *   --scenario speed,downtime  also: groups (`promote --group`), acls (with and without five ACLs per topic)
  *   --gb 0.2,2                 the sizes for the downtime; "none" leaves it out

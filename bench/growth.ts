@@ -1,5 +1,5 @@
 /**
- * `npm run bench:growth`: compares the CPU time for each input of growth/shapes.ts at its usual size and at ten times that.
+ * `npm run bench -- growth`: compares the CPU time for each input of growth/shapes.ts at its usual size and at ten times that.
  * Linear growth gives a ratio near 10, and quadratic growth one near 100. Exits with 1 if a ratio is above 30.
  */
 import { FACTOR, SHAPES } from "./growth/shapes.ts"

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:interruptions`: the longest delay of any record when a process, a broker or a link fails. The brokers have Kafka's default
+ * `npm run bench -- interruptions`: the longest delay of any record when a process, a broker or a link fails. The brokers have Kafka's default
  * timeouts, and each mirror has two processes. It exits with 1 if a mirror does not recover, or if a copy is not exact. Needs Linux.
  *
  *   --events process,broker  names of events, or words of those names, such as "freeze", "leader" or "kill-target"

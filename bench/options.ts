@@ -9,6 +9,8 @@ const namesOf = (shapes: ReadonlyArray<Shape>) => shapes.map(({ name }) => name)
 
 export const HELP = `npm run bench -- [OPTIONS]
 
+Compares onceover with MirrorMaker 2. bench/README.md lists the other benchmarks.
+
   --shapes NAMES      shapes to run, separated by commas; 16k selects 16k-*, and all selects every shape
                       default: ${namesOf(DEFAULT_SHAPES).join(", ")}
                       others: ${namesOf(SHAPES.filter(({ optional }) => optional)).join(", ")}

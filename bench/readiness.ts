@@ -1,5 +1,5 @@
 /**
- * `npm run bench:readiness`: the CPU time of an idle service with its failover check, and how `plan` and `check` scale with the
+ * `npm run bench -- readiness`: the CPU time of an idle service with its failover check, and how `plan` and `check` scale with the
  * number of topics. The clusters are in memory, in this process, so only onceover's own work is measured. Needs Linux.
  */
 import { Effect } from "effect"

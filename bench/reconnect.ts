@@ -1,5 +1,5 @@
 /**
- * `npm run bench:reconnect`: what one reset of the source's connections costs a flow whose idle partitions end in large batches,
+ * `npm run bench -- reconnect`: what one reset of the source's connections costs a flow whose idle partitions end in large batches,
  * behind a thin link. Exits with 1 if a figure is above its limit.
  *
  * `--program` measures another release's bin/onceover. With `--unordered`, each partition starts with a record from the future, so

@@ -32,8 +32,8 @@ const outputOf = (command: string, ...args: ReadonlyArray<string>): string =>
 export const readVersion = (): string =>
   (JSON.parse(readFileSync(join(projectRoot, "package.json"), "utf8")) as { readonly version: string }).version
 
-export const describeConditions = (args: ReadonlyArray<string>, script = "bench"): string => {
-  const command = [`npm run ${script}`, ...args.length > 0 ? ["--", ...args] : []].join(" ")
+export const describeConditions = (args: ReadonlyArray<string>, benchmark = "npm run bench --"): string => {
+  const command = [benchmark, ...args].join(" ").replace(/ --$/, "")
   const java = /\d[\d.]*/.exec(outputOf(jdkCommand("java"), "--version"))?.[0] ?? "unknown"
   const version = readVersion()
   return [

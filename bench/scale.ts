@@ -1,5 +1,5 @@
 /**
- * `npm run bench:scale`: what a flow costs with thousands of partitions. bench/README.md has the method. Needs Linux.
+ * `npm run bench -- scale`: what a flow costs with thousands of partitions. bench/README.md has the method. Needs Linux.
  *
  *   --partitions 5000,500  the sizes, in the order in which they run
  *   --mode share           or consumer
@@ -19,7 +19,7 @@ import { deploy, PARTITIONS_PER_TOPIC } from "./scale/deployment.ts"
 import { Scenario, type ScenarioOptions } from "./scale/scenario.ts"
 import { formatSizes, ROWS, type SizeResult } from "./scale/table.ts"
 
-const SCRIPT = "bench:scale"
+const COMMAND = "npm run bench -- scale"
 const WINDOWS = 4
 const MIN_WINDOW_SECONDS = 5
 /** About how long 500 partitions take apart from their windows. */
@@ -86,11 +86,11 @@ const measureAll = async (): Promise<void> => {
 await Promise.race([sleep(minutes * 60_000).then(() => log("FAILED: the time is up; raise --minutes")), measureAll()])
 
 const table = formatSizes(results.toSorted((a, b) => a.partitions - b.partitions))
-const text = `${table}\n\n${describeConditions(process.argv.slice(2), SCRIPT)}`
+const text = `${table}\n\n${describeConditions(process.argv.slice(2), COMMAND)}`
 console.log(`\n${text}`)
 if (values.publish) {
   const page = join(projectRoot, "docs/reference/performance.md")
-  writeFileSync(page, replaceGenerated(readFileSync(page, "utf8"), text, SCRIPT))
+  writeFileSync(page, replaceGenerated(readFileSync(page, "utf8"), text, COMMAND))
 }
 // The test kit's reapers stop whatever still runs after the time limit.
 process.exit(results.every(({ cells }) => cells.size === Object.keys(ROWS).length) ? 0 : 1)

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:transforms [-- SCENARIO...]`, on real brokers: how one partition with a lookup of 10 ms scales, and what failing
+ * `npm run bench -- transforms [SCENARIO...]`, on real brokers: how one partition with a lookup of 10 ms scales, and what failing
  * records cost. It ends within `--seconds`, and fails if a scenario does not finish with every record once and in order.
  * `--checkout` and `--set` apply to the failure scenarios.
  */
@@ -58,7 +58,7 @@ const { positionals, values } = parseArgs({
 const names = [...Object.keys(SCENARIOS), ...Object.keys(FAILURE_SCENARIOS)]
 if (!(Number(values.seconds) > 0) || !positionals.every((name) => names.includes(name))) {
   console.error(
-    `usage: npm run bench:transforms -- [--seconds N] [--checkout FOLDER] [--set KEY=VALUE] [${names.join("] [")}]`
+    `usage: npm run bench -- transforms [--seconds N] [--checkout FOLDER] [--set KEY=VALUE] [${names.join("] [")}]`
   )
   process.exit(2)
 }

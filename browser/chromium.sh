@@ -1,5 +1,5 @@
 #!/bin/sh
-# Finds a Chromium for `npm run test:page`, or installs Debian's where that is allowed.
+# Finds a Chromium for `npm test -- page`, or installs Debian's where that is allowed.
 #
 #   browser/chromium.sh     prints the browser's path; exit 3: none (the line says how to get one)
 #

@@ -1,4 +1,4 @@
-/** The tests that `npm run test:page` runs: the page at "/" in a real browser. */
+/** The tests that `npm test -- page` runs: the page at "/" in a real browser. */
 import { join } from "node:path"
 import { defineConfig } from "vitest/config"
 

@@ -1,6 +1,6 @@
 #!/bin/sh
 # engine-jars.sh spark|flink: downloads the engine and its Kafka connector from Maven into .tools/kafka/ENGINE-VERSION,
-# for `npm run test:engines`. Prints the folder. Does nothing if it exists, and is safe to run twice at once.
+# for `npm test -- engines`. Prints the folder. Does nothing if it exists, and is safe to run twice at once.
 set -eu
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd -P)
 . "$root/scripts/maven.sh"

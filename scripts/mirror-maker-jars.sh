@@ -1,6 +1,6 @@
 #!/bin/sh
 # Brings MirrorMaker 2 with all it needs to run (connect-mirror, connect-runtime) into .tools/kafka/mirror-maker-VERSION by
-# Maven, for the take-over test and the comparison with it (npm run compare:mm2). Both call it.
+# Maven, for the take-over test and the comparison with it (npm test -- compare-mm2). Both call it.
 #
 #   scripts/mirror-maker-jars.sh      the version in scripts/versions.json
 #

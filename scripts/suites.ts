@@ -1,4 +1,4 @@
-/** The suites of the npm scripts, each with its projects in vitest.config.ts, and the slices of the release suite. */
+/** The suites that test.ts runs, each with its projects in vitest.config.ts, and the slices of the release suite. */
 import { spawnSync } from "node:child_process"
 import { globSync } from "node:fs"
 import { RELEASE_FILES } from "../vitest.config.ts"

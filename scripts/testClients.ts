@@ -1,4 +1,4 @@
-/** `npm run test:clients`: see test/clients/README.md. Arguments go to vitest. */
+/** `npm test -- clients`: see test/clients/README.md. Arguments go to vitest. */
 import { join } from "node:path"
 import { installClients } from "../test/clients/clients.ts"
 import { close, minutes, root, tests } from "./stages.ts"

@@ -1,5 +1,5 @@
 /**
- * `npm run test:deploy`: what lies in deploy/, read by the programs that it is for, closed by "N passed, N failed".
+ * `npm test -- deploy`: what lies in deploy/, read by the programs that it is for, closed by "N passed, N failed".
  * What can be checked without them is checked by npm test (test/deploy). `--manifests` (npm run deploy:manifests)
  * writes the generated files instead. Arguments select parts: `files`, `cluster`, `image`, `pods`, `host`.
  */

@@ -1,5 +1,5 @@
 /**
- * `npm run test:page`: the page for people in a real Chromium (browser/README.md), closed by "N passed, N failed".
+ * `npm test -- page`: the page for people in a real Chromium (browser/README.md), closed by "N passed, N failed".
  * Where no browser is found and none may be installed, nothing is run: one line says so, and the exit code is 0.
  *
  * Screenshots, light and dark, of a desktop and a phone, go to .work/page. Arguments go to vitest.

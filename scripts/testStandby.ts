@@ -1,4 +1,4 @@
-/** `npm run test:standby`: see test/standby/README.md. */
+/** `npm test -- standby`: see test/standby/README.md. */
 import { scriptOptions } from "../test/kit/scriptOptions.ts"
 import { FAULTS } from "../test/standby/faults.ts"
 import { runStandby } from "../test/standby/run.ts"

@@ -41,7 +41,7 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           cache: long
-      - run: npm run test:long -- --shard=${{ matrix.shard }}/${{ strategy.job-total }}
+      - run: npm test -- long --shard=${{ matrix.shard }}/${{ strategy.job-total }}
 
   slice:
     runs-on: ubuntu-24.04
@@ -55,4 +55,4 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           cache: long
-      - run: npm run test:slice
+      - run: npm test -- slice

@@ -29,7 +29,7 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           cache: release-${{ matrix.shard }}
-      - run: npm run test:release -- --shard=${{ matrix.shard }}/${{ strategy.job-total }}
+      - run: npm test -- release --shard=${{ matrix.shard }}/${{ strategy.job-total }}
 
   versions:
     runs-on: ubuntu-24.04
@@ -45,4 +45,4 @@ jobs:
         with:
           go-version-file: test/kit/kfake/go.mod
           cache-dependency-path: test/kit/kfake/go.sum
-      - run: npm run test:versions
+      - run: npm test -- versions

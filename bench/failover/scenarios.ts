@@ -1,4 +1,4 @@
-/** The scenarios of `npm run bench:failover`. Each measurement has its own topics, groups and flow. */
+/** The scenarios of `npm run bench -- failover`. Each measurement has its own topics, groups and flow. */
 import { setTimeout as delay } from "node:timers/promises"
 import { joinGroup } from "../../test/kit/groups.ts"
 import type { Fill } from "../fill.ts"

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:check`: fails if a case needs over 20% more instructions or memory than in bench/baseline.json.
+ * `npm run bench -- check`: fails if a case needs over 20% more instructions or memory than in bench/baseline.json.
  *
  * --update rewrites the baseline, --allocations skips the slow instruction counts, and --time measures time even if
  * valgrind is installed.
@@ -31,7 +31,7 @@ if (options.update) {
   }
   const { gains, problems } = compareAll(baseline.figures, found)
   for (const gain of gains) console.log(`better: ${gain}`)
-  if (gains.length > 0) console.log("record the improvements with \"npm run bench:check -- --update\"")
+  if (gains.length > 0) console.log("record the improvements with \"npm run bench -- check --update\"")
   for (const problem of problems) console.error(`worse: ${problem}`)
   const cases = Object.keys(found.heapBytes ?? {}).length
   console.log(

@@ -59,7 +59,7 @@ export const compareAll = (baseline: FiguresOf, found: FiguresOf, tolerance = TO
   const parts = (Object.entries(found) as ReadonlyArray<[Unit, Figures]>).map(([unit, figures]) => {
     const known = baseline[unit]
     return known === undefined
-      ? { problems: [`the baseline has no ${unit}: create it with "npm run bench:check -- --update"`], gains: [] }
+      ? { problems: [`the baseline has no ${unit}: create it with "npm run bench -- check --update"`], gains: [] }
       : compare(unit, known, figures, tolerance)
   })
   return { problems: parts.flatMap(({ problems }) => problems), gains: parts.flatMap(({ gains }) => gains) }

@@ -1,4 +1,4 @@
-/** `npm run bench:micro`: prints the instructions, time and allocations of each case. */
+/** `npm run bench -- micro`: prints the instructions, time and allocations of each case. */
 import { allocations, hasValgrind, time, work } from "./measures.ts"
 
 const allocated = await allocations()

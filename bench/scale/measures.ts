@@ -1,4 +1,4 @@
-/** The measurements of `npm run bench:scale`. */
+/** The measurements of `npm run bench -- scale`. */
 import { Effect } from "effect"
 import { readdirSync, statSync, writeFileSync } from "node:fs"
 import { join } from "node:path"

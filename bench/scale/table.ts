@@ -1,4 +1,4 @@
-/** The rows of `npm run bench:scale`, as a Markdown table with a column for each size. */
+/** The rows of `npm run bench -- scale`, as a Markdown table with a column for each size. */
 
 export const ROWS = {
   exact: "offsets that translate exactly, at lags from minutes to a week",

@@ -1,4 +1,4 @@
-# Tests of rules.yaml: promtool test rules rules.test.yaml (npm run test:deploy runs it). Each alert fires once, and
+# Tests of rules.yaml: promtool test rules rules.test.yaml (npm test -- deploy runs it). Each alert fires once, and
 # stays silent beside it where it must. test/deploy/outages has the tests of whole outages.
 rule_files: [rules.yaml]
 evaluation_interval: 1m

@@ -1,6 +1,6 @@
 /**
  * Finds the groups whose client library hands transaction markers to the application, by the default client ids of their members.
- * A group has no members when it moves, so the flow's leader stores what it has seen. `npm run test:clients` checks the libraries.
+ * A group has no members when it moves, so the flow's leader stores what it has seen. `npm test -- clients` checks the libraries.
  */
 import { Effect, Schema } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"

@@ -35,7 +35,7 @@ describe("comparing micro benchmarks with their baseline", () => {
   })
   it("reports a missing unit once", () => {
     assert.deepStrictEqual(compareAll({ heapBytes: { a: 1 } }, { heapBytes: { a: 1 }, time: { a: 1, b: 2 } }), {
-      problems: ["the baseline has no time: create it with \"npm run bench:check -- --update\""],
+      problems: ["the baseline has no time: create it with \"npm run bench -- check --update\""],
       gains: []
     })
   })

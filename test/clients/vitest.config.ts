@@ -1,4 +1,4 @@
-/** The tests that `npm run test:clients` runs. Their suffix keeps them out of the other suites. */
+/** The tests that `npm test -- clients` runs. Their suffix keeps them out of the other suites. */
 import { join } from "node:path"
 import { defineConfig } from "vitest/config"
 

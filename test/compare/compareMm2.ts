@@ -1,5 +1,5 @@
 /**
- * `npm run compare:mm2`: MirrorMaker 2 and onceover mirror the same source, each to a target of its own; topics, settings
+ * `npm test -- compare-mm2`: MirrorMaker 2 and onceover mirror the same source, each to a target of its own; topics, settings
  * and ACLs of the two targets are compared. Every difference has to be in the table of those that are on purpose, and
  * every entry of the table has to be seen. Takes a few minutes; not a part of npm test.
  */

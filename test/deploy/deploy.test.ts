@@ -1,6 +1,6 @@
 /**
  * What lies in deploy/ fits the program: names of metrics and labels, paths, ports, times, configurations. That it
- * also fits the programs that read it (Prometheus, Helm, Kubernetes, systemd, Docker) is npm run test:deploy's to say.
+ * also fits the programs that read it (Prometheus, Helm, Kubernetes, systemd, Docker) is npm test -- deploy's to say.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"

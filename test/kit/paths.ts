@@ -15,7 +15,7 @@ export interface Versions {
   readonly node: string
   readonly kafka: string
   readonly kafkaOld: string
-  /** The other versions that `npm run test:versions` runs. */
+  /** The other versions that `npm test -- versions` runs. */
   readonly kafkaTested: ReadonlyArray<string>
   /** The first version with share groups. */
   readonly kafkaFirstShare: string

@@ -1,4 +1,4 @@
-/** The page's scales and number formats. `npm run test:page` tests the page in a browser. */
+/** The page's scales and number formats. `npm test -- page` tests the page in a browser. */
 import { assert, describe, it } from "@effect/vitest"
 import { areaPath, linePath, runs, summary, ticks } from "../../src/metrics/page/scale.js"
 import { brief, bytes, count, hasCurrentLatency, latency, counted, rate, span } from "../../src/metrics/page/format.js"
