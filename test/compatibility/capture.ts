@@ -15,13 +15,20 @@ if (release === undefined) throw new Error("usage: capture.ts RELEASE")
 const folder = join(import.meta.dirname, release)
 mkdirSync(folder)
 
+/** The `--json` fields that the earlier releases have printed in this history. */
+const readEarlierFields = (name: string): ReadonlySet<string> =>
+  new Set(
+    globSync(join(import.meta.dirname, `*/${name}.json`))
+      .flatMap((file) => (JSON.parse(readFileSync(file, "utf8")) as { readonly fields: ReadonlyArray<string> }).fields)
+  )
+
 for (const [name, history] of Object.entries(HISTORIES)) {
   const captured = await Effect.runPromise(Effect.scoped(Effect.gen(function*() {
     const world = yield* makeOperatorWorld(history)
     yield* history.play(world)
     const { east, fields, west } = world
     return {
-      fields: [...fields].sort(),
+      fields: [...fields.difference(readEarlierFields(name))].sort(),
       acls: { east: [...east.acls.stored.values()], west: [...west.acls.stored.values()] },
       east: yield* saveCluster(east.embedded),
       west: yield* saveCluster(west.embedded)

@@ -22,6 +22,7 @@ const RELEASES = ["8c9d472c", "cd385628", "392b55f0", "22f6dbb6", "6f998e4d", "5
 const listReleasesSince = (release: string): ReadonlyArray<string> => RELEASES.slice(RELEASES.indexOf(release))
 
 interface Capture {
+  /** The `--json` fields that no earlier release has printed in this history. */
   readonly fields: ReadonlyArray<string>
   readonly acls?: Readonly<Record<"east" | "west", ReadonlyArray<Acl>>>
   readonly east: StoredCluster
