@@ -4,9 +4,9 @@
  *
  * If a broker is too old to report them (before 2.3; for the cluster, before 2.8), the operations count as allowed.
  */
-import { Effect } from "effect"
+import { Effect, Result } from "effect"
 import { findUncreatableTopics } from "../kafka/admin/createTopics.ts"
-import { GROUP_RESOURCE } from "../kafka/admin/describeConfigs.ts"
+import { GROUP_RESOURCE, requestConfigs } from "../kafka/admin/describeConfigs.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { listFirst } from "../util/text.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
@@ -15,7 +15,6 @@ import { NONE, TRANSACTIONAL_ID_AUTHORIZATION_FAILED } from "../kafka/wire/proto
 import { BrokerError, type WireError } from "../kafka/wire/errors.ts"
 import { describeCluster } from "../kafka/wire/messages/describeCluster.ts"
 import { endTxn } from "../kafka/wire/messages/endTxn.ts"
-import { describeConfigs } from "../kafka/wire/messages/describeConfigs.ts"
 import { incrementalAlterConfigs } from "../kafka/wire/messages/incrementalAlterConfigs.ts"
 import { initProducerId } from "../kafka/wire/messages/initProducerId.ts"
 import { kafkaError } from "../kafka/wire/protocol/kafkaErrors.ts"
@@ -89,8 +88,8 @@ const isDeniedOnGroup = (cluster: Cluster, group: string, operation: string): Ef
   if (!operation.endsWith("_CONFIGS")) return Effect.succeed(true)
   const resource = { resourceType: GROUP_RESOURCE, resourceName: group }
   const probe = operation === "DESCRIBE_CONFIGS"
-    ? cluster.request({ kind: "any" }, describeConfigs, { resources: [{ ...resource, configurationKeys: null }] })
-      .pipe(Effect.map(({ results }) => results[0]?.errorCode))
+    ? requestConfigs(cluster, { kind: "any" }, { kind: "group", name: group })
+      .pipe(Effect.map((configs) => Result.isSuccess(configs) ? NONE : configs.failure.code))
     : cluster.request({ kind: "any" }, incrementalAlterConfigs, {
       resources: [{ ...resource, configs: [] }],
       validateOnly: true

@@ -1,14 +1,13 @@
 /** Lists the resources that ACLs can match, and determines which of them belong to the target. */
-import { Effect } from "effect"
+import { Effect, Result } from "effect"
 import { allows, readGroupOperations, readTopicOperations } from "../kafka/admin/authorizedOperations.ts"
-import { BROKER_RESOURCE } from "../kafka/admin/describeConfigs.ts"
+import { requestConfigs } from "../kafka/admin/describeConfigs.ts"
 import { listAllGroups } from "../kafka/admin/groups.ts"
 import { compilePatterns } from "../config/pattern.ts"
 import { listDirections } from "../config/reverseFlow.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { brokerError } from "../kafka/wire/errors.ts"
-import { describeConfigs } from "../kafka/wire/messages/describeConfigs.ts"
 import { listTransactions } from "../kafka/wire/messages/listTransactions.ts"
 import { NONE } from "../kafka/wire/protocol/errorCodes.ts"
 import {
@@ -109,14 +108,12 @@ const PROBE_TOPIC = toLiteral(TOPIC_RESOURCE, "-onceover-has-no-acl")
  * may do with a group or topic that has no ACL. For a super user, only the setting's absence proves anything.
  */
 export const mayBeOpenByDefault = Effect.fnUntraced(function*(cluster: Cluster, acls: ReadonlyArray<Acl>) {
-  const response = yield* cluster.retrying(Effect.gen(function*() {
+  const configs = yield* cluster.retrying(Effect.gen(function*() {
     const id = (yield* cluster.brokers)[0]?.id ?? 0
-    const resources = [{ resourceType: BROKER_RESOURCE, resourceName: String(id), configurationKeys: [ALLOW_EVERYONE] }]
-    return yield* cluster.request({ kind: "broker", id }, describeConfigs, { resources })
+    return yield* requestConfigs(cluster, { kind: "broker", id }, { kind: "broker", name: `${id}`, keys: [ALLOW_EVERYONE] })
   }))
-  const [described] = response.results
-  const isSet = described?.configs.some(({ name, value }) => name === ALLOW_EVERYONE && value !== "false") === true
-  if (described?.errorCode === NONE && !isSet) return false
+  const isSet = Result.isSuccess(configs) && configs.success.some(({ name, value }) => name === ALLOW_EVERYONE && value !== "false")
+  if (Result.isSuccess(configs) && !isSet) return false
   const hasAcl = (probe: ResourcePattern): boolean => acls.some((acl) => coversPattern(acl, probe))
   if (hasAcl(PROBE_GROUP)) {
     if (hasAcl(PROBE_TOPIC)) return isSet

@@ -51,7 +51,7 @@ const readLocks = Effect.fnUntraced(function*(target: Cluster, starts: ReadonlyA
   const readOwn = (id: string): string | undefined => valuesOf(configs.get(id) ?? []).get(RECORD_LOCKS_KEY)
   // Kafka 4.2 has only the broker config.
   const ofBrokers = ids.values().some((id) => readOwn(id) === undefined)
-    ? (yield* describeBrokerConfigs(target, [BROKER_RECORD_LOCKS_KEY])).get(BROKER_RECORD_LOCKS_KEY)
+    ? (yield* describeBrokerConfigs(target, [BROKER_RECORD_LOCKS_KEY]))?.get(BROKER_RECORD_LOCKS_KEY)
     : undefined
   return new Map([...ids].flatMap((id) => {
     const locks = Number(readOwn(id) ?? ofBrokers)

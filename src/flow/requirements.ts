@@ -219,7 +219,7 @@ const MAX_TIMEOUT = "transaction.max.timeout.ms"
 const checkTransactionTimeout = Effect.fnUntraced(
   function*(config: ResolvedConfig, flow: ResolvedFlow, target: Cluster) {
     const { transactionTimeoutMs } = yield* parseProducerSettings(targetSettings(config, flow))
-    const maxMs = Number((yield* describeBrokerConfigs(target, [MAX_TIMEOUT])).get(MAX_TIMEOUT) ?? Infinity)
+    const maxMs = Number((yield* describeBrokerConfigs(target, [MAX_TIMEOUT]))?.get(MAX_TIMEOUT) ?? Infinity)
     return transactionTimeoutMs > maxMs
       ? {
         code: "flow-unsupported",

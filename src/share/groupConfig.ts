@@ -9,11 +9,10 @@
  * (BrokerMetadataPublisher), but applies changes in order. So the offset reset is set and awaited first, then the rest.
  */
 import { Effect, Result } from "effect"
-import { BROKER_RESOURCE, type ConfigValues, GROUP_RESOURCE, valuesOf } from "../kafka/admin/describeConfigs.ts"
+import { type ConfigValues, describeBrokerConfigs, GROUP_RESOURCE, requestConfigs, valuesOf } from "../kafka/admin/describeConfigs.ts"
 import type { Cluster, Destination } from "../kafka/wire/cluster.ts"
 import { brokerError, type WireError } from "../kafka/wire/errors.ts"
 import { explainDenial } from "../kafka/wire/denied.ts"
-import { describeConfigs } from "../kafka/wire/messages/describeConfigs.ts"
 import { incrementalAlterConfigs } from "../kafka/wire/messages/incrementalAlterConfigs.ts"
 import { isRetriable } from "../kafka/wire/retry.ts"
 import { poll } from "../kafka/wire/poll.ts"
@@ -186,12 +185,12 @@ interface WantedConfig {
 /** The warning for a group config that the brokers do not have, unless they behave as wanted without it. */
 const describeUnsupported = (
   about: Pick<GroupConfigWarning, "danger" | "key" | "wanted">,
-  brokerValues: ConfigValues
+  brokerValues: ConfigValues | null
 ): ReadonlyArray<GroupConfigWarning> => {
   const { inKafka42, wanted: usual } = REQUIRED_CONFIGS.find(({ key }) => key === about.key) ?? {}
   if (inKafka42 === "always" && about.wanted === usual) return []
   if (typeof inKafka42 !== "object") return [{ ...about, current: null, why: "the brokers do not support this config" }]
-  const current = brokerValues.get(inKafka42.brokerKey) ?? null
+  const current = brokerValues?.get(inKafka42.brokerKey) ?? null
   const wanted = Number(about.wanted) || inKafka42.wanted
   const why = `the brokers do not support this config, so set ${inKafka42.brokerKey} on them`
   if (current === null) return [{ ...about, current, why }]
@@ -201,13 +200,13 @@ const describeUnsupported = (
 const resolveWantedValues = (
   options: ShareGroupConfigOptions,
   current: ConfigValues,
-  highest: ConfigValues
+  highest: ConfigValues | null
 ): ReadonlyArray<WantedConfig> => {
   const overrides = new Map(Object.entries(options.overrides ?? {}))
   const wanted: Array<WantedConfig> = []
   for (const { danger, isOptional, key, wanted: usual } of REQUIRED_CONFIGS) {
     const pinned = overrides.get(key)
-    const value = pinned ?? (typeof usual === "string" ? usual : highest.get(usual.highestOf) ?? BEYOND_ANY_LIMIT)
+    const value = pinned ?? (typeof usual === "string" ? usual : highest?.get(usual.highestOf) ?? BEYOND_ANY_LIMIT)
     // A value that the user configured is never optional.
     wanted.push({ key, value, danger, isOptional: isOptional === true && pinned === undefined })
     overrides.delete(key)
@@ -224,39 +223,23 @@ const formatWanted = (value: string): string => value === BEYOND_ANY_LIMIT ? "th
 /** "share.delivery.count.limit must be in the range 2 to 10 inclusive." (Kafka 4.4.0, GroupConfig) */
 const RANGE_PATTERN = /range (\d+) to (\d+)/
 
-/** Reads one broker's limits for share groups. Empty without the DESCRIBE_CONFIGS permission on the cluster. */
-const readBrokerConfigs = Effect.fnUntraced(function*(cluster: Cluster) {
+/** Reads the brokers' limits for share groups. Null if they are unknown. */
+const readBrokerConfigs = (cluster: Cluster): Effect.Effect<ConfigValues | null> => {
   const keys = REQUIRED_CONFIGS.flatMap(({ inKafka42, wanted }) => [
     ...typeof wanted === "string" ? [] : [wanted.highestOf],
     ...typeof inKafka42 === "object" ? [inKafka42.brokerKey] : []
   ])
-  const brokers = yield* Effect.result(cluster.brokers)
-  const broker = Result.isSuccess(brokers) ? brokers.success[0] : undefined
-  if (broker === undefined) return new Map<string, string>()
-  const response = yield* Effect.result(cluster.request({ kind: "broker", id: broker.id }, describeConfigs, {
-    resources: [{ resourceType: BROKER_RESOURCE, resourceName: String(broker.id), configurationKeys: keys }]
-  }))
-  return valuesOf(Result.isSuccess(response) ? response.success.results[0]?.configs ?? [] : [])
-})
+  return Effect.orElseSucceed(describeBrokerConfigs(cluster, keys), () => null)
+}
 
 type Outcome<A> = ({ readonly ok: true } & A) | { readonly ok: false; readonly why: string }
 type DescribeResult = Outcome<{ readonly values: ConfigValues }>
 
 const describe = (cluster: Cluster, to: Destination, groupId: string): Effect.Effect<DescribeResult, WireError> =>
   cluster.retrying(Effect.gen(function*() {
-    const response = yield* cluster.request(to, describeConfigs, {
-      resources: [{ resourceType: GROUP_RESOURCE, resourceName: groupId, configurationKeys: null }]
-    })
-    const result = response.results[0]
-    if (result === undefined) {
-      return { ok: false, why: "the DescribeConfigs response has no result for the group" } as const
-    }
-    const { configs, errorCode } = result
-    if (errorCode === Code.NONE) return { ok: true, values: valuesOf(configs) } as const
-    const error = explainDenial(
-      cluster,
-      brokerError("DescribeConfigs", errorCode, `group ${groupId}`, result.errorMessage)
-    )
+    const configs = yield* requestConfigs(cluster, to, { kind: "group", name: groupId })
+    if (Result.isSuccess(configs)) return { ok: true, values: valuesOf(configs.success) } as const
+    const error = explainDenial(cluster, configs.failure)
     if (isRetriable(error)) return yield* error
     return { ok: false, why: error.message } as const
   }))
@@ -266,7 +249,7 @@ export const readRecordLocks = Effect.fnUntraced(
   function*(cluster: Cluster, groupId: string): Effect.fn.Return<number, WireError> {
     const described = yield* describe(cluster, { kind: "any" }, groupId)
     const ofGroup = described.ok ? described.values.get(RECORD_LOCKS_KEY) : undefined
-    return Number(ofGroup ?? (yield* readBrokerConfigs(cluster)).get(BROKER_RECORD_LOCKS_KEY) ?? MIN_RECORD_LOCKS)
+    return Number(ofGroup ?? (yield* readBrokerConfigs(cluster))?.get(BROKER_RECORD_LOCKS_KEY) ?? MIN_RECORD_LOCKS)
   }
 )
 

@@ -99,7 +99,7 @@ const renewSynced = Effect.fnUntraced(function*(
 
 const readIntervalMs = (target: Cluster): Effect.Effect<number, WireError> =>
   Effect.map(describeBrokerConfigs(target, [RETENTION]), (configs) => {
-    const retentionMs = Number(configs.get(RETENTION)) * 60_000
+    const retentionMs = Number(configs?.get(RETENTION)) * 60_000
     return retentionMs > 0 ? Math.min(MAX_INTERVAL_MS, retentionMs / RENEWALS_PER_RETENTION) : MAX_INTERVAL_MS
   })
 

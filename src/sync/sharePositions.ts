@@ -13,13 +13,12 @@
  * - Only the start offset can be set. A moved group gets every later record, also those that it has finished.
  */
 import { Effect } from "effect"
-import { GROUP_RESOURCE } from "../kafka/admin/describeConfigs.ts"
+import { describeGroupConfigs, valuesOf } from "../kafka/admin/describeConfigs.ts"
 import { readPartitionProgress, mayBeUnavailable, retryUntilConfirmed } from "../share/shareGroupState.ts"
 import { scanRanges } from "../offsets/map/recordScanner.ts"
 import { between, firstUncovered, size, subtract } from "../util/offsetRanges.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
-import { BrokerError, type WireError } from "../kafka/wire/errors.ts"
-import { describeConfigs } from "../kafka/wire/messages/describeConfigs.ts"
+import type { WireError } from "../kafka/wire/errors.ts"
 import type { LogEndOffsets } from "./selectGroups.ts"
 import { type GroupPosition, NOT_STARTED, type Positions, readGroupOffsets } from "../kafka/admin/groupOffsets.ts"
 import { type Observed, toKnown, toUnknown } from "../flow/findings/observed.ts"
@@ -108,24 +107,11 @@ export const fetchResetPolicies = (
   cluster: Cluster,
   groupIds: ReadonlyArray<string>
 ): Effect.Effect<ReadonlyMap<string, string>, WireError> =>
-  groupIds.length === 0 ? Effect.succeed(new Map()) : cluster.retrying(Effect.gen(function*() {
-    const response = yield* cluster.request({ kind: "any" }, describeConfigs, {
-      resources: groupIds.map((resourceName) => ({
-        resourceType: GROUP_RESOURCE,
-        resourceName,
-        configurationKeys: [KEY]
-      }))
-    })
-    const found = new Map<string, string>()
-    for (const { configs, errorCode, errorMessage, resourceName } of response.results) {
-      const subject = `group ${resourceName}`
-      const error = new BrokerError({ api: "DescribeConfigs", code: errorCode, subject, detail: errorMessage })
-      if (error.class === "retriable" || error.class === "refresh") return yield* error
-      const value = configs.find(({ name }) => name === KEY)?.value ?? null
-      if (errorCode === 0 && value !== null) found.set(resourceName, value.toLowerCase())
-    }
-    return found
-  }))
+  Effect.map(describeGroupConfigs(cluster, groupIds, [KEY]), (found) =>
+    new Map([...found].flatMap(([id, configs]) => {
+      const policy = valuesOf(configs).get(KEY)
+      return policy === undefined ? [] : [[id, policy.toLowerCase()] as const]
+    })))
 
 /** Where a group starts in a partition that it has not consumed yet. `since` is an end offset from before it had members. */
 export const resolveStartOffset = (

@@ -15,8 +15,8 @@ import { hostname } from "node:os"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { BROKER_PROBLEM_CAUSES, type Cluster } from "../../kafka/wire/cluster.ts"
 import { brokerError, type WireError } from "../../kafka/wire/errors.ts"
-import { NONE, REBALANCE_IN_PROGRESS } from "../../kafka/wire/protocol/errorCodes.ts"
-import { describeGroups } from "../../kafka/wire/messages/describeGroups.ts"
+import { REBALANCE_IN_PROGRESS } from "../../kafka/wire/protocol/errorCodes.ts"
+import { describeClassicGroup, LAST_VERSION_WITH_DEAD_GROUPS } from "../../kafka/admin/describeGroups.ts"
 import type { FlowState } from "../status/flowState.ts"
 import { leaderGroupId, type MemberExchange } from "./leader.ts"
 import { differences, type SharedSettings, sharedSettings } from "./sharedSettings.ts"
@@ -70,8 +70,6 @@ export interface ProcessOptions {
 const MAX_VARIANTS = 4
 const MAX_PROCESSES = 3
 const MAX_DIFFERENCES = 5
-/** Later DescribeGroups versions return an error for a group that does not exist. */
-const DESCRIBE_GROUPS_VERSION = 5
 
 const Members = Schema.Union([ProcessSettings, Schema.Array(ProcessSettings)])
 const decodeMembers = Schema.decodeOption(Schema.fromJsonString(Members))
@@ -156,15 +154,11 @@ export const makeSettingsExchange = (options: ProcessReportOptions): MemberExcha
   }
 }
 
-const describeLeaderGroup = Effect.fnUntraced(function*(target: Cluster, flow: string) {
-  const key = leaderGroupId(flow)
-  const { groups: [group] } = yield* target.request({ kind: "group", key }, describeGroups, { groups: [key] }, {
-    maxVersion: DESCRIBE_GROUPS_VERSION
-  })
-  const code = group?.errorCode ?? NONE
-  if (code !== NONE) return yield* brokerError("DescribeGroups", code, `group ${key}`)
-  return { isStable: group?.groupState === "Stable", members: group?.members ?? [] }
-})
+const describeLeaderGroup = (target: Cluster, flow: string) =>
+  Effect.map(
+    describeClassicGroup(target, leaderGroupId(flow), { maxVersion: LAST_VERSION_WITH_DEAD_GROUPS }),
+    ({ groupState, members }) => ({ isStable: groupState === "Stable", members })
+  )
 
 const retryOnCoordinator = <A>(target: Cluster, flow: string, request: Effect.Effect<A, WireError>) =>
   target.retrying(request, { destination: { kind: "group", key: leaderGroupId(flow) } })

@@ -10,8 +10,8 @@ import { isDenied } from "../wire/denied.ts"
 import { NONE, TOPIC_AUTHORIZATION_FAILED } from "../wire/protocol/errorCodes.ts"
 import { BrokerError, type WireError } from "../wire/errors.ts"
 import { describeCluster } from "../wire/messages/describeCluster.ts"
-import { describeGroups } from "../wire/messages/describeGroups.ts"
 import { metadata } from "../wire/messages/metadata.ts"
+import { coordinatorOf, describeClassicGroup, LAST_VERSION_WITH_DEAD_GROUPS } from "./describeGroups.ts"
 
 /** Kafka's AclOperation codes: the bit of each in a set of operations. */
 export const READ = 3
@@ -19,8 +19,6 @@ const WRITE = 4
 const DESCRIBE = 8
 /** The operations were not requested or not reported. */
 const UNKNOWN = -2_147_483_648
-/** Later versions return only an error for a group that does not exist. */
-const DESCRIBE_GROUPS = 5
 
 export const allows = (operations: number, operation: number): boolean =>
   operations === UNKNOWN || ((operations >> operation) & 1) === 1
@@ -30,15 +28,9 @@ export const readGroupOperations = (
   cluster: Cluster,
   groupId: string
 ): Effect.Effect<number | BrokerError, WireError> => {
-  const to = { kind: "group", key: groupId } as const
-  const describe = Effect.gen(function*() {
-    const request = { groups: [groupId], includeAuthorizedOperations: true }
-    const response = yield* cluster.request(to, describeGroups, request, { minVersion: 3, maxVersion: DESCRIBE_GROUPS })
-    const { authorizedOperations = UNKNOWN, errorCode: code = NONE } = response.groups[0] ?? {}
-    if (code === NONE) return authorizedOperations
-    return yield* new BrokerError({ api: describeGroups.name, code, subject: `group ${groupId}`, detail: null })
-  })
-  return cluster.retrying(describe, { destination: to }).pipe(
+  const options = { includeAuthorizedOperations: true, minVersion: 3, maxVersion: LAST_VERSION_WITH_DEAD_GROUPS }
+  return cluster.retrying(describeClassicGroup(cluster, groupId, options), { destination: coordinatorOf(groupId) }).pipe(
+    Effect.map(({ authorizedOperations }) => authorizedOperations),
     Effect.catchTag("BrokerError", (error) => isDenied(error) ? Effect.succeed(error) : Effect.fail(error))
   )
 }

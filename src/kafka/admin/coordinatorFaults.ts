@@ -162,10 +162,10 @@ export const findCoordinatorFault = Effect.fnUntraced(function*(
   const existing = yield* findVisibleTopic
   if (existing !== undefined) return yield* checkExistingTopic(cluster, existing)
   const configs = yield* describeBrokerConfigs(cluster, [replicasConfig, minIsrConfig])
-  const replicas = toCount(configs.get(replicasConfig))
+  const replicas = toCount(configs?.get(replicasConfig))
   const brokers = (yield* cluster.retrying(cluster.brokers)).length
   if ((replicas ?? DEFAULT_REPLICAS) <= brokers) {
-    return yield* findTooFewReplicas(cluster, replicas, Effect.succeed(configs.get(minIsrConfig)), false)
+    return yield* findTooFewReplicas(cluster, replicas, Effect.succeed(configs?.get(minIsrConfig)), false)
   }
   // The count proves nothing by itself: KRaft also places replicas on brokers that are down, and an ACL may hide the topic.
   if (!(yield* isSilent(cluster, kind, key, replicas === null ? LONG_PROBE_MS : SHORT_PROBE_MS))) return null

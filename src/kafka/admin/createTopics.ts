@@ -170,8 +170,8 @@ const planDurability = Effect.fnUntraced(
     const configs: Array<TopicConfig> = [{ name: UNCLEAN_ELECTION, value: "false" }]
     if (replicas > 0 && replicas < SAFE_REPLICAS) return { replicas, configs }
     const broker = yield* describeBrokerConfigs(cluster, [MIN_ISR, "default.replication.factor"])
-    let inherited = broker.get(MIN_ISR)
-    let expected = replicas > 0 ? replicas : Number(broker.get("default.replication.factor") ?? -1)
+    let inherited = broker?.get(MIN_ISR)
+    let expected = replicas > 0 ? replicas : Number(broker?.get("default.replication.factor") ?? -1)
     const version = yield* cluster.retrying(cluster.negotiate(CONTROLLER, createTopicsApi), { destination: CONTROLLER })
       .pipe(Effect.catchTag("UnsupportedError", () => Effect.succeed(0)))
     if (version < DEFAULTS_VERSION) {

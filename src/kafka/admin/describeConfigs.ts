@@ -1,10 +1,10 @@
-/** Reads the configs of topics and brokers. */
-import { Effect } from "effect"
-import type { Cluster } from "../wire/cluster.ts"
-import { BrokerError, type WireError } from "../wire/errors.ts"
+/** Reads the configs of topics, groups and brokers. Configs that could not be read are reported as unknown, never as unset. */
+import { Effect, Result } from "effect"
+import type { Cluster, Destination, RequestOptions } from "../wire/cluster.ts"
+import { BrokerError, brokerError, type WireError } from "../wire/errors.ts"
 import { explainDenial } from "../wire/denied.ts"
 import { describeConfigs } from "../wire/messages/describeConfigs.ts"
-import { NONE, UNKNOWN_TOPIC_OR_PARTITION } from "../wire/protocol/errorCodes.ts"
+import { NONE, UNKNOWN_SERVER_ERROR, UNKNOWN_TOPIC_OR_PARTITION } from "../wire/protocol/errorCodes.ts"
 import { matchByName, requestInParts, splitIntoChunks } from "./chunkRequests.ts"
 
 export interface TopicConfig {
@@ -81,34 +81,80 @@ export const describeTopicConfigs = Effect.fnUntraced(function*(
   return found
 })
 
-/** By group id. Omits a group that the principal may not describe, and every group of a cluster without group configs. */
+export interface ConfigResource {
+  readonly kind: "group" | "broker"
+  readonly name: string
+  /** Default: all configs. */
+  readonly keys?: ReadonlyArray<string> | undefined
+}
+
+/** A failure is the broker's error for this resource, such as a denial. */
+export type ResourceConfigs = Result.Result<ReadonlyArray<DescribedConfig>, BrokerError>
+
+interface ResourceResponse {
+  readonly errorCode: number
+  readonly errorMessage: string | null
+  readonly configs: ReadonlyArray<DescribedConfig>
+}
+
+const toRequested = ({ keys, kind, name }: ConfigResource) => ({
+  resourceType: kind === "group" ? GROUP_RESOURCE : BROKER_RESOURCE,
+  resourceName: name,
+  configurationKeys: keys ?? null
+})
+
+const toResourceConfigs = ({ kind, name }: ConfigResource, found: ResourceResponse | undefined): ResourceConfigs => {
+  if (found?.errorCode === NONE) return Result.succeed(found.configs)
+  const detail = found === undefined ? `the response has no result for the ${kind}` : found.errorMessage
+  return Result.fail(brokerError(describeConfigs.name, found?.errorCode ?? UNKNOWN_SERVER_ERROR, `${kind} ${name}`, detail))
+}
+
+/** Sends one request, without retries, for a caller that chooses the broker or handles the resource's error itself. */
+export const requestConfigs = (
+  cluster: Cluster,
+  to: Destination,
+  resource: ConfigResource,
+  options?: RequestOptions
+): Effect.Effect<ResourceConfigs, WireError> =>
+  Effect.map(
+    cluster.request(to, describeConfigs, { resources: [toRequested(resource)] }, options),
+    ({ results }) => toResourceConfigs(resource, results[0])
+  )
+
+/**
+ * By group id. Omits the groups whose configs are unknown: those that the principal may not describe, and all groups of a cluster
+ * without group configs.
+ */
 export const describeGroupConfigs = Effect.fnUntraced(function*(
   cluster: Cluster,
-  groups: ReadonlyArray<string>
+  groups: ReadonlyArray<string>,
+  keys?: ReadonlyArray<string>
 ): Effect.fn.Return<ReadonlyMap<string, ReadonlyArray<DescribedConfig>>, WireError> {
   const found = new Map<string, ReadonlyArray<DescribedConfig>>()
   for (const chunk of splitIntoChunks(groups, () => 1, TOPICS_PER_REQUEST)) {
-    const resources = chunk.map((resourceName) => ({
-      resourceType: GROUP_RESOURCE,
-      resourceName,
-      configurationKeys: null
+    const resources = chunk.map((name) => toRequested({ kind: "group", name, keys }))
+    yield* cluster.retrying(Effect.gen(function*() {
+      const { results } = yield* cluster.request({ kind: "any" }, describeConfigs, { resources })
+      for (const result of results) {
+        const configs = toResourceConfigs({ kind: "group", name: result.resourceName }, result)
+        if (Result.isSuccess(configs)) found.set(result.resourceName, configs.success)
+        else if (configs.failure.class === "retriable" || configs.failure.class === "refresh") return yield* configs.failure
+      }
     }))
-    const { results } = yield* cluster.retrying(cluster.request({ kind: "any" }, describeConfigs, { resources }))
-    for (const { configs, errorCode, resourceName } of results) if (errorCode === NONE) found.set(resourceName, configs)
   }
   return found
 })
 
-/** Configs of the first broker that responds. Empty without the DESCRIBE_CONFIGS ACL on the cluster. */
+/** The configs of the first broker that responds. Null if they are unknown: none responds, or DESCRIBE_CONFIGS on the cluster is denied. */
 export const describeBrokerConfigs = Effect.fnUntraced(function*(
   cluster: Cluster,
   keys: ReadonlyArray<string>
-): Effect.fn.Return<ConfigValues, WireError> {
+): Effect.fn.Return<ConfigValues | null, WireError> {
   for (const { id } of yield* cluster.retrying(cluster.brokers)) {
-    const response = yield* Effect.result(cluster.request({ kind: "broker", id }, describeConfigs, {
-      resources: [{ resourceType: BROKER_RESOURCE, resourceName: String(id), configurationKeys: keys }]
-    }, { timeoutMs: BROKER_TIMEOUT_MS }))
-    if (response._tag === "Success") return valuesOf(response.success.results[0]?.configs ?? [])
+    const resource = { kind: "broker", name: String(id), keys } as const
+    const request = requestConfigs(cluster, { kind: "broker", id }, resource, { timeoutMs: BROKER_TIMEOUT_MS })
+    const configs = yield* Effect.orElseSucceed(request, () => null)
+    if (configs !== null) return Result.isSuccess(configs) ? valuesOf(configs.success) : null
   }
-  return new Map()
+  return null
 })

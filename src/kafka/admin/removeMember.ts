@@ -3,14 +3,14 @@
  * on the group. A member that is still alive is fenced, and joins again.
  */
 import { Effect } from "effect"
-import type { Cluster, Destination } from "../wire/cluster.ts"
+import type { Cluster } from "../wire/cluster.ts"
 import { brokerError, type WireError } from "../wire/errors.ts"
 import { consumerGroupHeartbeat } from "../wire/messages/consumerGroupHeartbeat.ts"
-import { describeGroups } from "../wire/messages/describeGroups.ts"
 import { leaveGroup } from "../wire/messages/leaveGroup.ts"
 import { shareAcknowledge } from "../wire/messages/shareAcknowledge.ts"
 import { shareGroupHeartbeat } from "../wire/messages/shareGroupHeartbeat.ts"
 import { GROUP_ID_NOT_FOUND, NONE, UNKNOWN_MEMBER_ID } from "../wire/protocol/errorCodes.ts"
+import { coordinatorOf, describeClassicGroup, orNullIfMissing } from "./describeGroups.ts"
 
 export interface RemovableMember {
   readonly protocol: "share" | "consumer" | "classic"
@@ -27,8 +27,6 @@ const FINAL_EPOCH = -1
 const NO_LONGER_A_MEMBER: ReadonlySet<number> = new Set([NONE, UNKNOWN_MEMBER_ID, GROUP_ID_NOT_FOUND])
 /** A broker may have been lost with the member's machine. Its record locks are then lost too. */
 const CLOSE_TIMEOUT_MS = 1_000
-
-const coordinatorOf = (groupId: string): Destination => ({ kind: "group", key: groupId })
 
 const checkResponse = (
   api: string,
@@ -55,9 +53,8 @@ const sendFinalHeartbeat = Effect.fnUntraced(function*(cluster: Cluster, member:
 
 const leaveClassicGroup = Effect.fnUntraced(function*(cluster: Cluster, member: RemovableMember) {
   const { groupId } = member
-  const { groups: [group] } = yield* cluster.request(coordinatorOf(groupId), describeGroups, { groups: [groupId] })
-  if (group === undefined) return
-  yield* checkResponse(describeGroups.name, groupId, group)
+  const group = yield* orNullIfMissing(describeClassicGroup(cluster, groupId))
+  if (group === null) return
   for (const { memberId } of group.members.filter(({ clientId }) => clientId === toClassicClientId(member.memberId))) {
     const response = yield* cluster.request(
       coordinatorOf(groupId),

@@ -3,9 +3,9 @@
  * group of another type would be rejected or, worse, take over another application's offsets.
  */
 import { Effect, Schema } from "effect"
+import { DEAD, describeClassicGroup } from "../admin/describeGroups.ts"
 import type { Cluster } from "../wire/cluster.ts"
 import { type WireError, brokerError } from "../wire/errors.ts"
-import { describeGroups } from "../wire/messages/describeGroups.ts"
 import { listGroups } from "../wire/messages/listGroups.ts"
 
 /** Group types as Kafka names them. */
@@ -42,7 +42,6 @@ export interface KnownGroup {
 
 /** First version of ListGroups that reports group types (Kafka 3.8). */
 const LIST_GROUPS_WITH_TYPES = 5
-const DEAD = "Dead"
 
 /** Looks up the group on its coordinator. Returns null if it does not exist or the principal may not describe it. */
 export const findGroup = (cluster: Cluster, groupId: string): Effect.Effect<KnownGroup | null, WireError> => {
@@ -61,13 +60,10 @@ export const findGroup = (cluster: Cluster, groupId: string): Effect.Effect<Know
     (found) => found === null ? Effect.andThen(cluster.invalidateCoordinator(to), listed) : Effect.succeed(found)
   )
   // Brokers that do not report types have only classic groups, except for the KIP-848 preview in 3.7.
-  const described = Effect.gen(function*() {
-    const response = yield* cluster.request(to, describeGroups, { groups: [groupId] })
-    const found = response.groups[0]
-    if (found === undefined || found.groupState === DEAD) return null
-    if (found.errorCode !== 0) return yield* brokerError("DescribeGroups", found.errorCode, subject, found.errorMessage)
-    return { type: "classic", state: found.groupState, protocolType: found.protocolType } as const
-  })
+  const described = Effect.map(
+    describeClassicGroup(cluster, groupId),
+    ({ groupState: state, protocolType }) => state === DEAD ? null : { type: "classic", state, protocolType } as const
+  )
   return cluster.retrying(
     Effect.flatMap(
       cluster.negotiate(to, listGroups),

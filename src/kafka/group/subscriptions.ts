@@ -1,14 +1,11 @@
 /** Reads which topics the members of a group subscribe to, and which partitions they are assigned. */
 import { Effect } from "effect"
+import { describeClassicGroup, describeConsumerGroup, describeShareGroup, hostOf } from "../admin/describeGroups.ts"
 import { tryDecode } from "../admin/internalTopic.ts"
 import type { Cluster } from "../wire/cluster.ts"
-import { brokerError, type WireError } from "../wire/errors.ts"
-import { consumerGroupDescribe } from "../wire/messages/consumerGroupDescribe.ts"
-import { describeGroups } from "../wire/messages/describeGroups.ts"
-import { shareGroupDescribe } from "../wire/messages/shareGroupDescribe.ts"
+import type { WireError } from "../wire/errors.ts"
 import { partitionName } from "../wire/partitionName.ts"
 import { ByteReader } from "../wire/protocol/bytes.ts"
-import { NONE } from "../wire/protocol/errorCodes.ts"
 import { findGroup } from "./groupType.ts"
 
 export interface MemberSubscription {
@@ -47,21 +44,16 @@ const decodePartitions = (assignment: Buffer): ReadonlyArray<string> => {
 
 const requestSubscriptions = Effect.fnUntraced(
   function*(cluster: Cluster, groupId: string, type: string): Effect.fn.Return<Subscriptions, WireError> {
-    const to = { kind: "group", key: groupId } as const
-    const request = { groupIds: [groupId], includeAuthorizedOperations: false }
-    const { groups: [group] } = type === "share"
-      ? yield* cluster.request(to, shareGroupDescribe, request)
+    const group = type === "share"
+      ? yield* describeShareGroup(cluster, groupId)
       : type === "consumer"
-      ? yield* cluster.request(to, consumerGroupDescribe, request)
-      : yield* cluster.request(to, describeGroups, { groups: [groupId] })
-    if (group === undefined) return []
-    if (group.errorCode !== NONE) return yield* brokerError(describeGroups.name, group.errorCode, `group ${groupId}`)
+      ? yield* describeConsumerGroup(cluster, groupId)
+      : yield* describeClassicGroup(cluster, groupId)
     return yield* tryDecode(() =>
       group.members.map((member) => ({
         memberId: member.memberId,
         clientId: member.clientId,
-        // Brokers print an address as Java does: "/10.0.0.7".
-        host: member.clientHost.replace(/^\//, ""),
+        host: hostOf(member),
         topics: "memberMetadata" in member ? decodeTopics(member.memberMetadata) : member.subscribedTopicNames,
         partitions: "memberAssignment" in member
           ? decodePartitions(member.memberAssignment)

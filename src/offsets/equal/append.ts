@@ -31,7 +31,7 @@ import { describeForLog } from "../../flow/findings/finding.ts"
 
 /** Kafka's default if the config cannot be read. */
 export const readExpirationMs = (cluster: Cluster) =>
-  Effect.map(describeBrokerConfigs(cluster, [EXPIRATION]), (found) => Number(found.get(EXPIRATION) ?? 86_400_000))
+  Effect.map(describeBrokerConfigs(cluster, [EXPIRATION]), (found) => Number(found?.get(EXPIRATION) ?? 86_400_000))
 
 /** A failure that the binding explains itself. */
 class AppendFailed extends PartitionBlocked {

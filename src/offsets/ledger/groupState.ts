@@ -3,9 +3,8 @@ import { Effect } from "effect"
 import { readProcessedOffsets } from "../../share/shareGroupState.ts"
 import type { ProcessedRanges } from "../../txn/ledger/bypassPeriods.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
-import { GROUP_ID_NOT_FOUND } from "../../kafka/wire/protocol/errorCodes.ts"
-import { brokerError, type WireError } from "../../kafka/wire/errors.ts"
-import { shareGroupDescribe } from "../../kafka/wire/messages/shareGroupDescribe.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import { coordinatorOf, describeShareGroup, orNullIfMissing } from "../../kafka/admin/describeGroups.ts"
 import { between, endOf, type RangeSet, union } from "../../util/offsetRanges.ts"
 import { listReachableEndOffsets } from "../../kafka/admin/listOffsets.ts"
 import { readGroupProgress } from "../../kafka/admin/groupProgress.ts"
@@ -103,20 +102,8 @@ export const groupMembers = (
   { groupId, mode, source }: Pick<GroupOptions, "source" | "groupId" | "mode">
 ): Effect.Effect<ReadonlyArray<string>, WireError> => {
   if (mode === "consumer") return Effect.succeed([])
-  const to = { kind: "group", key: groupId } as const
-  return source.retrying(
-    Effect.gen(function*() {
-      const response = yield* source.request(to, shareGroupDescribe, {
-        groupIds: [groupId],
-        includeAuthorizedOperations: false
-      })
-      const [group] = response.groups
-      if (group === undefined || group.errorCode === GROUP_ID_NOT_FOUND) return []
-      if (group.errorCode !== 0) {
-        return yield* brokerError("ShareGroupDescribe", group.errorCode, `group ${groupId}`, group.errorMessage)
-      }
-      return group.members.map(({ memberId }) => memberId)
-    }),
-    { destination: to }
+  return Effect.map(
+    source.retrying(orNullIfMissing(describeShareGroup(source, groupId)), { destination: coordinatorOf(groupId) }),
+    (group) => group === null ? [] : group.members.map(({ memberId }) => memberId)
   )
 }

@@ -30,9 +30,8 @@ import {
 } from "./produceRequest.ts"
 import { type Outgoing, type ProduceContext, type ProduceOutcome, ProduceState } from "./produceState.ts"
 import type { ProducerIdentity } from "./sequences.ts"
-import { BROKER_RESOURCE, valuesOf } from "../../kafka/admin/describeConfigs.ts"
+import { requestConfigs, valuesOf } from "../../kafka/admin/describeConfigs.ts"
 import type { ConfirmedLimit } from "../../kafka/wire/client/requestSize.ts"
-import { describeConfigs } from "../../kafka/wire/messages/describeConfigs.ts"
 import { formatBytes } from "../../util/byteSize.ts"
 
 // Determines whether a request's size is the reason why a broker closes the connection. A network fault looks the same, and must
@@ -43,13 +42,13 @@ const TRIALS = 3
 const MAX_STRING_BYTES = 32_767
 
 /** A broker ignores unknown config names, so they pad the request. It responds even if an ACL denies the request. */
-const requestConfig = (cluster: Cluster, id: number, paddingBytes: number) => {
-  const configurationKeys = [CONFIG]
+const requestPadded = (cluster: Cluster, id: number, paddingBytes: number) => {
+  const keys = [CONFIG]
   for (let left = paddingBytes; left > 0; left -= MAX_STRING_BYTES) {
-    configurationKeys.push("x".repeat(Math.min(left, MAX_STRING_BYTES)))
+    keys.push("x".repeat(Math.min(left, MAX_STRING_BYTES)))
   }
-  const resources = [{ resourceType: BROKER_RESOURCE, resourceName: String(id), configurationKeys }]
-  return cluster.request({ kind: "broker", id }, describeConfigs, { resources }, { purpose: "size-trial" })
+  const resource = { kind: "broker", name: String(id), keys } as const
+  return requestConfigs(cluster, { kind: "broker", id }, resource, { purpose: "size-trial" })
 }
 
 const isClosedInFlight = (error: WireError): boolean =>
@@ -61,15 +60,15 @@ const findLimit = Effect.fnUntraced(function*(
   broker: number,
   bytes: number
 ): Effect.fn.Return<ConfirmedLimit | null, WireError> {
-  const { results } = yield* requestConfig(cluster, broker, 0)
-  const maxBytes = Number(valuesOf(results[0]?.configs ?? []).get(CONFIG) ?? Infinity)
+  const configs = yield* requestPadded(cluster, broker, 0)
+  const maxBytes = Number((Result.isSuccess(configs) ? valuesOf(configs.success).get(CONFIG) : null) ?? Infinity)
   if (bytes > maxBytes) return { maxBytes, evidence: `broker ${broker} has ${CONFIG}=${maxBytes}` }
   // An ACL may hide the config, and a proxy may have a lower limit.
   for (let trial = 0; trial < TRIALS; trial++) {
-    const large = yield* Effect.result(requestConfig(cluster, broker, bytes))
+    const large = yield* Effect.result(requestPadded(cluster, broker, bytes))
     if (Result.isSuccess(large)) return null
     if (!isClosedInFlight(large.failure)) return yield* large.failure
-    yield* requestConfig(cluster, broker, 0)
+    yield* requestPadded(cluster, broker, 0)
   }
   const evidence = `broker ${broker} responds to small requests but closes the connection on each one of ` +
     `${formatBytes(bytes)}, which exceeds a proxy's limit or ${CONFIG}`
