@@ -5,6 +5,10 @@
  * No wait depends on the share group, so none can deadlock: missing offsets are fetched by offset, which needs no lock.
  * A small fetch (a probe) checks them at once, because the group never delivers aborted or compacted records. If they
  * do hold records, another member probably has them, and this lane takes them over only after `Ordering.takeoverMs`.
+ *
+ * The queue calls `arrange` to find the deliveries that are early, and then `fetchMissing`. An example: the ledger has the offsets up
+ * to 99, and this lane gets 200 to 299, so it waits for 100. A probe finds a record there, so the lane fetches no more. Usually another
+ * member now commits 100 to 199. If none does in time, the wait is overdue, and the lane fetches and queues those records itself.
  */
 import { Effect, type Scope, Semaphore } from "effect"
 import { EMPTY, type RangeSet, intersect, rangeSet, subtract, union } from "../util/offsetRanges.ts"
@@ -37,25 +41,49 @@ const MAX_POLL_MS = 100
 const SLOW_FACTOR = 4
 const SLOW_MS = 600_000
 
+/** A partition's deliveries wait for earlier offsets. */
+interface Wait {
+  /** The lowest of those offsets. */
+  readonly offset: number
+  /** The delivery that was reported as blocked, because the offset could not be fetched. */
+  blocked: Delivery | null
+}
+
+/** What the fetches of missing offsets have shown. */
+interface Probe {
+  /** The first missing offset that is known to hold a record, or null if none is. */
+  recordAt: number | null
+  /** The source's log start offset when it was last requested, or null if it has to be requested. */
+  logStart: number | null
+  /** The size of the next probe. */
+  bytes: number
+}
+
+/** A partition has at most one fetch of missing offsets in flight. */
+type FetchState =
+  | { readonly kind: "idle" }
+  | { readonly kind: "in flight" }
+  /** The last fetch could read nothing. */
+  | { readonly kind: "backoff"; readonly untilMs: number }
+
+/** When this lane stops waiting for another member, and mirrors the missing records itself. */
+interface Takeover {
+  /** When the wait began, or when the lane last had records that it could write. */
+  waitingSinceMs: number
+  /** The wait for the missing offsets below this one has timed out. */
+  overdueBelow: number
+  /** When another member last committed records that this lane had taken over, or null if none has. */
+  lostRaceAtMs: number | null
+}
+
 interface Partition {
   readonly at: SourcePartition
   readonly order: PartitionOrder
-  /** The lowest offset that the partition's deliveries wait for (-1: none). `sinceMs` is when that wait began. */
-  awaited: number
-  sinceMs: number
-  /** The first missing offset that is known to hold a record; -1 if none is. */
-  recordAt: number
-  /** The wait for missing offsets below this one has timed out, so the lane fetches and mirrors them itself. */
-  overdueBelow: number
-  /** Until this time, the lane waits `SLOW_FACTOR` times longer for other members' records in this partition. */
-  slowUntilMs: number
-  probeBytes: number
-  /** The source's log start offset when it was last requested; null: it has to be requested. */
-  logStart: number | null
-  /** The earliest time for the next fetch of missing offsets. Infinity while one is in flight. */
-  fetchAtMs: number
-  /** The delivery that was reported as blocked. */
-  blocked: Delivery | null
+  /** Null while no delivery is early. */
+  wait: Wait | null
+  fetch: FetchState
+  readonly probe: Probe
+  readonly takeover: Takeover
 }
 
 export interface SequencerOptions {
@@ -68,6 +96,14 @@ export interface SequencerOptions {
 
 const below = (offset: number): RangeSet => rangeSet([{ first: 0, last: offset - 1 }])
 
+const mayFetch = (fetch: FetchState, now: number): boolean =>
+  fetch.kind === "idle" || (fetch.kind === "backoff" && now >= fetch.untilMs)
+
+const hasTimedOut = ({ lostRaceAtMs, waitingSinceMs }: Takeover, takeoverMs: number, now: number): boolean => {
+  const hasSlowMember = lostRaceAtMs !== null && now < lostRaceAtMs + SLOW_MS
+  return now - waitingSinceMs >= takeoverMs * (hasSlowMember ? SLOW_FACTOR : 1)
+}
+
 export class Sequencer {
   readonly #options: SequencerOptions
   readonly #partitions = new Map<string, Partition>()
@@ -79,7 +115,8 @@ export class Sequencer {
 
   /** How long the lane's next poll may block while the partition waits for earlier offsets. */
   pollTimeoutMs(at: SourcePartition, now: number): number {
-    return Math.ceil(Math.min(MAX_POLL_MS, Math.max(MIN_POLL_MS, (now - this.#find(at).sinceMs) / 8)))
+    const waitedMs = now - this.#find(at).takeover.waitingSinceMs
+    return Math.ceil(Math.min(MAX_POLL_MS, Math.max(MIN_POLL_MS, waitedMs / 8)))
   }
 
   /** Call when the lane takes a delivery from its queue. */
@@ -97,7 +134,7 @@ export class Sequencer {
    * then waits longer, because writing the same records in parallel wastes the target's quota.
    */
   lostRace(delivery: Delivery, now: number): void {
-    this.#find(delivery).slowUntilMs = now + SLOW_MS
+    this.#find(delivery).takeover.lostRaceAtMs = now
   }
 
   /**
@@ -125,18 +162,17 @@ export class Sequencer {
   /** Returns a partition's items in the order of writing, with `isEarly` set. */
   arrange(at: SourcePartition, items: ReadonlyArray<QueueItem>, now: number): ReadonlyArray<QueueItem> {
     const partition = this.#find(at)
-    const { blocked, order } = partition
+    const { order, takeover, wait } = partition
     const { early, ready } = order.arrange(items)
     for (const item of ready) item.isEarly = false
     for (const item of early) item.isEarly = true
     // The member with the missing records cannot write them while this lane still has earlier ones.
-    if (ready.length > 0) partition.sinceMs = now
-    const awaited = order.missing[0]?.first ?? -1
-    if (awaited !== partition.awaited) {
-      partition.awaited = awaited
-      partition.sinceMs = now
-      partition.blocked = null
-      if (blocked !== null) this.#options.events.unblocked(blocked)
+    if (ready.length > 0) takeover.waitingSinceMs = now
+    const awaited = order.missing[0]?.first
+    if (awaited !== wait?.offset) {
+      partition.wait = awaited === undefined ? null : { offset: awaited, blocked: null }
+      takeover.waitingSinceMs = now
+      if (wait?.blocked) this.#options.events.unblocked(wait.blocked)
     }
     return [...ready, ...early]
   }
@@ -149,15 +185,10 @@ export class Sequencer {
       partition = {
         at,
         order: new PartitionOrder(this.#options.ordering.progressOf(at)),
-        awaited: -1,
-        sinceMs: 0,
-        recordAt: -1,
-        overdueBelow: 0,
-        slowUntilMs: -Infinity,
-        probeBytes: PROBE_BYTES,
-        logStart: null,
-        fetchAtMs: -Infinity,
-        blocked: null
+        wait: null,
+        fetch: { kind: "idle" },
+        probe: { recordAt: null, logStart: null, bytes: PROBE_BYTES },
+        takeover: { waitingSinceMs: 0, overdueBelow: 0, lostRaceAtMs: null }
       }
       this.#partitions.set(key, partition)
     }
@@ -174,23 +205,28 @@ export class Sequencer {
     // Fetch nothing after a record that has failed: the lane could not write the result.
     if (first === undefined || items.some(({ failure, isEarly }) => !isEarly && failure !== null)) return Effect.void
     const partition = this.#find(first)
-    const { awaited, order: { missing } } = partition
-    if (awaited < 0 || now < partition.fetchAtMs) return Effect.void
-    const waitMs = ordering.takeoverMs * (now < partition.slowUntilMs ? SLOW_FACTOR : 1)
-    if (now - partition.sinceMs >= waitMs) partition.overdueBelow = (missing.at(-1)?.last ?? 0) + 1
-    const isOverdue = awaited < partition.overdueBelow
-    if (!isOverdue && awaited === partition.recordAt) return Effect.void
-    partition.fetchAtMs = Infinity
-    const wanted = isOverdue ? intersect(missing, below(partition.overdueBelow)) : missing
+    const { order: { missing }, probe, takeover, wait } = partition
+    if (wait === null || !mayFetch(partition.fetch, now)) return Effect.void
+    if (hasTimedOut(takeover, ordering.takeoverMs, now)) takeover.overdueBelow = (missing.at(-1)?.last ?? 0) + 1
+    const isOverdue = wait.offset < takeover.overdueBelow
+    // A probe has found a record there, so another member probably has it.
+    if (!isOverdue && wait.offset === probe.recordAt) return Effect.void
+    partition.fetch = { kind: "in flight" }
+    const wanted = isOverdue ? intersect(missing, below(takeover.overdueBelow)) : missing
     const fetch = this.#fetches.withPermit(this.#fetch(partition, wanted, isOverdue)).pipe(
       Effect.catch(({ message }) => {
-        if (partition.awaited === awaited) {
-          partition.blocked = first
-          events.blocked(first, `offset ${awaited} must be mirrored first, and fetching it failed: ${message}`)
+        // The wait may have ended during the fetch.
+        if (partition.wait?.offset === wait.offset) {
+          partition.wait.blocked = first
+          events.blocked(first, `offset ${wait.offset} must be mirrored first, and fetching it failed: ${message}`)
         }
         return Effect.succeed(false)
       }),
-      Effect.flatMap((moved) => Effect.map(nowMs, (then) => partition.fetchAtMs = moved ? then : then + RETRY_MS))
+      Effect.flatMap((hasRead) =>
+        Effect.map(nowMs, (then) => {
+          partition.fetch = hasRead ? { kind: "idle" } : { kind: "backoff", untilMs: then + RETRY_MS }
+        })
+      )
     )
     return Effect.asVoid(Effect.forkIn(fetch, scope, { startImmediately: true }))
   }
@@ -206,10 +242,10 @@ export class Sequencer {
       WireError
     > {
       const { enqueue, ordering } = this.#options
-      const { at, order } = partition
+      const { at, order, probe } = partition
       const first = missing[0]?.first ?? 0
-      const isLogStartCached = partition.logStart !== null
-      const logStart = partition.logStart ??= yield* ordering.logStart(at)
+      const isLogStartCached = probe.logStart !== null
+      const logStart = probe.logStart ??= yield* ordering.logStart(at)
       if (first < logStart) {
         // Another member may have acquired these records before retention deleted them, and be writing them now.
         // The lane does not wait for that member if the ledger has no offset of the partition yet, or already has later
@@ -218,12 +254,12 @@ export class Sequencer {
         if (isOverdue || doneEnd === 0 || doneEnd > first) {
           yield* ordering.reportDeleted?.(at, { missing: order.missing, logStart }) ?? Effect.void
           order.markEmpty(below(logStart))
-        } else partition.recordAt = first
+        } else probe.recordAt = first
         return true
       }
-      const fetched = yield* ordering.fetch(at, missing, isOverdue ? FETCH_BYTES : partition.probeBytes)
+      const fetched = yield* ordering.fetch(at, missing, isOverdue ? FETCH_BYTES : probe.bytes)
       if (fetched === null) {
-        partition.logStart = null
+        probe.logStart = null
         return isLogStartCached
       }
       const ranges = rangeSet(fetched.ranges)
@@ -232,8 +268,8 @@ export class Sequencer {
       // would replace a newer one. So the lane adds these offsets to the ledger, which makes that member skip them.
       const compacted = compactedOffsets(fetched)
       order.markEmpty(subtract(ranges, union(records, compacted)))
-      partition.recordAt = records[0]?.first ?? -1
-      partition.probeBytes = records.length > 0 ? PROBE_BYTES : Math.min(2 * partition.probeBytes, FETCH_BYTES)
+      probe.recordAt = records[0]?.first ?? null
+      probe.bytes = records.length > 0 ? PROBE_BYTES : Math.min(2 * probe.bytes, FETCH_BYTES)
       if (isOverdue && records.length > 0) enqueue(fetched)
       else if (compacted.length > 0) {
         enqueue({ ...deliveryWithin(fetched, compacted), batches: [] })

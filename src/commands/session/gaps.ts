@@ -1,12 +1,16 @@
-/** Detects source gaps for `check` and `promote`, with the code and the policy of a starting flow. */
-import { Deferred, Effect } from "effect"
+/**
+ * Finds source gaps for `check` and `promote`. A gap is a range of records that the source deleted before they were mirrored.
+ *
+ * The commands run the check of a starting flow (guards/sourceGap.ts), so that they cannot disagree with it. That check stores each
+ * gap as a control record. Here it writes to a copy of the control records in memory, and only `promote` then stores the new ones.
+ */
+import { Effect } from "effect"
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import type { GuardContext } from "../../guards/facts.ts"
 import { watchSourceGaps } from "../../guards/sourceGap.ts"
 import type { GapStore } from "../../offsets/gaps/gapPolicy.ts"
-import { makeSourceMonitor } from "../../offsets/gaps/sourceMonitor.ts"
-import { FlowState } from "../../flow/status/flowState.ts"
+import { makePreviewMonitor } from "../../offsets/gaps/sourceMonitor.ts"
 import type { Log } from "../../util/log.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { assessGaps } from "../../failover/gapFindings.ts"
@@ -18,7 +22,7 @@ import { buildChain } from "../../mirror/transforms/build.ts"
 import type { TopicSnapshot } from "../../failover/snapshot.ts"
 import type { DryRunOption, SendContext } from "./context.ts"
 
-/** Keeps what is written in memory. */
+/** Starts with the stored control records, and keeps what is written in memory. */
 export const makePreviewStore = (stored: ControlRecords): GapStore => {
   const records = new Map(stored)
   return {
@@ -42,32 +46,32 @@ export const makeSourceGapFinder = (
   warn: (message: string) => void
 ): GuardContext["findSourceGap"] =>
   Effect.fnUntraced(function*(context, topics) {
-    const mode = flow.groupProtocol.value
     const log: Log = (level, message) => level === "warn" ? warn(message) : undefined
-    const state = new FlowState({ ...flow, mode, lanes: 0, wanted: flow.deliveryGuarantee, wallMs: 0 })
-    const run = { flow, state, log, metrics: { sourceGap: () => undefined }, gap: yield* Deferred.make<string>() }
-    const monitor = makeSourceMonitor({ ...run, isPreview: true }, source, store)
+    const monitor = yield* makePreviewMonitor(flow, source, store, log)
     return yield* watchSourceGaps(monitor)(context, topics)
   })
 
-// Checks the source for gaps, as a start of the flow does.
-
-/** The comparison covers only the records that the source still has, so it does not show a gap. */
+/**
+ * Returns the findings about the old and the new gaps of the topics that `promote` moves. Its comparison of the clusters cannot show a
+ * gap, because that covers only the records that the source still has.
+ */
 export const checkSourceGaps = Effect.fnUntraced(
   function*({ flow, onWarning, reader, sender }: SendContext, topics: TopicSnapshot, { dryRun }: DryRunOption) {
     const clusters = yield* requireKnown(reader.clusters)
     const before = new Map(yield* sender.read)
     const store = makePreviewStore(before)
+    // The ledger shows which of the deleted offsets were mirrored in time.
     const lookup = yield* makeDoneLookup(clusters, flow.name, { isRequired: flow.deliveryGuarantee === "exactly-once" })
     const context = { ...lookup, chain: yield* buildChain(flow.transforms), clusters, flow }
     const findSourceGap = makeSourceGapFinder(flow, clusters.source, store, onWarning)
+    // The gaps arrive in the store, so only a failure of the check is kept here.
     const unchecked = yield* Effect.match(findSourceGap(context, topics.pending.filter(isComparable)), {
       onSuccess: () => [],
       onFailure: (error) => [toUnchecked(flow, "the source for deleted records", error)]
     })
     const records = store.cached()
-    const found = [...records].filter(([key, value]) => before.get(key) !== value)
-    if (found.length > 0 && !dryRun) yield* sender.write(found)
+    const changed = [...records].filter(([key, value]) => before.get(key) !== value)
+    if (changed.length > 0 && !dryRun) yield* sender.write(changed)
     return [...unchecked, ...assessGaps({ ...topics, records })]
   }
 )
