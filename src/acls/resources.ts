@@ -110,9 +110,14 @@ const PROBE_TOPIC = toLiteral(TOPIC_RESOURCE, "-onceover-has-no-acl")
 export const mayBeOpenByDefault = Effect.fnUntraced(function*(cluster: Cluster, acls: ReadonlyArray<Acl>) {
   const configs = yield* cluster.retrying(Effect.gen(function*() {
     const id = (yield* cluster.brokers)[0]?.id ?? 0
-    return yield* requestConfigs(cluster, { kind: "broker", id }, { kind: "broker", name: `${id}`, keys: [ALLOW_EVERYONE] })
+    return yield* requestConfigs(cluster, { kind: "broker", id }, {
+      kind: "broker",
+      name: `${id}`,
+      keys: [ALLOW_EVERYONE]
+    })
   }))
-  const isSet = Result.isSuccess(configs) && configs.success.some(({ name, value }) => name === ALLOW_EVERYONE && value !== "false")
+  const isSet = Result.isSuccess(configs) &&
+    configs.success.some(({ name, value }) => name === ALLOW_EVERYONE && value !== "false")
   if (Result.isSuccess(configs) && !isSet) return false
   const hasAcl = (probe: ResourcePattern): boolean => acls.some((acl) => coversPattern(acl, probe))
   if (hasAcl(PROBE_GROUP)) {

@@ -9,7 +9,13 @@
  * (BrokerMetadataPublisher), but applies changes in order. So the offset reset is set and awaited first, then the rest.
  */
 import { Effect, Result } from "effect"
-import { type ConfigValues, describeBrokerConfigs, GROUP_RESOURCE, requestConfigs, valuesOf } from "../kafka/admin/describeConfigs.ts"
+import {
+  type ConfigValues,
+  describeBrokerConfigs,
+  GROUP_RESOURCE,
+  requestConfigs,
+  valuesOf
+} from "../kafka/admin/describeConfigs.ts"
 import type { Cluster, Destination } from "../kafka/wire/cluster.ts"
 import { brokerError, type WireError } from "../kafka/wire/errors.ts"
 import { explainDenial } from "../kafka/wire/denied.ts"

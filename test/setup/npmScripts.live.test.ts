@@ -18,7 +18,9 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true }))
 
 const run = (script: string, ...args: ReadonlyArray<string>) => {
-  const { status, stderr, stdout } = spawnSync("sh", [join(folder, `scripts/${script}.sh`), ...args], { encoding: "utf8" })
+  const { status, stderr, stdout } = spawnSync("sh", [join(folder, `scripts/${script}.sh`), ...args], {
+    encoding: "utf8"
+  })
   return { status, stderr, lines: stdout.split("\n").slice(0, -1) }
 }
 
@@ -42,14 +44,17 @@ it.each([
   assert.deepStrictEqual(run(script, ...args), { status: 0, stderr: "", lines })
 })
 
-it.each(["test", "bench"])("%s refuses an unknown name before any setup, and lists names that start a program", (script) => {
-  const { lines, status } = run(script, "unknown")
-  assert.deepStrictEqual({ lines, status }, { lines: [], status: 2 })
-  for (const name of listNames(script)) {
-    const program = run(script, name).lines.find((line) => line.endsWith(".ts"))
-    assert.isTrue(program !== undefined && existsSync(join(projectRoot, program)), name)
+it.each(["test", "bench"])(
+  "%s refuses an unknown name before any setup, and lists names that start a program",
+  (script) => {
+    const { lines, status } = run(script, "unknown")
+    assert.deepStrictEqual({ lines, status }, { lines: [], status: 2 })
+    for (const name of listNames(script)) {
+      const program = run(script, name).lines.find((line) => line.endsWith(".ts"))
+      assert.isTrue(program !== undefined && existsSync(join(projectRoot, program)), name)
+    }
   }
-})
+)
 
 it("npm test lists every suite of scripts/suites.ts", () => {
   assert.includeMembers([...listNames("test")], Object.keys(SUITES))

@@ -29,10 +29,11 @@ export const readGroupOperations = (
   groupId: string
 ): Effect.Effect<number | BrokerError, WireError> => {
   const options = { includeAuthorizedOperations: true, minVersion: 3, maxVersion: LAST_VERSION_WITH_DEAD_GROUPS }
-  return cluster.retrying(describeClassicGroup(cluster, groupId, options), { destination: coordinatorOf(groupId) }).pipe(
-    Effect.map(({ authorizedOperations }) => authorizedOperations),
-    Effect.catchTag("BrokerError", (error) => isDenied(error) ? Effect.succeed(error) : Effect.fail(error))
-  )
+  return cluster.retrying(describeClassicGroup(cluster, groupId, options), { destination: coordinatorOf(groupId) })
+    .pipe(
+      Effect.map(({ authorizedOperations }) => authorizedOperations),
+      Effect.catchTag("BrokerError", (error) => isDenied(error) ? Effect.succeed(error) : Effect.fail(error))
+    )
 }
 
 /** Without DESCRIBE on the cluster, ListGroups returns only the groups that the principal may describe. */

@@ -106,7 +106,9 @@ const toRequested = ({ keys, kind, name }: ConfigResource) => ({
 const toResourceConfigs = ({ kind, name }: ConfigResource, found: ResourceResponse | undefined): ResourceConfigs => {
   if (found?.errorCode === NONE) return Result.succeed(found.configs)
   const detail = found === undefined ? `the response has no result for the ${kind}` : found.errorMessage
-  return Result.fail(brokerError(describeConfigs.name, found?.errorCode ?? UNKNOWN_SERVER_ERROR, `${kind} ${name}`, detail))
+  return Result.fail(
+    brokerError(describeConfigs.name, found?.errorCode ?? UNKNOWN_SERVER_ERROR, `${kind} ${name}`, detail)
+  )
 }
 
 /** Sends one request, without retries, for a caller that chooses the broker or handles the resource's error itself. */
@@ -138,7 +140,9 @@ export const describeGroupConfigs = Effect.fnUntraced(function*(
       for (const result of results) {
         const configs = toResourceConfigs({ kind: "group", name: result.resourceName }, result)
         if (Result.isSuccess(configs)) found.set(result.resourceName, configs.success)
-        else if (configs.failure.class === "retriable" || configs.failure.class === "refresh") return yield* configs.failure
+        else if (configs.failure.class === "retriable" || configs.failure.class === "refresh") {
+          return yield* configs.failure
+        }
       }
     }))
   }

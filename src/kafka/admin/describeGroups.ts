@@ -54,19 +54,35 @@ export const describeClassicGroup = (
   { includeAuthorizedOperations = false, ...options }: ClassicOptions = {}
 ) => {
   const request = { groups: [groupId], includeAuthorizedOperations }
-  return requireGroup(describeGroups.name, groupId, cluster.request(coordinatorOf(groupId), describeGroups, request, options))
+  return requireGroup(
+    describeGroups.name,
+    groupId,
+    cluster.request(coordinatorOf(groupId), describeGroups, request, options)
+  )
 }
 
 /** For a group of the consumer rebalance protocol (KIP-848). */
 export const describeConsumerGroup = (cluster: Cluster, groupId: string) =>
-  requireGroup(consumerGroupDescribe.name, groupId, cluster.request(coordinatorOf(groupId), consumerGroupDescribe, toRequest([groupId])))
+  requireGroup(
+    consumerGroupDescribe.name,
+    groupId,
+    cluster.request(coordinatorOf(groupId), consumerGroupDescribe, toRequest([groupId]))
+  )
 
 export const describeShareGroup = (cluster: Cluster, groupId: string) =>
-  requireGroup(shareGroupDescribe.name, groupId, cluster.request(coordinatorOf(groupId), shareGroupDescribe, toRequest([groupId])))
+  requireGroup(
+    shareGroupDescribe.name,
+    groupId,
+    cluster.request(coordinatorOf(groupId), shareGroupDescribe, toRequest([groupId]))
+  )
 
 /** Returns null if the coordinator reports that it has no group of this id and type. */
 export const orNullIfMissing = <A>(described: Effect.Effect<A, WireError>): Effect.Effect<A | null, WireError> =>
-  Effect.catchTag(described, "BrokerError", (error) => error.code === GROUP_ID_NOT_FOUND ? Effect.succeed(null) : Effect.fail(error))
+  Effect.catchTag(
+    described,
+    "BrokerError",
+    (error) => error.code === GROUP_ID_NOT_FOUND ? Effect.succeed(null) : Effect.fail(error)
+  )
 
 type DescribeRequest = (
   cluster: Cluster,

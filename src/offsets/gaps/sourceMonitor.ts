@@ -57,12 +57,18 @@ export const makeSourceMonitor = (
  * The monitor of a flow that is not running, for a command. Like a flow that has just started, it has acknowledged nothing, so its
  * state is empty. No metric counts its gaps, and `policy.stopReason` shows whether one would stop the flow.
  */
-export const makePreviewMonitor = Effect.fnUntraced(function*(flow: ResolvedFlow, source: Cluster, store: GapStore, log: Log) {
-  const mode = flow.groupProtocol.value
-  const state = new FlowState({ ...flow, mode, lanes: 0, wanted: flow.deliveryGuarantee, wallMs: 0 })
-  const gap = yield* Deferred.make<string>()
-  return makeSourceMonitor({ flow, state, log, gap, metrics: { sourceGap: () => {} }, isPreview: true }, source, store)
-})
+export const makePreviewMonitor = Effect.fnUntraced(
+  function*(flow: ResolvedFlow, source: Cluster, store: GapStore, log: Log) {
+    const mode = flow.groupProtocol.value
+    const state = new FlowState({ ...flow, mode, lanes: 0, wanted: flow.deliveryGuarantee, wallMs: 0 })
+    const gap = yield* Deferred.make<string>()
+    return makeSourceMonitor(
+      { flow, state, log, gap, metrics: { sourceGap: () => {} }, isPreview: true },
+      source,
+      store
+    )
+  }
+)
 
 /**
  * Applies the gap policy to a consumer's position that the source no longer has. Returns the offset at which the consumer resumes,

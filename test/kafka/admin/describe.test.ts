@@ -12,7 +12,7 @@ import {
 import type { Cluster, Destination } from "../../../src/kafka/wire/cluster.ts"
 import { brokerError, type WireError } from "../../../src/kafka/wire/errors.ts"
 import * as Code from "../../../src/kafka/wire/protocol/errorCodes.ts"
-import { RECORD_LOCKS_KEY, BROKER_RECORD_LOCKS_KEY, readRecordLocks } from "../../../src/share/groupConfig.ts"
+import { BROKER_RECORD_LOCKS_KEY, readRecordLocks, RECORD_LOCKS_KEY } from "../../../src/share/groupConfig.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 
@@ -23,7 +23,7 @@ const makeCluster = Effect.fnUntraced(function*(respond: (to: Destination) => Ef
   return { ...base, request: respond as Cluster["request"] }
 })
 
-const UNAVAILABLE = Effect.fail(brokerError("any", Code.BROKER_NOT_AVAILABLE, "the broker"))
+const UNAVAILABLE = Effect.fail(brokerError("any", Code.REQUEST_TIMED_OUT, "the broker"))
 
 const toConfigs = (resourceName: string, errorCode: number, values: Readonly<Record<string, string>> = {}) =>
   Effect.succeed({
@@ -36,13 +36,19 @@ const toConfigs = (resourceName: string, errorCode: number, values: Readonly<Rec
   })
 
 describe("the brokers' configs", () => {
-  itVirtual("are unknown if no broker responds or the request is denied, and empty only if none is set", () =>
-    Effect.gen(function*() {
-      const responses = [UNAVAILABLE, toConfigs("1", Code.CLUSTER_AUTHORIZATION_FAILED), toConfigs("1", Code.NONE)]
-      const found = yield* Effect.forEach(responses, (response) =>
-        Effect.flatMap(makeCluster(() => response), (cluster) => describeBrokerConfigs(cluster, ["key"])))
-      assert.deepStrictEqual(found, [null, null, new Map()])
-    }))
+  itVirtual(
+    "are unknown if no broker responds or the request is denied, and empty only if none is set",
+    () =>
+      Effect.gen(function*() {
+        const responses = [UNAVAILABLE, toConfigs("1", Code.CLUSTER_AUTHORIZATION_FAILED), toConfigs("1", Code.NONE)]
+        const found = yield* Effect.forEach(
+          responses,
+          (response) =>
+            Effect.flatMap(makeCluster(() => response), (cluster) => describeBrokerConfigs(cluster, ["key"]))
+        )
+        assert.deepStrictEqual(found, [null, null, new Map()])
+      })
+  )
 
   itVirtual("give a share group its record locks although the first broker is down", () =>
     Effect.gen(function*() {
@@ -55,13 +61,16 @@ describe("the brokers' configs", () => {
 })
 
 describe("a group's configs", () => {
-  itVirtual("are requested again after a retriable error, and left out if they are denied", () =>
-    Effect.gen(function*() {
-      const codes = [Code.REQUEST_TIMED_OUT, Code.NONE, Code.GROUP_AUTHORIZATION_FAILED]
-      const cluster = yield* makeCluster(() => toConfigs("jobs", codes.shift()!, { [RECORD_LOCKS_KEY]: "500" }))
-      assert.deepStrictEqual([...(yield* describeGroupConfigs(cluster, ["jobs"])).keys()], ["jobs"])
-      assert.deepStrictEqual([...(yield* describeGroupConfigs(cluster, ["jobs"])).keys()], [])
-    }))
+  itVirtual(
+    "are requested again after a retriable error, and left out if they are denied",
+    () =>
+      Effect.gen(function*() {
+        const codes = [Code.REQUEST_TIMED_OUT, Code.NONE, Code.GROUP_AUTHORIZATION_FAILED]
+        const cluster = yield* makeCluster(() => toConfigs("jobs", codes.shift()!, { [RECORD_LOCKS_KEY]: "500" }))
+        assert.deepStrictEqual([...(yield* describeGroupConfigs(cluster, ["jobs"])).keys()], ["jobs"])
+        assert.deepStrictEqual([...(yield* describeGroupConfigs(cluster, ["jobs"])).keys()], [])
+      })
+  )
 })
 
 const toGroup = (errorCode: number) => ({ groupId: "jobs", groupState: "", errorCode, errorMessage: null, members: [] })
@@ -77,8 +86,10 @@ describe.each<[string, DescribeGroup]>([
     Effect.gen(function*() {
       const responses = [[toGroup(Code.GROUP_ID_NOT_FOUND)], [toGroup(Code.GROUP_AUTHORIZATION_FAILED)], []]
       const outcomes = yield* Effect.forEach(responses, (groups) =>
-        Effect.flatMap(makeCluster(() => Effect.succeed({ groups })), (cluster) =>
-          Effect.orElseSucceed(orNullIfMissing(describeGroup(cluster, "jobs")), () => "failed")))
+        Effect.flatMap(
+          makeCluster(() => Effect.succeed({ groups })),
+          (cluster) => Effect.orElseSucceed(orNullIfMissing(describeGroup(cluster, "jobs")), () => "failed")
+        ))
       assert.deepStrictEqual(outcomes, [null, "failed", "failed"])
     }))
 })
