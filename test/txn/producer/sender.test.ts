@@ -9,7 +9,9 @@ import { makeScriptedCluster, NO_RESPONSE } from "../../kit/scriptedCluster.ts"
 const CONFIG = "socket.request.max.bytes"
 const BYTES = 40_000
 const OK = { results: [] }
-const reportLimit = (bytes: number) => ({ results: [{ errorCode: 0, configs: [{ name: CONFIG, value: String(bytes) }] }] })
+const reportLimit = (bytes: number) => ({
+  results: [{ errorCode: 0, configs: [{ name: CONFIG, value: String(bytes) }] }]
+})
 const close = (outcome: ConnectionError["outcome"]) =>
   new ConnectionError({ address: "b:1", kind: "closed", outcome, what: "" })
 const CLOSED = close("unknown")

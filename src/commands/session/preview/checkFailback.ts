@@ -58,7 +58,7 @@ export const findSourceWithoutTransactions = Effect.fnUntraced(function*(flow: R
   const { minIsrConfig, replicasConfig, topic } = COORDINATORS.transaction
   const brokers = (yield* source.retrying(source.brokers)).length
   if (brokers >= DEFAULT_REPLICAS) return []
-  const replicas = Number((yield* describeBrokerConfigs(source, [replicasConfig])).get(replicasConfig) ?? 0)
+  const replicas = Number((yield* describeBrokerConfigs(source, [replicasConfig]))?.get(replicasConfig) ?? 0)
   if (replicas <= brokers || (yield* source.retrying(source.allTopics)).some(({ name }) => name === topic)) return []
   const message =
     `reverse will refuse flow ${flow.name} after the move, because "${flow.source}" cannot run transactions: ` +
