@@ -5,7 +5,7 @@
  *   --minutes 7        starts no further pair of runs after this time
  *   --kafka 3.9.2      the target's Kafka
  *   --mode consumer    the flow's group.protocol: consumer or share
- *   --shapes NAMES     some of backlog, steady, far-backlog and far-steady, separated by commas
+ *   --shapes NAMES     separated by commas: by default backlog,steady,far-backlog, and there is also far-steady
  */
 import { dirname } from "node:path"
 import { parseArgs } from "node:util"
@@ -25,6 +25,11 @@ const BASELINE = "0.9.0"
 const BACKLOG: Backlog = { kind: "backlog", records: 600_000, batchSize: 16_384 }
 const STEADY: Steady = { kind: "steady", recordsPerSecond: 1_000, seconds: 4 }
 const WARM_UP_MS = 10_000
+/**
+ * The target's brokers keep the test kit's quick compiler, and so have no TLS, which is slow with it. The optimizing compiler
+ * would take a changing part of the CPU time for the whole benchmark.
+ */
+const BROKER_JVM = ["-Xmx1g"]
 
 const makeShape = (name: string, title: string, load: Workload["load"], rest: Partial<Shape> = {}): Shape => ({
   name,
@@ -49,7 +54,7 @@ const { values } = parseArgs({
     minutes: { type: "string", default: "7" },
     kafka: { type: "string", default: versions.kafkaOld },
     mode: { type: "string", default: "consumer" },
-    shapes: { type: "string", default: SHAPES.map(({ name }) => name).join() }
+    shapes: { type: "string", default: "backlog,steady,far-backlog" }
   }
 })
 const { mode } = values
@@ -79,7 +84,8 @@ const writeBacklog = async (session: Session): Promise<WrittenBacklog> => {
 }
 
 const makeRun = (session: Session, shape: Shape, program: Program, { sourcePrefix }: WrittenBacklog): Run => {
-  const route = shape.far === undefined ? session.route : session.withFar(shape.far)
+  const direct = { source: session.source.bootstrap, target: session.target.bootstrap }
+  const route = shape.far === undefined ? direct : session.withFar(shape.far)
   return { session, program, job: { ...shape, ...route, name: session.uniqueName(), sourcePrefix } }
 }
 
@@ -141,7 +147,7 @@ const compare = async (session: Session): Promise<ReadonlyArray<Pair>> => {
 
 const session = await openSession()
 try {
-  const replicated = await session.withReplicatedTarget(values.kafka)
+  const replicated = await session.withReplicatedTarget({ version: values.kafka, jvm: BROKER_JVM })
   printTable(await compare(replicated).finally(replicated.close))
 } finally {
   await session.close()

@@ -48,7 +48,7 @@ export interface Session {
    * Starts a target of three brokers, whose topics have three replicas and `min.insync.replicas=2`. Returns this session with
    * that target, and with TLS between the mirror and both clusters. Closing it stops only that target. Its long link has no TLS.
    */
-  readonly withReplicatedTarget: (version?: string) => Promise<Session>
+  readonly withReplicatedTarget: (changes?: Pick<ClusterOptions, "jvm" | "version">) => Promise<Session>
   readonly folder: string
   /** A name for topics and groups that no other session uses. */
   readonly uniqueName: () => string
@@ -171,14 +171,14 @@ export const openSession = async (
       if (port === undefined) throw new Error(`a far ${far} needs the benchmark's own brokers`)
       return { ...route, [far]: `127.0.0.1:${port}` }
     },
-    withReplicatedTarget: async (version) => {
+    withReplicatedTarget: async (changes) => {
       const [ownSource] = started
       if (ownSource === undefined) throw new Error("a replicated target needs the benchmark's own brokers")
       const options = brokerOptions("replicas", { ...tls.broker, ...properties })
       const farPorts = await takePorts(REPLICAS)
       const replicated = await startCluster({
         ...options,
-        ...version !== undefined && { version },
+        ...changes,
         brokers: REPLICAS,
         listeners: [{ name: FAR_LISTENER, protocol: "PLAINTEXT", advertised: farPorts }, TLS_LISTENER]
       })
