@@ -72,8 +72,9 @@ describe("the chart", () => {
   it("puts the replicas on different nodes, although one node has much more room", async () => {
     const { deploy, kubectl, servicePods } = await openNamespace("spread")
     // These nodes are only objects. They are never ready, and the pods of the other tests do not tolerate that.
-    for (const [name, cpu] of [["large", 64], ["small", 1]] as const) {
-      const room = { cpu, memory: `${cpu}Gi`, pods: 10 }
+    // One pod fills the small node, so the scheduler's own spreading would not choose it.
+    for (const [name, pods] of [["large", 100], ["small", 1]] as const) {
+      const room = { cpu: `${pods * 500}m`, memory: `${pods * 512}Mi`, pods }
       const metadata = { name, labels: { "kubernetes.io/hostname": name } }
       const file = join(plane.folder, `${name}.json`)
       writeFileSync(file, JSON.stringify({ apiVersion: "v1", kind: "Node", metadata, status: { capacity: room } }))
