@@ -123,7 +123,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "overlooks-a-reset": {
     invariant: 7,
-    file: "sync/compareOffsets.ts",
+    file: "sync/laterOffsets.ts",
     find: /records === 0/,
     replace: "true",
     script: "reset-before-promotion"
@@ -228,7 +228,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   "overlooks-left-out-records": {
     invariant: 15,
     file: "offsets/progress/account.ts",
-    find: /leftOut: selectProcessed\(leftOut\)/,
+    find: /leftOut: subtract\(intersect\(leftOut, retained\), waiting\)/,
     replace: `leftOut: EMPTY`,
     script: "absences-on-a-standby"
   },
@@ -241,8 +241,8 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "takes-any-deletion-for-retention": {
     invariant: 15,
-    file: "offsets/progress/targetRetention.ts",
-    find: /retainedOffsets >= minOffsets/,
+    file: "offsets/differences/judge.ts",
+    find: /observed\.isCopyFull === true/,
     replace: `true`,
     script: "copies-deleted-before-promotion"
   },
@@ -304,9 +304,9 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "takes-retention-for-a-deletion": {
     invariant: 15,
-    file: "offsets/progress/targetRetention.ts",
-    find: /offset === -1 \? Infinity/,
-    replace: `offset === -1 ? 0`,
+    file: "offsets/differences/judge.ts",
+    find: /expired: below\(onSource\.end\)/,
+    replace: "expired: EMPTY",
     script: "ordinary-days"
   },
   "takes-every-target-topic-for-its-own": {
@@ -402,9 +402,9 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "owes-a-group-purged-records": {
     invariant: 24,
-    file: "sync/groupPass.ts",
-    find: /yield\* translator\.findPurgedEnd\(snapshot, request\)/,
-    replace: "0",
+    file: "sync/missedRecords.ts",
+    find: /keepsAsMuch\(request\) \?/,
+    replace: "false ?",
     script: "purge-before-a-round-trip"
   },
   "takes-compaction-for-a-deletion": {

@@ -151,7 +151,7 @@ const compact = (log: Log): void => {
 
 export const CLIENT_ID = "drill"
 
-const isMirror = (clientId: string): boolean => clientId !== CLIENT_ID
+export const isMirror = (clientId: string): boolean => clientId !== CLIENT_ID
 
 /** The next broker takes over its partitions. A cluster's only broker just restarts. */
 const replaceBroker = (embedded: Embedded, id: number): void => {

@@ -10,7 +10,7 @@ import type { History, Result } from "./history.ts"
 import { installHooks, isSwitchable } from "./hooks.ts"
 import { formatScript, listScripts, readScript } from "./scripts.ts"
 import { switchCanary } from "./switches.ts"
-import { HEALTHY, NEIGHBORS, THEMES } from "./themes.ts"
+import { SITE_THEMES, THEMES } from "./themes.ts"
 
 const OPTIONS = {
   seed: { type: "string", default: "1" },
@@ -75,8 +75,8 @@ export const drillCommand = async (args: ReadonlyArray<string>, print: (text: st
       ? []
       : ["--seed, --count and --parallel take a positive whole number"],
     ...checkChoice("--kafka", values.kafka, ["embedded", "real"]),
-    ...checkChoice("--theme", values.theme, [...Object.keys(THEMES), NEIGHBORS, HEALTHY]),
-    ...isReal && (values.theme === NEIGHBORS || values.theme === HEALTHY)
+    ...checkChoice("--theme", values.theme, [...Object.keys(THEMES), ...SITE_THEMES]),
+    ...isReal && SITE_THEMES.includes(values.theme ?? "")
       ? [`--theme ${values.theme} needs --kafka=embedded`]
       : [],
     ...checkChoice("--canary", values.canary, [...Object.keys(CANARIES), "all"])

@@ -7,6 +7,8 @@ import { DRAWS, drawSteps } from "./draws.ts"
 import { applyFirstFile } from "./firstFile.ts"
 import { drawHealthy, simplifyHealthyScene } from "./healthy/draws.ts"
 import { type HealthyHistory, runHealthy } from "./healthy/run.ts"
+import { drawInjured } from "./injured/draws.ts"
+import { type InjuredHistory, runInjured } from "./injured/run.ts"
 import { addMask, judgeSecrecy } from "./masks.ts"
 import { drawNeighbors, simplifyScene } from "./neighbors/draws.ts"
 import { type NeighborHistory, runNeighbors } from "./neighbors/run.ts"
@@ -15,7 +17,7 @@ import { recover } from "./recovery.ts"
 import { drawSetup, type Setup, simplifySetup } from "./setup.ts"
 import { ACCEPTED } from "./standby/acceptance.ts"
 import { simplifyStep, type Step } from "./steps.ts"
-import { HEALTHY, NEIGHBORS, THEMES } from "./themes.ts"
+import { HEALTHY, INJURED, NEIGHBORS, THEMES } from "./themes.ts"
 import type { Line } from "./transcript.ts"
 import { World } from "./world.ts"
 
@@ -29,10 +31,11 @@ export interface Script<S, T> {
 }
 
 type FlowHistory = Script<Setup, Step>
-export type History = FlowHistory | NeighborHistory | HealthyHistory
+export type History = FlowHistory | NeighborHistory | HealthyHistory | InjuredHistory
 
 const hasNeighbors = (history: History): history is NeighborHistory => history.setup.layout === "neighbors"
 const isHealthy = (history: History): history is HealthyHistory => history.setup.layout === "healthy"
+const isInjured = (history: History): history is InjuredHistory => history.setup.layout === "injured"
 
 export interface Result {
   readonly violations: ReadonlyArray<Violation>
@@ -63,6 +66,7 @@ const drawLaterSettings = (seed: number, { settings }: Setup): Setup["settings"]
 export const drawHistory = (seed: number, chosenTheme?: string): History => {
   if (chosenTheme === NEIGHBORS) return drawNeighbors(seed)
   if (chosenTheme === HEALTHY) return drawHealthy(seed)
+  if (chosenTheme === INJURED) return drawInjured(seed)
   const dice = new Dice(seed, "history")
   const themes = Object.entries(THEMES)
   const theme = chosenTheme ?? dice.pick(themes.flatMap(([name, { weight }]) => Array<string>(weight).fill(name)))
@@ -117,6 +121,7 @@ const runFlowHistory = ({ seed, setup, steps }: FlowHistory, stage: Stage, rule:
 /** With `rule`, the run ends at the first step that breaks it. */
 export const runHistory = (history: History, stage: Stage, rule = ""): Promise<Result> => {
   if (isHealthy(history)) return runHealthy(history, stage)
+  if (isInjured(history)) return runInjured(history, stage)
   return hasNeighbors(history) ? runNeighbors(history, stage) : runFlowHistory(history, stage, rule)
 }
 
@@ -152,6 +157,7 @@ export const shrink = (history: History, rule: string, stage: Stage): Promise<Hi
   const fails = async (smaller: History): Promise<boolean> =>
     (await runHistory(smaller, stage, rule)).violations.some((violation) => violation.rule === rule)
   if (isHealthy(history)) return shrinkScript(history, fails, simplifyHealthyScene)
+  if (isInjured(history)) return shrinkScript(history, fails, simplifyHealthyScene)
   return hasNeighbors(history)
     ? shrinkScript(history, fails, simplifyScene)
     : shrinkScript(history, fails, simplifySetup, simplifyStep)

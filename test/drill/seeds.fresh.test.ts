@@ -11,4 +11,7 @@ describe("the drill", () => {
 
   it(`finds that a healthy site is left alone from seed ${FRESH_SEED}`, () =>
     assertPasses(`40 seeds from ${FRESH_SEED}`, "--theme", "healthy", "--seed", FRESH_SEED, "--count", 40))
+
+  it(`finds that promote hides no harm from seed ${FRESH_SEED}`, () =>
+    assertPasses(`30 seeds from ${FRESH_SEED}`, "--theme", "injured", "--seed", FRESH_SEED, "--count", 30))
 })

@@ -9,4 +9,7 @@ describe("the drill", () => {
 
   it("finds that the first seeds of the theme healthy are left alone", () =>
     assertPasses("2 seeds from 1", "--theme", "healthy", "--seed", 1, "--count", 2))
+
+  it("finds that promote names the harm in the first seeds of the theme injured", () =>
+    assertPasses("3 seeds from 1", "--theme", "injured", "--seed", 1, "--count", 3))
 })

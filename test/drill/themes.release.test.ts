@@ -8,4 +8,7 @@ describe("the drill", () => {
 
   it("finds that a healthy site is left alone from seed 3", () =>
     assertPasses("20 seeds from 3", "--theme", "healthy", "--seed", 3, "--count", 20))
+
+  it("finds that promote hides no harm from seed 4", () =>
+    assertPasses("12 seeds from 4", "--theme", "injured", "--seed", 4, "--count", 12))
 })

@@ -21,6 +21,8 @@ export interface Theme {
 /** These themes have their own steps and oracles, in folders of their names. A seed draws from one only if it is chosen. */
 export const NEIGHBORS = "neighbors"
 export const HEALTHY = "healthy"
+export const INJURED = "injured"
+export const SITE_THEMES: ReadonlyArray<string> = [NEIGHBORS, HEALTHY, INJURED]
 
 export const THEMES: Readonly<Record<string, Theme>> = {
   anything: { weight: 3 },

@@ -67,7 +67,7 @@ const drawAppendTime = (dice: Dice, { naming }: FlowScene) => {
   return naming === "router" ? "primary" : where
 }
 
-const drawShape = (dice: Dice, name: string, flow: FlowScene): TopicShape => {
+export const drawShape = (dice: Dice, name: string, flow: FlowScene): TopicShape => {
   const partitions = dice.pick([1, 1, 2, 3])
   const cleanup = drawCleanup(dice, flow)
   const shape: TopicShape = {
@@ -98,7 +98,7 @@ const drawNaming = (dice: Dice, mode: Settings): HealthyScene["naming"] => {
   return !hasEqualOffsets(mode) && dice.chance(0.5) ? "router" : "prefix"
 }
 
-const drawScene = (dice: Dice, seed: number): HealthyScene => {
+export const drawScene = (dice: Dice, seed: number): HealthyScene => {
   const mode = dice.chance(0.3) ? dice.pick(MODES) : {}
   const mayChangeRecords = !hasEqualOffsets(mode)
   const schemas = dice.chance(0.15) &&
@@ -126,7 +126,7 @@ const drawScene = (dice: Dice, seed: number): HealthyScene => {
   }
 }
 
-interface Drawing {
+export interface Drawing {
   readonly dice: Dice
   readonly scene: HealthyScene
   /** Grows with each new topic. */
@@ -159,12 +159,16 @@ const drawInfrastructure: Draw = ({ dice, scene }) => [
 const drawTeamWork: Draw = ({ dice, scene, topics }) => {
   const shape = dice.pick(topics)
   const topic = shape.name
+  // The copy of a compacted topic would keep the purged keys, which is a harm of the theme `injured`.
+  const purges: ReadonlyArray<HealthyStep> = [
+    { do: "deleteRecords", topic },
+    { do: "purgeByRetention", topic, holdMs: dice.pick([3000, 12_000, 35_000]) }
+  ]
   const step = dice.pick<HealthyStep>([
     { do: "createTopic", shape: drawShape(dice, `topic${topics.length + 1}`, scene) },
     { do: "addPartition", topic },
     { do: "retune", topic, retentionMs: dice.pick(showsAge(shape) ? RETENTIONS_MS : LONG_RETENTIONS_MS) },
-    { do: "deleteRecords", topic },
-    { do: "purgeByRetention", topic, holdMs: dice.pick([3000, 12_000, 35_000]) },
+    ...shape.isCompacted === true ? [] : purges,
     { do: "abandonGroup", topic },
     ..."schemas.mode" in scene.settings ? [{ do: "evolveSchema", topic } as const] : []
   ])
@@ -178,7 +182,7 @@ const drawTime: Draw = ({ dice }) => [
   { do: "compact", on: drawRole(dice) }
 ]
 
-const drawDays = (drawing: Drawing, count: number): ReadonlyArray<HealthyStep> => {
+export const drawDays = (drawing: Drawing, count: number): ReadonlyArray<HealthyStep> => {
   const { dice } = drawing
   return Array.from({ length: count }, (): ReadonlyArray<HealthyStep> => [
     ...dice.chance(0.6) ? [{ do: "traffic" } as const] : [],

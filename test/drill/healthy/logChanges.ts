@@ -27,8 +27,13 @@ export const changeLogs = (site: HealthySite, change: Race["change"], role: Role
 }
 
 export const armRace = (site: HealthySite, { change, on, skips = 0 }: Race): void => {
+  // The copy of a compacted topic would keep the purged keys, which is a harm of the theme `injured`.
+  const isHarm = ({ topic }: TopicPartition) =>
+    change === "purge" && site.readConfig("primary", topic, "cleanup.policy").includes("compact")
   site.races[site[on]] = [
     ...Array.from({ length: skips }, () => () => {}),
-    ...site.listPartitions(on).map((at) => () => LOG_CHANGES[change](site, on, at))
+    ...site.listPartitions(on).map((at) => () => {
+      if (!isHarm(at)) LOG_CHANGES[change](site, on, at)
+    })
   ]
 }

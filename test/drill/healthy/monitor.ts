@@ -43,7 +43,7 @@ const judgeReplays = (site: HealthySite): void => {
   }
 }
 
-const readFlows = ({ status }: Process): Effect.Effect<ReadonlyArray<Flow>> =>
+export const readFlows = ({ status }: Process): Effect.Effect<ReadonlyArray<Flow>> =>
   status === null ? Effect.succeed([]) : Effect.map(status, ({ flows }) => flows)
 
 const notePositions = (site: HealthySite, { mode, partitions, since, source }: Flow): void => {

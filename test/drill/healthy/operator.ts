@@ -16,7 +16,7 @@ import { isLeftOut, toTransformSettings } from "./transforms.ts"
 const FIRST_FILE = "/etc/onceover/first.yaml"
 const PLAIN_FLOW = { source: "east", target: "west", topics: [".*"], "replication.policy": "identity" }
 
-const listFindings = ({ out }: Process) => {
+export const listFindings = ({ out }: Process) => {
   const report: { readonly flows?: ReadonlyArray<FlowReport> } = out.startsWith("{") ? JSON.parse(out) : {}
   return report.flows?.flatMap((flow) => flow.findingDetails ?? []) ?? []
 }
@@ -33,10 +33,10 @@ const finish = Effect.fnUntraced(function*(site: HealthySite, command: Process) 
   return false
 })
 
-const startCommand = (site: HealthySite, ...args: ReadonlyArray<string>) => site.launch(`c${site.next()}`, args)
+export const startCommand = (site: HealthySite, ...args: ReadonlyArray<string>) => site.launch(`c${site.next()}`, args)
 
 /** JSON is YAML. */
-const writeFile = (site: HealthySite): void => {
+export const writeFile = (site: HealthySite): void => {
   const { files, scene } = site
   const first: { readonly flows: readonly [Settings] } | null = parse(files.get(FIRST_FILE) ?? "")
   const toCluster = (side: Side) => ({
@@ -47,6 +47,7 @@ const writeFile = (site: HealthySite): void => {
     ...first?.flows[0] ?? PLAIN_FLOW,
     ...scene.naming === "prefix" && { "replication.policy": "default" },
     ...scene.settings,
+    ...site.laterSettings,
     ...toTransformSettings(scene, site.transforms)
   }
   const clusters = Object.fromEntries(SIDES.map((side) => [side, toCluster(side)]))

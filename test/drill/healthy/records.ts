@@ -10,7 +10,7 @@ import {
 import type { TopicPartition } from "../client.ts"
 import type { Side } from "../clusters.ts"
 import type { HealthySite } from "./site.ts"
-import { isExactlyOnce } from "./steps.ts"
+import { isExactlyOnce, type Role } from "./steps.ts"
 
 export const ID_HEADER = "id"
 
@@ -30,6 +30,8 @@ export interface SentRecord extends TopicPartition {
   mayRepeat: boolean
   /** The shortest retention that the primary has had since the record was sent. */
   retentionMs: number
+  /** The role of each cluster that has moved its log start offset past the record. */
+  readonly deletedOn: Set<Role>
 }
 
 /** Undefined for padding. */

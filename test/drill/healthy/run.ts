@@ -48,7 +48,7 @@ const purgeByRetention = Effect.fnUntraced(function*(site: HealthySite, step: He
   changeLogs(site, "expire", "primary", topic)
   site.note(`${topic} gets retention.ms=${usualMs} again`)
   Teams.setRetention(site, topic, usualMs)
-  changeLogs(site, "write", "primary", topic)
+  if (step.staysEmpty !== true) changeLogs(site, "write", "primary", topic)
 })
 
 const passNight = Effect.fnUntraced(function*(site: HealthySite) {
@@ -111,7 +111,11 @@ const runStep = Effect.fnUntraced(function*(site: HealthySite, step: Exclude<Hea
   }
 })
 
-const runSteps = Effect.fnUntraced(function*(site: HealthySite, steps: ReadonlyArray<HealthyStep>) {
+/** Returns false if the history cannot go on. */
+export const runHealthyStep = (site: HealthySite, step: HealthyStep): Effect.Effect<boolean> =>
+  step.do === "move" ? move(site, step) : Effect.as(runStep(site, step), true)
+
+const startSite = Effect.fnUntraced(function*(site: HealthySite) {
   for (const client of Object.values(site.clients)) {
     yield* client.startAtEarliest(Teams.WORKERS.name)
     yield* client.setConfig(Teams.WORKERS.name, "share.isolation.level", "read_committed", GROUP_RESOURCE)
@@ -126,13 +130,19 @@ const runSteps = Effect.fnUntraced(function*(site: HealthySite, steps: ReadonlyA
   yield* startServices(site)
   yield* Effect.sleep(SCRAPE_INTERVAL_MS)
   yield* awaitCopies(site)
+})
+
+const runSteps = Effect.fnUntraced(function*<Step extends object>(
+  site: HealthySite,
+  steps: ReadonlyArray<Step>,
+  run: (site: HealthySite, step: Step) => Effect.Effect<boolean>
+) {
+  yield* startSite(site)
   for (const step of steps) {
-    if ("topic" in step && !site.topics.has(step.topic)) continue
+    if ("topic" in step && !site.topics.has(String(step.topic))) continue
     site.note(JSON.stringify(step))
-    if (step.do !== "move") yield* runStep(site, step)
-    else if (!(yield* move(site, step))) return
+    if (!(yield* run(site, step))) return
   }
-  yield* converge(site, site.nowMs)
 })
 
 /** Rests at night, when it would only cost CPU time. */
@@ -142,24 +152,34 @@ const applyRetention = (site: HealthySite, side: Side): Effect.Effect<never> =>
   }).pipe(Effect.delay(site.scene.storage[side].checkIntervalMs), Effect.forever)
 
 const watch = Effect.fnUntraced(function*(site: HealthySite) {
-  while (site.violations.size === 0) {
+  while (site.violations.size === 0 || site.isInjured) {
     yield* Effect.sleep(SCRAPE_INTERVAL_MS)
     if (site.services.size > 0) yield* scrape(site)
   }
 })
 
-/** The run ends at its first violation, after which the site is no longer healthy. */
-export const runHealthy = ({ seed, setup, steps }: HealthyHistory, stage: Stage): Promise<Result> =>
+/** A healthy history ends at its first violation, after which the site is no longer healthy. */
+export const runSite = <Step extends object>(
+  { seed, setup, steps }: Script<HealthyScene, Step>,
+  stage: Stage,
+  run: (site: HealthySite, step: Step) => Effect.Effect<boolean>
+): Promise<Result> =>
   stage({ ...setup, seed }, (clusters) =>
     Effect.gen(function*() {
       if (clusters.isReal) return { violations: [], lines: [{ text: "needs embedded clusters", isLog: false }] }
       const clients = { east: yield* openClient(clusters, "east"), west: yield* openClient(clusters, "west") }
       const site = new HealthySite(setup, seed, clusters, clients, yield* Clock.Clock)
-      const work = [runSteps(site, steps), watch(site), ...SIDES.map((side) => applyRetention(site, side))]
+      const work = [runSteps(site, steps, run), watch(site), ...SIDES.map((side) => applyRetention(site, side))]
       yield* Effect.catchDefect(
         Effect.raceAllFirst(work),
-        (defect) => Effect.sync(() => site.object("the drill failed", `${(defect as Error).stack}`))
+        (defect) =>
+          Effect.sync(() =>
+            site.fail({ invariant: 24, rule: "the drill failed", detail: `${(defect as Error).stack}` })
+          )
       )
       for (const process of site.services.values()) process.signal("SIGKILL")
       return { violations: [...site.violations.values()], lines: [...site.lines] }
     }))
+
+export const runHealthy = (history: HealthyHistory, stage: Stage): Promise<Result> =>
+  runSite({ ...history, steps: [...history.steps, { do: "converge" }] }, stage, runHealthyStep)

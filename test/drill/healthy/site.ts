@@ -8,6 +8,7 @@ import type { Client, Member, TopicPartition } from "../client.ts"
 import type { Clusters, EmbeddedCluster, Side } from "../clusters.ts"
 import { Network } from "../network.ts"
 import { type Machine, Process } from "../process.ts"
+import type { Settings } from "../setup.ts"
 import { Transcript } from "../transcript.ts"
 import type { SentRecord } from "./records.ts"
 import type { Change, HealthyScene, Role, TopicShape } from "./steps.ts"
@@ -44,17 +45,22 @@ export class HealthySite extends Transcript implements Machine {
   primary: Side = "east"
   transforms: ReadonlyArray<Change>
   hasEditedTransforms = false
+  /** What the operator has added to the flow since its first start. */
+  laterSettings: Settings = {}
   killedAtMs = -Infinity
   /** The member of the consumer group. Null while the applications are stopped. */
   member: Member | null = null
   /** False from a promotion until its `reverse`. */
   isProtected = true
+  /** The theme `injured` judges the site by its own rules. */
+  readonly isInjured: boolean
   /** When the only broker of a cluster has last returned, or will. */
   offlineUntilMs = 0
 
   constructor(scene: HealthyScene, seed: number, clusters: Clusters, clients: BySide<Client>, clock: Clock.Clock) {
     super(clock)
     this.scene = scene
+    this.isInjured = scene.layout === "injured"
     this.clusters = clusters
     this.embedded = clusters.embedded!
     this.clients = clients
@@ -72,7 +78,7 @@ export class HealthySite extends Transcript implements Machine {
 
   /** Records a violation of invariant 24. */
   object(rule: string, detail: string): void {
-    this.fail({ invariant: 24, rule, detail })
+    if (!this.isInjured) this.fail({ invariant: 24, rule, detail })
   }
 
   cluster(role: Role): EmbeddedCluster {

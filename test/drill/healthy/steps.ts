@@ -35,7 +35,7 @@ export interface Storage {
 }
 
 export interface HealthyScene extends Omit<StageOptions, "seed"> {
-  readonly layout: "healthy"
+  readonly layout: "healthy" | "injured"
   /** `onceover init` writes the file for this purpose, and `settings` are added to it. */
   readonly init?: "migration" | "recovery"
   readonly settings: Settings
@@ -79,8 +79,8 @@ export type HealthyStep =
   | { readonly do: "createTopic"; readonly shape: TopicShape }
   | { readonly do: "addPartition" | "evolveSchema" | "deleteRecords"; readonly topic: string }
   | { readonly do: "retune"; readonly topic: string; readonly retentionMs: number }
-  /** The topic has a retention of one second for `holdMs`, and then gets new records. */
-  | { readonly do: "purgeByRetention"; readonly topic: string; readonly holdMs: number }
+  /** The topic has a retention of one second for `holdMs`, and then gets new records, unless it `staysEmpty`. */
+  | { readonly do: "purgeByRetention"; readonly topic: string; readonly holdMs: number; readonly staysEmpty?: boolean }
   /** Someone reads a record under a new group id, and never returns. */
   | { readonly do: "abandonGroup"; readonly topic: string }
   /** `promote --wait`, and then `reverse`. A flow that cannot be reversed ends its history here. */

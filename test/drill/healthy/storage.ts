@@ -51,11 +51,14 @@ const findDeletableEnd = (site: HealthySite, role: Role, at: TopicPartition): nu
   return Math.min(waiting?.original.offset ?? Infinity, lastStableOffset(site.log(role, at)))
 }
 
-const deleteBelow = (site: HealthySite, role: Role, at: TopicPartition, end: number, actor: string): void => {
+export const deleteBelow = (site: HealthySite, role: Role, at: TopicPartition, end: number, actor: string): void => {
   if (end <= site.log(role, at).startOffset) return
   site.note(`${actor} deletes ${at.topic}-${at.partition} below ${end} on ${site[role]}`)
   judgeNewCopies(site)
   if (role === "standby") judgeExpiry(site, at, end)
+  for (const record of readCommitted(site.log(role, at)).filter(({ offset }) => offset < end)) {
+    findSent(site, record)?.deletedOn.add(role)
+  }
   site.cluster(role).deleteRecords(site.nameOn(role, at.topic), at.partition, end)
 }
 

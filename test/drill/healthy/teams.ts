@@ -37,13 +37,13 @@ const encodeSchemaId = (site: HealthySite, topic: string): Buffer => {
   return id === undefined ? Buffer.of() : Buffer.of(0, 0, 0, id >> 8, id & 255)
 }
 
-const drawRecord = (site: HealthySite, shape: TopicShape, id: number): Rec => {
+const drawRecord = (site: HealthySite, shape: TopicShape, id: number, ageMs: number): Rec => {
   const key = site.dice.pick(KEYS)
   const text = JSON.stringify({ id, secret: "s", notes: "n".repeat(shape.hasLargeBatches ? LARGE_RECORD_BYTES : 0) })
   const isTombstone = shape.isCompacted === true && site.dice.chance(0.15)
   return {
     offset: 0,
-    timestamp: BigInt(drawTimestamp(site, shape)),
+    timestamp: BigInt(ageMs > 0 ? site.nowMs - ageMs : drawTimestamp(site, shape)),
     key: Buffer.from(key),
     value: isTombstone ? null : Buffer.concat([encodeSchemaId(site, shape.name), Buffer.from(text)]),
     // Predicates cannot read the key, so a header repeats it.
@@ -51,8 +51,8 @@ const drawRecord = (site: HealthySite, shape: TopicShape, id: number): Rec => {
   }
 }
 
-/** Writes one batch. It takes no time, so that it can come between any two requests. */
-export const write = (site: HealthySite, at: TopicPartition): void => {
+/** Writes one batch. It takes no time, so that it can come between any two requests. `ageMs` backdates its records. */
+export const write = (site: HealthySite, at: TopicPartition, ageMs = 0): void => {
   const shape = site.topics.get(at.topic)!
   const { state, wake } = site.cluster("primary")
   const { leader, leaderEpoch, log } = state.topics.get(at.topic)!.partitions[at.partition]!
@@ -61,7 +61,7 @@ export const write = (site: HealthySite, at: TopicPartition): void => {
   const ids = Array.from({ length: dice.int(1, 5) }, () => site.next())
   const producer = shape.isTransactional && { producerId: state.nextProducerId++, producerEpoch: 0, baseSequence: 0 }
   const isAborted = shape.isTransactional === true && dice.chance(0.25)
-  const records = ids.map((id) => drawRecord(site, shape, id))
+  const records = ids.map((id) => drawRecord(site, shape, id, ageMs))
   const logAppendTime = site.readConfig("primary", at.topic, "message.timestamp.type") === "LogAppendTime"
   const options = { leaderEpoch, nowMs, logAppendTime }
   appendBatch(
@@ -80,6 +80,7 @@ export const write = (site: HealthySite, at: TopicPartition): void => {
       copies: 0,
       isMirrored: false,
       mayRepeat: false,
+      deletedOn: new Set(),
       retentionMs: site.readRetentionMs("primary", at.topic)
     })
   }
@@ -95,7 +96,7 @@ export const produce = (site: HealthySite): void => {
 }
 
 /** Returns where the group would resume in a partition. */
-const readPositions = (site: HealthySite, role: Role, group: Group) =>
+export const readPositions = (site: HealthySite, role: Role, group: Group) =>
   Effect.map(site.clients[site[role]].committed(group), (offsets) => (at: TopicPartition): number => {
     const name = site.nameOn(role, at.topic)
     return offsets.find(({ partition, topic }) => topic === name && partition === at.partition)?.offset ?? 0

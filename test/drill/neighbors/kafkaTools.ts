@@ -63,7 +63,7 @@ const alterOffsets = (state: ClusterState, group: string, isShare: boolean, name
   }
 }
 
-const changeGroup = (state: ClusterState, group: string, words: Words): void => {
+export const changeGroup = (state: ClusterState, group: string, words: Words): void => {
   const isShare = words[0] === "kafka-share-groups.sh"
   const consumers = state.groups.get(group)
   // The coordinator rejects each of these changes while the group has members.

@@ -91,6 +91,9 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
         listContents(oracle.sources) !== listContents(oracle.targets),
   "copies-deleted": (oracle) =>
     oracle.had("target-expired") && (lacksRecords(oracle) || oracle.had("replay") || !oracle.isExactlyOnce),
+  "copy-starts-later": (oracle) => lacksRecords(oracle) || oracle.had("target-expired", "target-deleted"),
+  "copy-starts-earlier": (oracle) =>
+    oracle.targets.some((target) => oracle.toRecords(target.slice()).some(({ log, offset }) => offset < log.start)),
   "records-left-out": (oracle) => oracle.written.values().some((record) => oracle.isLeftOut(record)),
   // The flow may have created the topic again while the command ran.
   "target-topic-missing": ({ lackedTarget, targets }) => lackedTarget || targets.length === 0,
@@ -126,6 +129,7 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   // onceover cannot determine which records went to a deleted target topic.
   "unread-records": (oracle, { name }) =>
     oracle.had("target-deleted") || predictOutlook(oracle, name).absent.length > 0,
+  "unread-deleted": (oracle, { name }) => predictOutlook(oracle, name).absent.length > 0,
   "group-ahead": (oracle, { message, name }) =>
     predictOutlook(oracle, name).skipped.length > 0 ||
     isAheadOfExpired(oracle, name) ||

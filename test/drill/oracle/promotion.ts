@@ -56,7 +56,8 @@ export const judgeGroup = (oracle: Oracle, command: Invocation, group: string): 
   }
   expect(2, "that rereads", reread, "group-rereads")
   const wasPurged = absent.filter(isLost).every(({ value }) => oracle.purged.has(value))
-  const hasExpired = (oracle.hasShortRetention || wasPurged) && command.names(oracle.route, group, "unread-expired")
+  const hasExpired = (oracle.hasShortRetention || wasPurged) && command.names(oracle.route, group, "unread-expired") ||
+    wasPurged && command.names(oracle.route, group, "unread-deleted")
   if (!hasExpired) expect(1, "whose unread records are missing", absent.filter(isLost), "unread-records")
   expect(7, "that is ahead on the target", skipped.filter(isNeeded), "group-ahead")
   if (isTangled(oracle) || oracle.hasShortRetention) return

@@ -1,0 +1,85 @@
+/** Carries out a printed remedy literally. */
+import { Effect } from "effect"
+import type { Finding, Remedy } from "../../../src/flow/findings/finding.ts"
+import { listAlternatives } from "../../../src/flow/findings/remedy.ts"
+import { runAclCommand } from "../../kit/embedded/aclCommand.ts"
+import { settingsOf } from "../../kit/embedded/model/settings.ts"
+import { deleteTopic } from "../../kit/embedded/model/topics.ts"
+import { SIDES } from "../clusters.ts"
+import { expect } from "../healthy/monitor.ts"
+import { startCommand, writeFile } from "../healthy/operator.ts"
+import type { HealthySite } from "../healthy/site.ts"
+import { changeGroup } from "../neighbors/kafkaTools.ts"
+import type { Process } from "../process.ts"
+
+/** Longer than a topic refresh and a refill take. */
+const CATCH_UP_MS = 45_000
+
+const DELETION = /is not promoted, delete ([\w.-]+) on "(east|west)"/
+const RETENTION = /give ([\w.-]+) on "\w+" the retention.ms that it has/
+const SETTING = /set (on\.target\.recreated): (\w+)/
+
+export const runCommand = Effect.fnUntraced(function*(site: HealthySite, ...args: ReadonlyArray<string>) {
+  const command: Process = yield* startCommand(site, ...args)
+  yield* expect(site, `the end of ${args[0]}`, () => command.code !== null)
+  site.note(`  ${command.name} exits with ${command.code}`)
+  site.note(command.out, true)
+  if (command.code === null) site.fail({ invariant: 26, rule: `${args[0]} does not end`, detail: command.name })
+  return command
+})
+
+const runKafkaTool = (site: HealthySite, words: ReadonlyArray<string>): void => {
+  const option = (name: string): string => words.includes(name) ? words[words.indexOf(name) + 1]! : ""
+  const side = SIDES.find((one) => site.embedded[one].bootstrap === option("--bootstrap-server"))!
+  const { acls, state } = site.embedded[side]
+  site.note(words.join(" "))
+  if (words[0] === "kafka-acls.sh") return runAclCommand({ [side]: acls }, words)
+  if (words[0]!.endsWith("-groups.sh")) return changeGroup(state, option("--group"), words)
+  const settings = settingsOf(state, "topic", option("--entity-name"))
+  for (const name of option("--delete-config").split(",")) settings.delete(name)
+  for (const [, name, list, value] of option("--add-config").matchAll(/([\w.]+)=(?:\[(.*?)\]|([^,]*))/g)) {
+    settings.set(name!, list ?? value!)
+  }
+}
+
+const followStep = Effect.fnUntraced(function*(site: HealthySite, { command, text }: Remedy) {
+  const [, key, value] = SETTING.exec(text) ?? []
+  if (key !== undefined) {
+    site.laterSettings = { ...site.laterSettings, [key]: value! }
+    writeFile(site)
+    for (const process of site.services.values()) process.signal("SIGHUP")
+    yield* Effect.sleep(10_000)
+  }
+  const [, copy] = RETENTION.exec(text) ?? []
+  if (copy !== undefined) {
+    const original = site.topics.keys().find((topic) => site.nameOn("standby", topic) === copy)!
+    site.cluster("standby").configure("topic", copy, {
+      "retention.ms": site.readConfig("primary", original, "retention.ms")
+    })
+  }
+  const [, topic, side] = DELETION.exec(text) ?? []
+  if (topic !== undefined) {
+    site.note(`delete ${topic} on ${side}`)
+    const { state, wake } = site.embedded[side as typeof SIDES[number]]
+    deleteTopic(state, state.topics.get(topic)!)
+    wake()
+  }
+  if (text.startsWith("Once the flow has caught up")) yield* Effect.sleep(CATCH_UP_MS)
+  if (command?.[0] === "onceover") yield* runCommand(site, ...command.slice(1))
+  else if (command !== undefined) runKafkaTool(site, command)
+})
+
+const isExecutable = (steps: ReadonlyArray<Remedy>): boolean =>
+  steps.some(({ command, text }) => command !== undefined || DELETION.test(text))
+
+/** Follows one of the remedies that need no judgment, at random. Returns false if there is none. */
+export const followRemedy = Effect.fnUntraced(function*(site: HealthySite, { code, remedies, subject }: Finding) {
+  const alternatives = listAlternatives(remedies).filter(isExecutable)
+  if (alternatives.length === 0) return false
+  const steps = code === "group-ahead" ? alternatives[0]! : site.dice.pick(alternatives)
+  site.note(`advice for [${code}] of ${subject.name}: ${steps.map(({ text }) => text).join(". ")}`)
+  for (const step of steps) yield* followStep(site, step)
+  return true
+})
+
+export const awaitRemedies = Effect.sleep(CATCH_UP_MS)

@@ -1,0 +1,124 @@
+/** Draws a history of the theme `injured`: some healthy days, one harm, and an inspection. */
+import { Dice } from "../../simulation/dice.ts"
+import { SIDES } from "../clusters.ts"
+import { drawDays, type Drawing, drawScene } from "../healthy/draws.ts"
+import { DAY_MS, type HealthyScene, HOUR_MS, isReversible, keepsOrder, MINUTE_MS } from "../healthy/steps.ts"
+import type { InjuredHistory } from "./run.ts"
+import type { InjuredStep } from "./steps.ts"
+
+type Steps = ReadonlyArray<InjuredStep>
+type DrawHarm = (drawing: Drawing, topic: string) => Steps
+
+const NIGHT: Steps = [{ do: "night" }]
+const PINNED = { "topic.settings.pinned": { ".*": ["retention\\.ms"] } }
+
+/** Some outlast a config sync. */
+const drawHoldMs = (dice: Dice): number => dice.pick([2000, 12_000, 65_000])
+
+/** What a team does every day, and what may arm an excuse for the harm that follows it. */
+const drawAct: DrawHarm = ({ dice }, topic) => [
+  ...dice.chance(0.6) ? NIGHT : [],
+  ...dice.pick<Steps>([
+    [{ do: "purgeByRetention", topic, holdMs: drawHoldMs(dice), staysEmpty: dice.chance(0.7) }],
+    [{ do: "purgeByRetention", topic, holdMs: 65_000, staysEmpty: true }],
+    [{ do: "deleteRecords", topic }],
+    [
+      { do: "retune", topic, retentionMs: dice.pick([MINUTE_MS, HOUR_MS]) },
+      { do: "wait", ms: 65_000 },
+      { do: "expire", on: dice.pick(["primary", "standby", "standby"] as const) },
+      { do: "retune", topic, retentionMs: dice.pick([7 * DAY_MS, -1]) }
+    ]
+  ]),
+  ...dice.chance(0.3) ? [{ do: "wait", ms: drawHoldMs(dice) } as const, { do: "traffic" } as const] : []
+]
+
+const purgeCompacted: DrawHarm = ({ dice }) => {
+  const topic = "settings"
+  const retention = dice.chance(0.3) && { retentionMs: 7 * DAY_MS }
+  return [
+    { do: "createTopic", shape: { name: topic, partitions: dice.int(1, 2), isCompacted: true, ...retention } },
+    { do: "traffic" },
+    { do: "converge" },
+    ...dice.chance(0.5) ? [...NIGHT, { do: "traffic" } as const] : [],
+    retention && dice.chance(0.5)
+      ? { do: "deleteRecords", topic }
+      : { do: "emptyCompacted", topic, holdMs: drawHoldMs(dice) }
+  ]
+}
+
+const HARMS: ReadonlyArray<DrawHarm> = [
+  ({ dice }, topic) => [{ do: "deleteCopies", topic, share: dice.pick([0.1, 0.5, 1]) }],
+  ({ dice }, topic) => [{ do: "deleteCopies", topic, share: dice.pick([0.1, 0.5, 1]) }],
+  ({ dice }, topic) => [{ do: "shortenCopy", topic, holdMs: drawHoldMs(dice) }],
+  ({ dice }, topic) => [{ do: "compactCopy", topic, holdMs: drawHoldMs(dice) }],
+  ({ dice }, topic) => [{ do: "loadOld", topic, ageMs: dice.pick([30 * MINUTE_MS, 2 * DAY_MS]) }],
+  ({ dice }, topic) => [{ do: "loadOld", topic, ageMs: dice.pick([30 * MINUTE_MS, 2 * DAY_MS]) }],
+  ({ dice }, topic) => [{ do: "denyMirror", topic, isNew: dice.chance(0.5) }],
+  ({ dice }, topic) => [{ do: "omitGrant", topic, isOpen: dice.chance(0.4) }],
+  (_, topic) => [{ do: "stray", topic }],
+  (_, topic) => [{ do: "readHistory", topic }],
+  ({ dice }, topic) => [{ do: "resetOnStandby", topic, to: dice.pick(["earliest", "latest"] as const) }]
+]
+
+/** One cluster keeps an hour, and the other a month. A night later, the first has deleted its old records. */
+const pinRetentions: DrawHarm = ({ dice }, topic) => {
+  const shorter = dice.pick(SIDES)
+  return [
+    ...SIDES.map((on): InjuredStep => ({
+      do: "pinRetention",
+      topic,
+      on,
+      retentionMs: on === shorter ? HOUR_MS : 30 * DAY_MS
+    })),
+    ...NIGHT,
+    { do: "traffic" },
+    { do: "expire", on: "primary" },
+    { do: "expire", on: "standby" }
+  ]
+}
+
+const drawInspection = (dice: Dice, goesOn: boolean): InjuredStep => ({
+  do: "inspect",
+  waits: dice.chance(0.4),
+  goesOn
+})
+
+const drawSteps = (drawing: Drawing): Steps => {
+  const { dice, scene } = drawing
+  const mayReverse = isReversible(scene)
+  const before = [...drawDays(drawing, dice.int(0, 3)), { do: "traffic" } as const]
+  const topic = dice.pick(drawing.topics).name
+  if ("topic.settings.pinned" in scene.settings) {
+    const move = mayReverse && dice.chance(0.7) ? [drawInspection(dice, true)] : []
+    const reader = dice.chance(0.8) ? [{ do: "readHistory", topic } as const] : []
+    return [...before, ...pinRetentions(drawing, topic), ...move, ...reader, drawInspection(dice, false)]
+  }
+  const mayCompact = keepsOrder(scene) && scene.settings["offsets"] !== "equal"
+  const act = dice.chance(0.65) ? drawAct(drawing, topic) : []
+  const harm = mayCompact && dice.chance(0.15) ? purgeCompacted(drawing, topic) : dice.pick(HARMS)(drawing, topic)
+  // A move may come between the act and the harm.
+  const move = mayReverse && dice.chance(0.3) ? [drawInspection(dice, true), { do: "traffic" } as const] : []
+  const comesBack = mayReverse && move.length === 0 && dice.chance(0.25)
+  return [
+    ...before,
+    ...dice.chance(0.5) ? [...move, ...act] : [...act, ...move],
+    ...harm,
+    ...drawDays(drawing, dice.int(0, 1)),
+    drawInspection(dice, comesBack),
+    ...comesBack ? [{ do: "traffic" } as const, drawInspection(dice, false)] : []
+  ]
+}
+
+/** A flow without the offset map moves no group, so the theme `healthy` does not promote it either. */
+const drawPromotableScene = (dice: Dice, seed: number): HealthyScene => {
+  const scene = drawScene(dice, seed)
+  return "offset.map.enabled" in scene.settings ? drawPromotableScene(dice, seed) : scene
+}
+
+export const drawInjured = (seed: number): InjuredHistory => {
+  const dice = new Dice(seed, "injured")
+  const healthy = drawPromotableScene(dice, seed)
+  const settings = { ...healthy.settings, ...dice.chance(0.15) && PINNED }
+  const scene: HealthyScene = { ...healthy, layout: "injured", settings }
+  return { about: "injured", seed, setup: scene, steps: drawSteps({ dice, scene, topics: [...scene.topics] }) }
+}

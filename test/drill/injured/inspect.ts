@@ -1,0 +1,175 @@
+/** Invariant 26: each difference between the clusters needs a refusal or a warning that names it, and a loss needs a remedy. */
+import { Effect } from "effect"
+import { ACCESS_FINDINGS } from "../../../src/catalog/codes/access.ts"
+import type { Finding } from "../../../src/flow/findings/finding.ts"
+import type { JudgedFinding } from "../../../src/flow/findings/verdict.ts"
+import { readFlows } from "../healthy/monitor.ts"
+import { listFindings } from "../healthy/operator.ts"
+import type { HealthySite } from "../healthy/site.ts"
+import { isReversible } from "../healthy/steps.ts"
+import { startApplications, stopApplications } from "../healthy/teams.ts"
+import { FILE } from "../setup.ts"
+import { awaitRemedies, followRemedy, runCommand } from "./advice.ts"
+import {
+  compareAccess,
+  compareGroups,
+  compareTopics,
+  type Difference,
+  type DifferenceKind,
+  listLostStarts
+} from "./differences.ts"
+import { APPLICATION } from "./harms.ts"
+import type { InjuredStepOf } from "./steps.ts"
+
+const LOSS_CODES = ["copies-deleted", "copy-changed", "copy-refilling", "differences", "source-topic-hidden"]
+
+/** A finding about another matter does not name a difference, even if it has the same subject. */
+const CODES: Readonly<Record<DifferenceKind, ReadonlyArray<string>>> = {
+  "lost records": LOSS_CODES,
+  "missing records": [...LOSS_CODES, "copy-starts-later"],
+  "further records": ["copy-starts-earlier", "copy-has-duplicates", "differences", "records-on-standby"],
+  "other keys": ["deleted-keys", "keys-not-compared", "copy-changed", "differences"],
+  "a group that skips records": ["unread-records", "unread-deleted", "group-ahead", "group-not-movable"],
+  "a group that reads further records": ["group-reads-deleted", "group-rereads", "group-ahead", "group-not-movable"],
+  "an application that is locked out": [...Object.keys(ACCESS_FINDINGS), "not-checked"]
+}
+
+/** Two failover checks and a config sync. */
+const NOTICE_MS = 75_000
+const MAX_ROUNDS = 5
+
+const hasSameKeys = ({ scene, transforms }: HealthySite): boolean =>
+  transforms.length === 0 && scene.naming !== "router" &&
+  (scene.naming === undefined || scene.settings["schemas.mode"] !== "translate-ids")
+
+const fail = (site: HealthySite, rule: string, detail: string): void => site.fail({ invariant: 26, rule, detail })
+
+/** A finding about access has a principal or the flow as its subject, so its message must name the application or the topic. */
+const isNamed = (site: HealthySite, findings: ReadonlyArray<JudgedFinding>, difference: Difference): boolean => {
+  const { kind, subject: name } = difference
+  // `keys` cannot compare keys that a transform may have changed, so the warning about the purge must do.
+  const codes = [...CODES[kind], ...kind === "other keys" && !hasSameKeys(site) ? ["copy-starts-earlier"] : []]
+  return findings.some(({ code, message, outcome, severity, subject }) =>
+    codes.includes(code) && (severity !== "note" || outcome === "allowed") &&
+    (kind === "an application that is locked out"
+      ? message.includes(`User:${APPLICATION}`) || message.includes(name) || /more topics/.test(message)
+      : subject.name === name)
+  )
+}
+
+/** The service sees no loss within a merged range of the offset map, which only tiny budgets make here. */
+const judgeStatus = Effect.fnUntraced(function*(site: HealthySite) {
+  const before = listLostStarts(site)
+  yield* Effect.sleep(NOTICE_MS)
+  if (Object.keys(site.scene.budgets ?? {}).length > 0) return
+  const lost = listLostStarts(site).filter((topic) => before.includes(topic))
+  for (const [host, process] of site.services) {
+    const flow = (yield* readFlows(process)).find(({ source }) => source === site.primary)
+    if (lost.length > 0 && flow?.failover?.ready === true) fail(site, "ready with lost records", `${host}: ${lost[0]}`)
+  }
+})
+
+/** Retention goes on during a command, so only a difference from before and after it counts. */
+const runAndCompare = Effect.fnUntraced(function*(site: HealthySite, ...args: ReadonlyArray<string>) {
+  const before = new Set(compareTopics(site).map((one) => JSON.stringify(one)))
+  const command = yield* runCommand(site, ...args)
+  return { command, differences: compareTopics(site).filter((one) => before.has(JSON.stringify(one))) }
+})
+
+const judgeVerify = Effect.fnUntraced(function*(site: HealthySite) {
+  const { command, differences } = yield* runAndCompare(site, "verify", FILE)
+  // No command can see whether a denied name has a topic.
+  const isUnseen = (topic: string): boolean => topic.startsWith("hr.") && /hides under hr\.\*/.test(command.out)
+  for (const { detail, kind } of differences.filter(({ subject }) => !isUnseen(subject))) {
+    if (/^Equal\./m.test(command.out)) fail(site, `verify prints "Equal" despite ${kind}`, detail)
+    if (command.code === 0 && (kind === "lost records" || (kind === "other keys" && hasSameKeys(site)))) {
+      fail(site, `verify succeeds despite ${kind}`, detail)
+    }
+  }
+})
+
+const judgePromotion = (
+  site: HealthySite,
+  findings: ReadonlyArray<JudgedFinding>,
+  all: ReadonlyArray<Difference>
+): void => {
+  for (const difference of all) {
+    const { detail, kind, subject } = difference
+    if (!isNamed(site, findings, difference)) fail(site, `promote hides ${kind}`, `${subject}: ${detail}`)
+    else if (kind === "lost records") fail(site, "no remedy brings lost records back", `${subject}: ${detail}`)
+  }
+}
+
+const keyOf = ({ code, subject }: Finding): string => `${code} ${subject.name}`
+
+/**
+ * Runs a command until it succeeds. The operator follows a remedy of each finding that stops it, and allows those that have none
+ * or that stay. Damaged copies come first, because their remedies also end the findings about groups.
+ */
+const insist = Effect.fnUntraced(function*(site: HealthySite, ...args: ReadonlyArray<string>) {
+  const [followed, allowed] = [new Set<string>(), new Set<string>()]
+  for (let round = 1;; round++) {
+    const flags = [...allowed].flatMap((code) => ["--allow", code])
+    const { command, differences } = yield* runAndCompare(site, ...args, "--json", ...flags)
+    const findings = listFindings(command)
+    if (command.code === 0) return { differences, findings }
+    const stopping = findings.filter(({ outcome }) => outcome === "stops")
+    if (round === MAX_ROUNDS || stopping.length === 0) {
+      const detail = stopping[0]?.message ?? command.lines.slice(-3).join(" ")
+      fail(site, `${args[0]} has no way past ${stopping[0]?.code ?? "an error"}`, detail)
+      return null
+    }
+    const repaired = new Set<string>()
+    const [ofTopics, others] = ["topic", "other"].map((kind) =>
+      stopping.filter(({ subject }) => (subject.kind === "topic") === (kind === "topic"))
+    )
+    for (const finding of [...ofTopics!, ...others!]) {
+      const { allow, subject } = finding
+      if (repaired.has(subject.name) || (subject.kind !== "topic" && repaired.size > 0)) continue
+      if (!followed.has(keyOf(finding)) && (yield* followRemedy(site, finding))) repaired.add(subject.name)
+      else if (allow !== null) allowed.add(allow)
+      followed.add(keyOf(finding))
+    }
+    if (repaired.size > 0) yield* awaitRemedies
+  }
+})
+
+/** These findings only warn, unless the flow is strict. Their remedies must bring the records to the standby too. */
+const followWarnings = Effect.fnUntraced(function*(site: HealthySite) {
+  const isDenied = site.cluster("primary").acls.list().some(({ principal }) => principal === "User:ANONYMOUS")
+  const restores = compareTopics(site).some(({ kind }) => kind === "missing records") && site.dice.chance(0.5)
+  if (!isDenied && !restores) return
+  const { command, differences } = yield* runAndCompare(
+    site,
+    "promote",
+    FILE,
+    "--to",
+    site.standby,
+    "--dry-run",
+    "--json"
+  )
+  const wanted = isDenied ? "source-topics-unseen" : "copy-starts-later"
+  const warning = listFindings(command).find(({ code }) => code === wanted)
+  const isMissing = ({ kind, subject }: Difference) => kind === "missing records" && subject === warning?.subject.name
+  if (warning === undefined || (!isDenied && !differences.some(isMissing))) return
+  yield* followRemedy(site, warning)
+  yield* awaitRemedies
+  const left = compareTopics(site).find(isMissing)
+  if (left !== undefined) fail(site, "no remedy brings missing records back", left.detail)
+})
+
+/** Returns false if the history cannot go on. */
+export const inspect = Effect.fnUntraced(function*(site: HealthySite, { goesOn, waits }: InjuredStepOf<"inspect">) {
+  yield* judgeStatus(site)
+  yield* stopApplications(site)
+  yield* judgeVerify(site)
+  yield* followWarnings(site)
+  const findLockedOut = compareAccess(site)
+  const promoted = yield* insist(site, "promote", FILE, "--to", site.standby, ...waits ? ["--wait", "10m"] : [])
+  if (promoted === null) return false
+  judgePromotion(site, promoted.findings, [...promoted.differences, ...findLockedOut(), ...yield* compareGroups(site)])
+  if (goesOn !== true || !isReversible(site.scene)) return false
+  site.primary = site.standby
+  yield* startApplications(site)
+  return (yield* insist(site, "reverse", FILE)) !== null
+})
