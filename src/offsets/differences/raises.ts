@@ -1,0 +1,60 @@
+/**
+ * Each cluster deletes expired segments at its own time. If a topic's retention is then raised, the source keeps some records whose
+ * copies are gone, and its new retention does not explain that. This file determines what the old one explains. Pure.
+ *
+ * An example: a topic keeps one day, and is raised to a week. The target has just deleted the copies of offsets 0 to 99, and the
+ * source has not. The raise covers them if they were a day old, if the source had them while it still kept one day, and for as long as
+ * the copy deletes nothing more.
+ *
+ * The second bound matters because the copy keeps the old retention until the next sync. A team that purges a topic with a tiny
+ * retention, restores the old one and loads records with old timestamps has lost their copies, and must learn of that.
+ */
+import type { ControlRecords } from "../../flow/control/recordKind.ts"
+import { ExpiredEndsRecord, RaisedRetentionRecord, SeenRetentionRecord } from "./controlRecords.ts"
+import { type Retention, toRetention } from "./retention.ts"
+
+export type StoredRaise = NonNullable<ReturnType<typeof RaisedRetentionRecord.get>>[number]
+
+/** A raise that no sync has stored yet, so the copy's present log start offsets apply. */
+export interface NewRaise extends Pick<StoredRaise, "ends"> {
+  /** The old retention.ms, if the records had to be that old. */
+  readonly retentionMs: number | null
+  /** The old retention.bytes, as the offsets that the copy must have left. */
+  readonly minOffsets: number
+}
+
+export type RouteKey = readonly [target: string, sourceId: string]
+
+/** `present` is the source's retention. */
+export const listNewRaises = (records: ControlRecords, key: RouteKey, present: Retention): ReadonlyArray<NewRaise> => {
+  // Release 0.9.0 has stored no bounds, so its excuse ends at the copy's log start offsets when this release first runs.
+  const unbounded = RaisedRetentionRecord.get(records, key) === undefined && ExpiredEndsRecord.get(records, key)
+  const inherited = unbounded ? [{ ends: unbounded, retentionMs: null, minOffsets: 0 }] : []
+  const seen = SeenRetentionRecord.get(records, key)
+  if (seen === undefined) return inherited
+  const { ends } = seen
+  const old = toRetention((name) => seen.configs[name])
+  return [
+    ...inherited,
+    ...old.ms < present.ms ? [{ ends, retentionMs: old.ms, minOffsets: 0 }] : [],
+    ...old.minOffsets < present.minOffsets ? [{ ends, retentionMs: null, minOffsets: old.minOffsets }] : []
+  ]
+}
+
+/** The id of a copy, and each partition's log start and end offset. */
+export interface CopyBounds {
+  readonly id: string
+  readonly starts: ReadonlyArray<number>
+  readonly ends: ReadonlyArray<number>
+}
+
+export const boundRaise = (raise: NewRaise, copy: CopyBounds, nowMs: number): StoredRaise => ({
+  ends: raise.ends.map((end, n) => (copy.ends[n] ?? 0) - (copy.starts[n] ?? 0) >= raise.minOffsets ? end : 0),
+  copyId: copy.id,
+  copyStarts: copy.starts,
+  olderThanMs: raise.retentionMs === null ? null : nowMs - raise.retentionMs
+})
+
+/** Whether the raise can still excuse a record. */
+export const isInEffect = ({ copyId, copyStarts }: StoredRaise, copy: CopyBounds): boolean =>
+  copyId === copy.id && copyStarts.some((start, n) => start > 0 && (copy.starts[n] ?? Infinity) <= start)
