@@ -28,7 +28,6 @@ const ALLOWED_EFFECTS: ReadonlySet<string> = new Set([
   "hasNoRecords",
   "readOtherFlows",
   "readAbortedAhead",
-  "readExpiredEnds",
   "readGroupClients",
   "readMirroredParts",
   "readPositions",

@@ -53,8 +53,10 @@ export class AccessComparison {
     this.#users = new Set(this.#onTopics.map(({ acl }) => acl.principal))
     const grants = Map.groupBy(source.filter(isAllow), ({ principal }) => principal)
     const onlyDescribes = (acl: Acl): boolean => acl.operation === DESCRIBE || acl.operation === DESCRIBE_CONFIGS
+    // A grant for every principal may be all that an application needs.
+    const isSharedHarmless = grants.get(ANY_PRINCIPAL)?.every(onlyDescribes) ?? true
     this.#monitors = new Set(
-      grants.keys().filter((one) => one !== ANY_PRINCIPAL && grants.get(one)?.every(onlyDescribes))
+      grants.keys().filter((one) => isSharedHarmless && one !== ANY_PRINCIPAL && grants.get(one)?.every(onlyDescribes))
     )
   }
 

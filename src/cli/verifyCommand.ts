@@ -4,7 +4,8 @@ import { inStep, openStepDetail } from "../commands/progress.ts"
 import { findConflict, type VerifyOptions } from "../commands/verify/options.ts"
 import type { Difference, VerifiedFlow, VerifiedPartition, VerifyReport } from "../commands/verify/report.ts"
 import { compilePatterns, parsePattern } from "../config/pattern.ts"
-import { pluralize } from "../util/plural.ts"
+import { listTopics, pluralize } from "../util/plural.ts"
+import { sum } from "../util/sum.ts"
 import { ALL_OPTION, BOUND_ALLOWED, JSON_OPTION, type Options, parseBound, reject, TOPICS_OPTION } from "./arguments.ts"
 import { defineReportCommand } from "./command.ts"
 import { type Detail, layOutReport, renderTable, shortenLines } from "./detail.ts"
@@ -91,7 +92,11 @@ const formatStaleKeys = ({ stale, staleKeys }: VerifiedPartition): ReadonlyArray
   const at = (side: string, offset: number | null) =>
     offset === null ? `not on the ${side}` : `${side} offset ${offset}`
   const lines = staleKeys.slice(0, SHOWN).map(({ key, sourceOffset, targetOffset }) =>
-    `stale       key "${key}" has a different last value: ${at("source", sourceOffset)}, ${at("target", targetOffset)}`
+    sourceOffset === null && targetOffset === null
+      ? `stale       key "${key}" is only on the target`
+      : `stale       key "${key}" has a different last value: ${at("source", sourceOffset)}, ${
+        at("target", targetOffset)
+      }`
   )
   return stale > lines.length
     ? [...lines, `and ${pluralize(formatNumber(stale - lines.length), "more stale key")}`]
@@ -125,6 +130,36 @@ const formatExplained = ({ diverted, explained, sourceTopics }: VerifiedPartitio
     return `${line}: source offset${offsets.length > 1 ? "s" : ""} ${offsets.join(", ")}${more}`
   })
 
+const addUp = (counts: Readonly<Record<string, number>> = {}): number => sum(Object.values(counts))
+
+/** What only one cluster has without that being a difference, by the words that describe it. */
+const countLeftOut = ({ explained, onlyOnSource, onlyOnTarget }: VerifiedPartition) => {
+  const { expired: expiredOnSource = 0, ...excused } = onlyOnSource ?? {}
+  const { expired: expiredOnTarget = 0, kept = 0 } = onlyOnTarget ?? {}
+  // With --from or --to, the records before the target's first one are not judged.
+  const older = onlyOnSource === undefined ? explained.beforeTargetStart : addUp(excused)
+  return Object.entries({
+    "that only the source has, from before the target's first record": older,
+    "that the source has deleted, and the target still has": kept,
+    "that have expired, and that only one cluster has deleted yet": expiredOnSource + expiredOnTarget,
+    "that only one cluster has deleted or compacted": explained.removedOnSource + explained.removedOnTarget,
+    "from other writers": explained.otherWriters,
+    "in the dead-letter topic": explained.deadLettered,
+    "that were skipped": explained.skipped
+  }).filter(([, count]) => count > 0)
+}
+
+const isWhole = (partition: VerifiedPartition): boolean => countLeftOut(partition).length === 0
+
+/** "40 records of orders, payments that ...", for each kind that `countLeftOut` has. */
+const formatLeftOut = (partitions: ReadonlyArray<VerifiedPartition>): ReadonlyArray<string> => {
+  const all = partitions.flatMap((one) => countLeftOut(one).map(([kind, count]) => ({ kind, count, one })))
+  return [...Map.groupBy(all, ({ kind }) => kind)].map(([kind, ofKind]) => {
+    const records = pluralize(formatNumber(sum(ofKind.map(({ count }) => count))), "record")
+    return `${records} of ${listTopics([...new Set(ofKind.flatMap(({ one }) => one.sourceTopics))])} ${kind}`
+  })
+}
+
 const formatBacklog = (records: number): string =>
   `${pluralize(formatNumber(records), "record is", "records are")} not mirrored yet`
 
@@ -144,19 +179,27 @@ const formatDetails = (p: VerifiedPartition, detail: Detail): string => {
     }`
 }
 
+const formatOutcome = (p: VerifiedPartition): string => {
+  if (p.problem !== null) return "not compared"
+  if (!p.equal) return "DIFFERENT"
+  if (p.backlog > 0) return "BEHIND"
+  return isWhole(p) ? "equal" : "matches"
+}
+
 const formatRow = (p: VerifiedPartition): ReadonlyArray<string> => [
   `${p.sourceTopics.join("+")}-${p.partition}`,
   p.targetTopic,
   ...[p.source.records, p.target.records, p.lost, p.doubled, p.altered, p.foreign].map(formatNumber),
-  p.problem !== null ? "not compared" : !p.equal ? "DIFFERENT" : p.backlog > 0 ? "BEHIND" : "equal"
+  formatOutcome(p)
 ]
 
 const HEAD = ["partition", "target topic", "source", "target", "lost", "duplicated", "altered", "foreign", ""]
 
-const formatFlowVerdict = ({ equal, partitions, problem }: VerifiedFlow): string => {
+const formatFlowVerdict = ({ equal, partitions, problem, unseen }: VerifiedFlow): string => {
   if (problem !== null) return partitions.length === 0 ? "could not be compared" : "could not be compared in full"
   if (!equal) return "is different"
-  return partitions.some(({ backlog }) => backlog > 0) ? "is behind" : "is equal"
+  if (partitions.some(({ backlog }) => backlog > 0)) return "is behind"
+  return partitions.every(isWhole) && unseen === undefined ? "is equal" : "matches, except for what was left out"
 }
 
 const rateUrgency = ({ backlog, equal, problem }: VerifiedPartition): number =>
@@ -168,7 +211,10 @@ const formatTable = (partitions: ReadonlyArray<VerifiedPartition>, detail: Detai
     toRow: formatRow,
     right: [2, 3, 4, 5, 6, 7],
     urgency: rateUrgency,
-    describeHealthy: (count) => `${pluralize(formatNumber(count), "partition is", "partitions are")} equal`
+    describeHealthy: (count) =>
+      partitions.every(isWhole)
+        ? `${pluralize(formatNumber(count), "partition is", "partitions are")} equal`
+        : pluralize(formatNumber(count), "partition matches", "partitions match")
   })
 
 /** How many partitions a brief report explains. */
@@ -196,16 +242,21 @@ const formatEarlier = (partitions: ReadonlyArray<VerifiedPartition>): ReadonlyAr
   return all.length === 0 ? [] : [`Also equal: ${records}, compared ${when}.`]
 }
 
-/** An operator decides on a failover by this line, so it also names what is missing from the target for a known reason. */
+/** An operator decides on a failover by this line, so it says "Equal" only if nothing was left out, and otherwise what was. */
 const formatSummary = ({ equal, flows, limitedBy = [] }: VerifyReport, detail: Detail): string => {
   const partitions = flows.flatMap((flow) => flow.partitions)
-  const sum = (count: (p: VerifiedPartition) => number) => partitions.reduce((all, p) => all + count(p), 0)
-  const total = (count: (p: VerifiedPartition) => number) => formatNumber(sum(count))
-  const [stale, backlog] = [sum((p) => p.stale), sum((p) => p.backlog)]
+  const total = (count: (p: VerifiedPartition) => number) => formatNumber(sum(partitions.map(count)))
+  const [stale, backlog] = [sum(partitions.map((p) => p.stale)), sum(partitions.map((p) => p.backlog))]
+  const unseen = flows.flatMap((flow) => flow.unseen ?? [])
+  const leftOut = [
+    ...formatLeftOut(partitions),
+    ...unseen.length > 0 ? [`any topics that the source hides under ${listTopics(unseen)}`] : []
+  ]
   const warnings = flows.flatMap((flow) => flow.warnings).length
   const isDifferent = partitions.some((p) => !p.equal && p.problem === null)
   const isBehind = backlog > 0 && flows.every((flow) => flow.equal)
-  const verdict = equal ? "Equal" : isDifferent ? "NOT equal" : isBehind ? "NOT caught up" : "Not all could be compared"
+  const success = leftOut.length === 0 ? "Equal" : "The compared records match"
+  const verdict = equal ? success : isDifferent ? "NOT equal" : isBehind ? "NOT caught up" : "Not all could be compared"
   const counts = [
     `${total((p) => p.lost)} lost`,
     `${total((p) => p.doubled)} duplicated`,
@@ -213,10 +264,6 @@ const formatSummary = ({ equal, flows, limitedBy = [] }: VerifyReport, detail: D
     `${total((p) => p.foreign)} foreign`,
     ...(stale > 0 ? [pluralize(formatNumber(stale), "stale key")] : [])
   ]
-  const apart = (["deadLettered", "skipped", "beforeTargetStart"] as const).flatMap((cause) => {
-    const count = sum((p) => p.explained[cause])
-    return count > 0 ? [formatCause(cause, count)] : []
-  })
   const earlier = formatEarlier(partitions)
   const noun = earlier.length === 0 ? "record" : "new record"
   return [
@@ -226,7 +273,7 @@ const formatSummary = ({ equal, flows, limitedBy = [] }: VerifyReport, detail: D
       ? ["Values and headers were not compared, because a transform is not deterministic."]
       : []),
     ...(backlog > 0 ? [`${formatBacklog(backlog)}; use run --until-caught-up first.`] : []),
-    ...(apart.length > 0 ? [`Counted apart: ${apart.join(", ")}.`] : []),
+    ...(leftOut.length > 0 ? [`Left out: ${leftOut.join("; ")}.`] : []),
     ...(limitedBy.length > 0 ? [`Limited by ${limitedBy.join(", ")}.`] : []),
     ...(warnings > 0 ? [`See ${pluralize(warnings, "warning")} ${detail === "brief" ? "below" : "above"}.`] : [])
   ].join(" ")

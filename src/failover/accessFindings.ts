@@ -116,7 +116,7 @@ const listAccessFindings = (snapshot: AccessSnapshot): ReadonlyArray<Finding> =>
   // A principal without an ALLOW may be a super user.
   const granted = new Set([...source, ...target].filter(isAllow).map(({ principal }) => principal))
   const moves = (principal: string): boolean =>
-    !mirror.has(principal) && !comparison.isMonitor(principal) &&
+    !mirror.has(principal) && (acls?.maySourceBeOpen === true || !comparison.isMonitor(principal)) &&
     (comparison.usesTopics(principal) || !granted.has(principal))
   const findings = [
     ...findUnreadable(snapshot),

@@ -74,7 +74,7 @@ const prepareSync = Effect.fnUntraced(function*(context: ConfigContext, clusters
     return [{ ...topic, targetPartitions, isSynced: synced.has(topic), isPaused: !permits(stateOf(topic), "configs") }]
   })
   const histories = yield* readConfigHistories(flow, clusters, records, topics)
-  return { topics, options: { ...clusters, histories, rules: makeConfigRules(flow.control) } }
+  return { topics, options: { ...clusters, histories, records, rules: makeConfigRules(flow.control) } }
 }, Effect.scoped)
 
 /** Changes nothing. */

@@ -5,7 +5,9 @@ import {
   DESCRIBE,
   DESCRIBE_CONFIGS,
   GROUP_RESOURCE,
+  PREFIXED,
   READ,
+  type ResourcePattern,
   toLiteral,
   toOperation,
   TOPIC_RESOURCE,
@@ -13,6 +15,7 @@ import {
 } from "../acls/acl.ts"
 import { fetchAcls } from "../acls/aclRequests.ts"
 import { type DeniedNeed, findDeniedNeeds, type MirrorNeed } from "../acls/mirrorDenials.ts"
+import { coversNames, toNamePatterns, toPrefix } from "../acls/namePatterns.ts"
 import type { FlowSide } from "../acls/principals.ts"
 import { listGrantedMirrors } from "../acls/resources.ts"
 import { listUnseenPatterns } from "../acls/unseenTopics.ts"
@@ -116,6 +119,16 @@ const recallAcls = (clusters: FlowClusters, access: AccessSnapshot | null) => {
   return Effect.succeed({ source: source?.acls ?? null, target: facts?.target.acls ?? null })
 }
 
+const mayBeInScope = (
+  { topicPattern, topics }: FailoverScope,
+  { patternType, resourceName }: ResourcePattern
+): boolean => {
+  if (topics === null) return true
+  const unseen = resourceName === "*" ? toPrefix("") : { name: resourceName, isPrefix: patternType === PREFIXED }
+  return topicPattern !== undefined &&
+    toNamePatterns(topicPattern).some((named) => coversNames(named, unseen) || coversNames(unseen, named))
+}
+
 /** Returns null if no topic would move. */
 export const readDenials = Effect.fnUntraced(function*(
   context: RemedyContext,
@@ -130,7 +143,7 @@ export const readDenials = Effect.fnUntraced(function*(
     ...toNames(topics).map(requireOriginal),
     ...topics.map(requireCopy),
     ...requireGroups(knownOr(groups, { groups: [], offsets: [] })),
-    ...scope.topics === null ? requireUnseen(context, acls.source, known) : []
+    ...requireUnseen(context, acls.source, known).filter(({ resource }) => mayBeInScope(scope, resource))
   ])
 })
 

@@ -8,14 +8,17 @@ import { makeAdminCommand, makeGroupCommand } from "../flow/commands/adminComman
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { aboutFlow, aboutGroup, type Finding, makeFinding, NEXT_STEP } from "../flow/findings/finding.ts"
 import { inOrder } from "../flow/findings/remedy.ts"
-import { describeGroupConfigs, describeTopicConfigs, GROUP_OVERRIDE, valuesOf } from "../kafka/admin/describeConfigs.ts"
+import { describeGroupConfigs, GROUP_OVERRIDE, valuesOf } from "../kafka/admin/describeConfigs.ts"
 import type { Group } from "../kafka/admin/groups.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { ClusterAddress } from "../kafka/wire/clusterAddress.ts"
-import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
+import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import type { StoredGap } from "../offsets/gaps/storedGaps.ts"
 import { listTruncations } from "../offsets/onlyCopies.ts"
-import { readExpiredEnds, toRetention } from "../offsets/progress/targetRetention.ts"
+import { type ExpiryQuery, readExpiry } from "../offsets/differences/expiry.ts"
+import { judgeDifference } from "../offsets/differences/judge.ts"
+import { readRetentions, UNLIMITED } from "../offsets/differences/retention.ts"
+import { between } from "../util/offsetRanges.ts"
 import type { AssessedOffset, DeletedUnread } from "../sync/groupPass.ts"
 import { pluralize } from "../util/plural.ts"
 import { sum } from "../util/sum.ts"
@@ -43,35 +46,20 @@ interface BothClusters {
   readonly target: Cluster
 }
 
-const RETENTION_CONFIGS = ["cleanup.policy", "retention.ms", "retention.bytes", "max.message.bytes"]
-
-/** Each cluster applies a retention at its own time, so the records that it has deleted on one are no difference. */
+/** Each cluster applies a retention at its own time, so the records that it has given up on are no difference. */
 const readPurged = Effect.fnUntraced(function*({ source, target }: BothClusters, all: ReadonlyArray<AssessedOffset>) {
   const offsets = all.filter((one): one is PurgedOffset => one.deletedUnread !== undefined)
-  const configs = yield* describeTopicConfigs(source, offsets.map(({ topic }) => topic), RETENTION_CONFIGS)
-  const withRetention = offsets.map((offset) => {
-    const described = configs.get(offset.topic)
-    const values = valuesOf(described?.ok === true ? described.settings : [])
-    return { offset, retention: toRetention((name) => values.get(name)) }
+  const findRetention = yield* readRetentions(source, offsets.map(({ topic }) => topic))
+  const toQuery = ({ deletedUnread, targetPartition, targetTopic, topic }: PurgedOffset): ExpiryQuery => ({
+    at: { topic: targetTopic, topicId: deletedUnread.targetId, partition: targetPartition },
+    limit: { retentionMs: (findRetention(topic) ?? UNLIMITED).ms },
+    end: deletedUnread.targetOffset
   })
-  const purged: Array<PurgedOffset> = []
-  for (
-    const [first, ...rest] of Map.groupBy(withRetention, ({ retention }) => Object.values(retention).join()).values()
-  ) {
-    if (first === undefined) continue
-    const alike = [first, ...rest].map(({ offset }) => offset)
-    const logs = [...Map.groupBy(alike, ({ targetTopic }) => targetTopic)].map(([topic, ofTopic]) => {
-      const only = [...new Set(ofTopic.map(({ targetPartition }) => targetPartition))]
-      return { source: topic, partitions: Math.max(...only) + 1, only }
-    })
-    const findExpiredEnd = yield* readExpiredEnds(target, logs, first.retention)
-    for (const offset of alike) {
-      const { deletedUnread: { retainedOffsets, targetOffset }, targetPartition, targetTopic } = offset
-      const expiredEnd = findExpiredEnd(partitionName(targetTopic, targetPartition), retainedOffsets) ?? 0
-      if (targetOffset > expiredEnd) purged.push(offset)
-    }
-  }
-  return purged
+  const findExpiry = yield* readExpiry(target, offsets.map(toQuery))
+  return offsets.filter((offset) => {
+    const onlyOnCopy = between(0, offset.deletedUnread.targetOffset)
+    return judgeDifference({ onlyOnCopy }, { onCopy: findExpiry(toQuery(offset)) }).onlyOnCopy.kept.length > 0
+  })
 })
 
 /** Exactly-once needs this value on the target, whatever the source has. */

@@ -3,7 +3,10 @@ import type { ResolvedFlow } from "../config/types.ts"
 import { pluralize } from "../util/plural.ts"
 import { makeCommand } from "../flow/commands/commandText.ts"
 import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
-import { type CompactedTopic, findTombstoneLifetime, isCheckExpired } from "../sync/tombstones.ts"
+import { knownOr } from "../flow/findings/observed.ts"
+import { type CompactedTopic, findTombstoneLifetime, hasComparedStarts, isCheckExpired } from "../sync/tombstones.ts"
+import type { FailoverSnapshot } from "./snapshot.ts"
+import type { JudgedStarts } from "./startFindings.ts"
 
 const makeKeysCommand = (file: string, flow: ResolvedFlow, topic: string, deletes: boolean) =>
   makeCommand("keys", file, { flow: (flow.reverses ?? flow).name, topic, delete: deletes })
@@ -13,7 +16,7 @@ export const reportDeletedKeys = (file: string, flow: ResolvedFlow, topic: strin
     "deleted-keys",
     aboutTopic(topic),
     `${topic} has ${pluralize(count, "key")} with a value on "${flow.target}" and no record on "${flow.source}". ` +
-      "The log cleaner has probably removed the tombstones before they were mirrored, unless the topic was purged",
+      "Either the topic was purged, or the log cleaner has removed the tombstones before they were mirrored",
     {
       records: count,
       remedies: [{
@@ -29,6 +32,12 @@ export const reportDeletedKeys = (file: string, flow: ResolvedFlow, topic: strin
 export const needsKeyComparison = (topic: CompactedTopic): boolean =>
   topic.check.deletedKeys > 0 || isCheckExpired(topic, topic.readAtMs)
 
+const reportUncompared = (file: string, flow: ResolvedFlow, topic: string, reason: string): Finding => {
+  const message = `${reason}, so keys that were deleted on "${flow.source}" may still have a value on "${flow.target}"`
+  const remedies = [{ text: "To compare the keys", command: makeKeysCommand(file, flow, topic, false) }]
+  return makeFinding("keys-not-compared", aboutTopic(topic), message, { remedies })
+}
+
 export const findMissedTombstones = (
   file: string,
   flow: ResolvedFlow,
@@ -38,11 +47,27 @@ export const findMissedTombstones = (
     const { check, source } = topic
     const tombstoneMs = findTombstoneLifetime(topic)
     if (check.deletedKeys > 0) return reportDeletedKeys(file, flow, source, check.deletedKeys)
-    const message =
-      `${source} may have waited longer than its delete.retention.ms${
-        tombstoneMs > 0 ? ` (${tombstoneMs})` : ""
-      } to be mirrored, ` +
-      `so keys that were deleted on "${flow.source}" may still have a value on "${flow.target}"`
-    const remedies = [{ text: "To compare the keys", command: makeKeysCommand(file, flow, source, false) }]
-    return makeFinding("keys-not-compared", aboutTopic(source), message, { remedies })
+    const lifetime = tombstoneMs > 0 ? ` (${tombstoneMs})` : ""
+    const reason = `${source} may have waited longer than its delete.retention.ms${lifetime} to be mirrored`
+    return reportUncompared(file, flow, source, reason)
   })
+
+/**
+ * A purge deletes keys without tombstones, so the flow has nothing to mirror. Where the keys can be compared, they decide whether
+ * the copy's older records matter, so `rest` does not have those.
+ */
+export const findPurgedKeys = (
+  { compacted, file, flow }: FailoverSnapshot,
+  starts: ReadonlyArray<JudgedStarts>
+): { readonly findings: ReadonlyArray<Finding>; readonly rest: ReadonlyArray<JudgedStarts> } => {
+  const purged = new Set(starts.filter(({ onlyOnTarget }) => onlyOnTarget?.kept).map(({ topic }) => topic))
+  const topics = knownOr(compacted, []).filter(({ source }) => purged.has(source))
+  const names = new Set(topics.map(({ source }) => source))
+  return {
+    findings: topics.filter((topic) => !hasComparedStarts(topic) && !needsKeyComparison(topic))
+      .map(({ source }) =>
+        reportUncompared(file, flow, source, `the start of the compacted topic ${source} was deleted`)
+      ),
+    rest: starts.map((one) => names.has(one.topic) ? { ...one, onlyOnTarget: {} } : one)
+  }
+}

@@ -76,10 +76,11 @@ const findStuck: OffsetRule = (at, group, offsets) =>
     )
   })
 
-const countMissed = (offsets: Offsets): number | null => {
-  const counts = offsets.map(({ missedRecords }) => missedRecords)
-  return counts.every((count) => count !== null) ? sum(counts) : null
-}
+/** Null if one of the counts is unknown. */
+const addUp = (counts: ReadonlyArray<number | null>): number | null =>
+  counts.every((count) => count !== null) ? sum(counts) : null
+
+const countMissed = (offsets: Offsets): number | null => addUp(offsets.map(({ missedRecords }) => missedRecords))
 
 /** Reports unread records that the target has deleted, for a moved group, whose source offsets no longer show what it has read. */
 export const reportOvertaken = ({ flow }: TopicSnapshot, group: string, offsets: Offsets): Finding => {
@@ -114,12 +115,22 @@ const findUnread: OffsetRule = ({ flow }, group, offsets) => {
   )]
 }
 
+const findDeletedEarlier: OffsetRule = ({ flow }, group, offsets) => {
+  const missing = offsets.filter(({ missedDeleted = 0 }) => missedDeleted !== 0)
+  if (missing.length === 0) return []
+  const records = addUp(missing.map(({ missedDeleted = 0 }) => missedDeleted))
+  const what = `${records === null ? "records" : pluralize(records, "record")} of ${listPartitions(missing)}`
+  const message = `group ${group} would skip ${what} that "${flow.target}" had deleted while it was the primary`
+  const remedies = [{ text: `If the application needs them, let the group read them on "${flow.source}" first` }]
+  return [makeFinding("unread-deleted", aboutGroup(group), message, { records, remedies })]
+}
+
 const findExpired: OffsetRule = ({ flow }, group, offsets) => {
-  const expired = offsets.filter(({ missesExpired }) => missesExpired)
+  const expired = offsets.filter(({ missesExpired, missesRecords }) => missesExpired && !missesRecords)
   if (expired.length === 0) return []
   const where = listPartitions(expired)
   const message =
-    `group ${group} has not read records of ${where} that "${flow.target}" lacks, but they are past their retention on "${flow.source}" too, or were deleted on "${flow.target}" while it was the primary`
+    `group ${group} has not read records of ${where} that "${flow.target}" lacks, but they are past their retention on "${flow.source}" too`
   return [makeFinding("unread-expired", aboutGroup(group), message)]
 }
 
@@ -289,6 +300,7 @@ const findUnsafeMetadata: OffsetRule = ({ flow }, group, offsets) => {
 const RULES = [
   findStuck,
   findUnread,
+  findDeletedEarlier,
   findExpired,
   findRereads,
   findAhead,

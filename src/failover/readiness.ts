@@ -7,9 +7,12 @@ import { aboutFlow, type Finding, makeFinding } from "../flow/findings/finding.t
 import { knownOr, requireKnown } from "../flow/findings/observed.ts"
 import { type FindingPolicy, type JudgedFinding, judgeFindings } from "../flow/findings/verdict.ts"
 import type { Translator } from "../offsets/map/translator.ts"
-import { addReplacements, readReplacements, type Replacements } from "../offsets/replay/replaceCopy.ts"
+import { addReplacements, isDamage, readReplacements, type Replacements } from "../offsets/replay/replaceCopy.ts"
 import type { RunGroupPass } from "../sync/groupPass.ts"
-import { AbsenceWatch } from "./absentRecords.ts"
+import { findPurgedKeys } from "./keyFindings.ts"
+import { LeftOutWatch } from "./leftOutRecords.ts"
+import { readStartDifferences } from "./startDifferences.ts"
+import { assessStarts } from "./startFindings.ts"
 import type { DoneLookup } from "../offsets/gaps/logStartCheck.ts"
 import { findPendingCopies } from "./accessFindings.ts"
 import { listFindings } from "./assess.ts"
@@ -83,7 +86,7 @@ export const makeReadinessCheck = (
   ledger: DoneLookup
 ): Effect.Effect<FlowReadiness, WireError> => {
   const standby = new StandbyWatch(reader.target)
-  const absences = new AbsenceWatch(reader, ledger)
+  const leftOut = new LeftOutWatch(reader, ledger)
   const refills = new RefillWatch(ledger)
   const strandedGrowth = new StrandedGrowthWatch()
   const checkStandby = Effect.fnUntraced(function*(snapshot: FailoverSnapshot, earlier: Translator["latest"]) {
@@ -91,14 +94,18 @@ export const makeReadinessCheck = (
     if (topics.length === 0) return []
     const { source } = yield* requireKnown(reader.clusters)
     const refilling = yield* skipAvoidedBrokers(refills.assess(source, snapshot, topics))
-    if (translator === null) return [...refilling, ...yield* absences.assess(source, snapshot, null)]
+    if (translator === null) return [...refilling, ...yield* leftOut.assess(source, snapshot, null)]
     // Unless there are no groups, translating their offsets has just read the map.
     const { latest } = translator
     const current = latest === null || latest === earlier ? yield* skipAvoidedBrokers(translator.read) : latest
+    const starts = yield* skipAvoidedBrokers(readStartDifferences({ source, target: reader.target }, snapshot, current))
+    const keys = findPurgedKeys(snapshot, starts)
     return [
       ...refilling,
+      ...keys.findings,
+      ...assessStarts(snapshot, keys.rest),
       ...findStandbyWrites(snapshot, yield* standby.read(current, topics)),
-      ...yield* skipAvoidedBrokers(absences.assess(source, snapshot, current))
+      ...yield* skipAvoidedBrokers(leftOut.assess(source, snapshot, current))
     ]
   }, Effect.catch((error) => Effect.succeed([toUnchecked(reader.flow, "the standby's records", error)])))
   return Effect.gen(function*() {
@@ -112,7 +119,8 @@ export const makeReadinessCheck = (
       ...recallMishandlingIn(snapshot),
       ...yield* checkStandby(snapshot, earlier)
     ]
-    const replacements = yield* readReplacementsIn(reader, snapshot, findings)
+    // A warning can last for months, so only `promote` reads how to replace its copy.
+    const replacements = yield* readReplacementsIn(reader, snapshot, findings.filter(isDamage))
     const judged = judgeForFlow(reader.flow, addReplacements(replacements, noteConsequences(snapshot, findings)))
     return { snapshot, findings: judged.map((finding) => offerAcceptance(snapshot.file, finding)) }
   })

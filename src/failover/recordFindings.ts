@@ -1,11 +1,10 @@
 /** The findings about records that the flow has processed, and that the target lacks all the same. Pure. */
 import { offsetModeOf } from "../config/offsetMode.ts"
 import { type CommandWords, makeCommand, makeFullReplay } from "../flow/commands/commandText.ts"
-import { listTopics, pluralize } from "../util/plural.ts"
+import { pluralize } from "../util/plural.ts"
 import { sum } from "../util/sum.ts"
-import { formatTime, listFirst } from "../util/text.ts"
-import { partitionName } from "../kafka/wire/partitionName.ts"
-import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../flow/findings/finding.ts"
+import { formatTime } from "../util/text.ts"
+import { aboutTopic, type Finding, makeFinding, type Remedy } from "../flow/findings/finding.ts"
 import { knownOr } from "../flow/findings/observed.ts"
 import { inOrder } from "../flow/findings/remedy.ts"
 import { type CopyChange, listUncomparedChanges } from "../sync/changedCopies.ts"
@@ -15,43 +14,19 @@ import { adviseOnDestructive } from "./configFindings.ts"
 import { type FailoverSnapshot, listUsedTopics, type TopicSnapshot } from "./snapshot.ts"
 import type { FlowTopic } from "./topicInventory.ts"
 
-/** What the target lacks of a source partition, by the offset map or by a comparison. The source still has all of it. */
-export interface AbsentRecords {
+/** The records of a source partition that the flow has left out, and that the source still has. */
+export interface LeftOutRecords {
   readonly topic: string
-  readonly targetTopic: string
-  readonly partition: number
-  /** The target has deleted their copies, and its retention does not explain that. */
-  readonly deleted: number
-  /** They precede the target's first record, for a known reason. */
-  readonly expired: number
   readonly deadLettered: number
   readonly skipped: number
 }
 
-const makeNextReplay = ({ file, flow, inventory, records }: TopicSnapshot, topic: string): CommandWords => {
+export const makeNextReplay = ({ file, flow, inventory, records }: TopicSnapshot, topic: string): CommandWords => {
   const partitions = inventory.topics.filter(({ source }) => source === topic).flatMap(listSourcePartitions)
   return makeFullReplay(file, flow.name, topic, findLastGeneration(records, partitions))
 }
 
-const reportDeleted = (snapshot: TopicSnapshot, topic: string, partitions: ReadonlyArray<AbsentRecords>): Finding => {
-  const { source, target } = snapshot.flow
-  const records = sum(partitions.map(({ deleted }) => deleted))
-  const where = listFirst(partitions.map(({ partition }) => partitionName(topic, partition)))
-  const message = `"${target}" has deleted the copies of ${
-    pluralize(records, "record")
-  } of ${where} that "${source}" still has, and its retention does not explain that`
-  const replay = {
-    text: "To mirror them again, which duplicates the records that the copy still has",
-    command: makeNextReplay(snapshot, topic)
-  }
-  const remedies = [
-    ...offsetModeOf(snapshot.flow).resumesFromTarget ? [] : [replay],
-    { text: `If they were deleted on purpose, delete them on "${source}" too` }
-  ]
-  return makeFinding("copies-deleted", aboutTopic(topic), message, { records, remedies })
-}
-
-const reportLeftOut = ({ file, flow }: TopicSnapshot, topic: string, partitions: ReadonlyArray<AbsentRecords>) => {
+const reportLeftOut = ({ file, flow }: TopicSnapshot, topic: string, partitions: ReadonlyArray<LeftOutRecords>) => {
   const deadLettered = sum(partitions.map((one) => one.deadLettered))
   const skipped = sum(partitions.map((one) => one.skipped))
   const records = deadLettered + skipped
@@ -64,25 +39,9 @@ const reportLeftOut = ({ file, flow }: TopicSnapshot, topic: string, partitions:
   return makeFinding("records-left-out", aboutTopic(topic), message, { records, remedies })
 }
 
-/** A shorter retention usually applies to many topics, so it is reported once. */
-const findExpired = ({ flow }: TopicSnapshot, absent: ReadonlyArray<AbsentRecords>): ReadonlyArray<Finding> => {
-  const topics = [...new Set(absent.filter(({ expired }) => expired > 0).map(({ topic }) => topic))]
-  const message = `"${flow.target}" lacks the oldest records of ${
-    listTopics(topics)
-  }, which "${flow.source}" still has. Its retention or the flow's start explains that`
-  return topics.length === 0 ? [] : [makeFinding("copy-starts-later", aboutFlow(flow.name), message)]
-}
-
-export const assessAbsentRecords = (
-  snapshot: TopicSnapshot,
-  absent: ReadonlyArray<AbsentRecords>
-): ReadonlyArray<Finding> => [
-  ...[...Map.groupBy(absent.filter(({ deleted }) => deleted > 0), ({ topic }) => topic)]
-    .map(([topic, partitions]) => reportDeleted(snapshot, topic, partitions)),
-  ...[...Map.groupBy(absent.filter((one) => one.deadLettered + one.skipped > 0), ({ topic }) => topic)]
-    .map(([topic, partitions]) => reportLeftOut(snapshot, topic, partitions)),
-  ...findExpired(snapshot, absent)
-]
+export const assessLeftOut = (snapshot: TopicSnapshot, all: ReadonlyArray<LeftOutRecords>): ReadonlyArray<Finding> =>
+  [...Map.groupBy(all.filter(({ deadLettered, skipped }) => deadLettered + skipped > 0), ({ topic }) => topic)]
+    .map(([topic, partitions]) => reportLeftOut(snapshot, topic, partitions))
 
 /** `verify` takes a pattern. */
 const makeVerifyCommand = ({ file, flow }: TopicSnapshot, topic: string): CommandWords =>

@@ -5,6 +5,8 @@ import { isHeartbeatTopic } from "../topics/naming.ts"
 export interface FailoverScope {
   /** The source topics that move. Null: all of the flow. */
   readonly topics: ReadonlySet<string> | null
+  /** The regular expression that has selected some of `topics`. It also selects those that the source hides. */
+  readonly topicPattern?: string | undefined
   /** The groups that move in all their topics, also in those that go on being mirrored. */
   readonly groups: ReadonlySet<string>
   /** The groups that the command names, but that were moved earlier. */

@@ -43,7 +43,6 @@ const syncManaged = Effect.fnUntraced(
 
 const makeConfigTask = (parts: ControlParts): ControlTask => {
   const { clusters, controlLog, flow, follower, log, selectIntact, topics } = parts
-  const syncedAtMs = new Map<string, number>()
   const sync = Effect.fnUntraced(function*(own: ManagedTargets) {
     const may = makePermission(controlLog.cached(), follower.commands)
     const synced = [...own.topics, ...own.routed].filter((topic) => may("configs", topic, LAST_REFRESH))
@@ -55,7 +54,7 @@ const makeConfigTask = (parts: ControlParts): ControlTask => {
       may,
       selectIntact,
       store: controlLog.write,
-      syncedAtMs,
+      records: controlLog.cached(),
       withCommands: follower.withCommands,
       onChange: (message) => log("info", message)
     })

@@ -23,7 +23,6 @@ import { type ConfigBaseline, type ConfigHistory, swapSides } from "../topics/co
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { knownOr } from "../flow/findings/observed.ts"
 import { readOppositeRecords } from "../topics/otherFlows.ts"
-import { ExpiredEndsRecord } from "../offsets/progress/controlRecords.ts"
 
 /** Returns the topic's turn, which is how often it was reversed. That includes a `reverse` that is checking this direction now. */
 export const countTurns = (flow: ResolvedFlow, records: ControlRecords, topic: string): number => {
@@ -85,7 +84,6 @@ export const readConfigHistories = Effect.fnUntraced(function*(
   const needsOpposite = reversed.some(({ ownBaseline, turn }) => ownBaseline?.turn !== turn)
   const oppositeRecords = needsOpposite ? knownOr(yield* readOppositeRecords(flow, source), null) : null
   const withUnshared = yield* findEarlierRecords(target, records, reversed, (one) => findUnsharedEnds(one).target)
-  const expiredEnds = Map.groupBy(ExpiredEndsRecord.list(records), ([[name]]) => name)
   const onlyCopies = yield* findOnlyCopies(target, records, mirrored)
   return new Map(topics.map((topic) => {
     const oppositeBaseline = ConfigBaselineRecord.get(oppositeRecords ?? new Map(), [topic.target])
@@ -93,8 +91,7 @@ export const readConfigHistories = Effect.fnUntraced(function*(
       turn: topic.turn,
       isReverseFlow: flow.reverses !== undefined,
       baseline: chooseBaseline(topic.turn, topic.ownBaseline, oppositeBaseline),
-      isOnlyCopy: withUnshared.has(topic) || onlyCopies.has(topic.target),
-      expiredEnds: new Map(expiredEnds.get(topic.target)?.map(([[, sourceId], ends]) => [sourceId, ends]))
+      isOnlyCopy: withUnshared.has(topic) || onlyCopies.has(topic.target)
     }
     return [topic.target, history]
   }))

@@ -1,7 +1,17 @@
-/** Compares the configs of mirrored topics, and plans the changes of the target. Changes nothing. */
+/**
+ * Compares the configs of mirrored topics, and plans the changes of the target. Changes nothing.
+ *
+ * Each config that differs ends up in one of these lists of its topic's plan, or in none if each cluster may keep its own value:
+ *
+ * - `changes`: the sync applies it. For example, a team has raised the source topic's retention.ms.
+ * - `held`: the sync leaves it to the operator. For example, it would shorten the retention of records that only the target has.
+ * - `floored`: the copy has a minimum retention in place of the source's tiny one, until a promotion (topics/retentionFloor.ts).
+ *
+ * Which list it is depends on the topic's `ConfigHistory`, which has both clusters' values after the last sync.
+ */
 import { Effect } from "effect"
 import { readTopicDefaults } from "../kafka/admin/createTopics.ts"
-import { type ConfigValues, describeTopicConfigs } from "../kafka/admin/describeConfigs.ts"
+import { type ConfigValues, type DescribedConfig, describeTopicConfigs } from "../kafka/admin/describeConfigs.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { listReachableStartOffsets } from "../kafka/admin/listOffsets.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
@@ -11,6 +21,7 @@ import {
   type ConfigPair,
   findDestructive,
   type HeldChange,
+  isFirstSync,
   pairConfigs,
   selectChanges
 } from "../topics/configBaseline.ts"
@@ -33,12 +44,13 @@ export interface ConfigPlanOptions {
 export interface ConfigPlan {
   /** The target topic. */
   readonly topic: string
+  /** By config name: its value on each cluster. */
   readonly pairs: ReadonlyMap<string, ConfigPair>
   readonly changes: ReadonlyArray<ConfigChange>
   readonly held: ReadonlyArray<HeldChange>
-  /** The configs, as NAME=VALUE, that were set on the target and may have deleted copies. */
+  /** Those target values of `changes` and `held`, as NAME=VALUE, that someone else has set, and that may have deleted copies. */
   readonly destructive: ReadonlyArray<string>
-  /** The configs that the target has at the retention floor. Each change gives it the source's value, for a promotion. */
+  /** Each of these changes gives the copy the source's value. */
   readonly floored: ReadonlyArray<ConfigChange>
 }
 
@@ -53,11 +65,9 @@ const listFloored = (topic: string, pairs: ConfigPlan["pairs"], rules: ConfigRul
  */
 const clearUntouched = Effect.fnUntraced(
   function*({ histories, targetAdmin }: ConfigPlanOptions, plans: ReadonlyArray<ConfigPlan>) {
-    const hasInitialPolicy = ({ destructive, pairs, topic }: ConfigPlan): boolean => {
-      const history = histories?.get(topic)
-      const isFirstSync = history?.turn === 0 && history.baseline === null
-      return isFirstSync && destructive.length > 0 && pairs.get(CLEANUP_POLICY)?.target.value === "delete"
-    }
+    const hasInitialPolicy = ({ destructive, pairs, topic }: ConfigPlan): boolean =>
+      isFirstSync(histories?.get(topic)) && destructive.length > 0 &&
+      pairs.get(CLEANUP_POLICY)?.target.value === "delete"
     const names = plans.filter(hasInitialPolicy).map(({ topic }) => topic)
     if (names.length === 0) return plans
     const copies = yield* findTopics(targetAdmin, names)
@@ -69,34 +79,58 @@ const clearUntouched = Effect.fnUntraced(
   }
 )
 
-/** A topic that either cluster lacks has no plan. `unreadable`: why configs could not be described, by target topic. */
-export const planConfigs = Effect.fnUntraced(function*(options: ConfigPlanOptions) {
-  const { histories, rules, targetAdmin } = options
-  const topics = options.topics()
-  const source = yield* describeTopicConfigs(options.source, topics.map((topic) => topic.source))
-  const target = yield* describeTopicConfigs(targetAdmin, topics.map((topic) => topic.target))
-  const plans: Array<ConfigPlan> = []
+/** The configs of a target topic, and those that all its source topics have in common. */
+interface DescribedPair {
+  readonly topic: string
+  readonly onSource: ReadonlyArray<DescribedConfig>
+  readonly onTarget: ReadonlyArray<DescribedConfig>
+}
+
+/** A topic that either cluster lacks is in neither list. */
+const describePairs = Effect.fnUntraced(function*({ source, targetAdmin, topics }: ConfigPlanOptions) {
+  const routes = topics()
+  const sources = yield* describeTopicConfigs(source, routes.map((route) => route.source))
+  const targets = yield* describeTopicConfigs(targetAdmin, routes.map((route) => route.target))
+  const described: Array<DescribedPair> = []
   const unreadable: Array<{ readonly topic: string; readonly reason: string }> = []
+  for (const [topic, ofTopic] of Map.groupBy(routes, (route) => route.target)) {
+    const ofSources = ofTopic.map((route) => sources.get(route.source))
+    const ofTarget = targets.get(topic)
+    for (const result of [...ofSources, ofTarget]) {
+      if (result?.ok === false && !result.gone) unreadable.push({ topic, reason: result.reason })
+    }
+    const read = ofSources.flatMap((result) => result?.ok === true ? [result.settings] : [])
+    if (read.length < ofSources.length || ofTarget?.ok !== true) continue
+    described.push({ topic, onSource: mergeConfigs(read).common, onTarget: ofTarget.settings })
+  }
+  return { described, unreadable }
+})
+
+/** `defaults` are the target cluster's topic configs, which apply once the sync removes an override. */
+const planTopic = (
+  { histories, rules }: ConfigPlanOptions,
+  { onSource, onTarget, topic }: DescribedPair,
+  defaults: ConfigValues | undefined
+): ConfigPlan => {
+  const pairs = pairConfigs(onSource, onTarget)
+  const history = histories?.get(topic)
+  const wanted = diffConfigs(onSource, onTarget, topic, rules, defaults)
+  const { changes, held } = selectChanges(wanted, pairs, history, defaults)
+  const destructive = findDestructive([...changes, ...held], pairs, history)
+  return { topic, pairs, changes, held, destructive, floored: listFloored(topic, pairs, rules) }
+}
+
+/** `unreadable`: why configs could not be described, by target topic. */
+export const planConfigs = Effect.fnUntraced(function*(options: ConfigPlanOptions) {
+  const { described, unreadable } = yield* describePairs(options)
+  const plans: Array<ConfigPlan> = []
   let defaults: ConfigValues | undefined
-  for (const [topic, routes] of Map.groupBy(topics, (route) => route.target)) {
-    const from = routes.map((route) => source.get(route.source))
-    const to = target.get(topic)
-    for (const described of [...from, to]) {
-      if (described?.ok === false && !described.gone) unreadable.push({ topic, reason: described.reason })
-    }
-    const sources = from.flatMap((described) => described?.ok === true ? [described.settings] : [])
-    if (sources.length < from.length || to?.ok !== true) continue
-    const { common } = mergeConfigs(sources)
-    if (needsDefaults(common, to.settings, topic, rules)) {
+  for (const pair of described) {
+    if (needsDefaults(pair.onSource, pair.onTarget, pair.topic, options.rules)) {
       // A prefixed ACL that covers the topic covers this name too.
-      defaults ??= yield* readTopicDefaults(targetAdmin, [`${topic.slice(0, 230)}-onceover-defaults`])
+      defaults ??= yield* readTopicDefaults(options.targetAdmin, [`${pair.topic.slice(0, 230)}-onceover-defaults`])
     }
-    const wanted = diffConfigs(common, to.settings, topic, rules, defaults)
-    const pairs = pairConfigs(common, to.settings)
-    const history = histories?.get(topic)
-    const { changes, held } = selectChanges(wanted, pairs, history, defaults)
-    const destructive = findDestructive([...changes, ...held], pairs, history)
-    plans.push({ topic, pairs, changes, held, destructive, floored: listFloored(topic, pairs, rules) })
+    plans.push(planTopic(options, pair, defaults))
   }
   // A failed lookup must not keep a copy at the wrong policy.
   return { plans: yield* Effect.orElseSucceed(clearUntouched(options, plans), () => plans), unreadable }

@@ -11,7 +11,7 @@ import type { Cluster } from "../kafka/wire/cluster.ts"
 import { UNKNOWN_TOPIC_OR_PARTITION } from "../kafka/wire/protocol/errorCodes.ts"
 import type { WithCommands } from "../flow/commands/follower.ts"
 import { ConfigBaselineRecord } from "../topics/controlRecords.ts"
-import type { ControlRecord } from "../flow/control/recordKind.ts"
+import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import type { TaskReport } from "../flow/control/tasks.ts"
 import { advanceBaseline, type ConfigHistory } from "../topics/configBaseline.ts"
 import { type ConfigChange, describeConfigChange } from "../topics/configs.ts"
@@ -23,7 +23,7 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
 import type { SelectIntact } from "../offsets/onlyCopies.ts"
-import { planExpiredEnds } from "./raisedRetention.ts"
+import { planRetentionRecords } from "./raisedRetention.ts"
 
 export interface ConfigSyncOptions<E = WireError> extends ConfigPlanOptions {
   /** Limits the changes to the topics whose state permits them. Null in a command, which has chosen the topics. */
@@ -34,8 +34,8 @@ export interface ConfigSyncOptions<E = WireError> extends ConfigPlanOptions {
   readonly selectIntact: SelectIntact
   /** Stores the baselines of `histories`, how far a raised retention had reached, and which copies a config may have damaged. */
   readonly store?: (records: ReadonlyArray<ControlRecord>) => Effect.Effect<void, E>
-  /** By target topic: when the last pass ended, if it left nothing to change. Each pass replaces the entries. */
-  readonly syncedAtMs?: Map<string, number>
+  /** The flow's control records. Without them, the sync stores nothing about retentions. */
+  readonly records?: ControlRecords
   readonly onChange: (message: string) => void
 }
 
@@ -129,7 +129,7 @@ const applyPlans = Effect.fnUntraced(function*<E>(
   options: ConfigSyncOptions<E>,
   all: ReadonlyArray<ConfigPlan>
 ): Effect.fn.Return<TaskReport, WireError | E> {
-  const { histories, onChange, store, syncedAtMs, targetAdmin } = options
+  const { histories, onChange, store, targetAdmin } = options
   yield* storeDestructive(options, all)
   const { deleted, rejections } = yield* sendConfigChanges(targetAdmin, all)
   // A topic that was deleted after it was described is left to the next topic refresh.
@@ -143,11 +143,6 @@ const applyPlans = Effect.fnUntraced(function*<E>(
   }
   const sources = new Map(options.topics().map(({ source, target }) => [target, source]))
   const held = plans.flatMap((plan) => describeHeldChanges(plan, sources.get(plan.topic)))
-  const nowMs = yield* Clock.currentTimeMillis
-  syncedAtMs?.clear()
-  for (const { changes, held, topic } of plans) {
-    if (held.length === 0 && !changes.some((change) => rejections.has(change))) syncedAtMs?.set(topic, nowMs)
-  }
   const problems = [...new Set(rejections.values()), ...held]
   return { changed: messages.length, problems, notes: [] }
 })
@@ -190,14 +185,24 @@ const omitUnnoticed = Effect.fnUntraced(function*<E>(
   return plans.filter(({ topic }) => !doubtful.has(topic))
 })
 
+/** A failed request only postpones this to the next pass. */
+const storeRetentions = Effect.fnUntraced(function*<E>(
+  options: ConfigSyncOptions<E>,
+  plans: ReadonlyArray<ConfigPlan>
+): Effect.fn.Return<void, E> {
+  const { records, store } = options
+  if (records === undefined || store === undefined) return
+  const changes = yield* Effect.orElseSucceed(planRetentionRecords(options, records, plans), () => [])
+  if (changes.length > 0) yield* store(changes)
+})
+
 export const syncTopicConfigs = Effect.fn("syncSettings")(function*<E = never>(options: ConfigSyncOptions<E>) {
   const { plans: planned, unreadable } = yield* planConfigs(options)
   const plans = yield* omitReplaced(options, yield* omitUnnoticed(options, planned))
-  const expiredEnds = yield* planExpiredEnds(options, plans, options.syncedAtMs)
-  if (options.store !== undefined && expiredEnds.length > 0) yield* options.store(expiredEnds)
   const report = yield* options.withCommands?.(({ may }) => {
     const kept = new Set(options.topics().flatMap(({ source, target }) => may("configs", source) ? [] : [target]))
     return applyPlans(options, plans.filter(({ topic }) => !kept.has(topic)))
   }) ?? applyPlans(options, plans)
+  yield* storeRetentions(options, planned)
   return { ...report, problems: [...unreadable.map(({ reason }) => reason), ...report.problems] }
 })

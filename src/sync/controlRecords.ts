@@ -39,7 +39,9 @@ export const TombstoneCheckRecord = defineKind(
     ends: Offsets,
     deletedKeys: Schema.Number,
     /** The lowest delete.retention.ms that was seen since `atMs`. */
-    tombstoneMs: Schema.optionalKey(Schema.Number)
+    tombstoneMs: Schema.optionalKey(Schema.Number),
+    /** The source's log start offsets when the keys were last compared, unless all were 0. */
+    starts: Schema.optionalKey(Offsets)
   })),
   withTopic("source topic", 0)
 )

@@ -1,9 +1,8 @@
 /**
  * One pass of group sync on request, whose result says what each group would read on the target.
  *
- * Commands and the failover check use it. After the sync, `assessOffset` counts for each offset the records that the group would
- * read twice, those that it would miss, and those that it would read although the source has deleted them. An offset that misses
- * records is assessed again without those that the source's retention has expired.
+ * Commands and the failover check use it. After the sync, it counts for each offset the records that the group would read twice,
+ * those that it would miss, and those that it would read although the source has deleted them.
  */
 import { Effect } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
@@ -17,14 +16,14 @@ import type { FindIntactLogs } from "../offsets/truncation/intactLogs.ts"
 import { yieldAfterSlice } from "../util/timeSlices.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { ResumeRequest } from "../offsets/map/bounds.ts"
-import { findSourceStart, type TranslationSnapshot } from "../offsets/map/snapshot.ts"
+import { findSourceStart, toTargetPartition, type TranslationSnapshot } from "../offsets/map/snapshot.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import type { CommitMode, CommitPolicy } from "./groupCommit.ts"
 import type { GroupOffset } from "./groupOffset.ts"
 import { syncGroups } from "./groupSync.ts"
 import type { SyncedOffsets } from "./syncedOffsets.ts"
 import { groupFilter, makeGroupRefresh, type SourceGroup } from "./selectGroups.ts"
-import { readSourceExpiry } from "./sourceExpiry.ts"
+import { judgeMissed, type MissedOffsets, type MissedRecords, NONE_MISSED } from "./missedRecords.ts"
 
 export interface OpenFlow {
   readonly flow: ResolvedFlow
@@ -42,21 +41,15 @@ export interface DeletedUnread {
   readonly records: number
   /** The target offset that corresponds to the source's log start offset. */
   readonly targetOffset: number
-  /** How many offsets the target has from there on. */
-  readonly retainedOffsets: number
+  /** The id of the target topic. */
+  readonly targetId: string
 }
 
-export interface AssessedOffset extends GroupOffset {
+export interface AssessedOffset extends GroupOffset, MissedRecords {
   /** The flow has processed every record that the group has read. */
   readonly isMirrored: boolean
   /** How many records the group reads again on the target, including `finishedAgain`. */
   readonly readAgain: number
-  /** The source has records after the group's offset that the group will not read on the target. */
-  readonly missesRecords: boolean
-  /** How many those are. Null if they could not be counted. */
-  readonly missedRecords: number | null
-  /** It misses only records that the source's retention has expired or the old primary had purged, which the two fields above leave out. */
-  readonly missesExpired?: boolean
   readonly deletedUnread?: DeletedUnread | undefined
 }
 
@@ -102,8 +95,8 @@ const findDeletedUnread = Effect.fnUntraced(function*(
   if (offset === null || offset <= from) return undefined
   const countBefore = (end: number) => translator.countSkipped(snapshot, request, end)
   const records = (yield* countBefore(offset)) - (yield* countBefore(from))
-  const retainedOffsets = (snapshot.target.ends.get(name) ?? offset) - offset
-  return records > 0 ? { records, targetOffset: offset, retainedOffsets } : undefined
+  const { topicId: targetId } = toTargetPartition(snapshot, request.target)
+  return records > 0 ? { records, targetOffset: offset, targetId } : undefined
 })
 
 /** Null if the group has no offset in a mirrored topic. */
@@ -118,19 +111,13 @@ const assessOffset = Effect.fnUntraced(function*(
   snapshot: TranslationSnapshot,
   topic: MirroredTopic | undefined,
   row: GroupOffset,
-  hasMoved: boolean,
-  expiredEnd: number
-): Effect.fn.Return<AssessedOffset> {
+  hasMoved: boolean
+): Effect.fn.Return<{ readonly offset: AssessedOffset; readonly missed: MissedOffsets | null }> {
   const { ahead, targetCommitted, targetPosition } = row
   yield* yieldAfterSlice
   const request = toRequest(topic, row)
-  if (request === null) {
-    return { ...row, readAgain: 0, missesRecords: false, missedRecords: 0, isMirrored: true }
-  }
-  const unexpired = { ...request, position: Math.max(request.position, expiredEnd) }
-  const missedRecords = yield* hasMoved && targetCommitted !== null
-    ? translator.countExpired(snapshot, unexpired, targetCommitted)
-    : translator.countMissed(snapshot, unexpired)
+  if (request === null) return { offset: { ...row, ...NONE_MISSED, readAgain: 0, isMirrored: true }, missed: null }
+  const missed = yield* translator.listMissed(snapshot, request, hasMoved ? targetCommitted : null)
   // A group with members on the target keeps its offsets. Records before a group's first offset were never consumed.
   const moves = row.state !== "active" && !row.firstOffset && targetPosition !== null
   // The group keeps a later offset on the target, unless onceover has synced that one and will rewind it.
@@ -142,7 +129,10 @@ const assessOffset = Effect.fnUntraced(function*(
   const deletedUnread = moves && !hasMoved
     ? yield* findDeletedUnread(translator, snapshot, request, Math.max(targetPosition, kept))
     : undefined
-  return { ...row, readAgain, missesRecords: missedRecords !== 0, missedRecords, isMirrored, deletedUnread }
+  return {
+    offset: { ...row, ...NONE_MISSED, readAgain, isMirrored, deletedUnread },
+    missed: missed.length === 0 ? null : { request, offsets: missed }
+  }
 })
 
 export const makeGroupPass = (opened: OpenFlow): RunGroupPass =>
@@ -172,29 +162,13 @@ export const makeGroupPass = (opened: OpenFlow): RunGroupPass =>
     const byName = new Map(selected.map((topic) => [topic.source, topic]))
     const { hasMoved } = readCommands(snapshot.records)
     const running = new Set(listing.groups.filter(({ empty }) => empty !== true).map(({ id }) => id))
-    const assess = (found: GroupOffset, expiredEnd: number) => {
+    const assess = (found: GroupOffset) => {
       // The members of a share group finish their records in any order, so gaps are normal until they stop.
       const row = running.has(found.group) ? { ...found, finishedAgain: 0 } : found
-      return assessOffset(
-        translator,
-        snapshot,
-        byName.get(row.topic),
-        row,
-        hasMoved(as ?? row.group, row.topic),
-        expiredEnd
-      )
+      return assessOffset(translator, snapshot, byName.get(row.topic), row, hasMoved(as ?? row.group, row.topic))
     }
-    const assessed = yield* Effect.forEach(rows, (row) => assess(row, 0), { concurrency: CONCURRENCY })
-    const expiredEnds = yield* readSourceExpiry(clusters.source, assessed.filter(({ missesRecords }) => missesRecords))
-    const omitExpired = Effect.fnUntraced(function*(offset: AssessedOffset): Effect.fn.Return<AssessedOffset> {
-      const request = toRequest(byName.get(offset.topic), offset)
-      if (request === null || !offset.missesRecords) return offset
-      const purgedEnd = yield* translator.findPurgedEnd(snapshot, request)
-      const expiredEnd = Math.max(expiredEnds.get(partitionNameOf(offset)) ?? 0, purgedEnd)
-      if (expiredEnd <= request.position) return offset
-      const rest = yield* assess(offset, expiredEnd)
-      return { ...rest, missesExpired: !rest.missesRecords }
-    })
-    const offsets = yield* Effect.forEach(assessed, omitExpired, { concurrency: CONCURRENCY })
+    const assessed = yield* Effect.forEach(rows, assess, { concurrency: CONCURRENCY })
+    const judged = yield* judgeMissed(clusters, translator, snapshot, assessed.flatMap(({ missed }) => missed ?? []))
+    const offsets = assessed.map(({ missed, offset }) => ({ ...offset, ...missed && judged.get(missed.request) }))
     return { groups: listing.groups, offsets, own, deletedTopicCopies: listDeletedTopicCopies(snapshot, selected) }
   })

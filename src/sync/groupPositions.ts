@@ -1,11 +1,16 @@
 /**
- * Reads the groups' offsets on both clusters, for a pass of group sync.
+ * Reads the groups' offsets on both clusters, for a pass of group sync (groupSync.ts). A pass reads them in this order:
  *
- * A group's entry in a result is either its offsets or the error of its request, so that one group cannot fail the pass.
+ * 1. `readSourceOffsets` reads where each group is on the source. The pass translates those offsets.
+ * 2. `readTargetOffsets` and `readTargetEnds` read where each group is on the target.
+ * 3. If a group seems to be further on the target, `makeLatestPositions` reads the source again. The group may have read on since
+ *    step 1, and another process may have synced that.
+ *
+ * Each group has its own result, so that one group cannot fail the pass.
  */
-import { Effect } from "effect"
+import { Effect, Result } from "effect"
 import { parseCommitMetadata } from "../kafka/admin/commitMetadata.ts"
-import { fetchOffsetsOfGroups, type Positions } from "../kafka/admin/groupOffsets.ts"
+import { fetchOffsetsOfGroups, type GroupRef, type Positions } from "../kafka/admin/groupOffsets.ts"
 import type { Group } from "../kafka/admin/groups.ts"
 import { listReachableHighWatermarks, toTopicLogs } from "../kafka/admin/listOffsets.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
@@ -13,7 +18,8 @@ import { isDenied } from "../kafka/wire/denied.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
-import type { PassContext, PlannedOffset } from "./compareOffsets.ts"
+import type { FindLatestPosition } from "./laterOffsets.ts"
+import type { PlannedOffset } from "./translateGroup.ts"
 import { type GroupOffset, toBlankOffset } from "./groupOffset.ts"
 import type { GroupSnapshot, LogEndOffsets, SourceGroup } from "./selectGroups.ts"
 import { confirmPositions, estimatePosition, maxPosition, type ReadPosition } from "./sharePositions.ts"
@@ -23,13 +29,27 @@ export interface PendingGroup {
   readonly group: SourceGroup
   /** Its id on the target. */
   readonly targetId: string
-  /** The group as the target lists it. */
-  readonly there: Group | undefined
+  /** The group as the target lists it. Undefined if the target does not. */
+  readonly listed: Group | undefined
   /** Set if the group is not listed, but may be on a broker that did not list its groups. */
   readonly listingError: WireError | undefined
+  /** Its offsets on the source. */
   readonly positions: Positions
   readonly offsets: ReadonlyArray<PlannedOffset>
 }
+
+/** A group's offsets, or why they could not be read. */
+type GroupResult = Result.Result<Positions, WireError>
+
+const toResult = (found: Positions | WireError): GroupResult =>
+  "_tag" in found ? Result.fail(found) : Result.succeed(found)
+
+/** By group id. With `requireStable`, a broker waits for the offsets that an open transaction may still commit. */
+const fetchResults = (cluster: Cluster, groups: ReadonlyArray<GroupRef>, { requireStable = false } = {}) =>
+  Effect.map(
+    fetchOffsetsOfGroups(cluster, groups, requireStable),
+    (fetched): ReadonlyMap<string, GroupResult> => new Map([...fetched].map(([id, found]) => [id, toResult(found)]))
+  )
 
 /** Groups processed concurrently. */
 export const GROUP_CONCURRENCY = 8
@@ -50,71 +70,74 @@ const toUnreadableRow = (group: SourceGroup, error: WireError): GroupOffset => (
  * Reads the source groups' offsets, and returns a failed row for each unreadable group. A long open transaction does not
  * delay this: the offsets committed before it are used.
  */
-export const readSourceOffsets = (source: Cluster, { ends, groups }: GroupSnapshot) =>
-  Effect.map(fetchOffsetsOfGroups(source, groups, false), (fetched) => {
-    const sourceOffsets = new Map<string, ReadonlyMap<string, ReadPosition>>()
-    const failed: Array<GroupOffset> = []
-    for (const group of groups) {
-      const positions = fetched.get(group.id)
-      if (positions === undefined) continue
-      if (!(positions instanceof Map)) failed.push(toUnreadableRow(group, positions as WireError))
-      else if (!isMirrorGroup(positions)) {
-        sourceOffsets.set(
-          group.id,
-          new Map([...positions].map(([name, at]) => [name, estimatePosition(at, ends.get(name))]))
-        )
-      }
+export const readSourceOffsets = Effect.fnUntraced(function*(source: Cluster, { ends, groups }: GroupSnapshot) {
+  const results = yield* fetchResults(source, groups)
+  const sourceOffsets = new Map<string, ReadonlyMap<string, ReadPosition>>()
+  const failed: Array<GroupOffset> = []
+  for (const group of groups) {
+    const result = results.get(group.id)
+    if (result === undefined) continue
+    if (Result.isFailure(result)) failed.push(toUnreadableRow(group, result.failure))
+    else if (!isMirrorGroup(result.success)) {
+      const estimated = [...result.success].map(([name, at]) => [name, estimatePosition(at, ends.get(name))] as const)
+      sourceOffsets.set(group.id, new Map(estimated))
     }
-    return { sourceOffsets, failed }
-  })
+  }
+  return { sourceOffsets, failed }
+})
 
 /** Returns a function that reads all groups' offsets again at its first call. It gives an upper bound of a group's position. */
 export const makeLatestPositions = Effect.fnUntraced(function*(
   source: Cluster,
   groups: ReadonlyArray<SourceGroup>,
   topics: ReadonlyArray<MirroredTopic>
-): Effect.fn.Return<PassContext["findLatestPosition"]> {
-  const readOffsets = yield* Effect.cached(fetchOffsetsOfGroups(source, groups, false))
+): Effect.fn.Return<FindLatestPosition> {
+  const readResults = yield* Effect.cached(fetchResults(source, groups))
   const readEnds = yield* Effect.cached(listReachableHighWatermarks(source, topics))
   return Effect.fnUntraced(function*(group, earlier) {
     const name = partitionNameOf(earlier)
-    const positions = (yield* readOffsets).get(group)
-    const later = positions === undefined || "_tag" in positions ? undefined : positions.get(name)
+    const result = (yield* readResults).get(group)
+    const later = result !== undefined && Result.isSuccess(result) ? result.success.get(name) : undefined
+    // A share group's position follows from its lag and the log's end offset.
     const end = earlier.share && (yield* readEnds).found.get(name)
     return Math.max(earlier.offset, maxPosition(later ?? earlier, end))
   })
 })
 
+/** A share group's offset that seems to be missing may only be unreadable for the moment, so it is fetched again before a commit. */
+const confirmMissing = (target: Cluster, { offsets, targetId }: PendingGroup, positions: Positions) => {
+  const committing = offsets.filter(({ row }) => row.state === "behind")
+  const names = new Set(committing.map(({ request }) => partitionNameOf(request.target)))
+  return Effect.result(confirmPositions(target, targetId, positions, names))
+}
+
 /**
- * Also fetches groups that ListGroups omitted: one that the principal may not describe may exist, and must not be rewound.
- * With `confirm`, a share group's offset that seems to be missing is fetched again, as it may only be unreadable for the moment.
+ * By the group's id on the target. It also fetches the groups that ListGroups has omitted: one that the principal may not describe
+ * may exist, and must not be rewound.
  */
 export const readTargetOffsets = Effect.fnUntraced(function*(
   target: Cluster,
   pending: ReadonlyArray<PendingGroup>,
-  confirm: boolean
-): Effect.fn.Return<ReadonlyMap<string, Positions | WireError>> {
-  const groups = pending.map(({ group: { kind }, targetId: id, there }) => ({
+  { willCommit }: { readonly willCommit: boolean }
+): Effect.fn.Return<ReadonlyMap<string, GroupResult>> {
+  const groups = pending.map(({ group: { kind }, listed, targetId: id }) => ({
     id,
     kind,
-    broker: there?.broker ?? null
+    broker: listed?.broker ?? null
   }))
-  const fetched = new Map(yield* fetchOffsetsOfGroups(target, groups))
-  for (const { listingError, targetId } of pending) {
-    const current = fetched.get(targetId)
+  const results = new Map(yield* fetchResults(target, groups, { requireStable: true }))
+  const review = Effect.fnUntraced(function*(one: PendingGroup) {
+    const { listed, listingError, targetId } = one
+    const result = results.get(targetId)
+    if (result === undefined || Result.isFailure(result)) return
     // The group exists, so its coordinator has just returned. Its type and members are unknown until the next pass.
-    if (listingError !== undefined && current instanceof Map && current.size > 0) fetched.set(targetId, listingError)
-  }
-  yield* Effect.forEach(confirm ? pending : [], ({ offsets, targetId, there }) => {
-    const current = fetched.get(targetId)
-    if (!(current instanceof Map) || there?.empty === false) return Effect.void
-    const names = offsets.filter(({ row }) => row.state === "behind").map(({ request }) =>
-      partitionNameOf(request.target)
-    )
-    const confirmed = Effect.catch(confirmPositions(target, targetId, current, new Set(names)), Effect.succeed)
-    return Effect.map(confirmed, (found) => void fetched.set(targetId, found))
-  }, { concurrency: GROUP_CONCURRENCY, discard: true })
-  return fetched
+    if (listingError !== undefined && result.success.size > 0) results.set(targetId, Result.fail(listingError))
+    else if (willCommit && listed?.empty !== false) {
+      results.set(targetId, yield* confirmMissing(target, one, result.success))
+    }
+  })
+  yield* Effect.forEach(pending, review, { concurrency: GROUP_CONCURRENCY, discard: true })
+  return results
 })
 
 /** The end offsets of the target partitions in which share groups are compared. */

@@ -38,13 +38,9 @@ import { hasNoRecords } from "../offsets/progress/emptyTail.ts"
 import { yieldAfterSlice } from "../util/timeSlices.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { makePermission } from "../topics/permission.ts"
-import {
-  compareOffset,
-  type PassContext,
-  type PlannedOffset,
-  type TargetGroup,
-  translateGroup
-} from "./compareOffsets.ts"
+import { compareOffset, type PassContext } from "./compareOffsets.ts"
+import type { TargetGroup } from "./laterOffsets.ts"
+import { type PlannedOffset, translateGroup } from "./translateGroup.ts"
 import {
   type CommitFailure,
   type CommitMode,
@@ -174,11 +170,11 @@ const markFailed = ({ offsets }: PendingGroup, reason: string) => markPending(of
 const planGroup = Effect.fnUntraced(function*(
   context: PassContext,
   { group, offsets }: PendingGroup,
-  there: TargetGroup,
+  targetGroup: TargetGroup,
   fetchExact: () => Effect.Effect<Positions>
 ) {
   const compare = (translated: ReadonlyArray<PlannedOffset>) =>
-    Effect.forEach(translated, (offset) => compareOffset(context, offset, there), {
+    Effect.forEach(translated, (offset) => compareOffset(context, offset, targetGroup), {
       concurrency: PARTITION_CONCURRENCY
     })
   if (group.kind !== "share" || group.empty !== true) return yield* compare(offsets)
@@ -252,14 +248,14 @@ const commitPlanned = Effect.fnUntraced(function*(
   isPermitted: CommitFilter
 ): Effect.fn.Return<ReadonlyArray<GroupOffset>, WireError> {
   const { target } = options
-  const { group, offsets: planned, targetId, there } = one
-  if (there?.empty === false) {
+  const { group, offsets: planned, targetId, listed } = one
+  if (listed?.empty === false) {
     const active = toActiveFailure(target)
     // The members have read the records that a stopped group would skip.
     return planned.map(({ row }) => row.state === "behind" || row.state === "ahead" ? { ...row, ...active } : row)
   }
   // A group that has only had offsets committed for it has no protocol type.
-  const hasHadMembers = there !== undefined && there.protocolType !== ""
+  const hasHadMembers = listed !== undefined && listed.protocolType !== ""
   if (hasHadMembers && hasOwnOffsets(options, context, one)) {
     return markPending(planned, { state: "active", reason: INDEPENDENT })
   }
@@ -303,23 +299,23 @@ const syncPending = Effect.fnUntraced(function*(
   listing: GroupSnapshot,
   pending: ReadonlyArray<PendingGroup>
 ) {
-  const fetched = yield* readTargetOffsets(options.target, pending, options.commit === true)
+  const fetched = yield* readTargetOffsets(options.target, pending, { willCommit: options.commit === true })
   const ends = yield* readTargetEnds(options.target, pending)
   const plan = (one: PendingGroup): Effect.Effect<PlannedGroup, ReadonlyArray<GroupOffset>> => {
-    const positions = fetched.get(one.targetId)
-    if (positions === undefined || "_tag" in positions) {
-      return Effect.fail(markFailed(one, positions?.message ?? "the target returned no offsets for the group"))
-    }
-    const there = {
+    const result = fetched.get(one.targetId)
+    if (result === undefined) return Effect.fail(markFailed(one, "the target returned no offsets for the group"))
+    if (Result.isFailure(result)) return Effect.fail(markFailed(one, result.failure.message))
+    const positions = result.success
+    const targetGroup = {
       id: one.targetId,
-      exists: one.there !== undefined,
-      hasMembers: one.there?.empty === false,
-      hasHadMembers: one.there?.kind === "consumer" && one.there.protocolType !== "",
+      exists: one.listed !== undefined,
+      hasMembers: one.listed?.empty === false,
+      hasHadMembers: one.listed?.kind === "consumer" && one.listed.protocolType !== "",
       positions,
       ends
     }
     const fetchExact = () => fetchExactPositions(options.source, one.group.id, one.positions, listing.ends)
-    return planGroup(context, one, there, fetchExact).pipe(
+    return planGroup(context, one, targetGroup, fetchExact).pipe(
       Effect.map((offsets) => ({ ...one, offsets, targetPositions: positions })),
       Effect.mapError(({ message }) => markFailed(one, message))
     )
@@ -354,11 +350,11 @@ const translateGroups = Effect.fnUntraced(
       yield* yieldAfterSlice
       const targetId = options.as ?? group.id
       const offsets = translateGroup(context, group, positions)
-      const there = onTarget.groups.get(targetId)
-      const [listingError] = there === undefined ? onTarget.unreachable.values() : []
-      const one = { group, targetId, there, listingError, positions, offsets }
-      if (there !== undefined && there.kind !== group.kind) {
-        mistyped.push(...markPending(offsets, toTypeFailure(options.target, there.kind)))
+      const listed = onTarget.groups.get(targetId)
+      const [listingError] = listed === undefined ? onTarget.unreachable.values() : []
+      const one = { group, targetId, listed, listingError, positions, offsets }
+      if (listed !== undefined && listed.kind !== group.kind) {
+        mistyped.push(...markPending(offsets, toTypeFailure(options.target, listed.kind)))
       } else if (offsets.length > 0) pending.push(one)
     }
     return { mistyped, pending }

@@ -1,83 +1,113 @@
 /**
- * Each cluster deletes expired segments at its own time. If a topic's retention is then raised, the source keeps some records whose
- * copies are gone, and the new retention no longer explains that. So the config sync stores how far the old one had reached.
- *
- * An example: a topic keeps one day, and is raised to a week. The target has just deleted the copies of offsets 0 to 99, and the
- * source has not. An ExpiredEndsRecord of 100 then keeps the failover check from reporting them as lost.
- *
- * A "floor" is the lowest retention that the sync gives a copy (topics/retentionFloor.ts). A copy has it while a team purges the
- * source topic with a tiny retention.
+ * Stores what an earlier retention of a source topic can explain (offsets/differences/raises.ts): now and then the retention with
+ * the source's end offsets, and after a raise how far the copy had deleted its records.
  */
 import { Clock, Effect } from "effect"
-import type { ControlRecord } from "../flow/control/recordKind.ts"
-import { listReachableHighWatermarks, listReachableStartOffsets } from "../kafka/admin/listOffsets.ts"
-import { partitionIndexes, partitionName } from "../kafka/wire/partitionName.ts"
-import { ExpiredEndsRecord } from "../offsets/progress/controlRecords.ts"
-import { readExpiredEnds, type Retention, toRetention } from "../offsets/progress/targetRetention.ts"
-import type { ConfigValues } from "../kafka/admin/describeConfigs.ts"
+import { isDeepStrictEqual } from "node:util"
+import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
+import { describeTopicConfigs, valuesOf } from "../kafka/admin/describeConfigs.ts"
+import { findTopics } from "../kafka/admin/findTopics.ts"
+import { listReachableHighWatermarks, listReachableStartOffsets, toTopicLogs } from "../kafka/admin/listOffsets.ts"
+import type { Cluster } from "../kafka/wire/cluster.ts"
+import { partitionNames } from "../kafka/wire/partitionName.ts"
+import { RaisedRetentionRecord, SeenRetentionRecord } from "../offsets/differences/controlRecords.ts"
+import { boundRaise, type CopyBounds, isInEffect, listNewRaises } from "../offsets/differences/raises.ts"
+import { type Retention, RETENTION_CONFIGS, toRetention, UNLIMITED } from "../offsets/differences/retention.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { deletesMore } from "../topics/topicLimits.ts"
 import type { ConfigPlan, ConfigPlanOptions } from "./configPlan.ts"
 
-/**
- * The target's retention, if the plan raises it. A value that was set on the target explains no deletion. Nor does one of
- * `floors`, because it may have outlasted a purge, and deleted the records that followed it.
- */
-export const findEndingRetention = (
-  { changes, destructive, pairs }: ConfigPlan,
-  floors: ConfigValues
-): Retention | null => {
-  const raised = changes.filter(({ from, name }) => deletesMore(name, from, pairs.get(name)?.source.value ?? null))
-  const endsPurge = raised.some(({ from, name }) => floors.has(name) && Number(from) <= Number(floors.get(name)))
-  if (raised.length === 0 || destructive.length > 0 || endsPurge) return null
-  return toRetention((name) => pairs.get(name)?.target.value)
+/** Records expire only once they are as old as the retention, so end offsets from a fraction of that time ago cover them. */
+const RENEWALS_PER_RETENTION = 4
+/** A size limit can delete recent records. */
+const SIZE_RENEWAL_MS = 600_000
+const MAX_RAISES = 4
+
+const keyOf = ({ sourceId, target }: MirroredTopic) => [target, sourceId] as const
+
+const findRenewalMs = ({ minOffsets, ms }: Retention): number =>
+  Math.min(ms / RENEWALS_PER_RETENTION, minOffsets === Infinity ? Infinity : SIZE_RENEWAL_MS)
+
+const isDue = (records: ControlRecords, route: MirroredTopic, present: Retention, nowMs: number): boolean => {
+  const seen = SeenRetentionRecord.get(records, keyOf(route))
+  const stored = seen === undefined ? UNLIMITED : toRetention((name) => seen.configs[name])
+  return !isDeepStrictEqual(stored, present) || listNewRaises(records, keyOf(route), present).length > 0 ||
+    (seen !== undefined && nowMs - seen.atMs >= findRenewalMs(present))
 }
 
-/** By partition. A partition without a leader gets 0, which explains nothing. */
-const readEnds = Effect.fnUntraced(
-  function*({ source, targetAdmin }: ConfigPlanOptions, route: MirroredTopic, retention: Retention) {
-    const copy = [{ source: route.target, partitions: route.partitions }]
-    const copyStarts = (yield* listReachableStartOffsets(targetAdmin, copy)).found
-    const copyEnds = (yield* listReachableHighWatermarks(targetAdmin, copy)).found
-    const sourceEnds = (yield* listReachableHighWatermarks(source, [route])).found
-    const findExpiredEnd = yield* readExpiredEnds(source, [route], retention)
-    return partitionIndexes(route.partitions).map((partition) => {
-      const name = partitionName(route.source, partition)
-      const copyName = partitionName(route.target, partition)
-      const copyStart = copyStarts.get(copyName) ?? 0
-      if (copyStart === 0) return 0
-      const retainedOffsets = (copyEnds.get(copyName) ?? copyStart) - copyStart
-      return Math.min(findExpiredEnd(name, retainedOffsets) ?? 0, sourceEnds.get(name) ?? 0)
+/** By target topic. It leaves out a copy of which an offset is unknown. */
+const readCopyBounds = Effect.fnUntraced(function*(target: Cluster, routes: ReadonlyArray<MirroredTopic>) {
+  const bounds = new Map<string, CopyBounds>()
+  if (routes.length === 0) return bounds
+  const copies = yield* findTopics(target, routes.map((route) => route.target))
+  const ends = (yield* listReachableHighWatermarks(target, toTopicLogs(copies))).found
+  const starts = (yield* listReachableStartOffsets(target, toTopicLogs(copies))).found
+  for (const { id, name, partitions } of copies.values()) {
+    const names = partitionNames(name, partitions.length)
+    if (!names.every((one) => starts.has(one) && ends.has(one))) continue
+    bounds.set(name, {
+      id,
+      starts: names.map((one) => starts.get(one) ?? 0),
+      ends: names.map((one) => ends.get(one) ?? 0)
     })
   }
-)
+  return bounds
+})
 
-/** If the last sync was recent, the records that the time floor can have deleted are all from before the end of the purge. */
-const selectOutlastedFloors = (floors: ConfigValues, sinceLastSyncMs: number): ConfigValues =>
-  new Map([...floors].filter(([name, floor]) => name !== "retention.ms" || sinceLastSyncMs > Number(floor) / 2))
-
-const CONCURRENCY = 8
-
-/** The control records for the plans that raise a retention. Sends no request for the other plans. */
-export const planExpiredEnds = Effect.fnUntraced(function*(
-  options: ConfigPlanOptions,
-  plans: ReadonlyArray<ConfigPlan>,
-  syncedAtMs: ReadonlyMap<string, number> = new Map()
-): Effect.fn.Return<ReadonlyArray<ControlRecord>> {
-  const nowMs = yield* Clock.currentTimeMillis
-  const ending = new Map(plans.map((plan) => {
-    const floors = selectOutlastedFloors(options.rules.floors, nowMs - (syncedAtMs.get(plan.topic) ?? 0))
-    return [plan.topic, findEndingRetention(plan, floors)]
-  }))
-  const planRoute = Effect.fnUntraced(function*(route: MirroredTopic) {
-    const retention = ending.get(route.target) ?? null
-    if (retention === null) return []
-    const stored = options.histories?.get(route.target)?.expiredEnds?.get(route.sourceId) ?? []
-    // A failed request must not keep the copy at the shorter retention.
-    const found = yield* Effect.orElseSucceed(readEnds(options, route, retention), () => [])
-    if (found.every((end, partition) => end <= (stored[partition] ?? 0))) return []
-    const ends = found.map((end, partition) => Math.max(end, stored[partition] ?? 0))
-    return [ExpiredEndsRecord.make([route.target, route.sourceId], ends)]
+/** The end offsets come first, so that every record below them was written before the configs were read. */
+const readEndsAndRetentions = Effect.fnUntraced(function*(source: Cluster, routes: ReadonlyArray<MirroredTopic>) {
+  const { found } = yield* listReachableHighWatermarks(source, routes)
+  const described = yield* describeTopicConfigs(source, routes.map((route) => route.source), RETENTION_CONFIGS)
+  return routes.flatMap((route) => {
+    const result = described.get(route.source)
+    if (result?.ok !== true) return []
+    const values = valuesOf(result.settings)
+    const ends = partitionNames(route.source, route.partitions).map((name) => found.get(name) ?? 0)
+    const configs = Object.fromEntries([...values].filter(([name]) => RETENTION_CONFIGS.includes(name)))
+    return [{ route, ends, configs, retention: toRetention((name) => values.get(name)) }]
   })
-  return (yield* Effect.forEach(options.topics(), planRoute, { concurrency: CONCURRENCY })).flat()
+})
+
+/** Call it once the plans are applied. Returns the control records to store, and sends no request unless a topic is due. */
+export const planRetentionRecords = Effect.fnUntraced(function*(
+  { source, targetAdmin, topics }: ConfigPlanOptions,
+  records: ControlRecords,
+  plans: ReadonlyArray<ConfigPlan>
+) {
+  const atMs = yield* Clock.currentTimeMillis
+  const planned = new Map(
+    plans.map(({ pairs, topic }) => [topic, toRetention((name) => pairs.get(name)?.source.value)])
+  )
+  const due = topics().filter((route) => {
+    const present = planned.get(route.target)
+    return present !== undefined && isDue(records, route, present, atMs)
+  })
+  if (due.length === 0) return []
+  const read = (yield* readEndsAndRetentions(source, due))
+    .map((one) => ({ ...one, raises: listNewRaises(records, keyOf(one.route), one.retention) }))
+  const copies = yield* readCopyBounds(
+    targetAdmin,
+    read.flatMap(({ raises, route }) => raises.length > 0 ? [route] : [])
+  )
+  return read.flatMap(({ configs, ends, raises, retention, route }): ReadonlyArray<ControlRecord> => {
+    const key = keyOf(route)
+    const seen = SeenRetentionRecord.get(records, key)
+    const isUnchanged = isDeepStrictEqual([seen?.configs, seen?.ends], [configs, ends])
+    const renewal = isDeepStrictEqual(retention, UNLIMITED)
+      ? seen === undefined ? [] : [SeenRetentionRecord.tombstone(key)]
+      : isUnchanged
+      ? []
+      : [SeenRetentionRecord.make(key, { atMs, configs, ends })]
+    if (raises.length === 0) return renewal
+    const copy = copies.get(route.target)
+    if (copy === undefined) return []
+    const all = [
+      ...RaisedRetentionRecord.get(records, key) ?? [],
+      ...raises.map((raise) => boundRaise(raise, copy, atMs))
+    ]
+    // The raise comes first, so that a reader never sees the new retention without it.
+    return [
+      RaisedRetentionRecord.make(key, all.filter((raise) => isInEffect(raise, copy)).slice(-MAX_RAISES)),
+      ...renewal
+    ]
+  })
 })

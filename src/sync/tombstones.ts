@@ -9,7 +9,7 @@
  */
 import { Clock, Effect } from "effect"
 import { describeTopicConfigs, valuesOf } from "../kafka/admin/describeConfigs.ts"
-import { listReachableLastStableOffsets } from "../kafka/admin/listOffsets.ts"
+import { listReachableLastStableOffsets, listReachableStartOffsets } from "../kafka/admin/listOffsets.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
@@ -33,6 +33,8 @@ export interface CompactedTopic extends MirroredTopic {
   readonly retentionMs: number
   /** The source's end offsets at `readAtMs`; -1 without a leader. */
   readonly ends: ReadonlyArray<number>
+  /** Its log start offsets, likewise. */
+  readonly starts: ReadonlyArray<number>
   readonly readAtMs: number
   readonly check: TombstoneCheck
 }
@@ -59,6 +61,10 @@ export const isCheckExpired = (topic: CompactedTopic, wallMs: number): boolean =
   wallMs - topic.check.atMs >= findTombstoneLifetime(topic) &&
   topic.ends.some((end, partition) => end !== (topic.check.ends[partition] ?? 0))
 
+/** Whether the keys were compared after the source last deleted the start of a log. */
+export const hasComparedStarts = ({ check, starts }: CompactedTopic): boolean =>
+  starts.every((start, partition) => start === (check.starts?.[partition] ?? 0))
+
 const selectCompacted = Effect.fnUntraced(function*(source: Cluster, topics: ReadonlyArray<MirroredTopic>) {
   const keys = [CLEANUP_POLICY, "delete.retention.ms", "retention.ms"]
   const described = yield* describeTopicConfigs(source, topics.map((topic) => topic.source), keys)
@@ -84,6 +90,7 @@ export const readCompactedTopics = Effect.fnUntraced(function*(
   if (topics.length === 0) return []
   const readAtMs = yield* Clock.currentTimeMillis
   const { found } = yield* listReachableLastStableOffsets(source, topics)
+  const starts = (yield* listReachableStartOffsets(source, topics)).found
   const newlyReversed = topics.filter((topic) => {
     const turn = countTurns(flow, records, topic.source)
     return turn > 0 && turn !== TombstoneCheckRecord.get(records, [topic.source])?.turn
@@ -103,6 +110,7 @@ export const readCompactedTopics = Effect.fnUntraced(function*(
     ...topic,
     readAtMs,
     ends: partitionNames(topic.source, topic.partitions).map((name) => found.get(name) ?? -1),
+    starts: partitionNames(topic.source, topic.partitions).map((name) => starts.get(name) ?? -1),
     check: findCheck(topic)
   }))
 })

@@ -30,9 +30,11 @@ export interface ConfigHistory {
   readonly baseline: ConfigBaseline | null
   /** The target may have records that the source lacks (offsets/onlyCopies.ts), or `reverse` has found some. */
   readonly isOnlyCopy: boolean
-  /** By source topic id: what is stored about earlier retentions (sync/raisedRetention.ts). */
-  readonly expiredEnds?: ReadonlyMap<string, ReadonlyArray<number>>
 }
+
+/** Whether no sync has compared the topic yet, in either direction. */
+export const isFirstSync = (history: ConfigHistory | undefined): boolean =>
+  history?.turn === 0 && history.baseline === null
 
 /** A change that waits for the operator. */
 export interface HeldChange extends ConfigChange {

@@ -104,6 +104,26 @@ describe("the control records of commands", () => {
     )
   })
 
+  it("keep the bytes of a source's retention, and of the bounds of its raises", () => {
+    const raise = { ends: [3], copyId: "t", copyStarts: [2], olderThanMs: null }
+    assert.deepStrictEqual([
+      Kinds.SeenRetentionRecord.make(["orders", "id"], { atMs: 5, configs: { "retention.ms": "1000" }, ends: [3] }),
+      Kinds.RaisedRetentionRecord.make(["orders", "id"], [raise])
+    ], [
+      [`["retention","orders","id"]`, `{"atMs":5,"configs":{"retention.ms":"1000"},"ends":[3]}`],
+      [`["raised-retention","orders","id"]`, `[{"ends":[3],"copyId":"t","copyStarts":[2],"olderThanMs":null}]`]
+    ])
+    const partitions = [{ done: [], targetOffset: 7, startAtOpening: 4 }]
+    assert.include(
+      Kinds.DirectionRecord.make(["orders"], { turn: 1, isOpen: true, topicId: "a", targetId: "b", partitions })[1],
+      `{"done":[],"targetOffset":7,"startAtOpening":4}`
+    )
+    assert.strictEqual(
+      Kinds.TombstoneCheckRecord.make(["orders"], { turn: 0, atMs: 5, ends: [3], deletedKeys: 0, starts: [2] })[1],
+      `{"turn":0,"atMs":5,"ends":[3],"deletedKeys":0,"starts":[2]}`
+    )
+  })
+
   it("keep the bytes of a raised retention, and of the records that only one cluster has", () => {
     assert.deepStrictEqual(Kinds.ExpiredEndsRecord.make(["orders", "id"], [3, 0]), [
       `["expired-ends","orders","id"]`,

@@ -176,11 +176,21 @@ export const GROUP_FINDINGS = {
     about:
       "A group has not read records that the target lacks, either because they are older than the offset at which the flow started, or because the target has deleted them. Let the group read them on the source first or, if it is abandoned, delete it there. Records that are older than the source's `retention.ms` do not count."
   },
+  "unread-deleted": {
+    ...APPLICATION,
+    severity: "risk",
+    accept: { flag: true, file: "missing-records", broader: "unread-records" },
+    clearedBy: "reading",
+    isChosen: true,
+    headline: ({ groups, target }) => `${groups} would skip records that "${target}" had deleted`,
+    about:
+      "In a failback, a group has not read records that the target had deleted while it was the primary, as in a purge. The source has them only because a deletion is not mirrored. If the application needs them, let the group read them on the source first. If the target keeps records for a shorter time than the source, they are reported as `unread-records` instead."
+  },
   "unread-expired": {
     ...APPLICATION,
     severity: "note",
     about:
-      "A group has not read records that the target lacks, but they are older than the source's own `retention.ms`. The source has them only until it deletes their segment, so no application can rely on them. The same holds in a failback for records that were purged on the old primary before a planned `promote`. Usually the group is abandoned."
+      "A group has not read records that the target lacks, but they are older than the source's own `retention.ms`. The source has them only until it deletes their segment, so no application can rely on them. Usually the group is abandoned."
   },
   "unread-before-start": {
     ...APPLICATION,

@@ -51,7 +51,7 @@ export const TOPIC_FINDINGS = {
     headline: ({ target, topics }) => `"${target}" has deleted records of ${topics}`,
     remedy: KEEP_COPY,
     about:
-      "The target has deleted records that the source still has, and the target topic's retention does not explain that. A client sent DeleteRecords, or the retention was shorter for a while. [Replace the copy](../guides/operating.md#replace-a-damaged-copy). `replay` mirrors them again too, but duplicates the other records. If they were deleted on purpose, delete them on the source too."
+      "The target has deleted records that the source still has, and the target topic's retention does not explain that. A client sent DeleteRecords, the retention was shorter for a while, or records with old timestamps arrived before a longer retention was synced. [Replace the copy](../guides/operating.md#replace-a-damaged-copy). `replay` mirrors them again too, but duplicates the other records, and does not reach those from before a `reverse`. If they were deleted on purpose, delete them on the source too."
   },
   "copy-changed": {
     ...DAMAGE,
@@ -93,10 +93,21 @@ export const TOPIC_FINDINGS = {
   "copy-starts-later": {
     ...STATE,
     lacks: "oldest",
-    severity: "note",
+    severity: "risk",
     accept: { flag: false, file: "missing-records" },
+    isChosen: true,
+    headline: ({ target, topics }) => `"${target}" lacks the oldest records of ${topics}`,
     about:
-      "The source still has old records that the target lacks, because the target's retention has deleted them, or because they precede the flow's start. An application that reads from the beginning gets fewer records after a failover."
+      "The source still keeps old records that the target lacks, so an application that reads from the beginning gets fewer records after a failover. The message gives the reason. The records precede the flow's start, the copy is meant to have a shorter retention, its `retention.bytes` may be full, they had expired before a retention was raised, they were deleted before the cluster became the standby, or their age is unknown. Records that are older than the source's own `retention.ms` do not count. If an application needs them, follow the printed steps. `promote --dry-run` also prints how to get them with a new copy, which duplicates nothing."
+  },
+  "copy-starts-earlier": {
+    ...APPLICATION,
+    severity: "risk",
+    accept: { flag: false, file: "topic" },
+    isChosen: true,
+    headline: ({ target, topics }) => `"${target}" still has deleted records of ${topics}`,
+    about:
+      "The source has deleted records that are not yet as old as its `retention.ms`, and the target still has them. Usually a team or Kafka Streams has purged the topic, which onceover does not mirror, or the topic has reached its `retention.bytes`. A new consumer would read them after a failover. If the purge was an accident, the copy is the only place that has them. Otherwise wait until they expire, or delete them on the target too. A compacted topic gets [`keys-not-compared`](#keys-not-compared) instead, if its keys can be compared."
   },
   "contents-differ": {
     ...STATE,

@@ -8,7 +8,9 @@ import { listSourcePartitions } from "../../topics/selectTopics.ts"
 import { findTargetId } from "../../topics/targetIds.ts"
 import { hasActiveMembers } from "../../kafka/group/groupType.ts"
 import { makeCommand } from "../../flow/commands/commandText.ts"
-import { type AbsentRecords, assessAbsentRecords } from "../../failover/recordFindings.ts"
+import { reportDeletedKeys } from "../../failover/keyFindings.ts"
+import { assessLeftOut } from "../../failover/recordFindings.ts"
+import { assessStarts, type JudgedStarts } from "../../failover/startFindings.ts"
 import { readVerdict } from "../../failover/readiness/verdict.ts"
 import type { TopicSnapshot } from "../../failover/snapshot.ts"
 import { type FlowTopic, toNames } from "../../failover/topicInventory.ts"
@@ -24,22 +26,30 @@ import { drain } from "../session/send/drain.ts"
 
 const isComparedTopic = ({ records, subject }: Finding): boolean => subject.kind === "topic" && records !== null
 
+const listOfTopic = (verified: VerifiedFlow | null, topic: string): ReadonlyArray<VerifiedPartition> =>
+  verified?.partitions.filter(({ sourceTopics }) => sourceTopics.includes(topic)) ?? []
+
+const countOthers = (partitions: ReadonlyArray<VerifiedPartition>): number =>
+  sumOf(partitions, ({ explained }) => explained.otherWriters)
+
 /**
  * After a transform has changed, its earlier results differ from today's, and an operator may accept that without accepting lost
  * records. So this compares the topics of these `differences` again, by key and timestamp. The first comparison cannot prove that
  * nothing is lost, because it stops counting when many records differ.
  */
 const separateChangedContents = Effect.fnUntraced(
-  function*(run: CommandRun, differences: ReadonlyArray<Finding>) {
+  function*(run: CommandRun, first: VerifiedFlow | null, differences: ReadonlyArray<Finding>) {
     const topics = new Set(differences.filter(isComparedTopic).map(({ subject }) => subject.name))
     if (topics.size === 0 || run.flow.transforms.length === 0 || !comparesContents(run.flow)) return differences
     const verified = yield* verifyTopics(run, topics, { ignoresContents: true })
     if (verified === null || verified.problem !== null) return differences
     return differences.map((finding): Finding => {
       const { message, records, subject } = finding
-      const partitions = verified.partitions.filter(({ sourceTopics }) => sourceTopics.includes(subject.name))
+      const partitions = listOfTopic(verified, subject.name)
       if (!isComparedTopic(finding) || partitions.length === 0) return finding
-      if (partitions.some(({ equal }) => !equal)) {
+      // With fewer topics, a comparison may take a foreign record for one that a transform has routed there.
+      const hasMoreWriters = countOthers(partitions) > countOthers(listOfTopic(first, subject.name))
+      if (partitions.some(({ equal }) => !equal) || hasMoreWriters) {
         return {
           ...finding,
           message: `${message}, and not only in values or headers that a changed transform would explain`
@@ -67,18 +77,34 @@ const groupByTopic = (partitions: ReadonlyArray<VerifiedPartition>) => {
   return byTopic
 }
 
-/** Deleted copies have their own finding, so that allowing them hides no other loss. */
-const countDifferences = ({ altered, deleted = 0, doubled, foreign, lost, stale }: VerifiedPartition): number =>
-  lost - deleted + doubled + altered + foreign + stale
+/** Deleted copies and purged keys have their own findings, so that allowing them hides no other loss. */
+const countDifferences = (one: VerifiedPartition): number => {
+  const { altered, deleted = 0, deletedKeys = 0, doubled, foreign, lost, stale } = one
+  return lost - deleted + doubled + altered + foreign + stale - deletedKeys
+}
 
 const hasDifferences = (one: VerifiedPartition): boolean =>
-  one.problem !== null || (one.deleted === undefined ? !one.equal : countDifferences(one) + (one.ambiguous ?? 0) > 0)
+  one.problem !== null ||
+  ((one.deleted ?? one.deletedKeys) === undefined ? !one.equal : countDifferences(one) + (one.ambiguous ?? 0) > 0)
 
-const listAbsentRecords = (verified: VerifiedFlow | null): ReadonlyArray<AbsentRecords> =>
-  (verified?.partitions ?? []).flatMap(({ deleted = 0, explained, partition, sourceTopics, targetTopic }) => {
-    const { beforeTargetStart: expired, deadLettered, skipped } = explained
-    return sourceTopics.map((topic) => ({ topic, targetTopic, partition, deleted, expired, deadLettered, skipped }))
-  })
+const toJudgedStarts = (one: VerifiedPartition): ReadonlyArray<JudgedStarts> =>
+  one.sourceTopics.map((topic) => ({ ...one, topic, onlyOnSource: { ...one.onlyOnSource, lost: one.deleted ?? 0 } }))
+
+/** The findings about the records that the comparison has not matched with one on the other cluster. */
+const findUnmatched = (snapshot: TopicSnapshot, verified: VerifiedFlow | null): ReadonlyArray<Finding> => {
+  const partitions = verified?.partitions ?? []
+  const leftOut = partitions.flatMap(({ explained, sourceTopics }) =>
+    sourceTopics.map((topic) => ({ ...explained, topic }))
+  )
+  const purged = groupByTopic(partitions.filter(({ deletedKeys }) => deletedKeys !== undefined))
+  return [
+    ...assessStarts(snapshot, partitions.flatMap(toJudgedStarts)),
+    ...assessLeftOut(snapshot, leftOut),
+    ...[...purged].map(([topic, ofTopic]) =>
+      reportDeletedKeys(snapshot.file, snapshot.flow, topic, sumOf(ofTopic, ({ deletedKeys = 0 }) => deletedKeys))
+    )
+  ]
+}
 
 export const findDifferences = ({ flow }: TopicSnapshot, verified: VerifiedFlow | null): ReadonlyArray<Finding> => {
   if (verified?.equal === true) return []
@@ -190,8 +216,8 @@ const drainAndCompare = Effect.fnUntraced(function*(promotion: Promotion, snapsh
   if (drained) compared = new Map(yield* promotion.sender.read)
   const verified = drained ? yield* verify : first
   const findings = [
-    ...yield* separateChangedContents(promotion, findDifferences(snapshot, verified)),
-    ...assessAbsentRecords(snapshot, listAbsentRecords(verified)),
+    ...yield* separateChangedContents(promotion, verified, findDifferences(snapshot, verified)),
+    ...findUnmatched(snapshot, verified),
     ...reportBacklog(snapshot, verified, dryRun, dryRun ? yield* readStalledTopics(promotion) : undefined),
     ...errors
   ]

@@ -94,6 +94,7 @@ const resolveScope = Effect.fnUntraced(function*(session: FlowSession, request: 
   const forward = groupMove?.isBack === false ? groupMove : null
   const scope: FailoverScope = {
     topics: resolveTopics(request, whole),
+    topicPattern: request.topicPattern,
     groups: new Set(forward?.groups),
     movedGroups: new Set(forward?.earlier),
     hasOtherFlows: request.flow === null,

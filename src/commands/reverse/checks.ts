@@ -178,7 +178,7 @@ export const compareClusters: ReversalStage = Effect.fnUntraced(function*(revers
     const text = `If the applications need them after a failback, produce them again on "${target}"`
     return makeFinding("target-only-records", aboutTopic(topic), message, { records, remedies: [{ text }] })
   })
-  const unshared = yield* readUnshared(clusters.source, inventory, {
+  const unshared = yield* readUnshared(clusters, inventory, {
     topics: continued,
     verified: verified?.partitions ?? [],
     stranded: request.stranded === "mirror" ? [] : stranded

@@ -40,7 +40,7 @@ import { offsetModeOf } from "../../config/offsetMode.ts"
 import { mayReroute } from "../../config/transforms.ts"
 import type { FlowSession } from "../session/flowSession.ts"
 import type { MapIds } from "../../schemas/idCheck.ts"
-import { findStoredExpiredEnd, toRetention } from "../../offsets/progress/targetRetention.ts"
+import { toRetention } from "../../offsets/differences/retention.ts"
 import { comparesContents, listRepeatable } from "./repeatable.ts"
 import type { openRuns } from "../session/read/openRuns.ts"
 
@@ -178,7 +178,7 @@ const planSource = (
     backlog: intersect(required.backlog, between(selectedFrom, selectedTo)),
     logStart: start,
     flowStart: required.flowStart,
-    expiredEnd: findStoredExpiredEnd(request.controlRecords, topic, partition),
+    startOffset: logStart,
     acceptsMissingStart: !facts.bounds.isProgressUnknown &&
       (flow.onTargetRecreated === "continue" || flow.onTargetRenamed === "continue"),
     isProgressUnknown: facts.bounds.isProgressUnknown,
@@ -280,7 +280,8 @@ const planTargets = Effect.fnUntraced(function*(
         isDeleting: reverted !== undefined,
         wasDeleting: causes.has("config"),
         hasClientKeys: causes.has("records"),
-        retention: cut === undefined ? configs.retention : undefined,
+        startOffset: starts.get(name) ?? 0,
+        isPromoted: cut !== undefined,
         hashing: {
           ...configs.hashing,
           ...offsetModeOf(flow).keepsOffsets && { offsets: true as const },

@@ -5,7 +5,9 @@ import { keptBelow, type Replay } from "../../flow/commands/replays.ts"
 import type { Run } from "../../offsets/map/run.ts"
 import type { Runs } from "../../offsets/map/runs.ts"
 import type { OriginReader } from "../../topics/provenanceHeader.ts"
-import type { Retention } from "../../offsets/progress/targetRetention.ts"
+import type { Measurement } from "../../offsets/differences/measure.ts"
+import type { Retention } from "../../offsets/differences/retention.ts"
+import type { JudgePair } from "../session/read/startJudge.ts"
 import type { TransformChain } from "../../mirror/transforms/chain.ts"
 import type { RangeSet } from "../../util/offsetRanges.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
@@ -20,7 +22,9 @@ export interface LogRange extends PartitionRange {
   readonly leaderEpoch?: number | undefined
   /** If the topic is no longer compacted: the offsets that the log cleaner has removed. Compaction explains no more records. */
   readonly cleanedOffsets?: number
-  /** Absent if the configs are unknown, or for a promoted target topic, whose clients may delete records. */
+  /** The broker's log start offset, which precedes the start of a direction that `reverse` has opened. */
+  readonly startOffset?: number
+  /** For a target partition, the one that it is meant to have. Absent if the configs are unknown. */
   readonly retention?: Retention | undefined
 }
 
@@ -45,8 +49,6 @@ export interface ComparedRange extends LogRange {
   readonly logStart: number
   /** The flow's first offset (auto.offset.reset). If null, it is inferred from the target's first records. */
   readonly flowStart: number | null
-  /** An earlier, shorter retention explains the deleted copies below this offset. */
-  readonly expiredEnd?: number
   /** True if the config accepts a target that lacks the oldest records (on.target.recreated or on.target.renamed). */
   readonly acceptsMissingStart: boolean
   /** Nothing shows that the flow has run, so `to` is the end offset. */
@@ -89,6 +91,8 @@ export const trimToFlowStart = (range: ComparedRange): ComparedRange => {
 
 /** One target partition, with the bounds that it had when the comparison started. */
 export interface TargetRange extends LogRange {
+  /** Its clients may delete records. */
+  readonly isPromoted?: boolean
   /** `resume --pass-over` has accepted the foreign records below this offset. */
   readonly passedOver?: number | undefined
   /** How many offsets the target has deleted since this direction began. */
@@ -172,6 +176,14 @@ export interface Comparison {
   ) => OtherWriters
   /** The offset map between two partitions, if it can be read. It tells equal records apart when ranges are aligned. */
   readonly findRuns?: (source: ComparedRange, target: TargetRange) => Effect.Effect<MappedCopies | null>
+  /** Measures and judges the records that only one of two logs has, because the other starts later. */
+  readonly starts: {
+    readonly measure: (
+      source: ComparedRange,
+      target: TargetRange
+    ) => Effect.Effect<{ readonly measured: Measurement; readonly own: Runs | null }, WireError>
+    readonly judge: JudgePair
+  }
   /** Loaded on first use. */
   readonly deadLetters: Effect.Effect<DeadLetterIndex>
   /** The flow moves past a record on which a transform fails permanently. */

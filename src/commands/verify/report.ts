@@ -1,4 +1,5 @@
 /** The result of `onceover verify`: the JSON document of --json, from which the terminal output is rendered too. */
+import type { StartCounts } from "../../failover/startFindings.ts"
 
 export interface Bounds {
   /** Offsets: `from` is inclusive, `to` is exclusive. */
@@ -57,7 +58,8 @@ export interface DeadLetteredRecord {
   readonly sourceOffset: number
 }
 
-export interface VerifiedPartition {
+/** Its `onlyOnSource` and `onlyOnTarget` count the records that precede the other log's first one, by what excuses them. */
+export interface VerifiedPartition extends StartCounts {
   /** More than one if transforms merge several topics. */
   readonly sourceTopics: ReadonlyArray<string>
   readonly targetTopic: string
@@ -76,6 +78,8 @@ export interface VerifiedPartition {
   /** On the target only. */
   readonly foreign: number
   readonly stale: number
+  /** Those of `stale` that a purge has removed from the source. Absent if there are none. */
+  readonly deletedKeys?: number
   /** Records that the target lacks although their provenance header says that they came from it. Absent if there are none. */
   readonly ambiguous?: number
   /** Records that the source held when `verify` started, and that a stalled flow has not mirrored. */
@@ -102,6 +106,8 @@ export interface VerifiedFlow {
   readonly partitions: ReadonlyArray<VerifiedPartition>
   /** Offsets at the end of the source that were not compared because the flow is stalled before them. */
   readonly leftOut: number
+  /** The patterns under which the source may hide topics from the mirror. Absent if there are none. */
+  readonly unseen?: ReadonlyArray<string>
   /** Present if only keys and timestamps were compared, because a transform is not deterministic. */
   readonly contentsCompared?: false
   /** Topic patterns that match nothing. */

@@ -37,7 +37,10 @@ import { findHiddenTopics } from "../../offsets/progress/hiddenTopics.ts"
 import { reportUnlisted } from "../../failover/unlistedTopics.ts"
 import { readActual } from "./expected.ts"
 import { DeadLetterIndex } from "./deadLetterIndex.ts"
-import { openRuns } from "../session/read/openRuns.ts"
+import { openOppositeRuns, openRuns } from "../session/read/openRuns.ts"
+import { makeStartJudge } from "../session/read/startJudge.ts"
+import { addPurgedKeys } from "./purgedKeys.ts"
+import { addStarts, makeStartMeasure } from "./starts.ts"
 import { openCommandChain } from "../../mirror/transforms/build.ts"
 import { openSchemaCheck, readMapping } from "../session/read/flowParts.ts"
 
@@ -87,7 +90,13 @@ const MAX_RESTARTS = 3
 const trimToLogStart = <Range extends PartitionRange>({ cluster }: RangeReadOptions, range: Range) =>
   Effect.map(listStartOffsets(cluster, [{ source: range.topic, partitions: range.partition + 1 }]), (starts) => {
     const logStart = starts.get(partitionNameOf(range)) ?? 0
-    return { ...range, logStart, from: Math.max(range.from, logStart), to: Math.max(range.to, logStart) }
+    return {
+      ...range,
+      logStart,
+      startOffset: logStart,
+      from: Math.max(range.from, logStart),
+      to: Math.max(range.to, logStart)
+    }
   })
 
 /** Retention or DeleteRecords may remove the start of a range before it is read. */
@@ -219,6 +228,7 @@ const verifyFlow = Effect.fnUntraced(function*(
   const topics = allTopics.filter((topic) => isSelected(topic.source))
   const hidden = listing.hidden.filter(isSelected)
   const unlisted = yield* reportUnlisted({ clusters, config, flow }, hidden, options.topics === null ? onSource : null)
+  const unseen = unlisted.filter(({ code }) => code === "source-topics-unseen").map(({ subject }) => subject.name)
   const findings = [
     ...yield* reportUnknownTopics(target, { flow, onSource, matching: matched.length }),
     ...unlisted.filter(({ severity }) => severity !== "problem")
@@ -283,10 +293,16 @@ const verifyFlow = Effect.fnUntraced(function*(
     onMore: () => {}
   }
   const sourceIds = new Map(allTopics.map((topic) => [topic.source, topic.sourceId]))
+  const records = new Map(controlLog.cached())
+  const findOpposite = yield* openOppositeRuns(clusters, topics, records)
   const comparison: Comparison = {
     ...readers,
     sourceEnd: plan.sourceEnd,
     findRuns,
+    starts: {
+      measure: makeStartMeasure({ records, findRuns, findOpposite }),
+      judge: makeStartJudge(clusters, flow, records)
+    },
     otherWriters: plan.otherWriters,
     deadLetters: yield* Effect.cached(loadDeadLetters(flow, readers, sourceIds, controlLog.cached())),
     toleratesFailures: flow.deadLetter !== null || flow.errorsTolerance === "all",
@@ -300,9 +316,14 @@ const verifyFlow = Effect.fnUntraced(function*(
   }
   const permits = Semaphore.makeUnsafe(CONCURRENCY)
   const schedule: Schedule = (isSmall, work) => permits.withPermits(isSmall ? 1 : LARGE)(work)
-  const compare = (comparison: Comparison, group: MergedSources) =>
+  const compareShared = (comparison: Comparison, group: MergedSources) =>
     prefixes?.compare(comparison, group, schedule) ??
       Effect.map(schedule(false, compareGroup(comparison, group)), (all) => all.map(({ report }) => report))
+  const compare = Effect.fnUntraced(function*(comparison: Comparison, group: MergedSources) {
+    const reports = yield* compareShared(comparison, group)
+    if (options.from !== null || options.to !== null) return reports
+    return yield* Effect.forEach(reports, (report) => addStarts(comparison, group.sources, report))
+  })
   const compareOrFail = (group: MergedSources) => {
     if (Deferred.isDoneUnsafe(superseded)) return Effect.succeed([])
     const { finish, tracked } = progress.track(comparison, group)
@@ -313,12 +334,17 @@ const verifyFlow = Effect.fnUntraced(function*(
   }
   progress.expect(plan.groups)
   const compareAll = Effect.forEach(plan.groups, compareOrFail, { concurrency: CONCURRENCY })
-  const partitions = (yield* Effect.raceFirst(compareAll, schemas?.awaitFailure ?? Effect.never)).flat()
+  const compared = (yield* Effect.raceFirst(compareAll, schemas?.awaitFailure ?? Effect.never)).flat()
   const ids = schemas === null ? null : yield* schemas.report
   // A later comparison would not see the records whose schemas are missing.
   if ((ids?.problems.length ?? 0) === 0) prefixes?.changes.forEach((value, key) => unsaved.set(key, value))
   // Partitions may have been left out, so there is no result.
   if (Deferred.isDoneUnsafe(superseded)) return yield* Effect.interrupt
+  const { checks, partitions } = yield* addPurgedKeys({ config, flow, clusters }, records, topics, compared)
+  // If this fails, the next comparison only reads the keys again.
+  if (incremental?.stores !== false && checks.length > 0 && records.size > 0) {
+    yield* Effect.ignore(controlLog.write(checks))
+  }
   if (incremental?.stores === true) warnings.push(...yield* storePrefixes(controlLog, unsaved, onSource))
   if (incremental?.stores !== false && isWhole(options)) {
     warnings.push(...yield* clearCopyChanges(controlLog, copyChanges, partitions))
@@ -338,6 +364,7 @@ const verifyFlow = Effect.fnUntraced(function*(
     equal: missing.length === 0 && partitions.every(({ equal }) => equal),
     partitions,
     leftOut: plan.leftOut,
+    ...unseen.length > 0 && { unseen },
     ...!comparesContents(flow) && { contentsCompared: false },
     warnings: [...warnings, ...ids?.warnings ?? []],
     notes: [...describeLimits(flow, options, plan), ...suspectTransforms(flow, partitions), ...ids?.notes ?? []],

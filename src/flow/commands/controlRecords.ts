@@ -71,7 +71,8 @@ export const DirectionRecord = defineKind(
       targetOffset: Schema.Number,
       backlog: Schema.optionalKey(Schema.Struct({ from: Schema.Number, to: Schema.Number })),
       unshared: Schema.optionalKey(Schema.Struct({ source: Schema.Number, target: Schema.Number })),
-      targetStart: Schema.optionalKey(Schema.Number)
+      targetStart: Schema.optionalKey(Schema.Number),
+      startAtOpening: Schema.optionalKey(Schema.Number)
     })),
     isDropped: Schema.optionalKey(Schema.Literal(true)),
     /** `reverse` has opened the topic paused, and has yet to replay and resume it. */

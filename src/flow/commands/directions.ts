@@ -54,6 +54,8 @@ export interface Opening {
   readonly unshared?: UnsharedEnds
   /** The target had deleted the records below this offset when its clients left it, in a planned promotion. */
   readonly targetStart?: number
+  /** The target's log start offset when `reverse` opened this direction, if that was higher. */
+  readonly startAtOpening?: number
 }
 
 /** Releases up to 0.8.0 did not store these, so every record from before the opening may exist only once. */

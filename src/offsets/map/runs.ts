@@ -181,6 +181,12 @@ export class Runs {
   listFrom(source: number): ReadonlyArray<Run> {
     return runsFrom(this.#runs.slice(this.#runs.indexAfter(source), this.size), source)
   }
+  /** The parts of the runs in the source offsets [from, to). */
+  listBetween(from: number, to: number): ReadonlyArray<Run> {
+    if (from >= to) return []
+    const end = Math.min(this.size, this.#runs.indexAfter(to) + 1)
+    return runsBelow(runsFrom(this.#runs.slice(this.#runs.indexAfter(from), end), from), to)
+  }
   /** The last run that ends at or before a source offset. */
   lastBefore(source: number): Run | undefined {
     return this.#runs.at(this.#runs.indexAfter(source) - 1)

@@ -21,7 +21,7 @@ import { type ProgressSnapshot, toSourcePartition, toTargetPartition, type Trans
 import { TranslationReader, type TranslatorOptions } from "./snapshotReader.ts"
 import {
   countRereads,
-  findPurgedEnd,
+  listDeletedAsPrimary,
   listExpiredOffsets,
   listMissedOffsets,
   listPendingOffsets,
@@ -131,28 +131,35 @@ export class Translator {
     return Effect.map(restoreSnapshot(snapshot, request), (restored) => countRereads(restored, request, offset))
   }
 
-  /** Counts the unread records that only the source has. Null if there are too many, or the source is down. */
-  countMissed(snapshot: TranslationSnapshot, request: ResumeRequest): Effect.Effect<number | null> {
-    return Effect.flatMap(
-      restoreSnapshot(snapshot, request),
-      (restored) => countRecords(this.#sourceRecords, toSourcePartition(request), listMissedOffsets(restored, request))
-    )
-  }
-
-  /** The source offset below which the target had deleted the records while it was the primary. */
-  findPurgedEnd(snapshot: TranslationSnapshot, request: ResumeRequest): Effect.Effect<number> {
-    const targetStart = findOpenings(snapshot.records, request.topic)?.[request.partition]?.targetStart
-    if (targetStart === undefined) return Effect.succeed(0)
-    return Effect.map(restoreSnapshot(snapshot, request, targetStart), (restored) => findPurgedEnd(restored, request))
-  }
-
-  /** As `countMissed`, for a group that has read the target up to the offset `current`. */
-  countExpired(snapshot: TranslationSnapshot, request: ResumeRequest, current: number): Effect.Effect<number | null> {
-    return Effect.flatMap(
-      restoreSnapshot(snapshot, request, current),
+  /**
+   * The unread offsets that only the source has. `current`: the offset up to which a moved group has read the target, or null for a
+   * group that still reads the source.
+   */
+  listMissed(snapshot: TranslationSnapshot, request: ResumeRequest, current: number | null): Effect.Effect<RangeSet> {
+    return Effect.map(
+      restoreSnapshot(snapshot, request, current ?? 0),
       (restored) =>
-        countRecords(this.#sourceRecords, toSourcePartition(request), listExpiredOffsets(restored, request, current))
+        current === null ? listMissedOffsets(restored, request) : listExpiredOffsets(restored, request, current)
     )
+  }
+
+  /** Counts the unread records that only the source has. */
+  countMissed(snapshot: TranslationSnapshot, request: ResumeRequest): Effect.Effect<number | null> {
+    return Effect.flatMap(this.listMissed(snapshot, request, null), (offsets) => this.countOnSource(request, offsets))
+  }
+
+  listDeletedAsPrimary(snapshot: TranslationSnapshot, request: ResumeRequest): Effect.Effect<RangeSet> {
+    const targetStart = findOpenings(snapshot.records, request.topic)?.[request.partition]?.targetStart
+    if (targetStart === undefined) return Effect.succeed([])
+    return Effect.map(
+      restoreSnapshot(snapshot, request, targetStart),
+      (restored) => listDeletedAsPrimary(restored, request)
+    )
+  }
+
+  /** Null if there are too many offsets, or the source is down. */
+  countOnSource(request: ResumeRequest, offsets: RangeSet): Effect.Effect<number | null> {
+    return countRecords(this.#sourceRecords, toSourcePartition(request), offsets)
   }
 
   /** Counts the unread records before the target offset `current`. Across merged ranges, that is an upper bound. */

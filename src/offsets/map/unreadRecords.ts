@@ -20,7 +20,7 @@ import {
   toTargetPartition,
   type TranslationSnapshot
 } from "./snapshot.ts"
-import { findOpenings, findUnsharedEnds } from "../../flow/commands/directions.ts"
+import { findOpenings } from "../../flow/commands/directions.ts"
 
 /** The maps of the copies and of the originals. */
 const listRuns = (snapshot: TranslationSnapshot, request: ResumeRequest): ReadonlyArray<Runs> =>
@@ -106,19 +106,13 @@ export const listMissedOffsets = (snapshot: TranslationSnapshot, request: Resume
     .reduce(union, between(from, began))
 }
 
-/**
- * The source offset below which the target had deleted the records while it was the primary, as in a purge. The source has them only
- * because no flow mirrors such a deletion. Returns 0 if the consumer has yet to read records that the target never had.
- */
-export const findPurgedEnd = (
-  snapshot: TranslationSnapshot,
-  request: ResumeRequest
-): number => {
-  const opening = findOpenings(snapshot.records, request.topic)?.[request.partition]
-  if (opening?.targetStart === undefined || request.position < findUnsharedEnds(opening).source) return 0
-  const { done, targetStart } = opening
-  const firstKept = listRuns(snapshot, request).flatMap((runs) => runs.inverse.from(targetStart)?.offset ?? [])
-  return Math.min(endOf(done), ...firstKept)
+/** The unread source offsets whose originals the target had deleted when its clients left it, in a planned promotion. */
+export const listDeletedAsPrimary = (snapshot: TranslationSnapshot, request: ResumeRequest): RangeSet => {
+  const { targetStart = 0 } = findOpenings(snapshot.records, request.topic)?.[request.partition] ?? {}
+  return listRuns(snapshot, request).map((runs) => listDeleted(runs, request.position, targetStart)).reduce(
+    union,
+    EMPTY
+  )
 }
 
 /** Lists the source offsets whose copies the target has deleted before a group that is at its offset `current` could read them. */

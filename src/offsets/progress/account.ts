@@ -23,10 +23,6 @@ export interface PartitionFacts {
   readonly shareLag?: number | null | undefined
   /** Processed offsets that were dead-lettered or skipped, and not mirrored since. */
   readonly leftOut?: RangeSet | undefined
-  /** Processed offsets whose copies the target has deleted. */
-  readonly deletedOnTarget?: RangeSet | undefined
-  /** The target's retention explains the deletions below this offset. */
-  readonly expiredEnd?: number | undefined
 }
 
 /** The sets are disjoint. An offset in none of them is done: it was mirrored, holds no record, or the file's rules leave it out. */
@@ -41,29 +37,23 @@ export interface PartitionAccount {
   readonly held: RangeSet
   /** The source has deleted these before they were processed. */
   readonly gap: RangeSet
-  /** The source still has the offsets of the next three sets, and the target does not. */
+  /** The source still has these, and the target does not. */
   readonly leftOut: RangeSet
-  readonly expired: RangeSet
-  readonly deleted: RangeSet
 }
 
 export const accountFor = (facts: PartitionFacts): PartitionAccount => {
-  const { deletedOnTarget = EMPTY, done = EMPTY, end, expiredEnd = 0, leftOut = EMPTY, logStart, position } = facts
+  const { done = EMPTY, end, leftOut = EMPTY, logStart, position } = facts
   const held = between(end, facts.highWatermark ?? end)
   const retained = between(logStart, end)
   const unprocessed = subtract(between(Math.max(position, logStart), end), done)
   const lag = Math.min(size(unprocessed), Math.max(0, (facts.shareLag ?? Infinity) - size(held)))
   const waiting = lag === 0 ? EMPTY : unprocessed
-  const selectProcessed = (offsets: RangeSet): RangeSet => subtract(intersect(offsets, retained), waiting)
-  const uncopied = subtract(selectProcessed(deletedOnTarget), leftOut)
   return {
     position: waiting[0]?.first ?? Math.max(position, end),
     waiting,
     lag,
     held,
     gap: subtract(between(position, logStart), done),
-    leftOut: selectProcessed(leftOut),
-    expired: intersect(uncopied, between(0, expiredEnd)),
-    deleted: subtract(uncopied, between(0, expiredEnd))
+    leftOut: subtract(intersect(leftOut, retained), waiting)
   }
 }

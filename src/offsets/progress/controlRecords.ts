@@ -4,7 +4,7 @@
  * Each comment begins with the parts of the record's key, in brackets.
  */
 import { Schema } from "effect"
-import { json, Offsets, OnePart, TwoParts } from "../../flow/control/fields.ts"
+import { json, Offsets, OnePart } from "../../flow/control/fields.ts"
 import { defineKind, withFlow, withTopic } from "../../flow/control/recordKind.ts"
 
 /** [source topic]: each partition's end offset and lag, as last seen before the source went down or the topic was paused. */
@@ -35,6 +35,3 @@ export const DeadLetterStartRecord = defineKind(
   json(Schema.Struct({ flowStart: Offsets, ledgerStart: Offsets })),
   withFlow("topic")
 )
-
-/** [target topic, source topic id]: the copies below these source offsets had expired when their retention was raised. */
-export const ExpiredEndsRecord = defineKind("expired-ends", TwoParts, json(Offsets), withTopic("source topic id", 1))

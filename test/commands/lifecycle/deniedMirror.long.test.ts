@@ -38,6 +38,8 @@ describe("a topic that is created under a denied name", () => {
         assert.match(finding.message, /DENY .*hr\.payroll/)
         assert.include((yield* run("verify")).flows[0].warnings.join(), pattern)
         yield* run("promote --dry-run --topic orders")
+        yield* run("promote --dry-run --topics ord.*")
+        assert.include(listCodes(yield* run("promote --dry-run --topics .*", 1)), "source-topics-unseen")
         const awaitVerdict = yield* watchVerdict(site)
         assert.include((yield* awaitVerdict(false)).summary!.loss.verdict, `possibly records of ${pattern}`)
         runFirstRemedy(finding)

@@ -191,9 +191,9 @@ export const watchVerdict = Effect.fnUntraced(function*({ start }: World, flowIn
   const { status } = yield* start
   return Effect.fnUntraced(function*(isReady: boolean, isMet = (_flow): boolean => true) {
     for (let seconds = 0;; seconds++) {
-      const flow = (yield* status).flows[flowIndex]!
-      if (flow.failover?.ready === isReady && isMet(flow)) return { ...flow, findings: flow.failover.findings }
-      assert.isBelow(seconds, 120, JSON.stringify(flow.failover))
+      const flow = (yield* status).flows[flowIndex]
+      if (flow?.failover?.ready === isReady && isMet(flow)) return { ...flow, findings: flow.failover.findings }
+      assert.isBelow(seconds, 120, JSON.stringify(flow?.failover))
       yield* Effect.sleep("1 second")
     }
   })

@@ -63,7 +63,8 @@ describe("a purge", () => {
         yield* catchUp
         east.expireBefore("logs", "d")
         for (const line of ["promote", "reverse"]) yield* run(line)
-        assert.include(listCodes(yield* run("promote --to east --dry-run")), "unread-expired")
+        const warning = (yield* run("promote --to east --dry-run")).find("unread-deleted", "abandoned")
+        assert.include(warning, { records: 2, severity: "risk" })
         east.expireBefore("logs", "e")
         assert.strictEqual((yield* run("promote --to east", 1)).find("unread-records", "abandoned").records, 1)
       })
@@ -82,15 +83,21 @@ describe("a purge", () => {
     }))
 
   itVirtual(
-    "does not explain the records that the floor has deleted while the flow was stopped",
+    "does not explain the records that the floor has deleted after the purge had ended",
     () =>
       Effect.gen(function*() {
-        const { east, run, start, until, west } = yield* makeWorld()
+        const { catchUp, configure, east, run, start, until, west } = yield* makeWorld()
         setRetention(east, "1000")
         yield* Effect.scoped(Effect.andThen(start, until(() => retentionOf(west) === FLOOR)))
         setRetention(east, WEEK)
-        west.expireBefore("logs", "c")
-        assert.strictEqual((yield* run("promote", 1)).find("copies-deleted", "logs").records, 2)
+        east.write("logs", "def")
+        yield* configure({ "sync.topic.configs.enabled": false })
+        yield* catchUp
+        yield* configure({ "sync.topic.configs.enabled": true })
+        west.expireBefore("logs", "f")
+        const refused = yield* run("promote", 1)
+        assert.strictEqual(refused.find("copies-deleted", "logs").records, 2)
+        assert.strictEqual(refused.find("copy-starts-later", "logs").records, 3)
       })
   )
 })
@@ -122,7 +129,7 @@ describe("a retention below the floor", () => {
 })
 
 describe("a raised retention", () => {
-  itVirtual("explains the copies that had expired, and no others", () =>
+  itVirtual("explains the copies that had expired, until the copy deletes more", () =>
     Effect.gen(function*() {
       const world = yield* makeWorld()
       const { east, run, start, until, west } = world
@@ -137,8 +144,8 @@ describe("a raised retention", () => {
       yield* awaitVerdict(true, ({ failover }) => listCodes(failover).includes("copy-starts-later"))
       yield* run("promote --dry-run")
       west.expireBefore("logs", "e")
-      assert.include((yield* awaitVerdict(false)).summary?.loss.verdict, "1 record of logs")
-      assert.strictEqual((yield* run("promote", 1)).find("copies-deleted", "logs").records, 1)
+      assert.include((yield* awaitVerdict(false)).summary?.loss.verdict, "4 records of logs")
+      assert.strictEqual((yield* run("promote", 1)).find("copies-deleted", "logs").records, 4)
     }))
 })
 
@@ -185,7 +192,7 @@ describe("a lowered retention", () => {
       yield* world.catchUp
       world.east.write("logs", "d")
       const awaitVerdict = yield* watchVerdict(world)
-      yield* awaitVerdict(true, ({ summary }) => summary.loss.verdict.includes("the oldest records"))
+      yield* awaitVerdict(true, ({ summary }) => summary.loss.verdict.includes("6 records of logs, orders"))
       for (const line of ["promote", "reverse"]) yield* world.run(line)
       yield* assertHeldOnEast(world)
     }))

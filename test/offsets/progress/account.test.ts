@@ -23,12 +23,8 @@ describe("a partition's account", () => {
   })
 
   it("counts what the target lacks only while the source has it", () => {
-    const lacking = { leftOut: [...between(1, 2), ...between(8, 9)], deletedOnTarget: between(0, 6), expiredEnd: 4 }
-    assert.deepInclude(accountFor({ position: 10, logStart: 2, end: 10, ...lacking }), {
-      leftOut: between(8, 9),
-      expired: between(2, 4),
-      deleted: between(4, 6)
-    })
+    const leftOut = [...between(1, 2), ...between(8, 9)]
+    assert.deepInclude(accountFor({ position: 10, logStart: 2, end: 10, leftOut }), { leftOut: between(8, 9) })
   })
 
   it("gives every offset that the target lacks exactly one reason", () => {
@@ -37,12 +33,12 @@ describe("a partition's account", () => {
       const draw = () => dice.int(0, 20)
       const drawSet = () => rangeSet([0, 1].flatMap(() => between(draw(), draw())))
       const [logStart, end, highWatermark] = [draw(), draw(), draw()].sort((a, b) => a - b) as [number, number, number]
-      const [position, done, leftOut, deletedOnTarget] = [draw(), drawSet(), drawSet(), drawSet()]
-      const facts = { logStart, end, highWatermark, position, done, leftOut, deletedOnTarget, expiredEnd: draw() }
+      const [position, done, leftOut] = [draw(), drawSet(), drawSet()]
+      const facts = { logStart, end, highWatermark, position, done, leftOut }
       const sets = Object.values(accountFor(facts)).filter(Array.isArray)
       for (let offset = 0; offset < highWatermark; offset++) {
         const isProcessed = offset < end && (offset < position || contains(done, offset))
-        const isAbsent = offset >= logStart && (contains(leftOut, offset) || contains(deletedOnTarget, offset))
+        const isAbsent = offset >= logStart && contains(leftOut, offset)
         const reasons = sets.filter((set) => contains(set, offset)).length
         assert.strictEqual(reasons, Number(!isProcessed || isAbsent), `seed ${seed}, offset ${offset}`)
       }

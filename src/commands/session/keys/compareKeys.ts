@@ -230,7 +230,8 @@ export const compareKeys = Effect.fnUntraced(
     const pendingSinceMs = Math.min(...found.map((one) => one.pendingSinceMs))
     const atMs = Math.min(topic.readAtMs, pendingSinceMs)
     const ends = pendingSinceMs === Infinity ? topic.ends : []
-    const check = { turn: topic.check.turn, atMs, ends, deletedKeys, tombstoneMs: topic.tombstoneMs }
+    const starts = topic.starts.some((start) => start > 0) && { starts: topic.starts }
+    const check = { turn: topic.check.turn, atMs, ends, deletedKeys, tombstoneMs: topic.tombstoneMs, ...starts }
     return { deleted: found.map(({ deleted }) => deleted), check, whyUncertain }
   }
 )

@@ -3,6 +3,12 @@ import { Effect, Scope } from "effect"
 import { findTopic } from "../../../kafka/admin/internalTopic.ts"
 import type { SourcePartition } from "../../../kafka/wire/partitionName.ts"
 import type { FlowClusters } from "../../../flow/connect.ts"
+import { findOpenings } from "../../../flow/commands/directions.ts"
+import type { ControlRecords } from "../../../flow/control/recordKind.ts"
+import { findTopics } from "../../../kafka/admin/findTopics.ts"
+import type { LogPair } from "../../../offsets/differences/measure.ts"
+import { OtherDirection } from "../../../offsets/map/otherDirection.ts"
+import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import { topicIdOf } from "../../../offsets/map/laneRecords.ts"
 import { listLateRuns, omitLateRuns } from "../../../offsets/map/lateCopies.ts"
 import { targetMapOf } from "../../../offsets/map/offsetMap.ts"
@@ -35,3 +41,23 @@ export const openRuns = Effect.fnUntraced(function*({ sourceId, target }: FlowCl
     return { runs: omitLateRuns(restored, late), late }
   })
 })
+
+/** Reads, on first use, the offset maps of the direction that `reverse` has closed. They lead from this flow's target to its source. */
+export const openOppositeRuns = Effect.fnUntraced(
+  function*({ source, target }: FlowClusters, topics: ReadonlyArray<MirroredTopic>, records: ControlRecords) {
+    const reversed = new Map(topics.flatMap((topic) => findOpenings(records, topic) ? [[topic.source, topic]] : []))
+    const other = new OtherDirection(source, yield* Effect.scope)
+    const read = yield* Effect.cached(Effect.flatMap(
+      findTopics(target, [...reversed.keys()]),
+      (targets) => other.read([...reversed.values()], targets, records)
+    ))
+    return Effect.fnUntraced(function*({ copy, source: original }: LogPair) {
+      if (!reversed.has(original.topic) || original.start + copy.start === 0) return []
+      const starts = [{ side: "source", position: copy.start }, { side: "target", position: original.start }] as const
+      return yield* Effect.forEach(
+        (yield* read)(original.topic, original.partition)?.maps ?? [],
+        ({ history, runs }) => Effect.map(restoreRuns(history, runs, starts), (findRestored) => findRestored(runs))
+      )
+    })
+  }
+)

@@ -6,23 +6,24 @@ import { Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { findPassedOver } from "../../../flow/commands/cuts.ts"
 import { findOpenings, findUnsharedEnds, type UnsharedEnds } from "../../../flow/commands/directions.ts"
+import type { FlowClusters } from "../../../flow/connect.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
-import { describeTopicConfigs, valuesOf } from "../../../kafka/admin/describeConfigs.ts"
-import { listStartOffsets } from "../../../kafka/admin/listOffsets.ts"
-import type { Cluster } from "../../../kafka/wire/cluster.ts"
+import { listReachableStartOffsets, listStartOffsets } from "../../../kafka/admin/listOffsets.ts"
+import type { WireError } from "../../../kafka/wire/errors.ts"
 import {
   partitionIndexes,
   partitionName,
   partitionNameOf,
   type TopicPartition
 } from "../../../kafka/wire/partitionName.ts"
-import { findStoredExpiredEnd, readExpiredEnds, toRetention } from "../../../offsets/progress/targetRetention.ts"
+import { readRetentions, UNLIMITED } from "../../../offsets/differences/retention.ts"
 import { OnlyCopyRecord } from "../../../topics/controlRecords.ts"
 import { replacedBelow } from "../../../topics/targetIds.ts"
 import { firstOffsetToMirror } from "../../../topics/topicIds.ts"
-import { firstUncovered } from "../../../util/offsetRanges.ts"
+import { between, firstUncovered } from "../../../util/offsetRanges.ts"
 import type { VerifiedPartition } from "../../verify/report.ts"
 import type { CutTopic, ReversalInventory } from "./reversalInventory.ts"
+import { makeStartJudge } from "./startJudge.ts"
 
 /** One partition of the direction that closes. Its source is the old primary. */
 export interface SharingFacts {
@@ -72,13 +73,6 @@ const findStored = (
   }
 }
 
-/** The source may still have records that have expired on both clusters. If its configs cannot be read, none has. */
-const readExpiredOnSource = Effect.fnUntraced(function*(source: Cluster, topic: CutTopic) {
-  const described = (yield* describeTopicConfigs(source, [topic.source])).get(topic.source)
-  const values = valuesOf(described?.ok === true ? described.settings : [])
-  return yield* readExpiredEnds(source, [topic], toRetention((name) => values.get(name)))
-})
-
 export interface ComparedTopics {
   readonly topics: ReadonlyArray<CutTopic>
   readonly verified: ReadonlyArray<VerifiedPartition>
@@ -92,16 +86,19 @@ export type UnsharedByTopic = ReadonlyMap<string, ReadonlyArray<UnsharedEnds>>
 const CONCURRENCY = 8
 
 export const readUnshared = Effect.fnUntraced(
-  function*(source: Cluster, { ends, flow, records }: ReversalInventory, compared: ComparedTopics) {
-    const starts = yield* listStartOffsets(source, compared.topics)
+  function*(clusters: FlowClusters, { ends, flow, records }: ReversalInventory, compared: ComparedTopics) {
+    const starts = yield* listStartOffsets(clusters.source, compared.topics)
+    const copies = compared.topics.map(({ partitions, target }) => ({ source: target, partitions }))
+    const copyStarts = (yield* listReachableStartOffsets(clusters.target, copies)).found
+    const findRetention = yield* readRetentions(clusters.source, compared.topics.map(({ source }) => source))
+    const judge = makeStartJudge(clusters, flow, records)
     const stranded = new Set(compared.stranded.map(partitionNameOf))
     const byTopic = Map.groupBy(compared.verified, ({ targetTopic }) => targetTopic)
     const readTopic = Effect.fnUntraced(function*(topic: CutTopic) {
       const comparisons = new Map(byTopic.get(topic.target)?.map((one) => [one.partition, one]))
-      const startsLater = comparisons.values().some(({ explained }) => explained.beforeTargetStart > 0)
-      const findExpiredEnd = startsLater ? yield* readExpiredOnSource(source, topic) : null
+      const retention = findRetention(topic.source) ?? UNLIMITED
       const openings = findOpenings(records, topic)
-      const gatherFacts = (partition: number): SharingFacts => {
+      const gatherFacts = Effect.fnUntraced(function*(partition: number): Effect.fn.Return<SharingFacts, WireError> {
         const name = partitionName(topic.source, partition)
         const comparison = comparisons.get(partition) ?? null
         const sourceStart = starts.get(name) ?? 0
@@ -109,21 +106,28 @@ export const readUnshared = Effect.fnUntraced(
         const stored = findStored(flow, records, topic, partition, sourceEnd)
         const firstMirrored = firstUncovered(openings?.[partition]?.done ?? [], Math.max(sourceStart, stored.source))
         const firstCopied = firstMirrored + (comparison?.explained.beforeTargetStart ?? 0)
-        const expiredEnd = Math.max(
-          findExpiredEnd?.(name, sourceEnd - firstCopied) ?? 0,
-          findStoredExpiredEnd(records, topic, partition)
-        )
+        const start = copyStarts.get(partitionName(topic.target, partition)) ?? 0
+        const targetEnd = topic.cut.targetOffsets[partition] ?? 0
+        const { onlyOnSource } = yield* judge({
+          source: { topic: topic.source, topicId: topic.sourceId, partition, start: sourceStart },
+          copy: { topic: topic.target, topicId: topic.cut.targetId, partition, start, end: targetEnd },
+          measured: { onlyOnSource: between(firstMirrored, firstCopied) },
+          sourceRetention: retention,
+          // What only a shorter retention on the new primary explains must stay on the old one.
+          copyRetention: retention
+        })
         return {
           sourceStart,
           sourceEnd,
-          targetEnd: topic.cut.targetOffsets[partition] ?? 0,
+          targetEnd,
           stored,
           hasStranded: stranded.has(name),
-          deletedEnd: firstCopied > Math.max(firstMirrored, expiredEnd) ? firstCopied : 0,
+          deletedEnd: onlyOnSource.lost.length > 0 ? firstCopied : 0,
           comparison
         }
-      }
-      return [topic.source, partitionIndexes(topic.partitions).map(gatherFacts).map(decideUnshared)] as const
+      })
+      const facts = yield* Effect.forEach(partitionIndexes(topic.partitions), gatherFacts)
+      return [topic.source, facts.map(decideUnshared)] as const
     })
     const found: UnsharedByTopic = new Map(
       yield* Effect.forEach(compared.topics, readTopic, { concurrency: CONCURRENCY })

@@ -1,0 +1,30 @@
+/** A compacted copy that has records from below its source's log start may have keys that the source no longer has. */
+import { Effect } from "effect"
+import type { ControlRecord, ControlRecords } from "../../../flow/control/recordKind.ts"
+import { needsKeyComparison } from "../../../failover/keyFindings.ts"
+import { TombstoneCheckRecord } from "../../../sync/controlRecords.ts"
+import { hasComparedStarts, type KeyedFlow, readCompactedTopics } from "../../../sync/tombstones.ts"
+import type { MirroredTopic } from "../../../topics/selectTopics.ts"
+import { compareKeys, readKeyContext } from "./compareKeys.ts"
+
+/**
+ * Returns, for each of the topics whose keys can be compared, the keys that only the copy has, by partition. It reads no topic whose
+ * keys were found equal since its last purge. `checks` are the control records that store that.
+ */
+export const comparePurgedKeys = Effect.fnUntraced(
+  function*(parts: KeyedFlow, records: ControlRecords, topics: ReadonlyArray<MirroredTopic>) {
+    const compacted = topics.length === 0 ? [] : yield* readCompactedTopics(parts, records, topics)
+    const doubtful = compacted.filter((topic) => !hasComparedStarts(topic) || needsKeyComparison(topic))
+    const context = yield* readKeyContext(parts, records, doubtful)
+    const deletedKeys = new Map<string, ReadonlyArray<ReadonlyArray<Buffer>>>(
+      compacted.map(({ source }) => [source, []])
+    )
+    const checks: Array<ControlRecord> = []
+    for (const topic of doubtful) {
+      const { check, deleted } = yield* compareKeys(context, topic)
+      deletedKeys.set(topic.source, deleted)
+      checks.push(TombstoneCheckRecord.make([topic.source], check))
+    }
+    return { checks, deletedKeys }
+  }
+)

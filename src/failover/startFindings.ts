@@ -1,0 +1,160 @@
+/** The findings about a copy that starts later or earlier than its source topic (offsets/differences/judge.ts). Pure. */
+import { offsetModeOf } from "../config/offsetMode.ts"
+import { aboutTopic, type Finding, IF_INTENDED, makeFinding, type Remedy } from "../flow/findings/finding.ts"
+import { inOrder } from "../flow/findings/remedy.ts"
+import { partitionName } from "../kafka/wire/partitionName.ts"
+import { type Excuse, EXCUSES, type Judgment } from "../offsets/differences/judge.ts"
+import type { Measurement } from "../offsets/differences/measure.ts"
+import { BEFORE_RESTORING } from "../offsets/replay/replaceCopy.ts"
+import { between, endOf, intersect, size } from "../util/offsetRanges.ts"
+import { pluralize } from "../util/plural.ts"
+import { sum } from "../util/sum.ts"
+import { listFirst } from "../util/text.ts"
+import { makeNextReplay } from "./recordFindings.ts"
+import type { TopicSnapshot } from "./snapshot.ts"
+
+/** A judgment as numbers of records. A count of 0 is absent. */
+export interface StartCounts {
+  readonly onlyOnSource?: Readonly<Partial<Record<Excuse | "lost", number>>>
+  readonly onlyOnTarget?: Readonly<Partial<Record<"expired" | "kept", number>>>
+  /** Some of the missing records came from the target before `reverse`, so only a new copy gets them. */
+  readonly needsNewCopy?: true
+  /** With `onlyOnTarget.kept`: the target offset below which the source has none of the records. */
+  readonly deletableEnd?: number | undefined
+}
+
+export interface JudgedStarts extends StartCounts {
+  readonly topic: string
+  readonly targetTopic: string
+  readonly partition: number
+}
+
+const countEach = <Key extends string>(sets: Readonly<Record<Key, Judgment["onlyOnCopy"]["kept"]>>) => {
+  const counts: Partial<Record<Key, number>> = {}
+  for (const key in sets) if (sets[key].length > 0) counts[key] = size(sets[key])
+  return counts
+}
+
+export const countStarts = (
+  { onlyOnCopy, onlyOnSource }: Judgment,
+  { firstNeededCopy, firstReplayable }: Measurement
+): StartCounts => {
+  const { expired: _, ...wanted } = onlyOnSource
+  const [onSource, onTarget] = [countEach(onlyOnSource), countEach(onlyOnCopy)]
+  const needsNewCopy = Object.values(wanted).some((offsets) =>
+    intersect(offsets, between(0, firstReplayable)).length > 0
+  )
+  return {
+    ...Object.keys(onSource).length > 0 && { onlyOnSource: onSource },
+    ...Object.keys(onTarget).length > 0 && { onlyOnTarget: onTarget },
+    ...needsNewCopy && { needsNewCopy },
+    ...onlyOnCopy.kept.length > 0 && { deletableEnd: Math.min(endOf(onlyOnCopy.kept), firstNeededCopy) }
+  }
+}
+
+type Partitions = ReadonlyArray<JudgedStarts>
+
+const listPartitions = (partitions: Partitions): string =>
+  listFirst(partitions.map(({ partition, topic }) => partitionName(topic, partition)))
+
+/** Empty if a replay would not bring the records back. The steps that replace the copy are added later (replaceCopy.ts). */
+const adviseReplay = (snapshot: TopicSnapshot, topic: string, partitions: Partitions): ReadonlyArray<Remedy> => {
+  if (offsetModeOf(snapshot.flow).resumesFromTarget || partitions.some(({ needsNewCopy }) => needsNewCopy)) return []
+  const text = "To mirror them again, which duplicates the records that the copy still has"
+  return [{ text, command: makeNextReplay(snapshot, topic) }]
+}
+
+const reportDeleted = (snapshot: TopicSnapshot, topic: string, partitions: Partitions): Finding => {
+  const { source, target } = snapshot.flow
+  const records = sum(partitions.map(({ onlyOnSource }) => onlyOnSource?.lost ?? 0))
+  const what = `${pluralize(records, "record")} of ${listPartitions(partitions)}`
+  const message =
+    `"${target}" has deleted the copies of ${what} that "${source}" still has, and its retention does not explain that`
+  const remedies = [
+    ...adviseReplay(snapshot, topic, partitions),
+    { text: `If they were deleted on purpose, delete them on "${source}" too` }
+  ]
+  return makeFinding("copies-deleted", aboutTopic(topic), message, { records, remedies })
+}
+
+type WarnedExcuse = Exclude<Excuse, "expired">
+
+const WARNED_EXCUSES = EXCUSES.filter((excuse) => excuse !== "expired")
+
+const REASONS: Readonly<Record<WarnedExcuse, string>> = {
+  beforeStart: "they precede the flow's start",
+  beforeReversal: "they were deleted before it became the standby",
+  unknownAge: "they may have expired, but their age could not be determined",
+  raisedRetention: "they had expired before the retention was raised",
+  shorterRetention: "it has a shorter retention",
+  sizeLimit: "its retention.bytes may be full"
+}
+
+const adviseOnRetention = (
+  { flow }: TopicSnapshot,
+  targetTopic: string,
+  excuses: ReadonlyArray<WarnedExcuse>
+): ReadonlyArray<Remedy> => [
+  ...excuses.includes("shorterRetention")
+    ? [{
+      text:
+        `${BEFORE_RESTORING}, give ${targetTopic} on "${flow.target}" the retention.ms that it has on "${flow.source}"`
+    }]
+    : [],
+  ...excuses.includes("sizeLimit")
+    ? [{
+      text:
+        `${BEFORE_RESTORING}, raise the retention.bytes of ${targetTopic} on "${flow.target}", and list it in topic.settings.pinned`
+    }]
+    : []
+]
+
+const countWarned = ({ onlyOnSource }: StartCounts): number =>
+  sum(WARNED_EXCUSES.map((excuse) => onlyOnSource?.[excuse] ?? 0))
+
+const reportLaterStart = (snapshot: TopicSnapshot, topic: string, partitions: Partitions): Finding => {
+  const { source, target } = snapshot.flow
+  const records = sum(partitions.map(countWarned))
+  const excuses = WARNED_EXCUSES.filter((excuse) => partitions.some(({ onlyOnSource }) => onlyOnSource?.[excuse]))
+  const what = `${pluralize(records, "old record")} of ${listPartitions(partitions)}`
+  const reasons = excuses.map((excuse) => REASONS[excuse]).join(", or ")
+  const message = `"${target}" lacks ${what} that "${source}" still keeps, because ${reasons}`
+  const remedies = [
+    { text: "If no application reads that far back, nothing needs to be done" },
+    ...inOrder(
+      ...adviseOnRetention(snapshot, partitions[0]?.targetTopic ?? topic, excuses),
+      ...adviseReplay(snapshot, topic, partitions)
+    )
+  ]
+  return makeFinding("copy-starts-later", aboutTopic(topic), message, { records, remedies })
+}
+
+/** The deletion may have been an accident, and then the copy is all that is left. So keeping it comes first. */
+const reportEarlierStart = ({ flow }: TopicSnapshot, topic: string, partitions: Partitions): Finding => {
+  const { source, target } = flow
+  const records = sum(partitions.map(({ onlyOnTarget }) => onlyOnTarget?.kept ?? 0))
+  const what = `${pluralize(records, "record")} of ${listPartitions(partitions)}`
+  const message = `"${target}" still has ${what} that "${source}" has deleted before its retention.ms had passed. ` +
+    `A new consumer would read them on "${target}"`
+  const offsets = partitions.flatMap(({ deletableEnd, partition, targetTopic }) =>
+    deletableEnd === undefined ? [] : [`${partitionName(targetTopic, partition)} below offset ${deletableEnd}`]
+  )
+  const deletion = `${IF_INTENDED}, and they must be gone, delete them on "${target}" with kafka-delete-records.sh`
+  const remedies = [
+    { text: "If that does no harm, or they were deleted by accident, keep them until they expire" },
+    // In a partition that several topics share, the other topics' records lie between them.
+    ...offsets.length === partitions.length ? [{ text: `${deletion}: ${offsets.join(", ")}` }] : []
+  ]
+  return makeFinding("copy-starts-earlier", aboutTopic(topic), message, { records, remedies })
+}
+
+export const assessStarts = (snapshot: TopicSnapshot, all: Partitions): ReadonlyArray<Finding> => {
+  const reportEach = (report: typeof reportDeleted, count: (one: StartCounts) => number | undefined) =>
+    [...Map.groupBy(all.filter((one) => (count(one) ?? 0) > 0), ({ topic }) => topic)]
+      .map(([topic, partitions]) => report(snapshot, topic, partitions))
+  return [
+    ...reportEach(reportDeleted, ({ onlyOnSource }) => onlyOnSource?.lost),
+    ...reportEach(reportLaterStart, countWarned),
+    ...reportEach(reportEarlierStart, ({ onlyOnTarget }) => onlyOnTarget?.kept)
+  ]
+}
