@@ -17,6 +17,7 @@ const CATCH_UP_MS = 45_000
 
 const DELETION = /is not promoted, delete ([\w.-]+) on "(east|west)"/
 const RETENTION = /give ([\w.-]+) on "\w+" the retention.ms that it has/
+const START_OVER = /To start over with what ([\w.-]+) has now, .* delete that topic on the target/
 const SETTING = /set (on\.target\.recreated): (\w+)/
 
 export const runCommand = Effect.fnUntraced(function*(site: HealthySite, ...args: ReadonlyArray<string>) {
@@ -42,6 +43,13 @@ const runKafkaTool = (site: HealthySite, words: ReadonlyArray<string>): void => 
   }
 }
 
+const deleteCopy = (site: HealthySite, side: typeof SIDES[number], topic: string): void => {
+  site.note(`delete ${topic} on ${side}`)
+  const { state, wake } = site.embedded[side]
+  deleteTopic(state, state.topics.get(topic)!)
+  wake()
+}
+
 const followStep = Effect.fnUntraced(function*(site: HealthySite, { command, text }: Remedy) {
   const [, key, value] = SETTING.exec(text) ?? []
   if (key !== undefined) {
@@ -58,12 +66,7 @@ const followStep = Effect.fnUntraced(function*(site: HealthySite, { command, tex
     })
   }
   const [, topic, side] = DELETION.exec(text) ?? []
-  if (topic !== undefined) {
-    site.note(`delete ${topic} on ${side}`)
-    const { state, wake } = site.embedded[side as typeof SIDES[number]]
-    deleteTopic(state, state.topics.get(topic)!)
-    wake()
-  }
+  if (topic !== undefined) deleteCopy(site, side as typeof SIDES[number], topic)
   if (text.startsWith("Once the flow has caught up")) yield* Effect.sleep(CATCH_UP_MS)
   if (command?.[0] === "onceover") yield* runCommand(site, ...command.slice(1))
   else if (command !== undefined) runKafkaTool(site, command)
@@ -81,5 +84,13 @@ export const followRemedy = Effect.fnUntraced(function*(site: HealthySite, { cod
   for (const step of steps) yield* followStep(site, step)
   return true
 })
+
+/** A lane with equal offsets that has a gap gives its advice in a note. Returns the topics that start over. */
+export const followHeldLanes = (site: HealthySite, findings: ReadonlyArray<Finding>): ReadonlySet<string> => {
+  const held = findings.filter(({ code }) => code === "drain-incomplete")
+  const topics = new Set(held.flatMap(({ message }) => START_OVER.exec(message)?.[1] ?? []))
+  for (const topic of topics) deleteCopy(site, site.standby, site.nameOn("standby", topic))
+  return topics
+}
 
 export const awaitRemedies = Effect.sleep(CATCH_UP_MS)

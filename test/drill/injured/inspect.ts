@@ -9,7 +9,7 @@ import type { HealthySite } from "../healthy/site.ts"
 import { isReversible } from "../healthy/steps.ts"
 import { startApplications, stopApplications } from "../healthy/teams.ts"
 import { FILE } from "../setup.ts"
-import { awaitRemedies, followRemedy, runCommand } from "./advice.ts"
+import { awaitRemedies, followHeldLanes, followRemedy, runCommand } from "./advice.ts"
 import {
   compareAccess,
   compareGroups,
@@ -119,7 +119,7 @@ const insist = Effect.fnUntraced(function*(site: HealthySite, ...args: ReadonlyA
       fail(site, `${args[0]} has no way past ${stopping[0]?.code ?? "an error"}`, detail)
       return null
     }
-    const repaired = new Set<string>()
+    const repaired = new Set(followHeldLanes(site, findings))
     const [ofTopics, others] = ["topic", "other"].map((kind) =>
       stopping.filter(({ subject }) => (subject.kind === "topic") === (kind === "topic"))
     )
