@@ -57,7 +57,7 @@ const showsAge = ({ timestamps }: TopicShape): boolean => timestamps !== "absent
 const drawCleanup = (dice: Dice, flow: FlowScene): Pick<TopicShape, "isCompacted" | "retentionMs"> => {
   const retention = dice.chance(0.55) ? { retentionMs: dice.pick([MINUTE_MS, HOUR_MS]) } : {}
   if (!dice.chance(0.25) || hasEqualOffsets(flow.settings) || !keepsOrder(flow)) return retention
-  // `reverse` refuses if the standby has keys that the primary has purged (known-failures/).
+  // `reverse` refuses if the standby still has keys that the primary has expired.
   return { isCompacted: true, ...!isReversible(flow) && retention }
 }
 
