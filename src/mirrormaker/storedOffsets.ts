@@ -43,6 +43,8 @@ export interface StoredOffsets {
   readonly offsets: ReadonlyMap<string, number>
   /** The topics of those partitions. */
   readonly topics: ReadonlySet<string>
+  /** The connectors that have stored offsets of the flow's topics. */
+  readonly writers: ReadonlySet<string>
   /** When MirrorMaker last stored one of them. */
   readonly flushedAtMs: number | undefined
   readonly state: Mm2State
@@ -51,6 +53,7 @@ export interface StoredOffsets {
 export const NO_OFFSETS: StoredOffsets = {
   offsets: new Map(),
   topics: new Set(),
+  writers: new Set(),
   flushedAtMs: undefined,
   state: NOT_FOUND
 }
@@ -94,19 +97,39 @@ const readFromCluster = Effect.fnUntraced(function*(cluster: Cluster, store: Off
   return {
     offsets: new Map(all.map((one) => [partitionNameOf(one), one.offset])),
     topics: new Set(all.map(({ topic }) => topic)),
+    writers,
     flushedAtMs: all.at(-1)?.atMs,
     state: judgeMm2State(workers, store, writers)
   } satisfies StoredOffsets
 })
 
+/** A connector that runs on the source may have its own offsets topic on the target. */
+const checkWritersOnSource = Effect.fnUntraced(function*(source: Cluster, store: OffsetStore, onTarget: StoredOffsets) {
+  const facts = yield* readWorkerFacts(source, store)
+  const state = judgeMm2State(facts, store, onTarget.writers)
+  const hasWorkers = facts.statuses !== null || facts.workers === "up"
+  return hasWorkers && state.kind !== "not-found" ? { ...onTarget, state } : onTarget
+})
+
+/** Before its first flush, only a connector's status shows where it runs. Workers without one may not be MirrorMaker's. */
+const chooseUnflushedState = (onTarget: Mm2State, onSource: Mm2State): Mm2State => {
+  if (onTarget.kind !== "not-found") return onTarget
+  if (onSource.kind === "running" || onSource.kind === "stopped") return onSource
+  const doubt = onSource.kind === "not-found" ? onSource.warning : onSource.why
+  return { kind: "not-found", warning: onTarget.warning ?? doubt }
+}
+
 /** The offsets are on the cluster of Connect's workers. That is the target, unless a connector runs on the source. */
 export const readStoredOffsets = Effect.fnUntraced(
   function*({ source, target }: FlowClusters, store: OffsetStore, mirrored: MirroredSource) {
     const onTarget: StoredOffsets = yield* readFromCluster(target, store, mirrored)
-    if (onTarget.offsets.size > 0 || store.mayBeOnSource !== true) return onTarget
+    if (store.mayBeOnSource !== true) return onTarget
+    if (onTarget.offsets.size > 0) {
+      if (onTarget.state.kind !== "not-found") return onTarget
+      return yield* orIfDenied(checkWritersOnSource(source, store, onTarget), onTarget)
+    }
     const onSource: StoredOffsets = yield* orIfDenied(readFromCluster(source, store, mirrored), NO_OFFSETS)
-    // Before its first flush, only a connector's status shows where it runs.
-    const hasStatus = onSource.state.kind === "running" || onSource.state.kind === "stopped"
-    return onSource.offsets.size > 0 || (hasStatus && onTarget.state.kind === "not-found") ? onSource : onTarget
+    if (onSource.offsets.size === 0) return { ...onTarget, state: chooseUnflushedState(onTarget.state, onSource.state) }
+    return onTarget.state.kind === "running" ? { ...onSource, state: onTarget.state } : onSource
   }
 )

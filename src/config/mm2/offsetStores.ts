@@ -17,6 +17,8 @@ export interface SharedWorkers {
   readonly statusTopics: ReadonlyArray<string>
   /** MirrorMaker's connectors, as far as the file names them. */
   readonly connectors: ReadonlyArray<string>
+  /** A KafkaMirrorMaker2 resource defines them. */
+  readonly isStrimzi?: boolean
 }
 
 /** The topics and the group are on the workers' cluster, normally the target. */
@@ -50,8 +52,12 @@ const guessStatusTopics = (offsetsTopic: string): ReadonlyArray<string> => {
   return before === undefined ? [CONNECT_STATUS] : [`${before}status${after}`, `${before}statuses${after}`]
 }
 
-const describeWorkers = (offsetsTopic: string, statusTopic: string | undefined, connectors: ReadonlyArray<string>) => ({
-  shared: { statusTopics: statusTopic === undefined ? guessStatusTopics(offsetsTopic) : [statusTopic], connectors },
+const describeWorkers = (
+  offsetsTopic: string,
+  statusTopic: string | undefined,
+  rest: Omit<SharedWorkers, "statusTopics">
+) => ({
+  shared: { statusTopics: statusTopic === undefined ? guessStatusTopics(offsetsTopic) : [statusTopic], ...rest },
   mayBeOnSource: true
 })
 
@@ -68,7 +74,7 @@ const locateOffsets = (
   const flow = { source, target, ...(connectorOffsetsTopic ? { connectorOffsetsTopic } : {}) }
   if (style === "connector") {
     const offsetsTopic = topLevel ?? CONNECT_OFFSETS
-    const workers = describeWorkers(offsetsTopic, get("status.storage.topic"), connectorNames)
+    const workers = describeWorkers(offsetsTopic, get("status.storage.topic"), { connectors: connectorNames })
     return { ...flow, offsetsTopic, workerGroup: guessWorkerGroup(offsetsTopic), ...workers }
   }
   // The top-level setting overrides the target cluster's (MirrorMakerConfig.workerConfig).
@@ -78,7 +84,9 @@ const locateOffsets = (
     ...flow,
     offsetsTopic,
     workerGroup: get(`${target}.group.id`) ?? `${source}-mm2`,
-    ...style === "strimzi" ? describeWorkers(offsetsTopic, statusTopic, nameStrimziConnectors(flow)) : {}
+    ...style === "strimzi"
+      ? describeWorkers(offsetsTopic, statusTopic, { connectors: nameStrimziConnectors(flow), isStrimzi: true })
+      : {}
   }
 }
 

@@ -37,12 +37,19 @@ export const readGroupOperations = (
 }
 
 /** Without DESCRIBE on the cluster, ListGroups returns only the groups that the principal may describe. */
-export const mayDescribeCluster = (cluster: Cluster): Effect.Effect<boolean, WireError> =>
-  cluster.retrying(cluster.request({ kind: "any" }, describeCluster, { includeClusterAuthorizedOperations: true }))
-    .pipe(
-      Effect.map(({ clusterAuthorizedOperations }) => allows(clusterAuthorizedOperations, DESCRIBE)),
-      Effect.catchTag("UnsupportedError", () => Effect.succeed(true))
-    )
+export const mayDescribeCluster = (cluster: Cluster): Effect.Effect<boolean, WireError> => {
+  const request = { includeClusterAuthorizedOperations: true }
+  // Before Kafka 2.8, Metadata reports the operations.
+  const fromMetadata = cluster.request({ kind: "any" }, metadata, { ...request, topics: [] }, {
+    minVersion: 8,
+    maxVersion: 10
+  })
+  return cluster.retrying(cluster.request({ kind: "any" }, describeCluster, request)).pipe(
+    Effect.catchTag("UnsupportedError", () => cluster.retrying(fromMetadata)),
+    Effect.map(({ clusterAuthorizedOperations }) => allows(clusterAuthorizedOperations, DESCRIBE)),
+    Effect.catchTag("UnsupportedError", () => Effect.succeed(true))
+  )
+}
 
 /** Why the principal may not READ the group, or null. */
 export const checkGroupRead = (source: Cluster, groupId: string): Effect.Effect<string | null, WireError> =>

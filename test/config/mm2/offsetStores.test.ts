@@ -68,6 +68,7 @@ describe("the location of MirrorMaker's offsets", () => {
       const [store] = yield* storesOf(resource, [EAST], "mirror.yaml")
       assert.include(store?.shared?.statusTopics, "mirrormaker2-cluster-status")
       assert.include(store?.shared?.connectors, "east->west.MirrorSourceConnector")
+      assert.isTrue(store?.shared?.isStrimzi)
     }))
 
   it.effect("is unknown for a missing file, and for one that is not MirrorMaker's", () =>
