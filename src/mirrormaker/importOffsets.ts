@@ -129,7 +129,7 @@ const readOwnProgress = Effect.fnUntraced(
 type OwnProgress = Effect.Success<ReturnType<typeof readOwnProgress>>
 
 /**
- * The partitions in which MirrorMaker may have got further than the flow. `isSpeculative`: only the records on the target suggest
+ * The partitions in which MirrorMaker may have got further than the flow. `isSpeculative`: only the records on the target can show
  * that, because MirrorMaker may have stopped before it stored any offset of the topic.
  */
 const listCandidates = (flow: ResolvedFlow, own: OwnProgress, { offsets, state }: StoredOffsets) =>
@@ -140,8 +140,8 @@ const listCandidates = (flow: ResolvedFlow, own: OwnProgress, { offsets, state }
       findTopicStart(flow, topic.source) === undefined
     const isMirrored = hasTopicOffsets || (startsAtLatest && offsets.size > 0)
     // Unless its workers are known, the copies may be those of a MirrorMaker that still runs.
-    const isSpeculative = !isMirrored && own.withCopies.has(topic.source) && state.kind !== "not-found" &&
-      (startsAtLatest || startOf(flow, topic.source) === "earliest")
+    const isSpeculative = !isMirrored && state.kind !== "not-found" &&
+      (startsAtLatest || (own.withCopies.has(topic.source) && startOf(flow, topic.source) === "earliest"))
     const takesAll = own.isNew(topic) && (isMirrored || isSpeculative)
     return names.flatMap((name, partition) => {
       const stored = offsets.get(name)
@@ -178,12 +178,15 @@ const locateLatest = Effect.fnUntraced(function*(all: ReadonlyArray<CandidateLog
   }
 })
 
-/** Reads the facts of each candidate, and decides it. */
+/**
+ * Reads the facts of each candidate, and decides it. `withoutStart`: the topics that may have copies, but would start at their end
+ * because MirrorMaker's start is unknown.
+ */
 const planPartitions = Effect.fnUntraced(
   function*(flow: ResolvedFlow, clusters: FlowClusters, own: OwnProgress, storedOffsets: StoredOffsets) {
     const { flushedAtMs } = storedOffsets
     const candidates = listCandidates(flow, own, storedOffsets)
-    if (candidates.length === 0) return []
+    if (candidates.length === 0) return { plan: [], withoutStart: [] }
     const sources = yield* openLogs(clusters.source, candidates.map(({ topic }) => topic.source))
     const targets = yield* orIfDenied(openLogs(clusters.target, candidates.map(({ topic }) => topic.target)), null)
     const canCompare = targets !== null && flow.transforms.length === 0
@@ -206,12 +209,17 @@ const planPartitions = Effect.fnUntraced(
       const isNewTopic = own.isNew(topic)
       const decision = decideImport({ ...logFacts, isNewTopic, position, hasStoredOffset, resumption })
       // An application on the target may have written the same key and value, but hardly in the same millisecond.
-      const provesTopic = !isSpeculative || (resumption.kind === "copied" && resumption.keepsTimestamps)
-      return { topic, partition, decision, isCompared, provesTopic, targetEnd: target?.end ?? 0 }
+      const hasCopy = resumption.kind === "copied" && resumption.keepsTimestamps
+      // MirrorMaker's start applies to every topic, whichever has shown it.
+      const provesTopic = !isSpeculative || hasCopy || offsetSinceFlush !== null
+      const maySkipRecords = candidate.startsAtLatest && mayHaveCopies && hasRecords(source)
+      return { topic, partition, decision, isCompared, provesTopic, maySkipRecords, targetEnd: target?.end ?? 0 }
     })
     const planned = yield* Effect.forEach(withLogs, planPartition, { concurrency: SEARCH_CONCURRENCY })
     const proven = new Set(planned.filter(({ provesTopic }) => provesTopic).map(({ topic }) => topic))
-    return planned.filter(({ topic }) => proven.has(topic)) satisfies ReadonlyArray<PlannedPartition>
+    const plan: ReadonlyArray<PlannedPartition> = planned.filter(({ topic }) => proven.has(topic))
+    const atRisk = new Set(planned.filter(({ maySkipRecords }) => maySkipRecords).map(({ topic }) => topic))
+    return { plan, withoutStart: [...atRisk.difference(proven)] }
   }
 )
 
@@ -248,6 +256,14 @@ const describeUnclear = ({ target }: ResolvedFlow, plan: ReadonlyArray<PlannedPa
     ? `MirrorMaker 2's offsets do not match the records on "${target}" for ${names}, so it is unknown where it stopped`
     : `MirrorMaker 2 has no usable offsets for ${names}, but "${target}" may have copies of their records. To let the flow find where it stopped, grant READ on ${topics} on "${target}"`
 }
+
+const describeUnknownStart = ({ target }: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>): string =>
+  `it is unknown where MirrorMaker 2 started and stopped in ${listTopics(topics.map(({ source }) => source))}, ` +
+  `because it has stored no offsets, and the flow has recognized no copy among the records on "${target}". ` +
+  "With auto.offset.reset=latest, the flow would skip the records that have arrived since MirrorMaker stopped. " +
+  `If the flow lacks READ on the target topics, grant it. If the records on "${target}" are not MirrorMaker's, ` +
+  "set topic.start to latest for those topics. Otherwise, set topic.start to the time at which MirrorMaker started, " +
+  "which duplicates its copies, and set on.already.mirrored: continue"
 
 /** Null unless the flow's first start finds records on the target for a source topic that is not `positioned`. */
 const describeUnexplained = (
@@ -358,13 +374,14 @@ export const planImport = Effect.fnUntraced(function*(config: ResolvedConfig, fl
   if (waiting !== undefined) {
     return yield* new OperationFailed("unreadable", `the take-over of ${waiting.topic} has to wait: ${waiting.reason}`)
   }
-  const plan = yield* planPartitions(flow, clusters, own, stored)
+  const { plan, withoutStart } = yield* planPartitions(flow, clusters, own, stored)
   const resumed = listResumed(plan, own)
   const offsets = listGroupOffsets(plan)
   // In its first minute MirrorMaker has mirrored records but flushed no offsets.
   const takesOver = offsets.length > 0 || (own.isFirstStart && !own.hasOffsets)
   const { state } = stored
   if (takesOver && "why" in state) return yield* refuse(flow, state.why)
+  if (takesOver && withoutStart.length > 0) return yield* refuse(flow, describeUnknownStart(flow, withoutStart))
   const takenOver = listTakenOver(own, resumed)
   const topics = new Set([...offsets.map(({ topic }) => topic), ...takenOver.map(({ topic }) => topic.source)])
   if (flow.onAlreadyMirrored === "fail" && flow.transforms.length === 0) {

@@ -356,6 +356,21 @@ describe("a take-over of copies that no stored offset covers", () => {
       })
   )
 
+  itVirtual(
+    "is refused without READ under latest, if MirrorMaker has stored no offset at all",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld(LATEST)
+        world.write("east", "trips", "axyz")
+        world.write("west", "trips", "xy")
+        const grantRead = world.denyRead("trips")
+        assert.match((yield* Effect.flip(world.takeOver())).message, /unknown where MirrorMaker 2 started .* READ/)
+        grantRead()
+        yield* world.run()
+        assert.strictEqual(world.letters("trips"), "xyz")
+      })
+  )
+
   itVirtual("warns without READ if MirrorMaker was restarted in between", () =>
     Effect.gen(function*() {
       const world = yield* makeWorld()

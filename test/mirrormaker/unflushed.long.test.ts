@@ -78,6 +78,55 @@ describe("a topic that has copies and no stored offset", () => {
   )
 })
 
+describe("under latest, without any stored offset", () => {
+  const LATEST = { "consumer.override.auto.offset.reset": "latest" }
+  /** The copies have later timestamps, as under LogAppendTime, so they prove nothing. */
+  const writeUnproven = (world: Effect.Success<ReturnType<typeof makeWorld>>) => {
+    world.write("east", "trips", ["abnop"])
+    world.write("west", "trips", ["n"], 5)
+  }
+
+  itVirtual("the copies of one topic show where the others start", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld(LATEST)
+      world.write("east", "fares", ["amx"])
+      world.write("west", "fares", ["m"])
+      world.write("east", "quiet", ["ayz"])
+      world.write("west", "quiet", [""])
+      writeUnproven(world)
+      yield* world.run()
+      assert.deepStrictEqual(["fares", "quiet", "trips"].map(world.letters), ["mx", "yz", "nop"])
+    }))
+
+  itVirtual("a topic with unproven copies is refused, and the advice loses nothing", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld(LATEST)
+      writeUnproven(world)
+      const { message } = yield* Effect.flip(world.takeOver())
+      assert.match(message, /unknown where MirrorMaker 2 started .* trips.* topic\.start .* duplicates/)
+      const start = new Date("m".charCodeAt(0)).toISOString()
+      yield* world.run({ "topic.start": { trips: start }, "on.already.mirrored": "continue" })
+      assert.strictEqual(world.letters("trips"), "nnop")
+    }))
+
+  itVirtual("such a topic is accepted once topic.start says latest", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld(LATEST)
+      writeUnproven(world)
+      assert.isEmpty((yield* world.takeOver({ "topic.start": { trips: "latest" } })).deferred)
+    }))
+
+  itVirtual("a flow with a transform loses nothing", () =>
+    Effect.gen(function*() {
+      const transform = { transforms: "bare", "transforms.bare.type": "DropHeaders", "transforms.bare.headers": "a" }
+      const world = yield* makeWorld({ ...LATEST, ...transform })
+      world.write("east", "trips", ["amno"])
+      world.write("west", "trips", ["m"])
+      yield* world.run()
+      assert.strictEqual(world.letters("trips"), "mmno")
+    }))
+})
+
 itVirtual(
   "a take-over waits while a topic's copies cannot be examined, and then continues after them",
   () =>
