@@ -196,13 +196,16 @@ export const parseCheckpoint = (text: string): Result.Result<ReadonlyArray<Secti
 
 const formatRereads = (records: number, exact: boolean): ReadonlyArray<string> =>
   records === 0 ? [] : [`${pluralize(records, "record")} ${exact ? "will" : "may"} be consumed again`]
-export const formatState = ({ exact, readAgain, reason, state }: OffsetRow): string =>
-  [
-    // "behind" describes the committed offset, but in the table it would seem to describe the translated one.
-    state === "" ? (exact ? "exact" : "not exact") : state === "behind" ? "not committed yet" : state,
-    ...(reason === null ? [] : [reason]),
-    ...formatRereads(readAgain, exact)
-  ].join(": ")
+
+const nameState = ({ exact, state, unverified }: OffsetRow): string => {
+  if (unverified === true) return "kept"
+  if (state === "") return exact ? "exact" : "not exact"
+  // "behind" describes the committed offset, but in the table it would seem to describe the translated one.
+  return state === "behind" ? "not committed yet" : state
+}
+
+export const formatState = (row: OffsetRow): string =>
+  [nameState(row), ...(row.reason === null ? [] : [row.reason]), ...formatRereads(row.readAgain, row.exact)].join(": ")
 
 const sideOf = (row: OffsetRow, side: "source" | "target") => ({
   topic: row[`${side}Topic`],

@@ -7,8 +7,8 @@ export type Anchor =
   & (
     /** `target` is the copy of the source offset `record`, which is the first record from `source` on. */
     | { readonly kind: "exact"; readonly record: number }
-    /** "early": the records show that. "checkpoint": only MirrorMaker's checkpoint does. */
-    | { readonly kind: "early" | "checkpoint" }
+    /** `target` may precede that copy. */
+    | { readonly kind: "early" }
   )
 
 /** The source offsets below `sourceEnd` have their copies below `targetEnd`. The anchors divide that range. */
@@ -22,7 +22,7 @@ export const toAnchoredRuns = (
   let next = { source: 0, target: 0 }
   const fillUpTo = (source: number): void => {
     if (source <= next.source) return
-    // A checkpoint may be early, so only an exact anchor shows where the earlier copies end.
+    // Only an exact anchor shows where the earlier copies end.
     const end = sorted.find((one) => one.kind === "exact" && one.source >= source)?.target ?? targetEnd
     runs.push(looseRun(next.source, source - next.source, next.target, end - 1))
   }

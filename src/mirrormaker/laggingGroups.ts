@@ -3,8 +3,8 @@
  * precede the flow's, so without these anchors such a group would start its partition again.
  *
  * MirrorMaker writes a partition in order, so a group resumes at the copy of its next record. MirrorMaker's checkpoint shows where
- * to search for that copy. It is taken unchecked only if the copy cannot be recognised, as after a transform, because it is usually
- * early, and old releases of MirrorMaker wrote checkpoints that skip records.
+ * to search for that copy. It is never taken unchecked, because old releases of MirrorMaker wrote checkpoints that skip records. If
+ * a transform has changed the copy, the checkpoint counts up to the first record that has the original's timestamp.
  */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
@@ -26,6 +26,7 @@ import {
   SEARCH_CONCURRENCY
 } from "../topics/copies.ts"
 import { checkpointsTopic } from "../topics/naming.ts"
+import { listFirst } from "../util/text.ts"
 import type { Anchor } from "./anchors.ts"
 import { type Checkpoint, parseCheckpoint } from "./formats.ts"
 
@@ -45,7 +46,7 @@ interface LaggingPosition {
 const SOURCE_FETCH_BYTES = 16 * 1024
 /** How many target offsets one scan reads. */
 const MAX_SCANNED = 20_000
-/** The flow does not mirror meanwhile, so the remaining groups then get their checkpoints. */
+/** The flow does not mirror meanwhile, so the remaining groups then get no anchors. */
 const SEARCH_TIMEOUT_MS = 60_000
 
 /** Groups that have the same offset in a partition share an entry. */
@@ -98,28 +99,25 @@ const readCheckpoints = Effect.fnUntraced(function*({ offsets, sourceAlias }: Re
 interface ScanResult {
   /** The first copy. It is not `isUnique` if an identical record follows, which may be the real copy. */
   readonly copy: { readonly offset: number; readonly isUnique: boolean } | null
-  /** The offsets of the records that have the original's timestamp, as a transformed copy would. */
-  readonly sameTime: ReadonlyArray<number>
+  /** The offset of the first record that was produced with the original's timestamp, as a transformed copy would be. */
+  readonly firstSameTime: number | null
 }
 
 const scanForCopy = Effect.fnUntraced(
   function*(log: PartitionLog, original: Rec, from: number): Effect.fn.Return<ScanResult, WireError> {
     const copies: Array<number> = []
-    const sameTime: Array<number> = []
+    let firstSameTime: number | null = null
     yield* scanLog({ ...log, stable: Math.min(log.stable, from + MAX_SCANNED) }, from, (records) => {
       for (const record of records) {
-        if (record.timestamp === original.timestamp) sameTime.push(record.offset)
+        if (record.timestamp === original.timestamp && record.hasAppendTime !== true) firstSameTime ??= record.offset
         if (isCopy(original, record, true)) copies.push(record.offset)
       }
       return copies.length === 0
     })
     const [offset, second] = copies
-    return { copy: offset === undefined ? null : { offset, isUnique: second !== offset + 1 }, sameTime }
+    return { copy: offset === undefined ? null : { offset, isUnique: second !== offset + 1 }, firstSameTime }
   }
 )
-
-const trustCheckpoint = (position: number, target: PartitionLog, checkpoint: number | null): Anchor | null =>
-  checkpoint === null || checkpoint > target.end ? null : { kind: "checkpoint", source: position, target: checkpoint }
 
 const searchAnchor = Effect.fnUntraced(function*(
   { at, position }: LaggingPosition,
@@ -128,24 +126,28 @@ const searchAnchor = Effect.fnUntraced(function*(
   checkpoint: number | null
 ): Effect.fn.Return<Anchor | null, WireError> {
   const [original] = yield* readFrom(source, position, { maxBytes: SOURCE_FETCH_BYTES })
-  if (original === undefined || original.offset >= at.offset) return trustCheckpoint(position, target, checkpoint)
+  if (original === undefined || original.offset >= at.offset) return null
   const since = yield* findOffsetSince(target, original.timestamp)
-  const sameTime: Array<number> = []
+  const likely = Math.max(since, checkpoint ?? 0)
+  const first = yield* scanForCopy(target, original, likely)
   // A killed MirrorMaker has written some records twice, and its checkpoint may be among the second copies.
-  for (const from of new Set([Math.max(since, checkpoint ?? 0), since])) {
-    const found = yield* scanForCopy(target, original, from)
-    if (found.copy !== null) {
-      const anchor = { source: Math.max(position, source.start), target: found.copy.offset }
-      return found.copy.isUnique ? { ...anchor, kind: "exact", record: original.offset } : { ...anchor, kind: "early" }
-    }
-    sameTime.push(...found.sameTime)
+  const { copy, firstSameTime } = first.copy !== null || likely === since
+    ? first
+    : yield* scanForCopy(target, original, since)
+  if (copy !== null) {
+    const anchor = { source: Math.max(position, source.start), target: copy.offset }
+    return copy.isUnique ? { ...anchor, kind: "exact", record: original.offset } : { ...anchor, kind: "early" }
   }
-  const [first] = sameTime
-  const skipsRecords = first !== undefined && checkpoint !== null && sameTime.every((offset) => offset < checkpoint)
-  return skipsRecords
-    ? { kind: "early", source: position, target: first }
-    : trustCheckpoint(position, target, checkpoint)
+  if (checkpoint === null || firstSameTime === null) return null
+  return { kind: "early", source: position, target: Math.min(checkpoint, firstSameTime) }
 })
+
+const warnOfUnanchored = ({ name, source, target }: ResolvedFlow, partitions: ReadonlySet<string>) =>
+  partitions.size === 0 ? Effect.void : Effect.logWarning(
+    `flow ${name}: could not find where the groups that lag in ${listFirst([...partitions])} resume on "${target}". ` +
+      "They keep the offsets that they have there, or else start early, which may be at the first record. " +
+      `To get exact offsets, let them catch up on "${source}" before they move`
+  )
 
 /** Returns the anchors by source partition name. Sends no Fetch request unless a group lags. */
 export const findAnchors = Effect.fnUntraced(
@@ -157,20 +159,20 @@ export const findAnchors = Effect.fnUntraced(
     const sources = yield* openLogs(clusters.source, lagging.map(({ at }) => at.topic))
     const targets = yield* orIfDenied(openLogs(clusters.target, lagging.map(({ at }) => at.target)), null)
     const deadlineMs = (yield* nowMs) + SEARCH_TIMEOUT_MS
+    const unanchored = new Set<string>()
     const addAnchor = Effect.fnUntraced(function*(one: LaggingPosition) {
-      const { at, position } = one
+      const { at } = one
       const source = sources.get(at.topic)?.[at.partition]
       const target = targets?.get(at.target)?.[at.partition]
-      if (source === undefined || target === undefined) return
-      const checkpoint = findCheckpoint(one)
-      const unchecked = trustCheckpoint(position, target, checkpoint)
-      const anchor = (yield* nowMs) < deadlineMs
-        ? yield* orIfDenied(searchAnchor(one, source, target, checkpoint), unchecked)
-        : unchecked
+      const anchor = source !== undefined && target !== undefined && (yield* nowMs) < deadlineMs
+        ? yield* orIfDenied(searchAnchor(one, source, target, findCheckpoint(one)), null)
+        : null
       const name = partitionNameOf(at)
-      if (anchor !== null) anchors.set(name, [...anchors.get(name) ?? [], anchor])
+      if (anchor === null) unanchored.add(name)
+      else anchors.set(name, [...anchors.get(name) ?? [], anchor])
     })
     yield* Effect.forEach(lagging, addAnchor, { concurrency: SEARCH_CONCURRENCY, discard: true })
+    yield* warnOfUnanchored(flow, unanchored)
     return anchors
   }
 )

@@ -16,24 +16,13 @@ import { slotsOf, writeEntries } from "../txn/ledger/bypassPeriods.ts"
 import { ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
 import { makeProducer } from "../txn/producer/producer.ts"
 import { between } from "../util/offsetRanges.ts"
-import { listFirst } from "../util/text.ts"
-import { type Anchor, toAnchoredRuns } from "./anchors.ts"
+import { toAnchoredRuns } from "./anchors.ts"
 import { type CopiedPartition, findAnchors } from "./laggingGroups.ts"
 
 export interface ResumedPartition extends CopiedPartition {
   readonly topicId: string
   readonly targetId: string
   readonly targetEnd: number
-}
-
-const warnOfCheckpoints = (flow: ResolvedFlow, anchors: ReadonlyMap<string, ReadonlyArray<Anchor>>) => {
-  const names = [...anchors].flatMap(([name, all]) => all.some(({ kind }) => kind === "checkpoint") ? [name] : [])
-  return names.length === 0 ? Effect.void : Effect.logWarning(
-    `flow ${flow.name}: the groups that lag in ${
-      listFirst(names)
-    } resume at MirrorMaker 2's checkpoints, which could not be ` +
-      `checked against the records. To get exact offsets, let them catch up on "${flow.source}" before they move`
-  )
 }
 
 /** Null if the flow has yet to begin its map. */
@@ -48,7 +37,6 @@ export const recordInMap = Effect.fnUntraced(
   function*(flow: ResolvedFlow, clusters: FlowClusters, resumed: ReadonlyArray<ResumedPartition>) {
     if (!flow.offsets.map || !offsetModeOf(flow).storesMap) return
     const anchors = yield* findAnchors(flow, clusters, resumed.filter(({ targetEnd }) => targetEnd > 0))
-    yield* warnOfCheckpoints(flow, anchors)
     const toRuns = (one: ResumedPartition) =>
       toAnchoredRuns(anchors.get(partitionNameOf(one)) ?? [], one.offset, one.targetEnd)
     const map = yield* openBegunMap(flow, clusters)

@@ -22,6 +22,14 @@ export interface OffsetRow {
   readonly committed: number | null
   readonly state: string
   readonly reason: string | null
+  /** The group keeps a later offset than the translated one, and it could not be checked whether that skips records. */
+  readonly unverified?: boolean
+}
+
+const UNVERIFIED = {
+  unverified: true,
+  reason: "the group keeps its offset on the target, which could not be checked and may skip records. " +
+    "Let the group catch up on the source, and translate its offsets again"
 }
 
 export const toRow = (flow: string, row: GroupOffset & Pick<OffsetRow, "readAgain">): OffsetRow => ({
@@ -38,5 +46,6 @@ export const toRow = (flow: string, row: GroupOffset & Pick<OffsetRow, "readAgai
   readAgain: row.readAgain,
   committed: row.targetCommitted,
   state: row.state,
-  reason: row.reason
+  reason: row.reason,
+  ...row.isUnverified === true && row.state === "synced" && UNVERIFIED
 })

@@ -1,6 +1,7 @@
 /** Where the groups that lag among MirrorMaker 2's copies resume after a take-over. */
 import { assert, describe } from "@effect/vitest"
 import { Effect, Logger } from "effect"
+import { renderOffsets } from "../../src/cli/offsetsCommand.ts"
 import { alterGroupOffsets } from "../../src/kafka/admin/groups.ts"
 import { checkpointRecord } from "../../src/mirrormaker/formats.ts"
 import { importMm2Offsets } from "../../src/mirrormaker/importOffsets.ts"
@@ -95,7 +96,7 @@ describe("a group that lags among MirrorMaker's copies", () => {
       })
   )
 
-  itVirtual("keeps its place among the duplicates of a MirrorMaker that was killed", () =>
+  itVirtual("keeps its offset among the duplicates of a MirrorMaker that was killed", () =>
     Effect.gen(function*() {
       const world = yield* makeWorld("abcdecdefgh")
       yield* world.sync("slow", 3, 6)
@@ -142,32 +143,50 @@ describe("a group that lags among MirrorMaker's copies", () => {
       assert.strictEqual(world.west.unread("slow", "trips"), "fghij")
     }))
 
-  itVirtual("gets its checkpoint, with a warning, once the search has used up its time", () =>
-    Effect.gen(function*() {
-      const world = yield* makeWorld()
-      const partitions = Array.from({ length: 100 }, (_, partition) => partition)
-      for (const cluster of [world.east, world.west]) cluster.grow("trips", partitions.length)
-      for (const partition of partitions.slice(1)) {
-        const records = ["a", "b", "c"].map((value, timestampMs) => ({ value, timestampMs }))
-        for (const cluster of [world.east, world.west]) cluster.append("trips", partition, records)
-        world.flush(partition, 2)
-        world.checkpoint("slow", 2, 1, partition)
-        yield* world.commit(world.east, "slow", 2, partition)
-      }
-      // Only the search fetches so little.
-      world.east.faults(({ apiName, request }) =>
-        apiName === "Fetch" && request.maxBytes === 16 * 1024
-          ? { kind: "delay", requestMs: 0, responseMs: 15_000 }
-          : null
-      )
-      yield* world.importOffsets
-      world.east.faults(() => null)
-      assert.match(world.warnings.join("\n"), /resume at MirrorMaker 2's checkpoints/)
-      yield* world.catchUp
-      const { offsets } = world.west.state.groups.get("slow")!
-      assert.sameMembers([...new Set(offsets.values().map(({ offset }) => offset))], [1, 2])
-      assert.strictEqual(offsets.size, partitions.length - 1)
-    }))
+  itVirtual(
+    "gets no unchecked checkpoint, but a warning, once the search has used up its time",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld()
+        const partitions = Array.from({ length: 100 }, (_, partition) => partition)
+        for (const cluster of [world.east, world.west]) cluster.grow("trips", partitions.length)
+        for (const partition of partitions.slice(1)) {
+          const records = ["a", "b", "c"].map((value, timestampMs) => ({ value, timestampMs }))
+          for (const cluster of [world.east, world.west]) cluster.append("trips", partition, records)
+          world.flush(partition, 2)
+          world.checkpoint("slow", 2, 1, partition)
+          yield* world.commit(world.east, "slow", 2, partition)
+        }
+        // Only the search fetches so little.
+        world.east.faults(({ apiName, request }) =>
+          apiName === "Fetch" && request.maxBytes === 16 * 1024
+            ? { kind: "delay", requestMs: 0, responseMs: 15_000 }
+            : null
+        )
+        yield* world.importOffsets
+        world.east.faults(() => null)
+        assert.match(world.warnings.join("\n"), /could not find where the groups that lag in trips-/)
+        yield* world.catchUp
+        const { offsets } = world.west.state.groups.get("slow")!
+        assert.sameMembers([...new Set(offsets.values().map(({ offset }) => offset))], [0, 2])
+        assert.strictEqual(offsets.size, partitions.length - 1)
+      })
+  )
+
+  itVirtual(
+    "skips nothing with too late a checkpoint if the target sets its own timestamps",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld("")
+        world.west.configure("topic", "trips", { "message.timestamp.type": "LogAppendTime" })
+        for (const value of "abcdefgh") world.west.append("trips", 0, [{ value }])
+        for (const group of ["checkpointed", "neither"]) yield* world.commit(world.east, group, 3)
+        world.checkpoint("checkpointed", 3, 6)
+        yield* world.takeOver
+        for (const group of ["checkpointed", "neither"]) assert.include(world.west.unread(group, "trips"), "defghij")
+        assert.match(world.warnings.join("\n"), /could not find where the groups that lag in trips-0/)
+      })
+  )
 
   itVirtual("skips nothing if it is reset after the take-over", () =>
     Effect.gen(function*() {
@@ -188,14 +207,14 @@ describe("a group that lags among copies that a transform has changed", () => {
   })
   const PROMOTE = "promote --allow group-rereads --allow differences"
 
-  itVirtual("gets MirrorMaker's checkpoint, with a warning", () =>
+  itVirtual("gets a checkpoint that the timestamps confirm", () =>
     Effect.gen(function*() {
       const world = yield* makeMaskedWorld
       yield* world.sync("synced", 5, 4)
       yield* world.commit(world.east, "checkpointed", 3)
       world.checkpoint("checkpointed", 3, 2)
       yield* world.takeOver
-      assert.match(world.warnings.join("\n"), /lag in trips-0 resume at MirrorMaker 2's checkpoints/)
+      assert.notMatch(world.warnings.join("\n"), /groups that lag/)
       assert.notInclude(listCodes(yield* world.run(PROMOTE)), "group-ahead")
       assert.strictEqual(world.west.unread("synced", "trips"), "EFGHij")
       assert.strictEqual(world.west.unread("checkpointed", "trips"), "CDEFGHij")
@@ -219,7 +238,9 @@ describe("a group that lags among copies that a transform has changed", () => {
         yield* world.commit(world.east, "slow", 5)
         yield* world.commit(world.west, "slow", 4)
         yield* world.takeOver
-        yield* world.run("offsets translate --group slow --commit --rewind")
+        const { json: rows } = yield* world.run("offsets translate --group slow --commit --rewind")
+        assert.include(rows[0], { committed: 4, unverified: true })
+        assert.match(renderOffsets(rows, false), /4 +kept: .* could not be checked.* catch up on the source/)
         assert.strictEqual(world.west.unread("slow", "trips"), "EFGHij")
         assert.sameMembers(listGroupCodes(yield* world.run(PROMOTE, 1)), ["group-rereads", "group-unverified"])
         yield* world.commit(world.east, "slow", 9)
