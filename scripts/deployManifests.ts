@@ -33,6 +33,7 @@ const HEAD = `# onceover on Kubernetes without Helm: kubectl -n kafka apply -f d
 # HorizontalPodAutoscaler and set spec.replicas.
 #
 # Keep the objects in this one list. The pods have the configuration (&config) as an annotation, so applying a change replaces them.
+# Keep secrets out of the configuration, because everyone who may read a pod can read that annotation.
 apiVersion: v1
 kind: List
 items:

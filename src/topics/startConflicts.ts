@@ -13,7 +13,7 @@ const REMEDIES: ReadonlyArray<Remedy> = [
 ]
 
 const describeConflict = ({ unused, used }: StartConflict): string =>
-  `"${used[0]}: ${used[1]}" applies only because it stands before "${unused[0]}: ${unused[1]}"`
+  `"${used[0]}: ${used[1]}" applies only because it precedes "${unused[0]}: ${unused[1]}"`
 
 /** `topics` are those whose start the flow has not stored yet. Returns one finding for each pair of keys. */
 export const reportStartConflicts = (flow: ResolvedFlow, topics: ReadonlyArray<string>): ReadonlyArray<Finding> => {

@@ -96,8 +96,8 @@ describe("the order of the keys", () => {
       const flow = flowOf(yield* loadFlow({ "topic.start": starts }))
       const messages = reportStartConflicts(flow, ["ax", "ay", "aay", "b", "c", "d"]).map(({ message }) => message)
       assert.lengthOf(messages, 2)
-      assert.include(messages[0], `about ay, aay: "a.*: latest" applies only because it stands before ".*y: earliest"`)
-      assert.include(messages[1], `about b: "b|c: latest" applies only because it stands before "b: earliest"`)
+      assert.include(messages[0], `about ay, aay: "a.*: latest" applies only because it precedes ".*y: earliest"`)
+      assert.include(messages[1], `about b: "b|c: latest" applies only because it precedes "b: earliest"`)
     }))
 
   itVirtual("is in the log of a running flow, also for a topic that appears later", () =>
