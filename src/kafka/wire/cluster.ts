@@ -115,7 +115,10 @@ export interface Cluster {
    * seconds. Call it before an end offset is taken as proof that records are lost, or that none is.
    */
   readonly confirmBrokers: Effect.Effect<void, WireError>
-  /** The highest finalized level of each feature ("share.version" -> 2). Cached for at most metadata.max.age.ms. */
+  /**
+   * The highest finalized level of each feature ("share.version" -> 2). Cached for metadata.max.age.ms, and after that until a
+   * broker responds that knows them.
+   */
   readonly features: Effect.Effect<ReadonlyMap<string, number>, WireError>
   /** Brokers with a problem come last. */
   readonly brokers: Effect.Effect<ReadonlyArray<BrokerNode>, WireError>

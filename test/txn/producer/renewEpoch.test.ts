@@ -1,6 +1,7 @@
 /** An epoch for each transaction (ledger rule R17), on targets that accept a repeated marker. */
 import { assert, describe } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
+import { apiVersions } from "../../../src/kafka/wire/messages/apiVersions.ts"
 import { endTxn } from "../../../src/kafka/wire/messages/endTxn.ts"
 import { initProducerId } from "../../../src/kafka/wire/messages/initProducerId.ts"
 import {
@@ -157,6 +158,20 @@ itVirtual("on Kafka 4.2, a producer sends no request between two transactions", 
     yield* write(producer, "second")
     assert.deepStrictEqual([counts.inits, repeated.used], [1, false])
   }))
+
+itVirtual(
+  "a broker that does not know the features yet changes nothing for a running producer",
+  () =>
+    Effect.gen(function*() {
+      const { counts, producer, target } = yield* setUp({})
+      yield* commit(producer, "first")
+      const response = { errorCode: 0, apiKeys: [], finalizedFeaturesEpoch: -1, finalizedFeatures: [] }
+      const starting = target.control(apiVersions, () => ({ kind: "answer", response }))
+      yield* Effect.sleep("75 seconds")
+      yield* commit(producer, "second")
+      assert.deepStrictEqual([starting.used, counts.inits, yield* producer.version], [true, 1, 2])
+    })
+)
 
 itVirtual("a running producer follows an upgrade of the target, and a downgrade", () =>
   Effect.gen(function*() {

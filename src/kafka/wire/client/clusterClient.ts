@@ -45,8 +45,9 @@ const makeFeatureReader = (client: ClientState): Cluster["features"] => {
     if (known !== null && known.atMs >= (yield* client.oldestFreshMs)) return known.levels
     const { link } = yield* connect(client, { kind: "any" }, CONTROL)
     const { features } = yield* requestApiVersions(link, client.config.requestTimeoutMs)
-    // A broker that has just started does not know the features yet, so its response is not cached.
-    if (features.epoch >= 0) known = { levels: features.levels, atMs: yield* nowMs }
+    // A broker that has just started does not know the features yet, so its response replaces nothing.
+    if (features.epoch < 0) return known?.levels ?? features.levels
+    known = { levels: features.levels, atMs: yield* nowMs }
     return features.levels
   })
 }
