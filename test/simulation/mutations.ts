@@ -93,6 +93,8 @@ export const MUTATIONS: Readonly<Record<string, Mutations>> = {
   W23: patch(PRODUCER, /endedInEpoch !== null/, "endedInEpoch?.commit === false"),
   // Renews the epoch however long ago the producer last had the transactional id. Aborts a successor's transaction.
   W24: patch(RENEWAL, /const PROOF_MS = .*/, "const PROOF_MS = Infinity"),
+  // Takes the target's transaction version for that of a hanging transaction, which then gets the next transaction's outcome.
+  W25: patch("hangingOutcome.ts", /determineVersion\(transaction, evidence\)/, "evidence.defaultVersion"),
   // Takes every offset that the share group has passed for mirrored. Loss without the ledger.
   U1: patch("../../offsets/repair/backlog.ts", /if \(this\.#awaitsRestart\(at\)\) return/, "if (true) return"),
   // Commits a KIP-1289 repair without reading the offset map again. Duplicates.

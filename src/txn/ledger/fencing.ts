@@ -11,7 +11,7 @@ import { nowMs } from "../../kafka/wire/retry.ts"
 import { defaultProducerSettings } from "../producer/producerSettings.ts"
 import { acquireProducerId } from "../producer/initProducerId.ts"
 import type { ProducerRefused } from "../producer/produceErrors.ts"
-import { describeTransaction } from "./hanging.ts"
+import { describeTransaction, isIdle } from "./hanging.ts"
 import type { UndecidedEntry } from "./ledgerState.ts"
 
 /** After this long without a fencing the timeouts start over. Otherwise every outage would lengthen them permanently. */
@@ -134,9 +134,8 @@ export const makeFencer = (options: FencerOptions): Effect.Effect<Fencer, never,
 
     const fence = Effect.fnUntraced(function*(transactionalId: string): Effect.fn.Return<void> {
       const state = yield* describeTransaction(cluster, purpose, transactionalId)
-      // If the transaction is complete, fencing would abort nothing and would erase its outcome on the coordinator.
-      const isComplete = state?.transactionState.startsWith("Complete") === true
-      yield* isComplete ? endHanging(transactionalId) : fenceProducer(transactionalId)
+      // Fencing an idle producer would abort nothing. It would only disturb the producer, and erase its last outcome.
+      yield* state !== null && isIdle(state) ? endHanging(transactionalId) : fenceProducer(transactionalId)
       // A failed attempt also doubles the timeout, so that retries back off.
       timers.fenced(transactionalId)
     })

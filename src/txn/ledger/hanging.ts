@@ -236,6 +236,19 @@ export const fetchMarkerStatus = Effect.fnUntraced(function*(
   }
 })
 
+type CoordinatorState = ResponseOf<typeof describeTransactions>["transactionStates"][number]
+
+/** How the id's last transaction ended. Null if the coordinator's state does not show it. */
+export const toDecision = (state: CoordinatorState): CoordinatorDecision | null => {
+  const { producerEpoch: epoch, producerId, transactionState } = state
+  if (transactionState.endsWith("Commit")) return { producerId, epoch, outcome: "committed" }
+  return transactionState.endsWith("Abort") ? { producerId, epoch, outcome: "aborted" } : null
+}
+
+/** True if the id has no open transaction and no markers to write. It is Empty after an epoch renewal (R17). */
+export const isIdle = ({ transactionState }: CoordinatorState): boolean =>
+  transactionState === "Empty" || transactionState.startsWith("Complete")
+
 /**
  * Asks the coordinator how the id's last transaction ended. Null if none has ended or the request fails. Call it before
  * InitProducerId, which erases the outcome.
@@ -245,9 +258,7 @@ export const fetchDecision = (
   purpose: string,
   transactionalId: string
 ): Effect.Effect<CoordinatorDecision | null> =>
-  Effect.map(describeTransaction(cluster, purpose, transactionalId), (state) => {
-    if (state === null) return null
-    const { producerEpoch: epoch, producerId, transactionState } = state
-    if (transactionState.endsWith("Commit")) return { producerId, epoch, outcome: "committed" }
-    return transactionState.endsWith("Abort") ? { producerId, epoch, outcome: "aborted" } : null
-  })
+  Effect.map(
+    describeTransaction(cluster, purpose, transactionalId),
+    (state) => state === null ? null : toDecision(state)
+  )

@@ -238,8 +238,7 @@ const openProducer = Effect.fnUntraced(function*(
     cluster: options.target,
     purpose,
     transactionalId,
-    outcomeInLedger: ({ epoch, producerId }) => ledger.reader.state().outcomeOf(producerId, epoch),
-    isLedgerComplete: () => ledger.reader.state().isComplete,
+    ledger: () => ledger.reader.state(),
     log: options.log
   })
   const producer = yield* makeTransactionalProducer({

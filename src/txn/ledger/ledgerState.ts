@@ -80,6 +80,14 @@ export interface SnapshotContent {
  */
 const indexEpoch = (epoch: number): number => (epoch % 2) * 0x8000 + (epoch >> 1)
 
+const hasEpoch = (epochs: MutableRangeSet, epoch: number): boolean =>
+  epochs.within([{ first: indexEpoch(epoch), last: indexEpoch(epoch) }]).length > 0
+
+/** A producer's epochs under each transaction version. */
+type EpochsByVersion = Readonly<Record<1 | 2, MutableRangeSet>>
+
+const makeEpochs = (): EpochsByVersion => ({ 1: new MutableRangeSet(), 2: new MutableRangeSet() })
+
 export class LedgerState {
   readonly #done = new Map<string, { readonly slot: Slot; readonly done: MutableRangeSet }>()
   /** Ascending by offset. */
@@ -99,7 +107,9 @@ export class LedgerState {
     {
       readonly epoch: number
       readonly commit: boolean
-      readonly committed: { readonly 1: MutableRangeSet; readonly 2: MutableRangeSet }
+      readonly committed: EpochsByVersion
+      /** The epochs of all decided entries, whether committed or aborted. */
+      readonly ended: EpochsByVersion
     }
   >()
   #sinceSnapshot = { entries: 0, bytes: 0 }
@@ -139,9 +149,16 @@ export class LedgerState {
     const decided = this.#decided.get(producerId)
     if (decided === undefined) return null
     if (decided.epoch === epoch) return decided.commit ? "committed" : "aborted"
-    const index = indexEpoch(epoch)
-    const has = (epochs: MutableRangeSet): boolean => epochs.within([{ first: index, last: index }]).length > 0
-    return has(decided.committed[1]) ? "unsure" : has(decided.committed[2]) ? "committed" : null
+    if (hasEpoch(decided.committed[1], epoch)) return "unsure"
+    return hasEpoch(decided.committed[2], epoch) ? "committed" : null
+  }
+  /** The transaction version of the producer's entries in this epoch. Null if the part of the log that was read has none. */
+  versionOf(producerId: ProducerId, epoch: number): 1 | 2 | null {
+    const open = this.#open.find((entry) => entry.producerId === producerId && entry.epoch === epoch)
+    if (open !== undefined) return open.done.transactionVersion
+    const ended = this.#decided.get(producerId)?.ended
+    if (ended === undefined) return null
+    return ([1, 2] as const).find((version) => hasEpoch(ended[version], epoch)) ?? null
   }
   /** The partition's last stable offset, as last seen. */
   get lastStable(): number {
@@ -314,12 +331,13 @@ export class LedgerState {
     }
     if (closed.length === 0) return
     this.#open = left
-    const committed = this.#decided.get(producerId)?.committed ??
-      { 1: new MutableRangeSet(), 2: new MutableRangeSet() }
-    this.#decided.set(producerId, { epoch: closed.at(-1)?.epoch ?? -1, commit, committed })
-    if (!commit) return
+    const { committed, ended } = this.#decided.get(producerId) ?? { committed: makeEpochs(), ended: makeEpochs() }
+    this.#decided.set(producerId, { epoch: closed.at(-1)?.epoch ?? -1, commit, committed, ended })
     for (const { done, epoch: entryEpoch, key } of closed) {
-      committed[done.transactionVersion].add(indexEpoch(entryEpoch), indexEpoch(entryEpoch))
+      const index = indexEpoch(entryEpoch)
+      ended[done.transactionVersion].add(index, index)
+      if (!commit) continue
+      committed[done.transactionVersion].add(index, index)
       this.#add(key, done.slot, done.ranges)
     }
   }

@@ -33,6 +33,7 @@ import {
   adviseFailedMarker,
   writeMarker
 } from "./hanging.ts"
+import { determineOutcome, determineVersion, type TransactionHistory } from "./hangingOutcome.ts"
 import {
   type RequestContext,
   isPermanentRejection,
@@ -41,7 +42,6 @@ import {
   type UnreachablePartitions
 } from "./leaderRequests.ts"
 import type { TransactionIdentity } from "./rules.ts"
-import type { RecordedOutcome } from "./ledgerState.ts"
 import type { ProducerId } from "../../kafka/wire/protocol/bytes.ts"
 
 /** How often an unresponsive leader is retried for partitions that the lane is not writing to. */
@@ -81,10 +81,7 @@ export interface MarkerCheckOptions {
   readonly cluster: Cluster
   readonly purpose: string
   readonly transactionalId: string
-  /** The transaction's outcome in the ledger. Null if it has no entry. */
-  readonly outcomeInLedger: (producing: TransactionIdentity) => RecordedOutcome | null
-  /** True if the ledger was read from its first entry. */
-  readonly isLedgerComplete: () => boolean
+  readonly ledger: () => TransactionHistory
   readonly log: (level: "debug" | "info" | "warn", message: string) => void
 }
 
@@ -355,10 +352,7 @@ export class MarkerCheck implements PartitionGate {
 
   *#endHanging(at: UnverifiedPartition, open: OpenTransaction): Effect.fn.Return<void, BindingStopped> {
     const { cluster, log, purpose, transactionalId } = this.#options
-    const { version } = at.transaction ?? this.#writer
-    const outcome = at.transaction?.own.epoch === open.epoch
-      ? at.transaction.outcome ?? this.#recordedOutcome(at.transaction)
-      : this.#inheritedOutcome(open, version)
+    const { outcome, version } = this.#identify(open, at.transaction)
     const description = describeHanging(cluster, open, transactionalId)
     at.nextCheckMs = 0
     if (outcome === null) {
@@ -390,18 +384,21 @@ export class MarkerCheck implements PartitionGate {
     return yield* new BindingStopped({ binding: "ledger", ...problem })
   }
 
+  /** The outcome and version of a hanging transaction, which is either the tracked one or that of an earlier process. */
+  #identify(open: OpenTransaction, tracked: TrackedTransaction | null): Omit<TrackedTransaction, "own"> {
+    if (tracked?.own.epoch === open.epoch) {
+      return { outcome: tracked.outcome ?? this.#recordedOutcome(tracked), version: tracked.version }
+    }
+    const defaultVersion = (tracked ?? this.#writer).version
+    const evidence = { ledger: this.#options.ledger(), decision: this.#decision, defaultVersion }
+    return { outcome: determineOutcome(open, evidence), version: determineVersion(open, evidence) }
+  }
+
   #recordedOutcome({ own, version }: ProducerEpoch): KnownOutcome {
-    const inLedger = this.#options.outcomeInLedger(own)
+    const inLedger = this.#options.ledger().outcomeOf(own.producerId, own.epoch)
     if (inLedger === "committed" || inLedger === "aborted") return inLedger
     const { epoch, outcome, producerId } = this.#decision ?? { epoch: -1, outcome: null, producerId: -1 }
     return producerId === own.producerId && epoch === own.epoch + (version === 2 ? 1 : 0) ? outcome : null
-  }
-
-  #inheritedOutcome(own: TransactionIdentity, version: 1 | 2): KnownOutcome {
-    const { outcomeInLedger, isLedgerComplete } = this.#options
-    if (outcomeInLedger(own) === null && isLedgerComplete()) return "aborted"
-    // Under version 1, an earlier release used one epoch for many transactions, so it may not identify one.
-    return version === 2 ? this.#recordedOutcome({ own, version }) : null
   }
 }
 

@@ -2,8 +2,8 @@
  * Ends hanging transactions (hanging.ts) that no lane will end itself: the lane never restarted, or it no longer writes to the
  * partition. Until then, read_committed consumers cannot read past them. Part of ledger rule R14.
  *
- * Only under transaction version 2. There each transaction has its own epoch, and once the coordinator is two epochs ahead, the
- * marker cannot end a newer transaction, however late it arrives.
+ * Only on a target with transaction version 2, although the transaction itself may have version 1. Once the coordinator is two
+ * epochs ahead, the marker cannot end a newer transaction, however late it arrives.
  */
 import { Effect } from "effect"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
@@ -19,8 +19,11 @@ import {
   describeTransaction,
   adviseUnknownOutcome,
   adviseFailedMarker,
+  isIdle,
+  toDecision,
   writeMarker
 } from "./hanging.ts"
+import { determineOutcome } from "./hangingOutcome.ts"
 import { listFlowTransactions } from "./knownTransactions.ts"
 import type { LedgerReader } from "./reader.ts"
 
@@ -46,13 +49,6 @@ export type TransactionResult = "committed" | "aborted"
 /** The transaction version of the markers written here. */
 const VERSION = 2
 
-/** The outcome according to the ledger. Known if the ledger has the transaction's entry, or was read from offset 0. */
-const outcomeInLedger = (reader: LedgerReader, { epoch, producerId }: OpenTransaction): TransactionResult | null => {
-  const outcome = reader.state().outcomeOf(producerId, epoch)
-  if (outcome === "open" || outcome === "unsure") return null
-  return outcome ?? (reader.state().isComplete ? "aborted" : null)
-}
-
 const sendMarker = (
   { cluster, purpose }: OrphanedTransactionOptions,
   at: OpenTransaction,
@@ -67,7 +63,9 @@ const endOne = (options: OrphanedTransactionOptions, at: OpenTransaction, transa
     const isLast = state.producerEpoch === at.epoch + 1
     // Either the coordinator is still writing the markers, or the lane has begun its next transaction and will end this one
     // itself.
-    if (isLast && !state.transactionState.startsWith("Complete")) return
+    if (isLast && !isIdle(state)) return
+    // Only now is the ledger sure to have the entries of all transactions that the coordinator has completed.
+    yield* reader.toEnd
     const isStillOpen = Effect.map(
       findOpenTransactions(cluster, purpose, [at]),
       ({ open }) => open.some(({ epoch, start }) => epoch === at.epoch && start === at.start)
@@ -75,9 +73,8 @@ const endOne = (options: OrphanedTransactionOptions, at: OpenTransaction, transa
     // If a marker has arrived since the first check, do not fence the lane.
     if (!(yield* isStillOpen)) return
     const name = `${at.producerId}/${at.epoch}`
-    const outcome = isLast
-      ? state.transactionState === "CompleteCommit" ? "committed" : "aborted"
-      : hangingOutcomes.get(name) ?? outcomeInLedger(reader, at)
+    const outcome = hangingOutcomes.get(name) ??
+      determineOutcome(at, { ledger: reader.state(), decision: toDecision(state), defaultVersion: VERSION })
     const description = describeHanging(cluster, at, transactionalId)
     if (outcome === null) return log("warn", describeProblem(adviseUnknownOutcome(description, cluster, at, VERSION)))
     // Remember the outcome: fencing erases it on the coordinator, and the transaction may hang in other partitions too.
@@ -106,7 +103,7 @@ export const endOrphanedTransactions = Effect.fnUntraced(function*(
   options: OrphanedTransactionOptions,
   partitions: ReadonlyArray<TopicPartition>
 ): Effect.fn.Return<void, WireError | BindingStopped> {
-  const { cluster, flow, isOrphaned, ledger: { reader }, purpose } = options
+  const { cluster, flow, isOrphaned, purpose } = options
   if (partitions.length === 0 || ((yield* cluster.features).get("transaction.version") ?? 0) < 2) return
   const { open } = yield* findOpenTransactions(
     cluster,
@@ -115,7 +112,6 @@ export const endOrphanedTransactions = Effect.fnUntraced(function*(
   )
   if (open.length === 0) return
   const known = yield* listFlowTransactions(cluster, flow)
-  yield* reader.toEnd
   for (const at of open) {
     const owner = known.find(({ binding, producerId }) => binding === "ledger" && producerId === at.producerId)
     if (owner !== undefined && isOrphaned(at, owner.transactionalId)) {

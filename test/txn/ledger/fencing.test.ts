@@ -16,7 +16,8 @@ describe.each([
   { is: "open", state: reportState("Ongoing"), errorCode: 0, isFenced: true },
   { is: "unknown", state: NO_RESPONSE, errorCode: 0, isFenced: true },
   { is: "denied", state: reportState("Ongoing"), errorCode: CLUSTER_AUTHORIZATION_FAILED, isFenced: true },
-  { is: "complete", state: reportState("CompleteCommit"), errorCode: 0, isFenced: false }
+  { is: "complete", state: reportState("CompleteCommit"), errorCode: 0, isFenced: false },
+  { is: "followed by an epoch renewal", state: reportState("Empty"), errorCode: 0, isFenced: false }
 ])("fencing is attempted for a transaction that is $is: $isFenced", ({ errorCode, isFenced, state }) => {
   const script = { DescribeTransactions: [state], InitProducerId: [{ errorCode }] }
   const requests = isFenced ? [{ transactionalId: "other" }] : []

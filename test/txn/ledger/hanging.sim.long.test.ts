@@ -7,7 +7,9 @@ import type { Embedded } from "../../kit/embedded/embedded.ts"
 import type { Binding } from "../../../src/txn/binding.ts"
 import { delayedMarkers } from "../../kit/delayedMarkers.ts"
 import { passing } from "../../kit/passing.ts"
+import { importWithCanary } from "../../simulation/mutations.ts"
 import { batch, LEDGER, losing, make, notLeading, OTHER, OUT, seen } from "./hangingWorld.ts"
+import type * as upgradedTarget from "./upgradedTarget.ts"
 
 const steps = fc.record({
   pauseMs: fc.constantFrom(0, 0, 0, 1_500),
@@ -117,3 +119,11 @@ describe.each([1, 2] as const)("transaction version %i", (version) => {
     }
   })
 })
+
+it.effect("canary W25: trusting the target's transaction version loses committed records and exposes aborted ones", () =>
+  Effect.gen(function*() {
+    const module = new URL("./upgradedTarget.ts", import.meta.url)
+    const { endAfterUpgrade } = yield* Effect.promise(() => importWithCanary<typeof upgradedTarget>("W25", module))
+    assert.deepStrictEqual((yield* endAfterUpgrade("commit")).read, [])
+    assert.deepStrictEqual((yield* endAfterUpgrade("abort")).read, ["v0"])
+  }))

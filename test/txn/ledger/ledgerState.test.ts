@@ -362,3 +362,15 @@ it("remembers the outcome of each epoch of a producer that skips every second on
   const committed = [0, 1, 2, 3, 4, 5, 6, 7, 8].filter((epoch) => log.state.outcomeOf(1, epoch) === "committed")
   assert.deepStrictEqual(committed, [0, 2, 6, 7])
 })
+
+it("remembers the transaction version of each epoch with a committed, aborted or undecided entry", () => {
+  const log = new Log()
+  log.entry(1, 0, done(0, 0, 1))
+  log.marker(1, 0, "commit")
+  log.entry(1, 1, done(1, 1, 1))
+  log.marker(1, 1, "abort")
+  log.entry(1, 2, done(2, 2, 2))
+  log.marker(1, 3, "abort")
+  log.entry(1, 4, done(3, 3, 2))
+  assert.deepStrictEqual([0, 1, 2, 3, 4].map((epoch) => log.state.versionOf(1, epoch)), [1, 1, 2, null, 2])
+})

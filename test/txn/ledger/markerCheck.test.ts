@@ -2,13 +2,9 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
 import * as Code from "../../../src/kafka/wire/protocol/errorCodes.ts"
+import type { TransactionHistory } from "../../../src/txn/ledger/hangingOutcome.ts"
 import type { RecordedOutcome } from "../../../src/txn/ledger/ledgerState.ts"
-import {
-  MarkerCheck,
-  type MarkerCheckOptions,
-  type ProducerEpoch,
-  type TrackedTransaction
-} from "../../../src/txn/ledger/markerCheck.ts"
+import { MarkerCheck, type ProducerEpoch, type TrackedTransaction } from "../../../src/txn/ledger/markerCheck.ts"
 import { assertFields } from "../../kit/assertFields.ts"
 import { makeScriptedCluster, NO_RESPONSE, type Script, UNSENT, UNSUPPORTED } from "../../kit/scriptedCluster.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
@@ -27,7 +23,7 @@ const atEpoch = (epoch: number, version: 1 | 2 = 2): ProducerEpoch => ({ own: { 
 const HANGING = { DescribeProducers: [reportOpen(3)] }
 const MOVED = rejectPartition(Code.NOT_LEADER_OR_FOLLOWER)
 
-const makeCheck = (options: Partial<MarkerCheckOptions> = {}) => {
+const makeCheck = (ledger: Partial<TransactionHistory> = {}) => {
   const scripted = makeScriptedCluster({
     ListOffsets: [reportStableOffset(0)],
     DescribeTransactions: [reportState("CompleteCommit")],
@@ -38,10 +34,8 @@ const makeCheck = (options: Partial<MarkerCheckOptions> = {}) => {
     cluster: scripted.cluster,
     purpose: "lane",
     transactionalId: TRANSACTIONAL_ID,
-    outcomeInLedger: () => null,
-    isLedgerComplete: () => false,
-    log: () => {},
-    ...options
+    ledger: () => ({ outcomeOf: () => null, versionOf: () => null, isComplete: false, ...ledger }),
+    log: () => {}
   })
   return { ...scripted, check }
 }
@@ -226,7 +220,7 @@ describe("recovery", () => {
     "$does an inherited one of version $version with the ledger entry $entry (complete: $isComplete)",
     (row) =>
       Effect.gen(function*() {
-        const world = makeCheck({ outcomeInLedger: () => row.entry, isLedgerComplete: () => row.isComplete })
+        const world = makeCheck({ outcomeOf: () => row.entry, isComplete: row.isComplete })
         world.respond({ ...HANGING, ListOffsets: [reportStableOffset(5)], DescribeTransactions: [NO_RESPONSE] })
         assertFields(yield* recover(world, row.version), RESULTS[row.does])
       })

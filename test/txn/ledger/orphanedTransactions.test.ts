@@ -15,6 +15,8 @@ interface Case {
   readonly state?: object
   readonly script?: Script
   readonly inLedger?: RecordedOutcome
+  /** The transaction version of each epoch that has an entry. */
+  readonly entries?: Readonly<Record<number, 1 | 2>>
   readonly isLedgerComplete?: false
   readonly remembered?: TransactionResult
   readonly isOrphaned?: false
@@ -60,7 +62,19 @@ const CASES: ReadonlyArray<Case> = [
   { when: "a complete ledger lacks it", state: LATER, steps: ["abort", "warn"] },
   { when: "an incomplete ledger lacks it", state: LATER, isLedgerComplete: false, steps: ["warn"] },
   { when: "it is open in the ledger", state: LATER, inLedger: "open", steps: ["warn"] },
-  { when: "the ledger is unsure", state: LATER, inLedger: "unsure", steps: ["warn"] }
+  { when: "the ledger is unsure", state: LATER, inLedger: "unsure", steps: ["warn"] },
+  { when: "its entry of version 2 is open", inLedger: "open", entries: { 3: 2 }, steps: ["fence", "commit", "warn"] },
+  { when: "its entry of version 1 is open", inLedger: "open", entries: { 3: 1 }, steps: ["warn"] },
+  {
+    when: "it has version 1, and the next one aborted without an entry",
+    state: reportState("CompleteAbort"),
+    inLedger: "committed",
+    entries: { 3: 1 },
+    steps: ["warn"]
+  },
+  { when: "a complete ledger has only the next one", entries: { 4: 1 }, steps: ["fence", "abort", "warn"] },
+  { when: "an incomplete ledger has only the next one", entries: { 4: 1 }, isLedgerComplete: false, steps: ["warn"] },
+  { when: "its epoch was renewed under version 1", state: reportState("Empty"), steps: ["fence", "abort", "warn"] }
 ]
 
 describe("an orphaned transaction of epoch 3", () => {
@@ -74,7 +88,11 @@ describe("an orphaned transaction of epoch 3", () => {
         WriteTxnMarkers: [reportMarker()],
         ...given.script
       }, { features: Effect.succeed(new Map([["transaction.version", given.version ?? 2]])) })
-      const state = () => ({ outcomeOf: () => given.inLedger ?? null, isComplete: given.isLedgerComplete ?? true })
+      const state = () => ({
+        outcomeOf: () => given.inLedger ?? null,
+        versionOf: (_producerId: number, epoch: number) => given.entries?.[epoch] ?? null,
+        isComplete: given.isLedgerComplete ?? true
+      })
       const ledger = {
         reader: { toEnd: Effect.void, state } as unknown as LedgerReader,
         hangingOutcomes: new Map<string, TransactionResult>(given.remembered && [["7/3", given.remembered]])
