@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { endOrphanedTransactions } from "../../../src/txn/ledger/orphanedTransactions.ts"
 import { passing } from "../../kit/passing.ts"
-import { commit, FLOW, losing, make, notLeading, OTHER, OUT, seen, write } from "./hangingWorld.ts"
+import { batch, commit, FLOW, losing, make, notLeading, OTHER, OUT, seen, write } from "./hangingWorld.ts"
 
 export const GONE = "onceover.f-0.gone"
 
@@ -21,7 +21,10 @@ export const hangBeforeUpgrade = Effect.fnUntraced(function*(end: "commit" | "ab
     })
     yield* losing(target, [OUT], passing(hanging[end]))
     yield* commit(binding, 1, OTHER)
-    const next = yield* write(binding, 2, OTHER)
+    const next = yield* passing(binding.begin)
+    // Unlike `write`, this sends the entry even if the transaction then aborts.
+    const range = { topic: "orders", topicId: "AAECAwQFBgcICQoLDA0ODw", partition: 0, first: 2, last: 2 }
+    yield* passing(next.finish?.([batch("v2", OTHER)], [range]) ?? Effect.die("no finish"))
     isDying = true
     yield* passing(end === "commit" ? next.abort : next.commit)
     yield* passing(Effect.sleep(100))
