@@ -414,6 +414,13 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     replace: "",
     script: "copy-compacted-after-its-retention"
   },
+  "excuses-every-deletion": {
+    invariant: 26,
+    file: "offsets/differences/judge.ts",
+    find: /expired: below\(onSource\.end\)/,
+    replace: "expired: ALL",
+    script: "copies-deleted-after-a-purge"
+  },
   "gives-a-login-no-time": {
     invariant: 14,
     file: "kafka/wire/client/brokerProbes.ts",
