@@ -109,7 +109,7 @@ describe("onceover verify", () => {
         /^ {4}2 records on the target only \(deleted or compacted on the source\)$/m,
         /^ {4}stale {7}key "k" has a different last value: source offset 7, target offset 4$/m,
         /^ {4}1 record in the dead-letter topic: source offset 12$/m,
-        /^NOT equal\. 20 records: 19 lost, 1 duplicated, 1 altered, 0 foreign, 1 stale key\. Counted apart: 1 record in the dead-letter topic\. See 1 warning above\.$/m
+        /^NOT equal\. 20 records: 19 lost, 1 duplicated, 1 altered, 0 foreign, 1 stale key\. Left out: 2 records of t that only one cluster has deleted or compacted; 1 record of t in the dead-letter topic\. See 1 warning above\.$/m
       ]
     ) assert.match(text, line)
     assert.notMatch(text, /source offset 36$/m)

@@ -100,7 +100,10 @@ describe("a user's transform", () => {
         )
         const { equal, flow } = yield* verify(world)
         assert.isDefined(flow)
-        assert.match(renderVerify({ equal, flows: [flow] }), /Equal. 3 records.* Values and headers were not compared/)
+        assert.match(
+          renderVerify({ equal, flows: [flow] }),
+          /The compared records match. 3 records.* Values and headers were not compared.* 1 record of orders in the dead-letter topic/
+        )
         world.west.append("east.orders", 0, [{ key: "2", value: "again", timestampMs: 5 }])
         world.west.punchHole("dead", 0, 0, 0)
         assert.deepInclude((yield* verify(world)).partition, { equal: false, lost: 1, doubled: 1 })
