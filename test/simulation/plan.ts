@@ -195,7 +195,8 @@ export const makePlan = (options: PlanOptions): Plan => {
     gatherMs: new Dice(seed, "gathering").pick([0, 20, 100, 500]),
     sourceGaps: options.binding !== "equal-offsets" && new Dice(seed, "gaps").chance(0.4),
     faultPhaseMs,
-    livenessMs: 240_000,
+    // At 10 bytes/s, a broker can throttle one fetch for most of an hour, and a throttle outlasts its quota.
+    livenessMs: quotas ? 7_200_000 : 240_000,
     lockMs: dice.int(1_000, 3_000),
     transactionTimeoutMs: dice.int(1_500, 6_000),
     patienceMs: dice.int(300, 3_000),
