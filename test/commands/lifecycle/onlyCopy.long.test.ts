@@ -346,11 +346,13 @@ describe("a topic that the operator has given to the flow", () => {
 describe("an ordinary copy", () => {
   it("gets the retention that its owner lowers, without a warning, also if the source has expired more", () =>
     test(Effect.fnUntraced(function*(world) {
+      const tenMinutes = "600000"
+      yield* Effect.sleep("11 minutes")
       yield* runFor(world, 2, () => {
-        world.east.configure("topic", "orders", { "retention.ms": HOUR })
+        world.east.configure("topic", "orders", { "retention.ms": tenMinutes })
         world.east.expireBefore("orders", "c")
       })
-      assert.strictEqual(yield* readConfig(world, "retention.ms"), HOUR)
+      assert.strictEqual(yield* readConfig(world, "retention.ms"), tenMinutes)
       assert.isEmpty((yield* world.run("promote")).findings.filter(({ severity }) => severity !== "note"))
     })))
 
