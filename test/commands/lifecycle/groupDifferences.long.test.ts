@@ -55,15 +55,18 @@ describe("records that were purged before a group read them", () => {
       assert.strictEqual(west.unread("slow", "logs"), "ef")
     })))
 
-  it("leave no finding once the group is moved past them, but a group that is moved further is ahead", () =>
+  it("leave no finding about the group once it is moved past them, but a group that is moved further is ahead", () =>
     inVirtualTime(Effect.gen(function*() {
       const world = yield* purge()
       const { run, west } = world
       const afterCheck = yield* startService(world)
       const { failover } = yield* afterCheck
-      assert.deepStrictEqual([failover.ready, listCodes(failover)], [true, ["group-reads-deleted"]])
-      yield* follow(west, failover.findings[0])
-      assert.deepStrictEqual((yield* afterCheck).failover.findings, [])
+      assert.deepStrictEqual([failover.ready, listCodes(failover)], [true, [
+        "copy-starts-earlier",
+        "group-reads-deleted"
+      ]])
+      yield* follow(west, failover.findings.find(({ code }) => code === "group-reads-deleted"))
+      assert.deepStrictEqual(listCodes((yield* afterCheck).failover), ["copy-starts-earlier"])
       yield* west.consumeThrough("slow", "logs", "e")
       assert.strictEqual((yield* run("promote --dry-run", 1)).find("group-ahead", "slow").records, 1)
     })))
