@@ -43,7 +43,10 @@ describe.each(["share", "consumer"])("deleted records that were not mirrored, in
         world.east.deleteRecords(TOPIC, 0, 7)
         const { flows, ok, text } = yield* world.promote()
         assert.isTrue(ok, text)
-        assert.deepStrictEqual([flows[0]!.warnings, world.unread("tally", TOPIC)], [[], []])
+        assert.isEmpty(world.unread("tally", TOPIC))
+        // The target keeps the copies of the purged records, which only a new consumer would read.
+        assert.lengthOf(flows[0]!.warnings, 1)
+        assert.include(flows[0]!.warnings[0], `"west" still has 2 records of ${TOPIC}-0`)
       })
   )
 
