@@ -22,7 +22,7 @@ export const runAclCommand = (clusters: Readonly<Record<string, EmbeddedAcls>>, 
     ...["add", "remove", "force", "cluster"].map((name) => [name, { type: "boolean" }])
   ])
   const values = parseArgs({ args, options }).values as Record<string, ReadonlyArray<string> | undefined>
-  const acls = Object.values(clusters).find((one) => one.hasBroker(values["bootstrap-server"]![0]!))!
+  const acls = Object.values(clusters).find((one) => one.hasBroker(values["bootstrap-server"]![0]!.split(",")[0]!))!
   const permission = "allow-principal" in values ? "allow" : "deny"
   const who = `${permission.toUpperCase()} ${values[`${permission}-principal`]![0]!.replace("User:", "")}`
   const type = Object.keys(RESOURCE_TYPES).find((name) => name in values)!
