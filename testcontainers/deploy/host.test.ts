@@ -57,11 +57,11 @@ beforeAll(async () => {
   sites = await startSites(folder)
   await succeed("docker", [
     ...["run", "--detach", `--name=${HOST}`, "--user=0", ...ON_THIS_MACHINE],
-    ...[`--volume=${folder}:/root/files:ro`, "--entrypoint=sleep", IMAGE, "infinity"]
+    ...[`--volume=${folder}:/mnt/files:ro`, "--entrypoint=sleep", IMAGE, "infinity"]
   ])
   // The image has the program where step 1 puts it.
   await shell(readStep(2))
-  await operate(`cp /root/files/*.properties . && onceover ${sites.initArguments.join(" ")}`)
+  await operate(`cp /mnt/files/*.properties . && onceover ${sites.initArguments.join(" ")}`)
   await operate(`echo 'http: { listen: "127.0.0.1:${ports[0]}" }' >>onceover.yaml`)
   await shell(readStep(3))
 })
