@@ -21,9 +21,16 @@ export interface LeftOutRecords {
   readonly skipped: number
 }
 
-export const makeNextReplay = ({ file, flow, inventory, records }: TopicSnapshot, topic: string): CommandWords => {
+const makeNextReplay = ({ file, flow, inventory, records }: TopicSnapshot, topic: string): CommandWords => {
   const partitions = inventory.topics.filter(({ source }) => source === topic).flatMap(listSourcePartitions)
   return makeFullReplay(file, flow.name, topic, findLastGeneration(records, partitions))
+}
+
+/** Empty with equal offsets, where no offset can be written twice. */
+export const adviseReplay = (snapshot: TopicSnapshot, topic: string, goal: string): ReadonlyArray<Remedy> => {
+  if (offsetModeOf(snapshot.flow).resumesFromTarget) return []
+  const text = `${goal}, which duplicates the records that the copy still has`
+  return [{ text, command: makeNextReplay(snapshot, topic) }]
 }
 
 const reportLeftOut = ({ file, flow }: TopicSnapshot, topic: string, partitions: ReadonlyArray<LeftOutRecords>) => {
@@ -44,7 +51,7 @@ export const assessLeftOut = (snapshot: TopicSnapshot, all: ReadonlyArray<LeftOu
     .map(([topic, partitions]) => reportLeftOut(snapshot, topic, partitions))
 
 /** `verify` takes a pattern. */
-const makeVerifyCommand = ({ file, flow }: TopicSnapshot, topic: string): CommandWords =>
+export const makeVerifyCommand = ({ file, flow }: TopicSnapshot, topic: string): CommandWords =>
   makeCommand("verify", file, { flow: flow.name, topics: topic.replaceAll(".", "[.]") })
 
 /** `change` is null while the target still has the configs. `reverts`: the steps for those that the flow will not revert. */

@@ -1,5 +1,4 @@
 /** The findings about a copy that starts later or earlier than its source topic (offsets/differences/judge.ts). Pure. */
-import { offsetModeOf } from "../config/offsetMode.ts"
 import { aboutTopic, type Finding, IF_INTENDED, makeFinding, type Remedy } from "../flow/findings/finding.ts"
 import { inOrder } from "../flow/findings/remedy.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
@@ -10,7 +9,7 @@ import { between, endOf, intersect, size } from "../util/offsetRanges.ts"
 import { pluralize } from "../util/plural.ts"
 import { sum } from "../util/sum.ts"
 import { listFirst } from "../util/text.ts"
-import { makeNextReplay } from "./recordFindings.ts"
+import { adviseReplay } from "./recordFindings.ts"
 import type { TopicSnapshot } from "./snapshot.ts"
 
 /** A judgment as numbers of records. A count of 0 is absent. */
@@ -58,11 +57,8 @@ const listPartitions = (partitions: Partitions): string =>
   listFirst(partitions.map(({ partition, topic }) => partitionName(topic, partition)))
 
 /** Empty if a replay would not bring the records back. The steps that replace the copy are added later (replaceCopy.ts). */
-const adviseReplay = (snapshot: TopicSnapshot, topic: string, partitions: Partitions): ReadonlyArray<Remedy> => {
-  if (offsetModeOf(snapshot.flow).resumesFromTarget || partitions.some(({ needsNewCopy }) => needsNewCopy)) return []
-  const text = "To mirror them again, which duplicates the records that the copy still has"
-  return [{ text, command: makeNextReplay(snapshot, topic) }]
-}
+const adviseRestoring = (snapshot: TopicSnapshot, topic: string, partitions: Partitions): ReadonlyArray<Remedy> =>
+  partitions.some(({ needsNewCopy }) => needsNewCopy) ? [] : adviseReplay(snapshot, topic, "To mirror them again")
 
 const reportDeleted = (snapshot: TopicSnapshot, topic: string, partitions: Partitions): Finding => {
   const { source, target } = snapshot.flow
@@ -71,7 +67,7 @@ const reportDeleted = (snapshot: TopicSnapshot, topic: string, partitions: Parti
   const message =
     `"${target}" has deleted the copies of ${what} that "${source}" still has, and its retention does not explain that`
   const remedies = [
-    ...adviseReplay(snapshot, topic, partitions),
+    ...adviseRestoring(snapshot, topic, partitions),
     { text: `If they were deleted on purpose, delete them on "${source}" too` }
   ]
   return makeFinding("copies-deleted", aboutTopic(topic), message, { records, remedies })
@@ -123,7 +119,7 @@ const reportLaterStart = (snapshot: TopicSnapshot, topic: string, partitions: Pa
     { text: "If no application reads that far back, nothing needs to be done" },
     ...inOrder(
       ...adviseOnRetention(snapshot, partitions[0]?.targetTopic ?? topic, excuses),
-      ...adviseReplay(snapshot, topic, partitions)
+      ...adviseRestoring(snapshot, topic, partitions)
     )
   ]
   return makeFinding("copy-starts-later", aboutTopic(topic), message, { records, remedies })

@@ -9,7 +9,7 @@ import { findTargetId } from "../../topics/targetIds.ts"
 import { hasActiveMembers } from "../../kafka/group/groupType.ts"
 import { makeCommand } from "../../flow/commands/commandText.ts"
 import { reportDeletedKeys } from "../../failover/keyFindings.ts"
-import { assessLeftOut } from "../../failover/recordFindings.ts"
+import { adviseReplay, assessLeftOut, makeVerifyCommand } from "../../failover/recordFindings.ts"
 import { assessStarts, type JudgedStarts } from "../../failover/startFindings.ts"
 import { readVerdict } from "../../failover/readiness/verdict.ts"
 import type { TopicSnapshot } from "../../failover/snapshot.ts"
@@ -106,9 +106,22 @@ const findUnmatched = (snapshot: TopicSnapshot, verified: VerifiedFlow | null): 
   ]
 }
 
-export const findDifferences = ({ flow }: TopicSnapshot, verified: VerifiedFlow | null): ReadonlyArray<Finding> => {
+/** The steps that replace the copy are added later, where that is safe (replaceCopy.ts). */
+const adviseOnDifferences = (
+  snapshot: TopicSnapshot,
+  topic: string,
+  partitions: ReadonlyArray<VerifiedPartition>
+): ReadonlyArray<Remedy> => {
+  const lacksRecords = partitions.some(({ deleted = 0, lost }) => lost > deleted)
+  return [
+    ...lacksRecords ? adviseReplay(snapshot, topic, "To mirror the lost records again") : [],
+    { text: "To list the details", command: makeVerifyCommand(snapshot, topic) }
+  ]
+}
+
+export const findDifferences = (snapshot: TopicSnapshot, verified: VerifiedFlow | null): ReadonlyArray<Finding> => {
   if (verified?.equal === true) return []
-  const remedies = [{ text: "verify lists the details, and replay adds lost records again" }]
+  const { flow } = snapshot
   const unequal = verified?.partitions.filter(hasDifferences) ?? []
   const findings = [...groupByTopic(unequal)].map(([topic, partitions]) => {
     const records = sumOf(partitions, countDifferences)
@@ -118,7 +131,7 @@ export const findDifferences = ({ flow }: TopicSnapshot, verified: VerifiedFlow 
       : `${topic} could not be compared: ${problem}`
     return makeFinding("differences", aboutTopic(topic), message, {
       records: problem === null ? records : null,
-      remedies
+      remedies: adviseOnDifferences(snapshot, topic, partitions)
     })
   })
   const isExplained = verified?.partitions.some(({ equal }) => !equal) === true

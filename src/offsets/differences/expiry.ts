@@ -10,8 +10,9 @@ import { listReachableOffsetsAtTime } from "../../kafka/admin/listOffsets.ts"
 import { fetchAt, type IdentifiedPartition } from "../../kafka/group/fetch/fetchPartition.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { OperationFailed, type WireError } from "../../kafka/wire/errors.ts"
+import { EARLIEST } from "../../kafka/wire/messages/listOffsets.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
-import { type Expiry, NO_EXPIRY } from "./judge.ts"
+import { type Expiry, findKeptStart, NO_EXPIRY } from "./judge.ts"
 
 /** A retention, or the fixed time that one had reached. */
 export type AgeLimit = { readonly retentionMs: number } | { readonly olderThanMs: number }
@@ -33,7 +34,7 @@ const FETCH_BYTES = 16 * 1024
 const CONCURRENCY = 8
 
 /** The broker's answer if every record is older, or has no timestamp. */
-const NONE_NEWER = -1
+const NOT_FOUND = -1
 
 const toCutoffMs = (limit: AgeLimit, nowMs: number): number =>
   ("retentionMs" in limit ? nowMs - limit.retentionMs : limit.olderThanMs) + CLOCK_SKEW_MS
@@ -42,7 +43,6 @@ const keyOf = ({ at, end, limit }: ExpiryQuery): string => JSON.stringify([at.to
 
 /** Sends one request to each leader. */
 const lookUp = Effect.fnUntraced(function*(cluster: Cluster, queries: ReadonlyArray<ExpiryQuery>, timeMs: number) {
-  if (queries.length === 0) return new Map<string, number>()
   const logs = [...Map.groupBy(queries, ({ at }) => at.topic)].map(([topic, ofTopic]) => {
     const only = [...new Set(ofTopic.map(({ at }) => at.partition))]
     return { source: topic, partitions: Math.max(...only) + 1, only }
@@ -73,40 +73,79 @@ const fetchLast = Effect.fnUntraced(function*(cluster: Cluster, query: ExpiryQue
   }
 })
 
-/** `first` is the first offset with a newer timestamp, which may be a marker's. */
+type Batches = Effect.Success<ReturnType<typeof fetchFrom>>
+
+const isAgeless = ({ maxTimestamp }: Batches[number]): boolean => maxTimestamp < 0
+
+/** What the lookups have shown of a log. */
+interface Lookups {
+  readonly start: number
+  /** The first offset with any timestamp, and the first with a newer one. Either may be a marker's, or `NOT_FOUND`. */
+  readonly firstTimed: number
+  readonly firstNewer: number
+}
+
+/** Examines the offsets from `first` on, which has a newer timestamp. Returns the verdict, and the batches that it covers. */
 const examineRest = Effect.fnUntraced(function*(
   cluster: Cluster,
   query: ExpiryQuery,
   first: number,
   cutoffMs: number
-): Effect.fn.Return<Expiry, WireError> {
+): Effect.fn.Return<{ readonly expiry: Expiry; readonly seen: Batches }, WireError> {
+  const keepFrom = (end: number, batches: Batches) =>
+    ({ expiry: { end, rest: "kept" }, seen: batches.filter(({ baseOffset }) => baseOffset < end) }) as const
+  const isNewer = ({ maxTimestamp }: Batches[number]): boolean => maxTimestamp >= cutoffMs
   const head = yield* fetchBatches(cluster, query, first)
-  const kept = head.batches.find(({ maxTimestamp }) => maxTimestamp >= cutoffMs || maxTimestamp < 0)
-  if (kept !== undefined) {
-    return { end: Math.max(first, kept.baseOffset), rest: kept.maxTimestamp < 0 ? "ageless" : "kept" }
-  }
-  if (head.next >= query.end) return { end: query.end, rest: "kept" }
+  const kept = head.batches.find(isNewer)
+  if (kept !== undefined) return keepFrom(Math.max(first, kept.baseOffset), head.batches)
+  if (head.next >= query.end) return keepFrom(query.end, head.batches)
   const middle = Math.floor((head.next + query.end) / 2)
-  const samples = [yield* fetchFrom(cluster, query, middle), yield* fetchLast(cluster, query, head.next)]
-  const timestamps = samples.flat().map(({ maxTimestamp }) => Number(maxTimestamp))
-  if (timestamps.length === 0 || Math.max(...timestamps) >= cutoffMs) return { end: head.next, rest: "kept" }
-  return { end: head.next, rest: Math.min(...timestamps) < 0 ? "ageless" : "sampled" }
+  const samples = [...yield* fetchFrom(cluster, query, middle), ...yield* fetchLast(cluster, query, head.next)]
+  if (samples.length === 0 || samples.some(isNewer)) return keepFrom(head.next, head.batches)
+  return { expiry: { end: head.next, rest: "sampled" }, seen: [...head.batches, ...samples] }
+})
+
+/**
+ * A lookup passes over records without timestamps, and finds nothing at all once it meets a recent segment of them. Where the lookups
+ * leave room for either, this fetches the first and the last of the batches that they have passed over.
+ */
+const hasPassedOverAgeless = Effect.fnUntraced(function*(
+  cluster: Cluster,
+  passed: ExpiryQuery,
+  { firstNewer, firstTimed, start }: Lookups,
+  cutoffMs: number
+) {
+  if (start >= passed.end || (firstNewer !== NOT_FOUND && firstTimed <= start)) return false
+  const samples = [...yield* fetchFrom(cluster, passed, start), ...yield* fetchLast(cluster, passed, start)]
+  return samples.some((batch) => isAgeless(batch) || (firstNewer === NOT_FOUND && batch.maxTimestamp >= cutoffMs))
+})
+
+const examine = Effect.fnUntraced(function*(
+  cluster: Cluster,
+  query: ExpiryQuery,
+  lookups: Lookups,
+  cutoffMs: number
+): Effect.fn.Return<Expiry, WireError> {
+  const { firstNewer, firstTimed } = lookups
+  if (firstTimed === NOT_FOUND) return { end: 0, rest: "ageless" }
+  const passed = { ...query, end: firstNewer === NOT_FOUND ? query.end : Math.min(firstNewer, query.end) }
+  const { expiry, seen } = passed.end === query.end
+    ? { expiry: { end: query.end, rest: "kept" } as const, seen: [] }
+    : yield* examineRest(cluster, query, firstNewer, cutoffMs)
+  if (!seen.some(isAgeless) && !(yield* hasPassedOverAgeless(cluster, passed, lookups, cutoffMs))) return expiry
+  return { end: 0, rest: "ageless", ...expiry.rest === "kept" && { keptFrom: expiry.end } }
 })
 
 const readAlike = Effect.fnUntraced(function*(cluster: Cluster, queries: ReadonlyArray<ExpiryQuery>, cutoffMs: number) {
-  const firstNewer = yield* lookUp(cluster, queries, cutoffMs)
-  const withoutNewer = queries.filter(({ at }) => firstNewer.get(partitionNameOf(at)) === NONE_NEWER)
-  const firstTimed = yield* lookUp(cluster, withoutNewer, 0)
+  const newer = yield* lookUp(cluster, queries, cutoffMs)
+  const timed = yield* lookUp(cluster, queries, 0)
+  const starts = yield* lookUp(cluster, queries, EARLIEST)
   const find = (query: ExpiryQuery): Effect.Effect<Expiry, WireError> => {
     const name = partitionNameOf(query.at)
-    const first = firstNewer.get(name)
-    if (first === undefined) return Effect.fail(new OperationFailed("no-leader", `${name} has no leader`))
-    if (first === NONE_NEWER && (firstTimed.get(name) ?? NONE_NEWER) === NONE_NEWER) {
-      return Effect.succeed({ end: 0, rest: "ageless" })
-    }
-    return first === NONE_NEWER || first >= query.end
-      ? Effect.succeed({ end: query.end, rest: "kept" })
-      : examineRest(cluster, query, first, cutoffMs)
+    const [firstNewer, firstTimed, start] = [newer.get(name), timed.get(name), starts.get(name)]
+    return firstNewer === undefined || firstTimed === undefined || start === undefined
+      ? Effect.fail(new OperationFailed("no-leader", `${name} has no leader`))
+      : examine(cluster, query, { firstNewer, firstTimed, start }, cutoffMs)
   }
   const answer = (query: ExpiryQuery) => Effect.map(find(query), (expiry) => ({ expiry, query }))
   return yield* Effect.forEach(queries, answer, { concurrency: CONCURRENCY })
@@ -166,7 +205,7 @@ export const readExpiry = Effect.fnUntraced(function*(
   for (const [cutoffMs, alike] of Map.groupBy(open, ({ limit }) => toCutoffMs(limit, nowMs))) {
     // A broker may delete the offsets, or lose the lead, between the lookup and the fetch.
     for (const { expiry, query } of yield* Effect.retry(readAlike(cluster, alike, cutoffMs), { times: 2 })) {
-      const mayChange = expiry.rest === "kept" && expiry.end < query.end
+      const mayChange = findKeptStart(expiry) < query.end
       const answer = { expiry, validUntilMs: mayChange ? nowMs + RECHECK_MS : Infinity, usedAtMs: nowMs }
       answers.set(keyOf(query), answer)
       found.set(keyOf(query), answer)

@@ -24,9 +24,11 @@ export interface Expiry {
    * What is known of the later ones.
    * - kept: at least one is newer.
    * - sampled: the first, the middle and the last batches are older, and markers keep the broker from answering for those in between.
-   * - ageless: they have no timestamps.
+   * - ageless: at least one has no timestamp.
    */
   readonly rest: "kept" | "sampled" | "ageless"
+  /** Ends the doubt of "ageless": this offset or a later one has a newer record. */
+  readonly keptFrom?: number
 }
 
 export const NO_EXPIRY: Expiry = { end: 0, rest: "kept" }
@@ -80,15 +82,16 @@ export interface Judgment {
 const below = (end: number): RangeSet => between(0, end)
 const ALL = below(Number.MAX_SAFE_INTEGER)
 
-/** For an excuse that still warns, an age that is in doubt is enough. */
-const findLikelyEnd = ({ end, rest }: Expiry): number => rest === "kept" ? end : Number.MAX_SAFE_INTEGER
+/** The records below this offset have expired, or their age is in doubt, which is enough for an excuse that still warns. */
+export const findKeptStart = ({ end, keptFrom = Number.MAX_SAFE_INTEGER, rest }: Expiry): number =>
+  rest === "kept" ? end : keptFrom
 
 /** A copy that has deleted more since the raise has had another cause, so the raise no longer covers anything. */
 const findRaisedEnd = ({ copyStart = Infinity, raises = [] }: Observations): number =>
   Math.max(
     0,
     ...raises.filter((raise) => copyStart <= raise.copyStart)
-      .map(({ expiry, sourceEnd }) => Math.min(findLikelyEnd(expiry), sourceEnd))
+      .map(({ expiry, sourceEnd }) => Math.min(findKeptStart(expiry), sourceEnd))
   )
 
 const listCovered = (observed: Observations): Readonly<Record<Excuse, RangeSet>> => {
@@ -97,9 +100,9 @@ const listCovered = (observed: Observations): Readonly<Record<Excuse, RangeSet>>
     expired: below(onSource.end),
     beforeStart: below(flowStart),
     beforeReversal: deletedEarlier,
-    unknownAge: onSource.rest === "kept" ? EMPTY : ALL,
+    unknownAge: below(findKeptStart(onSource)),
     raisedRetention: below(findRaisedEnd(observed)),
-    shorterRetention: below(findLikelyEnd(byCopyRetention)),
+    shorterRetention: below(findKeptStart(byCopyRetention)),
     sizeLimit: observed.isCopyFull === true ? ALL : EMPTY
   }
 }

@@ -17,7 +17,7 @@ const CATCH_UP_MS = 45_000
 
 const DELETION = /is not promoted, delete ([\w.-]+) on "(east|west)"/
 const RETENTION = /give ([\w.-]+) on "\w+" the retention.ms that it has/
-const START_OVER = /To start over with what ([\w.-]+) has now, .* delete that topic on the target/
+const START_OVER = /To start over with what ([\w.-]+) has on the source, .* delete that topic on the target/
 const SETTING = /set (on\.target\.recreated): (\w+)/
 
 export const runCommand = Effect.fnUntraced(function*(site: HealthySite, ...args: ReadonlyArray<string>) {
@@ -72,8 +72,11 @@ const followStep = Effect.fnUntraced(function*(site: HealthySite, { command, tex
   else if (command !== undefined) runKafkaTool(site, command)
 })
 
+/** A comparison alone repairs nothing. */
 const isExecutable = (steps: ReadonlyArray<Remedy>): boolean =>
-  steps.some(({ command, text }) => command !== undefined || DELETION.test(text))
+  steps.some(({ command, text }) =>
+    (command !== undefined && text !== "To list the details") || DELETION.test(text)
+  )
 
 /** Follows one of the remedies that need no judgment, at random. Returns false if there is none. */
 export const followRemedy = Effect.fnUntraced(function*(site: HealthySite, { code, remedies, subject }: Finding) {
@@ -85,10 +88,9 @@ export const followRemedy = Effect.fnUntraced(function*(site: HealthySite, { cod
   return true
 })
 
-/** A lane with equal offsets that has a gap gives its advice in a note. Returns the topics that start over. */
+/** A lane with equal offsets that is blocked gives its advice in the message. Returns the topics that start over. */
 export const followHeldLanes = (site: HealthySite, findings: ReadonlyArray<Finding>): ReadonlySet<string> => {
-  const held = findings.filter(({ code }) => code === "drain-incomplete")
-  const topics = new Set(held.flatMap(({ message }) => START_OVER.exec(message)?.[1] ?? []))
+  const topics = new Set(findings.flatMap(({ message }) => START_OVER.exec(message)?.[1] ?? []))
   for (const topic of topics) deleteCopy(site, site.standby, site.nameOn("standby", topic))
   return topics
 }

@@ -21,6 +21,11 @@ describe("of the source offsets 0 to 9, whose copies are gone", () => {
     ["a sample is no proof of their age", { onSource: expiry(4, "sampled") }, { expired: "0-3", unknownAge: "4-9" }],
     ["records without timestamps have not expired", { onSource: expiry(0, "ageless") }, { unknownAge: "0-9" }],
     [
+      "records without timestamps excuse no newer record after them",
+      { onSource: { ...expiry(0, "ageless"), keptFrom: 4 } },
+      { unknownAge: "0-3", lost: "4-9" }
+    ],
+    [
       "a raise covers nothing that was written after the old retention was last seen",
       { copyStart: 20, raises: [RAISE] },
       { raisedRetention: "0-5", lost: "6-9" }

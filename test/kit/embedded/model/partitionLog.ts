@@ -245,11 +245,10 @@ export interface Found {
   readonly leaderEpoch: number
 }
 
-/** The first record at or after a time (milliseconds), or null. */
+/** The first record or marker at or after a time (milliseconds), or null. */
 export const firstAtTime = (log: Log, timeMs: number): Found | null => {
   for (const { view, last } of log.batches) {
     if (last < log.startOffset || Number(view.maxTimestamp) < timeMs) continue
-    if (view.isControl) continue
     // A broker streams the records, so onceover's limit for one batch does not apply.
     for (const record of decodeRecords(view, 2 ** 30)) {
       if (record.offset < log.startOffset || Number(record.timestamp) < timeMs) continue
