@@ -19,6 +19,8 @@ const groupOf = (topic: string): string => `readers-of-${topic}`
 
 export class Applications {
   readonly #deployment: Deployment
+  /** The topics that get records, and whose groups commit. */
+  readonly #busy: ReadonlyArray<string>
   /** By topic: when its group committed. A commit's metadata is its index here, and group sync copies the metadata. */
   readonly #commits = new Map<string, Array<number>>()
   /** By topic: the offset of its newest record. */
@@ -26,8 +28,9 @@ export class Applications {
   /** An overloaded source accepts fewer records than the clients are meant to send. */
   produced = 0
 
-  constructor(deployment: Deployment) {
+  constructor(deployment: Deployment, busyTopics = Infinity) {
     this.#deployment = deployment
+    this.#busy = deployment.topics.slice(0, busyTopics)
   }
 
   async #commit(topic: string): Promise<void> {
@@ -66,13 +69,12 @@ export class Applications {
   }
 
   async #run(stop: AbortSignal): Promise<void> {
-    const { source, topics } = this.#deployment
-    const producer = await openLoader(source)
+    const producer = await openLoader(this.#deployment.source)
     const value = Buffer.alloc(VALUE_BYTES)
     const startMs = performance.now()
     try {
       for (let tick = 0; !stop.aborted; tick++) {
-        const selectDue = (ticks: number) => topics.filter((_, n) => n % ticks === tick % ticks)
+        const selectDue = (ticks: number) => this.#busy.filter((_, n) => n % ticks === tick % ticks)
         const written = selectDue(TICKS_PER_RECORD)
         const [offsets] = await Promise.all([
           producer.send(written.map((topic) => ({ topic, partition: 0, value }))),

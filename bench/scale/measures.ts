@@ -9,7 +9,7 @@ import { encodeMapRecord } from "../../src/offsets/map/record.ts"
 import { controlTopicName } from "../../src/flow/control/controlLog.ts"
 import { sum } from "../../src/util/sum.ts"
 import { load } from "../../test/kit/loader.ts"
-import { type Onceover, runOnceover, startOnceover } from "../../test/kit/onceover.ts"
+import { type Onceover, runOnceover } from "../../test/kit/onceover.ts"
 import { until } from "../../test/kit/until.ts"
 import { percentile } from "../figures.ts"
 import { cpuSeconds } from "../proc.ts"
@@ -93,23 +93,6 @@ export const countExactOffsets = async ({ config, target, topics }: Deployment) 
     countRecordsBefore(target, topic, Number(offset)) === WEEK_RECORDS - Number(lag)
   )
   return { exact: exact.length, total: rows.length }
-}
-
-/** The seconds from the stop of the clients until `promote --wait` has exited. */
-export const timeCutover = async ({ config }: Deployment, applications: Applications): Promise<number> => {
-  // The groups number their commits in the metadata.
-  const promote = await startOnceover({ config, args: ["promote", "--wait", "10m", "--allow", "commit-metadata"] })
-  const tail = () => promote.output().slice(-2_000)
-  try {
-    const isWaiting = () => promote.output().includes("waiting for the clients")
-    const hasExited = promote.exited.then(() => true)
-    await applications.during(() => until(() => Promise.race([hasExited, isWaiting()]), { ...WAIT, what: tail }))
-    const stoppedMs = performance.now()
-    if ((await promote.exit()).code !== 0 || !isWaiting()) throw new Error(tail())
-    return secondsSince(stoppedMs)
-  } finally {
-    await promote.dispose()
-  }
 }
 
 /** Undoes a promotion, kills the source, and returns the seconds that `promote --force` takes. */

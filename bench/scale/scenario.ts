@@ -6,13 +6,13 @@ import { until } from "../../test/kit/until.ts"
 import { peakMb, resetPeak } from "../proc.ts"
 import { Applications } from "./applications.ts"
 import { type BlockMeter, meterBlocks } from "./blocks.ts"
+import { timeCutover } from "./cutover.ts"
 import type { Defer, Deployment } from "./deployment.ts"
 import {
   compactMap,
   countExactOffsets,
   measureSyncAge,
   measureUsage,
-  timeCutover,
   timeForcedPromotion,
   type Usage,
   WAIT
@@ -150,7 +150,10 @@ export class Scenario {
       report("ratio", `${formatRatio("idle")}, ${formatRatio("busy")}`)
     }
     report("block", this.#blocks.describeLongest())
-    await this.#measure("cutover", async () => formatSeconds(await timeCutover(this.#deployment, this.#applications)))
+    await this.#measure("cutover", async () => {
+      const { seconds } = await timeCutover(this.#deployment, this.#applications)
+      return formatSeconds(seconds)
+    })
     await this.#measure("forced", async () => formatSeconds(await timeForcedPromotion(this.#deployment)))
   }
 }

@@ -9,6 +9,7 @@ import { alterGroupOffsets, isGroupActiveError, listAllGroups } from "../kafka/a
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
+import { batchCalls } from "../util/batchCalls.ts"
 import type { CommitObstacle, GroupAhead, SyncState } from "./groupOffset.ts"
 
 export type CommitPolicy =
@@ -138,6 +139,9 @@ export type CommitOffsets = (
 const makeValidation = Effect.fnUntraced(function*(cluster: Cluster): Effect.fn.Return<CommitOffsets> {
   const listGroups = yield* Effect.cached(listAllGroups(cluster))
   const isReadable = new Map<string, boolean>()
+  const findUnreadable = batchCalls((lists: ReadonlyArray<ReadonlyArray<string>>) =>
+    findUnreadableTopics(cluster, [...new Set(lists.flat())])
+  )
   const toDenial = (what: string): CommitFailure => ({
     state: "failed",
     reason: `${cluster.principal} may not READ ${what} on "${cluster.name}"`,
@@ -152,11 +156,12 @@ const makeValidation = Effect.fnUntraced(function*(cluster: Cluster): Effect.fn.
     return reason === null ? null : { state: "failed", reason } satisfies CommitFailure
   })
   return Effect.fnUntraced(function*(group, offsets) {
+    // This comes first, so that the groups of a batch share one request.
+    const unchecked = [...new Set(offsets.map(({ topic }) => topic)).difference(isReadable)]
+    const denied = new Set(unchecked.length === 0 ? [] : yield* findUnreadable(unchecked))
+    for (const topic of unchecked) isReadable.set(topic, !denied.has(topic))
     const failure = offsets.length === 0 ? null : yield* checkGroup(group)
     if (failure !== null) return new Map(offsets.map((at) => [partitionNameOf(at), failure]))
-    const unchecked = [...new Set(offsets.map(({ topic }) => topic)).difference(isReadable)]
-    const denied = new Set(yield* findUnreadableTopics(cluster, unchecked))
-    for (const topic of unchecked) isReadable.set(topic, !denied.has(topic))
     const rejected = offsets.filter(({ topic }) => isReadable.get(topic) === false)
     return new Map(rejected.map((at) => [partitionNameOf(at), toDenial(at.topic)]))
   })

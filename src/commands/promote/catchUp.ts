@@ -180,7 +180,7 @@ const compare = Effect.fnUntraced(function*(promotion: Promotion, topics: Readon
   const stores = !request.dryRun && (isFinal || now - comparisons.storedAtMs > STORE_EVERY_MS)
   if (stores) comparisons.storedAtMs = now
   return yield* verifyTopics(promotion, new Set(toNames(topics)), {
-    incremental: { stores, unsaved: comparisons.unsaved, superseded }
+    incremental: { stores, unsaved: comparisons.unsaved, results: comparisons.results, superseded }
   })
 })
 

@@ -178,7 +178,8 @@ const openPromotion = Effect.fnUntraced(function*(command: PromoteCommand, run: 
     return yield* new CommandError({ what: explainMissingState(atStart, session.sourceOutage === null) })
   }
   const sending = yield* startSending(session)
-  const comparisons = command.comparisons.get(flow.name) ?? { unsaved: new Map(), storedAtMs: -Infinity }
+  const comparisons = command.comparisons.get(flow.name) ??
+    { unsaved: new Map(), results: request.waitMs === undefined ? undefined : new Map(), storedAtMs: -Infinity }
   command.comparisons.set(flow.name, comparisons)
   const promotion: Promotion = {
     ...run,

@@ -50,7 +50,7 @@ import type { CommandError } from "../../flow/commands/sender.ts"
 import { readReplacementsIn } from "../../failover/readiness.ts"
 import { movesAnything } from "../../failover/snapshot.ts"
 import { makeRunner } from "../runner.ts"
-import { keepOffsetMaps } from "../session/keptMaps.ts"
+import { keepReads } from "../session/keptReads.ts"
 import { collectFindings, summarizeFailure, summarizePromotion } from "./summary.ts"
 
 /** Flows that are promoted at the same time. */
@@ -160,7 +160,7 @@ const promoteOnceStopped = Effect.fnUntraced(function*(command: PromoteCommand, 
     onProgress(`the clients have not stopped within ${(request.waitMs ?? 0) / 1000} s`)
     return report
   }
-}, keepOffsetMaps)
+}, keepReads)
 
 /** Fails, before it changes anything, if no flow mirrors a requested topic. Other problems are in the report. */
 export const promoteService = Effect.fnUntraced(function*(

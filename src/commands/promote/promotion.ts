@@ -13,6 +13,7 @@ import type { Replacements } from "../../offsets/replay/replaceCopy.ts"
 import type { Finding } from "../../flow/findings/finding.ts"
 import type { WatchedRun } from "../commandRun.ts"
 import type { PhaseOf } from "../runner.ts"
+import type { KeptResults } from "../verify/options.ts"
 import type { VerifiedFlow } from "../verify/report.ts"
 import type { GroupMove, PromotedFlow, PromoteRequest } from "./report.ts"
 import { type CommandSender } from "../../flow/commands/sender.ts"
@@ -21,6 +22,8 @@ import { type CommandSender } from "../../flow/commands/sender.ts"
 export interface ComparisonCache {
   /** The verified prefixes that are not stored yet. */
   readonly unsaved: Map<string, string | null>
+  /** Only with `--wait`. */
+  readonly results: KeptResults | undefined
   storedAtMs: number
 }
 

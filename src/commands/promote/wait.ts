@@ -2,8 +2,8 @@
  * The stages of `promote --wait` that run while the source's clients do. They keep comparing, so that little is left once the
  * clients have stopped. The planned promotion then repeats every check.
  *
- * It may not reuse the configs or group offsets that were read here, because a change in between would go unnoticed. Nor may it
- * leave out idle partitions, whose copies may have been compacted meanwhile, which no offset shows.
+ * It may not reuse the configs or group offsets that were read here, because a change in between would go unnoticed. It
+ * keeps what only new records can change (session/keptReads.ts), and the results for idle partitions (verify/incremental.ts).
  */
 import { Deferred, Effect, FiberSet } from "effect"
 import { findActiveClients, findActiveGroups } from "../../failover/activity.ts"

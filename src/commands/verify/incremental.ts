@@ -2,6 +2,9 @@
  * Incremental comparison. A verified prefix states that a source partition below one offset equals its target partition below
  * another. The next comparison starts there, unless anything that the statement rests on has changed. If it then finds a
  * difference, it compares the whole partition, so that its findings are those of a complete comparison.
+ *
+ * Even a partition without new records costs a Fetch, which shows whether its copy was compacted. `promote --wait` saves that too: it
+ * keeps a partition's result while neither log has changed its id, leader epoch, start, end or configs.
  */
 import { Clock, Effect } from "effect"
 import { hash } from "node:crypto"
@@ -16,10 +19,12 @@ import { DirectionRecord } from "../../flow/commands/controlRecords.ts"
 import { listCopyChanges } from "../../sync/changedCopies.ts"
 import { between, subtract } from "../../util/offsetRanges.ts"
 import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSize.ts"
+import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { isTopicId } from "../../kafka/wire/topicId.ts"
 import { compareGroup, type Compared } from "./compare.ts"
 import { findDeletedCopies } from "./deletedCopies.ts"
 import { alignRanges } from "./locate.ts"
+import type { KeptResults } from "./options.ts"
 import { hasCleanedStart } from "./logHistory.ts"
 import {
   type Comparison,
@@ -138,9 +143,18 @@ const isTiny = Effect.fnUntraced(function*({ findTarget }: Comparison, { routed,
 /** Runs a comparison when there is memory for it. */
 export type Schedule = <A, E>(isSmall: boolean, work: Effect.Effect<A, E>) => Effect.Effect<A, E>
 
-/** Call this before the end offsets are read. `changes` collects the control records to write. */
+/** Whether a change of the log's records would also change its id, leader epoch, start or end. */
+const showsChanges = ({ compacted, leaderEpoch = -1, retention, topicId }: ComparedRange | TargetRange): boolean =>
+  isTopicId(topicId) && leaderEpoch >= 0 && !compacted && retention !== undefined
+
+/** Call this before the end offsets are read. `changes` collects the control records to write, and `results` those to keep. */
 export const openPrefixes = Effect.fnUntraced(
-  function*(flow: ResolvedFlow, stored: ControlRecords, unsaved: ReadonlyMap<string, string | null>) {
+  function*(
+    flow: ResolvedFlow,
+    stored: ControlRecords,
+    unsaved: ReadonlyMap<string, string | null>,
+    kept?: KeptResults
+  ) {
     const records = new Map(stored)
     for (const [key, value] of unsaved) records.set(key, value ?? "")
     const atMs = yield* Clock.currentTimeMillis
@@ -148,14 +162,15 @@ export const openPrefixes = Effect.fnUntraced(
     const changes = new Map<string, string | null>()
     const keyOf = ({ partition, topic }: ComparedRange) => [topic, String(partition)] as const
     const copyChanges = Map.groupBy(listCopyChanges(records), ({ topic }) => topic)
-    const basisOf = (source: ComparedRange, { compacted, hashing, topicId }: TargetRange): string => {
+    const listBasis = (source: ComparedRange, { compacted, hashing, topicId }: TargetRange): ReadonlyArray<unknown> => {
       const ofSource = [source.topicId, source.targetTopic, source.compacted, source.acceptsMissingStart]
       const history = [source.replay, source.flowStart, DirectionRecord.get(records, [source.topic])?.turn]
       const changedAt = copyChanges.get(source.topic)?.map(({ atMs }) => atMs).sort() ?? []
       const ofTarget = [topicId, compacted, hashing, changedAt]
-      const text = JSON.stringify([settings, ofSource, history, source.targetClusterId, ofTarget])
-      return hash("sha256", text, "base64url").slice(0, 16)
+      return [ofSource, history, source.targetClusterId, ofTarget]
     }
+    const basisOf = (source: ComparedRange, target: TargetRange): string =>
+      hash("sha256", JSON.stringify([settings, ...listBasis(source, target)]), "base64url").slice(0, 16)
 
     const findValid = Effect.fnUntraced(function*(comparison: Comparison, source: ComparedRange) {
       const found = VerifiedPrefixRecord.get(records, keyOf(source))
@@ -176,7 +191,7 @@ export const openPrefixes = Effect.fnUntraced(
       return counts === null ? undefined : { ...found, counts, source: onSource, target: onTarget }
     })
 
-    const compare = Effect.fnUntraced(function*(comparison: Comparison, group: MergedSources, schedule: Schedule) {
+    const compareNew = Effect.fnUntraced(function*(comparison: Comparison, group: MergedSources, schedule: Schedule) {
       const valid = new Map<string, VerifiedPrefix>()
       for (const source of group.sources) {
         const found = yield* findValid(comparison, source)
@@ -232,7 +247,32 @@ export const openPrefixes = Effect.fnUntraced(
       }
       return reports
     })
-    return { compare, changes }
+
+    const results: KeptResults = new Map()
+    const settingsHash = hash("sha256", settings, "base64url")
+    /** Everything that a result rests on. Null if the records can change without showing in it. */
+    const describeState = Effect.fnUntraced(function*({ findTarget }: Comparison, source: ComparedRange) {
+      const target = yield* findTarget(source.targetTopic, source.partition)
+      if (target === null || !showsChanges(source) || !showsChanges(target)) return null
+      if (source.backlog.length > 0 || target.isDeleting === true) return null
+      const { chain: _chain, mapIds: _mapIds, origins: _origins, ...planned } = source
+      return JSON.stringify([settingsHash, listBasis(source, target), planned, target])
+    })
+
+    const compare = Effect.fnUntraced(function*(comparison: Comparison, group: MergedSources, schedule: Schedule) {
+      const [source] = group.sources
+      if (kept === undefined || source === undefined || group.routed) return yield* compareNew(comparison, group, schedule)
+      const name = partitionNameOf(source)
+      const state = yield* describeState(comparison, source)
+      const earlier = kept.get(name)
+      if (earlier?.state === state) return earlier.reports
+      // A config that deletes records may be reverted before the next comparison.
+      kept.delete(name)
+      const reports = yield* compareNew(comparison, group, schedule)
+      if (state !== null && reports.every(({ equal }) => equal)) results.set(name, { state, reports })
+      return reports
+    })
+    return { compare, changes, results }
   }
 )
 

@@ -1,5 +1,9 @@
 /** The options of `onceover verify`, and its progress events. */
 import type { Deferred } from "effect"
+import type { VerifiedPartition } from "./report.ts"
+
+/** By source partition name: its reports, and everything about the two logs that they rest on. */
+export type KeptResults = Map<string, { readonly state: string; readonly reports: ReadonlyArray<VerifiedPartition> }>
 
 /** A source offset, or a time in milliseconds since the epoch. */
 export type Bound = { readonly offset: number } | { readonly timeMs: number }
@@ -27,6 +31,8 @@ export interface VerifyOptions {
     readonly stores: boolean
     /** Carries the prefixes that are not stored yet from one comparison to the next. */
     readonly unsaved?: Map<string, string | null>
+    /** Carries the results for idle partitions from one comparison to the next (incremental.ts). */
+    readonly results?: KeptResults | undefined
     /** Once this completes, the comparison finishes the partitions that it has begun, keeps their prefixes, and is interrupted. */
     readonly superseded?: Deferred.Deferred<void> | undefined
   }

@@ -254,7 +254,9 @@ const verifyFlow = Effect.fnUntraced(function*(
   const { incremental } = options
   const unsaved = incremental?.unsaved ?? new Map<string, string | null>()
   const superseded = incremental?.superseded ?? Deferred.makeUnsafe<void>()
-  const prefixes = incremental === undefined ? null : yield* openPrefixes(flow, controlLog.cached(), unsaved)
+  const prefixes = incremental === undefined
+    ? null
+    : yield* openPrefixes(flow, controlLog.cached(), unsaved, incremental.results)
   const copyChanges = listUncomparedChanges(controlLog.cached())
   const findRuns = yield* openRuns(clusters, flow.name)
   const plan = yield* planComparison({
@@ -337,7 +339,10 @@ const verifyFlow = Effect.fnUntraced(function*(
   const compared = (yield* Effect.raceFirst(compareAll, schemas?.awaitFailure ?? Effect.never)).flat()
   const ids = schemas === null ? null : yield* schemas.report
   // A later comparison would not see the records whose schemas are missing.
-  if ((ids?.problems.length ?? 0) === 0) prefixes?.changes.forEach((value, key) => unsaved.set(key, value))
+  if ((ids?.problems.length ?? 0) === 0) {
+    prefixes?.changes.forEach((value, key) => unsaved.set(key, value))
+    prefixes?.results.forEach((result, name) => incremental?.results?.set(name, result))
+  }
   // Partitions may have been left out, so there is no result.
   if (Deferred.isDoneUnsafe(superseded)) return yield* Effect.interrupt
   const { checks, partitions } = yield* addPurgedKeys({ config, flow, clusters }, records, topics, compared)

@@ -8,7 +8,7 @@
  * There is no lock. A process writes a key only if it is the leader, or if any process would write the same value. Commands
  * are ordered (orderedRecords.ts).
  */
-import { Clock, Effect, Option, type Scope, Semaphore } from "effect"
+import { Clock, Context, Effect, Option, type Scope, Semaphore } from "effect"
 import { confirmCompacted } from "../../kafka/admin/emptyFetch.ts"
 import { makeProducer, type Producer, produceWithin } from "../../txn/producer/producer.ts"
 import { flowOfTopic, flowTopicName } from "../../txn/ledger/ledgerTopic.ts"
@@ -26,7 +26,7 @@ import {
 import { exactly, keepLastValues } from "../../kafka/admin/requiredConfigs.ts"
 import { splitIntoChunks } from "../../kafka/admin/chunkRequests.ts"
 import { isRetriable, nowMs } from "../../kafka/wire/retry.ts"
-import { wasRecreated } from "../../kafka/wire/topicId.ts"
+import { isTopicId, wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { Log } from "../../util/log.ts"
 import { ControlCache } from "./orderedRecords.ts"
 import type { ControlRecord, ControlRecords } from "./recordKind.ts"
@@ -130,6 +130,15 @@ export const readToEnd = Effect.fnUntraced(function*(
   }
 })
 
+/** By cluster, topic id and leader epoch: the reader that has last read that log from its start. One leader only appends. */
+const KeptLogs = Context.Reference<Map<string, ControlTopic> | null>("onceover/KeptControlLogs", {
+  defaultValue: () => null
+})
+
+/** Within `work`, a read-only log starts with a copy of what an earlier one has read, and not at the topic's first record. */
+export const keepControlLogs = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.suspend(() => Effect.provideService(work, KeptLogs, new Map()))
+
 class ControlTopic {
   readonly #options: ControlLogOptions
   readonly #producer: Producer
@@ -214,6 +223,32 @@ class ControlTopic {
     )
   }
 
+  #readFromStart({ id, partitions }: TopicMetadata): Effect.Effect<void, WireError> {
+    return Effect.gen({ self: this }, function*() {
+      const epoch = partitions[0]?.leaderEpoch ?? -1
+      const kept = this.#options.readOnly === true && isTopicId(id) && epoch >= 0 ? yield* KeptLogs : null
+      const key = JSON.stringify([this.#options.target.name, id, epoch])
+      const earlier = kept?.get(key)
+      this.#contents = new ControlCache()
+      this.#position.next = yield* this.#log.start
+      if (earlier !== undefined && (yield* earlier.#isCopyOf(id, this.#log))) {
+        this.#contents = earlier.#contents.copy()
+        this.#position.next = earlier.#position.next
+        this.revision++
+      }
+      yield* this.#catchUp
+      kept?.set(key, this)
+    })
+  }
+
+  /** Whether it has cached nothing but records of this log. A restored log may end earlier in the same epoch. */
+  #isCopyOf(topicId: string, log: InternalTopic): Effect.Effect<boolean, WireError> {
+    return Effect.map(log.end, (end) => {
+      const { next } = this.#position
+      return this.#position.topicId === topicId && next >= 0 && next <= end && this.#unwritten.size === 0
+    })
+  }
+
   #refresh(create: boolean): Effect.Effect<void, WireError> {
     return Effect.gen({ self: this }, function*() {
       const topic = yield* this.#topic(create && this.#options.readOnly !== true)
@@ -226,9 +261,7 @@ class ControlTopic {
       if (isNew) {
         // If the topic was recreated, the cached records are still valid: write them to the new topic.
         const before = this.cached
-        this.#contents = new ControlCache()
-        this.#position.next = yield* this.#log.start
-        yield* this.#catchUp
+        yield* this.#readFromStart(topic)
         const lost = [...before].filter(([key]) => !this.cached.has(key))
         if (lost.length > 0) yield* this.#append(lost)
         this.#cache(lost)

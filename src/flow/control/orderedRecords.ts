@@ -48,6 +48,14 @@ export class ControlCache {
   /** The plain values of the keys that the current version overrides. */
   #overridden = new Map<string, string | null>()
 
+  copy(): ControlCache {
+    const copy = new ControlCache()
+    for (const [key, value] of this.records) copy.records.set(key, value)
+    copy.#version = this.#version
+    copy.#overridden = new Map(this.#overridden)
+    return copy
+  }
+
   #set([key, value]: ControlRecord): void {
     if (value === null) this.records.delete(key)
     else this.records.set(key, value)

@@ -10,7 +10,7 @@
  * 2. `passesByEpochs` passes a log whose epochs agree with the known ones (`findCommonEnd`) up to the highest end offset that it has
  *    had (`findReached`), if the flow has stayed connected.
  * 3. `readMapped` adds a later batch (`storedBatch`) that another process, or one that was killed, has stored in the offset map.
- * 4. `confirmBatches` looks all the batches up by their timestamps, which downloads no records.
+ * 4. `confirmBatches` looks all the batches up by their timestamps, or else by their headers, which downloads no records.
  * 5. `judgeLog` gives each remaining log its verdict.
  */
 import { Effect } from "effect"
@@ -29,7 +29,7 @@ import { generationOf, type OffsetMap } from "../map/offsetMap.ts"
 import type { BatchFingerprint } from "../map/record.ts"
 import { findSourceMap, type MirroredPartition, toSourcePartition } from "../map/snapshot.ts"
 import type { CurrentMap } from "./compareCopies.ts"
-import { findByTimestamp, type LostLookups } from "./compareFingerprints.ts"
+import { findByHeader, findByTimestamp, type LostLookups } from "./compareFingerprints.ts"
 import { judgeLog, type LogReaders, type LogVerdict, orIfLasting } from "./judgeLog.ts"
 import { forEachLeader } from "./leaderGroups.ts"
 import {
@@ -115,13 +115,27 @@ const readMapped = Effect.fnUntraced(function*(flow: CheckedFlow, samples: Reado
 const omitEarlierBatch = (sample: LogSample): LogSample =>
   endOfBatch(sample.storedBatch) > endOfBatch(sample.known?.lastBatch) ? sample : { ...sample, storedBatch: undefined }
 
+type CheckingFlow = CheckedFlow & LogReaders & {
+  readonly lostLookups: LostLookups
+  readonly urgency: Urgency | undefined
+}
+
 const confirmBatches = Effect.fnUntraced(
-  function*(source: Cluster, samples: ReadonlyArray<LogSample>, lost: LostLookups) {
-    const toKnownBatch = ({ partition, topic }: LogSample, fingerprint: BatchFingerprint | undefined) =>
-      fingerprint === undefined ? [] : [{ topic, partition, fingerprint }]
-    const own = yield* findByTimestamp(source, samples.flatMap((one) => toKnownBatch(one, one.known?.lastBatch)), lost)
-    const stored = yield* findByTimestamp(source, samples.flatMap((one) => toKnownBatch(one, one.storedBatch)), lost)
-    return new Set([...own, ...stored])
+  function*({ lostLookups, source, urgency }: CheckingFlow, samples: ReadonlyArray<LogSample>) {
+    const confirm = Effect.fnUntraced(function*(select: (sample: LogSample) => BatchFingerprint | undefined) {
+      const batches = samples.flatMap((sample) => {
+        const fingerprint = select(sample)
+        return fingerprint === undefined ? [] : [{ topic: sample.topic, partition: sample.partition, fingerprint }]
+      })
+      const dated = new Set(yield* findByTimestamp(source, batches, lostLookups))
+      const others = batches.filter(({ fingerprint }) => !dated.has(fingerprint))
+      // `judgeLog` fetches whatever is left.
+      return [...dated, ...yield* Effect.orElseSucceed(findByHeader(source, others, urgency), () => [])]
+    })
+    return new Set([
+      ...yield* confirm(({ known }) => known?.lastBatch),
+      ...yield* confirm(({ storedBatch }) => storedBatch)
+    ])
   }
 )
 
@@ -137,7 +151,7 @@ const logFailure = ({ message }: WireError) => Effect.logDebug(`could not check 
 
 /** Calls `conclude` with each verdict. After a failed request, the affected partitions get none. */
 const checkLeader = Effect.fnUntraced(function*(
-  flow: CheckedFlow & LogReaders & { readonly lostLookups: LostLookups },
+  flow: CheckingFlow,
   partitions: ReadonlyArray<CheckedPartition>,
   atOnce: number,
   conclude: (at: MirroredPartition, verdict: LogVerdict) => void
@@ -156,7 +170,7 @@ const checkLeader = Effect.fnUntraced(function*(
     const logStart = starts.get(nameOf(sample))
     return logStart === undefined ? [] : [{ ...omitEarlierBatch(omitReplayed(flow, sample, logStart)), logStart }]
   })
-  const confirmed = yield* confirmBatches(source, logs, flow.lostLookups)
+  const confirmed = yield* confirmBatches(flow, logs)
   const judge = Effect.fnUntraced(function*(log: typeof logs[number]) {
     const verdict = yield* judgeLog(flow, { ...log, confirmed, generation: findGeneration(flow, log) })
     if (verdict !== null) conclude(log, verdict)
@@ -183,7 +197,7 @@ export const checkLogs = Effect.fnUntraced(function*(
   yield* forEachLeader(source, partitions, (led, leaders) => {
     const readSource = requireOffsets(makeLogSampler(source, false, urgency))
     const readVisible = requireOffsets(makeLogSampler(source, flow.flow.isolationLevel === "read_committed", urgency))
-    const readers = { ...flow, source, readSource, readVisible, readTarget, readMap, lostLookups }
+    const readers = { ...flow, source, readSource, readVisible, readTarget, readMap, lostLookups, urgency }
     return checkLeader(readers, led, Math.ceil(PARTITIONS_AT_ONCE / leaders), conclude)
   })
   return verdicts

@@ -8,7 +8,8 @@ import { Effect } from "effect"
 import { tryDecode } from "../../kafka/admin/internalTopic.ts"
 import { requestOffsets } from "../../kafka/admin/listOffsets.ts"
 import { type PartitionsByTopic, sendToLeaders } from "../../kafka/admin/sendToLeaders.ts"
-import type { BatchView } from "../../kafka/wire/batch/recordBatch.ts"
+import { fetchFromLeader } from "../../kafka/group/fetch/fetchFromLeader.ts"
+import { at as field, type BatchView } from "../../kafka/wire/batch/recordBatch.ts"
 import { iterateRecords } from "../../kafka/wire/batch/records.ts"
 import type { Cluster, Destination } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
@@ -18,7 +19,7 @@ import { isUncompacted, isUsableTimestamp, startOfBatch } from "../map/batchFing
 import type { BatchFingerprint } from "../map/record.ts"
 import { type MirroredPartition, toSourcePartition } from "../map/snapshot.ts"
 import { nameOf, toRequestedLogs } from "./logEnds.ts"
-import type { ReadLog } from "./logSampler.ts"
+import { purposeOf, type ReadLog, type Urgency } from "./logSampler.ts"
 
 export interface KnownBatch extends MirroredPartition {
   readonly fingerprint: BatchFingerprint
@@ -70,6 +71,51 @@ export const findByTimestamp = Effect.fnUntraced(function*(
   })
   for (const [name, error] of errors) {
     if (error._tag === "ConnectionError") lostLookups.set(name, countLost(name) + 1)
+  }
+  return found
+})
+
+/** Holds a marker and the header of the next batch. */
+const HEADER_FETCH = { partitionBytes: 256, maxBytes: 16 * 1024 * 1024, readCommitted: false }
+
+/** Whether these bytes of a log, whose last batch may be cut short, have the header of the fingerprint's batch. */
+const hasHeader = (bytes: Buffer, { crc, lastOffset }: BatchFingerprint): boolean => {
+  for (let start = 0; start + field.records <= bytes.length;) {
+    const length = bytes.readInt32BE(start + field.length)
+    if (length <= 0 || bytes[start + field.magic] !== 2) return false
+    const last = Number(bytes.readBigInt64BE(start)) + bytes.readInt32BE(start + field.lastOffsetDelta)
+    if (last === lastOffset) return bytes.readUInt32BE(start + field.crc) === crc
+    start += field.partitionLeaderEpoch + length
+  }
+  return false
+}
+
+/**
+ * Returns the batches whose header follows a marker or another tiny batch. In a transactional job that keeps event time, that marker is
+ * newer than the batch, and so answers its lookup by timestamp.
+ *
+ * A broker returns a partition's first batch whole or not at all, but it cuts the next one off at the size limit. So a Fetch from the
+ * offset before a batch brings its checksum without its records. Takes at most one batch of each partition.
+ */
+export const findByHeader = Effect.fnUntraced(function*(
+  source: Cluster,
+  batches: ReadonlyArray<KnownBatch>,
+  urgency?: Urgency
+): Effect.fn.Return<ReadonlyArray<BatchFingerprint>, WireError> {
+  const preceded = batches.filter(({ fingerprint }) => fingerprint.count !== undefined && startOfBatch(fingerprint) > 0)
+  if (preceded.length === 0) return []
+  const topics = yield* source.leaders([...new Set(preceded.map(({ topic }) => topic.source))])
+  const byLeader = Map.groupBy(preceded, (at) => topics.get(at.topic.source)?.partitions[at.partition]?.leader ?? -1)
+  byLeader.delete(-1)
+  const found: Array<BatchFingerprint> = []
+  for (const [leader, led] of byLeader) {
+    const starts = led.map((at) => ({ ...toSourcePartition(at), from: startOfBatch(at.fingerprint) - 1 }))
+    const options = { ...HEADER_FETCH, cluster: source, purpose: purposeOf(urgency) }
+    const responses = yield* fetchFromLeader(options, leader, starts)
+    for (const at of led) {
+      const bytes = responses.get(nameOf(at))?.records ?? null
+      if (bytes !== null && hasHeader(bytes, at.fingerprint)) found.push(at.fingerprint)
+    }
   }
   return found
 })

@@ -72,7 +72,7 @@ export interface LogReaders extends ComparedLogs {
 export interface JudgedLog extends LogSample {
   readonly generation: number
   readonly logStart: number
-  /** The batches that need no Fetch, because their timestamps were found. */
+  /** The batches that need no Fetch, because their timestamps or headers were found. */
   readonly confirmed: ReadonlySet<BatchFingerprint>
 }
 

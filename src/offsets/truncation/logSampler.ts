@@ -31,6 +31,8 @@ class SharedRead
 /** "idle": no records wait for the result. Such reads have their own connections, and leave most of a thin link to the lanes. */
 export type Urgency = "waiting" | "idle"
 
+export const purposeOf = (urgency: Urgency = "waiting"): string => urgency === "idle" ? "truncation-idle" : "truncation"
+
 interface SamplerOptions {
   readonly cluster: Cluster
   readonly purpose: string
@@ -89,7 +91,7 @@ export const makeLogSampler = (cluster: Cluster, readCommitted: boolean, urgency
   const permits = Semaphore.makeUnsafe(urgency === "idle" ? 1 : MAX_SINGLE_READS)
   const options = {
     cluster,
-    purpose: urgency === "idle" ? "truncation-idle" : "truncation",
+    purpose: purposeOf(urgency),
     readCommitted,
     maxBytes: PARTITION_BYTES,
     line: new FetchSizeOnTimeout()

@@ -74,9 +74,7 @@ const followStep = Effect.fnUntraced(function*(site: HealthySite, { command, tex
 
 /** A comparison alone repairs nothing. */
 const isExecutable = (steps: ReadonlyArray<Remedy>): boolean =>
-  steps.some(({ command, text }) =>
-    (command !== undefined && text !== "To list the details") || DELETION.test(text)
-  )
+  steps.some(({ command, text }) => (command !== undefined && text !== "To list the details") || DELETION.test(text))
 
 /** Follows one of the remedies that need no judgment, at random. Returns false if there is none. */
 export const followRemedy = Effect.fnUntraced(function*(site: HealthySite, { code, remedies, subject }: Finding) {

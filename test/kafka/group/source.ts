@@ -70,7 +70,7 @@ export const makeSource = Effect.fnUntraced(function*({ brokers = 1, fetchVersio
     return apiName !== "Metadata" && unreachable.has(brokerId) ? { kind: "refuse" } : null
   })
   engine.setHandler(
-    makeFetchHandler({ cutsLastBatch: true, readReplica: (topic, partition) => source.at(topic, partition).follower })
+    makeFetchHandler({ readReplica: (topic, partition) => source.at(topic, partition).follower })
   )
   limitVersion(embedded, fetch, fetchVersion)
   intercept(embedded, fetch, (call, handle) => {

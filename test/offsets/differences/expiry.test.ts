@@ -31,7 +31,9 @@ describe("the age of a log's first records", () => {
       ["oo--", 2, { end: 2, rest: "kept" }]
     ] as const
   ) {
-    itVirtual(`is ${JSON.stringify(expected)} for ${end} of ${log}`, () =>
-      Effect.map(findExpiry(log, end), (expiry) => assert.deepStrictEqual(expiry, expected)))
+    itVirtual(
+      `is ${JSON.stringify(expected)} for ${end} of ${log}`,
+      () => Effect.map(findExpiry(log, end), (expiry) => assert.deepStrictEqual(expiry, expected))
+    )
   }
 })

@@ -1,9 +1,9 @@
 /** Opens a flow's offset map from outside the flow, which need not be running. */
-import { Effect, Scope } from "effect"
+import { Effect, Exit, Scope } from "effect"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
 import { findTopic } from "../../../kafka/admin/internalTopic.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
-import { connectFlow } from "../../../flow/connect.ts"
+import { connectFlow, type FlowClusters } from "../../../flow/connect.ts"
 import { openIdentityMap } from "../../../offsets/equal/equalFlow.ts"
 import { FlowStopped, type OpenError } from "../../../flow/errors.ts"
 import { chooseGuarantee, noopHooks, refusalOf } from "../../../service/bindings.ts"
@@ -15,17 +15,19 @@ import { readTopicMapping } from "../../../topics/readMapping.ts"
 import { makeGroupPass, type OpenFlow, type RunGroupPass } from "../../../sync/groupPass.ts"
 import { offsetsTopicName } from "../../../offsets/map/offsetsTopic.ts"
 import { makeLogCheck } from "../read/intactLogs.ts"
-import { openKeptMap } from "../keptMaps.ts"
+import { CommandReads, openKeptMap } from "../keptReads.ts"
 
 /** Reads the flow's guarantee, its control records, its topic mapping and onceover's own groups. */
-const readFlowState = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
-  const clusters = yield* connectFlow(config, flow)
-  const choice = yield* chooseGuarantee(config, flow, clusters, { ...noopHooks, instance: "offsets" })
-  if (choice.effective === null) return yield* new FlowStopped({ what: refusalOf(choice) })
-  const { controlLog, topics } = yield* readTopicMapping(config, flow, clusters)
-  const own = ownGroups(config, flow, controlLog.cached()).union(yield* groupsOfMirrors(clusters.target, topics))
-  return { clusters, controlLog, guarantee: choice.effective, own, topics }
-})
+const readFlowState = Effect.fnUntraced(
+  function*(config: ResolvedConfig, flow: ResolvedFlow, connected?: FlowClusters) {
+    const clusters = connected ?? (yield* connectFlow(config, flow))
+    const choice = yield* chooseGuarantee(config, flow, clusters, { ...noopHooks, instance: "offsets" })
+    if (choice.effective === null) return yield* new FlowStopped({ what: refusalOf(choice) })
+    const { controlLog, topics } = yield* readTopicMapping(config, flow, clusters)
+    const own = ownGroups(config, flow, controlLog.cached()).union(yield* groupsOfMirrors(clusters.target, topics))
+    return { clusters, controlLog, guarantee: choice.effective, own, topics }
+  }
+)
 
 export type StoredFlowState =
   & Pick<TranslatedFlow, "clusters" | "controlLog" | "guarantee" | "isSourceDown">
@@ -60,11 +62,35 @@ export const openFlow = (config: ResolvedConfig, flow: ResolvedFlow, known: Stor
     } satisfies OpenFlow
   })
 
+const describeBasis = ({ guarantee, own, topics }: StoredFlowState): string =>
+  JSON.stringify([guarantee, [...own].sort(), topics.toSorted((a, b) => a.source < b.source ? -1 : 1)])
+
+/** Within `keepReads`, the flow stays open from one session to the next, unless its topics, own groups or guarantee have changed. */
+const openKeptFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
+  const reads = yield* CommandReads
+  if (reads === null) return yield* openFlow(config, flow)
+  const kept = reads.flows.get(flow.name)
+  if (kept !== undefined) {
+    const state = yield* readFlowState(config, flow, kept.opened.clusters)
+    if (describeBasis(state) === kept.basis) return { ...kept.opened, synced: new SyncedOffsets(state.controlLog) }
+    reads.flows.delete(flow.name)
+    yield* Scope.close(kept.scope, Exit.void)
+  }
+  const scope = yield* Scope.fork(reads.scope)
+  const open = Effect.gen(function*() {
+    const state = yield* readFlowState(config, flow)
+    const opened = yield* openFlow(config, flow, state)
+    reads.flows.set(flow.name, { opened, basis: describeBasis(state), scope })
+    return opened
+  })
+  return yield* Effect.onError(Scope.provide(open, scope), () => Scope.close(scope, Exit.void))
+})
+
 /** Connects to both clusters. The passes share one offset map. Fails if the flow has none. */
 export const openGroupPass = (
   config: ResolvedConfig,
   flow: ResolvedFlow
-): Effect.Effect<RunGroupPass, OpenError, Scope.Scope> => Effect.map(openFlow(config, flow), makeGroupPass)
+): Effect.Effect<RunGroupPass, OpenError, Scope.Scope> => Effect.map(openKeptFlow(config, flow), makeGroupPass)
 
 /** Opens an opposite flow's offset map when it is first needed. A flow without a map translates nothing. */
 export const makeOriginTranslation = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {

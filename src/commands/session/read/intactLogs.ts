@@ -7,16 +7,17 @@ import { findReplay } from "../../../flow/commands/replays.ts"
 import type { FlowClusters } from "../../../flow/connect.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
+import { isTopicId } from "../../../kafka/wire/topicId.ts"
 import { makeEqualLogCheck } from "../../../offsets/equal/sourceHistory.ts"
 import { findReusedFrom } from "../../../offsets/gaps/storedGaps.ts"
 import type { OffsetMapReader } from "../../../offsets/map/offsetsTopic.ts"
 import { findSourceMap, type MirroredPartition, toSourcePartition } from "../../../offsets/map/snapshot.ts"
-import { checkLogs } from "../../../offsets/truncation/checkLogs.ts"
+import { type CheckedFlow, checkLogs } from "../../../offsets/truncation/checkLogs.ts"
 import { RETRY_MS } from "../../../offsets/truncation/checkQueue.ts"
 import { type CurrentMap, readCurrentMap } from "../../../offsets/truncation/compareCopies.ts"
 import { type FindIntactLogs, listTopicsOf } from "../../../offsets/truncation/intactLogs.ts"
 import { findStoredLog } from "../../../offsets/truncation/knownLogs.ts"
-import { nameOf } from "../../../offsets/truncation/logEnds.ts"
+import { type CheckedPartition, nameOf } from "../../../offsets/truncation/logEnds.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import { endOf } from "../../../util/offsetRanges.ts"
 import { readMirroredTopics } from "./mirroredTopics.ts"
@@ -35,6 +36,57 @@ interface StoredProgress {
 }
 
 const FULL_CHECK = { wasShort: true, wasInterrupted: true, needsMap: true, reported: null } as const
+
+/** When a log was found intact: its leader epoch, and the last interruption of its leader before that check. */
+interface IntactProof {
+  readonly epoch: number
+  readonly afterMs: number
+}
+
+/** By topic id and partition. */
+type IntactProofs = Map<string, IntactProof>
+
+const keyOf = ({ partition, topic }: MirroredPartition): string => `${topic.sourceId} ${partition}`
+
+/**
+ * Returns the verdicts that the leader epochs and end offsets alone give, for the logs that were found intact earlier. One leader only
+ * appends, so that holds while the epoch is the same and the client has stayed connected. Only a request shows a lost connection.
+ */
+const renewProofs = Effect.fnUntraced(
+  function*(flow: CheckedFlow, partitions: ReadonlyArray<CheckedPartition>, proofs: IntactProofs) {
+    const proven = partitions.filter((at) => proofs.has(keyOf(at)))
+    if (proven.length === 0) return new Set<string>()
+    const verdicts = yield* checkLogs(flow, proven.map((at) => ({ ...at, wasInterrupted: false })))
+    const holds = (at: MirroredPartition): boolean => {
+      const [proof, verdict] = [proofs.get(keyOf(at)), verdicts.get(nameOf(at))]
+      return verdict?.kind === "intact" && verdict.log.epoch === proof?.epoch &&
+        flow.clusters.source.findInterruption(at.topic.source, at.partition) === proof.afterMs
+    }
+    return new Set(proven.filter(holds).map(nameOf))
+  }
+)
+
+const checkInFull = Effect.fnUntraced(
+  function*(flow: CheckedFlow, partitions: ReadonlyArray<CheckedPartition>, proofs: IntactProofs) {
+    if (partitions.length === 0) return new Set<string>()
+    const interruptions = partitions.map((at) => flow.clusters.source.findInterruption(at.topic.source, at.partition))
+    for (const at of partitions) proofs.delete(keyOf(at))
+    const first = yield* checkLogs(flow, partitions)
+    // An election or retention may have overtaken the check.
+    const open = partitions.filter((at) => (first.get(nameOf(at))?.kind ?? "short") === "short")
+    const second = open.length === 0 ? [] : yield* Effect.delay(checkLogs(flow, open), RETRY_MS)
+    const verdicts = new Map([...first, ...second])
+    const intact = new Set<string>()
+    for (const [n, at] of partitions.entries()) {
+      const verdict = verdicts.get(nameOf(at))
+      if (verdict?.kind !== "intact") continue
+      intact.add(nameOf(at))
+      const { epoch } = verdict.log
+      if (epoch >= 0 && isTopicId(at.topic.sourceId)) proofs.set(keyOf(at), { epoch, afterMs: interruptions[n] ?? -1 })
+    }
+    return intact
+  }
+)
 
 const readProgress = Effect.fnUntraced(function*(
   { clusters, flow, mapReader }: StoredFlow,
@@ -61,7 +113,7 @@ const hasPendingReplay = (records: ControlRecords, at: MirroredPartition): boole
 }
 
 const checkMappedLogs = Effect.fnUntraced(
-  function*(stored: StoredFlow, earlier: ControlRecords, logs: ReadonlyArray<MirroredPartition>) {
+  function*(stored: StoredFlow, earlier: ControlRecords, logs: ReadonlyArray<MirroredPartition>, proofs: IntactProofs) {
     const { findProcessed, map } = yield* readProgress(stored, earlier, listTopicsOf(logs))
     const progress = logs.map((at) => ({ ...at, processed: findProcessed(at) }))
     // Read again, because a running process stores an epoch before its progress enters it.
@@ -69,17 +121,15 @@ const checkMappedLogs = Effect.fnUntraced(
     const partitions = progress.filter((at) => !hasPendingReplay(records, at))
       .map((at) => ({ ...at, ...FULL_CHECK, known: findStoredLog(records, at) }))
     const checked = { ...stored, recordsAtStart: records, readMap: Effect.succeed(map) }
-    const first = yield* checkLogs(checked, partitions)
-    // An election or retention may have overtaken the check.
-    const open = partitions.filter((at) => (first.get(nameOf(at))?.kind ?? "short") === "short")
-    const second = open.length === 0 ? [] : yield* Effect.delay(checkLogs(checked, open), RETRY_MS)
-    return new Set([...first, ...second].flatMap(([name, { kind }]) => kind === "intact" ? [name] : []))
+    const renewed = yield* renewProofs(checked, partitions, proofs)
+    return renewed.union(yield* checkInFull(checked, partitions.filter((at) => !renewed.has(nameOf(at))), proofs))
   }
 )
 
 /** Like the flow, it does not check a promoted topic, which is never replayed. */
 export const makeLogCheck = (stored: StoredFlow): FindIntactLogs => {
   const checkEqualLogs = makeEqualLogCheck(stored.clusters, stored.readRecords)
+  const proofs: IntactProofs = new Map()
   return Effect.fnUntraced(
     function*(logs: ReadonlyArray<MirroredPartition>) {
       const records = yield* stored.readRecords
@@ -90,7 +140,7 @@ export const makeLogCheck = (stored: StoredFlow): FindIntactLogs => {
       return others.union(
         offsetModeOf(stored.flow).keepsOffsets
           ? yield* checkEqualLogs(watched)
-          : yield* checkMappedLogs(stored, records, watched)
+          : yield* checkMappedLogs(stored, records, watched, proofs)
       )
     },
     Effect.tapError(({ message }) => Effect.logWarning(`could not check the source for a truncation: ${message}`)),

@@ -33,7 +33,7 @@ import { between, endOf, firstUncovered, subtract, union } from "../../../util/o
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
 import { openIdentityMap } from "../../../offsets/equal/equalFlow.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
-import { openKeptMap } from "../keptMaps.ts"
+import { openKeptMap } from "../keptReads.ts"
 
 /** `isComplete` is false if an open transaction hides map records. */
 export const readOffsetMap = (target: Cluster, flow: ResolvedFlow, records: ControlRecords) =>

@@ -14,7 +14,7 @@ import { listLateRuns, omitLateRuns } from "../../../offsets/map/lateCopies.ts"
 import { targetMapOf } from "../../../offsets/map/offsetMap.ts"
 import { offsetsTopicName } from "../../../offsets/map/offsetsTopic.ts"
 import { restoreRuns } from "../../../offsets/map/restoreRuns.ts"
-import { openKeptMap } from "../keptMaps.ts"
+import { openKeptMap } from "../keptReads.ts"
 
 export interface RangeStart extends SourcePartition {
   readonly from: number

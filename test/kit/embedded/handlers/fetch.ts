@@ -10,8 +10,6 @@ import { respondOrWait, type Call, handler } from "./handler.ts"
 import { endpointsOf } from "./leaders.ts"
 
 export interface FetchOptions {
-  /** Fills the byte limit with the start of the next batch, as Kafka does. */
-  readonly cutsLastBatch?: boolean
   /** The follower that the leader recommends and that serves fetches too (KIP-392), or -1. */
   readonly readReplica?: (topic: string, partition: number) => number
 }
@@ -60,7 +58,8 @@ const read = (call: Request, partition: Partition, asked: Asked, maxBytes: numbe
   const end = (batches.at(-1)?.last ?? asked.fetchOffset - 1) + 1
   const aborted = committed && batches.length > 0 ? abortedBetween(log, asked.fetchOffset, end) : []
   const left = room - batches.reduce((sum, { size }) => sum + size, 0)
-  const cut = call.cutsLastBatch === true && left > 0 ? bytesOf(readBatches(log, end, limit, 0, true)) : EMPTY
+  // Kafka fills the byte limit with the start of the next batch.
+  const cut = batches.length > 0 && left > 0 ? bytesOf(readBatches(log, end, limit, 0, true)) : EMPTY
   return {
     ...head,
     abortedTransactions: committed ? aborted.map(({ firstOffset, producerId }) => ({ producerId, firstOffset })) : null,
