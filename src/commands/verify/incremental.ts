@@ -261,7 +261,9 @@ export const openPrefixes = Effect.fnUntraced(
 
     const compare = Effect.fnUntraced(function*(comparison: Comparison, group: MergedSources, schedule: Schedule) {
       const [source] = group.sources
-      if (kept === undefined || source === undefined || group.routed) return yield* compareNew(comparison, group, schedule)
+      if (kept === undefined || source === undefined || group.routed) {
+        return yield* compareNew(comparison, group, schedule)
+      }
       const name = partitionNameOf(source)
       const state = yield* describeState(comparison, source)
       const earlier = kept.get(name)

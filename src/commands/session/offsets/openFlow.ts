@@ -4,6 +4,9 @@ import { offsetModeOf } from "../../../config/offsetMode.ts"
 import { findTopic } from "../../../kafka/admin/internalTopic.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
 import { connectFlow, type FlowClusters } from "../../../flow/connect.ts"
+import { controlTopicName } from "../../../flow/control/controlLog.ts"
+import { findTopics } from "../../../kafka/admin/findTopics.ts"
+import { listTargetNames } from "../../../mirror/transforms/routed.ts"
 import { openIdentityMap } from "../../../offsets/equal/equalFlow.ts"
 import { FlowStopped, type OpenError } from "../../../flow/errors.ts"
 import { chooseGuarantee, noopHooks, refusalOf } from "../../../service/bindings.ts"
@@ -62,25 +65,40 @@ export const openFlow = (config: ResolvedConfig, flow: ResolvedFlow, known: Stor
     } satisfies OpenFlow
   })
 
-const describeBasis = ({ guarantee, own, topics }: StoredFlowState): string =>
-  JSON.stringify([guarantee, [...own].sort(), topics.toSorted((a, b) => a.source < b.source ? -1 : 1)])
+/** What an open flow has read of the target holds while those logs keep their ids and leader epochs, because one leader only appends. */
+const readBasis = Effect.fnUntraced(
+  function*(flow: ResolvedFlow, { clusters, guarantee, own, topics }: StoredFlowState) {
+    const names = [controlTopicName(flow.name), offsetsTopicName(flow.name), ...topics.flatMap(listTargetNames)]
+    const logs = [...(yield* findTopics(clusters.target, names)).values()]
+      .map(({ id, name, partitions }) => `${name} ${id} ${partitions.map(({ leaderEpoch }) => leaderEpoch).join()}`)
+    return JSON.stringify([
+      guarantee,
+      [...own].sort(),
+      topics.map((topic) => JSON.stringify(topic)).sort(),
+      logs.sort()
+    ])
+  }
+)
 
-/** Within `keepReads`, the flow stays open from one session to the next, unless its topics, own groups or guarantee have changed. */
+/** Within `keepReads`, the flow stays open from one session to the next, unless its basis has changed. */
 const openKeptFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
   const reads = yield* CommandReads
   if (reads === null) return yield* openFlow(config, flow)
   const kept = reads.flows.get(flow.name)
   if (kept !== undefined) {
     const state = yield* readFlowState(config, flow, kept.opened.clusters)
-    if (describeBasis(state) === kept.basis) return { ...kept.opened, synced: new SyncedOffsets(state.controlLog) }
+    if ((yield* readBasis(flow, state)) === kept.basis) {
+      return { ...kept.opened, synced: new SyncedOffsets(state.controlLog) }
+    }
     reads.flows.delete(flow.name)
     yield* Scope.close(kept.scope, Exit.void)
   }
   const scope = yield* Scope.fork(reads.scope)
   const open = Effect.gen(function*() {
     const state = yield* readFlowState(config, flow)
+    const basis = yield* readBasis(flow, state)
     const opened = yield* openFlow(config, flow, state)
-    reads.flows.set(flow.name, { opened, basis: describeBasis(state), scope })
+    reads.flows.set(flow.name, { opened, basis, scope })
     return opened
   })
   return yield* Effect.onError(Scope.provide(open, scope), () => Scope.close(scope, Exit.void))
