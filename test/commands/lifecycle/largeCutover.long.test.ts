@@ -1,7 +1,9 @@
-/** A cutover saves requests, and still checks every partition and group after the clients have stopped. */
+/** A cutover saves requests, and still finds what has changed in a partition or group while it waited. */
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import { promoteService } from "../../../src/commands/promote/promote.ts"
+import { openFlow } from "../../../src/commands/session/offsets/openFlow.ts"
+import { listLogs } from "../../../src/offsets/truncation/intactLogs.ts"
 import { describeGroups } from "../../../src/kafka/wire/messages/describeGroups.ts"
 import { fetch } from "../../../src/kafka/wire/messages/fetch.ts"
 import type { RequestOf } from "../../../src/kafka/wire/protocol/schema.ts"
@@ -17,7 +19,7 @@ const DESCRIBE_ONLY = 1 << 8
 const WAIT = { flow: null, topics: null, force: false, dryRun: false, waitMs: 170_000 }
 
 /** Each topic has three mirrored records, and a synced group that has read the first. */
-const makeWorld = Effect.fnUntraced(function*(count: number) {
+const makeWorld = Effect.fnUntraced(function*(count: number, { isStopped = false } = {}) {
   const world = yield* makeLifecycleWorld({ topics: ["t[0-9]+"], "group.protocol": "consumer" })
   const topics = Array.from({ length: count }, (_, n) => `t${n}`)
   for (const topic of topics) {
@@ -25,8 +27,11 @@ const makeWorld = Effect.fnUntraced(function*(count: number) {
     world.append(topic, 0, "a", "b", "c")
     yield* hasRead(world, `of-${topic}`, topic, 1)
   }
-  yield* world.run
-  yield* world.until("the groups", () => topics.every((topic) => onTarget(world, `of-${topic}`, topic) === 1))
+  const mirror = Effect.andThen(
+    world.run,
+    world.until("the groups", () => topics.every((topic) => onTarget(world, `of-${topic}`, topic) === 1))
+  )
+  yield* isStopped ? Effect.scoped(mirror) : mirror
   /** Runs `promote --wait`, and calls `act` when it first announces the step. */
   const promoteWith = (step: string, act: () => void) => {
     let hasActed = false
@@ -42,6 +47,70 @@ const makeWorld = Effect.fnUntraced(function*(count: number) {
 type World = Effect.Success<ReturnType<typeof makeWorld>>
 
 const isComparing = ({ apiName, purpose }: Passing): boolean => apiName === "Fetch" && purpose.startsWith("verify-")
+
+const listFetchedIds = ({ request }: Passing): ReadonlyArray<string> =>
+  (request as RequestOf<typeof fetch>).topics.map(({ topicId }) => topicId!)
+
+itVirtual("compares only the partitions that have changed while it waited", () =>
+  Effect.gen(function*() {
+    const world = yield* makeWorld(4)
+    const fetched = new Set<string>()
+    const { flows: [flow], ok } = yield* world.promoteWith("waiting for the clients", () => {
+      world.append("t2", 0, "d")
+      world.west.faults((request) => {
+        if (isComparing(request)) { for (const id of listFetchedIds(request)) fetched.add(id) }
+        return null
+      })
+    })
+    assert.isTrue(ok)
+    assert.deepStrictEqual([...fetched], [world.west.state.topics.get("t2")!.id])
+    const totals = flow!.verified!.partitions.map(({ earlier, source }) => (earlier?.records ?? 0) + source.records)
+    assert.deepStrictEqual(totals, [3, 3, 4, 3])
+  }))
+
+const openLogCheck = ({ loaded }: World) =>
+  Effect.map(openFlow(loaded, loaded.flows[0]!), ({ findIntact, topics }) => findIntact(listLogs(topics)))
+
+const PROOF_ENDS: ReadonlyArray<readonly [name: string, change: (world: World) => void, checked: number]> = [
+  ["nothing", () => {}, 0],
+  ["an election", ({ east }) => [-1, 1].forEach((leader) => east.moveLeader("t2", 0, leader)), 1],
+  ["lost connections", ({ east }) => east.driver.engine.closeAll(() => true, "reset", 0), 4]
+]
+
+for (const [name, change, checked] of PROOF_ENDS) {
+  itVirtual(`looks for the last batches of ${checked} source logs again after ${name}`, () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld(4, { isStopped: true })
+      const findIntact = yield* openLogCheck(world)
+      assert.strictEqual((yield* findIntact).size, 4)
+      change(world)
+      const topics = new Set<string>()
+      world.east.faults(({ apiName, request }) => {
+        for (const { name: topic, partitions } of apiName === "ListOffsets" ? request.topics : []) {
+          if (partitions[0].timestamp > 0) topics.add(topic)
+        }
+        return null
+      })
+      assert.strictEqual((yield* findIntact).size, 4)
+      assert.strictEqual(topics.size, checked)
+    }))
+}
+
+itVirtual(
+  "does not trust an earlier check of a log that was restored with the same epoch and end",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld(4, { isStopped: true })
+      const backup = world.east.backUp()
+      world.append("t2", 0, "d")
+      yield* world.catchUp
+      const findIntact = yield* openLogCheck(world)
+      assert.strictEqual((yield* findIntact).size, 4)
+      world.east.restore(backup)
+      world.append("t2", 0, "other")
+      assert.sameMembers([...yield* findIntact], ["t0-0", "t1-0", "t3-0"])
+    })
+)
 
 itVirtual("compares small partitions without a request for each", () =>
   Effect.gen(function*() {
@@ -83,9 +152,14 @@ itVirtual(
       const count = 100
       const world = yield* makeWorld(count)
       let isWaiting = false
-      world.west.faults((request) =>
-        isWaiting && isComparing(request) ? { kind: "delay", requestMs: 0, responseMs: 1_500 } : null
-      )
+      const fetched = { early: new Set<string>(), final: new Set<string>() }
+      world.west.faults((request) => {
+        if (!isComparing(request)) return null
+        if (isWaiting || fetched.early.size > 0) {
+          for (const id of listFetchedIds(request)) fetched[isWaiting ? "early" : "final"].add(id)
+        }
+        return isWaiting ? { kind: "delay", requestMs: 0, responseMs: 1_500 } : null
+      })
       const { flows: [flow], ok } = yield* promoteService(world.loaded, WAIT, (line) => {
         const wasWaiting = isWaiting
         isWaiting = line.includes("waiting for the clients")
@@ -95,8 +169,10 @@ itVirtual(
       assert.isTrue(ok)
       const partitions = flow!.verified!.partitions
       assert.lengthOf(partitions, count)
-      const counts = partitions.map(({ earlier, source }) => `${earlier?.records} early, ${source.records} final`)
-      assert.sameMembers([...new Set(counts)], ["4 early, 0 final", "3 early, 1 final"])
+      assert.isTrue(partitions.every(({ earlier, source }) => earlier?.records === 3 && source.records === 1))
+      assert.isAbove(fetched.early.size, 0)
+      assert.isAbove(fetched.final.size, 0)
+      assert.strictEqual(fetched.early.size + fetched.final.size, count)
     })
 )
 
@@ -139,9 +215,21 @@ const denyTopic = ({ west }: World) =>
     topics: response.topics.map((one) => one.name === "t2" ? { ...one, topicAuthorizedOperations: DESCRIBE_ONLY } : one)
   }))
 
+const compactCopy = ({ west }: World) => {
+  west.configure("topic", "t2", { "cleanup.policy": "compact" })
+  west.punchHole("t2", 0, 0, 2)
+}
+
+const replaceLeader = ({ west }: World) => {
+  west.punchHole("t2", 0, 0, 2)
+  for (const leader of [-1, 1]) west.moveLeader("t2", 0, leader)
+}
+
 const CHANGES: ReadonlyArray<readonly [name: string, change: (world: World) => void, code: string, subject: string]> = [
   ["a foreign record", ({ west }) => west.append("t2", 0, [{ value: "foreign" }]), "differences", "t2"],
-  ["a compacted copy", ({ west }) => west.punchHole("t2", 0, 0, 2), "differences", "t2"],
+  ["a compacted copy", compactCopy, "differences", "t2"],
+  ["a copy with a gap and a new leader", replaceLeader, "differences", "t2"],
+  ["a deleted copy", ({ west }) => west.deleteRecords("t2", 0, 2), "copies-deleted", "t2"],
   ["a denied group", denyGroup, "group-not-movable", "of-t2"],
   ["a denied topic", denyTopic, "group-not-movable", "of-t2"]
 ]

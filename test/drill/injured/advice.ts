@@ -20,14 +20,16 @@ const RETENTION = /give ([\w.-]+) on "\w+" the retention.ms that it has/
 const START_OVER = /To start over with what ([\w.-]+) has on the source, .* delete that topic on the target/
 const SETTING = /set (on\.target\.recreated): (\w+)/
 
-export const runCommand = Effect.fnUntraced(function*(site: HealthySite, ...args: ReadonlyArray<string>) {
-  const command: Process = yield* startCommand(site, ...args)
-  yield* expect(site, `the end of ${args[0]}`, () => command.code !== null)
+export const awaitCommand = Effect.fnUntraced(function*(site: HealthySite, command: Process, name: string) {
+  yield* expect(site, `the end of ${name}`, () => command.code !== null)
   site.note(`  ${command.name} exits with ${command.code}`)
   site.note(command.out, true)
-  if (command.code === null) site.fail({ invariant: 26, rule: `${args[0]} does not end`, detail: command.name })
+  if (command.code === null) site.fail({ invariant: 26, rule: `${name} does not end`, detail: command.name })
   return command
 })
+
+export const runCommand = (site: HealthySite, ...args: ReadonlyArray<string>) =>
+  Effect.flatMap(startCommand(site, ...args), (command) => awaitCommand(site, command, args[0]!))
 
 const runKafkaTool = (site: HealthySite, words: ReadonlyArray<string>): void => {
   const option = (name: string): string => words.includes(name) ? words[words.indexOf(name) + 1]! : ""

@@ -4,7 +4,7 @@ import { SIDES } from "../clusters.ts"
 import { drawDays, type Drawing, drawScene } from "../healthy/draws.ts"
 import { DAY_MS, type HealthyScene, HOUR_MS, isReversible, keepsOrder, MINUTE_MS } from "../healthy/steps.ts"
 import type { InjuredHistory } from "./run.ts"
-import type { InjuredStep } from "./steps.ts"
+import { type Harm, type InjuredStep, isHarm } from "./steps.ts"
 
 type Steps = ReadonlyArray<InjuredStep>
 type DrawHarm = (drawing: Drawing, topic: string) => Steps
@@ -83,6 +83,13 @@ const drawInspection = (dice: Dice, goesOn: boolean): InjuredStep => ({
   goesOn
 })
 
+/** The manual admits that `promote --wait` misses a compaction which is switched on and off while it waits. So this one stays on. */
+const moveIntoWait = (harm: Harm): InjuredStep => ({
+  do: "inspect",
+  waits: true,
+  meanwhile: harm.do === "compactCopy" ? { do: "leaveCompacted", topic: harm.topic } : harm
+})
+
 const drawSteps = (drawing: Drawing): Steps => {
   const { dice, scene } = drawing
   const mayReverse = isReversible(scene)
@@ -99,9 +106,11 @@ const drawSteps = (drawing: Drawing): Steps => {
   // A move may come between the act and the harm.
   const move = mayReverse && dice.chance(0.3) ? [drawInspection(dice, true), { do: "traffic" } as const] : []
   const comesBack = mayReverse && move.length === 0 && dice.chance(0.25)
+  const prelude = [...before, ...dice.chance(0.5) ? [...move, ...act] : [...act, ...move]]
+  const last = harm.at(-1)!
+  if (isHarm(last) && dice.chance(0.3)) return [...prelude, ...harm.slice(0, -1), moveIntoWait(last)]
   return [
-    ...before,
-    ...dice.chance(0.5) ? [...move, ...act] : [...act, ...move],
+    ...prelude,
     ...harm,
     ...drawDays(drawing, dice.int(0, 1)),
     drawInspection(dice, comesBack),

@@ -130,6 +130,9 @@ export const doHarm = Effect.fnUntraced(function*(site: HealthySite, harm: Harm)
       return yield* withConfigs(site, "standby", harm, { "cleanup.policy": "compact" }, () => {
         changeLogs(site, "compact", "standby", topic)
       })
+    case "leaveCompacted":
+      site.cluster("standby").configure("topic", site.nameOn("standby", topic), { "cleanup.policy": "compact" })
+      return changeLogs(site, "compact", "standby", topic)
     case "loadOld":
       return yield* loadOld(site, harm)
     case "emptyCompacted":

@@ -3,13 +3,13 @@ import { Effect } from "effect"
 import { ACCESS_FINDINGS } from "../../../src/catalog/codes/access.ts"
 import type { Finding } from "../../../src/flow/findings/finding.ts"
 import type { JudgedFinding } from "../../../src/flow/findings/verdict.ts"
-import { readFlows } from "../healthy/monitor.ts"
-import { listFindings } from "../healthy/operator.ts"
+import { expect, readFlows } from "../healthy/monitor.ts"
+import { listFindings, startCommand } from "../healthy/operator.ts"
 import type { HealthySite } from "../healthy/site.ts"
 import { isReversible } from "../healthy/steps.ts"
 import { startApplications, stopApplications } from "../healthy/teams.ts"
 import { FILE } from "../setup.ts"
-import { awaitRemedies, followHeldLanes, followRemedy, runCommand } from "./advice.ts"
+import { awaitCommand, awaitRemedies, followHeldLanes, followRemedy } from "./advice.ts"
 import {
   compareAccess,
   compareGroups,
@@ -18,8 +18,8 @@ import {
   type DifferenceKind,
   listLostStarts
 } from "./differences.ts"
-import { APPLICATION } from "./harms.ts"
-import type { InjuredStepOf } from "./steps.ts"
+import { APPLICATION, doHarm } from "./harms.ts"
+import type { Harm, InjuredStepOf } from "./steps.ts"
 
 const LOSS_CODES = ["copies-deleted", "copy-changed", "copy-refilling", "differences", "source-topic-hidden"]
 
@@ -70,14 +70,17 @@ const judgeStatus = Effect.fnUntraced(function*(site: HealthySite) {
 })
 
 /** Retention goes on during a command, so only a difference from before and after it counts. */
-const runAndCompare = Effect.fnUntraced(function*(site: HealthySite, ...args: ReadonlyArray<string>) {
-  const before = new Set(compareTopics(site).map((one) => JSON.stringify(one)))
-  const command = yield* runCommand(site, ...args)
-  return { command, differences: compareTopics(site).filter((one) => before.has(JSON.stringify(one))) }
-})
+const runAndCompare = Effect.fnUntraced(
+  function*(site: HealthySite, args: ReadonlyArray<string>, start = startCommand) {
+    const command = yield* start(site, ...args)
+    const before = new Set(compareTopics(site).map((one) => JSON.stringify(one)))
+    yield* awaitCommand(site, command, args[0]!)
+    return { command, differences: compareTopics(site).filter((one) => before.has(JSON.stringify(one))) }
+  }
+)
 
 const judgeVerify = Effect.fnUntraced(function*(site: HealthySite) {
-  const { command, differences } = yield* runAndCompare(site, "verify", FILE)
+  const { command, differences } = yield* runAndCompare(site, ["verify", FILE])
   // No command can see whether a denied name has a topic.
   const isUnseen = (topic: string): boolean => topic.startsWith("hr.") && /hides under hr\.\*/.test(command.out)
   for (const { detail, kind } of differences.filter(({ subject }) => !isUnseen(subject))) {
@@ -106,11 +109,11 @@ const keyOf = ({ code, subject }: Finding): string => `${code} ${subject.name}`
  * Runs a command until it succeeds. The operator follows a remedy of each finding that stops it, and allows those that have none
  * or that stay. Damaged copies come first, because their remedies also end the findings about groups.
  */
-const insist = Effect.fnUntraced(function*(site: HealthySite, ...args: ReadonlyArray<string>) {
+const insist = Effect.fnUntraced(function*(site: HealthySite, args: ReadonlyArray<string>, start = startCommand) {
   const [followed, allowed] = [new Set<string>(), new Set<string>()]
   for (let round = 1;; round++) {
     const flags = [...allowed].flatMap((code) => ["--allow", code])
-    const { command, differences } = yield* runAndCompare(site, ...args, "--json", ...flags)
+    const { command, differences } = yield* runAndCompare(site, [...args, "--json", ...flags], start)
     const findings = listFindings(command)
     if (command.code === 0) return { differences, findings }
     const stopping = findings.filter(({ outcome }) => outcome === "stops")
@@ -139,15 +142,14 @@ const followWarnings = Effect.fnUntraced(function*(site: HealthySite) {
   const isDenied = site.cluster("primary").acls.list().some(({ principal }) => principal === "User:ANONYMOUS")
   const restores = compareTopics(site).some(({ kind }) => kind === "missing records") && site.dice.chance(0.5)
   if (!isDenied && !restores) return
-  const { command, differences } = yield* runAndCompare(
-    site,
+  const { command, differences } = yield* runAndCompare(site, [
     "promote",
     FILE,
     "--to",
     site.standby,
     "--dry-run",
     "--json"
-  )
+  ])
   const wanted = isDenied ? "source-topics-unseen" : "copy-starts-later"
   const warning = listFindings(command).find(({ code }) => code === wanted)
   const isMissing = ({ kind, subject }: Difference) => kind === "missing records" && subject === warning?.subject.name
@@ -158,18 +160,47 @@ const followWarnings = Effect.fnUntraced(function*(site: HealthySite) {
   if (left !== undefined) fail(site, "no remedy brings missing records back", left.detail)
 })
 
+/** Starts `promote --wait` while the applications run, and stops them after the harm. It may refuse before it waits, and so before the harm. */
+const harmWaitingCommand = Effect.fnUntraced(function*(site: HealthySite, harm: Harm, args: ReadonlyArray<string>) {
+  yield* startApplications(site)
+  const command = yield* startCommand(site, ...args)
+  const isWaiting = () => command.lines.some((line) => line.includes("waiting for the clients"))
+  yield* expect(site, "the wait of promote", () => command.code !== null || isWaiting())
+  const isHarmed = command.code === null
+  if (isHarmed) {
+    site.note(`while promote waits: ${JSON.stringify(harm)}`)
+    yield* doHarm(site, harm)
+    yield* Effect.sleep(site.dice.pick([0, 0, 3000, 40_000]))
+  }
+  yield* stopApplications(site)
+  return { command, isHarmed }
+})
+
 /** Returns false if the history cannot go on. */
-export const inspect = Effect.fnUntraced(function*(site: HealthySite, { goesOn, waits }: InjuredStepOf<"inspect">) {
+export const inspect = Effect.fnUntraced(function*(site: HealthySite, step: InjuredStepOf<"inspect">) {
+  const { goesOn, waits } = step
   yield* judgeStatus(site)
   yield* stopApplications(site)
   yield* judgeVerify(site)
   yield* followWarnings(site)
-  const findLockedOut = compareAccess(site)
-  const promoted = yield* insist(site, "promote", FILE, "--to", site.standby, ...waits ? ["--wait", "10m"] : [])
+  let findLockedOut = compareAccess(site)
+  let { meanwhile } = step
+  const start: typeof startCommand = Effect.fnUntraced(function*(_, ...args) {
+    if (meanwhile === undefined) return yield* startCommand(site, ...args)
+    const { command, isHarmed } = yield* harmWaitingCommand(site, meanwhile, args)
+    if (isHarmed) meanwhile = undefined
+    findLockedOut = compareAccess(site)
+    return command
+  })
+  const promoted = yield* insist(
+    site,
+    ["promote", FILE, "--to", site.standby, ...waits ? ["--wait", "10m"] : []],
+    start
+  )
   if (promoted === null) return false
   judgePromotion(site, promoted.findings, [...promoted.differences, ...findLockedOut(), ...yield* compareGroups(site)])
   if (goesOn !== true || !isReversible(site.scene)) return false
   site.primary = site.standby
   yield* startApplications(site)
-  return (yield* insist(site, "reverse", FILE)) !== null
+  return (yield* insist(site, ["reverse", FILE])) !== null
 })

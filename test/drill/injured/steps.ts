@@ -7,6 +7,8 @@ export type Harm =
   | { readonly do: "deleteCopies"; readonly topic: string; readonly share: number }
   /** The copy has a retention of one second, or compaction, for `holdMs`. */
   | { readonly do: "shortenCopy" | "compactCopy"; readonly topic: string; readonly holdMs: number }
+  /** The copy gets compaction, which runs at once, and nobody but the mirror takes it back. */
+  | { readonly do: "leaveCompacted"; readonly topic: string }
   /** The team loads records with old timestamps, and the standby applies its retention as soon as it has them. */
   | { readonly do: "loadOld"; readonly topic: string; readonly ageMs: number }
   /** The team empties a compacted topic with the policy "delete" and a retention of one second, and reverts both. */
@@ -27,8 +29,11 @@ export type Harm =
 export type InjuredStep =
   | HealthyStep
   | Harm
-  /** The operator reads the status, runs `verify`, and promotes. With `goesOn`, `reverse` follows. */
-  | { readonly do: "inspect"; readonly waits?: boolean; readonly goesOn?: boolean }
+  /**
+   * The operator reads the status, runs `verify`, and promotes. With `goesOn`, `reverse` follows. The harm `meanwhile` comes once
+   * `promote --wait` has compared the clusters, and waits for a consumer. No partition gets records then, except from that harm.
+   */
+  | { readonly do: "inspect"; readonly waits?: boolean; readonly goesOn?: boolean; readonly meanwhile?: Harm }
 
 export type InjuredStepOf<Kind> = Extract<InjuredStep, { readonly do: Kind }>
 
@@ -36,6 +41,7 @@ const HARMS: Readonly<Record<Harm["do"], true>> = {
   deleteCopies: true,
   shortenCopy: true,
   compactCopy: true,
+  leaveCompacted: true,
   loadOld: true,
   emptyCompacted: true,
   stray: true,

@@ -3,12 +3,14 @@ import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { crc32c } from "../../../src/kafka/wire/batch/crc32c.ts"
 import { at, splitBatches } from "../../../src/kafka/wire/batch/recordBatch.ts"
+import { fetch } from "../../../src/kafka/wire/messages/fetch.ts"
 import { deliveredBatches } from "../../../src/mirror/sources/delivery.ts"
 import { fingerprintLastBatch } from "../../../src/offsets/map/batchFingerprint.ts"
-import { fetchAndCompare, findByTimestamp } from "../../../src/offsets/truncation/compareFingerprints.ts"
+import { fetchAndCompare, findByHeader, findByTimestamp } from "../../../src/offsets/truncation/compareFingerprints.ts"
 import { makeLogSampler } from "../../../src/offsets/truncation/logSampler.ts"
 import { makeTransactionalProducer } from "../../../src/txn/producer/transactionalProducer.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
+import { editResponses } from "../../kit/embedded/intercept.ts"
 import { encodeBatch } from "../../kit/batches.ts"
 
 const toBatch = (value: string, ...times: ReadonlyArray<number>) =>
@@ -81,3 +83,30 @@ it.live("a marker at one of the batch's offsets has replaced it", () =>
     east.append("orders", 0, toBatch("new", 6))
     assert.strictEqual(yield* compare, "replaced")
   }))
+
+it.live.each([["the batch", "x", 1], ["another batch with its offsets and timestamps", "y", 0]] as const)(
+  "a Fetch of a few bytes tells whether a log has %s, if a newer and tiny one precedes it",
+  ([, letter, found]) =>
+    Effect.gen(function*() {
+      const east = yield* makeEmbedded()
+      const write = (topic: string, value: string) => {
+        const { id } = east.createTopic(topic)
+        east.append(topic, 0, toBatch("", 99))
+        east.append(topic, 0, toBatch(value.repeat(100_000), 10, 20))
+        return id
+      }
+      write("before", "x")
+      const fingerprint = fingerprintLastBatch(deliveredBatches(east.log("before", 0).batches.map(({ view }) => view)))!
+      const topic = { source: "orders", sourceId: write("orders", letter), target: "", partitions: 1 }
+      const batches = [{ topic, partition: 0, fingerprint }]
+      let fetchedBytes = 0
+      editResponses(east, fetch, (response) => {
+        fetchedBytes += response.responses[0].partitions[0].records.length
+        return response
+      })
+      const cluster = yield* east.cluster("test")
+      assert.isEmpty(yield* findByTimestamp(cluster, batches, new Map()))
+      assert.lengthOf(yield* findByHeader(cluster, batches), found)
+      assert.isBelow(fetchedBytes, 1_000)
+    })
+)
