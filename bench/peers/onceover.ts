@@ -58,7 +58,7 @@ interface ConfigFile {
 export const runInit = async (
   session: Session,
   { checkout, peer }: Pick<OnceoverOptions, "checkout" | "peer">,
-  job: Job
+  job: Pick<Job, "name" | "security" | "source" | "sourcePrefix" | "target">
 ): Promise<ConfigFile> => {
   const file = join(session.folder, `${job.name}.yaml`)
   const clientFile = join(session.folder, `${job.name}.properties`)

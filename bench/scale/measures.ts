@@ -4,6 +4,7 @@ import { readdirSync, statSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import { logStartOffset } from "../../src/kafka/admin/listOffsets.ts"
+import type { FlowStatus } from "../../src/metrics/status.ts"
 import { offsetsTopicName } from "../../src/offsets/map/offsetsTopic.ts"
 import { encodeMapRecord } from "../../src/offsets/map/record.ts"
 import { controlTopicName } from "../../src/flow/control/controlLog.ts"
@@ -54,6 +55,16 @@ export const measureUsage = async (deployment: Deployment, services: ReadonlyArr
 }
 
 export type Usage = Awaited<ReturnType<typeof measureUsage>>
+
+/** Waits until the leader has read the offset map, and has finished its first failover check. */
+export const untilChecked = async (leader: Onceover): Promise<void> => {
+  const hasChecked = async () => {
+    const flow = (await leader.status())?.flows[0] as FlowStatus | undefined
+    return (flow?.failover ?? null) !== null &&
+      flow?.control?.some(({ state, task }) => task === "offset-map" && state === "ok")
+  }
+  await until(hasChecked, { everyMs: 1_500, timeoutMs: 300_000, what: "the first failover check" })
+}
 
 /** Rises with each compaction of the offset map. */
 const readMapStart = ({ flow, target }: Deployment): Promise<number> =>

@@ -14,6 +14,7 @@ import {
   measureSyncAge,
   measureUsage,
   timeForcedPromotion,
+  untilChecked,
   type Usage,
   WAIT
 } from "./measures.ts"
@@ -104,6 +105,7 @@ export class Scenario {
   async #measureOne(leader: Onceover) {
     const isSynced = async () => (await this.#applications.readSyncAges()).every((age) => age === 0)
     await until(isSynced, { ...WAIT, what: "the first sync of the groups" })
+    await untilChecked(leader)
     const peaks: Array<string> = []
     const busy = await this.#applications.during(async () => {
       await this.#measure("syncAge", () => this.#measureSyncAge())

@@ -1,0 +1,81 @@
+/**
+ * `npm run bench -- cutover`: the clients' downtime during `promote --wait`, as a ratio to release 0.9.0. Both take turns on the
+ * deployment of `npm run bench -- scale`, each with its own service. It needs a full clone.
+ *
+ *   --partitions 5000  a multiple of 10
+ *   --busy 500         the partitions that get records; by default, a tenth
+ *   --pairs 2          how often each release runs
+ *   --mode share       or consumer
+ */
+import { execFileSync } from "node:child_process"
+import { rmSync } from "node:fs"
+import { join } from "node:path"
+import { parseArgs } from "node:util"
+import { startOnceover } from "../test/kit/onceover.ts"
+import { makeWorkFolder, projectRoot } from "../test/kit/paths.ts"
+import { buildRelease } from "../test/kit/releases.ts"
+import { Applications } from "./scale/applications.ts"
+import { timeCutover } from "./scale/cutover.ts"
+import { deploy, type Deployment, PARTITIONS_PER_TOPIC, runCommand } from "./scale/deployment.ts"
+import { untilChecked } from "./scale/measures.ts"
+
+const BASELINE = "0.9.0"
+/** As long as `promote` waits between two comparisons. */
+const CLIENTS_RUN_MS = 10_000
+
+const { values } = parseArgs({
+  options: {
+    partitions: { type: "string", default: "5000" },
+    busy: { type: "string" },
+    pairs: { type: "string", default: "2" },
+    mode: { type: "string", default: "share" }
+  }
+})
+const [partitions, pairs] = [Number(values.partitions), Number(values.pairs)]
+const busy = Number(values.busy ?? partitions / PARTITIONS_PER_TOPIC)
+if (!(partitions > 0 && partitions % PARTITIONS_PER_TOPIC === 0)) {
+  throw new Error(`--partitions must be a multiple of ${PARTITIONS_PER_TOPIC}`)
+}
+if (!(busy > 0 && busy <= partitions / PARTITIONS_PER_TOPIC)) {
+  throw new Error("--busy must be above 0, and at most a tenth of the partitions")
+}
+if (!(pairs > 0)) throw new Error("--pairs must be a number above 0")
+if (!["share", "consumer"].includes(values.mode)) throw new Error("--mode must be share or consumer")
+
+const log = (message: string): void => console.log(`${process.uptime().toFixed(0).padStart(5)} s  ${message}`)
+
+const measure = async (deployment: Deployment, applications: Applications, title: string, program: string) => {
+  const service = await startOnceover({ config: deployment.config, program })
+  try {
+    await untilChecked(service)
+    const { seconds, steps } = await timeCutover(deployment, applications, { program, clientsRunMs: CLIENTS_RUN_MS })
+    log(`${title}: ${seconds.toFixed(1)} s`)
+    for (const { fromSeconds, step } of steps) log(`  from ${fromSeconds.toFixed(1)} s: ${step}`)
+    await service.kill("SIGTERM")
+    await service.exit()
+    await runCommand(deployment.config, "resume")
+    return seconds
+  } finally {
+    await service.dispose()
+  }
+}
+
+const folder = makeWorkFolder("releases")
+const cleanUps: Array<() => unknown> = [() => rmSync(folder, { recursive: true, force: true })]
+try {
+  execFileSync(process.execPath, [join(projectRoot, "scripts/bundle.ts")])
+  const baseline = await buildRelease(BASELINE, folder)
+  const deployment = await deploy({ mode: values.mode, partitions }, (cleanUp) => cleanUps.unshift(cleanUp), log)
+  const applications = new Applications(deployment, busy)
+  await applications.createGroups()
+  for (let pair = 0; pair < pairs; pair++) {
+    // This checkout runs first, so warm brokers can only favour the baseline.
+    const seconds = await measure(deployment, applications, "this checkout", join(projectRoot, "bin/onceover"))
+    log(`ratio: ${(seconds / await measure(deployment, applications, BASELINE, baseline)).toFixed(2)}`)
+  }
+} catch (error) {
+  console.error(error)
+  process.exitCode = 1
+}
+for (const cleanUp of cleanUps) await cleanUp()
+process.exit()
