@@ -66,11 +66,11 @@ const probeUntilQuiet = async (): Promise<number> => {
 }
 
 /** Writes each list in a transaction, and lets a group read the first record of each partition. */
-const runJob = async (...transactions: ReadonlyArray<ReadonlyArray<LoadRecord>>): Promise<void> => {
+const runJob = async (...transactions: ReadonlyArray<Iterable<LoadRecord>>): Promise<void> => {
   const job = await openLoader(source, { transactionalId: "job" })
   for (const records of transactions) {
     await job.begin()
-    await job.send(records.map((record) => ({ ...record, timestamp: Date.now() - EVENT_AGE_MS })))
+    await job.send([...records].map((record) => ({ ...record, timestamp: Date.now() - EVENT_AGE_MS })))
     await job.commit()
   }
   await job.close()

@@ -58,7 +58,7 @@ interface ConfigFile {
 export const runInit = async (
   session: Session,
   { checkout, peer }: Pick<OnceoverOptions, "checkout" | "peer">,
-  job: Pick<Job, "name" | "security" | "source" | "sourcePrefix" | "target">
+  job: Pick<Job, "name" | "source" | "sourcePrefix" | "target"> & Partial<Job>
 ): Promise<ConfigFile> => {
   const file = join(session.folder, `${job.name}.yaml`)
   const clientFile = join(session.folder, `${job.name}.properties`)

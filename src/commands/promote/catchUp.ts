@@ -175,12 +175,12 @@ interface Purpose {
 
 const compare = Effect.fnUntraced(function*(promotion: Promotion, topics: ReadonlyArray<FlowTopic>, purpose: Purpose) {
   const { isFinal, superseded } = purpose
-  const { comparisons, request } = promotion
+  const { memory, request } = promotion
   const now = yield* nowMs
-  const stores = !request.dryRun && (isFinal || now - comparisons.storedAtMs > STORE_EVERY_MS)
-  if (stores) comparisons.storedAtMs = now
+  const stores = !request.dryRun && (isFinal || now - memory.storedAtMs > STORE_EVERY_MS)
+  if (stores) memory.storedAtMs = now
   return yield* verifyTopics(promotion, new Set(toNames(topics)), {
-    incremental: { stores, unsaved: comparisons.unsaved, results: comparisons.results, superseded }
+    incremental: { stores, unsaved: memory.unsaved, results: memory.results, superseded }
   })
 })
 

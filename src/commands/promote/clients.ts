@@ -38,11 +38,12 @@ export const confirmQuiet: Stage<"firstReading"> = Effect.fnUntraced(function*(p
  */
 export const checkClients: Stage<never, "firstReading"> = Effect.fnUntraced(function*(promotion, before) {
   if (!movesAnything(before.topics)) return { firstReading: null }
-  const { deadlineMs, flow, onStep, request } = promotion
+  const { deadlineMs, flow, memory, onStep, request } = promotion
   onStep(`checking that the clients of "${flow.source}" have stopped`)
   const { activity, topics } = yield* readActivity(promotion)
   const now = yield* nowMs
-  const reading = { topics, firstReading: { activity, quietAtMs: now + Duration.toMillis(QUIET_PERIOD) } }
+  const quietAtMs = Math.max(now + Duration.toMillis(QUIET_PERIOD), memory.quietAtMs ?? 0)
+  const reading = { topics, firstReading: { activity, quietAtMs } }
   return request.waitMs !== undefined && now < deadlineMs
     ? { ...reading, findings: findActiveClients(topics, activity, activity) }
     : { ...reading, ...yield* confirmQuiet(promotion, { ...before, ...reading }) }

@@ -17,7 +17,7 @@ import { makeFileFilter } from "../../topics/naming.ts"
 import { beginRun, type WatchedRun } from "../commandRun.ts"
 import type { OnProgress } from "../progress.ts"
 import { selectFlows, unknownTopicError } from "../operate/selection.ts"
-import type { ComparisonCache, Promotion } from "./promotion.ts"
+import type { CommandMemory, Promotion } from "./promotion.ts"
 import type { GroupMove, PromoteRequest } from "./report.ts"
 import { makeAdvisedError } from "../../flow/findings/remedy.ts"
 import { type FlowSession, openConfirmedSession, openTargetSession, startSending } from "../session/flowSession.ts"
@@ -108,7 +108,7 @@ const resolveScope = Effect.fnUntraced(function*(session: FlowSession, request: 
 export interface PromoteCommand extends Pick<Promotion, "config" | "deadlineMs" | "request"> {
   readonly onProgress: OnProgress
   /** By flow name. */
-  readonly comparisons: Map<string, ComparisonCache>
+  readonly memories: Map<string, CommandMemory>
 }
 
 const connect = (run: WatchedRun, { force }: PromoteRequest) =>
@@ -178,16 +178,21 @@ const openPromotion = Effect.fnUntraced(function*(command: PromoteCommand, run: 
     return yield* new CommandError({ what: explainMissingState(atStart, session.sourceOutage === null) })
   }
   const sending = yield* startSending(session)
-  const comparisons = command.comparisons.get(flow.name) ??
-    { unsaved: new Map(), results: request.waitMs === undefined ? undefined : new Map(), storedAtMs: -Infinity }
-  command.comparisons.set(flow.name, comparisons)
+  const memory = command.memories.get(flow.name) ??
+    {
+      unsaved: new Map(),
+      results: request.waitMs === undefined ? undefined : new Map(),
+      storedAtMs: -Infinity,
+      quietAtMs: null
+    }
+  command.memories.set(flow.name, memory)
   const promotion: Promotion = {
     ...run,
     request,
     deadlineMs,
     session: sending,
     sender: sending.sender,
-    comparisons,
+    memory,
     atStart,
     groupMove
   }

@@ -170,7 +170,7 @@ export const promoteService = Effect.fnUntraced(function*(
 ): Effect.fn.Return<PromoteReport, CommandError> {
   const { dryRun, force, waitMs } = request
   const deadlineMs = (yield* nowMs) + (waitMs ?? Infinity)
-  const command: PromoteCommand = { config, request, onProgress, deadlineMs, comparisons: new Map() }
+  const command: PromoteCommand = { config, request, onProgress, deadlineMs, memories: new Map() }
   const show = showProgress(onProgress)
   if (force) return yield* show(promoteFlows(command, (dryRun ? FORCED_DRY_RUN : FORCED).phases))
   const phases = dryRun ? DRY_RUN_PHASES : PLANNED_PHASES

@@ -18,13 +18,16 @@ import type { VerifiedFlow } from "../verify/report.ts"
 import type { GroupMove, PromotedFlow, PromoteRequest } from "./report.ts"
 import { type CommandSender } from "../../flow/commands/sender.ts"
 
-/** What the comparisons of one command share, also across the rounds of `--wait`. */
-export interface ComparisonCache {
+/** What a command remembers of a flow, also across the rounds of `--wait`. */
+export interface CommandMemory {
   /** The verified prefixes that are not stored yet. */
   readonly unsaved: Map<string, string | null>
   /** Only with `--wait`. */
   readonly results: KeptResults | undefined
+  /** When the prefixes were last stored. */
   storedAtMs: number
+  /** When the topics will have been quiet for long enough. Null until `--wait` has seen the clients stop. */
+  quietAtMs: number | null
 }
 
 export interface Promotion extends WatchedRun {
@@ -33,7 +36,7 @@ export interface Promotion extends WatchedRun {
   readonly deadlineMs: number
   readonly session: SendingSession
   readonly sender: CommandSender
-  readonly comparisons: ComparisonCache
+  readonly memory: CommandMemory
   /** The topics and control records when the command began. */
   readonly atStart: TopicSnapshot
   /** Null unless the command names a group of this flow. */

@@ -1,13 +1,14 @@
 /**
  * The stages of `promote --wait` that run while the source's clients do. They keep comparing, so that little is left once the
- * clients have stopped. The planned promotion then repeats every check.
+ * clients have stopped. The planned promotion then runs its checks.
  *
  * It may not reuse the configs or group offsets that were read here, because a change in between would go unnoticed. It
  * keeps what only new records can change (session/keptReads.ts), and the results for idle partitions (verify/incremental.ts).
  */
-import { Deferred, Effect, FiberSet } from "effect"
+import { Deferred, Duration, Effect, FiberSet } from "effect"
 import { findActiveClients, findActiveGroups } from "../../failover/activity.ts"
 import { movesAnything, readSnapshot } from "../../failover/snapshot.ts"
+import { QUIET_PERIOD } from "../../failover/sourceEnds.ts"
 import { listFirst } from "../../util/text.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { drainUntil } from "./catchUp.ts"
@@ -27,8 +28,10 @@ import { scanForShareGroups } from "./readers.ts"
 import { listAbortedFindings } from "./summary.ts"
 
 const POLL_MS = 500
-/** How long the topics must not grow. The promotion's own checks add to it. */
+/** How long the topics must not grow. The promotion's own quiet period adds to it. */
 const QUIET_MS = 3_000
+/** After this many polls that have found new records, a longer pause than any before is likely to be the producers' stop. */
+const STEADY_POLLS = 3
 const COMPARE_EVERY_MS = 10_000
 const FORECAST_EVERY_MS = 30_000
 
@@ -76,9 +79,30 @@ export const findLasting: Stage = Effect.fnUntraced(function*(promotion, before)
 export const preloadMap: Stage = ({ flow, session }, { topics: { pending, records } }) =>
   pending.length === 0 ? Effect.succeed({}) : Effect.as(Effect.ignore(readOffsetMap(session.target, flow, records)), {})
 
-/** Ends when the clients seem to have stopped, or at the deadline. */
+/** Counts the polls with and without new records. */
+class ProducerPauses {
+  #busyPolls = 0
+  #current = 0
+  #longest = 0
+
+  add(hasGrown: boolean): void {
+    if (!hasGrown) return void this.#current++
+    this.#longest = Math.max(this.#longest, this.#current)
+    this.#current = 0
+    this.#busyPolls++
+  }
+
+  get isUnusual(): boolean {
+    return this.#busyPolls >= STEADY_POLLS && this.#current > this.#longest
+  }
+}
+
+/**
+ * Ends when the clients seem to have stopped, or at the deadline. After steady producers it ends early, so that the promotion's checks
+ * run during the quiet time. That time is just as long. A wrong guess costs a round of checks, so only the first round guesses.
+ */
 export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before) {
-  const { deadlineMs, flow, onStep, onWait } = promotion
+  const { deadlineMs, flow, memory, onStep, onWait } = promotion
   if (!movesAnything(before.topics)) return {}
   onStep(`waiting for the clients of "${flow.source}" to stop (producers first, then consumers)`)
   // What these two find may be transient, so they only warn. The promotion checks again.
@@ -100,16 +124,21 @@ export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before
   let last = (yield* readActivity(promotion)).activity
   let grownAtMs = yield* nowMs
   let comparedAtMs = grownAtMs - 1
+  const pauses = new ProducerPauses()
+  const mayGuess = memory.quietAtMs === null
   const haveStopped = Effect.gen(function*() {
     const { activity, topics } = yield* readActivity(promotion)
     const active = findActiveClients(topics, last, activity)
     const now = yield* nowMs
     last = activity
-    if (active.some(({ code }) => code === "producers-active")) grownAtMs = now
+    const hasGrown = active.some(({ code }) => code === "producers-active")
+    if (hasGrown) grownAtMs = now
+    pauses.add(hasGrown)
     if (active.length > 0) {
       const secondsLeft = Math.max(0, Math.ceil((deadlineMs - now) / 1000))
       onWait(`${listFirst(active.map(({ message }) => message), 3, "; ")} (${secondsLeft} s left)`)
-    } else if (topics.pending.length === 0 || now - grownAtMs >= QUIET_MS) {
+    } else if (topics.pending.length === 0 || now - grownAtMs >= QUIET_MS || (mayGuess && pauses.isUnusual)) {
+      memory.quietAtMs = topics.pending.length === 0 ? now : grownAtMs + QUIET_MS + Duration.toMillis(QUIET_PERIOD)
       yield* Deferred.succeed(stopped, undefined)
       return yield* Effect.as(FiberSet.awaitEmpty(comparing), true)
     }

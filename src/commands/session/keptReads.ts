@@ -14,7 +14,7 @@ type MapUse = "translation" | "comparison"
 
 export interface KeptFlow {
   readonly opened: OpenFlow
-  /** What the flow was opened for. */
+  /** What it relies on without reading it again (openFlow.ts). */
   readonly basis: string
   readonly scope: Scope.Closeable
 }

@@ -107,7 +107,8 @@ const examineRest = Effect.fnUntraced(function*(
 
 /**
  * A lookup passes over records without timestamps, and finds nothing at all once it meets a recent segment of them. Where the lookups
- * leave room for either, this fetches the first and the last of the batches that they have passed over.
+ * leave room for either, this fetches the first or the last of the batches that they have passed over. To do so for every log would
+ * download a batch for each partition of a healthy site, whenever a leader starts.
  */
 const hasPassedOverAgeless = Effect.fnUntraced(function*(
   cluster: Cluster,
@@ -115,9 +116,10 @@ const hasPassedOverAgeless = Effect.fnUntraced(function*(
   { firstNewer, firstTimed, start }: Lookups,
   cutoffMs: number
 ) {
-  if (start >= passed.end || (firstNewer !== NOT_FOUND && firstTimed <= start)) return false
-  const samples = [...yield* fetchFrom(cluster, passed, start), ...yield* fetchLast(cluster, passed, start)]
-  return samples.some((batch) => isAgeless(batch) || (firstNewer === NOT_FOUND && batch.maxTimestamp >= cutoffMs))
+  if (start >= passed.end) return false
+  if (firstTimed > start && (yield* fetchFrom(cluster, passed, start)).some(isAgeless)) return true
+  if (firstNewer !== NOT_FOUND) return false
+  return (yield* fetchLast(cluster, passed, start)).some((batch) => isAgeless(batch) || batch.maxTimestamp >= cutoffMs)
 })
 
 const examine = Effect.fnUntraced(function*(

@@ -27,7 +27,7 @@ export interface Expiry {
    * - ageless: at least one has no timestamp.
    */
   readonly rest: "kept" | "sampled" | "ageless"
-  /** Ends the doubt of "ageless": this offset or a later one has a newer record. */
+  /** With "ageless": the age is unknown only below this offset. */
   readonly keptFrom?: number
 }
 

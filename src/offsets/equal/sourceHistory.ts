@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import { listReachableHighWatermarks, logStartOffset } from "../../kafka/admin/listOffsets.ts"
+import { listReachableHighWatermarks, type LogOffsets, logStartOffset } from "../../kafka/admin/listOffsets.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { type MirroredPartition, toSourcePartition } from "../map/snapshot.ts"
@@ -63,31 +63,32 @@ export const makeLostOffsetSearch = (source: Cluster, target: Cluster): FindLost
 
 /**
  * Does not rely on the lanes, which may run in other processes or wait for their partitions. Like them, it compares a log again
- * only after an interruption. Leaves out a log that has diverged, or that could not be checked.
+ * only after an interruption or an election. Leaves out a log that has diverged, or that could not be checked.
  */
 export const makeEqualLogCheck = (
   { source, target }: { readonly source: Cluster; readonly target: Cluster },
   read: Effect.Effect<ControlRecords, WireError>
 ): FindIntactLogs => {
   const findLostOffset = makeLostOffsetSearch(source, target)
-  /** By partition name: the interruption after which the source was found to have the records. */
-  const compared = new Map<string, number>()
-  const isIntact = Effect.fnUntraced(function*(at: EqualPartition, reading: LogReading, sourceEnd: number) {
+  /** By partition name: the leader epoch in which, and the interruption after which, the source was found to have the records. */
+  const compared = new Map<string, string>()
+  const isIntact = Effect.fnUntraced(function*(at: EqualPartition, reading: LogReading, ends: LogOffsets) {
+    const sourceEnd = ends.found.get(partitionNameOf(at)) ?? -1
     if (reading.kind !== "read" || reading.log.problem !== null || sourceEnd < reading.log.end) return false
-    const interruptedAtMs = source.findInterruption(at.topic, at.partition)
-    const wasCompared = compared.get(partitionNameOf(at)) === interruptedAtMs
+    const term = `${ends.epochs.get(partitionNameOf(at))} ${source.findInterruption(at.topic, at.partition)}`
+    const wasCompared = compared.get(partitionNameOf(at)) === term
     if (!wasCompared && (yield* findLostOffset(at, reading.log)) !== null) return false
-    compared.set(partitionNameOf(at), interruptedAtMs)
+    compared.set(partitionNameOf(at), term)
     return true
   }, Effect.orElseSucceed(() => false))
   return Effect.fnUntraced(function*(queried: ReadonlyArray<MirroredPartition>) {
     const partitions = queried.map((at) => ({ ...toSourcePartition(at), target: at.topic.target }))
     const logs = yield* readTargetLogs(target, read, partitions)
     // Read second, so that the lanes cannot have passed these.
-    const ends = (yield* listReachableHighWatermarks(source, toRequestedLogs(queried))).found
+    const ends = yield* listReachableHighWatermarks(source, toRequestedLogs(queried))
     const intact = yield* Effect.filter(
       logs,
-      ([at, reading]) => isIntact(at, reading, ends.get(partitionNameOf(at)) ?? -1),
+      ([at, reading]) => isIntact(at, reading, ends),
       { concurrency: CONCURRENCY }
     )
     return new Set(intact.map(([at]) => partitionNameOf(at)))

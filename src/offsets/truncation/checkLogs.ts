@@ -10,7 +10,7 @@
  * 2. `passesByEpochs` passes a log whose epochs agree with the known ones (`findCommonEnd`) up to the highest end offset that it has
  *    had (`findReached`), if the flow has stayed connected.
  * 3. `readMapped` adds a later batch (`storedBatch`) that another process, or one that was killed, has stored in the offset map.
- * 4. `confirmBatches` looks all the batches up by their timestamps, or else by their headers, which downloads no records.
+ * 4. `confirmBatches` looks all the batches up by their timestamps, or else by their headers, which downloads few records or none.
  * 5. `judgeLog` gives each remaining log its verdict.
  */
 import { Effect } from "effect"

@@ -57,6 +57,27 @@ describe("promote --wait", () => {
       })
   )
 
+  itVirtual(
+    "starts its checks early after a steady producer, and still notices a record 4 seconds after the last",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld
+        const lines: Array<string> = []
+        const count = (step: string) => lines.filter((line) => line.includes(step) && !line.includes("still")).length
+        const request = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }
+        const running = yield* Effect.forkScoped(promoteService(world.loaded, request, (line) => void lines.push(line)))
+        yield* world.until("the wait", () => lines.some((line) => line.includes("still waiting")))
+        yield* world.stopProducer
+        yield* Effect.sleep("2 seconds")
+        assert.strictEqual(count("checking that the clients"), 1)
+        yield* Effect.sleep("2 seconds")
+        world.append("orders", 0, "late")
+        assert.isTrue((yield* Fiber.join(running)).ok)
+        assert.deepStrictEqual([count("checking that the clients"), count("moving the groups")], [2, 1])
+        assert.strictEqual(world.unread("app").at(-1), "late")
+      })
+  )
+
   itVirtual("names the running clients at its deadline, and a difference at once", () =>
     Effect.gen(function*() {
       const world = yield* makeWorld

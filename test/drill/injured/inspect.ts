@@ -8,6 +8,7 @@ import { listFindings, startCommand } from "../healthy/operator.ts"
 import type { HealthySite } from "../healthy/site.ts"
 import { isReversible } from "../healthy/steps.ts"
 import { startApplications, stopApplications } from "../healthy/teams.ts"
+import type { Process } from "../process.ts"
 import { FILE } from "../setup.ts"
 import { awaitCommand, awaitRemedies, followHeldLanes, followRemedy } from "./advice.ts"
 import {
@@ -69,9 +70,11 @@ const judgeStatus = Effect.fnUntraced(function*(site: HealthySite) {
   }
 })
 
+type Start = (site: HealthySite, ...args: ReadonlyArray<string>) => Effect.Effect<Process>
+
 /** Retention goes on during a command, so only a difference from before and after it counts. */
 const runAndCompare = Effect.fnUntraced(
-  function*(site: HealthySite, args: ReadonlyArray<string>, start = startCommand) {
+  function*(site: HealthySite, args: ReadonlyArray<string>, start: Start = startCommand) {
     const command = yield* start(site, ...args)
     const before = new Set(compareTopics(site).map((one) => JSON.stringify(one)))
     yield* awaitCommand(site, command, args[0]!)
@@ -109,33 +112,35 @@ const keyOf = ({ code, subject }: Finding): string => `${code} ${subject.name}`
  * Runs a command until it succeeds. The operator follows a remedy of each finding that stops it, and allows those that have none
  * or that stay. Damaged copies come first, because their remedies also end the findings about groups.
  */
-const insist = Effect.fnUntraced(function*(site: HealthySite, args: ReadonlyArray<string>, start = startCommand) {
-  const [followed, allowed] = [new Set<string>(), new Set<string>()]
-  for (let round = 1;; round++) {
-    const flags = [...allowed].flatMap((code) => ["--allow", code])
-    const { command, differences } = yield* runAndCompare(site, [...args, "--json", ...flags], start)
-    const findings = listFindings(command)
-    if (command.code === 0) return { differences, findings }
-    const stopping = findings.filter(({ outcome }) => outcome === "stops")
-    if (round === MAX_ROUNDS || stopping.length === 0) {
-      const detail = stopping[0]?.message ?? command.lines.slice(-3).join(" ")
-      fail(site, `${args[0]} has no way past ${stopping[0]?.code ?? "an error"}`, detail)
-      return null
+const insist = Effect.fnUntraced(
+  function*(site: HealthySite, args: ReadonlyArray<string>, start: Start = startCommand) {
+    const [followed, allowed] = [new Set<string>(), new Set<string>()]
+    for (let round = 1;; round++) {
+      const flags = [...allowed].flatMap((code) => ["--allow", code])
+      const { command, differences } = yield* runAndCompare(site, [...args, "--json", ...flags], start)
+      const findings = listFindings(command)
+      if (command.code === 0) return { differences, findings }
+      const stopping = findings.filter(({ outcome }) => outcome === "stops")
+      if (round === MAX_ROUNDS || stopping.length === 0) {
+        const detail = stopping[0]?.message ?? command.lines.slice(-3).join(" ")
+        fail(site, `${args[0]} has no way past ${stopping[0]?.code ?? "an error"}`, detail)
+        return null
+      }
+      const repaired = new Set(followHeldLanes(site, findings))
+      const [ofTopics, others] = ["topic", "other"].map((kind) =>
+        stopping.filter(({ subject }) => (subject.kind === "topic") === (kind === "topic"))
+      )
+      for (const finding of [...ofTopics!, ...others!]) {
+        const { allow, subject } = finding
+        if (repaired.has(subject.name) || (subject.kind !== "topic" && repaired.size > 0)) continue
+        if (!followed.has(keyOf(finding)) && (yield* followRemedy(site, finding))) repaired.add(subject.name)
+        else if (allow !== null) allowed.add(allow)
+        followed.add(keyOf(finding))
+      }
+      if (repaired.size > 0) yield* awaitRemedies
     }
-    const repaired = new Set(followHeldLanes(site, findings))
-    const [ofTopics, others] = ["topic", "other"].map((kind) =>
-      stopping.filter(({ subject }) => (subject.kind === "topic") === (kind === "topic"))
-    )
-    for (const finding of [...ofTopics!, ...others!]) {
-      const { allow, subject } = finding
-      if (repaired.has(subject.name) || (subject.kind !== "topic" && repaired.size > 0)) continue
-      if (!followed.has(keyOf(finding)) && (yield* followRemedy(site, finding))) repaired.add(subject.name)
-      else if (allow !== null) allowed.add(allow)
-      followed.add(keyOf(finding))
-    }
-    if (repaired.size > 0) yield* awaitRemedies
   }
-})
+)
 
 /** These findings only warn, unless the flow is strict. Their remedies must bring the records to the standby too. */
 const followWarnings = Effect.fnUntraced(function*(site: HealthySite) {
@@ -185,7 +190,7 @@ export const inspect = Effect.fnUntraced(function*(site: HealthySite, step: Inju
   yield* followWarnings(site)
   let findLockedOut = compareAccess(site)
   let { meanwhile } = step
-  const start: typeof startCommand = Effect.fnUntraced(function*(_, ...args) {
+  const start: Start = Effect.fnUntraced(function*(_, ...args) {
     if (meanwhile === undefined) return yield* startCommand(site, ...args)
     const { command, isHarmed } = yield* harmWaitingCommand(site, meanwhile, args)
     if (isHarmed) meanwhile = undefined

@@ -5,7 +5,12 @@ import { TestClock } from "effect/testing"
 import { INVALID_TIMESTAMP } from "../../../src/kafka/wire/protocol/errorCodes.ts"
 import { rejectWrites } from "../../kit/embedded/rejectWrites.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
-import { controlTopicName, makeControlLog } from "../../../src/flow/control/controlLog.ts"
+import {
+  controlTopicName,
+  keepControlLogs,
+  makeControlLog,
+  openReadOnlyControlLog
+} from "../../../src/flow/control/controlLog.ts"
 import { createTopics } from "../../../src/kafka/wire/messages/createTopics.ts"
 import { deleteTopics } from "../../../src/kafka/wire/messages/deleteTopics.ts"
 import { produce } from "../../../src/kafka/wire/messages/produce.ts"
@@ -151,3 +156,26 @@ describe("a flow's control records", () => {
       assert.strictEqual(one.cached().size, 0)
     })))
 })
+
+it.live.each([["nothing", 1], ["an election", 0]] as const)(
+  "after %s, a command's next read-only log reads from offset %d",
+  ([change, expected]) =>
+    Effect.scoped(keepControlLogs(Effect.gen(function*() {
+      const { embedded, open } = yield* opened
+      const writer = yield* open("writer")
+      const read = Effect.flatMap(embedded.cluster("command"), (target) => openReadOnlyControlLog(target, "f"))
+        .pipe(Effect.flatMap((log) => log.read))
+      yield* writer.write([["a", "1"]])
+      const first = yield* read
+      yield* writer.write([["b", "2"]])
+      for (const leader of change === "nothing" ? [] : [-1, 1]) embedded.moveLeader(NAME, 0, leader)
+      const offsets: Array<number> = []
+      embedded.faults(({ apiName, request }) => {
+        if (apiName === "Fetch") offsets.push(request.topics[0].partitions[0].fetchOffset)
+        return null
+      })
+      assert.deepStrictEqual([...yield* read], [["a", "1"], ["b", "2"]])
+      assert.deepStrictEqual([...first], [["a", "1"]])
+      assert.strictEqual(offsets[0], expected)
+    })))
+)

@@ -6,6 +6,7 @@ import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
 import { connectFlow, type FlowClusters } from "../../../flow/connect.ts"
 import { controlTopicName } from "../../../flow/control/controlLog.ts"
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
+import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { listTargetNames } from "../../../mirror/transforms/routed.ts"
 import { openIdentityMap } from "../../../offsets/equal/equalFlow.ts"
 import { FlowStopped, type OpenError } from "../../../flow/errors.ts"
@@ -65,22 +66,30 @@ export const openFlow = (config: ResolvedConfig, flow: ResolvedFlow, known: Stor
     } satisfies OpenFlow
   })
 
-/** What an open flow has read of the target holds while those logs keep their ids and leader epochs, because one leader only appends. */
-const readBasis = Effect.fnUntraced(
-  function*(flow: ResolvedFlow, { clusters, guarantee, own, topics }: StoredFlowState) {
-    const names = [controlTopicName(flow.name), offsetsTopicName(flow.name), ...topics.flatMap(listTargetNames)]
-    const logs = [...(yield* findTopics(clusters.target, names)).values()]
-      .map(({ id, name, partitions }) => `${name} ${id} ${partitions.map(({ leaderEpoch }) => leaderEpoch).join()}`)
-    return JSON.stringify([
-      guarantee,
-      [...own].sort(),
-      topics.map((topic) => JSON.stringify(topic)).sort(),
-      logs.sort()
-    ])
-  }
-)
+/** One leader only appends, so a log keeps its records while this stays the same. A restored broker uses its epochs again. */
+const describeLeaders = (cluster: Cluster, names: ReadonlyArray<string>) =>
+  Effect.map(findTopics(cluster, names), (topics) =>
+    [...topics.values()].map(({ id, name, partitions }) => {
+      const leaders = partitions.map((
+        { leaderEpoch, partition }
+      ) => [leaderEpoch, cluster.findInterruption(name, partition)])
+      return JSON.stringify([name, id, leaders])
+    }).sort())
 
-/** Within `keepReads`, the flow stays open from one session to the next, unless its basis has changed. */
+/** Everything that an open flow relies on without reading it again: its state, and the leaders of the logs that it has read. */
+const readBasis = Effect.fnUntraced(function*(flow: ResolvedFlow, state: StoredFlowState) {
+  const { clusters: { source, target }, guarantee, own, topics } = state
+  const onTarget = [controlTopicName(flow.name), offsetsTopicName(flow.name), ...topics.flatMap(listTargetNames)]
+  return JSON.stringify([
+    guarantee,
+    [...own].sort(),
+    topics.map((topic) => JSON.stringify(topic)).sort(),
+    yield* describeLeaders(source, topics.map((topic) => topic.source)),
+    yield* describeLeaders(target, onTarget)
+  ])
+})
+
+/** Within `keepReads`, the flow stays open from one session to the next, unless `readBasis` shows a change. */
 const openKeptFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
   const reads = yield* CommandReads
   if (reads === null) return yield* openFlow(config, flow)

@@ -43,22 +43,23 @@ interface IntactProof {
   readonly afterMs: number
 }
 
-/** By topic id and partition. */
+/** By topic id, partition and replay. A requested replay can excuse a loss, and may be cancelled. */
 type IntactProofs = Map<string, IntactProof>
 
-const keyOf = ({ partition, topic }: MirroredPartition): string => `${topic.sourceId} ${partition}`
+const keyOf = ({ recordsAtStart }: CheckedFlow, at: MirroredPartition): string =>
+  JSON.stringify([at.topic.sourceId, at.partition, findReplay(recordsAtStart, toSourcePartition(at))])
 
 /**
- * Returns the verdicts that the leader epochs and end offsets alone give, for the logs that were found intact earlier. One leader only
+ * Returns the names of the logs that were found intact earlier, and that their epochs and end offsets show to be so now. One leader only
  * appends, so that holds while the epoch is the same and the client has stayed connected. Only a request shows a lost connection.
  */
 const renewProofs = Effect.fnUntraced(
   function*(flow: CheckedFlow, partitions: ReadonlyArray<CheckedPartition>, proofs: IntactProofs) {
-    const proven = partitions.filter((at) => proofs.has(keyOf(at)))
+    const proven = partitions.filter((at) => proofs.has(keyOf(flow, at)))
     if (proven.length === 0) return new Set<string>()
     const verdicts = yield* checkLogs(flow, proven.map((at) => ({ ...at, wasInterrupted: false })))
     const holds = (at: MirroredPartition): boolean => {
-      const [proof, verdict] = [proofs.get(keyOf(at)), verdicts.get(nameOf(at))]
+      const [proof, verdict] = [proofs.get(keyOf(flow, at)), verdicts.get(nameOf(at))]
       return verdict?.kind === "intact" && verdict.log.epoch === proof?.epoch &&
         flow.clusters.source.findInterruption(at.topic.source, at.partition) === proof.afterMs
     }
@@ -70,7 +71,7 @@ const checkInFull = Effect.fnUntraced(
   function*(flow: CheckedFlow, partitions: ReadonlyArray<CheckedPartition>, proofs: IntactProofs) {
     if (partitions.length === 0) return new Set<string>()
     const interruptions = partitions.map((at) => flow.clusters.source.findInterruption(at.topic.source, at.partition))
-    for (const at of partitions) proofs.delete(keyOf(at))
+    for (const at of partitions) proofs.delete(keyOf(flow, at))
     const first = yield* checkLogs(flow, partitions)
     // An election or retention may have overtaken the check.
     const open = partitions.filter((at) => (first.get(nameOf(at))?.kind ?? "short") === "short")
@@ -82,7 +83,9 @@ const checkInFull = Effect.fnUntraced(
       if (verdict?.kind !== "intact") continue
       intact.add(nameOf(at))
       const { epoch } = verdict.log
-      if (epoch >= 0 && isTopicId(at.topic.sourceId)) proofs.set(keyOf(at), { epoch, afterMs: interruptions[n] ?? -1 })
+      if (epoch >= 0 && isTopicId(at.topic.sourceId)) {
+        proofs.set(keyOf(flow, at), { epoch, afterMs: interruptions[n] ?? -1 })
+      }
     }
     return intact
   }
