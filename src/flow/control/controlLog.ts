@@ -135,7 +135,7 @@ const KeptLogs = Context.Reference<Map<string, ControlTopic> | null>("onceover/K
   defaultValue: () => null
 })
 
-/** Within `work`, a read-only log starts with a copy of what an earlier one has read, and not at the topic's first record. */
+/** Within `work`, a log starts with a copy of what an earlier one has read, and not at the topic's first record. */
 export const keepControlLogs = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.suspend(() => Effect.provideService(work, KeptLogs, new Map()))
 
@@ -226,7 +226,7 @@ class ControlTopic {
   #readFromStart({ id, partitions }: TopicMetadata): Effect.Effect<void, WireError> {
     return Effect.gen({ self: this }, function*() {
       const epoch = partitions[0]?.leaderEpoch ?? -1
-      const kept = this.#options.readOnly === true && isTopicId(id) && epoch >= 0 ? yield* KeptLogs : null
+      const kept = isTopicId(id) && epoch >= 0 ? yield* KeptLogs : null
       const key = JSON.stringify([this.#options.target.name, id, epoch])
       const earlier = kept?.get(key)
       this.#contents = new ControlCache()

@@ -2,6 +2,8 @@
 import "../../kit/virtualTime.ts"
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, type Scope } from "effect"
+import { openFlow } from "../../../src/commands/session/offsets/openFlow.ts"
+import { listLogs } from "../../../src/offsets/truncation/intactLogs.ts"
 import { SourceEpochRecord } from "../../../src/offsets/truncation/knownLogs.ts"
 import { groupOf } from "../../kit/embedded/model/group.ts"
 import { commitOffset } from "../../kit/embedded/model/groupOffsets.ts"
@@ -229,6 +231,21 @@ describe("after a truncation that the stopped flow has not seen", () => {
           }
           assert.strictEqual(world.west.unread("app", "orders"), "")
           assert.strictEqual(world.west.unread("rehearsal", "orders"), "abcdef")
+        })
+      )
+  )
+
+  it.each([{}, { "group.protocol": "consumer", offsets: "equal" }])(
+    "a command that has found the log intact does not rely on that after the election (%o)",
+    (settings) =>
+      inWorld(
+        settings,
+        Effect.fnUntraced(function*(world) {
+          yield* world.catchUp
+          const { findIntact, topics } = yield* openFlow(world.config(), world.config().flows[0])
+          assert.include([...yield* findIntact(listLogs(topics))], "orders-0")
+          electUncleanly(world, 3, "UVWXYZ")
+          assert.notInclude([...yield* findIntact(listLogs(topics))], "orders-0")
         })
       )
   )
