@@ -2,6 +2,9 @@
  * `npm run bench -- cutover`: the clients' downtime during `promote --wait`, as a ratio to release 0.9.0. Both take turns on the
  * deployment of `npm run bench -- scale`, each with its own service. It needs a full clone.
  *
+ * The service's failover check takes a core for many seconds at this size, and here it shares the cores with the command. So the clients
+ * stop just after a check has ended.
+ *
  *   --partitions 5000  a multiple of 10
  *   --busy 500         the partitions that get records; by default, a tenth
  *   --pairs 2          how often each release runs
@@ -10,6 +13,7 @@
 import { execFileSync } from "node:child_process"
 import { rmSync } from "node:fs"
 import { join } from "node:path"
+import { setTimeout as sleep } from "node:timers/promises"
 import { parseArgs } from "node:util"
 import { startOnceover } from "../test/kit/onceover.ts"
 import { makeWorkFolder, projectRoot } from "../test/kit/paths.ts"
@@ -17,10 +21,10 @@ import { buildRelease } from "../test/kit/releases.ts"
 import { Applications } from "./scale/applications.ts"
 import { timeCutover } from "./scale/cutover.ts"
 import { deploy, type Deployment, PARTITIONS_PER_TOPIC, runCommand } from "./scale/deployment.ts"
-import { untilChecked } from "./scale/measures.ts"
+import { readCheckTime, untilChecked } from "./scale/measures.ts"
 
 const BASELINE = "0.9.0"
-/** As long as `promote` waits between two comparisons. */
+/** The clients run for at least as long as `promote` waits between two comparisons. */
 const CLIENTS_RUN_MS = 10_000
 
 const { values } = parseArgs({
@@ -48,8 +52,12 @@ const measure = async (deployment: Deployment, applications: Applications, title
   const service = await startOnceover({ config: deployment.config, program })
   try {
     await untilChecked(service)
-    const { seconds, steps } = await timeCutover(deployment, applications, { program, clientsRunMs: CLIENTS_RUN_MS })
-    log(`${title}: ${seconds.toFixed(1)} s`)
+    const untilStop = async (): Promise<void> => {
+      await sleep(CLIENTS_RUN_MS)
+      await untilChecked(service, await readCheckTime(service))
+    }
+    const { bytes, requests, seconds, steps } = await timeCutover(deployment, applications, { program, untilStop })
+    log(`${title}: ${seconds.toFixed(1)} s, ${requests} requests, ${(bytes / 1e6).toFixed(0)} MB`)
     for (const { fromSeconds, step } of steps) log(`  from ${fromSeconds.toFixed(1)} s: ${step}`)
     await service.kill("SIGTERM")
     await service.exit()

@@ -1,5 +1,5 @@
 /** Times a planned cutover of a deployment. */
-import { setTimeout as sleep } from "node:timers/promises"
+import { sum } from "../../src/util/sum.ts"
 import { startOnceover } from "../../test/kit/onceover.ts"
 import { until } from "../../test/kit/until.ts"
 import type { Applications } from "./applications.ts"
@@ -8,14 +8,16 @@ import type { Deployment } from "./deployment.ts"
 export interface CutoverOptions {
   /** The bin/onceover of another release. */
   readonly program?: string
-  readonly env?: Readonly<Record<string, string>>
-  /** How long the clients run once `promote` waits for them. */
-  readonly clientsRunMs?: number
+  /** Is called once `promote` waits for the clients, which run until it returns. */
+  readonly untilStop?: () => Promise<void>
 }
 
 export interface Cutover {
   /** From the stop of the clients until `promote --wait` has exited. */
   readonly seconds: number
+  /** Of the command and the service in that time, with both clusters. */
+  readonly requests: number
+  readonly bytes: number
   /** The steps that `promote` has announced since that stop. */
   readonly steps: ReadonlyArray<{ readonly step: string; readonly fromSeconds: number }>
 }
@@ -27,9 +29,9 @@ const listSteps = (output: string): ReadonlyArray<string> =>
   [...output.matchAll(/^onceover: flow \S+ (?!still)(.*)/gm)].map(([, step = ""]) => step)
 
 export const timeCutover = async (
-  { config }: Deployment,
+  { config, meter }: Deployment,
   applications: Applications,
-  { clientsRunMs = 0, ...options }: CutoverOptions = {}
+  { untilStop, ...options }: CutoverOptions = {}
 ): Promise<Cutover> => {
   // The groups number their commits in the metadata.
   const args = ["promote", "--wait", "10m", "--allow", "commit-metadata"]
@@ -40,9 +42,10 @@ export const timeCutover = async (
   try {
     await applications.during(async () => {
       await until(() => Promise.race([hasExited, isWaiting()]), { timeoutMs: TIMEOUT_MS, what: tail })
-      await sleep(clientsRunMs)
+      await untilStop?.()
     })
     const [stoppedMs, earlier] = [performance.now(), listSteps(promote.output()).length]
+    meter.reset()
     const readSeconds = () => (performance.now() - stoppedMs) / 1000
     const steps: Array<Cutover["steps"][number]> = []
     const watch = setInterval(() => {
@@ -51,7 +54,9 @@ export const timeCutover = async (
     }, WATCH_MS)
     const { code } = await promote.exit(TIMEOUT_MS).finally(() => clearInterval(watch))
     if (code !== 0 || !isWaiting()) throw new Error(tail())
-    return { seconds: readSeconds(), steps }
+    const apis = [...meter.apis.values()]
+    const [requests, bytes] = [sum(apis.map((api) => api.requests)), sum(apis.map((api) => api.bytes))]
+    return { seconds: readSeconds(), requests, bytes, steps }
   } finally {
     await promote.dispose()
   }

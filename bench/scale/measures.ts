@@ -56,14 +56,20 @@ export const measureUsage = async (deployment: Deployment, services: ReadonlyArr
 
 export type Usage = Awaited<ReturnType<typeof measureUsage>>
 
-/** Waits until the leader has read the offset map, and has finished its first failover check. */
-export const untilChecked = async (leader: Onceover): Promise<void> => {
+const readFlow = async (leader: Onceover) => (await leader.status())?.flows[0] as FlowStatus | undefined
+
+/** When the last failover check read the clusters. */
+export const readCheckTime = async (leader: Onceover): Promise<string | undefined> =>
+  (await readFlow(leader))?.failover?.at
+
+/** Waits until the leader has read the offset map, and has finished a failover check other than that of the `earlier` time. */
+export const untilChecked = async (leader: Onceover, earlier?: string): Promise<void> => {
   const hasChecked = async () => {
-    const flow = (await leader.status())?.flows[0] as FlowStatus | undefined
-    return (flow?.failover ?? null) !== null &&
+    const flow = await readFlow(leader)
+    return (flow?.failover?.at ?? earlier) !== earlier &&
       flow?.control?.some(({ state, task }) => task === "offset-map" && state === "ok")
   }
-  await until(hasChecked, { everyMs: 1_500, timeoutMs: 300_000, what: "the first failover check" })
+  await until(hasChecked, { everyMs: 1_500, timeoutMs: 300_000, what: "a failover check" })
 }
 
 /** Rises with each compaction of the offset map. */
