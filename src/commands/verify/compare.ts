@@ -27,7 +27,7 @@ import { explain, type Explanation } from "./explain.ts"
 import { compareInOrder } from "./inOrder.ts"
 import { findStaleKeys } from "./lastValues.ts"
 import { alignRanges } from "./locate.ts"
-import { applyEarlierConfigs } from "./logHistory.ts"
+import { applyEarlierConfigs, findCleanedOriginals } from "./logHistory.ts"
 import type { MatchResult } from "./match.ts"
 import { dropOutOfOrder } from "./outOfOrder.ts"
 import {
@@ -381,7 +381,8 @@ const compareRanges = (
         ...(target.hashing.timestamps ? [] : [APPEND_TIME]),
         ...([...sources, target].some(({ cleanedOffsets }) => cleanedOffsets !== undefined) ? [WAS_COMPACTED] : [])
       ],
-      problem: ranges.map(findReplayProblem).find((found) => found !== null) ?? findUncomparedDamage(ranges, whole)
+      problem: ranges.map(findReplayProblem).find((found) => found !== null) ?? findUncomparedDamage(ranges, whole) ??
+        (yield* findCleanedOriginals(comparison, ranges, whole))
     }
     const reached = report.problem === null ? yield* compareInOrder(comparison, pair) : null
     const compared = reached === null ? yield* compareSums(comparison, task, pair, report) : {

@@ -46,6 +46,26 @@ export const hasCleanedStart = Effect.fnUntraced(function*(reading: ComparedClus
   return inspectFetched(yield* fetchSmallRange(options, range), range).cleanedOffsets > 0
 })
 
+/**
+ * A comparison begins where `reverse` has opened the direction. If a foreign config may have deleted records since, this checks the
+ * target's earlier ones for gaps. Returns why the partition cannot be found equal, or null.
+ */
+export const findCleanedOriginals = Effect.fnUntraced(function*(
+  comparison: Comparison,
+  sources: ReadonlyArray<ComparedRange>,
+  target: TargetRange
+) {
+  const earlier = { ...target, from: target.startOffset ?? target.from, to: target.from }
+  if (target.wasDeleting !== true || earlier.from >= earlier.to || sources.some(({ compacted }) => compacted)) {
+    return null
+  }
+  comparison.onMore(lengthOf([earlier]))
+  const { cleanedOffsets } = yield* readHistory(comparison.target, earlier)
+  return cleanedOffsets === 0
+    ? null
+    : `the broker has compacted the target partition below offset ${earlier.to}, where this direction began, although the source topic is not compacted`
+})
+
 const markCleaned = <Range extends ComparedRange | TargetRange>(range: Range, cleanedOffsets: number): Range =>
   range.compacted || cleanedOffsets === 0 ? range : { ...range, compacted: true, cleanedOffsets }
 
