@@ -57,6 +57,9 @@ const bytes = (value: Buffer | string | null | undefined): Buffer | null =>
   value === null || value === undefined ? null : Buffer.from(value)
 
 const queueFull = -184
+const fatalError = -150
+/** After a fatal error, librdkafka reports the records that it purges. It may never report one that was being queued. */
+const PURGE_MS = 5_000
 
 const send = async (producer: Sender, records: Iterable<LoadRecord>): Promise<ReadonlyArray<number>> => {
   const offsets: Array<number> = []
@@ -68,6 +71,12 @@ const send = async (producer: Sender, records: Iterable<LoadRecord>): Promise<Re
     if (error) failures.push(toError("delivery", error))
     else offsets[report.opaque as number] = report.offset
   }
+  let purgedAtMs = Infinity
+  const onError = ({ code, isFatal }: { code?: number; isFatal?: boolean }) => {
+    if (code === fatalError || isFatal === true) purgedAtMs = Math.min(purgedAtMs, Date.now() + PURGE_MS)
+  }
+  const events: NodeJS.EventEmitter = producer
+  events.on("event.error", onError)
   producer.on("delivery-report", onReport)
   const produce = ({ headers, key, partition, timestamp, topic, value }: LoadRecord): boolean => {
     try {
@@ -86,13 +95,17 @@ const send = async (producer: Sender, records: Iterable<LoadRecord>): Promise<Re
       // Lets delivery reports in between.
       if (sent % 10_000 === 0) await new Promise(setImmediate)
     }
-    await until(() => answered === sent, {
+    await until(() => answered === sent || Date.now() >= purgedAtMs, {
       what: () => `the broker's word on ${sent - answered} of ${sent} records`,
       timeoutMs: 120_000,
       everyMs: 10
     })
   } finally {
     producer.off("delivery-report", onReport)
+    events.off("event.error", onError)
+  }
+  if (answered < sent) {
+    throw new Error(`the producer had a fatal error, with ${sent - answered} of ${sent} records open`)
   }
   if (failures.length > 0) throw new Error(`${failures.length} of ${sent} records failed: ${failures[0]?.message}`)
   return offsets

@@ -34,7 +34,7 @@ const competeFor = Effect.fnUntraced(function*({ east }: FlowWorld, topicId: str
     // A new client knows nothing of the quota.
     yield* Effect.scoped(Effect.flatMap(
       east.cluster(CLIENT_ID),
-      (cluster) => fetchOnePartition(cluster, { kind: "broker", id: 1 }, at, 0, { maxBytes: 30_000, maxWaitMs: 0 }, {})
+      (cluster) => fetchOnePartition(cluster, { kind: "broker", id: 1 }, at, 0, { maxBytes: 20_500, maxWaitMs: 0 }, {})
     ))
     yield* Effect.sleep(200)
   }
