@@ -219,6 +219,17 @@ const recreateSource = Effect.fnUntraced(function*(world: OperatorWorld) {
   yield* onceover("check FILE --json")
 })
 
+/** The copy of a has expired, but not yet its original, when the source's retention is raised. */
+const raiseRetention = Effect.fnUntraced(function*({ east, onceover, west }: OperatorWorld) {
+  east.embedded.createTopic("orders", { settings: { "retention.ms": "3600000" } })
+  for (const value of "abc") east.embedded.append("orders", 0, [{ value, timestampMs: 1_000 }])
+  yield* onceover("run FILE --until-caught-up")
+  Object.assign(west.embedded.log("orders", 0), { startOffset: 1 })
+  east.embedded.configure("topic", "orders", { "retention.ms": "-1" })
+  yield* onceover("run FILE --until-caught-up")
+  yield* onceover("promote FILE --dry-run --json")
+})
+
 const ROUTING = {
   transforms: "route,own",
   "transforms.route.type": "RegexRouter",
@@ -279,5 +290,6 @@ export const HISTORIES = {
   atLeastOnceWithoutMap: { flow: { ...AT_LEAST_ONCE, ...WITHOUT_MAP }, play: mirror },
   restored: { flow: { "group.protocol": "consumer", "on.source.gap": "continue" }, play: replayRestored },
   doubted: { flow: { "group.protocol": "consumer", ...WITHOUT_MAP }, play: holdRestored },
-  sourceRecreated: { flow: { "group.protocol": "consumer" }, play: recreateSource }
+  sourceRecreated: { flow: { "group.protocol": "consumer" }, play: recreateSource },
+  retentionRaised: { flow: { "group.protocol": "consumer" }, play: raiseRetention }
 }

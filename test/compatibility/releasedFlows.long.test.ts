@@ -5,6 +5,8 @@ import { existsSync, readFileSync } from "node:fs"
 import type { Acl } from "../../src/acls/acl.ts"
 import { alterGroupOffsets } from "../../src/kafka/admin/groups.ts"
 import * as controlRecords from "../kit/controlRecords.ts"
+import { makeControlLog } from "../../src/flow/control/controlLog.ts"
+import { addFingerprints, encodeFingerprints } from "../../src/offsets/map/batchFingerprint.ts"
 import { decodeMapRecord, encodeMapRecord } from "../../src/offsets/map/record.ts"
 import { readOrigin } from "../../src/mirror/copy/deadLetters.ts"
 import { decodeEntry, encodeEntry } from "../../src/txn/ledger/entry.ts"
@@ -17,7 +19,7 @@ import { restoreCluster, type StoredCluster, toBatch } from "./storedClusters.ts
 
 type HistoryName = keyof typeof HISTORIES
 
-const RELEASES = ["8c9d472c", "cd385628", "392b55f0", "22f6dbb6", "6f998e4d", "5647b7b3", "f464b55b"]
+const RELEASES = ["8c9d472c", "cd385628", "392b55f0", "22f6dbb6", "6f998e4d", "5647b7b3", "f464b55b", "7730833b"]
 
 const listReleasesSince = (release: string): ReadonlyArray<string> => RELEASES.slice(RELEASES.indexOf(release))
 
@@ -43,7 +45,7 @@ const listStored = (release: string, prefix: string) => {
     .flatMap(({ east, west }) => [...east.topics, ...west.topics])
     .flatMap(({ name, partitions }) => name.startsWith(prefix) ? partitions.flat().map(toBatch) : [])
     .flatMap((batch) => batch.isControl ? [] : decodeRecords(batch))
-    .flatMap(({ key, value }) => value === null ? [] : [{ key: String(key), value }])
+    .flatMap(({ headers, key, value }) => value === null ? [] : [{ key: String(key), value, headers }])
   assert.isNotEmpty(records)
   return records
 }
@@ -98,7 +100,8 @@ describe.concurrent("commands keep their exit codes and --json fields", () => {
       "besideOthers",
       "refilled",
       "restored",
-      "sourceRecreated"
+      "sourceRecreated",
+      "retentionRaised"
     ] as const
   )(
     "in the history %s",
@@ -342,5 +345,42 @@ describe.concurrent.each(listReleasesSince("f464b55b"))("after an upgrade from %
       yield* onceover("run FILE --until-caught-up")
       assert.strictEqual(west.read(), "abcxy")
       assert.notStrictEqual(settingsOf(west.embedded.state, "topic", "orders").get("retention.ms"), "3600000")
+    }))
+})
+
+describe.concurrent.each(listReleasesSince("7730833b"))("after an upgrade from %s,", (release) => {
+  it("the offset map's fingerprints are read and written unchanged", () => {
+    const records = listStored(release, "__onceover_offsets_").filter(({ headers }) => headers.length > 0)
+    assert.isNotEmpty(records)
+    for (const { headers, value } of records) {
+      assert.deepStrictEqual(encodeFingerprints(addFingerprints(decodeMapRecord(value), headers)), headers)
+    }
+  })
+
+  it.live.each([["intact", 6], ["restored", 3]] as const)(
+    "the offset map's fingerprint alone shows that a log is %s",
+    ([, end]) =>
+      Effect.gen(function*() {
+        const { east, onceover, west } = yield* restore(release, "restored")
+        // A process that is killed does not store its last batch in the control topic.
+        const { SourceEpochRecord } = controlRecords
+        const log = yield* makeControlLog({ target: yield* west.embedded.cluster("tool"), flow: "flow", log: () => {} })
+        const [key, { lastBatch: _, ...rest }] = SourceEpochRecord.list(yield* log.read)[0]!
+        yield* log.write([SourceEpochRecord.make(key, rest)])
+        truncate(east.embedded.log("orders", 0), end)
+        east.produce("pqrs")
+        yield* onceover("run FILE --until-caught-up")
+        assert.strictEqual(west.read(), "abcdexyzpqrs")
+      })
+  )
+
+  it.live("a raised retention explains the copy that had expired, but no later loss", () =>
+    Effect.gen(function*() {
+      const { onceover, west } = yield* restore(release, "retentionRaised")
+      yield* onceover("run FILE --until-caught-up")
+      yield* onceover("promote FILE --dry-run")
+      const log = west.embedded.log("orders", 0)
+      Object.assign(log, { startOffset: log.endOffset })
+      yield* onceover("promote FILE --dry-run", 1)
     }))
 })

@@ -13,7 +13,8 @@ const RELEASES = [
   "22f6dbb6",
   "6f998e4d",
   "5647b7b3",
-  "f464b55b"
+  "f464b55b",
+  "7730833b"
 ]
 
 it.live(
