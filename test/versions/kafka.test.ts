@@ -8,7 +8,8 @@ import { versions } from "../kit/paths.ts"
 import { sharedClusters, unique } from "../kit/shared.ts"
 import { CONSUMER_MODE, createTopic, migrate, succeeds, testWithoutShareGroups, useCluster } from "./scenario.ts"
 
-const older = [...versions.kafkaTested, versions.kafkaZooKeeper, versions.kafkaOld].toSorted()
+const older = [...versions.kafkaTested, versions.kafkaZooKeeper, versions.kafkaOld]
+  .toSorted((a, b) => a.localeCompare(b, "en", { numeric: true }))
 
 describe.each(older)("Kafka %s", (version) => {
   testWithoutShareGroups(version)
