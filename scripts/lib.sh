@@ -15,8 +15,12 @@ node_fits() {
   node_major=${node_major%%.*}
   node_minor=${node_minor%%.*}
   case "$node_major$node_minor" in '' | *[!0-9]*) return 1 ;; esac
-  [ "$node_major" -ge 23 ] || { [ "$node_major" -eq 22 ] && [ "$node_minor" -ge 22 ]; } || return 1
-  [ "$node_major" -lt 27 ]
+  case $node_major in
+    22) [ "$node_minor" -ge 22 ] ;;
+    # Node 23 has zstd from 23.8.
+    23) [ "$node_minor" -ge 8 ] ;;
+    *) [ "$node_major" -ge 24 ] && [ "$node_major" -lt 27 ] ;;
+  esac
 }
 
 # java_major: the major version of the Java that is found, or nothing. "1.8.0" is 8.

@@ -93,10 +93,10 @@ const withProject = (use: (folder: string) => void) => () => {
 }
 
 describe("which Node runs us", () => {
-  for (const version of ["v22.22.0", "v22.23.1", "v23.0.0", "v24.21.0", "v26.9.0"]) {
+  for (const version of ["v22.22.0", "v22.23.1", "v23.8.0", "v23.10.0", "v24.21.0", "v26.9.0"]) {
     it(`${version} does`, () => assert.strictEqual(lib(`node_fits ${version}`).code, 0))
   }
-  for (const version of ["v22.21.9", "v20.20.2", "v18.0.0", "v27.0.0", "", "none", "v22"]) {
+  for (const version of ["v23.7.0", "v22.21.9", "v20.20.2", "v18.0.0", "v27.0.0", "", "none", "v22"]) {
     it(`${version || "none"} does not`, () => assert.notStrictEqual(lib(`node_fits "${version}"`).code, 0))
   }
 })
