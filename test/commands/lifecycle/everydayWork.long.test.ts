@@ -56,7 +56,7 @@ describe("an abandoned group whose unread records the standby has deleted first"
     const { catchUp, east, run, west } = yield* makeRecoveryWorld()
     east.createTopic("logs")
     east.configure("topic", "logs", { "retention.ms": "600000" })
-    for (const value of "abc") east.append("logs", 0, [{ value, timestamp: -1 }])
+    for (const value of "abc") east.append("logs", 0, [{ value, timestampMs: -1 }])
     yield* east.consumeThrough("console", "logs", "a")
     yield* catchUp
     west.expireBefore("logs", "c")
