@@ -75,12 +75,9 @@ const reportChangedConfigs = (
     }. Then, to compare the copy, which ends this finding if nothing is missing`,
     command: makeVerifyCommand(snapshot, source)
   }
-  const replay = {
-    text: "If records are lost, to mirror them again, which duplicates those that the copy still has",
-    command: makeNextReplay(snapshot, source)
-  }
-  const repair = inOrder(replay, { text: "Once the flow has caught up", command: compare.command })
-  const remedies = [...inOrder(...reverts, compare), ...offsetModeOf(flow).resumesFromTarget ? [] : repair]
+  const repair = adviseReplay(snapshot, source, "If records are lost, to mirror them again")
+    .flatMap((replay) => inOrder(replay, { text: "Once the flow has caught up", command: compare.command }))
+  const remedies = [...inOrder(...reverts, compare), ...repair]
   return makeFinding("copy-changed", aboutTopic(source), message, { remedies })
 }
 

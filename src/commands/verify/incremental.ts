@@ -62,7 +62,7 @@ const fetchCrc = (reading: RangeReadOptions, range: PartitionRange, offset: numb
 }
 
 /**
- * Returns the position to continue from, or null if the log no longer has the compared records. One leader only appends.
+ * Returns the position to continue from, or null if the log no longer has the compared records.
  * After an election, or without topic ids, the log may have been cut and have grown again, which its last compared batch shows.
  */
 const confirmPosition = Effect.fnUntraced(function*(reading: RangeReadOptions, range: LogRange, stored: LogPosition) {

@@ -130,7 +130,7 @@ export const readToEnd = Effect.fnUntraced(function*(
   }
 })
 
-/** By cluster, topic id and leader epoch: the reader that has last read that log from its start. One leader only appends. */
+/** By cluster, topic id and leader epoch: the reader that has last read that log from its start. An election may truncate the log. */
 const KeptLogs = Context.Reference<Map<string, ControlTopic> | null>("onceover/KeptControlLogs", {
   defaultValue: () => null
 })
@@ -231,7 +231,7 @@ class ControlTopic {
       const earlier = kept?.get(key)
       this.#contents = new ControlCache()
       this.#position.next = yield* this.#log.start
-      if (earlier !== undefined && (yield* earlier.#isCopyOf(id, this.#log))) {
+      if (earlier !== undefined && (yield* earlier.#hasPrefixOf(id, this.#log))) {
         this.#contents = earlier.#contents.copy()
         this.#position.next = earlier.#position.next
         this.revision++
@@ -242,7 +242,7 @@ class ControlTopic {
   }
 
   /** Whether it has cached nothing but records of this log. A restored log may end earlier in the same epoch. */
-  #isCopyOf(topicId: string, log: InternalTopic): Effect.Effect<boolean, WireError> {
+  #hasPrefixOf(topicId: string, log: InternalTopic): Effect.Effect<boolean, WireError> {
     return Effect.map(log.end, (end) => {
       const { next } = this.#position
       return this.#position.topicId === topicId && next >= 0 && next <= end && this.#unwritten.size === 0

@@ -10,7 +10,7 @@ export const nameTarget = ({ partition, target }: Names): string => `${partition
 
 /** A log cannot be repaired in place. */
 const startOver = ({ target, topic }: Names, cause: string): string =>
-  `${cause}. To start over with what ${topic} has on the source, save any records that only ${target} on the target has, and delete that topic on the target`
+  `${cause}. To start over with what ${topic} has on the source, save the records of ${target} that the source lacks, and delete that topic on the target`
 
 /** The target has records that the source lacks, so the first remedy keeps them. */
 const keepOrStartOver = (at: Names, cause: string, records = "those records"): string =>

@@ -69,7 +69,7 @@ export interface OffsetsTopic extends OffsetMapReader {
   readonly isNew: Effect.Effect<boolean, WireError>
 }
 
-/** What closed readers have read, by topic id and source cluster. It holds within its leader epoch, because one leader only appends. */
+/** What closed readers have read, by topic id and source cluster. It holds until an election, which may truncate the log. */
 export type KeptMaps = Map<string, { readonly epoch: number; readonly cursor: MapCursor }>
 
 class OffsetMapTopic implements OffsetsTopic {

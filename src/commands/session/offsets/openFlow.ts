@@ -66,7 +66,7 @@ export const openFlow = (config: ResolvedConfig, flow: ResolvedFlow, known: Stor
     } satisfies OpenFlow
   })
 
-/** One leader only appends, so a log keeps its records while this stays the same. A restored broker uses its epochs again. */
+/** Changes if a log may have been truncated: after an election, or a lost connection, because a restored broker reuses its epochs. */
 const describeLeaders = (cluster: Cluster, names: ReadonlyArray<string>) =>
   Effect.map(findTopics(cluster, names), (topics) =>
     [...topics.values()].map(({ id, name, partitions }) => {

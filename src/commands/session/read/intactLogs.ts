@@ -50,8 +50,8 @@ const keyOf = ({ recordsAtStart }: CheckedFlow, at: MirroredPartition): string =
   JSON.stringify([at.topic.sourceId, at.partition, findReplay(recordsAtStart, toSourcePartition(at))])
 
 /**
- * Returns the names of the logs that were found intact earlier, and that their epochs and end offsets show to be so now. One leader only
- * appends, so that holds while the epoch is the same and the client has stayed connected. Only a request shows a lost connection.
+ * Returns the names of the logs that were found intact earlier, and that their epochs and end offsets show to be so now.
+ * A log is truncated only by an election, which changes its epoch, or a restore, which ends the connection. Only a request shows that.
  */
 const renewProofs = Effect.fnUntraced(
   function*(flow: CheckedFlow, partitions: ReadonlyArray<CheckedPartition>, proofs: IntactProofs) {
