@@ -3,12 +3,13 @@
  * deployment of `npm run bench -- scale`, each with its own service. It needs a full clone.
  *
  * The service's failover check takes a core for many seconds at this size, and here it shares the cores with the command. So the clients
- * stop just after a check has ended.
+ * stop at a known time between two checks.
  *
  *   --partitions 5000  a multiple of 10
  *   --busy 500         the partitions that get records; by default, a tenth
  *   --pairs 2          how often each release runs
  *   --mode share       or consumer
+ *   --after-check 0    the seconds from the end of a check to the clients' stop; with 28, the next check runs during the cutover
  */
 import { execFileSync } from "node:child_process"
 import { rmSync } from "node:fs"
@@ -32,7 +33,8 @@ const { values } = parseArgs({
     partitions: { type: "string", default: "5000" },
     busy: { type: "string" },
     pairs: { type: "string", default: "2" },
-    mode: { type: "string", default: "share" }
+    mode: { type: "string", default: "share" },
+    "after-check": { type: "string", default: "0" }
   }
 })
 const [partitions, pairs] = [Number(values.partitions), Number(values.pairs)]
@@ -44,6 +46,8 @@ if (!(busy > 0 && busy <= partitions / PARTITIONS_PER_TOPIC)) {
   throw new Error("--busy must be above 0, and at most a tenth of the partitions")
 }
 if (!(pairs > 0)) throw new Error("--pairs must be a number above 0")
+const afterCheckMs = Number(values["after-check"]) * 1000
+if (!(afterCheckMs >= 0)) throw new Error("--after-check must be a number of seconds")
 if (!["share", "consumer"].includes(values.mode)) throw new Error("--mode must be share or consumer")
 
 const log = (message: string): void => console.log(`${process.uptime().toFixed(0).padStart(5)} s  ${message}`)
@@ -55,6 +59,7 @@ const measure = async (deployment: Deployment, applications: Applications, title
     const untilStop = async (): Promise<void> => {
       await sleep(CLIENTS_RUN_MS)
       await untilChecked(service, await readCheckTime(service))
+      await sleep(afterCheckMs)
     }
     const { bytes, requests, seconds, steps } = await timeCutover(deployment, applications, { program, untilStop })
     log(`${title}: ${seconds.toFixed(1)} s, ${requests} requests, ${(bytes / 1e6).toFixed(0)} MB`)

@@ -63,7 +63,8 @@ const startMetered = async (name: string, meter: TrafficMeter, defer: Defer): Pr
   defer(() => releasePorts([port]))
   const cluster = await startCluster({
     name: `scale-${name}`,
-    jvm: ["-Xms1g", "-Xmx2g", "-XX:TieredStopAtLevel=4"],
+    // With 2 GB, a few restarts of a share group of 5,000 partitions fill the heap, and the broker then pauses for seconds.
+    jvm: ["-Xms6g", "-Xmx6g", "-XX:TieredStopAtLevel=4"],
     properties: BROKER_PROPERTIES,
     listeners: [{ name: METERED_LISTENER, protocol: "PLAINTEXT", advertised: [port] }]
   })
