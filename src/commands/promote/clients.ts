@@ -2,11 +2,14 @@
 import { Duration, Effect } from "effect"
 import { type ClientActivity, findActiveClients } from "../../failover/activity.ts"
 import { movesAnything, readTopicSnapshot } from "../../failover/snapshot.ts"
-import { QUIET_PERIOD, readSourceEnds } from "../../failover/sourceEnds.ts"
+import { findActiveProducers, QUIET_PERIOD, readSourceEnds, type SourceEnds } from "../../failover/sourceEnds.ts"
 import { isComparable } from "../../failover/topicInventory.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 import { readGroups } from "../session/read/flowParts.ts"
+
+/** How long the topics must not grow under `--wait`. The promotion's own quiet period adds to it. */
+export const QUIET_MS = 3_000
 
 /** Lists the topics each time, because a producer may create a topic or a partition. */
 export const readActivity = Effect.fnUntraced(function*({ atStart, session }: Promotion) {
@@ -32,17 +35,25 @@ export const confirmQuiet: Stage<"firstReading"> = Effect.fnUntraced(function*(p
   return yield* recheckClients(promotion, before)
 })
 
+/** When the quiet time of `--wait` is over. A record that has arrived since its last poll starts that time again. */
+const findEndOfWait = ({ flow, memory: { lastPoll } }: Promotion, ends: SourceEnds, now: number): number => {
+  if (lastPoll === null) return now
+  const hasGrown = findActiveProducers(flow.source, lastPoll.ends, ends).length > 0
+  return Math.max(now, (hasGrown ? now : lastPoll.grownAtMs) + QUIET_MS)
+}
+
 /**
  * Takes the first reading. If `--wait` has just seen the clients stop, the following stages run during the quiet period.
  * Otherwise the clients probably still run, and the command finds that out before it compares the clusters.
  */
 export const checkClients: Stage<never, "firstReading"> = Effect.fnUntraced(function*(promotion, before) {
   if (!movesAnything(before.topics)) return { firstReading: null }
-  const { deadlineMs, flow, memory, onStep, request } = promotion
+  const { deadlineMs, flow, onStep, request } = promotion
   onStep(`checking that the clients of "${flow.source}" have stopped`)
   const { activity, topics } = yield* readActivity(promotion)
   const now = yield* nowMs
-  const quietAtMs = Math.max(now + Duration.toMillis(QUIET_PERIOD), memory.quietAtMs ?? 0)
+  const waitedAtMs = topics.pending.length === 0 ? now : findEndOfWait(promotion, activity.ends, now)
+  const quietAtMs = waitedAtMs + Duration.toMillis(QUIET_PERIOD)
   const reading = { topics, firstReading: { activity, quietAtMs } }
   return request.waitMs !== undefined && now < deadlineMs
     ? { ...reading, findings: findActiveClients(topics, activity, activity) }

@@ -183,7 +183,7 @@ const openPromotion = Effect.fnUntraced(function*(command: PromoteCommand, run: 
       unsaved: new Map(),
       results: request.waitMs === undefined ? undefined : new Map(),
       storedAtMs: -Infinity,
-      quietAtMs: null
+      lastPoll: null
     }
   command.memories.set(flow.name, memory)
   const promotion: Promotion = {

@@ -26,8 +26,14 @@ export interface CommandMemory {
   readonly results: KeptResults | undefined
   /** When the prefixes were last stored. */
   storedAtMs: number
-  /** When the topics will have been quiet for long enough. Null until `--wait` has seen the clients stop. */
-  quietAtMs: number | null
+  /** Null until `--wait` has seen the clients stop. */
+  lastPoll: LastPoll | null
+}
+
+export interface LastPoll {
+  readonly ends: ClientActivity["ends"]
+  /** When the topics were last seen to grow. */
+  readonly grownAtMs: number
 }
 
 export interface Promotion extends WatchedRun {

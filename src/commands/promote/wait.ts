@@ -5,14 +5,13 @@
  * It may not reuse the configs or group offsets that were read here, because a change in between would go unnoticed. It
  * keeps what only new records can change (session/keptReads.ts), and the results for idle partitions (verify/incremental.ts).
  */
-import { Deferred, Duration, Effect, FiberSet } from "effect"
+import { Deferred, Effect, FiberSet } from "effect"
 import { findActiveClients, findActiveGroups } from "../../failover/activity.ts"
 import { movesAnything, readSnapshot } from "../../failover/snapshot.ts"
-import { QUIET_PERIOD } from "../../failover/sourceEnds.ts"
 import { listFirst } from "../../util/text.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { drainUntil } from "./catchUp.ts"
-import { readActivity } from "./clients.ts"
+import { QUIET_MS, readActivity } from "./clients.ts"
 import type { Promotion, PromotionState, Stage } from "./promotion.ts"
 import { poll } from "../../kafka/wire/poll.ts"
 import type { Finding } from "../../flow/findings/finding.ts"
@@ -28,8 +27,6 @@ import { scanForShareGroups } from "./readers.ts"
 import { listAbortedFindings } from "./summary.ts"
 
 const POLL_MS = 500
-/** How long the topics must not grow. The promotion's own quiet period adds to it. */
-const QUIET_MS = 3_000
 /** After this many polls that have found new records, a longer pause than any before is likely to be the producers' stop. */
 const STEADY_POLLS = 3
 const COMPARE_EVERY_MS = 10_000
@@ -125,7 +122,7 @@ export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before
   let grownAtMs = yield* nowMs
   let comparedAtMs = grownAtMs - 1
   const pauses = new ProducerPauses()
-  const mayGuess = memory.quietAtMs === null
+  const mayGuess = memory.lastPoll === null
   const haveStopped = Effect.gen(function*() {
     const { activity, topics } = yield* readActivity(promotion)
     const active = findActiveClients(topics, last, activity)
@@ -138,7 +135,7 @@ export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before
       const secondsLeft = Math.max(0, Math.ceil((deadlineMs - now) / 1000))
       onWait(`${listFirst(active.map(({ message }) => message), 3, "; ")} (${secondsLeft} s left)`)
     } else if (topics.pending.length === 0 || now - grownAtMs >= QUIET_MS || (mayGuess && pauses.isUnusual)) {
-      memory.quietAtMs = topics.pending.length === 0 ? now : grownAtMs + QUIET_MS + Duration.toMillis(QUIET_PERIOD)
+      memory.lastPoll = { ends: activity.ends, grownAtMs }
       yield* Deferred.succeed(stopped, undefined)
       return yield* Effect.as(FiberSet.awaitEmpty(comparing), true)
     }

@@ -1,6 +1,6 @@
 /** `promote --wait`, and what `promote` reuses of earlier comparisons. */
 import { assert, describe } from "@effect/vitest"
-import { Effect, Fiber, Logger } from "effect"
+import { Deferred, Effect, Fiber, Logger } from "effect"
 import { promoteService } from "../../../src/commands/promote/promote.ts"
 import { reverseService } from "../../../src/commands/reverse/reverse.ts"
 import { verifyService } from "../../../src/commands/verify/verify.ts"
@@ -75,6 +75,32 @@ describe("promote --wait", () => {
         assert.isTrue((yield* Fiber.join(running)).ok)
         assert.deepStrictEqual([count("checking that the clients"), count("moving the groups")], [2, 1])
         assert.strictEqual(world.unread("app").at(-1), "late")
+      })
+  )
+
+  itVirtual(
+    "starts the quiet time again after a record between its last poll and its checks",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld
+        const lines: Array<string> = []
+        const checking = yield* Deferred.make<void>()
+        const request = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }
+        const running = yield* Effect.forkScoped(promoteService(world.loaded, request, (line) => {
+          lines.push(line)
+          if (!line.includes("checking that the clients") || Deferred.isDoneUnsafe(checking)) return
+          world.append("orders", 0, "late")
+          Deferred.doneUnsafe(checking, Effect.void)
+        }))
+        yield* world.until("the wait", () => lines.some((line) => line.includes("still waiting")))
+        yield* world.stopProducer
+        yield* Deferred.await(checking)
+        yield* Effect.sleep("4900 millis")
+        world.append("orders", 0, "later")
+        assert.isTrue((yield* Fiber.join(running)).ok)
+        assert.deepStrictEqual(world.unread("app").slice(-2), ["late", "later"])
+        const steps = lines.flatMap((line) => /(?<!still )(checking that|moving the groups)/.exec(line)?.[0] ?? [])
+        assert.deepStrictEqual(steps, ["checking that", "checking that", "moving the groups"])
       })
   )
 
