@@ -3,6 +3,7 @@ import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import { promoteService } from "../../../src/commands/promote/promote.ts"
 import { openFlow } from "../../../src/commands/session/offsets/openFlow.ts"
+import { SMALL_FETCH_BYTES } from "../../../src/commands/verify/smallFetches.ts"
 import { listLogs } from "../../../src/offsets/truncation/intactLogs.ts"
 import { describeGroups } from "../../../src/kafka/wire/messages/describeGroups.ts"
 import { fetch } from "../../../src/kafka/wire/messages/fetch.ts"
@@ -67,6 +68,29 @@ itVirtual("compares only the partitions that have changed while it waited", () =
     const totals = flow!.verified!.partitions.map(({ earlier, source }) => (earlier?.records ?? 0) + source.records)
     assert.deepStrictEqual(totals, [3, 3, 4, 3])
   }))
+
+itVirtual(
+  "reads a copy that has had a foreign config in full only while the clients run",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld(1)
+      world.west.configure("topic", "t0", { "cleanup.policy": "compact" })
+      yield* Effect.sleep("11 minutes")
+      let fullReads = 0
+      // A dry run stores no result, so the change counts as not compared throughout.
+      const { ok } = yield* promoteService(world.loaded, { ...WAIT, dryRun: true }, (line) => {
+        if (!line.includes("waiting for the clients") || line.includes("still")) return
+        world.append("t0", 0, "d")
+        world.west.faults((one) => {
+          const first = isComparing(one) ? one.request.topics[0].partitions[0] : undefined
+          if (first?.fetchOffset === 0 && first.partitionMaxBytes > SMALL_FETCH_BYTES) fullReads++
+          return null
+        })
+      })
+      assert.isTrue(ok)
+      assert.strictEqual(fullReads, 0)
+    })
+)
 
 const openLogCheck = ({ loaded }: World) =>
   Effect.map(openFlow(loaded, loaded.flows[0]!), ({ findIntact, topics }) => findIntact(listLogs(topics)))
