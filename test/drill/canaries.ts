@@ -305,8 +305,8 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   "takes-retention-for-a-deletion": {
     invariant: 15,
     file: "offsets/differences/judge.ts",
-    find: /expired: below\(onSource\.end\)/,
-    replace: "expired: EMPTY",
+    find: /listCovered\(observed\)/,
+    replace: "listCovered({ ...observed, onSource: undefined })",
     script: "ordinary-days"
   },
   "takes-every-target-topic-for-its-own": {
