@@ -21,6 +21,8 @@ const BROKER = {
   "group.streams.initial.rebalance.delay.ms": "0"
 }
 const TIMEOUT_MS = 300_000
+/** Streams purges its repartition topics only on the cluster where it runs. */
+const PURGED_ON_SOURCE = /warning: \[copy-starts-earlier\] "\w+" still has \d+ records of count-\w+-words-repartition-/g
 
 const readLines = (file: string) => existsSync(file) ? readFileSync(file, "utf8").split("\n").slice(0, -1) : []
 
@@ -123,7 +125,7 @@ it("moves Streams and Connect to west and back exactly, and by force without ski
   const assertMoved = (report: string) => {
     assert.match(report, new RegExp(`3 groups .*: ${GROUPS.join(", ")}\n`))
     // A forced promotion always warns that it could not list the source.
-    assert.notMatch(report, /warning: (?!\[source-not-read\])|left behind/, report)
+    assert.notMatch(report.replaceAll(PURGED_ON_SOURCE, ""), /warning: (?!\[source-not-read\])|left behind/, report)
     assert.include(report, "state.dir")
   }
 
