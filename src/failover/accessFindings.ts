@@ -1,5 +1,5 @@
 /** Names the applications that could not log in or work after a failover. Pure. */
-import { type Acl, isAllow, omitAcls } from "../acls/acl.ts"
+import { type Acl, isAllow, omitAcls, toLiteral, TOPIC_RESOURCE } from "../acls/acl.ts"
 import { type AclFacts, type AclPlan, planAcls } from "../acls/aclPlan.ts"
 import { copiesAll, listCopiedAcls } from "../acls/aclState.ts"
 import { AccessComparison } from "../acls/compareAccess.ts"
@@ -115,8 +115,11 @@ const listAccessFindings = (snapshot: AccessSnapshot): ReadonlyArray<Finding> =>
   const isOpen = makeOpenFilter(acls?.facts?.target ?? { acls: [], mayBeOpen: false })
   // A principal without an ALLOW may be a super user.
   const granted = new Set([...source, ...target].filter(isAllow).map(({ principal }) => principal))
+  // A principal that may only describe can still read and write a topic that is open to everyone.
+  const isOpenOnSource = makeOpenFilter({ acls: acls?.source?.acls ?? [], mayBeOpen: acls?.maySourceBeOpen === true })
+  const hasOpenTopic = topics.some((topic) => isOpenOnSource(toLiteral(TOPIC_RESOURCE, topic.source)))
   const moves = (principal: string): boolean =>
-    !mirror.has(principal) && (acls?.maySourceBeOpen === true || !comparison.isMonitor(principal)) &&
+    !mirror.has(principal) && (hasOpenTopic || !comparison.isMonitor(principal)) &&
     (comparison.usesTopics(principal) || !granted.has(principal))
   const findings = [
     ...findUnreadable(snapshot),

@@ -166,6 +166,22 @@ describe("access findings", () => {
       assert.include(name(yield* world.assess()), "user-missing User:exporter")
     }))
 
+  itVirtual.each([["*", false], ["other", true]] as const)(
+    "take a user that may only describe topic %s for an application only if a mirrored topic is open to everyone",
+    ([topic, isApplication]) =>
+      Effect.gen(function*() {
+        const world = yield* makeAccessWorld(
+          ALL,
+          `ALLOW exporter DESCRIBE topic ${topic}`,
+          "ALLOW exporter DESCRIBE topic payments"
+        )
+        world.clusters.east.createTopic("payments")
+        world.east.isOpenByDefault = true
+        world.east.users.add("exporter")
+        assert.strictEqual(name(yield* world.assess()).includes("user-missing User:exporter"), isApplication)
+      })
+  )
+
   itVirtual("say that writes cannot be blocked if everyone may write", () =>
     Effect.gen(function*() {
       const { assess, sync, west } = yield* makeAccessWorld(
