@@ -67,9 +67,10 @@ const openConsumer = async (settings: object): Promise<Consumer> => {
   return consumer
 }
 
-const keepReading = (consumer: Consumer, onError: OnError) => {
+const keepReading = (getConsumer: (read: ReadRecords) => Consumer | Promise<Consumer>, onError: OnError) => {
   const records = PARTITIONS.map((): Array<ReadRecord> => [])
   const poll = async (): Promise<void> => {
+    const consumer = await getConsumer(records)
     const messages = await call<ReadonlyArray<Message>>("consume", (done) => consumer.consume(5_000, done as never))
     for (const { offset, partition, value } of messages) {
       records[partition]?.push({ index: Number(String(value)), offset, readAtMs: Date.now() })
@@ -99,20 +100,39 @@ export const startConsumer = async (
       commits.push(...offsets.filter(({ offset = -1 }) => offset >= 0).map((at) => ({ ...at, atMs: Date.now() })))
     }
   })
+  consumer.subscribe([topic])
   return {
-    ...keepReading(consumer.subscribe([topic]), onError),
+    ...keepReading(() => consumer, onError),
     /** The offsets that the broker had confirmed by that time. */
     committedAt: (timeMs: number): ReadonlyArray<number> =>
       PARTITIONS.map((n) => commits.findLast(({ atMs, partition }) => partition === n && atMs <= timeMs)?.offset ?? 0)
   }
 }
 
+const MAX_SILENCE_MS = 30_000
+
+/**
+ * After the only broker was paused, librdkafka may be left with "no usable brokers", and read nothing more. So a silent consumer is
+ * replaced by one that continues after its last records. A stall of the mirror would silence that one too.
+ */
+const replaceWhenSilent = (open: () => Promise<Consumer>, topic: string) => {
+  let current: { readonly consumer: Consumer; readonly openedAtMs: number } | null = null
+  return async (read: ReadRecords): Promise<Consumer> => {
+    const last = read.map((own) => own.at(-1))
+    const activeAtMs = Math.max(current?.openedAtMs ?? 0, ...last.map((record) => record?.readAtMs ?? 0))
+    if (current !== null && Date.now() - activeAtMs < MAX_SILENCE_MS) return current.consumer
+    const consumer = await open()
+    if (current !== null) void disconnect(current.consumer).catch(() => {})
+    consumer.assign(last.map((record, partition) => ({ topic, partition, offset: (record?.offset ?? -1) + 1 })))
+    current = { consumer, openedAtMs: Date.now() }
+    return consumer
+  }
+}
+
 /** Reads the standby's copy of the topic, and the group's offsets there. It neither joins the group nor commits. */
-export const watchCopy = async ({ bootstrap }: KafkaCluster, { group, topic }: Application, onError: OnError) => {
+export const watchCopy = ({ bootstrap }: KafkaCluster, { group, topic }: Application, onError: OnError) => {
   const open = () => openConsumer({ "bootstrap.servers": bootstrap, "group.id": group, "enable.auto.commit": false })
-  const consumer = await open()
   const partitions = PARTITIONS.map((partition) => ({ topic, partition }))
-  consumer.assign(partitions.map((at) => ({ ...at, offset: 0 })))
   let offsetReader: Promise<Consumer> | null = null
   const fetchCommitted = async (): Promise<ReadonlyArray<PartitionOffset>> => {
     const reader = await (offsetReader ??= open())
@@ -125,7 +145,7 @@ export const watchCopy = async ({ bootstrap }: KafkaCluster, { group, topic }: A
     throw error
   }
   return {
-    ...keepReading(consumer, onError),
+    ...keepReading(replaceWhenSilent(open, topic), onError),
     readCommitted: async (): Promise<ReadonlyArray<number>> => {
       const found = await fetchCommitted().catch(dropReader)
       return PARTITIONS.map((n) => found.find(({ partition }) => partition === n)?.offset ?? 0)

@@ -32,7 +32,7 @@ export const startWorkload = async ({ east, west }: Site, application: Applicati
   const { group, topic } = application
   const producer = await startProducer(east, application, PARTITIONS.map(() => 0), onError)
   const consumer = await startConsumer(east, application, onError)
-  const copy = await watchCopy(west, application, onError)
+  const copy = watchCopy(west, application, onError)
   const samples: Array<ReadySample> = []
 
   /** Judges a failover at `atMs`, after which the group resumes at these records. */
