@@ -207,7 +207,8 @@ export const openPrefixes = Effect.fnUntraced(
         const findTarget: Comparison["findTarget"] = (topic, partition) =>
           Effect.map(
             comparison.findTarget(topic, partition),
-            (target) => target && { ...target, from: earlierIn(topic)?.target[0] ?? target.from }
+            (target) =>
+              target && { ...target, plannedFrom: target.from, from: earlierIn(topic)?.target[0] ?? target.from }
           )
         const isSmall = sources.every(({ from, optionalTo }) => optionalTo - from <= FEW_OFFSETS)
         results = yield* schedule(isSmall, compareGroup({ ...comparison, findTarget }, { ...group, sources }))

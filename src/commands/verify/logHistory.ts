@@ -55,9 +55,8 @@ export const findCleanedOriginals = Effect.fnUntraced(function*(
   sources: ReadonlyArray<ComparedRange>,
   target: TargetRange
 ) {
-  // A foreign config voids the verified prefixes, so the comparison that this one continues has made the check.
-  if (sources.some(({ resumedIn }) => resumedIn !== undefined)) return null
-  const earlier = { ...target, from: target.startOffset ?? target.from, to: target.from }
+  const to = target.plannedFrom ?? target.from
+  const earlier = { ...target, from: target.startOffset ?? to, to }
   if (target.wasDeleting !== true || earlier.from >= earlier.to || sources.some(({ compacted }) => compacted)) {
     return null
   }

@@ -91,6 +91,8 @@ export const trimToFlowStart = (range: ComparedRange): ComparedRange => {
 
 /** One target partition, with the bounds that it had when the comparison started. */
 export interface TargetRange extends LogRange {
+  /** Where a complete comparison begins, if this one continues from a verified prefix. */
+  readonly plannedFrom?: number
   /** Its clients may delete records. */
   readonly isPromoted?: boolean
   /** `resume --pass-over` has accepted the foreign records below this offset. */
