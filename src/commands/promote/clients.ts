@@ -1,6 +1,6 @@
 /** The stages that check that the source's clients have stopped. */
 import { Duration, Effect } from "effect"
-import { type ClientActivity, findActiveClients } from "../../failover/activity.ts"
+import { type ClientActivity, findActiveClients, findNewTopics } from "../../failover/activity.ts"
 import { movesAnything, readTopicSnapshot } from "../../failover/snapshot.ts"
 import { findActiveProducers, QUIET_PERIOD, readSourceEnds, type SourceEnds } from "../../failover/sourceEnds.ts"
 import { isComparable } from "../../failover/topicInventory.ts"
@@ -22,10 +22,12 @@ export const readActivity = Effect.fnUntraced(function*({ atStart, session }: Pr
   return { topics, activity }
 })
 
-export const recheckClients: Stage<"firstReading"> = Effect.fnUntraced(function*(promotion, { firstReading }) {
+export const recheckClients: Stage<"firstReading"> = Effect.fnUntraced(function*(promotion, before) {
+  const { firstReading } = before
   if (firstReading === null) return {}
   const { activity, topics } = yield* readActivity(promotion)
-  return { findings: findActiveClients(topics, firstReading.activity, activity) }
+  const active = findActiveClients(topics, firstReading.activity, activity)
+  return { findings: [...findNewTopics(before.topics, topics), ...active] }
 })
 
 /** Checks the clients again, once the quiet period that began with the first reading is over. */

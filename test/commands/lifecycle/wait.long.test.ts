@@ -79,6 +79,26 @@ describe("promote --wait", () => {
   )
 
   itVirtual(
+    "includes an empty topic that is created in the quiet time, after its checks",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld
+        const lines: Array<string> = []
+        const request = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }
+        const running = yield* Effect.forkScoped(promoteService(world.loaded, request, (line) => void lines.push(line)))
+        yield* world.until("the wait", () => lines.some((line) => line.includes("still waiting")))
+        yield* world.stopProducer
+        yield* Effect.sleep("4 seconds")
+        assert.isTrue(lines.some((line) => line.includes("accounting")))
+        world.east.createTopic("late")
+        const { flows, ok } = yield* Fiber.join(running)
+        assert.isTrue(ok)
+        assert.includeMembers(flows[0]!.verified!.partitions.flatMap(({ sourceTopics }) => sourceTopics), ["late"])
+        assert.isTrue(world.west.state.topics.has("late"))
+      })
+  )
+
+  itVirtual(
     "starts the quiet time again after a record between its last poll and its checks",
     () =>
       Effect.gen(function*() {
