@@ -8,7 +8,7 @@ import { Effect } from "effect"
 import { tryDecode } from "../../kafka/admin/internalTopic.ts"
 import { requestOffsets } from "../../kafka/admin/listOffsets.ts"
 import { type PartitionsByTopic, sendToLeaders } from "../../kafka/admin/sendToLeaders.ts"
-import { fetchFromLeader } from "../../kafka/group/fetch/fetchFromLeader.ts"
+import { fetchLogHeads } from "../../kafka/group/fetch/logHeads.ts"
 import { at as field, type BatchView } from "../../kafka/wire/batch/recordBatch.ts"
 import { iterateRecords } from "../../kafka/wire/batch/records.ts"
 import type { Cluster, Destination } from "../../kafka/wire/cluster.ts"
@@ -75,8 +75,8 @@ export const findByTimestamp = Effect.fnUntraced(function*(
   return found
 })
 
-/** Holds a marker and the header of the next batch. */
-const HEADER_FETCH = { partitionBytes: 256, maxBytes: 16 * 1024 * 1024, readCommitted: false }
+/** A head holds a marker and the header of the next batch. A large first batch must leave room for the other partitions. */
+const HEADER_FETCH = { headBytes: 256, maxBytes: 16 * 1024 * 1024, committed: false }
 
 /** Whether these bytes of a log, whose last batch may be cut short, have the header of the fingerprint's batch. */
 const hasHeader = (bytes: Buffer, { crc, lastOffset }: BatchFingerprint): boolean => {
@@ -105,19 +105,16 @@ export const findByHeader = Effect.fnUntraced(function*(
   const preceded = batches.filter(({ fingerprint }) => fingerprint.count !== undefined && startOfBatch(fingerprint) > 0)
   if (preceded.length === 0) return []
   const topics = yield* source.leaders([...new Set(preceded.map(({ topic }) => topic.source))])
-  const byLeader = Map.groupBy(preceded, (at) => topics.get(at.topic.source)?.partitions[at.partition]?.leader ?? -1)
-  byLeader.delete(-1)
-  const found: Array<BatchFingerprint> = []
-  for (const [leader, led] of byLeader) {
-    const starts = led.map((at) => ({ ...toSourcePartition(at), from: startOfBatch(at.fingerprint) - 1 }))
-    const options = { ...HEADER_FETCH, cluster: source, purpose: purposeOf(urgency) }
-    const responses = yield* fetchFromLeader(options, leader, starts)
-    for (const at of led) {
-      const bytes = responses.get(nameOf(at))?.records ?? null
-      if (bytes !== null && hasHeader(bytes, at.fingerprint)) found.push(at.fingerprint)
-    }
-  }
-  return found
+  const ranges = preceded.flatMap((at) => {
+    const leader = topics.get(at.topic.source)?.partitions[at.partition]?.leader ?? -1
+    const [from, to] = [startOfBatch(at.fingerprint) - 1, at.fingerprint.lastOffset + 1]
+    return leader < 0 ? [] : [{ ...toSourcePartition(at), leader, from, to }]
+  })
+  const heads = yield* fetchLogHeads({ ...HEADER_FETCH, cluster: source, purpose: purposeOf(urgency) }, ranges)
+  return preceded.flatMap((at) => {
+    const bytes = heads.get(nameOf(at))?.records
+    return bytes !== undefined && hasHeader(bytes, at.fingerprint) ? [at.fingerprint] : []
+  })
 })
 
 const listTimestamps = (batches: ReadonlyArray<BatchView>, first: number, last: number): ReadonlyArray<number> =>

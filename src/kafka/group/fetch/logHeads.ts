@@ -17,12 +17,15 @@ export interface HeadOptions {
   readonly committed: boolean
   /** For each range. */
   readonly headBytes: number
+  /** Of each response. By default, 1 MiB. */
+  readonly maxBytes?: number
 }
 
 const fetchChunk = Effect.fnUntraced(
-  function*({ cluster, committed, headBytes, purpose }: HeadOptions, leader: number, ranges: ReadonlyArray<LedRange>) {
-    const options = { cluster, purpose, readCommitted: committed, partitionBytes: headBytes, maxBytes: REQUEST_BYTES }
-    const results = yield* fetchFromLeader(options, leader, ranges)
+  function*(options: HeadOptions, leader: number, ranges: ReadonlyArray<LedRange>) {
+    const { cluster, committed, headBytes, maxBytes = REQUEST_BYTES, purpose } = options
+    const fetching = { cluster, purpose, readCommitted: committed, partitionBytes: headBytes, maxBytes }
+    const results = yield* fetchFromLeader(fetching, leader, ranges)
     return [...results].flatMap(([name, { abortedTransactions, records }]) =>
       records ? [[name, { records, aborted: abortedTransactions ?? [] }] as const] : []
     )
