@@ -19,6 +19,7 @@ import { parseArgs } from "node:util"
 import { startOnceover } from "../test/kit/onceover.ts"
 import { makeWorkFolder, projectRoot } from "../test/kit/paths.ts"
 import { buildRelease } from "../test/kit/releases.ts"
+import { formatStep } from "./promotionSteps.ts"
 import { Applications } from "./scale/applications.ts"
 import { timeCutover } from "./scale/cutover.ts"
 import { deploy, type Deployment, PARTITIONS_PER_TOPIC, runCommand } from "./scale/deployment.ts"
@@ -63,7 +64,7 @@ const measure = async (deployment: Deployment, applications: Applications, title
     }
     const { bytes, requests, seconds, steps } = await timeCutover(deployment, applications, { program, untilStop })
     log(`${title}: ${seconds.toFixed(1)} s, ${requests} requests, ${(bytes / 1e6).toFixed(0)} MB`)
-    for (const { fromSeconds, step } of steps) log(`  from ${fromSeconds.toFixed(1)} s: ${step}`)
+    for (const step of steps) log(formatStep(step))
     await service.kill("SIGTERM")
     await service.exit()
     await runCommand(deployment.config, "resume")

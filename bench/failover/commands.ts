@@ -4,6 +4,7 @@ import { loadavg } from "node:os"
 import { join } from "node:path"
 import { projectRoot } from "../../test/kit/paths.ts"
 import { until } from "../../test/kit/until.ts"
+import { formatStep, timeSteps } from "../promotionSteps.ts"
 import type { Child, Session } from "../session.ts"
 
 const TIMEOUT_MS = 1_800_000
@@ -59,13 +60,8 @@ export const untilWaiting = async (promote: Child): Promise<void> => {
 
 /** Prints and returns the seconds from now until `promote` exits with 0, and prints when each step began. */
 export const timePromotion = async (promote: Child, label: string): Promise<number> => {
-  const [stoppedMs, steps] = [performance.now(), new Map<string, number>()]
-  const watch = setInterval(() => {
-    const step = [...promote.output().matchAll(/^onceover: flow \S+ (?!still)(.*)/gm)].at(-1)?.[1] ?? ""
-    if (!steps.has(step)) steps.set(step, performance.now() - stoppedMs)
-  }, 50)
-  const { seconds } = await finish(promote).finally(() => clearInterval(watch))
+  const { seconds, steps } = await timeSteps(promote.output, finish(promote))
   print(`${label}: ${seconds.toFixed(1)} s of downtime`)
-  for (const [step, atMs] of steps) console.log(`  from ${(atMs / 1000).toFixed(1)} s: ${step}`)
+  for (const step of steps) console.log(formatStep(step))
   return seconds
 }

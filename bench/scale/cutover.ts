@@ -2,6 +2,7 @@
 import { sum } from "../../src/util/sum.ts"
 import { startOnceover } from "../../test/kit/onceover.ts"
 import { until } from "../../test/kit/until.ts"
+import { type TimedStep, timeSteps } from "../promotionSteps.ts"
 import type { Applications } from "./applications.ts"
 import type { Deployment } from "./deployment.ts"
 
@@ -19,14 +20,10 @@ export interface Cutover {
   readonly requests: number
   readonly bytes: number
   /** The steps that `promote` has announced since that stop. */
-  readonly steps: ReadonlyArray<{ readonly step: string; readonly fromSeconds: number }>
+  readonly steps: ReadonlyArray<TimedStep>
 }
 
 const TIMEOUT_MS = 300_000
-const WATCH_MS = 50
-
-const listSteps = (output: string): ReadonlyArray<string> =>
-  [...output.matchAll(/^onceover: flow \S+ (?!still)(.*)/gm)].map(([, step = ""]) => step)
 
 export const timeCutover = async (
   { config, meter }: Deployment,
@@ -44,19 +41,12 @@ export const timeCutover = async (
       await until(() => Promise.race([hasExited, isWaiting()]), { timeoutMs: TIMEOUT_MS, what: tail })
       await untilStop?.()
     })
-    const [stoppedMs, earlier] = [performance.now(), listSteps(promote.output()).length]
     meter.reset()
-    const readSeconds = () => (performance.now() - stoppedMs) / 1000
-    const steps: Array<Cutover["steps"][number]> = []
-    const watch = setInterval(() => {
-      const announced = listSteps(promote.output()).slice(earlier + steps.length)
-      steps.push(...announced.map((step) => ({ step, fromSeconds: readSeconds() })))
-    }, WATCH_MS)
-    const { code } = await promote.exit(TIMEOUT_MS).finally(() => clearInterval(watch))
+    const { result: { code }, seconds, steps } = await timeSteps(() => promote.output(), promote.exit(TIMEOUT_MS))
     if (code !== 0 || !isWaiting()) throw new Error(tail())
     const apis = [...meter.apis.values()]
     const [requests, bytes] = [sum(apis.map((api) => api.requests)), sum(apis.map((api) => api.bytes))]
-    return { seconds: readSeconds(), requests, bytes, steps }
+    return { seconds, requests, bytes, steps }
   } finally {
     await promote.dispose()
   }
