@@ -18,8 +18,8 @@ export const listReleaseFiles = (): ReadonlyArray<string> =>
     ...listContainerTests().filter((file) => file !== GUARANTEES)
   ].toSorted()
 
-/** A file is left out of 50 commits in a row with a chance of 4%. */
-export const SLICE_COUNT = 16
+/** A file is left out of 100 commits in a row with a chance of 4%. */
+export const SLICE_COUNT = 32
 
 /** Neighboring files go to different slices, so each slice has several subjects. */
 export const chooseSlice = (files: ReadonlyArray<string>, commit: string): ReadonlyArray<string> => {
