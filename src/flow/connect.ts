@@ -58,7 +58,7 @@ export type TargetClusters = Pick<FlowClusters, "target" | "targetAdmin">
 const openClient = (config: ResolvedConfig, flow: ResolvedFlow, end: "source" | "target", select: SelectSettings) =>
   OpenCluster.use((open) =>
     nameCluster(flow, end, open(flow[end], select(config, flow), rereadSecrets(config, flow, select)))
-  ).pipe(Effect.tap(keepControlTopics))
+  ).pipe(Effect.tap((cluster) => keepControlTopics(cluster, flow.name)))
 
 const openTarget = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
   const target = yield* openClient(config, flow, "target", targetSettings)

@@ -4,6 +4,7 @@
  */
 import { Context, Effect, type Scope } from "effect"
 import { keepControlLogs } from "../../flow/control/controlLog.ts"
+import { shareControlTopics } from "../../flow/control/otherControlTopics.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { keepExpiryAnswers } from "../../offsets/differences/expiry.ts"
 import { type KeptMaps, openOffsetsTopic } from "../../offsets/map/offsetsTopic.ts"
@@ -29,11 +30,12 @@ interface KeptReads {
 
 export const CommandReads = Context.Reference<KeptReads | null>("onceover/CommandReads", { defaultValue: () => null })
 
-/** Within `work`, the readers of the control topic, the offset map and old records continue where earlier ones have stopped. */
+/** Within `work`, the readers of the control topics, the offset map and old records continue where earlier ones have stopped. */
 export const keepReads = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.scopedWith((scope) => {
     const kept = { maps: { translation: new Map(), comparison: new Map() }, flows: new Map(), scope }
-    return Effect.provideService(keepControlLogs(keepExpiryAnswers(work)), CommandReads, kept)
+    const keeping = work.pipe(keepExpiryAnswers, keepControlLogs, shareControlTopics)
+    return Effect.provideService(keeping, CommandReads, kept)
   })
 
 export const openKeptMap = (target: Cluster, flow: string, sourceId: string, use: MapUse) =>

@@ -6,7 +6,7 @@
  *
  * A topic that cannot be read is returned as such, and never as a flow without records.
  */
-import { Effect, Result, type Scope, Semaphore } from "effect"
+import { Context, Effect, Result, type Scope, Semaphore } from "effect"
 import { findTopic, internalTopic } from "../../kafka/admin/internalTopic.ts"
 import { listReachableHighWatermarks } from "../../kafka/admin/listOffsets.ts"
 import type { Cluster, TopicMetadata } from "../../kafka/wire/cluster.ts"
@@ -69,13 +69,27 @@ class TopicCopy {
   }
 }
 
-const copiesByCluster = new WeakMap<Cluster, Map<string, TopicCopy>>()
+/** By topic name. */
+type TopicCopies = Map<string, TopicCopy>
+
+const copiesByCluster = new WeakMap<Cluster, TopicCopies>()
+
+/** By flow and cluster, because flows may have different principals. */
+const SharedCopies = Context.Reference<Map<string, TopicCopies> | null>("onceover/SharedControlTopics", {
+  defaultValue: () => null
+})
+
+/** Within `work`, a flow's new client continues the reads of its earlier ones. */
+export const shareControlTopics = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.suspend(() => Effect.provideService(work, SharedCopies, new Map()))
 
 /** Lets the reads through this client continue each other until the scope closes. Otherwise each starts at the first record. */
-export const keepControlTopics = (cluster: Cluster): Effect.Effect<void, never, Scope.Scope> =>
-  Effect.suspend(() => {
+export const keepControlTopics = (cluster: Cluster, flow: string): Effect.Effect<void, never, Scope.Scope> =>
+  SharedCopies.use((shared) => {
     if (copiesByCluster.has(cluster)) return Effect.void
-    const copies = new Map<string, TopicCopy>()
+    const key = JSON.stringify([flow, cluster.name])
+    const copies: TopicCopies = shared?.get(key) ?? new Map()
+    shared?.set(key, copies)
     copiesByCluster.set(cluster, copies)
     const dropIdle = Effect.map(nowMs, (now) => {
       for (const [name, { currentAtMs }] of copies) if (now - currentAtMs >= IDLE_MS) copies.delete(name)

@@ -4,6 +4,7 @@ import { Effect } from "effect"
 import { promoteService } from "../../../src/commands/promote/promote.ts"
 import { openFlow } from "../../../src/commands/session/offsets/openFlow.ts"
 import { SMALL_FETCH_BYTES } from "../../../src/commands/verify/smallFetches.ts"
+import { controlTopicName } from "../../../src/flow/control/controlLog.ts"
 import { listLogs } from "../../../src/offsets/truncation/intactLogs.ts"
 import { describeGroups } from "../../../src/kafka/wire/messages/describeGroups.ts"
 import { fetch } from "../../../src/kafka/wire/messages/fetch.ts"
@@ -227,6 +228,22 @@ itVirtual.each([false, true])(
       yield* world.command("resume")
     })
 )
+
+itVirtual("reads no control topic from its start once the clients may stop", () =>
+  Effect.gen(function*() {
+    const world = yield* makeWorld(4, { isStopped: true })
+    const purposes: Array<string> = []
+    const { ok } = yield* world.promoteWith("waiting for the clients", () => {
+      const { id } = world.west.state.topics.get(controlTopicName("flow"))!
+      world.west.control(fetch, ({ purpose, request }) => {
+        const [topic] = (request as RequestOf<typeof fetch>).topics
+        if (topic?.topicId === id && topic.partitions[0]?.fetchOffset === 0) purposes.push(purpose)
+        return null
+      })
+    })
+    assert.isTrue(ok)
+    assert.deepStrictEqual(purposes, [])
+  }))
 
 const denyGroup = ({ west }: World) =>
   editResponses(west, describeGroups, ({ groups }) => ({

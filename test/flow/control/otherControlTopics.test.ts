@@ -16,7 +16,7 @@ import { itVirtual } from "../../kit/virtualTime.ts"
 const makeWorld = Effect.gen(function*() {
   const broker = yield* makeEmbedded({})
   const cluster = yield* broker.cluster("reader")
-  yield* keepControlTopics(cluster)
+  yield* keepControlTopics(cluster, "flow")
   const write = (flow: string, key: string, value: string | null) => {
     const name = controlTopicName(flow)
     if (!broker.state.topics.has(name)) broker.createTopic(name)
