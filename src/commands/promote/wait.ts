@@ -4,6 +4,9 @@
  *
  * It may not reuse the configs or group offsets that were read here, because a change in between would go unnoticed. It
  * keeps what only new records can change (session/keptReads.ts), and the results for idle partitions (verify/incremental.ts).
+ *
+ * What remains at 5,000 partitions is spread over many requests. Neither a larger young generation nor sending independent reads at
+ * once saves a tenth of it, and the scan for aborted records is shorter than that.
  */
 import { Deferred, Effect, FiberSet } from "effect"
 import { findActiveClients, findActiveGroups } from "../../failover/activity.ts"
