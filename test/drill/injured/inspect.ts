@@ -94,13 +94,22 @@ const judgeVerify = Effect.fnUntraced(function*(site: HealthySite) {
   }
 })
 
+/** A flow that is not strict only warns of the names that it may not see. */
+const isUnderWarning = (findings: ReadonlyArray<JudgedFinding>, topic: string): boolean =>
+  findings.some(({ code, outcome, subject }) =>
+    code === "source-topics-unseen" && outcome === "reported" && subject.name === "hr.*" && topic.startsWith("hr.")
+  )
+
+/** `isDeniedLate`: the DENY came during the command, so the operator could not follow the warning before. */
 const judgePromotion = (
   site: HealthySite,
   findings: ReadonlyArray<JudgedFinding>,
-  all: ReadonlyArray<Difference>
+  all: ReadonlyArray<Difference>,
+  isDeniedLate: boolean
 ): void => {
   for (const difference of all) {
     const { detail, kind, subject } = difference
+    if (isDeniedLate && isUnderWarning(findings, subject)) continue
     if (!isNamed(site, findings, difference)) fail(site, `promote hides ${kind}`, `${subject}: ${detail}`)
     else if (kind === "lost records") fail(site, "no remedy brings lost records back", `${subject}: ${detail}`)
   }
@@ -203,7 +212,8 @@ export const inspect = Effect.fnUntraced(function*(site: HealthySite, step: Inju
     start
   )
   if (promoted === null) return false
-  judgePromotion(site, promoted.findings, [...promoted.differences, ...findLockedOut(), ...yield* compareGroups(site)])
+  const differences = [...promoted.differences, ...findLockedOut(), ...yield* compareGroups(site)]
+  judgePromotion(site, promoted.findings, differences, step.meanwhile?.do === "denyMirror")
   if (goesOn !== true || !isReversible(site.scene)) return false
   site.primary = site.standby
   yield* startApplications(site)
