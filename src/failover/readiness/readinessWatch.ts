@@ -174,7 +174,9 @@ class ReadinessWatch {
       const stored = readVerdict(controlLog.cached())
       const stalls = findStalls(this.#parts, atMs)
       const earlierStalls = recallStalls(state, stored, stalls)
-      isWarm ||= checked !== null && hasFirstResults(state)
+      // After the source's outage, an open transaction may be as old as that.
+      const isBlind = stalls.some(({ code }) => code === "lag-unknown")
+      isWarm = !isBlind && (isWarm || (checked !== null && hasFirstResults(state)))
       const isStopped = stalls.length + earlierStalls.length > 0 ||
         checked?.findings.some(({ outcome }) => outcome === "stops") === true
       if (!isWarm && !isStopped) return null

@@ -18,6 +18,8 @@ import { topicIn } from "../../kafka/wire/partitionName.ts"
 const STALL_TIMEOUT_MS = 60_000
 /** A transaction of this age is named if the source is lost, or its topic is promoted. */
 const HELD_TIMEOUT_MS = 5_000
+/** A stall that appears after a longer pause between two checks has an unknown age. */
+const MAX_PAUSE_MS = 20_000
 
 export interface StalledPartition {
   /** "orders-0" */
@@ -32,7 +34,7 @@ export interface StalledPartition {
 
 interface Stall extends Pick<StalledPartition, "end" | "offset"> {
   readonly atMs: number
-  /** False if the check before `atMs` did not have the partition, so that the stall may be older. */
+  /** False if the check before `atMs` did not have the partition, or was long before, so that the stall may be older. */
   readonly isTimed: boolean
 }
 
@@ -40,6 +42,7 @@ interface Stall extends Pick<StalledPartition, "end" | "offset"> {
 export class OpenTransactions {
   readonly #since = new Map<string, Stall>()
   #previous: EndOffsets["stable"] = new Map()
+  #previousAtMs = -Infinity
   readonly #stallTimeoutMs: number
 
   constructor(stallTimeoutMs = STALL_TIMEOUT_MS) {
@@ -55,13 +58,15 @@ export class OpenTransactions {
       const before = this.#since.get(partition)
       if (behind <= 0) this.#since.delete(partition)
       else if (before?.offset !== offset) {
-        this.#since.set(partition, { offset, end, atMs: now, isTimed: this.#previous.has(partition) })
+        const isTimed = this.#previous.has(partition) && now - this.#previousAtMs <= MAX_PAUSE_MS
+        this.#since.set(partition, { offset, end, atMs: now, isTimed })
       } else if (now - before.atMs >= this.#stallTimeoutMs) held.push({ partition, offset, behind, end: before.end })
     }
     // Forget deleted topics, but not a partition whose leader has not responded.
     const gone = failure === undefined ? this.#since.keys().filter((partition) => !stable.has(partition)) : []
     for (const partition of gone) this.#since.delete(partition)
     this.#previous = stable
+    this.#previousAtMs = now
     return held
   }
 
