@@ -55,15 +55,21 @@ export const describeSameCluster = (
 
 export type TargetClusters = Pick<FlowClusters, "target" | "targetAdmin">
 
-const openClient = (config: ResolvedConfig, flow: ResolvedFlow, end: "source" | "target", select: SelectSettings) =>
+const openClient = (
+  config: ResolvedConfig,
+  flow: ResolvedFlow,
+  end: "source" | "target",
+  select: SelectSettings,
+  role: string = end
+) =>
   OpenCluster.use((open) =>
     nameCluster(flow, end, open(flow[end], select(config, flow), rereadSecrets(config, flow, select)))
-  ).pipe(Effect.tap((cluster) => keepControlTopics(cluster, flow.name)))
+  ).pipe(Effect.tap((cluster) => keepControlTopics(cluster, `${role} of ${flow.name}`)))
 
 const openTarget = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
   const target = yield* openClient(config, flow, "target", targetSettings)
   const targetAdmin = Object.keys(flow.adminOverrides).length > 0
-    ? yield* openClient(config, flow, "target", (...of) => adminSettings(...of, "target"))
+    ? yield* openClient(config, flow, "target", (...of) => adminSettings(...of, "target"), "admin")
     : target
   return { target, targetAdmin }
 })

@@ -74,22 +74,23 @@ type TopicCopies = Map<string, TopicCopy>
 
 const copiesByCluster = new WeakMap<Cluster, TopicCopies>()
 
-/** By flow and cluster, because flows may have different principals. */
+/** By the role of a client, such as the source of one flow. Each role may have its own principal. */
 const SharedCopies = Context.Reference<Map<string, TopicCopies> | null>("onceover/SharedControlTopics", {
   defaultValue: () => null
 })
 
-/** Within `work`, a flow's new client continues the reads of its earlier ones. */
+/** Within `work`, a new client continues the reads of the earlier ones in its role. */
 export const shareControlTopics = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.suspend(() => Effect.provideService(work, SharedCopies, new Map()))
 
 /** Lets the reads through this client continue each other until the scope closes. Otherwise each starts at the first record. */
-export const keepControlTopics = (cluster: Cluster, flow: string): Effect.Effect<void, never, Scope.Scope> =>
+export const keepControlTopics = (cluster: Cluster, role: string): Effect.Effect<void, never, Scope.Scope> =>
   SharedCopies.use((shared) => {
     if (copiesByCluster.has(cluster)) return Effect.void
-    const key = JSON.stringify([flow, cluster.name])
-    const copies: TopicCopies = shared?.get(key) ?? new Map()
-    shared?.set(key, copies)
+    const copies: TopicCopies = shared?.get(role) ?? new Map()
+    shared?.set(role, copies)
+    // A new client may succeed where an earlier one has failed.
+    for (const copy of copies.values()) copy.failure = null
     copiesByCluster.set(cluster, copies)
     const dropIdle = Effect.map(nowMs, (now) => {
       for (const [name, { currentAtMs }] of copies) if (now - currentAtMs >= IDLE_MS) copies.delete(name)

@@ -2,7 +2,11 @@
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import { controlTopicName } from "../../../src/flow/control/controlLog.ts"
-import { keepControlTopics, readControlTopics } from "../../../src/flow/control/otherControlTopics.ts"
+import {
+  keepControlTopics,
+  readControlTopics,
+  shareControlTopics
+} from "../../../src/flow/control/otherControlTopics.ts"
 import { toKnown } from "../../../src/flow/findings/observed.ts"
 import { TOPIC_AUTHORIZATION_FAILED } from "../../../src/kafka/wire/protocol/errorCodes.ts"
 import { TargetIdRecord } from "../../../src/topics/controlRecords.ts"
@@ -16,7 +20,7 @@ import { itVirtual } from "../../kit/virtualTime.ts"
 const makeWorld = Effect.gen(function*() {
   const broker = yield* makeEmbedded({})
   const cluster = yield* broker.cluster("reader")
-  yield* keepControlTopics(cluster, "flow")
+  yield* keepControlTopics(cluster, "reader")
   const write = (flow: string, key: string, value: string | null) => {
     const name = controlTopicName(flow)
     if (!broker.state.topics.has(name)) broker.createTopic(name)
@@ -125,4 +129,23 @@ itVirtual(
       faults.clear()
       assert.deepStrictEqual(yield* read, { one: "b" })
     })
+)
+
+itVirtual.each([["reader", 0], ["admin", 1]] as const)(
+  "a new client as %s reads a shared topic %i more times, and inherits no failure",
+  ([role, count]) =>
+    shareControlTopics(Effect.gen(function*() {
+      const { broker, faults, fetched, read, write } = yield* makeWorld
+      write("one", "a", "1")
+      yield* read
+      write("two", "b", "1")
+      faults.set(controlTopicName("two"), { kind: "loseRequest", then: "close" })
+      assert.deepStrictEqual(yield* read, { one: "a", two: "unavailable" })
+      faults.clear()
+      fetched.length = 0
+      const next = yield* broker.cluster("next")
+      yield* keepControlTopics(next, role)
+      assert.deepStrictEqual((yield* readControlTopics(next)).unread, [])
+      assert.lengthOf(fetched.filter((name) => name === controlTopicName("one")), count)
+    }))
 )
