@@ -160,7 +160,7 @@ export const INSTRUMENTS = {
     ["group"]
   ),
   onceover_failover_ready: gauge(
-    "1 if the flow is ready to fail over, 0 otherwise. The failover check does not compare the clusters' records. Every process reports the leader's result. The metric is absent until the first check after a start or a command."
+    "1 if the flow is ready to fail over, 0 otherwise. The failover check does not compare the clusters' records. Every process reports the leader's result. The metric is absent until the first check after a start or a command, and for up to a minute after an outage of the source."
   ),
   onceover_failover_findings: gauge(
     "Number of findings in the last failover check, by code and severity. /status gives their messages and remedies.",

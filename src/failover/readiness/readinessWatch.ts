@@ -174,7 +174,7 @@ class ReadinessWatch {
       const stored = readVerdict(controlLog.cached())
       const stalls = findStalls(this.#parts, atMs)
       const earlierStalls = recallStalls(state, stored, stalls)
-      // After the source's outage, an open transaction may be as old as that.
+      // Once the source is back, a transaction may have been open throughout the outage.
       const isBlind = stalls.some(({ code }) => code === "lag-unknown")
       isWarm = !isBlind && (isWarm || (checked !== null && hasFirstResults(state)))
       const isStopped = stalls.length + earlierStalls.length > 0 ||
