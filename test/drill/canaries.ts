@@ -221,8 +221,8 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   "times-a-stall-from-its-start": {
     invariant: 15,
     file: "offsets/progress/openTransactions.ts",
-    find: /isTimed: this\.#previous\.has\(partition\)/,
-    replace: `isTimed: true`,
+    find: /isTimed = this\.#previous\.has\(partition\) && .*/,
+    replace: `isTimed = true`,
     script: "open-transaction-across-a-restart"
   },
   "overlooks-left-out-records": {
