@@ -22,7 +22,8 @@ const BROKER = {
 }
 const TIMEOUT_MS = 300_000
 /** Streams purges its repartition topics only on the cluster where it runs. */
-const PURGED_ON_SOURCE = /warning: \[copy-starts-earlier\] "\w+" still has \d+ records of count-\w+-words-repartition-/g
+const PURGED_ON_SOURCE =
+  /warning: \[copy-starts-earlier\] (?:found at \S+ )?"\w+" still has \d+ records of count-\w+-words-repartition-/g
 
 const readLines = (file: string) => existsSync(file) ? readFileSync(file, "utf8").split("\n").slice(0, -1) : []
 
