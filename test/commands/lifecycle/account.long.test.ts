@@ -2,10 +2,11 @@
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import { promoteService } from "../../../src/commands/promote/promote.ts"
+import { offsetFetch } from "../../../src/kafka/wire/messages/offsetFetch.ts"
 import { produce } from "../../../src/kafka/wire/messages/produce.ts"
 import { offsetKey } from "../../kit/embedded/model/groupOffsets.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
-import { hasRead, onTarget } from "../../service/worldGroups.ts"
+import { denyCommits, hasRead, onTarget } from "../../service/worldGroups.ts"
 import { assertNotStopped, assertStoppedBy, runLine, runRemedy } from "./commandLine.ts"
 import { makeLifecycleWorld } from "./world.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
@@ -122,37 +123,80 @@ describe("promote", () => {
       })
   )
 
-  itVirtual(
-    "moves a group past the late copy of a record that it has read and the source has deleted",
-    () =>
+  describe("with the late copy of a record that the group has read and the source has deleted", () => {
+    const REQUEST = { flow: null, topics: null, force: false, dryRun: false }
+    const DELAY = { kind: "delay", requestMs: 3_000, responseMs: 0 } as const
+
+    /** The flow has read d, and cannot write it until `release` is called. */
+    const holdCopy = Effect.fnUntraced(function*(protocol: string) {
+      const world = yield* makeLifecycleWorld({ "group.protocol": protocol, "on.source.gap": "continue" })
+      yield* world.run
+      yield* world.until("the group's offset", () => onTarget(world, "app", "orders") >= 3)
+      let [isHeld, hasTried] = [true, false]
+      world.west.faults(({ apiKey, request }) => {
+        if (apiKey !== produce.key) return null
+        const names = request.topicData.map(({ name, topicId }) =>
+          world.west.state.topicsById.get(topicId)?.name ?? name
+        )
+        // The state is stored only once the flow has written the record.
+        if (names.join().includes("control") && !isHeld && !world.values("orders").includes("d")) return RESET
+        if (!names.includes("orders")) return null
+        hasTried = true
+        return isHeld ? RESET : null
+      })
+      world.append("orders", 0, "d")
+      yield* world.until("the flow has read d", () => hasTried)
+      yield* hasRead(world, "app", "orders", 4)
+      world.east.deleteRecords("orders", 0, 4)
+      return { ...world, release: () => void (isHeld = false) }
+    })
+
+    /** The flow commits d while the groups move, and its marker arrives after that. `afterMove` runs then too. */
+    const promoteDuringCommit = Effect.fnUntraced(function*(afterMove = (_west) => {}) {
+      const { east, loaded, release, unread, west } = yield* holdCopy("share")
+      const releaseOthers = Effect.sync(() => west.releaseMarkers(({ participant }) => participant.topic !== "orders"))
+      yield* Effect.forkScoped(Effect.forever(Effect.delay(releaseOthers, 10)))
+      const { flows: [flow], ok } = yield* promoteService(loaded, REQUEST, (line) => {
+        if (line.endsWith(": moving the groups")) {
+          west.setMarkerDelay(null)
+          release()
+          // The command reads the groups' offsets before the target's, so the flow has time to commit.
+          east.faults(({ apiKey }) => apiKey === offsetFetch.key ? DELAY : null)
+        } else if (line.endsWith(": storing the state")) {
+          west.setMarkerDelay(1)
+          west.releaseMarkers()
+          afterMove(west)
+        }
+      })
+      return { ok, offset: flow.offsets[0], codes: flow.findingDetails.map(({ code }) => code), unread: unread("app") }
+    })
+
+    itVirtual("moves the group past the copy, and reports that offset", () =>
       Effect.gen(function*() {
-        const world = yield* makeLifecycleWorld({ "group.protocol": "consumer", "on.source.gap": "continue" })
-        yield* world.run
-        yield* world.until("the first records", () => onTarget(world, "app", "orders") !== undefined)
-        let [isHeld, hasTried] = [true, false]
-        world.west.faults(({ apiKey, request }) => {
-          if (apiKey !== produce.key) return null
-          const names = request.topicData.map(({ name, topicId }) =>
-            world.west.state.topicsById.get(topicId)?.name ?? name
-          )
-          // The state is stored only once the flow has written the record.
-          if (names.join().includes("control") && !isHeld && !world.values("orders").includes("d")) return RESET
-          if (!names.includes("orders")) return null
-          hasTried = true
-          return isHeld ? RESET : null
-        })
-        world.append("orders", 0, "d")
-        yield* world.until("the flow has read d", () => hasTried)
-        yield* hasRead(world, "app", "orders", 4)
-        world.east.deleteRecords("orders", 0, 4)
-        const request = { flow: null, topics: null, force: false, dryRun: false }
-        const report = yield* promoteService(world.loaded, request, (line) => {
-          isHeld &&= !line.endsWith(": storing the state")
+        const world = yield* holdCopy("consumer")
+        const report = yield* promoteService(world.loaded, REQUEST, (line) => {
+          if (line.endsWith(": storing the state")) world.release()
         })
         assertNotStopped(report)
         assert.deepStrictEqual([world.values("orders"), world.unread("app")], [["a", "b", "c", "d"], []])
-      })
-  )
+        assert.strictEqual(report.flows[0].offsets[0].committed, onTarget(world, "app", "orders"))
+      }))
+
+    itVirtual("does not warn that the group reads the copy again", () =>
+      Effect.gen(function*() {
+        const { codes, offset, ok, unread } = yield* promoteDuringCommit()
+        assert.deepStrictEqual([ok, unread], [true, []])
+        assert.notInclude(codes, "group-rereads")
+        assert.strictEqual(offset.readAgain, 0)
+      }))
+
+    itVirtual("reports a group that it cannot move past the copy", () =>
+      Effect.gen(function*() {
+        const { codes, ok, unread } = yield* promoteDuringCommit((west) => west.faults(denyCommits))
+        assert.deepStrictEqual([ok, unread], [false, ["d"]])
+        assert.includeMembers(codes, ["group-not-movable", "group-rereads"])
+      }))
+  })
 
   itVirtual("is what retire advises for a flow that was never promoted", () =>
     Effect.gen(function*() {

@@ -11,7 +11,7 @@ import { SourceEndRecord } from "../../../src/offsets/progress/controlRecords.ts
 import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
 import { createTopics } from "../../../src/kafka/wire/messages/createTopics.ts"
 import { joinGroup } from "../../../src/kafka/wire/messages/joinGroup.ts"
-import { offsetCommit } from "../../../src/kafka/wire/messages/offsetCommit.ts"
+import { denyCommits } from "../../service/worldGroups.ts"
 import * as codes from "../../../src/kafka/wire/protocol/errorCodes.ts"
 import { installAcls } from "../../kit/embedded/acls.ts"
 import { editResponses } from "../../kit/embedded/intercept.ts"
@@ -142,11 +142,7 @@ describe("a standby", () => {
   test("names a group whose offsets the target rejects, with the time of its last sync", function*() {
     const world = yield* makeRecoveryWorld()
     const { leader, untilNamed, untilReady } = yield* startStandby(world)
-    world.west.faults(({ apiKey, request }) => {
-      if (apiKey !== offsetCommit.key) return null
-      const partitions = [{ partitionIndex: 0, errorCode: codes.GROUP_AUTHORIZATION_FAILED }]
-      return { kind: "answer", response: { topics: request.topics.map((topic) => ({ ...topic, partitions })) } }
-    })
+    world.west.faults(denyCommits)
     world.east.write("orders", "de")
     yield* world.until(() => world.west.read("orders") === "abcde")
     yield* world.east.consumeThrough("app", "orders", "d")

@@ -14,6 +14,7 @@ import { assessOriginMove } from "../../../failover/originFindings.ts"
 import { commitOriginMoves, planOriginMove } from "../../../failover/originMoves.ts"
 import { listMovingOffsets, type TopicSnapshot } from "../../../failover/snapshot.ts"
 import { isPromoted } from "../../../failover/topicInventory.ts"
+import type { GroupPassRequest } from "../../../sync/groupPass.ts"
 import { listOppositeFlows, readKeptOffsets } from "../../../sync/originOffsets.ts"
 import { ignoresRenewal, needsRenewal, renewGroups } from "../../../sync/offsetRenewal.ts"
 import type { DryRunOption, SendContext } from "../context.ts"
@@ -24,11 +25,15 @@ export const commitMovingGroups = Effect.fnUntraced(function*({ reader }: SendCo
   return yield* readGroupInventory(reader, source, listMovingOffsets(snapshot), true)
 })
 
-/** Translates the same offsets once more, and moves no group backward. */
+/** Translates the same offsets once more, and moves no group backward. Returns the offsets as they are after the commits. */
 export const advanceMovedGroups = Effect.fnUntraced(function*({ reader }: SendContext, snapshot: TopicSnapshot) {
   const { groups, groupTopics, topics } = listMovingOffsets(snapshot)
-  if (topics.size > 0) yield* reader.passGroups({ topics, groups: null, commit: true, policy: "forward" })
-  if (groups.size > 0) yield* reader.passGroups({ topics: groupTopics, groups, commit: true, policy: "forward" })
+  const advance = (request: Pick<GroupPassRequest, "groups" | "topics">) =>
+    Effect.map(reader.passGroups({ ...request, commit: true, policy: "forward" }), ({ offsets }) => offsets)
+  return [
+    ...topics.size > 0 ? yield* advance({ topics, groups: null }) : [],
+    ...groups.size > 0 ? yield* advance({ topics: groupTopics, groups }) : []
+  ]
 })
 
 /** Without the source: commits the offsets in the target's own topics that the opposite flow has kept. Returns the findings. */
