@@ -176,9 +176,9 @@ class ReadinessWatch {
       const earlierStalls = recallStalls(state, stored, stalls)
       // Once the source is back, a transaction may have been open throughout the outage.
       const isBlind = stalls.some(({ code }) => code === "lag-unknown")
-      isWarm = !isBlind && (isWarm || (checked !== null && hasFirstResults(state)))
-      const isStopped = stalls.length + earlierStalls.length > 0 ||
-        checked?.findings.some(({ outcome }) => outcome === "stops") === true
+      isWarm = !isBlind && (isWarm || (checked !== null && hasFirstResults(state, stalls)))
+      const isStopped = [...judgeForFlow(flow, stalls), ...earlierStalls, ...checked?.findings ?? []]
+        .some(({ outcome }) => outcome === "stops")
       if (!isWarm && !isStopped) return null
       // Once every topic is promoted, a pass of group sync succeeds without syncing anything.
       const syncedAtMs = state.isPromoted ? null : state.taskAges.groupsSyncedAtMs

@@ -263,10 +263,17 @@ export const recallStalls = (
     .map((finding) => checkedAtMs === null ? finding : { foundAtMs: checkedAtMs, ...finding })
 }
 
-/** False until the lag, each sync and each waiting partition have a first result. If one never comes, `findStalls` reports that. */
-export const hasFirstResults = (state: FlowState): boolean => {
+/**
+ * False until the lag, each sync and each waiting partition have a first result. If one never comes, `findStalls` reports that.
+ * The file may accept the stall of a group, so such a stall counts as that group's result.
+ */
+export const hasFirstResults = (state: FlowState, stalls: ReadonlyArray<Finding>): boolean => {
   const { isPromoted, partitions, taskAges, topicStates } = state
-  const ages = [...SYNCED_BY_TASK.keys().map((task) => taskAges.tasks.get(task)), ...taskAges.groups.values()]
+  const stalledGroups = new Set(stalls.flatMap(({ subject }) => subject.kind === "group" ? [subject.name] : []))
+  const ages = [
+    ...SYNCED_BY_TASK.keys().map((task) => taskAges.tasks.get(task)),
+    ...taskAges.groups.entries().filter(([group]) => !stalledGroups.has(group)).map(([, age]) => age)
+  ]
   const isLagKnown = partitions.values().every(({ lag, topic }) =>
     lag !== null || topicStates.get(topic) !== "mirroring"
   )

@@ -1,10 +1,11 @@
 /** What teams do on purpose either leaves the flow ready, or raises one alarm that one printed step ends. */
-import { Effect } from "effect"
+import { Effect, Schedule } from "effect"
 import { assert, describe, it } from "vitest"
 import { groupFindings, mergeRemedies } from "../../../src/flow/findings/grouping.ts"
 import { listAlternatives } from "../../../src/flow/findings/remedy.ts"
 import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import { inVirtualTime } from "../../kit/virtualTime.ts"
+import { denyCommits } from "../../service/worldGroups.ts"
 import { listCodes, makeRecoveryWorld, watchVerdict } from "./recoveryWorld.ts"
 
 const test = (name: string, body) => it(name, () => inVirtualTime(Effect.gen(body)))
@@ -129,6 +130,26 @@ describe.each([["before", []], ["after", ROUND_TRIP]])(
     })
   }
 )
+
+describe("a stall that the file accepts", () => {
+  test("does not make a flow ready before its first check", function*() {
+    const world = yield* makeRecoveryWorld(["logs"], { "failover.accept": ["group-not-ready:app"] })
+    yield* world.catchUp
+    yield* world.east.consumeThrough("app", "orders", "a")
+    world.west.write("logs", "x")
+    const { status } = yield* world.start
+    const readVerdict = Effect.map(status, ({ flows }) => flows[0]?.failover)
+    yield* Effect.repeat(readVerdict, { until: Boolean, schedule: Schedule.spaced("1 second") })
+    assert.isFalse((yield* readVerdict).ready)
+  })
+
+  test("leaves a flow ready although the group is never synced", function*() {
+    const accepted = ["sync-stalled:app", "group-not-movable:app"]
+    const world = yield* makeRecoveryWorld([], { "failover.accept": accepted })
+    world.west.faults(denyCommits)
+    assert.include(listCodes(yield* (yield* watchVerdict(world))(true)), "sync-stalled")
+  })
+})
 
 test("a deleted group is a warning, which one printed step ends", function*() {
   const { catchUp, east, run, west } = yield* makeRecoveryWorld()
