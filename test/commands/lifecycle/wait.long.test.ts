@@ -9,6 +9,7 @@ import { makeLifecycleWorld } from "./world.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 
 const SELECTION = { flow: null, topics: null }
+const WAIT = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }
 const INCREMENTAL = { ...SELECTION, from: null, to: null, sample: null, incremental: { stores: true } }
 
 const makeWorld = Effect.gen(function*() {
@@ -22,15 +23,23 @@ const makeWorld = Effect.gen(function*() {
   return { ...world, stopProducer: Fiber.interrupt(producer), countProduced: () => count + 3 }
 })
 
+/** Starts `promote --wait`, and stops the producer once the command has named it. */
+const stopWhileWaiting = Effect.fnUntraced(function*(world, onLine = (_line: string) => {}) {
+  const lines: Array<string> = []
+  const running = yield* Effect.forkScoped(promoteService(world.loaded, WAIT, (line) => {
+    lines.push(line)
+    onLine(line)
+  }))
+  yield* world.until("the wait", () => lines.some((line) => /still waiting.*being written to orders/.test(line)))
+  yield* world.stopProducer
+  return { lines, running }
+})
+
 describe("promote --wait", () => {
   itVirtual("compares while the producer runs, and promotes once it has stopped", () =>
     Effect.gen(function*() {
       const world = yield* makeWorld
-      const lines: Array<string> = []
-      const request = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }
-      const running = yield* Effect.forkScoped(promoteService(world.loaded, request, (line) => void lines.push(line)))
-      yield* world.until("the wait", () => lines.some((line) => /still waiting.*being written to orders/.test(line)))
-      yield* world.stopProducer
+      const { running } = yield* stopWhileWaiting(world)
       const [flow] = (yield* Fiber.join(running)).flows
       assert.deepInclude(flow, { problems: [], promoted: true })
       const { earlier, source } = flow!.verified!.partitions[0]!
@@ -46,8 +55,7 @@ describe("promote --wait", () => {
         const world = yield* makeWorld
         yield* world.stopProducer
         const steps: Array<string> = []
-        const request = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }
-        const { ok } = yield* promoteService(world.loaded, request, (line) => {
+        const { ok } = yield* promoteService(world.loaded, WAIT, (line) => {
           const [step] = /(?<!still )(accounting|moving the groups)/.exec(line) ?? []
           if (step !== undefined && steps.push(step) === 1) world.append("orders", 0, "late")
         })
@@ -62,12 +70,8 @@ describe("promote --wait", () => {
     () =>
       Effect.gen(function*() {
         const world = yield* makeWorld
-        const lines: Array<string> = []
+        const { lines, running } = yield* stopWhileWaiting(world)
         const count = (step: string) => lines.filter((line) => line.includes(step) && !line.includes("still")).length
-        const request = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }
-        const running = yield* Effect.forkScoped(promoteService(world.loaded, request, (line) => void lines.push(line)))
-        yield* world.until("the wait", () => lines.some((line) => line.includes("still waiting")))
-        yield* world.stopProducer
         yield* Effect.sleep("2 seconds")
         assert.strictEqual(count("checking that the clients"), 1)
         yield* Effect.sleep("2 seconds")
@@ -83,11 +87,7 @@ describe("promote --wait", () => {
     () =>
       Effect.gen(function*() {
         const world = yield* makeWorld
-        const lines: Array<string> = []
-        const request = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }
-        const running = yield* Effect.forkScoped(promoteService(world.loaded, request, (line) => void lines.push(line)))
-        yield* world.until("the wait", () => lines.some((line) => line.includes("still waiting")))
-        yield* world.stopProducer
+        const { lines, running } = yield* stopWhileWaiting(world)
         yield* Effect.sleep("4 seconds")
         assert.isTrue(lines.some((line) => line.includes("accounting")))
         world.east.createTopic("late")
@@ -103,17 +103,12 @@ describe("promote --wait", () => {
     () =>
       Effect.gen(function*() {
         const world = yield* makeWorld
-        const lines: Array<string> = []
         const checking = yield* Deferred.make<void>()
-        const request = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }
-        const running = yield* Effect.forkScoped(promoteService(world.loaded, request, (line) => {
-          lines.push(line)
+        const { lines, running } = yield* stopWhileWaiting(world, (line) => {
           if (!line.includes("checking that the clients") || Deferred.isDoneUnsafe(checking)) return
           world.append("orders", 0, "late")
           Deferred.doneUnsafe(checking, Effect.void)
-        }))
-        yield* world.until("the wait", () => lines.some((line) => line.includes("still waiting")))
-        yield* world.stopProducer
+        })
         yield* Deferred.await(checking)
         yield* Effect.sleep("4900 millis")
         world.append("orders", 0, "later")

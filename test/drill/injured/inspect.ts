@@ -82,11 +82,14 @@ const runAndCompare = Effect.fnUntraced(
   }
 )
 
+/** No command can see whether a denied name has a topic, so its warning about hr.* covers the differences there. */
+const omitUnseen = (differences: ReadonlyArray<Difference>, hasWarned: boolean): ReadonlyArray<Difference> =>
+  differences.filter(({ subject }) => !hasWarned || !subject.startsWith("hr."))
+
 const judgeVerify = Effect.fnUntraced(function*(site: HealthySite) {
   const { command, differences } = yield* runAndCompare(site, ["verify", FILE])
-  // No command can see whether a denied name has a topic.
-  const isUnseen = (topic: string): boolean => topic.startsWith("hr.") && /hides under hr\.\*/.test(command.out)
-  for (const { detail, kind } of differences.filter(({ subject }) => !isUnseen(subject))) {
+  const hasWarned = /hides under hr\.\*/.test(command.out)
+  for (const { detail, kind } of omitUnseen(differences, hasWarned)) {
     if (/^Equal\./m.test(command.out)) fail(site, `verify prints "Equal" despite ${kind}`, detail)
     if (command.code === 0 && (kind === "lost records" || (kind === "other keys" && hasSameKeys(site)))) {
       fail(site, `verify succeeds despite ${kind}`, detail)
@@ -95,10 +98,8 @@ const judgeVerify = Effect.fnUntraced(function*(site: HealthySite) {
 })
 
 /** A flow that is not strict only warns of the names that it may not see. */
-const isUnderWarning = (findings: ReadonlyArray<JudgedFinding>, topic: string): boolean =>
-  findings.some(({ code, outcome, subject }) =>
-    code === "source-topics-unseen" && outcome === "reported" && subject.name === "hr.*" && topic.startsWith("hr.")
-  )
+const isUnseenWarning = ({ code, outcome, subject }: JudgedFinding): boolean =>
+  code === "source-topics-unseen" && outcome === "reported" && subject.name === "hr.*"
 
 /** `isDeniedLate`: the DENY came during the command, so the operator could not follow the warning before. */
 const judgePromotion = (
@@ -107,9 +108,8 @@ const judgePromotion = (
   all: ReadonlyArray<Difference>,
   isDeniedLate: boolean
 ): void => {
-  for (const difference of all) {
+  for (const difference of omitUnseen(all, isDeniedLate && findings.some(isUnseenWarning))) {
     const { detail, kind, subject } = difference
-    if (isDeniedLate && isUnderWarning(findings, subject)) continue
     if (!isNamed(site, findings, difference)) fail(site, `promote hides ${kind}`, `${subject}: ${detail}`)
     else if (kind === "lost records") fail(site, "no remedy brings lost records back", `${subject}: ${detail}`)
   }
