@@ -5,8 +5,8 @@
  * It may not reuse the configs or group offsets that were read here, because a change in between would go unnoticed. It
  * keeps what only new records can change (session/keptReads.ts), and the results for idle partitions (verify/incremental.ts).
  *
- * What remains at 5,000 partitions is spread over many requests. Neither a larger young generation nor sending independent reads at
- * once saves a tenth of it, and the scan for aborted records is shorter than that.
+ * At 5,000 partitions, the remaining downtime is spread over many requests. Each of these changes saves less than a tenth of it: a
+ * larger heap for V8's new objects, sending independent reads concurrently, and leaving out the scan for aborted records.
  */
 import { Deferred, Effect, FiberSet } from "effect"
 import { findActiveClients, findActiveGroups } from "../../failover/activity.ts"

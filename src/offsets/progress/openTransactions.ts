@@ -34,7 +34,7 @@ export interface StalledPartition {
 
 interface Stall extends Pick<StalledPartition, "end" | "offset"> {
   readonly atMs: number
-  /** False if the check before `atMs` did not have the partition, or was long before, so that the stall may be older. */
+  /** False if the stall may have begun well before `atMs`: the previous check lacked the partition, or was over `MAX_PAUSE_MS` earlier. */
   readonly isTimed: boolean
 }
 

@@ -75,7 +75,7 @@ export const findByTimestamp = Effect.fnUntraced(function*(
   return found
 })
 
-/** A head holds a marker and the header of the next batch. A large first batch must leave room for the other partitions. */
+/** `headBytes` has room for a marker and the header of the next batch. A large first batch must leave room for the other partitions. */
 const HEADER_FETCH = { headBytes: 256, maxBytes: 16 * 1024 * 1024, committed: false }
 
 /** Whether these bytes of a log, whose last batch may be cut short, have the header of the fingerprint's batch. */
