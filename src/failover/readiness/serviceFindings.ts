@@ -265,11 +265,13 @@ export const recallStalls = (
 
 /**
  * False until the lag, each sync and each waiting partition have a first result. If one never comes, `findStalls` reports that.
- * The file may accept the stall of a group, so such a stall counts as that group's result.
+ * The file may accept a group's sync-stalled, so that finding counts as the group's result.
  */
 export const hasFirstResults = (state: FlowState, stalls: ReadonlyArray<Finding>): boolean => {
   const { isPromoted, partitions, taskAges, topicStates } = state
-  const stalledGroups = new Set(stalls.flatMap(({ subject }) => subject.kind === "group" ? [subject.name] : []))
+  const stalledGroups = new Set(
+    stalls.flatMap(({ code, subject }) => code === "sync-stalled" && subject.kind === "group" ? [subject.name] : [])
+  )
   const ages = [
     ...SYNCED_BY_TASK.keys().map((task) => taskAges.tasks.get(task)),
     ...taskAges.groups.entries().filter(([group]) => !stalledGroups.has(group)).map(([, age]) => age)
