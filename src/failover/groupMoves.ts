@@ -121,20 +121,27 @@ const wasSynced = (
   SyncedOffsetsRecord.get(records, [group, targetTopic])
     ?.some(([partition, source]) => partition === targetPartition && source === position) === true
 
+/** For a group whose offsets in promoted topics are too early. `why` completes the message. */
+export const reportStaleOffsets = (
+  { file, flow }: TopicSnapshot,
+  group: string,
+  stale: ReadonlyArray<AssessedOffset>,
+  why: string
+): Finding => {
+  const where = stale.some(({ topic }) => topic === "") ? "" : ` of ${listFirst(stale.map(partitionNameOf))}`
+  const message = `group ${group} may read some records${where} again on "${flow.target}": ${why}`
+  const command = makeCommand("offsets translate", file, { flow: flow.name, group, commit: true })
+  const text = `To move it forward in all its topics, which also undoes any reset on "${flow.target}"`
+  return makeFinding("group-rereads", aboutGroup(group), message, { remedies: [{ text, command }] })
+}
+
 /** No command moves a group in a promoted topic unasked, because it may have been reset on the target since. */
-const findStaleOffsets = (
-  { file, flow, records }: TopicSnapshot,
-  { staleOffsets }: GroupInventory
-): ReadonlyArray<Finding> => {
-  const unsynced = staleOffsets.filter((offset) => !wasSynced(records, offset))
-  return [...Map.groupBy(unsynced, ({ group }) => group)].map(([id, stale]) => {
-    const where = listFirst(stale.map(partitionNameOf))
-    const message =
-      `group ${id} may read some records of ${where} again on "${flow.target}": it has later offsets on "${flow.source}", and this command does not change a promoted topic`
-    const command = makeCommand("offsets translate", file, { flow: flow.name, group: id, commit: true })
-    const text = `To move it forward in all its topics, which also undoes any reset on "${flow.target}"`
-    return makeFinding("group-rereads", aboutGroup(id), message, { remedies: [{ text, command }] })
-  })
+const findStaleOffsets = (snapshot: TopicSnapshot, { staleOffsets }: GroupInventory): ReadonlyArray<Finding> => {
+  const unsynced = staleOffsets.filter((offset) => !wasSynced(snapshot.records, offset))
+  const why = `it has later offsets on "${snapshot.flow.source}", and this command does not change a promoted topic`
+  return [...Map.groupBy(unsynced, ({ group }) => group)].map(([id, stale]) =>
+    reportStaleOffsets(snapshot, id, stale, why)
+  )
 }
 
 /** A group that starts on the target before the mirror has reached its offsets would read those records again. */

@@ -9,7 +9,6 @@ import { toNames } from "../../failover/topicInventory.ts"
 import { aboutFlow, makeFinding } from "../../flow/findings/finding.ts"
 import { requireKnown, toKnown } from "../../flow/findings/observed.ts"
 import { IN_FLIGHT } from "../../offsets/map/bounds.ts"
-import type { AssessedOffset } from "../../sync/groupPass.ts"
 import { listFirst } from "../../util/text.ts"
 import { partitionIndexes, partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
@@ -17,7 +16,7 @@ import type { Stage } from "./promotion.ts"
 import { pollForResult } from "../../kafka/wire/poll.ts"
 import { isStalled } from "../session/stall.ts"
 import { drain } from "../session/send/drain.ts"
-import { advanceMovedGroups, commitMovingGroups } from "../session/send/groups.ts"
+import { commitMovingGroups } from "../session/send/groups.ts"
 
 const POLL_MS = 250
 
@@ -83,33 +82,4 @@ export const storeMoves: Stage<"snapshot"> = Effect.fnUntraced(function*({ onSte
   const named = (yield* requireKnown(snapshot.groups)).groups.filter(({ id }) => snapshot.scope.groups.has(id))
   const { warnings } = yield* sender.send(named.flatMap((group) => makeMoveRecords(snapshot, group)))
   return { findings: warnings.map((message) => makeFinding("not-fenced", aboutFlow(snapshot.flow.name), message)) }
-})
-
-const identifyOffset = ({ group, partition, targetPartition, targetTopic, topic }: AssessedOffset): string =>
-  JSON.stringify([group, topic, partition, targetTopic, targetPartition])
-
-/**
- * Takes from a later pass only the outcome of its commit. The rest of that pass describes a group that has already moved, and whose
- * application may run on the target.
- */
-const updateOffset = (moved: AssessedOffset, later: AssessedOffset | undefined): AssessedOffset => {
-  if (moved.state !== "synced" || later === undefined) return moved
-  const { exact, obstacle, position, readAgain, reason, state, targetCommitted, targetPosition } = later
-  if (state === "failed") return { ...moved, state, reason, ...obstacle && { obstacle } }
-  const hasAdvanced = state === "synced" && targetCommitted === targetPosition
-  return hasAdvanced ? { ...moved, exact, position, readAgain, reason, targetCommitted, targetPosition } : moved
-}
-
-/**
- * Until the processes have confirmed a move or a promotion, one of them may still commit an offset that it read before the group
- * stopped. It may also write records that the group has read and the source has since deleted, which no comparison waits for.
- * Either would make the group read records again, so its offsets are translated once more. The report describes the result.
- */
-export const advanceGroups: Stage<"snapshot"> = Effect.fnUntraced(function*({ flow, session }, { snapshot }) {
-  if (!flow.offsets.map) return {}
-  const later = new Map((yield* advanceMovedGroups(session, snapshot)).map((one) => [identifyOffset(one), one]))
-  if (!snapshot.groups.isKnown) return {}
-  const inventory = snapshot.groups.value
-  const offsets = inventory.offsets.map((moved) => updateOffset(moved, later.get(identifyOffset(moved))))
-  return { snapshot: { ...snapshot, groups: toKnown({ ...inventory, offsets }) } }
 })

@@ -36,7 +36,8 @@ import {
   recallTransactions,
   refusePadding
 } from "./forced.ts"
-import { advanceGroups, awaitMirror, moveGroups, storeMoves } from "./moveGroups.ts"
+import { advanceGroups } from "./advanceGroups.ts"
+import { awaitMirror, moveGroups, storeMoves } from "./moveGroups.ts"
 import { openPromotions, type PromoteCommand } from "./open.ts"
 import { promoteTopics, promoteUnchecked } from "./promoteTopics.ts"
 import type { Promotion, PromotionOutcome, PromotionPhase } from "./promotion.ts"

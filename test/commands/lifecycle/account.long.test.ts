@@ -4,6 +4,7 @@ import { Effect } from "effect"
 import { promoteService } from "../../../src/commands/promote/promote.ts"
 import { offsetFetch } from "../../../src/kafka/wire/messages/offsetFetch.ts"
 import { produce } from "../../../src/kafka/wire/messages/produce.ts"
+import { UNKNOWN_SERVER_ERROR } from "../../../src/kafka/wire/protocol/errorCodes.ts"
 import { offsetKey } from "../../kit/embedded/model/groupOffsets.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
 import { denyCommits, hasRead, onTarget } from "../../service/worldGroups.ts"
@@ -12,6 +13,12 @@ import { makeLifecycleWorld } from "./world.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 
 const RESET = { kind: "loseRequest", then: "close" } as const
+
+const failOffsetFetches = ({ apiKey, request }) => {
+  if (apiKey !== offsetFetch.key) return null
+  const groups = request.groups.map(({ groupId }) => ({ groupId, topics: [], errorCode: UNKNOWN_SERVER_ERROR }))
+  return { kind: "answer", response: { groups } } as const
+}
 
 /** Group "app" has also read x of "clicks", but not y. */
 const makeWorld = Effect.fnUntraced(function*(flow = {}) {
@@ -152,11 +159,12 @@ describe("promote", () => {
     })
 
     /** The flow commits d while the groups move, and its marker arrives after that. `afterMove` runs then too. */
-    const promoteDuringCommit = Effect.fnUntraced(function*(afterMove = (_west) => {}) {
-      const { east, loaded, release, unread, west } = yield* holdCopy("share")
+    const promoteDuringCommit = Effect.fnUntraced(function*(afterMove = (_world) => {}) {
+      const world = yield* holdCopy("share")
+      const { east, loaded, release, west } = world
       const releaseOthers = Effect.sync(() => west.releaseMarkers(({ participant }) => participant.topic !== "orders"))
       yield* Effect.forkScoped(Effect.forever(Effect.delay(releaseOthers, 10)))
-      const { flows: [flow], ok } = yield* promoteService(loaded, REQUEST, (line) => {
+      const { flows: [flow] } = yield* promoteService(loaded, REQUEST, (line) => {
         if (line.endsWith(": moving the groups")) {
           west.setMarkerDelay(null)
           release()
@@ -165,11 +173,13 @@ describe("promote", () => {
         } else if (line.endsWith(": storing the state")) {
           west.setMarkerDelay(1)
           west.releaseMarkers()
-          afterMove(west)
+          afterMove(world)
         }
       })
-      return { ok, offset: flow.offsets[0], codes: flow.findingDetails.map(({ code }) => code), unread: unread("app") }
+      return { world, flow }
     })
+
+    const listRereads = ({ findingDetails }) => findingDetails.filter(({ code }) => code === "group-rereads")
 
     itVirtual("moves the group past the copy, and reports that offset", () =>
       Effect.gen(function*() {
@@ -182,21 +192,48 @@ describe("promote", () => {
         assert.strictEqual(report.flows[0].offsets[0].committed, onTarget(world, "app", "orders"))
       }))
 
-    itVirtual("does not warn that the group reads the copy again", () =>
-      Effect.gen(function*() {
-        const { codes, offset, ok, unread } = yield* promoteDuringCommit()
-        assert.deepStrictEqual([ok, unread], [true, []])
-        assert.notInclude(codes, "group-rereads")
-        assert.strictEqual(offset.readAgain, 0)
-      }))
+    itVirtual(
+      "does not warn that the group reads the copy again, also when it is repeated",
+      () =>
+        Effect.gen(function*() {
+          const { flow, world } = yield* promoteDuringCommit()
+          assert.deepStrictEqual([flow.problems, world.unread("app"), listRereads(flow)], [[], [], []])
+          assert.strictEqual(flow.offsets[0].readAgain, 0)
+          const [repeated] = (yield* world.promote()).flows
+          assert.deepStrictEqual(listRereads(repeated), [])
+          assert.match(repeated.warnings.join(), /found at the promotion: "west" still has/)
+        })
+    )
 
-    itVirtual("reports a group that it cannot move past the copy", () =>
-      Effect.gen(function*() {
-        const { codes, ok, unread } = yield* promoteDuringCommit((west) => west.faults(denyCommits))
-        assert.deepStrictEqual([ok, unread], [false, ["d"]])
-        assert.includeMembers(codes, ["group-not-movable", "group-rereads"])
-      }))
+    const FAILURES = {
+      "the target rejects its commit": ({ west }) => west.faults(denyCommits),
+      "the source does not return its offsets": ({ east }) => east.faults(failOffsetFetches)
+    }
+    for (const [what, fail] of Object.entries(FAILURES)) {
+      itVirtual(`says how to move the group past the copy if ${what}`, () =>
+        Effect.gen(function*() {
+          const { flow, world } = yield* promoteDuringCommit(fail)
+          for (const cluster of [world.east, world.west]) cluster.faults(() => null)
+          assert.deepStrictEqual(world.unread("app"), ["d"])
+          assert.match((yield* world.promote()).text, /found at the promotion: group app .* could not be advanced/)
+          yield* runRemedy(world, listRereads(flow).find(({ message }) => message.includes("could not be advanced")))
+          assert.deepStrictEqual(world.unread("app"), [])
+        }))
+    }
   })
+
+  itVirtual(
+    "does not report a failed last translation of a group that has the right offsets",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld()
+        const request = { flow: null, topics: null, force: false, dryRun: false }
+        const report = yield* promoteService(world.loaded, request, (line) => {
+          if (line.endsWith(": storing the cut")) world.west.faults(failOffsetFetches)
+        })
+        assert.notMatch(JSON.stringify(report.flows[0].findingDetails), /group-rereads|group-not-movable/)
+      })
+  )
 
   itVirtual("is what retire advises for a flow that was never promoted", () =>
     Effect.gen(function*() {

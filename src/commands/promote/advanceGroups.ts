@@ -1,0 +1,75 @@
+/**
+ * The stage that translates the moved groups' offsets once more.
+ *
+ * Until the processes have confirmed a move or a promotion, one of them may still commit an offset that it read before the group
+ * stopped. It may also write records that the group has read and the source has since deleted, which no comparison waits for.
+ * Either would make the group read records again.
+ */
+import { Effect } from "effect"
+import { reportStaleOffsets } from "../../failover/groupMoves.ts"
+import type { TopicSnapshot } from "../../failover/snapshot.ts"
+import type { Finding } from "../../flow/findings/finding.ts"
+import { toKnown } from "../../flow/findings/observed.ts"
+import type { AssessedOffset } from "../../sync/groupPass.ts"
+import { advanceMovedGroups } from "../session/send/groups.ts"
+import { replaceStoredFindings } from "./earlierFindings.ts"
+import type { Stage } from "./promotion.ts"
+import { collectFindings } from "./summary.ts"
+
+type Offsets = ReadonlyArray<AssessedOffset>
+
+const identifyOffset = ({ group, partition, targetPartition, targetTopic, topic }: AssessedOffset): string =>
+  JSON.stringify([group, topic, partition, targetTopic, targetPartition])
+
+const indexOffsets = (offsets: Offsets): ReadonlyMap<string, AssessedOffset> =>
+  new Map(offsets.map((one) => [identifyOffset(one), one]))
+
+/**
+ * Takes only the committed offsets from the later pass. The rest of that pass describes groups that have already moved, and whose
+ * applications may run on the target.
+ */
+const updateOffsets = (moved: Offsets, advanced: Offsets): Offsets => {
+  const committed = indexOffsets(
+    advanced.filter(({ state, targetCommitted, targetPosition }) =>
+      state === "synced" && targetCommitted === targetPosition
+    )
+  )
+  return moved.map((one) => {
+    const later = committed.get(identifyOffset(one))
+    if (later === undefined || one.state !== "synced") return one
+    const { exact, position, readAgain, reason, targetCommitted, targetPosition } = later
+    return { ...one, exact, position, readAgain, reason, targetCommitted, targetPosition }
+  })
+}
+
+/** Reports the moved groups that the later pass could not read on the source, or could not advance on the target. */
+const findUnadvanced = (snapshot: TopicSnapshot, moved: Offsets, advanced: Offsets): ReadonlyArray<Finding> => {
+  const synced = moved.filter(({ state }) => state === "synced")
+  const [groups, earlier] = [new Set(synced.map(({ group }) => group)), indexOffsets(synced)]
+  const needsCommit = (one: AssessedOffset): boolean => {
+    if (one.topic === "") return groups.has(one.group)
+    const before = earlier.get(identifyOffset(one))
+    return before !== undefined && (one.targetCurrent ?? before.targetCommitted ?? 0) < (one.targetPosition ?? 0)
+  }
+  const stale = advanced.filter((one) => (one.state === "failed" || one.state === "active") && needsCommit(one))
+  return [...Map.groupBy(stale, ({ group }) => group)].map(([group, offsets]) => {
+    const why = `its offsets could not be advanced after the flow had stopped (${offsets[0]?.reason})`
+    return reportStaleOffsets(snapshot, group, offsets, why)
+  })
+}
+
+/** The result replaces the snapshot's offsets, and the stored findings that follow from them. */
+export const advanceGroups: Stage<"snapshot"> = Effect.fnUntraced(function*(promotion, before) {
+  const { flow, sender, session } = promotion
+  if (!flow.offsets.map) return {}
+  const advanced = yield* advanceMovedGroups(session, before.snapshot)
+  if (!before.snapshot.groups.isKnown) return {}
+  const moved = before.snapshot.groups.value
+  const groups = toKnown({ ...moved, offsets: updateOffsets(moved.offsets, advanced) })
+  const snapshot = { ...before.snapshot, groups }
+  const findings = findUnadvanced(snapshot, moved.offsets, advanced)
+  const current = [...collectFindings(promotion, { ...before, snapshot }), ...findings]
+  const changes = replaceStoredFindings({ ...snapshot, records: sender.records }, "group-rereads", current)
+  if (changes.length > 0) yield* sender.write(changes)
+  return { snapshot, findings }
+})
