@@ -131,7 +131,8 @@ export const reportStaleOffsets = (
   const where = stale.some(({ topic }) => topic === "") ? "" : ` of ${listFirst(stale.map(partitionNameOf))}`
   const message = `group ${group} may read some records${where} again on "${flow.target}": ${why}`
   const command = makeCommand("offsets translate", file, { flow: flow.name, group, commit: true })
-  const text = `To move it forward in all its topics, which also undoes any reset on "${flow.target}"`
+  const text =
+    `To move it forward in all its topics while it has no members on "${flow.target}", which also undoes any reset there`
   return makeFinding("group-rereads", aboutGroup(group), message, { remedies: [{ text, command }] })
 }
 

@@ -7,6 +7,7 @@
  */
 import { Effect } from "effect"
 import { reportStaleOffsets } from "../../failover/groupMoves.ts"
+import { isStuck } from "../../failover/offsetFindings.ts"
 import type { TopicSnapshot } from "../../failover/snapshot.ts"
 import type { Finding } from "../../flow/findings/finding.ts"
 import { toKnown } from "../../flow/findings/observed.ts"
@@ -42,18 +43,18 @@ const updateOffsets = (moved: Offsets, advanced: Offsets): Offsets => {
   })
 }
 
-/** Reports the moved groups that the later pass could not read on the source, or could not advance on the target. */
+/** Reports the moved groups that the later pass could not translate, or whose later offsets it could not commit. */
 const findUnadvanced = (snapshot: TopicSnapshot, moved: Offsets, advanced: Offsets): ReadonlyArray<Finding> => {
   const synced = moved.filter(({ state }) => state === "synced")
   const [groups, earlier] = [new Set(synced.map(({ group }) => group)), indexOffsets(synced)]
-  const needsCommit = (one: AssessedOffset): boolean => {
+  const mayNeedCommit = (one: AssessedOffset): boolean => {
     if (one.topic === "") return groups.has(one.group)
     const before = earlier.get(identifyOffset(one))
-    return before !== undefined && (one.targetCurrent ?? before.targetCommitted ?? 0) < (one.targetPosition ?? 0)
+    return before !== undefined && (one.targetCurrent ?? before.targetCommitted ?? 0) < (one.targetPosition ?? Infinity)
   }
-  const stale = advanced.filter((one) => (one.state === "failed" || one.state === "active") && needsCommit(one))
+  const stale = advanced.filter((one) => isStuck(one) && mayNeedCommit(one))
   return [...Map.groupBy(stale, ({ group }) => group)].map(([group, offsets]) => {
-    const why = `its offsets could not be advanced after the flow had stopped (${offsets[0]?.reason})`
+    const why = `its offsets could not be advanced after the move (${offsets[0]?.reason})`
     return reportStaleOffsets(snapshot, group, offsets, why)
   })
 }

@@ -2,10 +2,12 @@
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import { promoteService } from "../../../src/commands/promote/promote.ts"
+import { listOffsets } from "../../../src/kafka/wire/messages/listOffsets.ts"
 import { offsetFetch } from "../../../src/kafka/wire/messages/offsetFetch.ts"
 import { produce } from "../../../src/kafka/wire/messages/produce.ts"
 import { UNKNOWN_SERVER_ERROR } from "../../../src/kafka/wire/protocol/errorCodes.ts"
 import { offsetKey } from "../../kit/embedded/model/groupOffsets.ts"
+import { valuesOf } from "../../service/flowWorld.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
 import { denyCommits, hasRead, onTarget } from "../../service/worldGroups.ts"
 import { assertNotStopped, assertStoppedBy, runLine, runRemedy } from "./commandLine.ts"
@@ -18,6 +20,13 @@ const failOffsetFetches = ({ apiKey, request }) => {
   if (apiKey !== offsetFetch.key) return null
   const groups = request.groups.map(({ groupId }) => ({ groupId, topics: [], errorCode: UNKNOWN_SERVER_ERROR }))
   return { kind: "answer", response: { groups } } as const
+}
+
+const failEndOffsets = ({ apiKey, request }) => {
+  if (apiKey !== listOffsets.key || !request.topics.some(({ name }) => name === "orders")) return null
+  const fail = ({ partitionIndex }) => ({ partitionIndex, errorCode: UNKNOWN_SERVER_ERROR })
+  const topics = request.topics.map((topic) => ({ ...topic, partitions: topic.partitions.map(fail) }))
+  return { kind: "answer", response: { topics } } as const
 }
 
 /** Group "app" has also read x of "clicks", but not y. */
@@ -179,6 +188,7 @@ describe("promote", () => {
       return { world, flow }
     })
 
+    const hasCut = (west) => valuesOf(west, "__onceover_control_flow").join().includes("targetOffsets")
     const listRereads = ({ findingDetails }) => findingDetails.filter(({ code }) => code === "group-rereads")
 
     itVirtual("moves the group past the copy, and reports that offset", () =>
@@ -207,10 +217,16 @@ describe("promote", () => {
 
     const FAILURES = {
       "the target rejects its commit": ({ west }) => west.faults(denyCommits),
-      "the source does not return its offsets": ({ east }) => east.faults(failOffsetFetches)
+      "the source does not return its offsets": ({ east }) => east.faults(failOffsetFetches),
+      // The cut needs the end offset too. The last translation follows it, and starts on the source.
+      "the target does not return its end offset": ({ east, west }) =>
+        east.faults(({ apiKey }) => {
+          if (apiKey === offsetFetch.key && hasCut(west)) west.faults(failEndOffsets)
+          return null
+        })
     }
     for (const [what, fail] of Object.entries(FAILURES)) {
-      itVirtual(`says how to move the group past the copy if ${what}`, () =>
+      itVirtual(`reports how to move the group past the copy if ${what}`, () =>
         Effect.gen(function*() {
           const { flow, world } = yield* promoteDuringCommit(fail)
           for (const cluster of [world.east, world.west]) cluster.faults(() => null)
