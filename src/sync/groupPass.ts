@@ -168,7 +168,8 @@ export const makeGroupPass = (opened: OpenFlow): RunGroupPass =>
       return assessOffset(translator, snapshot, byName.get(row.topic), row, hasMoved(as ?? row.group, row.topic))
     }
     const assessed = yield* Effect.forEach(rows, assess, { concurrency: CONCURRENCY })
-    const judged = yield* judgeMissed(clusters, translator, snapshot, assessed.flatMap(({ missed }) => missed ?? []))
+    const judgedFlow = { ...clusters, records: snapshot.records, isSynced: flow.control.syncSettings }
+    const judged = yield* judgeMissed(judgedFlow, translator, snapshot, assessed.flatMap(({ missed }) => missed ?? []))
     const offsets = assessed.map(({ missed, offset }) => ({ ...offset, ...missed && judged.get(missed.request) }))
     return { groups: listing.groups, offsets, own, deletedTopicCopies: listDeletedTopicCopies(snapshot, selected) }
   })

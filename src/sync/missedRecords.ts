@@ -1,9 +1,10 @@
 /** Judges the unread records that a group would miss on the target (offsets/differences/judge.ts). */
 import { Effect } from "effect"
-import type { FlowClusters } from "../flow/connect.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { type ExpiryQuery, readExpiry } from "../offsets/differences/expiry.ts"
 import { judgeDifference } from "../offsets/differences/judge.ts"
+import type { JudgedFlow } from "../offsets/differences/observe.ts"
+import { readSeenRetention } from "../offsets/differences/raises.ts"
 import { readRetentions, UNLIMITED } from "../offsets/differences/retention.ts"
 import type { ResumeRequest } from "../offsets/map/bounds.ts"
 import { toSourcePartition, type TranslationSnapshot } from "../offsets/map/snapshot.ts"
@@ -35,7 +36,7 @@ const CONCURRENCY = 8
  * less is no reason for a group to skip records.
  */
 export const judgeMissed = Effect.fnUntraced(function*(
-  { source, target }: Pick<FlowClusters, "source" | "target">,
+  { isSynced, records, source, target }: JudgedFlow,
   translator: Translator,
   snapshot: TranslationSnapshot,
   all: ReadonlyArray<MissedOffsets>
@@ -51,8 +52,11 @@ export const judgeMissed = Effect.fnUntraced(function*(
   })
   const findExpiry = yield* readExpiry(source, all.map(toQuery))
   const keepsAsMuch = (request: ResumeRequest): boolean => {
-    const [onSource, onTarget] = [retentionOf(request), findOnTarget(request.target.topic)]
-    return onTarget !== null && onTarget.ms >= onSource.ms && onTarget.minOffsets >= onSource.minOffsets
+    const onTarget = findOnTarget(request.target.topic)
+    // The copy gets a raised retention only at the next sync.
+    const atLastSync = isSynced ? readSeenRetention(records, [request.target.topic, request.topic.sourceId]) : null
+    return onTarget !== null && [retentionOf(request), atLastSync ?? UNLIMITED]
+      .some(({ minOffsets, ms }) => onTarget.ms >= ms && onTarget.minOffsets >= minOffsets)
   }
   const judge = Effect.fnUntraced(function*(missed: MissedOffsets) {
     const { offsets, request } = missed

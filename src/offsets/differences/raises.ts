@@ -25,15 +25,23 @@ export interface NewRaise extends Pick<StoredRaise, "ends"> {
 
 export type RouteKey = readonly [target: string, sourceId: string]
 
+/** The source's retention at the last sync, and its end offsets then. Null if no sync has stored them. */
+export const readSeenRetention = (
+  records: ControlRecords,
+  key: RouteKey
+): (Retention & Pick<StoredRaise, "ends">) | null => {
+  const seen = SeenRetentionRecord.get(records, key)
+  return seen === undefined ? null : { ...toRetention((name) => seen.configs[name]), ends: seen.ends }
+}
+
 /** `present` is the source's retention. */
 export const listNewRaises = (records: ControlRecords, key: RouteKey, present: Retention): ReadonlyArray<NewRaise> => {
   // Release 0.9.0 has stored no bounds, so its excuse ends at the copy's log start offsets when this release first runs.
   const unbounded = RaisedRetentionRecord.get(records, key) === undefined && ExpiredEndsRecord.get(records, key)
   const inherited = unbounded ? [{ ends: unbounded, retentionMs: null, minOffsets: 0 }] : []
-  const seen = SeenRetentionRecord.get(records, key)
-  if (seen === undefined) return inherited
-  const { ends } = seen
-  const old = toRetention((name) => seen.configs[name])
+  const old = readSeenRetention(records, key)
+  if (old === null) return inherited
+  const { ends } = old
   return [
     ...inherited,
     ...old.ms < present.ms ? [{ ends, retentionMs: old.ms, minOffsets: 0 }] : [],

@@ -70,6 +70,26 @@ describe("a purge", () => {
       })
   )
 
+  itVirtual(
+    "stays a warning for an abandoned group while a raised retention is not synced yet, unless the standby keeps less",
+    () =>
+      Effect.gen(function*() {
+        const { catchUp, configure, east, run, west } = yield* makeWorld()
+        yield* east.consumeThrough("abandoned", "logs", "a")
+        east.write("logs", "de")
+        yield* catchUp
+        east.expireBefore("logs", "d")
+        for (const line of ["promote", "reverse"]) yield* run(line)
+        yield* catchUp
+        setRetention(west, String(2 * Number(WEEK)))
+        assert.strictEqual((yield* run("promote --to east --dry-run")).find("unread-deleted", "abandoned").records, 2)
+        yield* configure({ "topic.settings.pinned": { logs: ["retention.ms"] } })
+        yield* catchUp
+        const stopped = yield* run("promote --to east --dry-run", 1)
+        assert.strictEqual(stopped.find("unread-records", "abandoned").records, 2)
+      })
+  )
+
   itVirtual("explains the old records that only the copy has deleted", () =>
     Effect.gen(function*() {
       const { east, run, start, until, west } = yield* makeWorld()
