@@ -21,9 +21,9 @@ const BROKER = {
   "group.streams.initial.rebalance.delay.ms": "0"
 }
 const TIMEOUT_MS = 300_000
-/** Streams purges its repartition topics only on the cluster where it runs. */
-const PURGED_ON_SOURCE =
-  /warning: \[copy-starts-earlier\] (?:found at \S+ )?"\w+" still has \d+ records of count-\w+-words-repartition-/g
+/** Streams purges its repartition topics only on the cluster where it runs, so either cluster may have more of their records. */
+const PURGED_BY_STREAMS =
+  /warning: \[copy-starts-\w+\] (?:found at \S+ )?"\w+" (?:still has \d+|lacks \d+ old) records of count-\w+-words-repartition-/g
 
 const readLines = (file: string) => existsSync(file) ? readFileSync(file, "utf8").split("\n").slice(0, -1) : []
 
@@ -126,7 +126,7 @@ it("moves Streams and Connect to west and back exactly, and by force without ski
   const assertMoved = (report: string) => {
     assert.match(report, new RegExp(`3 groups .*: ${GROUPS.join(", ")}\n`))
     // A forced promotion always warns that it could not list the source.
-    assert.notMatch(report.replaceAll(PURGED_ON_SOURCE, ""), /warning: (?!\[source-not-read\])|left behind/, report)
+    assert.notMatch(report.replaceAll(PURGED_BY_STREAMS, ""), /warning: (?!\[source-not-read\])|left behind/, report)
     assert.include(report, "state.dir")
   }
 
