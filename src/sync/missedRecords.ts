@@ -1,5 +1,6 @@
 /** Judges the unread records that a group would miss on the target (offsets/differences/judge.ts). */
 import { Effect } from "effect"
+import { readCommands } from "../flow/commands/flowCommands.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { type ExpiryQuery, readExpiry } from "../offsets/differences/expiry.ts"
 import { judgeDifference } from "../offsets/differences/judge.ts"
@@ -51,10 +52,12 @@ export const judgeMissed = Effect.fnUntraced(function*(
     end: endOf(offsets)
   })
   const findExpiry = yield* readExpiry(source, all.map(toQuery))
+  const { may } = readCommands(records)
   const keepsAsMuch = (request: ResumeRequest): boolean => {
     const onTarget = findOnTarget(request.target.topic)
-    // The copy gets a raised retention only at the next sync.
-    const atLastSync = isSynced ? readSeenRetention(records, [request.target.topic, request.topic.sourceId]) : null
+    // The copy gets a raised retention only at the next sync, which leaves out a paused topic.
+    const awaitsSync = isSynced && may("configs", request.topic.source)
+    const atLastSync = awaitsSync ? readSeenRetention(records, [request.target.topic, request.topic.sourceId]) : null
     return onTarget !== null && [retentionOf(request), atLastSync ?? UNLIMITED]
       .some(({ minOffsets, ms }) => onTarget.ms >= ms && onTarget.minOffsets >= minOffsets)
   }

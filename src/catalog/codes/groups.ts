@@ -184,7 +184,7 @@ export const GROUP_FINDINGS = {
     isChosen: true,
     headline: ({ groups, target }) => `${groups} would skip records that "${target}" had deleted`,
     about:
-      "In a failback, a group has not read records that the target had deleted while it was the primary, as in a purge. The source has them only because a deletion is not mirrored. If the application needs them, let the group read them on the source first. If the target keeps records for a shorter time than the source, they are reported as `unread-records` instead."
+      "In a failback, a group has not read records that the target had deleted while it was the primary, as in a purge. The source has them only because a deletion is not mirrored. If the application needs them, let the group read them on the source first. If the target keeps records for a shorter time than the source, they are reported as `unread-records` instead. A raised retention counts from the next config sync, or at once if the topic is paused."
   },
   "unread-expired": {
     ...APPLICATION,

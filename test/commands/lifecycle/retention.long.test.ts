@@ -70,11 +70,17 @@ describe("a purge", () => {
       })
   )
 
-  itVirtual(
-    "stays a warning for an abandoned group while a raised retention is not synced yet, unless the standby keeps less",
-    () =>
+  const WAYS_TO_KEEP_LESS = {
+    "the retention is pinned": ({ catchUp, configure }) =>
+      Effect.andThen(configure({ "topic.settings.pinned": { logs: ["retention.ms"] } }), catchUp),
+    "the topic is paused": ({ run }) => run("pause --topic logs")
+  }
+  itVirtual.each(Object.keys(WAYS_TO_KEEP_LESS))(
+    "stays a warning for an abandoned group while a raised retention is not synced yet, unless %s",
+    (way) =>
       Effect.gen(function*() {
-        const { catchUp, configure, east, run, west } = yield* makeWorld()
+        const world = yield* makeWorld()
+        const { catchUp, east, run, west } = world
         yield* east.consumeThrough("abandoned", "logs", "a")
         east.write("logs", "de")
         yield* catchUp
@@ -83,8 +89,7 @@ describe("a purge", () => {
         yield* catchUp
         setRetention(west, String(2 * Number(WEEK)))
         assert.strictEqual((yield* run("promote --to east --dry-run")).find("unread-deleted", "abandoned").records, 2)
-        yield* configure({ "topic.settings.pinned": { logs: ["retention.ms"] } })
-        yield* catchUp
+        yield* WAYS_TO_KEEP_LESS[way](world)
         const stopped = yield* run("promote --to east --dry-run", 1)
         assert.strictEqual(stopped.find("unread-records", "abandoned").records, 2)
       })
