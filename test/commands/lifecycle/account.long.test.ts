@@ -22,6 +22,8 @@ const failOffsetFetches = ({ apiKey, request }) => {
   return { kind: "answer", response: { groups } } as const
 }
 
+const hasCut = (west) => valuesOf(west, "__onceover_control_flow").join().includes("targetOffsets")
+
 const failEndOffsets = ({ apiKey, request }) => {
   if (apiKey !== listOffsets.key || !request.topics.some(({ name }) => name === "orders")) return null
   const fail = ({ partitionIndex }) => ({ partitionIndex, errorCode: UNKNOWN_SERVER_ERROR })
@@ -188,7 +190,6 @@ describe("promote", () => {
       return { world, flow }
     })
 
-    const hasCut = (west) => valuesOf(west, "__onceover_control_flow").join().includes("targetOffsets")
     const listRereads = ({ findingDetails }) => findingDetails.filter(({ code }) => code === "group-rereads")
 
     itVirtual("moves the group past the copy, and reports that offset", () =>
@@ -244,9 +245,17 @@ describe("promote", () => {
       Effect.gen(function*() {
         const world = yield* makeWorld()
         const request = { flow: null, topics: null, force: false, dryRun: false }
+        let failures = 0
         const report = yield* promoteService(world.loaded, request, (line) => {
-          if (line.endsWith(": storing the cut")) world.west.faults(failOffsetFetches)
+          if (!line.endsWith(": storing the cut")) return
+          world.west.faults((sent) => {
+            const fault = failOffsetFetches(sent)
+            if (fault !== null) failures++
+            return fault
+          })
         })
+        assert.isAbove(failures, 0)
+        assert.isTrue(hasCut(world.west))
         assert.notMatch(JSON.stringify(report.flows[0].findingDetails), /group-rereads|group-not-movable/)
       })
   )

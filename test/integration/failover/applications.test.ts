@@ -22,8 +22,10 @@ const BROKER = {
 }
 const TIMEOUT_MS = 300_000
 /** Streams purges its repartition topics only on the cluster where it runs, so either cluster may have more of their records. */
-const PURGED_BY_STREAMS =
-  /warning: \[copy-starts-\w+\] (?:found at \S+ )?"\w+" (?:still has \d+|lacks \d+ old) records of count-\w+-words-repartition-/g
+const PURGED_BY_STREAMS = [
+  /warning: \[copy-starts-earlier\] .* still has \d+ records of count-\w+-words-repartition-/g,
+  /warning: \[copy-starts-later\] .* of count-\w+-words-repartition-.*, because they were deleted before it became the standby(?!, or)/g
+]
 
 const readLines = (file: string) => existsSync(file) ? readFileSync(file, "utf8").split("\n").slice(0, -1) : []
 
@@ -125,8 +127,9 @@ it("moves Streams and Connect to west and back exactly, and by force without ski
   }
   const assertMoved = (report: string) => {
     assert.match(report, new RegExp(`3 groups .*: ${GROUPS.join(", ")}\n`))
+    const withoutPurges = PURGED_BY_STREAMS.reduce((text, warning) => text.replaceAll(warning, ""), report)
     // A forced promotion always warns that it could not list the source.
-    assert.notMatch(report.replaceAll(PURGED_BY_STREAMS, ""), /warning: (?!\[source-not-read\])|left behind/, report)
+    assert.notMatch(withoutPurges, /warning: (?!\[source-not-read\])|left behind/, report)
     assert.include(report, "state.dir")
   }
 
