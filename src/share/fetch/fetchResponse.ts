@@ -38,10 +38,15 @@ export const summarizePartitions = (response: FetchResponse): ReadonlyArray<Part
     )
   )
 
+const listPartitions = ({ responses }: FetchResponse): ReadonlyArray<TopicIdPartition> =>
+  responses.flatMap(({ partitions, topicId }) =>
+    partitions.map(({ partitionIndex }) => ({ topicId, partition: partitionIndex }))
+  )
+
 export const applyFetch = Effect.fnUntraced(
   function*(core: ShareConsumerState, link: BrokerLink, sent: FetchExchange, response: FetchResponse) {
     if (!(yield* checkTopLevelError(core, link, sent.acks, "ShareFetch", response))) return
-    link.session.fetched(sent.plan, sent.named.values())
+    link.session.fetched(sent.plan, [...sent.named.values(), ...listPartitions(response)])
     const now = yield* nowMs
     const acquiredAtMs = yield* Clock.currentTimeMillis
     const unanswered = new Map(sent.acks)

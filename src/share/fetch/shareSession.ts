@@ -9,7 +9,9 @@
  * 3. A reset starts a new generation. Records from an older one must not be acknowledged: the broker has released them, and may
  *    have redelivered them to the same member id.
  *
- * Requests must be sent in order, because an unexpected epoch ends the session.
+ * Requests must be sent in order, because an unexpected epoch ends the session. One case gets no such error: the delayed opening
+ * fetch of an earlier session replaces this one while both are at epoch 1. So the second fetch names every partition again, and
+ * a partition in a response counts as part of the session.
  */
 export interface TopicIdPartition {
   /** base64url */
@@ -34,6 +36,8 @@ export interface FetchPlan {
 export class ShareSession {
   #epoch = 0
   #generation = 0
+  /** True after the second fetch. */
+  #isConfirmed = false
   readonly #partitions = new Map<string, TopicIdPartition>()
 
   /** The epoch of the next request; 0 while the session is not open. */
@@ -63,14 +67,15 @@ export class ShareSession {
     for (const [key, partition] of isAllWanted ? [] : this.#partitions) {
       if (!wanted.has(key) && !acknowledged.has(key)) forget.push(partition)
     }
-    return { epoch: this.#epoch, add, forget }
+    return { epoch: this.#epoch, add: this.#isConfirmed ? add : [...wanted.values()], forget }
   }
 
-  /** Records a fetch response without a top-level error. `named` is every partition in the request. */
+  /** Records a fetch response without a top-level error. `named` is every partition in the request or the response. */
   fetched(plan: FetchPlan, named: Iterable<TopicIdPartition>): void {
     for (const partition of named) this.#partitions.set(partitionKey(partition), partition)
     for (const partition of plan.add) this.#partitions.set(partitionKey(partition), partition)
     for (const partition of plan.forget) this.#partitions.delete(partitionKey(partition))
+    this.#isConfirmed = this.isOpen
     this.#epoch = nextEpoch(this.#epoch)
   }
 
@@ -83,6 +88,7 @@ export class ShareSession {
   reset(): void {
     this.#epoch = 0
     this.#generation++
+    this.#isConfirmed = false
     this.#partitions.clear()
   }
 }
