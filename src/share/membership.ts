@@ -9,6 +9,7 @@ import { Effect, Result } from "effect"
 import { BrokerError, isEncodingBug, type WireError } from "../kafka/wire/errors.ts"
 import {
   ACL_PROPAGATION_MS,
+  FULL_HEARTBEAT_INTERVAL_MS,
   QUICK_HEARTBEATS,
   nextHeartbeatDelayMs,
   resubscribeDelayMs
@@ -27,6 +28,8 @@ type Heartbeat = ResponseOf<typeof shareGroupHeartbeat>
 /** State between heartbeats. `sentTopics` avoids resending an unchanged subscription. */
 export interface MembershipState {
   sentTopics: ReadonlyArray<string> | null
+  /** When the next full heartbeat is due. */
+  fullAtMs: number
   intervalMs: number
   failures: number
   /** Why the last heartbeat failed. Null if it succeeded. */
@@ -41,6 +44,7 @@ export interface MembershipState {
 }
 export const newMembership = (): MembershipState => ({
   sentTopics: null,
+  fullAtMs: 0,
   intervalMs: 5000,
   failures: 0,
   lastError: null,
@@ -104,9 +108,12 @@ export const heartbeat = Effect.fnUntraced(
   ): Effect.fn.Return<Exclude<ShareHeartbeatAction, "fatal">, ShareError> {
     const epoch = core.memberEpoch
     const topics = core.subscription
-    if ((yield* nowMs) >= state.resendAtMs) state.sentTopics = null
+    const now = yield* nowMs
+    if (now >= state.resendAtMs) state.sentTopics = null
     const changed = epoch === 0 || state.sentTopics === null || !sameList(state.sentTopics, topics)
-    const result = yield* Effect.result(send(core, epoch, changed ? topics : null, HEARTBEAT_TIMEOUT_MS))
+    const isFull = changed || now >= state.fullAtMs
+    if (isFull) state.fullAtMs = now + FULL_HEARTBEAT_INTERVAL_MS
+    const result = yield* Effect.result(send(core, epoch, isFull ? topics : null, HEARTBEAT_TIMEOUT_MS))
     if (Result.isFailure(result)) {
       const error = result.failure
       state.lastError = error

@@ -25,6 +25,7 @@ import { type WireError, brokerError } from "../../wire/errors.ts"
 import { explainDenial } from "../../wire/denied.ts"
 import {
   ACL_PROPAGATION_MS,
+  FULL_HEARTBEAT_INTERVAL_MS,
   type HeartbeatOptions,
   newMemberId,
   QUICK_HEARTBEATS,
@@ -153,6 +154,8 @@ class Member implements MemberIdentity {
   reconciled: Assignment | null = null
   /** The subscription that the coordinator has received, or null if it must be resent. */
   sentTopics: ReadonlyArray<string> | null = null
+  /** When the next full heartbeat is due. */
+  fullAtMs = 0
   /** Consecutive authorization failures of the subscription. */
   refusals = 0
   resendAtMs = Infinity
@@ -371,9 +374,12 @@ const heartbeat = Effect.fnUntraced(function*(member: Member): Effect.fn.Return<
     return (yield* leave(member, HEARTBEAT_TIMEOUT_MS)) ? Infinity : backoffOf(member, 20)
   }
   const { epoch, topics } = member
-  if ((yield* nowMs) >= member.resendAtMs) member.sentTopics = null
+  const now = yield* nowMs
+  if (now >= member.resendAtMs) member.sentTopics = null
+  const hasChanges = epoch === 0 || member.mustSendOwned || !isSubscriptionSent(member)
+  if (now >= member.fullAtMs) member.sentTopics = null
+  if (member.sentTopics === null) member.fullAtMs = now + FULL_HEARTBEAT_INTERVAL_MS
   const sendsSubscription = !isSubscriptionSent(member)
-  const hasChanges = epoch === 0 || member.mustSendOwned || sendsSubscription
   member.mayBeInGroup = true
   const sent = send(member, epoch)
   // Changes made while this heartbeat is in flight go into the next one.

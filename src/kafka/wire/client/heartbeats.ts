@@ -39,6 +39,12 @@ export const nextHeartbeatDelayMs = (left: number, intervalMs: number): number =
   Math.min(QUICK_MS[QUICK_MS.length - left] ?? Infinity, intervalMs)
 
 /**
+ * How often a member sends a full heartbeat, whose response always has the assignment. Otherwise the coordinator sends each
+ * assignment once, perhaps in response to a delayed heartbeat of a closed connection, and nobody would read those partitions.
+ */
+export const FULL_HEARTBEAT_INTERVAL_MS = 60_000
+
+/**
  * How long to retry a join that fails authorization. A join names all topics, and a new ACL may reach the coordinator
  * later than the broker that listed the topic.
  */

@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Logger } from "effect"
 import { TestClock } from "effect/testing"
+import { consumerGroupHeartbeat } from "../../../../src/kafka/wire/messages/consumerGroupHeartbeat.ts"
 import { passing } from "../../../kit/passing.ts"
 import { AssigningCoordinator } from "../assigningCoordinator.ts"
 import { join } from "../joinMember.ts"
@@ -57,6 +58,26 @@ describe("a KIP-848 member", () => {
       yield* passing(one.membership.commit([position(0, 6)], 1_000))
       assert.strictEqual(coordinator.committed.get("t-0")?.offset, 6)
       yield* passing(one.leave)
+    }))
+
+  it.effect("gets a partition that the coordinator gave to a delayed heartbeat", () =>
+    Effect.gen(function*() {
+      const coordinator = new AssigningCoordinator({ t: 2 })
+      const one = yield* join(coordinator, "one")
+      yield* one.membership.subscribe(["t"])
+      yield* TestClock.adjust(200)
+      one.finishMs = 19_000
+      const two = yield* join(coordinator, "two")
+      yield* two.membership.subscribe(["t"])
+      yield* TestClock.adjust(15_000)
+      const delayed = coordinator.beats.findLast(({ memberId }) => memberId === coordinator.ids.get("two"))
+      while (coordinator.ownersOf("t-1").length > 0) yield* TestClock.adjust(10)
+      // The released partition is assigned without a new epoch, and nobody reads this response.
+      const sent = coordinator.port("closed").request({ kind: "group", key: "g" }, consumerGroupHeartbeat, delayed)
+      assert.lengthOf((yield* passing(sent)).assignment.topicPartitions, 1)
+      yield* TestClock.adjust(70_000)
+      assert.deepStrictEqual(two.events, ["assigned t-1"])
+      yield* passing(Effect.all([one.leave, two.leave]))
     }))
 
   it.effect("loses all partitions when it is fenced, and rejoins", () =>

@@ -194,6 +194,7 @@ export const shareHeartbeat = (
   return {
     errorCode: code.NONE,
     member,
-    tell: moved || beat.memberEpoch === 0 || beat.topics !== null || beat.memberEpoch !== member.epoch
+    // As in Kafka, a member that comes with its previous epoch is not told again.
+    tell: moved || beat.memberEpoch === 0 || beat.topics !== null
   }
 }
