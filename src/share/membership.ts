@@ -12,7 +12,8 @@ import {
   FULL_HEARTBEAT_INTERVAL_MS,
   QUICK_HEARTBEATS,
   nextHeartbeatDelayMs,
-  resubscribeDelayMs
+  resubscribeDelayMs,
+  sameAssignment
 } from "../kafka/wire/client/heartbeats.ts"
 import { sameList } from "../util/sameList.ts"
 import { shareGroupHeartbeat } from "../kafka/wire/messages/shareGroupHeartbeat.ts"
@@ -199,7 +200,8 @@ const toFatalError = (core: ShareConsumerState, code: number, detail: string | n
 }
 
 const applyHeartbeat = (core: ShareConsumerState, state: MembershipState, response: Heartbeat): void => {
-  if (core.memberEpoch === 0 && response.memberEpoch > 0) {
+  const isJoin = core.memberEpoch === 0
+  if (isJoin && response.memberEpoch > 0) {
     core.emit({ kind: "joined", epoch: response.memberEpoch, again: state.joins++ > 0 })
   }
   core.memberEpoch = response.memberEpoch
@@ -207,7 +209,9 @@ const applyHeartbeat = (core: ShareConsumerState, state: MembershipState, respon
   state.intervalMs = Math.max(100, response.heartbeatIntervalMs)
   if (response.assignment === null) return
   const topics = response.assignment.topicPartitions
-  core.assignment = new Map(topics.map(({ partitions, topicId }) => [topicId, partitions]))
+  const assignment = new Map(topics.map(({ partitions, topicId }) => [topicId, partitions]))
+  if (!isJoin && sameAssignment(core.assignment, assignment)) return
+  core.assignment = assignment
   core.emit({ kind: "assigned", partitions: topics.reduce((sum, { partitions }) => sum + partitions.length, 0) })
   core.routing.openUnsafe()
 }

@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger } from "effect"
 import { TestClock } from "effect/testing"
-import { ACL_PROPAGATION_MS } from "../../src/kafka/wire/client/heartbeats.ts"
+import { ACL_PROPAGATION_MS, FULL_HEARTBEAT_INTERVAL_MS } from "../../src/kafka/wire/client/heartbeats.ts"
 import { brokerError } from "../../src/kafka/wire/errors.ts"
 import * as Code from "../../src/kafka/wire/protocol/errorCodes.ts"
 import { heartbeat, heartbeatPauseMs, join, leave, newMembership, runHeartbeats } from "../../src/share/membership.ts"
@@ -111,6 +111,19 @@ describe("a share group heartbeat", () => {
         { kind: "fenced" },
         { kind: "joined", again: true }
       ])
+    }))
+
+  it.effect("ignores an assignment that a full heartbeat repeats", () =>
+    Effect.gen(function*() {
+      const assignment = { topicPartitions: [{ topicId: "a", partitions: [0, 1] }] }
+      const { beat, core, events, sent } = setUp({ ...OK, assignment })
+      yield* beat
+      core.routing.closeUnsafe()
+      yield* TestClock.adjust(FULL_HEARTBEAT_INTERVAL_MS)
+      yield* beat
+      assertFields(sent[1]?.body, { memberEpoch: 3, subscribedTopicNames: ["orders"] })
+      assertFields(events, [{ kind: "joined" }, { kind: "assigned" }])
+      assert.isFalse(core.routing.isOpen())
     }))
 
   it("follows the first fencing at once, and backs off otherwise", () => {

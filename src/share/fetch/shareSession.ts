@@ -10,8 +10,8 @@
  *    have redelivered them to the same member id.
  *
  * Requests must be sent in order, because an unexpected epoch ends the session. One case gets no such error: the delayed opening
- * fetch of an earlier session replaces this one while both are at epoch 1. So the second fetch names every partition again, and
- * a partition in a response counts as part of the session.
+ * fetch of an earlier session replaces this one while both are at epoch 1. So the second fetch names all its partitions again. The
+ * broker's extra partitions are forgotten once they have appeared in a response.
  */
 export interface TopicIdPartition {
   /** base64url */

@@ -25,12 +25,14 @@ import { type WireError, brokerError } from "../../wire/errors.ts"
 import { explainDenial } from "../../wire/denied.ts"
 import {
   ACL_PROPAGATION_MS,
+  type Assignment,
   FULL_HEARTBEAT_INTERVAL_MS,
   type HeartbeatOptions,
   newMemberId,
   QUICK_HEARTBEATS,
   nextHeartbeatDelayMs,
-  resubscribeDelayMs
+  resubscribeDelayMs,
+  sameAssignment
 } from "../../wire/client/heartbeats.ts"
 import { sameList } from "../../../util/sameList.ts"
 import { consumerGroupHeartbeat } from "../../wire/messages/consumerGroupHeartbeat.ts"
@@ -81,13 +83,6 @@ const classifyHeartbeatError = (code: number, joined: boolean): HeartbeatAction 
 }
 
 // A member's partition assignment (KIP-848).
-
-/** Partitions by topic id. */
-export type Assignment = ReadonlyMap<string, ReadonlyArray<number>>
-
-/** Compares assignments. The order of partitions matters. */
-const sameAssignment = (a: Assignment, b: Assignment): boolean =>
-  a.size === b.size && [...a].every(([topicId, partitions]) => partitions.join() === b.get(topicId)?.join())
 
 /** Partitions as a heartbeat lists them. */
 export const topicsOf = (entries: Iterable<{ readonly topicId: string; readonly partition: number }>) =>

@@ -15,6 +15,13 @@ export interface HeartbeatOptions {
   readonly mayRejoin?: () => boolean
 }
 
+/** Partitions by topic id. */
+export type Assignment = ReadonlyMap<string, ReadonlyArray<number>>
+
+/** Compares assignments. The order of partitions matters. */
+export const sameAssignment = (a: Assignment, b: Assignment): boolean =>
+  a.size === b.size && [...a].every(([topicId, partitions]) => partitions.join() === b.get(topicId)?.join())
+
 /** A random UUID (RFC 9562, version 4; KIP-1082) from Effect's Random, so that a simulation can seed it. */
 export const newMemberId: Effect.Effect<string> = Effect.gen(function*() {
   let hex = ""
@@ -39,8 +46,8 @@ export const nextHeartbeatDelayMs = (left: number, intervalMs: number): number =
   Math.min(QUICK_MS[QUICK_MS.length - left] ?? Infinity, intervalMs)
 
 /**
- * How often a member sends a full heartbeat, whose response always has the assignment. Otherwise the coordinator sends each
- * assignment once, perhaps in response to a delayed heartbeat of a closed connection, and nobody would read those partitions.
+ * How often a member sends a full heartbeat, which makes the coordinator repeat the assignment. It normally sends an assignment
+ * once, and that response is lost if it goes to a delayed heartbeat of a closed connection.
  */
 export const FULL_HEARTBEAT_INTERVAL_MS = 60_000
 

@@ -72,7 +72,7 @@ describe("a KIP-848 member", () => {
       yield* TestClock.adjust(15_000)
       const delayed = coordinator.beats.findLast(({ memberId }) => memberId === coordinator.ids.get("two"))
       while (coordinator.ownersOf("t-1").length > 0) yield* TestClock.adjust(10)
-      // The released partition is assigned without a new epoch, and nobody reads this response.
+      // The released partition is assigned without a new epoch, and the member never gets this response.
       const sent = coordinator.port("closed").request({ kind: "group", key: "g" }, consumerGroupHeartbeat, delayed)
       assert.lengthOf((yield* passing(sent)).assignment.topicPartitions, 1)
       yield* TestClock.adjust(70_000)

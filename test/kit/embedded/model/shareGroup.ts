@@ -194,7 +194,7 @@ export const shareHeartbeat = (
   return {
     errorCode: code.NONE,
     member,
-    // As in Kafka, a member that comes with its previous epoch is not told again.
+    // As in Kafka, the previous epoch is no reason to repeat the assignment.
     tell: moved || beat.memberEpoch === 0 || beat.topics !== null
   }
 }
