@@ -61,7 +61,7 @@ it.each(
   [
     ["U1", "at-least-once trusts the share group", { mode: "share", binding: "at-least-once" }, 1, STUCK],
     ["U1", "KIP-1289 trusts the share group", { mode: "kip-1289" }, 1, STUCK],
-    ["U2", "KIP-1289 commits a repair unchecked", { mode: "kip-1289" }, 33, TWICE]
+    ["U2", "KIP-1289 commits a repair unchecked", { mode: "kip-1289" }, 59, TWICE]
   ] as const
 )("%s: quotas expose that %s", async (mutation, _, variant, first, expected) => {
   const { simulate } = await simulationWith(mutation)
