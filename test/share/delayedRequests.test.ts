@@ -2,6 +2,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
+import { shareFetch } from "../../src/kafka/wire/messages/shareFetch.ts"
+import { shareGroupHeartbeat } from "../../src/kafka/wire/messages/shareGroupHeartbeat.ts"
 import { makeShareConsumer } from "../../src/share/consumer.ts"
 import { makeEmbedded } from "../kit/embedded/embedded.ts"
 import { passing } from "../kit/passing.ts"
@@ -21,15 +23,7 @@ const setUp = Effect.fnUntraced(function*() {
   })
   yield* TestClock.adjust(10_000)
   /** Delays the next request of this API, and closes its connection. */
-  const delayNext = (name: string) => {
-    const delayed = { isSent: false }
-    embedded.faults(({ apiName }) => {
-      if (apiName !== name || delayed.isSent) return null
-      delayed.isSent = true
-      return { kind: "late", byMs: DELAY_MS }
-    })
-    return delayed
-  }
+  const delayNext = (api) => embedded.control(api, () => ({ kind: "late", byMs: DELAY_MS }))
   const poll = Effect.map(
     passing(consumer.poll(LIMITS)),
     (all) => all.map(({ partition, topic }) => `${topic}-${partition}`)
@@ -41,9 +35,9 @@ describe("a share consumer", () => {
   it.effect("reads its own partitions after a delayed fetch has replaced its session", () =>
     Effect.gen(function*() {
       const { consumer, delayNext, embedded, poll } = yield* setUp()
-      const delayed = delayNext("ShareFetch")
+      const delayed = delayNext(shareFetch)
       yield* passing(consumer.poll({ ...LIMITS, maxWaitMs: 10 }))
-      assert.isTrue(delayed.isSent)
+      assert.isTrue(delayed.used)
       yield* consumer.subscribe(["new"])
       embedded.append("new", 0, [{ value: "first" }])
       yield* TestClock.adjust(5_000)
@@ -63,8 +57,8 @@ describe("a share consumer", () => {
       const { consumer, delayNext, embedded } = yield* setUp()
       yield* consumer.subscribe(["old", "later"])
       yield* TestClock.adjust(10_000)
-      const delayed = delayNext("ShareGroupHeartbeat")
-      while (!delayed.isSent) yield* TestClock.adjust(10)
+      const delayed = delayNext(shareGroupHeartbeat)
+      while (!delayed.used) yield* TestClock.adjust(10)
       yield* TestClock.adjust(DELAY_MS - 20)
       embedded.createTopic("later", { partitions: 1 })
       yield* TestClock.adjust(70_000)

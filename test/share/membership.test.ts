@@ -73,7 +73,7 @@ describe("share group membership", () => {
       const inVain = tries()
       yield* TestClock.adjust(70_000)
       assert.include(source.members.get(consumer.memberId).topics, "late")
-      assert.isAtMost(tries(), inVain + 2, "the accepted subscription, and a full heartbeat a minute later")
+      assert.strictEqual(tries(), inVain + 2, "the accepted subscription, and a full heartbeat a minute later")
       yield* passing(consumer.poll(LIMITS))
       assert.deepStrictEqual(events.filter(({ kind }) => kind === "fenced" || kind === "joined").length, 1)
     })).pipe(Effect.provide(Logger.layer([]))))
