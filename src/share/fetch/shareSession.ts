@@ -9,9 +9,11 @@
  * 3. A reset starts a new generation. Records from an older one must not be acknowledged: the broker has released them, and may
  *    have redelivered them to the same member id.
  *
- * Requests must be sent in order, because an unexpected epoch ends the session. One case gets no such error: the delayed opening
- * fetch of an earlier session replaces this one while both are at epoch 1. So the second fetch names all its partitions again. The
- * broker's extra partitions are forgotten once they have appeared in a response.
+ * Requests must be sent in order, because an unexpected epoch ends the session.
+ *
+ * A delayed epoch-0 fetch from a closed connection replaces the broker's session with one that may have other partitions. If the
+ * member is at epoch 1 too, the broker returns no error. To restore invariant 2, the second fetch lists all its partitions again,
+ * and the member removes each extra partition that appears in a response.
  */
 export interface TopicIdPartition {
   /** base64url */

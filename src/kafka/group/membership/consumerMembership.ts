@@ -372,6 +372,7 @@ const heartbeat = Effect.fnUntraced(function*(member: Member): Effect.fn.Return<
   const now = yield* nowMs
   if (now >= member.resendAtMs) member.sentTopics = null
   const hasChanges = epoch === 0 || member.mustSendOwned || !isSubscriptionSent(member)
+  // The periodic full heartbeat is not a change, so no quick heartbeats follow it.
   if (now >= member.fullAtMs) member.sentTopics = null
   if (member.sentTopics === null) member.fullAtMs = now + FULL_HEARTBEAT_INTERVAL_MS
   const sendsSubscription = !isSubscriptionSent(member)

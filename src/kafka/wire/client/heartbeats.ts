@@ -46,8 +46,9 @@ export const nextHeartbeatDelayMs = (left: number, intervalMs: number): number =
   Math.min(QUICK_MS[QUICK_MS.length - left] ?? Infinity, intervalMs)
 
 /**
- * How often a member sends a full heartbeat, which makes the coordinator repeat the assignment. It normally sends an assignment
- * once, and that response is lost if it goes to a delayed heartbeat of a closed connection.
+ * How often a member sends a full heartbeat, with its unchanged subscription, so that the coordinator repeats the assignment.
+ * The coordinator sends a new assignment only once. The member misses it if it is in the response to a delayed heartbeat whose
+ * connection has closed.
  */
 export const FULL_HEARTBEAT_INTERVAL_MS = 60_000
 
