@@ -145,8 +145,8 @@ const isReordered = (site: HealthySite, partitions = site.listPartitions("primar
   })
 
 /** `--allow` covers every group, so it would hide a false alarm. */
-const judgeRereads = (site: HealthySite, promote: Process): void => {
-  for (const { message, subject } of listFindings(promote).filter(({ code }) => code === "group-rereads")) {
+const judgeRereads = (site: HealthySite, command: Process): void => {
+  for (const { message, subject } of listFindings(command).filter(({ code }) => code === "group-rereads")) {
     const group = GROUPS.find(({ name }) => name === subject.name)
     const partitions = group === undefined
       ? site.listPartitions("primary").filter(({ topic }) => topic === site.abandonedGroups.get(subject.name))
@@ -157,27 +157,44 @@ const judgeRereads = (site: HealthySite, promote: Process): void => {
   }
 }
 
-/** Follows docs/guides/move.md. Returns false if the history cannot go on. */
-export const move = Effect.fnUntraced(function*(site: HealthySite, { race }: HealthyStepOf<"move">) {
-  yield* converge(site, 0)
-  // An at-least-once flow has duplicated a record, which `promote` rightly reports.
-  if (site.records.values().some(({ copies }) => copies > 1)) return false
-  if (race !== undefined) armRace(site, race)
-  // No offset divides reordered records into read and unread ones, and this file has given up their order.
-  const allowed = !keepsOrder(site.scene) && isReordered(site) ? ["--allow", "group-rereads"] : []
-  const flags = ["--to", site.standby, "--wait", "10m", "--json", ...allowed]
-  const promote = yield* startCommand(site, "promote", FILE, ...flags)
-  const isWaiting = () => promote.lines.some((line) => line.includes("waiting for the clients"))
-  yield* expect(site, "the prompt of promote", () => isWaiting() || promote.code !== null)
-  if (promote.code === null) {
+/** Runs `promote` to its end. The clients stop when it asks for that. */
+const runPromote = Effect.fnUntraced(function*(site: HealthySite, ...flags: ReadonlyArray<string>) {
+  const command = yield* startCommand(site, "promote", FILE, "--to", site.standby, "--wait", "10m", "--json", ...flags)
+  const isWaiting = () => command.lines.some((line) => line.includes("waiting for the clients"))
+  yield* expect(site, "the prompt of promote", () => isWaiting() || command.code !== null)
+  if (command.code === null && site.isProtected) {
     produce(site)
     yield* consume(site)
     site.note(`the clients of ${site.primary} stop`)
     yield* stopApplications(site)
     site.isProtected = false
   }
-  if (!(yield* finish(site, promote))) return false
-  if (allowed.length > 0) judgeRereads(site, promote)
+  yield* expect(site, "the end of promote", () => command.code !== null)
+  return command
+})
+
+/** No offset divides reordered records into read and unread ones, and this file has given up their order. */
+const mayAllowRereads = (site: HealthySite, refused: Process): boolean =>
+  listFindings(refused).some(({ code, outcome }) => code === "group-rereads" && outcome === "stops") &&
+  !keepsOrder(site.scene) && isReordered(site)
+
+/** Returns whether the topics have moved. The clients' last records can be reordered too, so the operator decides after a refusal. */
+const promote = Effect.fnUntraced(function*(site: HealthySite) {
+  const first = yield* runPromote(site)
+  if (!mayAllowRereads(site, first)) return yield* finish(site, first)
+  judgeRereads(site, first)
+  const second = yield* runPromote(site, "--allow", "group-rereads")
+  judgeRereads(site, second)
+  return yield* finish(site, second)
+})
+
+/** Follows docs/guides/move.md. Returns false if the history cannot go on. */
+export const move = Effect.fnUntraced(function*(site: HealthySite, { race }: HealthyStepOf<"move">) {
+  yield* converge(site, 0)
+  // An at-least-once flow has duplicated a record, which `promote` rightly reports.
+  if (site.records.values().some(({ copies }) => copies > 1)) return false
+  if (race !== undefined) armRace(site, race)
+  if (!(yield* promote(site))) return false
   judgeNewCopies(site)
   for (const record of listUnmirrored(site)) {
     if (lacksCopy(record)) site.object("promoted without a record", describeRecord(record))
