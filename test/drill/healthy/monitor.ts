@@ -77,22 +77,27 @@ const findCallForAttention = (status: StatusInput): string | undefined => {
   return tone === "warn" || tone === "bad" ? `the page says "${text}"` : undefined
 }
 
-/** A cluster whose only broker is down does need attention, and so do processes whose transforms differ. */
-const mayNeedAttention = ({ editedAtMs, nowMs, offlineUntilMs, scene }: HealthySite): boolean =>
-  nowMs <= offlineUntilMs + RECONNECT_MS || (scene.processes > 1 && nowMs <= editedAtMs + PASSING_MS)
+const OUTAGE = /^the (source|target) "\w+" is unreachable$/
+const OTHER_SETTINGS = /^the task "processes" has a problem$/
+
+/** A cluster whose only broker is down does need attention, and so do processes whose transforms differ. Each excuses only its own headline. */
+const needsAttention = ({ editedAtMs, nowMs, offlineUntilMs, scene }: HealthySite, headline: string): boolean =>
+  (OUTAGE.test(headline) && nowMs <= offlineUntilMs + RECONNECT_MS) ||
+  (OTHER_SETTINGS.test(headline) && scene.processes > 1 && nowMs <= editedAtMs + PASSING_MS)
 
 const judgeHeadline = Effect.fnUntraced(function*(site: HealthySite, { name, status }: Process) {
-  if (status === null || site.isInjured || mayNeedAttention(site)) return
+  if (status === null || site.isInjured) return
   const document = yield* status
   const call = findCallForAttention(document)
   // `judgeFlow` reports a flow that is not ready.
   if (call === undefined || (site.isProtected && document.flows.some(({ failover }) => failover?.ready === false))) {
     return
   }
-  const { code = "no finding", message = "" } = document.flows.flatMap(({ summary }) =>
-    summary?.causes ?? []
-  )[0]?.evidence ?? {}
-  site.object(`asks for attention for ${code}`, `${name}: ${call} ${message}`)
+  const causes = document.flows.flatMap(({ summary }) => summary?.causes ?? [])
+  const needless = causes.find(({ headline }) => !needsAttention(site, headline))
+  if (causes.length > 0 && needless === undefined) return
+  const { code = "no finding", message = "" } = needless?.evidence ?? {}
+  site.object(`asks for attention for ${code}`, `${name}: ${needless?.headline ?? call}: ${message}`)
 })
 
 /** By process and flow. */
