@@ -77,10 +77,11 @@ const findCallForAttention = (status: StatusInput): string | undefined => {
   return tone === "warn" || tone === "bad" ? `the page says "${text}"` : undefined
 }
 
-const OUTAGE = /^the (source|target) "\w+" is unreachable$/
+/** A process can find its partitions blocked before it finds that the whole cluster is down. */
+const OUTAGE = /^the (source|target) "\w+" is unreachable$| blocked in this process/
 const OTHER_SETTINGS = /^the task "processes" has a problem$/
 
-/** A cluster whose only broker is down does need attention, and so do processes whose transforms differ. Each excuses only its own headline. */
+/** A cluster whose only broker is down does need attention, and so do processes whose transforms differ. Each excuses only its own headlines. */
 const needsAttention = ({ editedAtMs, nowMs, offlineUntilMs, scene }: HealthySite, headline: string): boolean =>
   (OUTAGE.test(headline) && nowMs <= offlineUntilMs + RECONNECT_MS) ||
   (OTHER_SETTINGS.test(headline) && scene.processes > 1 && nowMs <= editedAtMs + PASSING_MS)

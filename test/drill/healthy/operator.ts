@@ -21,12 +21,16 @@ export const listFindings = ({ out }: Process) => {
   return report.flows?.flatMap((flow) => flow.findingDetails ?? []) ?? []
 }
 
+const noteExit = (site: HealthySite, command: Process): void => {
+  site.note(`  ${command.name} exits with ${command.code}`)
+  site.note(command.out, true)
+}
+
 /** Returns whether the command has succeeded, as it must. */
 const finish = Effect.fnUntraced(function*(site: HealthySite, command: Process) {
   const [name] = command.args
   yield* expect(site, `the end of ${name}`, () => command.code !== null)
-  site.note(`  ${command.name} exits with ${command.code}`)
-  site.note(command.out, true)
+  noteExit(site, command)
   if (command.code === 0 || command.code === null) return command.code === 0
   const cause = listFindings(command).find(({ outcome }) => outcome === "stops")
   site.object(`${name} refuses for ${cause?.code ?? "an error"}`, cause?.message ?? command.lines.slice(-3).join(" "))
@@ -173,16 +177,19 @@ const runPromote = Effect.fnUntraced(function*(site: HealthySite, ...flags: Read
   return command
 })
 
-/** No offset divides reordered records into read and unread ones, and this file has given up their order. */
-const mayAllowRereads = (site: HealthySite, refused: Process): boolean =>
-  listFindings(refused).some(({ code, outcome }) => code === "group-rereads" && outcome === "stops") &&
-  !keepsOrder(site.scene) && isReordered(site)
+const refusesOnlyForRereads = (command: Process): boolean => {
+  const causes = listFindings(command).filter(({ outcome }) => outcome === "stops")
+  return causes.length > 0 && causes.every(({ code }) => code === "group-rereads")
+}
 
 /** Returns whether the topics have moved. The clients' last records can be reordered too, so the operator decides after a refusal. */
 const promote = Effect.fnUntraced(function*(site: HealthySite) {
   const first = yield* runPromote(site)
-  if (!mayAllowRereads(site, first)) return yield* finish(site, first)
-  judgeRereads(site, first)
+  // No offset divides reordered records into read and unread ones, and this file has given up their order.
+  const mayReread = !keepsOrder(site.scene) && isReordered(site)
+  if (mayReread) judgeRereads(site, first)
+  if (!mayReread || !refusesOnlyForRereads(first)) return yield* finish(site, first)
+  noteExit(site, first)
   const second = yield* runPromote(site, "--allow", "group-rereads")
   judgeRereads(site, second)
   return yield* finish(site, second)
