@@ -6,6 +6,7 @@
  * condition that only the "summary" has, such as a pause.
  */
 import { findDefinition } from "../../catalog/catalog.ts"
+import { TOPIC_AUTHORIZATION_FAILED } from "../../kafka/wire/protocol/errorCodes.ts"
 import { kafkaError } from "../../kafka/wire/protocol/kafkaErrors.ts"
 import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
 import type { CauseStatus } from "../../metrics/summaryStatus.ts"
@@ -43,6 +44,11 @@ const OUTAGE_CLASSES: ReadonlySet<string> = new Set(["retriable", "refresh", "co
 
 const toStalledTrait = ({ subject }: SummarizedProblem): string => `stalled ${subject?.name}`
 
+const toErrorTrait = (errorCode: number): string => `error ${errorCode}`
+
+const isTopicDenial = ({ code, subject }: SummarizedProblem): boolean =>
+  code === "mirror-denied" && subject?.kind === "topic"
+
 /** Ends a headline with the first topics, partitions or groups that its problems name. */
 const addNames = (describe: (count: number) => string): Symptom["makeHeadline"] => (count, problems) => {
   const names = [...new Set(problems.flatMap((problem) => problem.topics ?? nameSubject(problem) ?? []))]
@@ -62,19 +68,25 @@ export const toFinding = (
   { cause, code = "", message, records = null, remedies = [], subject = aboutFlow(name) }: SummarizedProblem
 ): GroupedFinding => ({ cause, code, message, records, remedies, subject })
 
+const listFindingTraits = (problem: SummarizedProblem): ReadonlyArray<string> => {
+  const { code = "" } = problem
+  if (isTopicDenial(problem)) return [toErrorTrait(TOPIC_AUTHORIZATION_FAILED), toStalledTrait(problem)]
+  if (code === "partition-stalled") return [toStalledTrait(problem)]
+  return listOutages(code).length === 1 ? [code] : []
+}
+
 const presentFinding = (flow: ReportedFlow, problem: SummarizedProblem): Presentation => {
   const { foundAt, severity } = problem
   const finding = toFinding(flow, problem)
   const { code, subject } = finding
-  const follows = listOutages(code)
   return {
     kind: `finding ${code} ${subject.kind}`,
     makeHeadline: (_count, [, ...others]) =>
       makeHeadline([finding, ...others.map((one) => toFinding(flow, one))], flow),
     severity: severity === "problem" ? "problem" : "warning",
     // A finding that an earlier check has left precedes the outage.
-    follows: foundAt === undefined ? follows : [],
-    traits: code === "partition-stalled" ? [toStalledTrait(problem)] : follows.length === 1 ? [code] : []
+    follows: foundAt === undefined ? listOutages(code) : [],
+    traits: listFindingTraits(problem)
   }
 }
 
@@ -160,7 +172,7 @@ const listCauseTraits = (problem: SummarizedProblem): ReadonlyArray<string> => {
   return [
     ...process === undefined ? [] : [`process ${process}`],
     ...task === undefined ? [] : [`task ${task}`],
-    ...errorCode === undefined ? [] : [`error ${errorCode}`],
+    ...errorCode === undefined ? [] : [toErrorTrait(errorCode)],
     // A guard's finding is in its task and in the failover check.
     ...code === undefined || listOutages(code).length > 0 ? [] : [`${code} ${nameSubject(problem)}`]
   ]
@@ -213,7 +225,8 @@ const listOpenProblems = (facts: SummaryFacts): ReadonlyArray<SummarizedProblem>
     ...select("summary", SIDELINED.name),
     ...listStoppages(facts),
     ...select("summary", PAUSE.name),
-    ...select("failover"),
+    ...select("failover").filter(isTopicDenial),
+    ...select("failover").filter((problem) => !isTopicDenial(problem)),
     ...select("summary").filter(({ owner }) => !LISTED_ELSEWHERE.has(owner.name)),
     ...select("task").filter(({ code, subject }) => !noted.has(`${code} ${subject?.name}`))
   ].filter((problem) => !isNote(problem))

@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { renderStatus } from "../../../../src/cli/statusCommand.ts"
+import { aboutTopic } from "../../../../src/flow/findings/finding.ts"
 import type { SummaryFacts } from "../../../../src/service/summary/facts.ts"
 import { summarizeFlow } from "../../../../src/service/summary/summary.ts"
 import { type Flow, partition, status, strayWrite } from "../../../kit/statusDocuments.ts"
@@ -166,6 +167,42 @@ describe("a flow's summary", () => {
       EAST_DOWN,
       "1 partition is blocked in this process (late-0)"
     ])
+  })
+
+  describe("if a DENY stops a topic", () => {
+    const stall = (topic: string) => ({
+      ...makeFlowFinding("partition-stalled", "nothing was mirrored"),
+      subject: aboutTopic(topic),
+      remedies: [{ text: "Check the log" }]
+    })
+    const deny = (pattern: string) => ({
+      ...makeFlowFinding("mirror-denied", "a DENY"),
+      subject: aboutTopic(pattern),
+      remedies: [{ text: "To remove it", command: ["kafka-acls.sh", "--remove"] }]
+    })
+    const blockedOn = (cluster: string) => addProblems(BLOCKED, block("logs", "denied", { cluster, errorCode: 29 }))
+
+    it.each([
+      ["the process cannot write it", blockedOn("target"), "logs", 1],
+      ["the process cannot read it", blockedOn("source"), "logs", 1],
+      ["the DENY has a prefix", blockedOn("target"), "log*", 1],
+      ["other processes have its partitions", WELL, "logs", 1],
+      // Only those processes have the broker's error, which connects the two.
+      ["other processes have its partitions, and the DENY has a prefix", WELL, "log*", 2]
+    ])("the next step removes the DENY (%s)", (_case, before, pattern, headlines) => {
+      const facts = addFindings(before, stall("logs"), deny(pattern))
+      assert.deepStrictEqual(listCommands(facts), ["kafka-acls.sh --remove"])
+      assert.lengthOf(listHeadlines(facts), headlines)
+    })
+
+    it("another topic that is blocked or stalled keeps its own headline", () => {
+      const facts = addFindings(addProblems(BLOCKED, block("audit", "too large")), stall("clicks"), deny("logs"))
+      assert.deepStrictEqual(listHeadlines(facts), [
+        "1 partition is blocked in this process (audit-0)",
+        "a DENY keeps the mirror from topic logs",
+        "records of topic clicks are not reaching \"west\""
+      ])
+    })
   })
 
   it("shows a stalled sync once, although both its task and the failover check report it", () => {
