@@ -1,4 +1,4 @@
-/** A long run of a healthy standby, which must stay ready and quiet, and then faults, each of which must have one true headline. */
+/** A long run of a healthy standby, which must stay ready and quiet, and then faults, each of which must have one true headline or a warning. */
 import { appendFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
@@ -26,6 +26,10 @@ interface NamedFault {
   readonly begin: (site: Site) => Promise<() => unknown>
   /** Matches the headline and its evidence, in every process that can know the cause. */
   readonly cause: RegExp
+  /** Set if nobody has to act. Every process must then be ready without a headline, and `cause` matches one of its warnings. */
+  readonly isWarning?: true
+  /** Matches the next steps. */
+  readonly remedy?: RegExp
   /** Set if only the first process can know it. The others must be ready without a headline, and one must log this. */
   readonly othersLog?: RegExp
 }
@@ -69,7 +73,8 @@ export const NAMED_FAULTS: ReadonlyArray<NamedFault> = [{
     await deny(west, "mirror", WRITE_PAYMENTS)
     return () => undeny(west, "mirror", WRITE_PAYMENTS)
   },
-  cause: /^(\d partitions? (is|are) blocked.*AUTHORIZATION_FAILED|.*\[partition-stalled\].*payments)/
+  cause: /^(\d partitions? (is|are) blocked.*AUTHORIZATION_FAILED|.*\[mirror-denied\].*payments)/,
+  remedy: /kafka-acls\.sh .* --remove .*--topic payments/
 }, {
   name: "copy-compacted",
   begin: async ({ file, west }) => {
@@ -91,7 +96,8 @@ export const NAMED_FAULTS: ReadonlyArray<NamedFault> = [{
     await deleteRecords(site.east, "purged", 0, 15)
     return () => commitOffsets(site.east, "purged", [{ topic: "purged", partition: 0, offset: 15 }])
   },
-  cause: /\[group-reads-deleted\].*purged/
+  cause: /\[group-reads-deleted\].*purged/,
+  isWarning: true
 }, {
   name: "group-deleted",
   begin: async (site) => {
@@ -99,7 +105,8 @@ export const NAMED_FAULTS: ReadonlyArray<NamedFault> = [{
     await deleteGroup(site.east, "restarted")
     return () => deleteGroup(site.west, "restarted")
   },
-  cause: /\[group-only-on-target\].*restarted/
+  cause: /\[group-only-on-target\].*restarted/,
+  isWarning: true
 }, {
   name: "source-down",
   begin: async ({ east }) => {
@@ -132,6 +139,16 @@ const describeCause = ({ evidence, headline }: CauseStatus): string =>
   `${headline}: [${evidence?.code ?? ""}] ${evidence?.message ?? ""}`
 
 const listCauses = ({ summary }: Flow): ReadonlyArray<string> => summary?.causes.map(describeCause) ?? []
+
+const listWarnings = ({ summary }: Flow): ReadonlyArray<string> =>
+  summary?.warnings?.map(({ code, message }) => `[${code}] ${message}`) ?? []
+
+const describeNextSteps = ({ summary }: Flow): string => summary?.nextSteps.map(({ text }) => text).join(" ") ?? ""
+
+const describeSummary = (flow: Flow): string =>
+  `[${listCauses(flow).join(" | ")}], warns [${listWarnings(flow).join(" | ")}] and advises "${
+    describeNextSteps(flow)
+  }"`
 
 const countNotes = (flows: ReadonlyArray<Flow>): number =>
   Math.max(
@@ -185,28 +202,36 @@ const watchHealthy = async (standby: Standby, minutes: number): Promise<void> =>
   journal.check("the standby has each record once, in order", standby.workloads.flatMap((one) => one.listCopyErrors()))
 }
 
-const expectHeadline = async (standby: Standby, { begin, cause, othersLog }: NamedFault): Promise<void> => {
+const expectNamed = async (standby: Standby, fault: NamedFault): Promise<void> => {
+  const { begin, cause, isWarning, othersLog, remedy } = fault
   const { journal, processes, site } = standby
   const isExpected = (flow: Flow, n: number): boolean => {
     const causes = listCauses(flow)
-    if (othersLog !== undefined && n > 0) return isReady(flow) && causes.length === 0
-    return causes.length === 1 && cause.test(causes[0]!)
+    const isWell = isReady(flow) && causes.length === 0
+    if (othersLog !== undefined && n > 0) return isWell
+    if (isWarning) return isWell && listWarnings(flow).some((warning) => cause.test(warning))
+    return causes.length === 1 && cause.test(causes[0]!) && (remedy?.test(describeNextSteps(flow)) ?? true)
   }
   const countLogged = (): number =>
     processes.slice(1).flatMap(({ logs }) => logs()).filter(({ msg }) => othersLog?.test(String(msg))).length
   const loggedBefore = countLogged()
   const listWrong = async (): Promise<ReadonlyArray<string>> => [
     ...(await readFlows(standby)).flatMap((flow, n) =>
-      isExpected(flow, n) ? [] : [`process ${n + 1} reports [${listCauses(flow).join(" | ")}]`]
+      isExpected(flow, n) ? [] : [`process ${n + 1} reports ${describeSummary(flow)}`]
     ),
     ...othersLog === undefined || countLogged() > loggedBefore ? [] : [`no other process has logged ${othersLog}`]
   ]
   const end = await begin(site)
   const heldUntilMs = Date.now() + HOLD_MS
-  await journal.eventually("every process that can know the cause has it as its one headline", listWrong)
+  const place = isWarning ? "among its warnings" : "as its one headline"
+  await journal.eventually(`every process that can know the cause has it ${place}`, listWrong)
   await sleep(Math.max(0, heldUntilMs - Date.now()))
   journal.check("that is still so", await listWrong())
   await end()
+  await journal.eventually(
+    "no process warns of the cause",
+    async () => (await readFlows(standby)).flatMap(listWarnings).filter((warning) => cause.test(warning))
+  )
   await expectWell(standby)
 }
 
@@ -231,7 +256,7 @@ export const soakStandby = async (prometheusProgram: string, { faults, minutes, 
   const phases: ReadonlyArray<readonly [name: string, run: () => Promise<void>]> = [
     ["start", () => expectWell(standby)],
     ["healthy", () => watchHealthy(standby, minutes)],
-    ...faults.map((fault) => [fault.name, () => expectHeadline(standby, fault)] as const)
+    ...faults.map((fault) => [fault.name, () => expectNamed(standby, fault)] as const)
   ]
   const saveLogs = async (): Promise<void> =>
     processes.forEach(({ output }, n) => writeFileSync(join(folder, `process-${n + 1}.log`), output()))
