@@ -78,7 +78,7 @@ const findCallForAttention = (status: StatusInput): string | undefined => {
 }
 
 /** A process can find its partitions blocked before it finds that the whole cluster is down. */
-const OUTAGE = /^the (source|target) "\w+" is unreachable$| blocked in this process/
+const OUTAGE = /^the (source|target) "\w+" is unreachable$|^\d+ partitions? (is|are) blocked in this process/
 const OTHER_SETTINGS = /^the task "processes" has a problem$/
 
 /** A cluster whose only broker is down does need attention, and so do processes whose transforms differ. Each excuses only its own headlines. */
