@@ -73,7 +73,7 @@ export const NAMED_FAULTS: ReadonlyArray<NamedFault> = [{
     await deny(west, "mirror", WRITE_PAYMENTS)
     return () => undeny(west, "mirror", WRITE_PAYMENTS)
   },
-  cause: /^(\d partitions? (is|are) blocked.*AUTHORIZATION_FAILED|.*\[mirror-denied\].*payments)/,
+  cause: /\[mirror-denied\].*payments/,
   remedy: /kafka-acls\.sh .* --remove .*--topic payments/
 }, {
   name: "copy-compacted",

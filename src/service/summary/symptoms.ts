@@ -44,11 +44,6 @@ const OUTAGE_CLASSES: ReadonlySet<string> = new Set(["retriable", "refresh", "co
 
 const toStalledTrait = ({ subject }: SummarizedProblem): string => `stalled ${subject?.name}`
 
-const toErrorTrait = (errorCode: number): string => `error ${errorCode}`
-
-const isTopicDenial = ({ code, subject }: SummarizedProblem): boolean =>
-  code === "mirror-denied" && subject?.kind === "topic"
-
 /** Ends a headline with the first topics, partitions or groups that its problems name. */
 const addNames = (describe: (count: number) => string): Symptom["makeHeadline"] => (count, problems) => {
   const names = [...new Set(problems.flatMap((problem) => problem.topics ?? nameSubject(problem) ?? []))]
@@ -68,25 +63,19 @@ export const toFinding = (
   { cause, code = "", message, records = null, remedies = [], subject = aboutFlow(name) }: SummarizedProblem
 ): GroupedFinding => ({ cause, code, message, records, remedies, subject })
 
-const listFindingTraits = (problem: SummarizedProblem): ReadonlyArray<string> => {
-  const { code = "" } = problem
-  if (isTopicDenial(problem)) return [toErrorTrait(TOPIC_AUTHORIZATION_FAILED), toStalledTrait(problem)]
-  if (code === "partition-stalled") return [toStalledTrait(problem)]
-  return listOutages(code).length === 1 ? [code] : []
-}
-
 const presentFinding = (flow: ReportedFlow, problem: SummarizedProblem): Presentation => {
   const { foundAt, severity } = problem
   const finding = toFinding(flow, problem)
   const { code, subject } = finding
+  const follows = listOutages(code)
   return {
     kind: `finding ${code} ${subject.kind}`,
     makeHeadline: (_count, [, ...others]) =>
       makeHeadline([finding, ...others.map((one) => toFinding(flow, one))], flow),
     severity: severity === "problem" ? "problem" : "warning",
     // A finding that an earlier check has left precedes the outage.
-    follows: foundAt === undefined ? listOutages(code) : [],
-    traits: listFindingTraits(problem)
+    follows: foundAt === undefined ? follows : [],
+    traits: code === "partition-stalled" ? [toStalledTrait(problem)] : follows.length === 1 ? [code] : []
   }
 }
 
@@ -172,7 +161,7 @@ const listCauseTraits = (problem: SummarizedProblem): ReadonlyArray<string> => {
   return [
     ...process === undefined ? [] : [`process ${process}`],
     ...task === undefined ? [] : [`task ${task}`],
-    ...errorCode === undefined ? [] : [toErrorTrait(errorCode)],
+    ...errorCode === undefined ? [] : [`error ${errorCode}`],
     // A guard's finding is in its task and in the failover check.
     ...code === undefined || listOutages(code).length > 0 ? [] : [`${code} ${nameSubject(problem)}`]
   ]
@@ -225,15 +214,51 @@ const listOpenProblems = (facts: SummaryFacts): ReadonlyArray<SummarizedProblem>
     ...select("summary", SIDELINED.name),
     ...listStoppages(facts),
     ...select("summary", PAUSE.name),
-    ...select("failover").filter(isTopicDenial),
-    ...select("failover").filter((problem) => !isTopicDenial(problem)),
+    ...select("failover"),
     ...select("summary").filter(({ owner }) => !LISTED_ELSEWHERE.has(owner.name)),
     ...select("task").filter(({ code, subject }) => !noted.has(`${code} ${subject?.name}`))
   ].filter((problem) => !isNote(problem))
 }
 
+/** A finding that the mirror has no access to a topic. A check that has merely failed does not show that. */
+const isDenial = ({ problem: { code = "", owner, subject } }: Symptom): boolean => {
+  const { followsDenial = false, kind } = findDefinition(code) ?? {}
+  const isObserved = code === "mirror-denied" || (followsDenial && kind === "state")
+  return isObserved && owner.shownAs === "failover" && subject?.kind === "topic"
+}
+
+/** A stall that names a task has a known cause, such as an open transaction. */
+const mayFollowDenial = ({ problem: { cause, code, owner } }: Symptom): boolean =>
+  owner.shownAs === "partition"
+    ? cause?.errorCode === TOPIC_AUTHORIZATION_FAILED
+    : code === "partition-stalled" && cause?.task === undefined
+
+/** The subject of a DENY for several topics is its pattern. */
+const coversTopic = (denial: Symptom, symptom: Symptom): boolean => {
+  const [pattern = "", topic = ""] = [denial.problem.subject?.name, symptom.problem.subject?.name]
+  return pattern.endsWith("*") ? topic.startsWith(pattern.slice(0, -1)) : topic === pattern
+}
+
+/**
+ * Only a denial has the remedy for the partitions that it stops, so it moves in front of the first of them. They lose their other
+ * traits, because an error code or a process would connect them to unrelated topics.
+ */
+const attributeToDenials = (symptoms: ReadonlyArray<Symptom>): ReadonlyArray<Symptom> => {
+  const toTrait = ({ problem }: Symptom): string => `denied ${problem.subject?.name}`
+  const denials = new Map(
+    symptoms.filter(isDenial).map((one) => [one, { ...one, traits: [...one.traits, toTrait(one)] }])
+  )
+  const ordered = symptoms.flatMap((symptom) => {
+    const denial = mayFollowDenial(symptom) ? denials.values().find((one) => coversTopic(one, symptom)) : undefined
+    return denial === undefined
+      ? [denials.get(symptom) ?? symptom]
+      : [denial, { ...symptom, traits: [toTrait(denial)] }]
+  })
+  return [...new Set(ordered)]
+}
+
 export const listSymptoms = (facts: SummaryFacts): ReadonlyArray<Symptom> =>
-  listOpenProblems(facts).filter(needsAttention).map((problem) => toSymptom(facts.flow, problem))
+  attributeToDenials(listOpenProblems(facts).filter(needsAttention).map((problem) => toSymptom(facts.flow, problem)))
 
 /** The open problems that need no attention, the largest first. A guard's finding is in its task and in the failover check. */
 export const listWarnings = (facts: SummaryFacts): ReadonlyArray<AdviceStatus> => {

@@ -22,7 +22,7 @@ const describeCode = (code: number, detail: string | null): string => {
 export const remedyFor = (code: number, detail: string | null, topic: string): string => {
   switch (kafkaError(code).name) {
     case "TOPIC_AUTHORIZATION_FAILED":
-      return `. Give the flow's principal on the target an ACL that allows Write on topic ${topic}, and remove any that denies it`
+      return `. Give the flow's principal on the target an ACL that allows Write on topic ${topic}, and remove any DENY that overrides the ACL`
     case "NOT_ENOUGH_REPLICAS":
     case "NOT_ENOUGH_REPLICAS_AFTER_APPEND":
       // Brokers also use this code for transaction coordinator errors, which the detail then names.

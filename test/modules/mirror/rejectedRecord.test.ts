@@ -79,7 +79,7 @@ it("a missing key is blamed only on a compacted topic, and on transforms only if
 it("a partition that takes no records is named with the remedy", () => {
   const blocked = (code: number, detail: string | null = null) =>
     new PartitionBlocked({ ...about, code, detail }).message
-  assert.include(blocked(29), "an ACL that allows Write on topic east.orders, and remove any that denies it")
+  assert.include(blocked(29), "an ACL that allows Write on topic east.orders, and remove any DENY")
   assert.include(blocked(19), "min.insync.replicas of east.orders")
   assert.notInclude(blocked(19, "the transaction's coordinator does not answer"), "min.insync.replicas")
 })

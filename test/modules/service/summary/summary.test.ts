@@ -169,39 +169,71 @@ describe("a flow's summary", () => {
     ])
   })
 
-  describe("if a DENY stops a topic", () => {
-    const stall = (topic: string) => ({
+  describe("if the mirror has no access to a topic", () => {
+    const stall = (topic: string, cause: object = { process: "b" }) => ({
       ...makeFlowFinding("partition-stalled", "nothing was mirrored"),
       subject: aboutTopic(topic),
+      cause,
       remedies: [{ text: "Check the log" }]
     })
-    const deny = (pattern: string) => ({
-      ...makeFlowFinding("mirror-denied", "a DENY"),
+    const deny = (pattern: string, code = "mirror-denied") => ({
+      ...makeFlowFinding(code, "a DENY"),
       subject: aboutTopic(pattern),
       remedies: [{ text: "To remove it", command: ["kafka-acls.sh", "--remove"] }]
     })
-    const blockedOn = (cluster: string) => addProblems(BLOCKED, block("logs", "denied", { cluster, errorCode: 29 }))
+    const refuse = (topic: string, cluster = "target") =>
+      addProblems(BLOCKED, block(topic, "denied", { cluster, errorCode: 29 }))
+    const DENIED = "a DENY keeps the mirror from topic logs"
+    const describeStall = (topic: string) => `records of topic ${topic} are not reaching "west"`
 
     it.each([
-      ["the process cannot write it", blockedOn("target"), "logs", 1],
-      ["the process cannot read it", blockedOn("source"), "logs", 1],
-      ["the DENY has a prefix", blockedOn("target"), "log*", 1],
-      ["other processes have its partitions", WELL, "logs", 1],
-      // Only those processes have the broker's error, which connects the two.
-      ["other processes have its partitions, and the DENY has a prefix", WELL, "log*", 2]
-    ])("the next step removes the DENY (%s)", (_case, before, pattern, headlines) => {
-      const facts = addFindings(before, stall("logs"), deny(pattern))
+      ["the process cannot write it", refuse("logs"), deny("logs")],
+      ["the process cannot read it", refuse("logs", "source"), deny("logs")],
+      ["the DENY has a prefix", refuse("logs"), deny("log*")],
+      ["the DENY hides it", refuse("logs", "source"), deny("logs", "source-topic-hidden")],
+      ["the DENY hides its copy", refuse("logs"), deny("logs", "target-topic-missing")],
+      ["other processes have its partitions", WELL, deny("logs")],
+      ["other processes have its partitions, and the DENY is for every topic", WELL, deny("*")]
+    ])("the DENY has the only headline, and the next step removes it (%s)", (_case, before, denial) => {
+      const facts = addFindings(before, stall("logs"), denial)
+      assert.deepStrictEqual(summarizeFlow(facts).causes.map(({ evidence }) => evidence?.code), [denial.code])
       assert.deepStrictEqual(listCommands(facts), ["kafka-acls.sh --remove"])
-      assert.lengthOf(listHeadlines(facts), headlines)
     })
 
-    it("another topic that is blocked or stalled keeps its own headline", () => {
-      const facts = addFindings(addProblems(BLOCKED, block("audit", "too large")), stall("clicks"), deny("logs"))
-      assert.deepStrictEqual(listHeadlines(facts), [
-        "1 partition is blocked in this process (audit-0)",
-        "a DENY keeps the mirror from topic logs",
-        "records of topic clicks are not reaching \"west\""
-      ])
+    it.each([
+      [
+        "another topic lacks an ALLOW",
+        addFindings(refuse("audit"), stall("logs"), deny("logs")),
+        ["1 partition is blocked in this process (audit-0)", DENIED]
+      ],
+      [
+        "a record is too large",
+        addFindings(addProblems(BLOCKED, block("logs", "too large")), deny("logs")),
+        ["1 partition is blocked in this process (logs-0)", DENIED]
+      ],
+      [
+        "a transaction is open",
+        addFindings(WELL, stall("logs", { task: "transactions" }), deny("logs")),
+        [describeStall("logs"), DENIED]
+      ],
+      [
+        "a check has only failed",
+        addFindings(WELL, stall("logs"), deny("logs", "not-checked")),
+        [describeStall("logs"), "something that a failover needs could not be checked"]
+      ],
+      [
+        "an earlier stall has the same process",
+        addFindings(WELL, stall("audit"), stall("logs"), deny("logs")),
+        [describeStall("audit"), DENIED]
+      ],
+      [
+        "a later stall has the same process",
+        addFindings(WELL, stall("logs"), stall("audit"), deny("logs")),
+        [DENIED, describeStall("audit")]
+      ]
+    ])("another cause keeps its headline and its place (%s)", (_case, facts, headlines) => {
+      assert.deepStrictEqual(listHeadlines(facts), headlines)
+      assert.strictEqual(listCommands(facts).includes("kafka-acls.sh --remove"), headlines[0] === DENIED)
     })
   })
 
