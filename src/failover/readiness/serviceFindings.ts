@@ -92,7 +92,8 @@ const findOpenTransactions = ({ problems, topicStates }: FlowState): ReadonlyArr
 const findTruncations = ({ problems }: FlowState): ReadonlyArray<Finding> =>
   [...Map.groupBy(problems.listOf(TRUNCATIONS), ({ subject }) => subject?.name ?? "")].map(([topic, own]) =>
     makeFinding("partition-stalled", aboutTopic(topic), listFirst(own.map(({ message }) => message), 2, "; "), {
-      remedies: own[0]?.remedies ?? []
+      remedies: own[0]?.remedies ?? [],
+      cause: { task: TRUNCATIONS.name }
     })
   )
 

@@ -18,6 +18,7 @@ import {
 import { listFirst } from "../../util/text.ts"
 import { inOrder, layOutRemedies, toAdviceStatus } from "../../flow/findings/remedy.ts"
 import { type Cause, dateCause, diagnose } from "./causes.ts"
+import { attributeToDenials } from "./deniedTopics.ts"
 import {
   findReplacement,
   hasFinding,
@@ -159,7 +160,7 @@ const listNotes = (flow: ReportedFlow): ReadonlyArray<AdviceStatus> => {
 }
 
 export const summarizeFlow = (facts: SummaryFacts): SummaryStatus => {
-  const { causes: found, findings } = diagnose(facts, listSymptoms(facts))
+  const { causes: found, findings } = diagnose(facts, attributeToDenials(listSymptoms(facts)))
   const hasFailedOver = isFlowPromoted(facts.flow)
   // The opposite direction reports the same outage, and only there does it stop anything.
   const causes = found.filter(({ end }) => end === null || !isDormant(facts)).map((cause) =>

@@ -6,7 +6,6 @@
  * condition that only the "summary" has, such as a pause.
  */
 import { findDefinition } from "../../catalog/catalog.ts"
-import { TOPIC_AUTHORIZATION_FAILED } from "../../kafka/wire/protocol/errorCodes.ts"
 import { kafkaError } from "../../kafka/wire/protocol/kafkaErrors.ts"
 import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
 import type { CauseStatus } from "../../metrics/summaryStatus.ts"
@@ -220,45 +219,8 @@ const listOpenProblems = (facts: SummaryFacts): ReadonlyArray<SummarizedProblem>
   ].filter((problem) => !isNote(problem))
 }
 
-/** A finding that the mirror has no access to a topic. A check that has merely failed does not show that. */
-const isDenial = ({ problem: { code = "", owner, subject } }: Symptom): boolean => {
-  const { followsDenial = false, kind } = findDefinition(code) ?? {}
-  const isObserved = code === "mirror-denied" || (followsDenial && kind === "state")
-  return isObserved && owner.shownAs === "failover" && subject?.kind === "topic"
-}
-
-/** A stall that names a task has a known cause, such as an open transaction. */
-const mayFollowDenial = ({ problem: { cause, code, owner } }: Symptom): boolean =>
-  owner.shownAs === "partition"
-    ? cause?.errorCode === TOPIC_AUTHORIZATION_FAILED
-    : code === "partition-stalled" && cause?.task === undefined
-
-/** The subject of a DENY for several topics is its pattern. */
-const coversTopic = (denial: Symptom, symptom: Symptom): boolean => {
-  const [pattern = "", topic = ""] = [denial.problem.subject?.name, symptom.problem.subject?.name]
-  return pattern.endsWith("*") ? topic.startsWith(pattern.slice(0, -1)) : topic === pattern
-}
-
-/**
- * Only a denial has the remedy for the partitions that it stops, so it moves in front of the first of them. They lose their other
- * traits, because an error code or a process would connect them to unrelated topics.
- */
-const attributeToDenials = (symptoms: ReadonlyArray<Symptom>): ReadonlyArray<Symptom> => {
-  const toTrait = ({ problem }: Symptom): string => `denied ${problem.subject?.name}`
-  const denials = new Map(
-    symptoms.filter(isDenial).map((one) => [one, { ...one, traits: [...one.traits, toTrait(one)] }])
-  )
-  const ordered = symptoms.flatMap((symptom) => {
-    const denial = mayFollowDenial(symptom) ? denials.values().find((one) => coversTopic(one, symptom)) : undefined
-    return denial === undefined
-      ? [denials.get(symptom) ?? symptom]
-      : [denial, { ...symptom, traits: [toTrait(denial)] }]
-  })
-  return [...new Set(ordered)]
-}
-
 export const listSymptoms = (facts: SummaryFacts): ReadonlyArray<Symptom> =>
-  attributeToDenials(listOpenProblems(facts).filter(needsAttention).map((problem) => toSymptom(facts.flow, problem)))
+  listOpenProblems(facts).filter(needsAttention).map((problem) => toSymptom(facts.flow, problem))
 
 /** The open problems that need no attention, the largest first. A guard's finding is in its task and in the failover check. */
 export const listWarnings = (facts: SummaryFacts): ReadonlyArray<AdviceStatus> => {

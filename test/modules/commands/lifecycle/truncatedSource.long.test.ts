@@ -213,6 +213,8 @@ it("a flow that cannot order the replay is not ready and mirrors no new record, 
       const { findings } = yield* awaitVerdict(false)
       const stalled = findings.find(({ code }) => code === "partition-stalled")!
       assert.match(stalled.text, /truncated from offset 6 to 3.*another flow or application reads invoices/)
+      // Without a task, the summary would attribute the stall to any DENY on the topic.
+      assert.strictEqual(stalled.cause?.task, "truncation")
       assert.strictEqual(readCopy(world), "abcdef")
     }))
     yield* world.until(() => readCopy(world) === "abcdefUVWXYZ")

@@ -19,7 +19,7 @@ import {
   WELL
 } from "./outages.ts"
 import { inferSummary } from "../../../../src/service/summary/earlierRelease.ts"
-import { BACKLOG, findBacklog, SIDELINED } from "../../../../src/service/summary/conditions.ts"
+import { BACKLOG, findBacklog, findPauses, PAUSE, SIDELINED } from "../../../../src/service/summary/conditions.ts"
 import { listReachFindings } from "../../../../src/flow/status/reach.ts"
 
 const edit = (facts: SummaryFacts, changes: Partial<Flow>): SummaryFacts => ({
@@ -208,8 +208,22 @@ describe("a flow's summary", () => {
       ],
       [
         "a record is too large",
-        addFindings(addProblems(BLOCKED, block("logs", "too large")), deny("logs")),
+        addFindings(addProblems(BLOCKED, block("logs", "too large")), stall("logs"), deny("logs")),
         ["1 partition is blocked in this process (logs-0)", DENIED]
+      ],
+      [
+        "the topic is paused",
+        addFindings(
+          addProblems(WELL, own("summary", PAUSE.name, findPauses(["logs"], WELL.makeCommand))),
+          stall("logs"),
+          deny("logs")
+        ),
+        ["1 topic is paused (logs)", DENIED]
+      ],
+      [
+        "the stall's process has stepped aside",
+        addFindings(addProblems(WELL, stepAside(false)), stall("logs"), deny("logs")),
+        ["instance b has stepped aside", DENIED]
       ],
       [
         "a transaction is open",
