@@ -94,7 +94,15 @@ export const compose = (): ReadonlyArray<string> | null => {
   const path = onPath("docker-compose")
   if (path !== null) return [path]
   const installs = process.getuid?.() === 0 &&
-    quiet("apt-get", ["install", "-y", "-qq", "--no-install-recommends", "docker-compose"])
+    quiet("apt-get", [
+      "-o",
+      "DPkg::Lock::Timeout=300",
+      "install",
+      "-y",
+      "-qq",
+      "--no-install-recommends",
+      "docker-compose"
+    ])
   if (installs) return ["docker-compose"]
   console.log("docker compose is not here and cannot be installed: the compose file is not checked")
   return null

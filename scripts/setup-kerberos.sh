@@ -15,7 +15,7 @@ install_packages() {
   done
   [ -n "$missing" ] || return 0
   say Kerberos "installing$missing with apt-get"
-  install="env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends$missing"
+  install="env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y --no-install-recommends$missing"
   # shellcheck disable=SC2086 # a command with its arguments
   { as_root $install || { as_root apt-get update && as_root $install; }; } >"$log" 2>&1 </dev/null ||
     fail "Debian packages are missing for the Kerberos tests (see $log): run \"apt-get install$missing\" as root."

@@ -146,10 +146,10 @@ addon_libraries() {
   how="run \"apt-get install$missing\" as root and then npm run setup again."
   say libraries "installing$missing with apt-get, to build the Kafka add-on"
   # shellcheck disable=SC2086 # a list of names
-  as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $missing >"$log" 2>&1 </dev/null || {
+  as_root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y --no-install-recommends $missing >"$log" 2>&1 </dev/null || {
     as_root apt-get update >"$log" 2>&1 </dev/null || fail "Debian packages are missing to build the Kafka add-on and may not be installed from here: $how"
     # shellcheck disable=SC2086
-    as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $missing >"$log" 2>&1 </dev/null ||
+    as_root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y --no-install-recommends $missing >"$log" 2>&1 </dev/null ||
       fail "apt-get could not install Debian packages to build the Kafka add-on (see $log): $how"
   }
 }
