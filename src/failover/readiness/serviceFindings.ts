@@ -93,6 +93,7 @@ const findTruncations = ({ problems }: FlowState): ReadonlyArray<Finding> =>
   [...Map.groupBy(problems.listOf(TRUNCATIONS), ({ subject }) => subject?.name ?? "")].map(([topic, own]) =>
     makeFinding("partition-stalled", aboutTopic(topic), listFirst(own.map(({ message }) => message), 2, "; "), {
       remedies: own[0]?.remedies ?? [],
+      // The task marks this stall as explained, so the summary does not blame it on a DENY for the topic.
       cause: { task: TRUNCATIONS.name }
     })
   )

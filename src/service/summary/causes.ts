@@ -5,6 +5,7 @@
  *
  * 1. An outage of brokers takes the symptoms that can result from it. A symptom's `follows` lists the clusters for which that holds.
  * 2. The other symptoms share a cause if they are of one `kind`, or have a `trait` in common, such as a task or an error code.
+ *    deniedTopics.ts has already given a denied topic and its stopped partitions a common trait.
  *
  * A cause shows its first message as its `evidence`. In this folder, an `end` of a flow is "source" or "target".
  */

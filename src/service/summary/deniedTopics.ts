@@ -7,7 +7,7 @@ const nameTopic = ({ problem }: Symptom): string => problem.subject?.name ?? ""
 
 const toDeniedTrait = (denial: Symptom): string => `denied ${nameTopic(denial)}`
 
-/** A check that has merely failed does not show that access is denied. */
+/** Counts only a denial that was observed. A check that could not run does not show that access is denied. */
 const isDenial = ({ problem: { code = "", owner, subject } }: Symptom): boolean => {
   const { followsDenial = false, kind } = findDefinition(code) ?? {}
   const isObserved = code === "mirror-denied" || (followsDenial && kind === "state")
@@ -29,15 +29,16 @@ const indexDenials = (denials: ReadonlyArray<Symptom>): (topic: string) => Sympt
 }
 
 /**
- * Only a denial has the remedy for the partitions that it stops, so it moves in front of the first of them. They lose their other
- * traits, because an error code or a process would connect them to unrelated topics.
+ * Gives a denial and the partitions that it stops one trait, so that `diagnose` (causes.ts) makes them one cause.
+ * The denial moves in front of those partitions, because its remedy is the one that unblocks them.
+ * The partitions lose their other traits, because a shared error code or process would add unrelated topics to the cause.
  */
 export const attributeToDenials = (symptoms: ReadonlyArray<Symptom>): ReadonlyArray<Symptom> => {
   const denials = new Map(
     symptoms.filter(isDenial).map((one) => [one, { ...one, traits: [...one.traits, toDeniedTrait(one)] }])
   )
   const findDenial = indexDenials([...denials.values()])
-  // A stall stays with a pause, another block or a process that has stepped aside, because those certainly stop records.
+  // A denial is not blamed for a stall that another symptom explains, such as a pause or a partition blocked for another reason.
   const otherTraits = new Set(symptoms.flatMap((one) => isRefused(one) || isPlainStall(one) ? [] : one.traits))
   const mayFollowDenial = (symptom: Symptom): boolean =>
     isRefused(symptom) || (isPlainStall(symptom) && !symptom.traits.some((trait) => otherTraits.has(trait)))
