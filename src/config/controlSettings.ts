@@ -71,6 +71,9 @@ export const controlSettings = {
   "sync.topic.acls.dry.run": flag.default(false).about(
     "If `true`, the flow changes no ACL and creates no write block. It only reports those changes in the log and in /status."
   ).field("aclsDryRun", { processes: "agree", reverse: "same" }),
+  "failover.enabled": flag.optional("inferred").about(
+    "Whether applications may move to the target. Set it to `false` for a flow that only collects or distributes records. `sync.group.offsets.enabled` and `sync.topic.acls.enabled` then default to `false`, the flow does not check what applications would lack on the target, and `promote` refuses the flow.\n\nWithout this setting, the flow prepares for a failover if it syncs group offsets or ACLs, emits checkpoints, keeps topic names, or has `standby.read.only`. `promote` then accepts the flow in either case."
+  ).field("writtenFailoverEnabled", { processes: "may-differ", reverse: "same" }),
   "failover.strict": flag.default(false).about(
     "Whether a [finding](findings.md) of the severity risk stops `promote` and `reverse`. A finding of the severity problem always stops them. A risk means that an application may skip records, will read records again or will be locked out, or that onceover could not perform a check. If `false`, the commands print risks as warnings and go on. If `true`, you can still override a risk with `--allow CODE`. `promote --force` never stops for a risk."
   ).field("isFailoverStrict", { processes: "may-differ", reverse: "same" }),

@@ -8,6 +8,7 @@ import { directSettings, flowSettings, type GroupProtocol, type Sourced } from "
 import { resolveOffsetSettings } from "./offsetSettings.ts"
 import type { Scope } from "./kafkaSettings.ts"
 import { describeValue, type ConfigFindings, formatValue, type ConfigProblem, problem } from "./problems.ts"
+import { resolveFailoverEnabled } from "./purpose.ts"
 import { httpSettings, logSettings, topSettings } from "./topSettings.ts"
 import { resolveSchemaSettings } from "./schemaSettings.ts"
 import { normalizeOffsetReset } from "./setting.ts"
@@ -58,7 +59,7 @@ const resolveGroupProtocol = (
   return resolved
 }
 
-// The defaults that `offsets: equal` changes.
+// The defaults that `offsets: equal` and `failover.enabled: false` change.
 
 /** A lane has no transaction to fill, so it waits only long enough to share a request. */
 const EQUAL_DEFAULTS: TreeMap = {
@@ -67,10 +68,18 @@ const EQUAL_DEFAULTS: TreeMap = {
   "transaction.max.latency.ms": 5
 }
 
-const isEqualOffsets = ({ offsets }: TreeMap): boolean =>
-  typeof offsets === "string" && offsets.trim().toLowerCase() === "equal"
+const NO_FAILOVER_DEFAULTS: TreeMap = { "sync.group.offsets.enabled": false, "sync.topic.acls.enabled": false }
 
-const withEqualDefaults = (raw: TreeMap): TreeMap => isEqualOffsets(raw) ? { ...EQUAL_DEFAULTS, ...raw } : raw
+const isWord = (value: Tree | undefined, word: string): boolean =>
+  typeof value !== "object" && String(value).trim().toLowerCase() === word
+
+const isEqualOffsets = ({ offsets }: TreeMap): boolean => isWord(offsets, "equal")
+
+const withDependentDefaults = (raw: TreeMap): TreeMap => ({
+  ...isEqualOffsets(raw) ? EQUAL_DEFAULTS : {},
+  ...isWord(raw["failover.enabled"], "false") ? NO_FAILOVER_DEFAULTS : {},
+  ...raw
+})
 
 export interface FlowContext {
   readonly source: SourceTree
@@ -199,7 +208,7 @@ export const defaultFlowName = (source: string, target: string): string => `${so
 const compose = (
   { values: v, protocol, consumer, producer, admin, transforms }: Parts,
   shutdownTimeoutMs: number
-): ResolvedFlow => ({
+): Omit<ResolvedFlow, "isFailoverEnabled"> => ({
   ...resolveFields(directSettings, v),
   name: v.name ?? defaultFlowName(v.source, v.target),
   source: v.source,
@@ -243,7 +252,7 @@ export const readFlow = (raw: Tree, index: number, context: FlowContext): ReadFl
   }
   const keys = flowKeys(raw, at, source, problems)
   // protocolOf validates group.protocol. Decoding it here too would report its errors twice.
-  const { "group.protocol": _, ...rest } = withEqualDefaults(raw)
+  const { "group.protocol": _, ...rest } = withDependentDefaults(raw)
   const { partial, value: values } = decodeMap(flowSettings, rest, at, checkUnknownKey(at), problems)
   const protocol = protocolOf(keys, context)
   const consumer = overrides(keys, "consumer", context)
@@ -265,9 +274,6 @@ export const readFlow = (raw: Tree, index: number, context: FlowContext): ReadFl
   }
   for (const warning of checkFlow(facts)) warnings.push(warning)
   if (problems.length > before || values === null) return { flow: null, at: path, partial }
-  return {
-    flow: compose({ values, protocol, consumer, producer, admin, transforms }, context.shutdownTimeoutMs),
-    at: path,
-    partial
-  }
+  const flow = compose({ values, protocol, consumer, producer, admin, transforms }, context.shutdownTimeoutMs)
+  return { flow: { ...flow, isFailoverEnabled: resolveFailoverEnabled(flow) }, at: path, partial }
 }

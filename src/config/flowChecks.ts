@@ -22,7 +22,11 @@ interface FlowEntry {
   readonly flow: ResolvedFlow
 }
 
-const findScopeConflict = ({ control, replicationPolicy, topicMapping }: ResolvedFlow): string | null => {
+const NO_FAILOVER = "but failover.enabled is false; remove one of them"
+
+const findScopeConflict = (flow: ResolvedFlow): string | null => {
+  const { control, replicationPolicy, topicMapping } = flow
+  if (control.writtenFailoverEnabled === false) return NO_FAILOVER
   if (!control.syncAcls) return "but sync.topic.acls.enabled is false; remove one of them"
   const needs = "which needs the same topic names on both clusters"
   if (replicationPolicy !== "identity") return `${needs}; set replication.policy: identity`
@@ -64,7 +68,10 @@ const shareTopics = (a: ResolvedFlow, b: ResolvedFlow): boolean => {
 }
 
 const checkReadOnly = ({ at, flow }: FlowEntry, all: ReadonlyArray<FlowEntry>): ReadonlyArray<ConfigProblem> => {
-  if (!flow.control.isStandbyReadOnly || flow.replicationPolicy !== "identity") return []
+  if (!flow.control.isStandbyReadOnly) return []
+  // Only promote removes the write blocks.
+  if (!flow.isFailoverEnabled) return [problem(`${at}.standby.read.only`, `is true, ${NO_FAILOVER}`)]
+  if (flow.replicationPolicy !== "identity") return []
   const back = all.find(({ flow: other }) =>
     other.source === flow.target && other.target === flow.source && other.replicationPolicy === "identity" &&
     shareTopics(flow, other)

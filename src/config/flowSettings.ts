@@ -260,6 +260,8 @@ export interface ComposedFlow extends SchemaPart {
   readonly sourceAlias: string
   readonly targetAlias: string
   readonly replicationPolicy: "default" | "identity"
+  /** Whether applications may move to the target: `failover.enabled`, as it is written or inferred. */
+  readonly isFailoverEnabled: boolean
   /** Set by `offsets: equal`. `maxPadding` is in offsets per partition. */
   readonly equalOffsets?: { readonly maxPadding: number }
   readonly groupProtocol: Sourced<GroupProtocol>

@@ -1,6 +1,10 @@
-/** What a flow's settings show about its purpose. */
+/** Whether applications may move to a flow's target: `failover.enabled`, or what the flow's other settings show. */
 import type { ResolvedFlow } from "./types.ts"
 
-/** False for a flow that only collects records: no application follows them. */
-export const movesApplications = ({ offsets, replicationPolicy }: ResolvedFlow): boolean =>
-  offsets.syncGroups || offsets.checkpoints || replicationPolicy === "identity"
+type PurposeSettings = Pick<ResolvedFlow, "control" | "offsets" | "replicationPolicy">
+
+/** False for a flow that only collects records: it prepares nothing for an application that would follow them. */
+export const resolveFailoverEnabled = ({ control, offsets, replicationPolicy }: PurposeSettings): boolean =>
+  control.writtenFailoverEnabled ??
+    (offsets.syncGroups || offsets.checkpoints || control.syncAcls || control.isStandbyReadOnly ||
+      replicationPolicy === "identity")

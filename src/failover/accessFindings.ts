@@ -1,7 +1,6 @@
 /** Names the applications that could not log in or work after a failover. Pure. */
 import { type Acl, isAllow, omitAcls, toLiteral, TOPIC_RESOURCE } from "../acls/acl.ts"
 import { type AclFacts, type AclPlan, planAcls } from "../acls/aclPlan.ts"
-import { copiesAll } from "../acls/aclState.ts"
 import { AccessComparison } from "../acls/compareAccess.ts"
 import { listRecreated } from "../acls/deletedCopies.ts"
 import { makeOpenFilter } from "../acls/openTarget.ts"
@@ -17,7 +16,6 @@ import { findRepeatedDeletion, reportDeleted, reportPending } from "./copyFindin
 import { findExposedCopies, listSurplus } from "./exposureFindings.ts"
 import { findDifferingQuotas, findMissingUsers } from "./loginFindings.ts"
 import { findOpenResources } from "./openResources.ts"
-import { movesApplications } from "../config/purpose.ts"
 
 const reportUnchecked = ({ flow }: AccessSnapshot, what: string, reason: string): Finding =>
   makeFinding("not-checked", aboutFlow(flow.name), `could not check ${what}: ${reason}`)
@@ -25,13 +23,9 @@ const reportUnchecked = ({ flow }: AccessSnapshot, what: string, reason: string)
 /** One finding, because one missing grant usually hides all three. */
 const findUnreadable = (snapshot: AccessSnapshot): ReadonlyArray<Finding> => {
   const { acls, flow, quotas, users } = snapshot
-  const { isFailoverStrict, isStandbyReadOnly, syncAcls } = flow.control
-  // A file without these settings expects only the grants of its ACL sync, if it has one.
-  const expectsAll = isFailoverStrict || isStandbyReadOnly || copiesAll(flow)
-  const parts = [["ACLs", acls, syncAcls], ["SCRAM users", users, syncAcls], ["quotas", quotas, false]] as const
-  const unknown = parts.flatMap(([name, part, isExpected]) =>
-    part.isKnown || !(isExpected || expectsAll) ? [] : [{ name, reason: part.reason }]
-  )
+  if (!flow.isFailoverEnabled) return []
+  const parts = [["ACLs", acls], ["SCRAM users", users], ["quotas", quotas]] as const
+  const unknown = parts.flatMap(([name, part]) => part.isKnown ? [] : [{ name, reason: part.reason }])
   const [first] = unknown
   if (first === undefined) return []
   return [reportUnchecked(snapshot, `the applications' ${unknown.map(({ name }) => name).join(", ")}`, first.reason)]
@@ -44,8 +38,7 @@ const findUnknownClients = (
   planned: ReadonlyArray<Acl>
 ): ReadonlyArray<Finding> => {
   const { config, flow } = snapshot
-  const plansFailover = flow.control.isFailoverStrict || copiesAll(flow) || movesApplications(flow)
-  if (facts === null || !(source === null ? plansFailover : maySourceBeOpen)) return []
+  if (facts === null || !(source === null ? flow.isFailoverEnabled : maySourceBeOpen)) return []
   return findOpenResources({
     ...snapshot,
     source: { acls: source?.acls ?? [], mayBeOpen: true },

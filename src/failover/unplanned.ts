@@ -1,6 +1,4 @@
 /** Spares a flow that only collects or masks records the warnings about applications that will never move. */
-import { movesApplications } from "../config/purpose.ts"
-import type { ResolvedFlow } from "../config/types.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
 import { CATALOG } from "../catalog/catalog.ts"
 import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
@@ -8,16 +6,13 @@ import type { JudgedFinding } from "../flow/findings/verdict.ts"
 import { judgeForFlow } from "./readiness.ts"
 import type { FailoverSnapshot } from "./snapshot.ts"
 
-const plansFailover = (flow: ResolvedFlow): boolean =>
-  movesApplications(flow) || flow.control.syncAcls || flow.control.isFailoverStrict || flow.control.isStandbyReadOnly
-
 /** Replaces those warnings with one note. A finding that would stop `promote` stays, so readiness does not change. */
 export const summarizeUnplanned = (
   { file, flow }: FailoverSnapshot,
   findings: ReadonlyArray<JudgedFinding>
 ): ReadonlyArray<JudgedFinding> => {
-  if (plansFailover(flow)) return findings
-  const message = `the flow syncs neither group offsets nor ACLs, so "${flow.target}" is no standby for applications`
+  if (flow.isFailoverEnabled) return findings
+  const message = `the flow prepares no failover (failover.enabled), so "${flow.target}" is no standby for applications`
   const remedies = [{
     text: "To list what they would lack there",
     command: makeCommand("plan", file, { flow: flow.name })

@@ -1,7 +1,6 @@
 /** The leader's task that stores which groups read with a library that mishandles markers, for `promote` to name them. */
 import { Effect, Schedule } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
-import { movesApplications } from "../config/purpose.ts"
 import { planClientRecords, readGroupClients } from "../failover/markerClients.ts"
 import { listReachableGroups } from "../kafka/admin/groups.ts"
 import { skipAvoidedBrokers } from "../kafka/wire/avoidedBrokers.ts"
@@ -13,7 +12,7 @@ const INTERVAL_MS = 60_000
 
 export const watchClients = Effect.gen(function*() {
   const { config, flow, state } = yield* Flow
-  if (!offsetModeOf(flow).isTransactional || !movesApplications(flow)) return
+  if (!offsetModeOf(flow).isTransactional || !flow.isFailoverEnabled) return
   const { source } = yield* Clusters
   const { controlLog, leadership } = yield* Control
   const listOwn = () => ownGroups(config, flow, controlLog.cached())

@@ -7,7 +7,6 @@
  * Wherever it is not certain that a group's offset on the target will pass a copy, the group counts as a reader of that copy.
  */
 import { Effect } from "effect"
-import { movesApplications } from "../config/purpose.ts"
 import { oppositeOf } from "../config/reverseFlow.ts"
 import type { FlowCommands } from "../flow/commands/flowCommands.ts"
 import { findReplay } from "../flow/commands/replays.ts"
@@ -122,7 +121,7 @@ export class ShareReaders {
 
   constructor(options: ShareReadersOptions) {
     this.#options = options
-    this.roles = movesApplications(options.flow) ? ["source", "target"] : ["target"]
+    this.roles = options.flow.isFailoverEnabled ? ["source", "target"] : ["target"]
     this.unread = new Map(this.roles.map((role) => [role, "a broker has yet to respond"]))
   }
 

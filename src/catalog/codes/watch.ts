@@ -18,7 +18,7 @@ export const WATCH_FINDINGS = {
     severity: "note",
     readiness: "not planned",
     about:
-      "The flow only collects records: it prefixes its topics, and syncs neither group offsets nor ACLs. `check` and the service therefore leave out the warnings about moving applications, unless you set `failover.strict`. `plan` and `promote` report them."
+      "The flow only collects records, as `failover.enabled` says or its other settings show. `check` and the service therefore leave out the warnings about moving applications. `plan` reports them."
   },
   "flow-not-started": {
     ...STATE,

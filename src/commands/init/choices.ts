@@ -23,7 +23,6 @@ import {
   listWithoutTopicIds,
   reportMissingTopicIds
 } from "../session/preview/checkFailback.ts"
-import { movesApplications } from "../../config/purpose.ts"
 import { inStep } from "../progress.ts"
 import { checkMarkerClients } from "../session/preview/checkClients.ts"
 import { type FilePart, type Line, NO_PART } from "./firstFile.ts"
@@ -136,7 +135,7 @@ export const warnOfTransactions = (unmet: ReadonlyArray<UnmetRequirement>): File
 /** Once a flow has run, its markers stay in the copies. */
 export const warnOfClients = Effect.fnUntraced(
   function*(source: Cluster, flow: ResolvedFlow, topics: ReadonlyArray<string>): Effect.fn.Return<FilePart> {
-    if (!offsetModeOf(flow).isTransactional || !movesApplications(flow)) return NO_PART
+    if (!offsetModeOf(flow).isTransactional || !flow.isFailoverEnabled) return NO_PART
     const { findings, hasUnknown } = yield* checkMarkerClients(source, flow, topics, new Map())
     const risk = `the client ids do not show every group's library, and ${MARKER_RISK}. ` +
       "If an application uses one of them, consider --offsets equal"

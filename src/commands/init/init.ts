@@ -156,10 +156,7 @@ const TEMPLATES = {
     aliases: ["site", "central"],
     header:
       "Collects topics on a central cluster as ALIAS.TOPIC. Give each source its own alias, before the first run.",
-    flow: [["sync.group.offsets.enabled", false, "The source's applications stay there."], [
-      "sync.topic.acls.enabled",
-      false
-    ]]
+    flow: [["failover.enabled", false, "The source's applications stay there, so neither groups nor ACLs are synced."]]
   }
 } as const satisfies Record<Purpose, { aliases: unknown; header: string; flow: ReadonlyArray<Line> }>
 

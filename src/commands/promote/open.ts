@@ -215,9 +215,15 @@ const openPromotion = Effect.fnUntraced(function*(command: PromoteCommand, run: 
   return { promotions: [promotion], hidden }
 })
 
+const refuseWithoutFailover = ({ name }: ResolvedFlow): CommandError =>
+  refuse(`flow ${name} has failover.enabled: false. If applications are to move to its target, set that to true`)
+
 const selectTargetFlows = ({ config, request }: PromoteCommand) => {
   const { flow, to } = request
-  const named = selectFlows(config, flow)
+  const selected = selectFlows(config, flow)
+  // An inferred value refuses nothing: promote can move groups that the flow has never synced.
+  const named = selected.filter(({ control }) => control.writtenFailoverEnabled !== false)
+  if (named.length === 0 && selected[0] !== undefined) return Effect.fail(refuseWithoutFailover(selected[0]))
   if (to === undefined) return Effect.succeed(named)
   const aliases = [...new Set(named.flatMap(({ source, target }) => [source, target]))]
   // Groups may also return to the source of a flow.

@@ -64,7 +64,7 @@ describe("onceover init", () => {
         assert.strictEqual(code, 0, printed)
         assert.include(printed, "1 topic, in share mode")
         assert.isBelow(readFileSync(out, "utf8").split("\n").length, 50)
-        assert.strictEqual((yield* loadConfig(out, {})).flows[0]?.control.isFailoverStrict, purpose !== "aggregation")
+        assert.strictEqual((yield* loadConfig(out, {})).flows[0]?.isFailoverEnabled, purpose !== "aggregation")
         assert.strictEqual(world.west.state.topics.size, 0)
         yield* mirror(out)
         assert.deepStrictEqual(world.values(topic), ["a", "b"])

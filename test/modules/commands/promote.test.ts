@@ -41,6 +41,18 @@ const snapshot = ({ state }: Embedded) => ({
 })
 
 describe("promote", () => {
+  itVirtual.each([false, true])(
+    "refuses a flow with failover.enabled: false, and changes nothing (force: %s)",
+    (force) =>
+      Effect.gen(function*() {
+        const world = yield* stopped({ "failover.enabled": false })
+        const before = snapshot(world.west)
+        const { message } = yield* Effect.flip(promote(world, { force }))
+        assert.include(message, "has failover.enabled: false")
+        assert.deepStrictEqual(snapshot(world.west), before)
+      })
+  )
+
   itVirtual.each(["consumer", "share"])(
     "drains a stopped %s flow, moves the groups and pauses",
     (protocol) =>

@@ -6,6 +6,7 @@ import { applyScope } from "../../../src/failover/snapshot.ts"
 
 const FLOW = {
   name: "flow",
+  isFailoverEnabled: true,
   source: "east",
   target: "west",
   enabled: true,

@@ -14,16 +14,9 @@ const listCodes = (changes) => {
 }
 
 it("a flow that only collects records keeps what stops promote, exposes or loses records, or is unknown", () => {
-  assert.sameMembers(listCodes({}), [...KEPT, "failover-unplanned"])
+  assert.sameMembers(listCodes({ isFailoverEnabled: false }), [...KEPT, "failover-unplanned"])
 })
 
-it.each([
-  { replicationPolicy: "identity" },
-  { offsets: { syncGroups: true } },
-  { offsets: { checkpoints: true } },
-  { control: { syncAcls: true } },
-  { control: { isFailoverStrict: true } },
-  { control: { isStandbyReadOnly: true } }
-])("a flow with %j keeps every finding", (changes) => {
-  assert.sameMembers(listCodes(changes), [...LEFT_OUT, ...KEPT])
+it("a flow whose applications may move keeps every finding", () => {
+  assert.sameMembers(listCodes({ isFailoverEnabled: true }), [...LEFT_OUT, ...KEPT])
 })

@@ -1,7 +1,6 @@
 /** What `init` and `check` say about the source's consumers, if the flow writes in transactions. */
 import { Effect } from "effect"
 import { isAccepted } from "../../../config/acceptedFindings.ts"
-import { movesApplications } from "../../../config/purpose.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { findMishandling, readGroupClients } from "../../../failover/markerClients.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
@@ -11,7 +10,7 @@ import { groupFilter, listConsumingGroups } from "../../../sync/selectGroups.ts"
 /** `hasUnknown`: the client ids do not show the library of every application that will read the copies. */
 export const checkMarkerClients = Effect.fnUntraced(
   function*(source: Cluster, flow: ResolvedFlow, topics: ReadonlyArray<string>, records: ControlRecords) {
-    if (!movesApplications(flow)) return { findings: [], hasUnknown: true }
+    if (!flow.isFailoverEnabled) return { findings: [], hasUnknown: true }
     const matches = groupFilter(flow.offsets.groups, flow.offsets.groupsExclude, () => new Set([flow.groupId]))
     const groups = yield* listConsumingGroups({ source, matches }, new Set(topics))
     const seen = yield* readGroupClients(source, groups)

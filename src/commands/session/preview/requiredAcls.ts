@@ -6,7 +6,6 @@
  */
 import { adminSettings, sourceSettings, targetSettings } from "../../../config/clients.ts"
 import type { OffsetStore } from "../../../config/mm2/offsetStores.ts"
-import { movesApplications } from "../../../config/purpose.ts"
 import { oppositeOf, whyIrreversible } from "../../../config/reverseFlow.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
 import { CONSUMER_OFFSETS } from "../../../kafka/admin/clusterIdentity.ts"
@@ -282,7 +281,7 @@ export const listRequirements = (
   ...requireOwnResources(flow, effective),
   ...requireKip1289(config, flow),
   ...requireEmittedTopics(flow),
-  ...when(movesApplications(flow), ...requireFailover(flow)),
+  ...when(flow.isFailoverEnabled, ...requireFailover(flow)),
   ...requireOriginOffsets(config, flow),
   ...requireAclChanges(flow)
 ]
