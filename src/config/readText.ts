@@ -1,4 +1,4 @@
-/** Reads a configuration file as text: UTF-8, or the UTF-16 that Windows tools write. */
+/** Reads a configuration file as text: UTF-8, or UTF-16 with the byte order mark that Windows tools write. */
 import { Effect } from "effect"
 import { createReadStream } from "node:fs"
 import { MAX_FILE_BYTES } from "./limits.ts"
@@ -11,17 +11,18 @@ const REASONS: Readonly<Record<string, string>> = {
   ELOOP: "its symbolic links form a loop"
 }
 
-/** By the byte order mark, or else by the zero byte of the first character, which is ASCII in any configuration. */
-const detectEncoding = ([first, second]: Buffer): string => {
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "utf-16le"
-  return (first === 0xfe && second === 0xff) || first === 0 ? "utf-16be" : "utf-8"
-}
+const BYTE_ORDER_MARKS: Readonly<Record<string, string>> = { fffe: "utf-16le", feff: "utf-16be" }
+
+/** What the text has in place of bytes that could not be decoded. They are harmless in a comment, but not in a value. */
+export const UNDECODABLE = "\ufffd"
 
 const decode = (bytes: Buffer): Effect.Effect<string, string> => {
   if (bytes.length > MAX_FILE_BYTES) return Effect.fail(`it is larger than the limit of ${MAX_FILE_BYTES} bytes`)
-  const text = new TextDecoder(detectEncoding(bytes)).decode(bytes)
+  const text = new TextDecoder(BYTE_ORDER_MARKS[bytes.toString("hex", 0, 2)]).decode(bytes)
   return text.includes("\0")
-    ? Effect.fail("it contains NUL characters, so it is binary or UTF-32; save it as UTF-8")
+    ? Effect.fail(
+      "it contains NUL characters, so it is binary, UTF-16 without a byte order mark, or UTF-32; save it as UTF-8"
+    )
     : Effect.succeed(text)
 }
 

@@ -9,6 +9,7 @@
  * - `directory` gives a whole file. Unlike Kafka, it drops the final line break, which editors and `echo` add to a password.
  * - `$${` is a literal `${`. `${name}` without a colon is left alone, because RegexRouter uses it.
  * - Unlike in Kafka, an unresolved reference is an error and never becomes literal text.
+ * - A value with bytes that could not be decoded is an error, because it would be another value, such as a wrong password.
  */
 import { join } from "node:path"
 import { isSecretSetting } from "../kafka/wire/settings.ts"
@@ -16,6 +17,7 @@ import { MAX_CHARACTERS, TOO_MUCH_TEXT } from "./limits.ts"
 import type { ConfigProblem } from "./problems.ts"
 import { problem } from "./problems.ts"
 import { type PropertiesFile, readLibrdkafkaFile } from "./properties.ts"
+import { UNDECODABLE } from "./readText.ts"
 import { type Path, renderPath, type Tree } from "./tree.ts"
 
 /** Also matches an unclosed reference, to the end of the text: searching on inside it would take quadratic time. */
@@ -110,6 +112,13 @@ const replaceText = (text: string, at: Path, state: Replacing, isNested = false)
     if (!all.endsWith("}") || state.characters > MAX_CHARACTERS) return all
     if (all.startsWith("$$")) return all.slice(1)
     const found = find(provider, path, key, state.sources)
+    if (typeof found === "string" && found.includes(UNDECODABLE)) {
+      const what = path === undefined
+        ? `needs the environment variable ${key}, which is not UTF-8; set it again in UTF-8`
+        : `needs a value of ${locateFile(provider, path, key)} that is not UTF-8; save that file as UTF-8`
+      state.problems.push(problem(renderPath(at), what))
+      return all
+    }
     if (typeof found === "string") {
       state.characters += found.length
       state.referenced.set(renderPath(at), found)
@@ -123,7 +132,10 @@ const replaceText = (text: string, at: Path, state: Replacing, isNested = false)
   })
 
 const replaceAt = (tree: Tree, at: Path, state: Replacing): Tree => {
-  if (typeof tree === "string") return replaceText(tree, at, state)
+  if (typeof tree === "string") {
+    if (tree.includes(UNDECODABLE)) state.problems.push(problem(renderPath(at), "is not UTF-8; save the file as UTF-8"))
+    return replaceText(tree, at, state)
+  }
   if (Array.isArray(tree)) return tree.map((item: Tree, i) => replaceAt(item, [...at, i], state))
   if (typeof tree !== "object" || tree === null) return tree
   return Object.fromEntries(

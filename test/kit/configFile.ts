@@ -19,11 +19,11 @@ export interface Loaded {
 export interface LoadOptions {
   readonly env?: Readonly<Record<string, string>>
   /** Files beside the configuration, by name. */
-  readonly files?: Readonly<Record<string, string>>
+  readonly files?: Readonly<Record<string, string | Buffer>>
   readonly name?: string
 }
 
-const folder: Effect.Effect<string, never, Scope.Scope> = Effect.acquireRelease(
+export const folder: Effect.Effect<string, never, Scope.Scope> = Effect.acquireRelease(
   Effect.sync(() => mkdtempSync(join(tmpdir(), "onceover-config-"))),
   (path) => Effect.sync(() => rmSync(path, { recursive: true, force: true }))
 )

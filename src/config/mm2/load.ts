@@ -8,7 +8,7 @@ import { Effect, Result } from "effect"
 import { basename, dirname, resolve } from "node:path"
 import { resolveFile } from "../file.ts"
 import { type ConfigError, failWith, type ConfigProblem, problem } from "../problems.ts"
-import { readText } from "../readText.ts"
+import { readText, UNDECODABLE } from "../readText.ts"
 import type { Tree } from "../tree.ts"
 import { toTree } from "./toTree.ts"
 import { SECRET_COMMENT } from "./clientRules.ts"
@@ -58,5 +58,8 @@ export const importFile = Effect.fnUntraced(function*(path: string): Effect.fn.R
   const problems = validate(draft, path)
   if (problems.length > 0) return yield* failWith(path, problems)
   const yaml = renderYaml(draft, basename(path))
+  if (yaml.includes(UNDECODABLE)) {
+    return yield* failWith(path, [problem("", "has a value that is not UTF-8; save the file as UTF-8")])
+  }
   return { yaml, secrets: yaml.includes(SECRET_COMMENT), warnings: [...draft.warnings, ...draft.converterWarnings] }
 })

@@ -1,11 +1,14 @@
 /** Files as other tools save them are read as intended, or the cause is named. Huge files take bounded time. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { writeFileSync } from "node:fs"
+import { join } from "node:path"
 import { MAX_FLOWS } from "../../../src/config/limits.ts"
+import { importFile } from "../../../src/config/mm2/load.ts"
 import { readProperties } from "../../../src/config/properties.ts"
 import { replaceReferences } from "../../../src/config/references.ts"
 import { readTree } from "../../../src/config/tree.ts"
-import { flowOf, load, loadText, minimal } from "../../kit/configFile.ts"
+import { CLUSTERS, flowOf, folder, load, loadText, minimal } from "../../kit/configFile.ts"
 
 const FILE = `clusters:
   east:
@@ -23,7 +26,6 @@ describe("a file's encoding", () => {
     "UTF-8 with a byte order mark": `\uFEFF${FILE}`,
     "UTF-16LE with CRLF": utf16(`\uFEFF${FILE.replaceAll("\n", "\r\n")}`),
     "UTF-16BE": utf16(`\uFEFF${FILE}`).swap16(),
-    "UTF-16 without a byte order mark": utf16(FILE),
     "CR line endings": FILE.replaceAll("\n", "\r")
   }
   for (const [how, bytes] of Object.entries(saved)) {
@@ -39,10 +41,51 @@ describe("a file's encoding", () => {
       assert.match(lines.join(), /UTF-32; save it as UTF-8/)
     }))
 
-  it.effect("gets a warning if a value is Latin-1", () =>
-    Effect.map(loadText(Buffer.from(`# für uns\n${FILE}`, "latin1")), ({ config }) => {
-      assert.lengthOf(config?.warnings ?? [], 1)
-      assert.match(config?.warnings[0] ?? "", /:9: has bytes that are not UTF-8 at column 12/)
+  it.effect("is named if it is UTF-16 without a byte order mark", () =>
+    Effect.map(loadText(utf16(FILE)), ({ lines }) => {
+      assert.match(lines.join(), /UTF-16 without a byte order mark.*save it as UTF-8/)
+    }))
+
+  it.effect("may be Latin-1 in a comment, but not in a value", () =>
+    Effect.gen(function*() {
+      const commented = yield* loadText(Buffer.from(`# für uns\n${FILE.replace("ü", "u")}`, "latin1"))
+      assert.deepStrictEqual(commented.config?.warnings, [])
+      const { config, lines } = yield* loadText(Buffer.from(FILE, "latin1"))
+      assert.isNull(config)
+      assert.include(lines, "flows[0].name is not UTF-8; save the file as UTF-8")
+    }))
+
+  const files = {
+    "login.properties": Buffer.from("user=mirror\npassword=señal\n", "latin1"),
+    "password": Buffer.from("señal\n", "latin1")
+  }
+  const loadPassword = (password: string) =>
+    load(minimal({ clusters: { ...CLUSTERS, east: { ...CLUSTERS.east, "sasl.password": password } } }), { files })
+
+  for (const provider of ["file", "java", "librdkafka", "directory"]) {
+    it.effect(`is named with the file if a ${provider} reference gives a Latin-1 password`, () => {
+      const [name, location] = provider === "directory"
+        ? ["password", ".:password"]
+        : ["login.properties", "login.properties:password"]
+      return Effect.map(loadPassword(`\${${provider}:${location}}`), ({ lines }) => {
+        assert.deepStrictEqual(lines, [
+          `clusters.east.sasl.password needs a value of ${name} that is not UTF-8; save that file as UTF-8`
+        ])
+      })
+    })
+  }
+
+  it.effect("is named by import-mm2 if a value is Latin-1", () =>
+    Effect.gen(function*() {
+      const path = join(yield* folder, "mm2.properties")
+      const lines = ["clusters=a,b", "a.bootstrap.servers=a:1", "b.bootstrap.servers=b:1", "a->b.enabled=true"]
+      writeFileSync(path, [...lines, "a->b.groups=Köln"].join("\n"), "latin1")
+      assert.match((yield* Effect.flip(importFile(path))).message, /mm2\.properties.*not UTF-8; save the file/)
+    }).pipe(Effect.scoped))
+
+  it.effect("may be Latin-1 in the values that no reference needs", () =>
+    Effect.map(loadPassword("${file:login.properties:user}"), ({ config }) => {
+      assert.strictEqual(config?.clusters.get("east")?.settings["sasl.password"], "mirror")
     }))
 })
 
