@@ -1,6 +1,7 @@
 /** Finds out how large some copies are, which decides whether their retention.bytes can have deleted anything (retention.ts). */
 import { Effect } from "effect"
-import { describeTopicConfigs, valuesOf } from "../kafka/admin/describeConfigs.ts"
+import { describeTopicConfigs } from "../kafka/admin/describeConfigs.ts"
+import { hasTieredStorage, TIERING_CONFIGS } from "../kafka/admin/emptyFetch.ts"
 import { readLogSizes } from "../kafka/admin/logSizes.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
@@ -10,14 +11,12 @@ import { isRetriable } from "../kafka/wire/retry.ts"
 /** Bytes by `partitionName`. Null if the topic is tiered, the mirror lacks an ACL, or the broker does not report sizes. */
 export type CopySizes = ReadonlyMap<string, number | null>
 
-const IS_TIERED = "remote.storage.enable"
-
 /** Does not retry. `sizes` leaves out the partitions whose request has failed with a retriable error. */
 export const requestCopySizes = Effect.fnUntraced(function*(target: Cluster, copies: ReadonlyArray<TopicPartition>) {
-  const configs = yield* describeTopicConfigs(target, [...new Set(copies.map(({ topic }) => topic))], [IS_TIERED])
+  const configs = yield* describeTopicConfigs(target, [...new Set(copies.map(({ topic }) => topic))], TIERING_CONFIGS)
   const isLocal = ({ topic }: TopicPartition): boolean => {
     const described = configs.get(topic)
-    return described?.ok === true && valuesOf(described.settings).get(IS_TIERED) !== "true"
+    return described?.ok === true && !hasTieredStorage(described)
   }
   const { found, missing } = yield* readLogSizes(target, copies.filter(isLocal))
   const errors = new Map([...missing].filter(([, error]) => isRetriable(error)))

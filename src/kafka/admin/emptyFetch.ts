@@ -10,15 +10,16 @@ import { REQUEST_TIMED_OUT } from "../wire/protocol/errorCodes.ts"
 import { describeTopicConfigs, type TopicConfigResult, valuesOf } from "./describeConfigs.ts"
 import { partitionName, type TopicPartition } from "../wire/partitionName.ts"
 
-/** Apache Kafka does not tier compacted topics, but Confluent and Redpanda do. */
-const TIERED = ["remote.storage.enable", "confluent.tier.enable", "redpanda.remote.read"]
+/** The topic configs that enable tiered storage. Apache Kafka does not tier compacted topics, but Confluent and Redpanda do. */
+export const TIERING_CONFIGS = ["remote.storage.enable", "confluent.tier.enable", "redpanda.remote.read"]
 
 /** A broker reads the wait for its share groups once, from its static configuration. */
 export const SLOW_REMOTE_STORAGE =
   "remote storage is slow or throttled: raise remote.fetch.max.wait.ms on its brokers (for share mode, in server.properties, and restart them), or remote.log.manager.fetch.max.bytes.per.second"
 
 export const hasTieredStorage = (described: TopicConfigResult | undefined): boolean =>
-  described?.ok === true && described.settings.some(({ name, value }) => TIERED.includes(name) && value === "true")
+  described?.ok === true &&
+  described.settings.some(({ name, value }) => TIERING_CONFIGS.includes(name) && value === "true")
 
 export class EmptyFetch extends BrokerError {}
 

@@ -1,6 +1,7 @@
 /** What a retention.bytes excuses, for a topic and for the groups that its limit has overtaken. */
 import { assert, describe } from "@effect/vitest"
 import { Clock, Effect } from "effect"
+import { describeConfigs } from "../../../../src/kafka/wire/messages/describeConfigs.ts"
 import { describeLogDirs } from "../../../../src/kafka/wire/messages/describeLogDirs.ts"
 import { CLUSTER_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
 import { editResponses } from "../../../kit/embedded/intercept.ts"
@@ -87,11 +88,26 @@ describe("copies that are missing in a topic with a size limit", () => {
       })
   )
 
+  /** The broker has this config in place of Apache Kafka's, and returns it only if it is requested. */
+  const tierWith = (name: string) => (west: Side) =>
+    editResponses(west, describeConfigs, ({ results }, { request }) => ({
+      results: results.map((result, n) => ({
+        ...result,
+        configs: result.configs.map((config) =>
+          config.name === "remote.storage.enable" && request.resources[n].configurationKeys?.includes(name)
+            ? { ...config, name, value: "true" }
+            : config
+        )
+      }))
+    }))
+
   const UNKNOWN_SIZES = {
     "the mirror is denied": (west: Side) =>
       editResponses(west, describeLogDirs, () => ({ errorCode: CLUSTER_AUTHORIZATION_FAILED, results: [] })),
     "an older broker denies it": (west: Side) => editResponses(west, describeLogDirs, () => ({ results: [] })),
-    "the topic is tiered": (west: Side) => west.configure("topic", "logs", { "remote.storage.enable": "true" })
+    "the topic is tiered": (west: Side) => west.configure("topic", "logs", { "remote.storage.enable": "true" }),
+    "Confluent tiers the topic": tierWith("confluent.tier.enable"),
+    "Redpanda tiers the topic": tierWith("redpanda.remote.read")
   }
 
   itVirtual.each(Object.keys(UNKNOWN_SIZES))(
