@@ -32,7 +32,7 @@ const planKeys = Effect.fnUntraced(function*({ mirrored, session }: TopicInFlow,
   const planned = yield* planKeyComparison(session, mirrored, deletes)
   const apply = Effect.map(planned.apply, ({ count, deleted, flow }): KeysResult => {
     const keys = deleted.flatMap((all, partition) =>
-      all.slice(0, LISTED).map((key) => ({ partition, key: formatKey(key.toString("latin1")) }))
+      all.slice(0, LISTED).map((key) => ({ partition, key: formatKey(key) }))
     ).slice(0, LISTED)
     return { flow: flow.name, primary: flow.source, standby: flow.target, count, keys }
   })

@@ -5,10 +5,11 @@
  *
  * Memory is 24 bytes per bucket, whatever the number of records. This code runs once per record, so it uses plain loops.
  */
-import { createHash, hash as digestOf } from "node:crypto"
+import { createHash } from "node:crypto"
 import { decodeConnectHeader, decodeConnectJson } from "../../topics/connectEncoding.ts"
 import { isProvenance } from "../../topics/provenanceHeader.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
+import { digestKey } from "../../util/keyTable.ts"
 
 /** The first pass buckets records by the lowest byte of the hash. */
 export const BUCKETS = 256
@@ -83,8 +84,7 @@ export class RecordHasher {
       }
     }
     if (this.#options.offsets === true) at = this.#scratch.writeDoubleLE(record.offset ?? -1, at)
-    // A string costs far less to allocate than a Buffer.
-    const found = digestOf("sha256", this.#scratch.subarray(0, at), "binary")
+    const found = digestKey(this.#scratch.subarray(0, at))
     for (let i = 0; i < 16; i++) this.#bytes[i] = found.charCodeAt(i)
     return this.words
   }
@@ -123,7 +123,7 @@ export class Fingerprints {
   }
 }
 
-/** Short digests of a record's parts, to report which of them differ. */
+/** Digests of a record's parts, to report which of them differ. */
 export interface RecordParts {
   /** Null if the record has no key. */
   readonly key: string | null
@@ -134,8 +134,7 @@ export interface RecordParts {
   readonly timestamp: bigint
 }
 
-export const digestBytes = (bytes: Buffer | null): string | null =>
-  bytes === null ? null : digestOf("sha256", bytes, "buffer").toString("base64", 0, 15)
+export const digestBytes = (bytes: Buffer | null): string | null => bytes === null ? null : digestKey(bytes)
 
 const digestHeaders = (record: Rec): string => {
   const headers = record.headers.filter((header) => !isProvenance(header))

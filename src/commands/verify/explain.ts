@@ -8,7 +8,7 @@ import { isProvenance } from "../../topics/provenanceHeader.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { hashName, RecordHasher } from "./digest.ts"
 import { readActual } from "./expected.ts"
-import { isPending, isStale, type KeyState, scanKeys } from "./lastValues.ts"
+import { isPending, isStale, type KeyState, readKeyStates } from "./lastValues.ts"
 import { type Altered, type MatchCandidate, type MatchResult, matchRecords } from "./match.ts"
 import { type Comparison, isFlowAlone, type LogRange, type RangePair } from "./ranges.ts"
 import { toTargetRanges } from "../../offsets/run.ts"
@@ -25,7 +25,7 @@ export interface Explanation extends MatchResult {
 
 /** True if the target's log cleaner may have removed this source record. */
 const isCompactedOnTarget = ({ offset, parts }: MatchCandidate, state: KeyState): boolean =>
-  parts.value === null || state.overwritten || state.sources.length > 1 || offset < (state.sources[0]?.offset ?? -1)
+  parts.value === null || state.overwritten || state.sourceCount > 1 || offset < state.sourceOffset
 
 /**
  * True if the source's log cleaner may have removed this target record's original. Also true if it is an outdated last value,
@@ -33,7 +33,7 @@ const isCompactedOnTarget = ({ offset, parts }: MatchCandidate, state: KeyState)
  */
 const isCompactedOnSource = ({ offset, parts }: MatchCandidate, state: KeyState, pair: RangePair): boolean =>
   parts.value === null || offset < state.targetOffset || state.dropped || isPending(state) ||
-  state.sources.length > 1 || (state.sources.length === 1 && isStale(state, pair))
+  state.sourceCount > 1 || (state.sourceCount === 1 && isStale(state, pair))
 
 /** Drops the records that have a copy without the provenance header, as MirrorMaker writes it. It was taken for another writer's. */
 const dropUnmarkedCopies = Effect.fnUntraced(
@@ -113,14 +113,14 @@ export const explain = Effect.fnUntraced(function*(
   const suspects = [...(target.compacted ? missing : []), ...(sourceCompacted ? extra : [])]
   const keys = new Set(suspects.flatMap(({ parts }) => parts.key ?? []))
   if (keys.size > 0) {
-    const states = yield* scanKeys(comparison, pair, (digest) => keys.has(digest))
+    const stateOf = yield* readKeyStates(comparison, pair, keys)
     const unless = (isCompacted: typeof isCompactedOnSource, logs: ReadonlyArray<LogRange>) => {
       let explainable = sum(logs.map(({ cleanedOffsets = Infinity }) => cleanedOffsets))
       return (candidate: MatchCandidate): boolean => {
         if (candidate.parts.key === null || explainable === 0) return true
-        const state = states.get(candidate.parts.key)
+        const state = stateOf(candidate.parts.key)
         // No state: the log cleaner has removed the key from both sides since the candidate was read.
-        const isExplained = state === undefined || isCompacted(candidate, state, pair)
+        const isExplained = state === null || isCompacted(candidate, state, pair)
         if (isExplained) explainable--
         return !isExplained
       }

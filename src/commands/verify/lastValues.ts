@@ -7,169 +7,201 @@
 import { Effect } from "effect"
 import { lengthOf } from "../../kafka/group/fetch/rangeReader.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
-import type { WireError } from "../../kafka/wire/errors.ts"
+import { digestKey, KeyTable, NO_ROW, readWord, sliceKeys } from "../../util/keyTable.ts"
 import { digestBytes, digestParts } from "./digest.ts"
 import { type ExpectedVisitor, isOptional, readActual, readExpected } from "./expected.ts"
-import type { Comparison, PairedSource, RangePair } from "./ranges.ts"
+import type { Comparison, RangePair } from "./ranges.ts"
 import { LISTED, type StaleKey } from "./report.ts"
 
-/** The last record of a key in one source partition. */
-interface SourceValue {
-  readonly source: PairedSource
-  offset: number
-  /** True if this record's value is also the key's last value on the target. */
-  matches: boolean
-  /**
-   * True if this record need not be on the target: not processed yet, past `--to`, originally from the target, or
-   * dead-lettered.
-   */
-  optional: boolean
-}
+// What a key's last record in one source partition shows. Records of different source partitions have no order, so the last
+// value of any of them is correct, and the highest verdict counts.
 
-export interface KeyState {
-  /** The first bytes of the key, in latin1. */
-  readonly prefix: string
-  /** The offset of the key's last target record, or -1. */
-  targetOffset: number
-  /** The digest of that record's value; null for a tombstone or no record. */
-  targetValue: string | null
-  /** True if the key's last target record may come from another writer, and no reverse flow has copied it to the source. */
-  overwritten: boolean
-  /** One entry for each source partition that has the key. */
-  sources: ReadonlyArray<SourceValue>
-  /** A source record with this key was dropped, failed or routed elsewhere. */
-  dropped: boolean
-}
+/** The target should end with this record's value, and does not. */
+const DIFFERS = 0
+/** The target ends with this record's value, or the record precedes the compared range. */
+const AGREES = 1
+/** The record need not be on the target: not processed yet, past `--to`, originally from the target, or dead-lettered. */
+const PENDING = 2
 
-const PREFIX_BYTES = 64
-
-const newKeyState = (key: Buffer): KeyState => ({
-  prefix: key.toString("latin1", 0, PREFIX_BYTES + 1),
-  targetOffset: -1,
-  targetValue: null,
-  overwritten: false,
-  sources: [],
-  dropped: false
+const makeColumns = (rows: number) => ({
+  /** The offset after the key's last target record, or 0. */
+  targetEnd: new Float64Array(rows),
+  /** The fingerprint of that record's value, or 0 for a tombstone. */
+  targetValue: new Float64Array(rows),
+  overwritten: new Uint8Array(rows),
+  dropped: new Uint8Array(rows),
+  sourceCount: new Uint32Array(rows),
+  sourceOffset: new Float64Array(rows),
+  /** The last source partition that has the key, counted from 1. */
+  lastSource: new Uint32Array(rows),
+  lastVerdict: new Uint8Array(rows),
+  /** The highest verdict of the source partitions before that one. */
+  earlierVerdict: new Uint8Array(rows)
 })
 
-/** Reads both sides into `states`, for the key digests that `isWanted` accepts. */
-export const scanKeys = (
+type Keys = KeyTable<keyof ReturnType<typeof makeColumns>>
+
+export interface KeyState {
+  /** The offset of the key's last target record, or -1. */
+  readonly targetOffset: number
+  /** That record exists, and is no tombstone. */
+  readonly hasTargetValue: boolean
+  /** True if the key's last target record may come from another writer, and no reverse flow has copied it to the source. */
+  readonly overwritten: boolean
+  /** A source record with this key was dropped, failed or routed elsewhere. */
+  readonly dropped: boolean
+  /** How many source partitions have the key. */
+  readonly sourceCount: number
+  /** The offset of the key's last record in the first of them, or -1. */
+  readonly sourceOffset: number
+  readonly verdict: number
+}
+
+const toKeyState = ({ columns }: Keys, row: number): KeyState => ({
+  targetOffset: (columns.targetEnd[row] as number) - 1,
+  hasTargetValue: columns.targetValue[row] !== 0,
+  overwritten: columns.overwritten[row] === 1,
+  dropped: columns.dropped[row] === 1,
+  sourceCount: columns.sourceCount[row] as number,
+  sourceOffset: columns.sourceCount[row] === 0 ? -1 : columns.sourceOffset[row] as number,
+  verdict: Math.max(columns.lastVerdict[row] as number, columns.earlierVerdict[row] as number)
+})
+
+/** 52 bits of the digest, and never 0. */
+const fingerprintOf = (bytes: Buffer): number => {
+  const digest = digestKey(bytes)
+  return readWord(digest, 0) * 2 ** 20 + (readWord(digest, 1) >>> 12) + 1
+}
+
+/** Reads both sides into `keys`, for the keys that `isWanted` accepts. */
+const scanKeys = Effect.fnUntraced(function*(
   comparison: Comparison,
   { otherWriters, sources, target, wholeTarget }: RangePair,
-  isWanted: (digest: string) => boolean,
-  states = new Map<string, KeyState>()
-): Effect.Effect<ReadonlyMap<string, KeyState>, WireError> =>
-  Effect.gen(function*() {
-    const deadLetters = yield* comparison.deadLetters
+  keys: Keys,
+  isWanted: (digest: string, key: Buffer) => boolean
+) {
+  const deadLetters = yield* comparison.deadLetters
+  const { ignoresContents, timestamps } = target.hashing
+  const fingerprintValue = ({ timestamp, value }: Rec): number => {
+    if (value === null) return 0
     // Where values cannot be compared, the timestamp tells the versions of a key apart.
-    const digestValue = ({ timestamp, value }: Rec): string | null =>
-      value !== null && target.hashing.ignoresContents === true
-        ? String(target.hashing.timestamps ? timestamp : 0)
-        : digestBytes(value)
-    const stateOf = (key: Buffer | null): KeyState | null => {
-      const digest = digestBytes(key)
-      if (key === null || digest === null || !isWanted(digest)) return null
-      let state = states.get(digest)
-      if (state === undefined) states.set(digest, state = newKeyState(key))
-      return state
-    }
-    // The target is read first, so that each source record can be compared without storing its value.
-    comparison.onMore(lengthOf([wholeTarget]))
-    yield* readActual(comparison.target, wholeTarget, (record) => {
-      const state = stateOf(record.key)
-      if (state === null) return
-      state.targetOffset = record.offset
-      state.targetValue = digestValue(record)
-      state.overwritten = otherWriters === "unmarked" || otherWriters?.(record) === true
-    })
-    for (const source of sources) {
-      const markDropped = ({ key }: { readonly key: Buffer | null }): void => {
-        const state = stateOf(key)
-        if (state !== null) state.dropped = true
-      }
-      const visitor: ExpectedVisitor = {
-        skip: markDropped,
-        keep: (topic, record, loopedBack) => {
-          if (topic !== target.topic) return markDropped(record)
-          const state = stateOf(record.key)
-          if (state === null) return
-          const { offset } = record
-          const matches = digestValue(record) === state.targetValue
-          if (loopedBack && matches) state.overwritten = false
-          const optional = loopedBack || isOptional(source, offset) || (deadLetters.size > 0 &&
-            deadLetters.has({ ...source, offset }, digestParts(record, target.hashing.timestamps)))
-          const last = state.sources.at(-1)
-          if (last?.source === source) Object.assign(last, { offset, matches, optional })
-          else state.sources = [...state.sources, { source, offset, matches, optional }]
-        }
-      }
-      const read = (from: number, to: number) => {
-        comparison.onMore(lengthOf([{ from, to }]))
-        return readExpected(comparison.source, { ...source, from, to }, visitor)
-      }
-      yield* read(source.logStart, source.optionalTo)
-      // Also read the records written since the comparison started: they let the log cleaner remove a key's earlier records
-      // on either side.
-      yield* read(source.optionalTo, yield* comparison.sourceEnd(source))
-    }
-    return states
+    return fingerprintOf(ignoresContents === true ? Buffer.from(String(timestamps ? timestamp : 0)) : value)
+  }
+  const rowOf = (key: Buffer | null): number => {
+    const digest = digestBytes(key)
+    return key !== null && digest !== null && isWanted(digest, key) ? keys.add(digest) : NO_ROW
+  }
+  const markDropped = ({ key }: Rec): void => {
+    const row = rowOf(key)
+    if (row !== NO_ROW) keys.columns.dropped[row] = 1
+  }
+  // The target is read first, so that each source record can be compared without storing its value.
+  comparison.onMore(lengthOf([wholeTarget]))
+  yield* readActual(comparison.target, wholeTarget, (record) => {
+    const row = rowOf(record.key)
+    if (row === NO_ROW) return
+    const { overwritten, targetEnd, targetValue } = keys.columns
+    targetEnd[row] = record.offset + 1
+    targetValue[row] = fingerprintValue(record)
+    overwritten[row] = Number(otherWriters === "unmarked" || otherWriters?.(record) === true)
   })
+  for (const [index, source] of sources.entries()) {
+    const isDeadLettered = (record: Rec): boolean =>
+      deadLetters.size > 0 && deadLetters.has({ ...source, offset: record.offset }, digestParts(record, timestamps))
+    const visitor: ExpectedVisitor = {
+      skip: markDropped,
+      keep: (topic, record, loopedBack) => {
+        if (topic !== target.topic) return markDropped(record)
+        const row = rowOf(record.key)
+        if (row === NO_ROW) return
+        const [{ offset }, { columns }] = [record, keys]
+        if (columns.lastSource[row] !== index + 1) {
+          columns.lastSource[row] = index + 1
+          columns.sourceCount[row] = (columns.sourceCount[row] as number) + 1
+          columns.earlierVerdict[row] = toKeyState(keys, row).verdict
+        }
+        if (columns.sourceCount[row] === 1) columns.sourceOffset[row] = offset
+        const matches = fingerprintValue(record) === columns.targetValue[row]
+        if (loopedBack && matches) columns.overwritten[row] = 0
+        const isPassedOver = offset < source.from || (columns.targetEnd[row] === 0 && offset < source.margin)
+        if (loopedBack || isOptional(source, offset) || isDeadLettered(record)) columns.lastVerdict[row] = PENDING
+        else columns.lastVerdict[row] = matches || isPassedOver ? AGREES : DIFFERS
+      }
+    }
+    const read = (from: number, to: number) => {
+      comparison.onMore(lengthOf([{ from, to }]))
+      return readExpected(comparison.source, { ...source, from, to }, visitor)
+    }
+    yield* read(source.logStart, source.optionalTo)
+    // Also read the records written since the comparison started: they let the log cleaner remove a key's earlier records
+    // on either side.
+    yield* read(source.optionalTo, yield* comparison.sourceEnd(source))
+  }
+})
+
+/** Returns a lookup for the keys with these digests. It gives null for a key that neither side has. */
+export const readKeyStates = Effect.fnUntraced(
+  function*(comparison: Comparison, pair: RangePair, digests: ReadonlySet<string>) {
+    const keys = new KeyTable(makeColumns)
+    yield* scanKeys(comparison, pair, keys, (digest) => digests.has(digest))
+    return (digest: string): KeyState | null => {
+      const row = keys.find(digest)
+      return row === NO_ROW ? null : toKeyState(keys, row)
+    }
+  }
+)
 
 /** True if the key's last value on the target may be about to change, or was deliberately not mirrored. */
-export const isPending = ({ sources }: KeyState): boolean => sources.some(({ optional }) => optional)
+export const isPending = ({ verdict }: KeyState): boolean => verdict === PENDING
 
 export const isStale = (state: KeyState, { target, targetMargin }: RangePair): boolean => {
-  const { dropped, overwritten, sources, targetOffset, targetValue } = state
-  if (overwritten || isPending(state)) return false
-  if (sources.length === 0) {
-    // The source has compacted away a tombstone that the target never applied, or it never had the key.
-    const inRange = targetOffset >= Math.max(target.from, targetMargin) && targetOffset < target.to
-    return targetValue !== null && !dropped && inRange
+  const { dropped, hasTargetValue, overwritten, sourceCount, targetOffset, verdict } = state
+  if (overwritten) return false
+  if (sourceCount > 0) return verdict === DIFFERS
+  // The source has compacted away a tombstone that the target never applied, or it never had the key.
+  const inRange = targetOffset >= Math.max(target.from, targetMargin) && targetOffset < target.to
+  return hasTargetValue && !dropped && inRange
+}
+
+const SHOWN_BYTES = 64
+
+export const formatKey = (key: Buffer): string => {
+  const shown = key.toString("latin1", 0, SHOWN_BYTES)
+  const text = /^[ -~]*$/.test(shown) ? shown : `0x${key.toString("hex", 0, SHOWN_BYTES)}`
+  return key.length > SHOWN_BYTES ? `${text}...` : text
+}
+
+/** The table has only the keys' digests, so their bytes take another read. */
+const listKeys = Effect.fnUntraced(
+  function*(comparison: Comparison, pair: RangePair, keys: Keys, rows: ReadonlyArray<number>) {
+    const unnamed = new Set(rows)
+    const listed: Array<StaleKey> = []
+    yield* scanKeys(comparison, pair, keys, (digest, key) => {
+      const row = keys.find(digest)
+      if (!unnamed.delete(row)) return false
+      const { sourceOffset, targetOffset } = toKeyState(keys, row)
+      listed.push({
+        key: formatKey(key),
+        sourceOffset: sourceOffset < 0 ? null : sourceOffset,
+        targetOffset: targetOffset < 0 ? null : targetOffset
+      })
+      return false
+    })
+    return listed
   }
-  // Records of different source partitions have no order, so the last value of any of them is correct.
-  return sources.every(({ matches, offset, source }) =>
-    !matches && offset >= source.from && (targetOffset >= 0 || offset >= source.margin)
-  )
-}
+)
 
-export const formatKey = (prefix: string): string => {
-  const shown = prefix.slice(0, PREFIX_BYTES)
-  const text = /^[ -~]*$/.test(shown) ? shown : `0x${Buffer.from(shown, "latin1").toString("hex")}`
-  return prefix.length > PREFIX_BYTES ? `${text}...` : text
-}
-
-/** Maps a key digest to a number below `HASH_SPACE`. */
-const positionOf = (digest: string): number => Buffer.from(digest, "base64").readUInt32BE(0)
-const HASH_SPACE = 2 ** 32
-
-/** Checks every key. If they do not fit in memory, both sides are read once for each slice of the key hashes. */
+/** Checks every key. If they do not fit in memory, both sides are read once for each slice of the keys. */
 export const findStaleKeys = Effect.fnUntraced(function*(comparison: Comparison, pair: RangePair) {
   const listed: Array<StaleKey> = []
   let count = 0
-  let width = HASH_SPACE
-  for (let low = 0; low < HASH_SPACE; low += width) {
-    const states = new Map<string, KeyState>()
-    const isInSlice = (digest: string): boolean => {
-      if (width === HASH_SPACE) return true
-      const position = positionOf(digest)
-      return position >= low && position < low + width
+  for (const keys of sliceKeys(makeColumns, comparison.maxKeys)) {
+    yield* scanKeys(comparison, pair, keys, () => true)
+    const rows: Array<number> = []
+    for (let row = 0; row < keys.size; row++) {
+      if (isStale(toKeyState(keys, row), pair) && ++count <= LISTED) rows.push(row)
     }
-    yield* scanKeys(comparison, pair, (digest) => {
-      if (states.size > comparison.maxCandidates && width > 1) {
-        // Too many keys: halve the hash range of this pass. A later pass reads the keys that are dropped here.
-        width /= 2
-        for (const known of states.keys()) if (!isInSlice(known)) states.delete(known)
-      }
-      return isInSlice(digest)
-    }, states)
-    for (const state of states.values()) {
-      if (!isStale(state, pair) || ++count > LISTED) continue
-      listed.push({
-        key: formatKey(state.prefix),
-        sourceOffset: state.sources[0]?.offset ?? null,
-        targetOffset: state.targetOffset < 0 ? null : state.targetOffset
-      })
-    }
+    if (rows.length > 0) listed.push(...yield* listKeys(comparison, pair, keys, rows))
   }
   return { count, listed: listed.toSorted((a, b) => (a.sourceOffset ?? -1) - (b.sourceOffset ?? -1)) }
 })

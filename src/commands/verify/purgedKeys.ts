@@ -22,7 +22,7 @@ const omitKept = ({ deletableEnd: _, onlyOnTarget, ...report }: VerifiedPartitio
 const addKeys = (report: VerifiedPartition, keys: ReadonlyArray<Buffer>): VerifiedPartition => {
   if (keys.length === 0) return report
   const listed = keys.slice(0, LISTED)
-    .map((key) => ({ key: formatKey(key.toString("latin1")), sourceOffset: null, targetOffset: null }))
+    .map((key) => ({ key: formatKey(key), sourceOffset: null, targetOffset: null }))
   // The comparison may have found some of them, and has listed those with their offsets.
   const known = new Set(report.staleKeys.map(({ key }) => key))
   const further = listed.filter(({ key }) => !known.has(key))

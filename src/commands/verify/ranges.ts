@@ -203,8 +203,10 @@ export interface Comparison {
   readonly ordered: boolean
   /** `--to` was given, so the target may hold records from past the end of the range. */
   readonly endsEarly: boolean
-  /** The most records, or keys, of one partition that are held in memory. */
+  /** The most records of one partition that are held in memory. */
   readonly maxCandidates: number
+  /** The same for its keys. */
+  readonly maxKeys: number
   /** Announces offsets that are about to be read, for the estimate of the progress. */
   readonly onMore: (offsets: number) => void
 }

@@ -25,6 +25,7 @@ import { loopsBack } from "../../topics/topology.ts"
 import { reportUnknownTopics } from "../../guards/unknownTopics.ts"
 import { openPrefixes, type Prefixes, type Schedule } from "./incremental.ts"
 import { makeSmallFetch } from "./smallFetches.ts"
+import { MAX_KEYS } from "../../util/keyTable.ts"
 import { compareGroup } from "./compare.ts"
 import type { VerifyOptions } from "./options.ts"
 import { type VerifyProgress, VerifyTracker } from "./progress.ts"
@@ -301,6 +302,7 @@ const openComparison = Effect.fnUntraced(
       ordered: flow.groupProtocol.value === "consumer" && !topics.some(({ source }) => loopsBack(config, flow, source)),
       endsEarly: options.to !== null,
       maxCandidates: MAX_CANDIDATES,
+      maxKeys: MAX_KEYS,
       onMore: () => {}
     } satisfies Comparison
   }

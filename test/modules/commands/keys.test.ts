@@ -7,10 +7,10 @@ import { comparePartition, type PartitionLogs, type ReadLog } from "../../../src
 /** Each letter is a record with that key; a capital is its tombstone. The timestamp is the offset. */
 const toLog = (letters: string): ReadLog => (visit) =>
   Effect.sync(() =>
-    void [...letters].every((letter, offset) => {
+    [...letters].forEach((letter, offset) => {
       const key = letter.toLowerCase()
       const value = key === letter ? Buffer.from("value") : null
-      return visit([{ offset, timestamp: BigInt(offset), key: Buffer.from(key), value, headers: [] }])
+      visit([{ offset, timestamp: BigInt(offset), key: Buffer.from(key), value, headers: [] }])
     })
   )
 

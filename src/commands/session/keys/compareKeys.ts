@@ -23,14 +23,14 @@ import { knownOr, type Observed, requireKnown, toKnown } from "../../../flow/fin
 import { listUsedTopics, type TopicSnapshot } from "../../../failover/snapshot.ts"
 import { isComparable } from "../../../failover/topicInventory.ts"
 import type { ReadContext } from "../context.ts"
-import { crc32 } from "node:zlib"
+import { digestKey, type KeyTable, MAX_KEYS, NO_ROW, sliceKeys } from "../../../util/keyTable.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { ZERO_UUID } from "../../../kafka/wire/protocol/schema.ts"
 
 // Finds the keys of a compacted partition that have a value on the target, but are deleted on the source.
 
-/** Passes a partition's records to `visit` in order, until that returns false. */
-export type ReadLog = (visit: (records: ReadonlyArray<Rec>) => boolean) => Effect.Effect<void, WireError>
+/** Passes a partition's records to `visit` in order. */
+export type ReadLog = (visit: (records: ReadonlyArray<Rec>) => void) => Effect.Effect<void, WireError>
 
 export interface PartitionLogs {
   readonly readSource: ReadLog
@@ -48,56 +48,59 @@ export interface KeyDifferences {
   readonly pendingSinceMs: number
 }
 
-/** The keys whose hash leaves the remainder `index` when it is divided by `count`. */
-interface KeySlice {
-  readonly index: number
-  readonly count: number
-}
-
-/** The keys are in latin1. Null if there are too many. */
-const readLiveKeys = Effect.fnUntraced(function*(logs: PartitionLogs, { count, index }: KeySlice) {
-  const live = new Set<string>()
-  yield* logs.readTarget((records) => {
-    for (const record of records) {
-      const { key, value } = record
-      if (key === null || crc32(key) % count !== index) continue
-      if (value === null) live.delete(key.toString("latin1"))
-      else if (!logs.isTargetOnly(record)) live.add(key.toString("latin1"))
-    }
-    return live.size <= logs.maxKeys
-  })
-  return live.size <= logs.maxKeys ? live : null
+const makeColumns = (rows: number) => ({
+  /** The key has a value on the target. */
+  isLive: new Uint8Array(rows),
+  isOnSource: new Uint8Array(rows),
+  /** The key's last source record is a tombstone. */
+  isTombstone: new Uint8Array(rows),
+  sourceTimestamp: new Float64Array(rows)
 })
 
-const searchSource = Effect.fnUntraced(function*({ readSource }: PartitionLogs, live: ReadonlySet<string>) {
-  const absent = new Set(live)
-  const tombstoneTimes = new Map<string, number>()
-  yield* readSource((records) => {
-    for (const { key, timestamp, value } of records) {
-      const text = key?.toString("latin1")
-      if (text === undefined || !live.has(text)) continue
-      absent.delete(text)
-      if (value === null) tombstoneTimes.set(text, Number(timestamp))
-      else tombstoneTimes.delete(text)
-    }
-    return true
+type Keys = KeyTable<keyof ReturnType<typeof makeColumns>>
+
+const readKeyed = (read: ReadLog, visit: (record: Rec, key: Buffer) => void) =>
+  read((records) => {
+    for (const record of records) if (record.key !== null) visit(record, record.key)
   })
-  return {
-    deleted: [...absent].map((text) => Buffer.from(text, "latin1")),
-    pendingSinceMs: tombstoneTimes.values().reduce((oldest, time) => Math.min(oldest, time), Infinity)
-  }
-})
 
 /** The target is read first, so that the source had each of its keys before the source is read. */
-export const comparePartition = Effect.fnUntraced(function*(logs: PartitionLogs) {
-  const slices: Array<KeySlice> = [{ index: 0, count: 1 }]
-  const found: Array<KeyDifferences> = []
-  // The loop also visits the slices that it adds.
-  for (const { count, index } of slices) {
-    const live = yield* readLiveKeys(logs, { count, index })
-    if (live === null) slices.push({ index, count: 2 * count }, { index: index + count, count: 2 * count })
-    else if (live.size > 0) found.push(yield* searchSource(logs, live))
+const compareSlice = Effect.fnUntraced(function*({ isTargetOnly, readSource, readTarget }: PartitionLogs, keys: Keys) {
+  yield* readKeyed(readTarget, (record, key) => {
+    if (record.value !== null && isTargetOnly(record)) return
+    const row = keys.add(digestKey(key))
+    if (row !== NO_ROW) keys.columns.isLive[row] = Number(record.value !== null)
+  })
+  const { isLive, isOnSource, isTombstone, sourceTimestamp } = keys.columns
+  if (!isLive.includes(1)) return { deleted: [], pendingSinceMs: Infinity }
+  yield* readKeyed(readSource, ({ timestamp, value }, key) => {
+    const row = keys.find(digestKey(key))
+    if (row === NO_ROW) return
+    isOnSource[row] = 1
+    isTombstone[row] = Number(value === null)
+    sourceTimestamp[row] = Number(timestamp)
+  })
+  const absent = new Set<number>()
+  let pendingSinceMs = Infinity
+  for (let row = 0; row < keys.size; row++) {
+    if (isLive[row] === 0) continue
+    if (isOnSource[row] === 0) absent.add(row)
+    else if (isTombstone[row] === 1) pendingSinceMs = Math.min(pendingSinceMs, sourceTimestamp[row] as number)
   }
+  // The table has only the keys' digests, so their bytes take another read.
+  const deleted: Array<Buffer> = []
+  if (absent.size > 0) {
+    yield* readKeyed(readTarget, (_, key) => {
+      if (absent.delete(keys.find(digestKey(key)))) deleted.push(Buffer.from(key))
+    })
+  }
+  return { deleted, pendingSinceMs }
+})
+
+/** If the keys do not fit in memory, both logs are read once for each slice of them. */
+export const comparePartition = Effect.fnUntraced(function*(logs: PartitionLogs) {
+  const found: Array<KeyDifferences> = []
+  for (const keys of sliceKeys(makeColumns, logs.maxKeys)) found.push(yield* compareSlice(logs, keys))
   return {
     deleted: found.flatMap(({ deleted }) => deleted),
     pendingSinceMs: Math.min(...found.map(({ pendingSinceMs }) => pendingSinceMs))
@@ -105,7 +108,6 @@ export const comparePartition = Effect.fnUntraced(function*(logs: PartitionLogs)
 })
 
 const FETCH_BYTES = 4 * 1024 * 1024
-const MAX_KEYS = 500_000
 const CONCURRENCY = 4
 const READ_ROUNDS = 3
 
@@ -134,18 +136,22 @@ export const readKeyContext = Effect.fnUntraced(
 
 /** Also reads the records that arrive meanwhile, because they let the log cleaner remove their keys' earlier ones. */
 const readWholeLog = Effect.fnUntraced(
-  function*(cluster: Cluster, at: IdentifiedPartition, committed: boolean, visit: OnRecords) {
+  function*(
+    cluster: Cluster,
+    at: IdentifiedPartition,
+    committed: boolean,
+    visit: (records: ReadonlyArray<Rec>) => void | Promise<void>
+  ) {
     const reading = { cluster, committed, purpose: "keys", maxBytes: FETCH_BYTES, onProgress: () => {} }
     let from = yield* logStartOffset(cluster, at.topic, at.partition)
-    let isWanted = true
-    const visitWhileWanted: OnRecords = (records) => {
-      const result = visit(records)
-      return result instanceof Promise ? result.then((wanted) => isWanted = wanted) : isWanted = result
+    const visitAll: OnRecords = (records) => {
+      const done = visit(records)
+      return done instanceof Promise ? done.then(() => true) : true
     }
     for (let round = 0; round < READ_ROUNDS; round++) {
       const to = yield* logEndOffset(cluster, at.topic, at.partition, { readCommitted: committed })
-      if (to <= from || !isWanted) return
-      yield* readRange(reading, { ...at, from, to }, visitWhileWanted)
+      if (to <= from) return
+      yield* readRange(reading, { ...at, from, to }, visitAll)
       from = to
     }
   }

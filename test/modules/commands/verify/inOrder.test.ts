@@ -70,6 +70,7 @@ it.live("the comparison of bytes reports what the comparison of hashes reports",
         ordered: true,
         endsEarly: false,
         maxCandidates: 100,
+        maxKeys: 100,
         onMore: () => {}
       }
       const range: ComparedRange = {

@@ -30,6 +30,7 @@ interface Case {
   /** `--to` was given. */
   readonly endsEarly?: boolean
   readonly maxCandidates?: number
+  readonly maxKeys?: number
   /** The target uses LogAppendTime. */
   readonly appendTime?: boolean
   readonly compacted?: boolean
@@ -72,6 +73,7 @@ const verified = (one: Case): Effect.Effect<VerifiedPartition> =>
       ordered: one.ordered ?? true,
       endsEarly: one.endsEarly ?? false,
       maxCandidates: one.maxCandidates ?? 1_000,
+      maxKeys: one.maxKeys ?? one.maxCandidates ?? 1_000,
       onMore: one.onMore ?? (() => {})
     }
     const part: ComparedRange = {
@@ -357,6 +359,26 @@ describe("a comparison of a compacted topic", () => {
       const reordered = yield* verified({ ...some, target: [...version(2), ...version(1).slice(0, 333)] })
       assert.deepInclude(reordered, { equal: false, stale: 333, lost: 0 })
       assert.lengthOf(reordered.staleKeys, 100)
+    }))
+
+  it.live("reads each record as often for ten times the keys", () =>
+    Effect.gen(function*() {
+      const countReads = Effect.fnUntraced(function*(keys: number) {
+        const version = (n: number) => named(0, keys).map((key) => `${key}=${n}`)
+        let offsets = 0
+        const found = yield* verified({
+          source: version(2),
+          target: [...version(1), ...version(2)],
+          from: 0,
+          compacted: true,
+          maxCandidates: 100,
+          maxKeys: 2_000,
+          onProgress: (read) => offsets += read
+        })
+        assert.deepInclude(found, { equal: true, stale: 0 })
+        return offsets / keys
+      })
+      assert.strictEqual(yield* countReads(2_000), yield* countReads(200))
     }))
 })
 

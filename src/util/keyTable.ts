@@ -1,0 +1,117 @@
+/**
+ * A table with one row of numbers for each of millions of keys. It keeps 64 bits of a key's digest, and not the key, in typed arrays.
+ * A row takes about a tenth of the memory of an object in a Map, and costs the garbage collector nothing.
+ *
+ * A table that would exceed its limit keeps only a slice of the digests. `sliceKeys` then yields further tables for the rest.
+ */
+import { hash } from "node:crypto"
+
+/** The SHA-256 of the bytes, with one character for each byte. A string costs far less to allocate than a Buffer. */
+export const digestKey = (bytes: Buffer): string => hash("sha256", bytes, "binary")
+
+/** The nth 32 bits of a digest. */
+export const readWord = (digest: string, n: number): number =>
+  (digest.charCodeAt(4 * n) << 24 | digest.charCodeAt(4 * n + 1) << 16 | digest.charCodeAt(4 * n + 2) << 8 |
+    digest.charCodeAt(4 * n + 3)) >>> 0
+
+type Column = Float64Array | Uint32Array | Uint8Array
+
+/** Returns columns with room for `rows` rows. */
+type MakeColumns<Name extends string> = (rows: number) => Readonly<Record<Name, Column>>
+
+/** The digests whose first word is in [from, to). */
+interface Slice {
+  readonly from: number
+  readonly to: number
+}
+
+const ALL: Slice = { from: 0, to: 2 ** 32 }
+const FIRST_CAPACITY = 256
+
+/** A table of this size takes 100 to 250 MB. */
+export const MAX_KEYS = 4_000_000
+
+export const NO_ROW = -1
+
+export class KeyTable<Name extends string> {
+  /** Replaced by `add`, which may also renumber the rows. */
+  columns: Readonly<Record<Name, Column>>
+  /** The rows are numbered from 0. */
+  size = 0
+  slice: Slice
+  /** Two words for each row. */
+  #digests = new Uint32Array(2 * FIRST_CAPACITY)
+  /** Open addressing, and at most half full. A slot holds a row number plus 1, or 0. */
+  #slots = new Uint32Array(2 * FIRST_CAPACITY)
+  readonly #makeColumns: MakeColumns<Name>
+  readonly #maxKeys: number
+
+  constructor(makeColumns: MakeColumns<Name>, maxKeys = Infinity, slice = ALL) {
+    this.columns = makeColumns(FIRST_CAPACITY)
+    this.slice = slice
+    this.#makeColumns = makeColumns
+    this.#maxKeys = maxKeys
+  }
+
+  /** Returns the slot that has this digest, or the free one where it belongs. */
+  #findSlot(first: number, second: number): number {
+    const mask = this.#slots.length - 1
+    for (let slot = second & mask;; slot = slot + 1 & mask) {
+      const row = (this.#slots[slot] as number) - 1
+      if (row === NO_ROW || (this.#digests[2 * row] === first && this.#digests[2 * row + 1] === second)) return slot
+    }
+  }
+
+  #append(first: number, second: number): number {
+    this.#digests[2 * this.size] = first
+    this.#digests[2 * this.size + 1] = second
+    this.#slots[this.#findSlot(first, second)] = this.size + 1
+    return this.size++
+  }
+
+  /** Moves the rows of the current slice to new arrays. */
+  #rebuild(capacity: number): void {
+    const [digests, columns, size] = [this.#digests, this.columns, this.size]
+    this.columns = this.#makeColumns(capacity)
+    this.#digests = new Uint32Array(2 * capacity)
+    this.#slots = new Uint32Array(2 * capacity)
+    this.size = 0
+    const moves = (Object.keys(columns) as Array<Name>).map((name) => ({ from: columns[name], to: this.columns[name] }))
+    for (let row = 0; row < size; row++) {
+      const first = digests[2 * row] as number
+      if (first >= this.slice.to) continue
+      const moved = this.#append(first, digests[2 * row + 1] as number)
+      for (const { from, to } of moves) to[moved] = from[row] as number
+    }
+  }
+
+  /** Returns the key's row, or NO_ROW. */
+  find(digest: string): number {
+    return (this.#slots[this.#findSlot(readWord(digest, 0), readWord(digest, 1))] as number) - 1
+  }
+
+  /** Returns the key's row, which has zeros if it is new, or NO_ROW if the key is not in this table's slice. */
+  add(digest: string): number {
+    const found = this.find(digest)
+    if (found !== NO_ROW) return found
+    const [first, { from, to }, capacity] = [readWord(digest, 0), this.slice, this.#slots.length / 2]
+    if (first < from || first >= to) return NO_ROW
+    if (this.size >= this.#maxKeys && to - from > 1) {
+      this.slice = { from, to: (from + to) / 2 }
+      this.#rebuild(capacity)
+      return this.add(digest)
+    }
+    if (this.size === capacity) this.#rebuild(2 * capacity)
+    return this.#append(first, readWord(digest, 1))
+  }
+}
+
+/** Yields empty tables. Add all keys to each before you take the next: every key then ends up in exactly one. */
+export function* sliceKeys<Name extends string>(makeColumns: MakeColumns<Name>, maxKeys: number) {
+  for (let slice = ALL; slice.from < ALL.to;) {
+    const table = new KeyTable(makeColumns, maxKeys, slice)
+    yield table
+    const { from, to } = table.slice
+    slice = { from: to, to: to + (to - from) }
+  }
+}

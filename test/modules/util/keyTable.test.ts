@@ -1,0 +1,38 @@
+import { assert, it } from "vitest"
+import { digestKey, KeyTable, NO_ROW, sliceKeys } from "../../../src/util/keyTable.ts"
+
+const makeColumns = (rows: number) => ({ key: new Float64Array(rows), count: new Uint8Array(rows) })
+const digests = Array.from({ length: 3_000 }, (_, key) => digestKey(Buffer.from(`key ${key}`)))
+
+const addAll = (table: KeyTable<"key" | "count">) => {
+  for (const [key, digest] of digests.entries()) {
+    const row = table.add(digest)
+    if (row === NO_ROW) continue
+    table.columns.key[row] = key
+    table.columns.count[row]!++
+  }
+}
+
+it("keeps each key's row while the table grows", () => {
+  const table = new KeyTable(makeColumns)
+  addAll(table)
+  assert.deepStrictEqual(digests.map((digest) => table.columns.key[table.find(digest)]), [...digests.keys()])
+  assert.strictEqual(table.find(digestKey(Buffer.from("another"))), NO_ROW)
+})
+
+for (const maxKeys of [3_000, 2_999, 100]) {
+  it(`puts every key in one slice with all its updates, with room for ${maxKeys}`, () => {
+    const found: Array<number> = []
+    let slices = 0
+    for (const table of sliceKeys(makeColumns, maxKeys)) {
+      addAll(table)
+      addAll(table)
+      slices++
+      assert.isAtMost(table.size, maxKeys)
+      assert.isTrue(table.columns.count.subarray(0, table.size).every((count) => count === 2))
+      found.push(...table.columns.key.subarray(0, table.size))
+    }
+    assert.deepStrictEqual(found.toSorted((a, b) => a - b), [...digests.keys()])
+    assert.strictEqual(slices === 1, maxKeys === digests.length)
+  })
+}
