@@ -21,4 +21,3 @@ flows:
     transforms.mask.params.keep: id, createdAt, total.cents
     transforms.mask.timeout.ms: 10000
     errors.deadletterqueue.topic.name: orders-dead-letters
-    errors.deadletterqueue.content: position

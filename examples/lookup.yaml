@@ -22,4 +22,3 @@ flows:
     # A customer's tier can change, so verify cannot repeat the lookup.
     transforms.tier.deterministic: false
     errors.deadletterqueue.topic.name: orders-dead-letters
-    errors.deadletterqueue.content: position

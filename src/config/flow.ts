@@ -4,7 +4,7 @@ import { resolveControlSettings } from "./controlSettings.ts"
 import { type DecodedSettings, decodeMap, unknownKey } from "./decode.ts"
 import { checkFlow } from "./flowChecks.ts"
 import { resolveFields } from "./flowRole.ts"
-import { directSettings, flowSettings, type GroupProtocol, type Sourced } from "./flowSettings.ts"
+import { type FailedContent, directSettings, flowSettings, type GroupProtocol, type Sourced } from "./flowSettings.ts"
 import { resolveOffsetSettings } from "./offsetSettings.ts"
 import type { Scope } from "./kafkaSettings.ts"
 import { describeValue, type ConfigFindings, formatValue, type ConfigProblem, problem } from "./problems.ts"
@@ -12,7 +12,7 @@ import { resolveFailoverEnabled } from "./purpose.ts"
 import { httpSettings, logSettings, topSettings } from "./topSettings.ts"
 import { resolveSchemaSettings } from "./schemaSettings.ts"
 import { normalizeOffsetReset } from "./setting.ts"
-import { type FlowKeys, readTransforms } from "./transforms.ts"
+import { type FlowKeys, mayMask, readTransforms } from "./transforms.ts"
 import { isTreeMap, type Path, renderPath, type SourceTree, type Tree, type TreeMap } from "./tree.ts"
 import type { ClientSettingValues, ResolvedFlow, TransformSpec } from "./types.ts"
 import { unsupportedMessage } from "./unsupported.ts"
@@ -191,12 +191,19 @@ interface Parts {
   readonly transforms: ReadonlyArray<TransformSpec>
 }
 
-const deadLetter = (v: Values): ResolvedFlow["deadLetter"] => {
+/** A failed record is the source's, so by default it stays there if a transform might have hidden a part of it. */
+const chooseFailedContent = (v: Values, transforms: Parts["transforms"]): FailedContent => {
+  // DropHeaders cannot fail, but the translation of a schema id before it can.
+  const hidesHeaders = v["schemas.mode"] === "translate-ids" && transforms.some(({ type }) => type === "DropHeaders")
+  return v["errors.deadletterqueue.content"] ?? (hidesHeaders || transforms.some(mayMask) ? "position" : "record")
+}
+
+const deadLetter = (v: Values, transforms: Parts["transforms"]): ResolvedFlow["deadLetter"] => {
   const topic = v["errors.deadletterqueue.topic.name"]
   if (topic === undefined) return null
   return {
     topic,
-    content: v["errors.deadletterqueue.content"],
+    content: chooseFailedContent(v, transforms),
     contextHeaders: v["errors.deadletterqueue.context.headers.enable"],
     replicationFactor: v["errors.deadletterqueue.topic.replication.factor"]
   }
@@ -232,7 +239,8 @@ const compose = (
   isolationLevel: consumer["isolation.level"]?.toLowerCase() === "read_uncommitted"
     ? "read_uncommitted"
     : "read_committed",
-  deadLetter: deadLetter(v),
+  deadLetter: deadLetter(v, transforms),
+  mayLogRecords: chooseFailedContent(v, transforms) === "record",
   transforms,
   shutdownTimeoutMs: v["shutdown.timeout.ms"] ?? shutdownTimeoutMs,
   consumerOverrides: consumer,

@@ -9,7 +9,7 @@ import { nearest } from "./nearest.ts"
 import { compilePatterns } from "./pattern.ts"
 import { describeValue, formatValue, listAllowed, type ConfigProblem, problem } from "./problems.ts"
 import { REGISTRY_URL } from "./registrySettings.ts"
-import { type FlowKeys, listPathWarnings, mayReroute } from "./transforms.ts"
+import { type FlowKeys, isUserCode, listPathWarnings, mayReroute } from "./transforms.ts"
 import type { ClientSettingValues, ResolvedFlow, TransformSpec } from "./types.ts"
 import { findDefinition } from "../catalog/catalog.ts"
 import { ACCEPTED_SUBJECTS, splitEntry, whyNotAcceptable } from "./acceptedFindings.ts"
@@ -226,7 +226,9 @@ const checkDeadLetters = ({ partial, keys: { raw, report }, transforms }: FlowFa
   const diverts = partial["on.record.refused"] === "deadletter"
   if (raw[DEAD_LETTER] === undefined) {
     if (diverts) report("on.record.refused", `is "deadletter" but ${DEAD_LETTER} is not set`)
-    for (const name of ["content", "context.headers.enable", "topic.replication.factor"]) {
+    // `content` also decides whether the log has the errors of a user's code.
+    const content = transforms.some(isUserCode) ? [] : ["content"]
+    for (const name of [...content, "context.headers.enable", "topic.replication.factor"]) {
       const key = `errors.deadletterqueue.${name}`
       if (raw[key] !== undefined) report(key, `has no effect: ${DEAD_LETTER} is not set`)
     }
@@ -235,7 +237,7 @@ const checkDeadLetters = ({ partial, keys: { raw, report }, transforms }: FlowFa
     report(DEAD_LETTER, what)
   }
   const keeping = transforms.find(({ params }) => params.has("keep"))
-  if (keeping !== undefined && raw[DEAD_LETTER] !== undefined && partial[DEAD_LETTER_CONTENT] !== "position") {
+  if (keeping !== undefined && raw[DEAD_LETTER] !== undefined && partial[DEAD_LETTER_CONTENT] === "record") {
     const why = `so the dead-letter topic would get the fields that transforms.${keeping.name}.keep holds back`
     report(DEAD_LETTER_CONTENT, `${describeValue(raw[DEAD_LETTER_CONTENT])}, ${why}`, { allowed: "position" })
   }

@@ -203,8 +203,10 @@ export const errorSettings = {
   "errors.deadletterqueue.topic.replication.factor": replicationFactor.default(-1).about(
     "The replication factor of the dead-letter topic, if the flow has to create it. -1 uses the target's `default.replication.factor`."
   ).composed({ processes: (flow) => flow.deadLetter?.replicationFactor, reverse: "same" }),
-  "errors.deadletterqueue.content": oneOf("record", "position").default("record").about(
-    "What a [dead-letter record](transforms.md#dead-letter-records) holds.\n\n- `record`: the record's key, value, headers and timestamp. If a transform failed, these are the source's, without any masking.\n- `position`: only the record's position on the source, the transform's name and the error's class."
+  "errors.deadletterqueue.content": oneOf("record", "position").optional(
+    "position if a transform can mask a record, and otherwise record"
+  ).about(
+    "What a [dead-letter record](transforms.md#dead-letter-records) holds, and whether the log may quote a record. The transforms that can mask a record are `MaskJson`, `module` and `provided`, and with `schemas.mode: translate-ids` also `DropHeaders`.\n\n- `record`: the record's key, value, headers and timestamp. If a transform failed, these are the source's, without any masking. The log has the messages of your code's errors, also in a flow without a dead-letter topic.\n- `position`: only the record's position on the source, the transform's name and the error's class."
   ).composed({ processes: (flow) => flow.deadLetter?.content ?? "record", reverse: "same" }),
   "errors.deadletterqueue.context.headers.enable": flag.default(false).about(
     "Whether to add Kafka Connect's `__connect.errors.*` headers to each dead-letter record. The headers give the record's source topic, partition and offset, the transform that failed, and the exception."
@@ -239,11 +241,13 @@ export interface Sourced<A> {
   readonly origin: string
 }
 
+export type FailedContent = "record" | "position"
+
 export interface DeadLetterSettings {
   /** A topic on the target cluster. */
   readonly topic: string
   /** With `position`, a dead-letter record holds nothing of the source record. */
-  readonly content: "record" | "position"
+  readonly content: FailedContent
   /** Adds Connect's `__connect.errors.*` headers. */
   readonly contextHeaders: boolean
   /** -1: the broker's default. */
@@ -269,4 +273,6 @@ export interface ComposedFlow extends SchemaPart {
   /** Where a new group starts: "earliest", "latest", "by_duration:P1D" (KIP-1106), or an ISO 8601 timestamp. */
   readonly autoOffsetReset: string
   readonly deadLetter: DeadLetterSettings | null
+  /** True if the log may have the message of an error from a user's code, which can quote a record. */
+  readonly mayLogRecords: boolean
 }

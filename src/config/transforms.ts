@@ -99,6 +99,9 @@ export const isUserCode = ({ type }: TransformSpec): boolean => type === "module
 
 export const isMask = ({ type }: PredicateSpec): boolean => type === "MaskJson"
 
+/** True if the transform can take something out of a record's key or value. */
+export const mayMask = (spec: TransformSpec): boolean => isMask(spec) || isUserCode(spec)
+
 export const isRouter = ({ type }: TransformSpec): boolean => type === "RegexRouter"
 
 export const mayReroute = (spec: TransformSpec): boolean => isRouter(spec) || isUserCode(spec)

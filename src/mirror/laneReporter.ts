@@ -6,6 +6,7 @@ import type { Delivery, AckSummary, OffsetAck } from "./sources/delivery.ts"
 import type { LaneEvents } from "./laneEvents.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
 import type { Log } from "../util/log.ts"
+import { FAILURE_LINES, limitLines } from "../util/logLimit.ts"
 import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import type { FindingCause } from "../metrics/failoverStatus.ts"
 
@@ -49,6 +50,15 @@ export const makeLaneReporter = (
 ): LaneEvents => {
   const partitionOf = (delivery: Delivery) =>
     state.partition(delivery.topic, delivery.partition, targetOf(delivery.topic))
+  const admitLine = limitLines(FAILURE_LINES)
+  const logLeftOut = (delivery: Delivery, offsets: RangeSet, verb: "was" | "is", what: string, error: Error): void => {
+    const end = admitLine(delivery.acquiredAtMs)
+    if (end === null) return
+    log(
+      "warn",
+      `${describeOffsets(delivery, offsets, verb, verb === "is" ? "are" : "were")} ${what}: ${error.message}${end}`
+    )
+  }
   return {
     acquired: (delivery) => {
       const redelivered = delivery.ranges.filter((range) => range.deliveryCount > 1)
@@ -127,18 +137,12 @@ export const makeLaneReporter = (
     deadLettered: (delivery, offsets, error) => {
       state.deadLettered += size(offsets)
       metrics.deadLetters(size(offsets))
-      log(
-        "warn",
-        `${describeOffsets(delivery, offsets, "was", "were")} sent to the dead-letter topic: ${error.message}`
-      )
+      logLeftOut(delivery, offsets, "was", "sent to the dead-letter topic", error)
     },
     skipped: (delivery, offsets, error) => {
       state.skipped += size(offsets)
       metrics.recordsSkipped("error", size(offsets))
-      log(
-        "warn",
-        `${describeOffsets(delivery, offsets, "is", "are")} skipped (errors.tolerance is all): ${error.message}`
-      )
+      logLeftOut(delivery, offsets, "is", "skipped (errors.tolerance is all)", error)
     }
   }
 }

@@ -105,7 +105,7 @@ const connect = Effect.gen(function*() {
 const buildRouting = Effect.gen(function*() {
   const run = yield* Flow
   const { config, flow, metrics: { masks, transformCall: onCall } } = run
-  const makeLaneChain = yield* openLaneChains(flow.transforms, { deadLetter: flow.deadLetter, masks, onCall })
+  const makeLaneChain = yield* openLaneChains(flow.transforms, { mayLogRecords: flow.mayLogRecords, masks, onCall })
   if (flow.transforms.some(isMask)) yield* Effect.forkScoped(watchMasks(run))
   return { naming: namingOf(config, flow, yield* Clusters), chain: makeLaneChain(), makeLaneChain }
 })

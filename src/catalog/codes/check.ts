@@ -101,7 +101,7 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "risk",
     about:
-      "If a transform fails, the original record goes to the dead-letter topic. To keep its payload off the target, set `errors.deadletterqueue.content: position`."
+      "The flow has `errors.deadletterqueue.content: record`, so if a transform fails, the original record goes to the dead-letter topic. To keep its payload off the target, remove that setting."
   },
   "mask-path-unmatched": {
     ...RUN,

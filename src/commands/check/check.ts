@@ -13,6 +13,7 @@ import { inStep, openStepDetail } from "../progress.ts"
 import { openSession } from "../session/flowSession.ts"
 import { type PreviewOptions, previewStart } from "../session/preview/previewStart.ts"
 import { sourceSettings, targetSettings } from "../../config/clients.ts"
+import { mayMask } from "../../config/transforms.ts"
 import { findFindingIn } from "../../flow/findings/remedy.ts"
 import type { FlowReader } from "../../failover/reader.ts"
 
@@ -22,10 +23,10 @@ import type { FlowReader } from "../../failover/reader.ts"
 const checkDeadLetterContent = (
   { deadLetter, name, target, transforms }: ResolvedFlow
 ): ReadonlyArray<Finding> => {
-  if (transforms.length === 0 || deadLetter?.content !== "record") return []
+  if (!transforms.some(mayMask) || deadLetter?.content !== "record") return []
   const message =
     `if a transform fails, the original record goes to the dead-letter topic ${deadLetter.topic} on ${target}, with its payload unmasked`
-  const remedies = [{ text: "To store only its position, set errors.deadletterqueue.content: position" }]
+  const remedies = [{ text: "To store only its position, remove errors.deadletterqueue.content from the flow" }]
   return [makeFinding("dead-letters-unmasked", aboutFlow(name), message, { remedies })]
 }
 

@@ -2,7 +2,6 @@
 import { Effect, FiberSet, Predicate, type Scope } from "effect"
 import { isUserCode, readCallSettings } from "../../config/transforms.ts"
 import type { TransformSpec } from "../../config/types.ts"
-import type { DeadLetterSettings } from "../../config/flowSettings.ts"
 import { monotonicMs } from "../../kafka/wire/retry.ts"
 import type { MaskCounts } from "../../metrics/maskCounts.ts"
 import { makeLog } from "../../util/log.ts"
@@ -108,14 +107,13 @@ export const buildChain = (specs: Specs, masks?: MaskCounts): Effect.Effect<Tran
 export interface LaneChainOptions {
   readonly onCall?: OnTransformCall
   readonly masks?: MaskCounts
-  readonly deadLetter?: DeadLetterSettings | null
+  readonly mayLogRecords?: boolean
 }
 
 /** Opens the transforms of a running flow. Each lane calls the result, because `concurrency` applies to one lane. */
 export const openLaneChains = Effect.fnUntraced(
-  function*(specs: Specs, { deadLetter, masks, onCall = () => {} }: LaneChainOptions = {}) {
+  function*(specs: Specs, { masks, mayLogRecords: mayQuoteRecords = false, onCall = () => {} }: LaneChainOptions = {}) {
     const clock = yield* Effect.clockWith(Effect.succeed)
-    const mayQuoteRecords = deadLetter?.content !== "position"
     const errorLog = { log: yield* makeLog, mayQuoteRecords, nowMs: () => monotonicMs(clock) }
     const steps: Array<TransformStep> = []
     for (const spec of specs) {

@@ -1,11 +1,12 @@
 /**
  * Describes what a user's code throws. Its message may quote a record, as that of JSON.parse does. A running flow therefore passes on
- * only a summary, which any status may show, and writes the message to the log unless the dead-letter topic must not get records either.
+ * only a summary, which any status may show, and writes the message to the log only with `errors.deadletterqueue.content: record`.
  */
 import { Predicate } from "effect"
 import { inspect } from "node:util"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import type { Log } from "../../util/log.ts"
+import { FAILURE_LINES, limitLines, type LogLimit } from "../../util/logLimit.ts"
 import { isRetriable } from "./chain.ts"
 import type { MirrorRecord } from "./transform.ts"
 
@@ -62,18 +63,30 @@ const summarizeThrown = (thrown: unknown): string => {
 }
 
 const IN_LOG = "(the log has its message)"
+const LEFT_OUT = "(the log has the messages of earlier errors)"
 const WITHHELD = "(its message is not shown, because it may quote the record)"
 
 /** What a user's transform has thrown, under the same name. Its message may be a summary. */
 export class UserCodeError extends Error {
   readonly retriable: boolean
   readonly #thrown: unknown
+  readonly #whereToLook: string | undefined
+  #message: string | undefined
 
-  constructor(thrown: unknown, message = describeThrown(thrown)) {
-    super(message)
+  /** With `whereToLook`, the message is a summary that ends with it. */
+  constructor(thrown: unknown, whereToLook?: string) {
+    super()
+    this.#whereToLook = whereToLook
     this.name = thrown instanceof Error ? thrown.name : "Error"
     this.retriable = requestsRetry(thrown)
     this.#thrown = thrown
+  }
+
+  /** A summary needs the formatted stack, which is slow. Few messages are read when every record fails. */
+  override get message(): string {
+    return this.#message ??= this.#whereToLook === undefined
+      ? describeThrown(this.#thrown)
+      : `${this.summarize()} ${this.#whereToLook}`
   }
 
   unwrap(): unknown {
@@ -120,24 +133,22 @@ export interface ErrorLog {
 }
 
 /** Every record fails again and again while a service is down. */
-const RETRY_LOG_INTERVAL_MS = 10_000
+const RETRY_LINES: LogLimit = { lines: 1, intervalMs: 10_000 }
 
 /** For running flows. */
 export const concealThrown = (transform: string, { log, mayQuoteRecords, nowMs }: ErrorLog): WrapThrown => {
-  let retryLoggedAtMs = -Infinity
-  const isDue = (thrown: unknown): boolean => {
-    if (!requestsRetry(thrown)) return true
-    if (nowMs() - retryLoggedAtMs < RETRY_LOG_INTERVAL_MS) return false
-    retryLoggedAtMs = nowMs()
-    return true
-  }
+  const admitRetry = limitLines(RETRY_LINES)
+  const admitFailure = limitLines(FAILURE_LINES)
   return (thrown, record) => {
-    const isLogged = mayQuoteRecords || record === null
-    if (isLogged && isDue(thrown)) {
+    if (!mayQuoteRecords && record !== null) return new UserCodeError(thrown, WITHHELD)
+    const isRetry = requestsRetry(thrown)
+    const end = record === null ? "" : isRetry ? admitRetry(nowMs()) : admitFailure(nowMs())
+    if (end !== null) {
       const where = record === null ? "" : ` on source offset ${record.offset} for ${partitionNameOf(record)}`
-      log("warn", `transform "${transform}" threw an error${where}: ${describeThrown(thrown)}`)
+      log("warn", `transform "${transform}" threw an error${where}: ${describeThrown(thrown)}${end}`)
     }
-    return new UserCodeError(thrown, `${summarizeThrown(thrown)} ${isLogged ? IN_LOG : WITHHELD}`)
+    // The message of a retry stays the same, because a blocked partition reports each change.
+    return new UserCodeError(thrown, end !== null || isRetry ? IN_LOG : LEFT_OUT)
   }
 }
 

@@ -46,6 +46,7 @@ it.concurrent.for(["share", "consumer"])(
       "sync.topic.configs.enabled": false,
       "on.record.refused": "deadletter",
       "errors.deadletterqueue.topic.name": dead,
+      "errors.deadletterqueue.content": "record",
       transforms: "lookup",
       "transforms.lookup.type": "module",
       "transforms.lookup.path": join(projectRoot, "test/fixtures/unreliableLookup.ts"),

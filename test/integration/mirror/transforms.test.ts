@@ -70,6 +70,7 @@ for (const mode of ["share", "consumer"] as const) {
       const settings = flow(topic, {
         name: "orders-flow",
         "errors.deadletterqueue.topic.name": letters,
+        "errors.deadletterqueue.content": "record",
         "errors.deadletterqueue.context.headers.enable": true
       })
       await mirrorUntilCaughtUp(source, target, settings)
@@ -130,7 +131,7 @@ for (const mode of ["share", "consumer"] as const) {
           `transform "strict" failed on ${topic}-0 offset 6: TypeError at .*errors\\.tolerance is none`
         )
       )
-      assert.include(output, "no seventh record, please")
+      assert.notInclude(output, "no seventh record, please")
     })
 
     it("errors.tolerance=all: the flow skips, logs and counts the failed records, and mirrors the rest", async () => {

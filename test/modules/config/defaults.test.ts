@@ -21,6 +21,7 @@ describe("the smallest configuration", () => {
         onRecordRefused: "block",
         errorsTolerance: "none",
         deadLetter: null,
+        mayLogRecords: true,
         replicationPolicy: "default",
         replicationPolicySeparator: ".",
         replicationFactor: -1,

@@ -37,6 +37,19 @@ describe("transforms", () => {
       ])
     }))
 
+  it.effect.each<readonly [Plain, string]>([
+    [INSERT, "record"],
+    [{ "transforms.a.type": "DropHeaders", "transforms.a.headers": "h" }, "record"],
+    [{ "transforms.a.type": "MaskJson", "transforms.a.fields": "card" }, "position"],
+    [{ "transforms.a.type": "MaskJson", "transforms.a.keep": "id" }, "position"],
+    [{ "transforms.a.type": "provided" }, "position"],
+    [{ "transforms.a.type": "provided", "errors.deadletterqueue.content": "record" }, "record"]
+  ])("decide what a dead-letter record and the log may hold (%#)", ([settings, content]) =>
+    Effect.gen(function*() {
+      const flow = flowOf(yield* loadFlow({ transforms: "a", "errors.deadletterqueue.topic.name": "d", ...settings }))
+      assert.deepStrictEqual([flow.deadLetter?.content, flow.mayLogRecords], [content, content === "record"])
+    }))
+
   it.effect("of a module get an absolute path", () =>
     Effect.gen(function*() {
       const flow = flowOf(
@@ -170,8 +183,8 @@ describe("MaskJson", () => {
     ["an unused secret", { ...KEEP, "transforms.m.hash.secret": "x".repeat(16) }, /m.hash.secret has no effect/],
     [
       "keep and whole dead letters",
-      { ...KEEP, "errors.deadletterqueue.topic.name": "d" },
-      /content is missing.*position/
+      { ...KEEP, "errors.deadletterqueue.topic.name": "d", "errors.deadletterqueue.content": "record" },
+      /content is "record".*position/
     ]
   ])(
     "is refused with %s",

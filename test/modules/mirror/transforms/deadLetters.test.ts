@@ -13,34 +13,51 @@ const MASKING = {
   "transforms.mask.fields": "card"
 }
 const POSITION = { "errors.deadletterqueue.content": "position" }
+const RECORD = { "errors.deadletterqueue.content": "record" }
 
 describe("the dead-letter topic", () => {
-  itVirtual("can get only a record's position, which verify recognizes", () =>
-    Effect.gen(function*() {
-      const world = yield* makeOrdersWorld({ ...MASKING, "errors.deadletterqueue.context.headers.enable": true })
-      world.east.append("orders", 0, [{ value: `{"card":"secret"}` }, { key: "secret", value: "secret" }, {
-        value: null
-      }])
-      assert.include((yield* world.check({})).flows[0]?.warnings.join(), "payload unmasked")
-      assert.notInclude((yield* world.check(POSITION)).flows[0]?.warnings.join(), "payload unmasked")
-      yield* mirror(world, POSITION)
-      assert.deepStrictEqual(world.values("east.orders"), ["null", "{}"])
-      const [letter] = readTarget(world, "dead")
-      assert.isDefined(letter)
-      assert.deepStrictEqual(
-        [letter.key, letter.value, ...letter.headers.slice(0, -2).map(({ value }) => value)].map(String),
-        ["orders-0@1", "", "orders", "0", "1", "flow", "0", "TRANSFORMATION", "mask", "InvalidJson"]
-      )
-      assert.notInclude(world.lines.join(), "secret")
-      const { equal, partition } = yield* verify(world, POSITION)
-      assert.isTrue(equal)
-      assert.deepInclude(partition?.explained, { deadLettered: 1, skipped: 0 })
+  itVirtual(
+    "of a flow that masks gets only a record's position, which verify recognizes",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeOrdersWorld({ ...MASKING, "errors.deadletterqueue.context.headers.enable": true })
+        world.east.append("orders", 0, [{ value: `{"card":"secret"}` }, { key: "secret", value: "secret" }, {
+          value: null
+        }])
+        assert.include((yield* world.check(RECORD)).flows[0]?.warnings.join(), "payload unmasked")
+        assert.notInclude((yield* world.check({})).flows[0]?.warnings.join(), "payload unmasked")
+        yield* mirror(world)
+        assert.deepStrictEqual(world.values("east.orders"), ["null", "{}"])
+        const [letter] = readTarget(world, "dead")
+        assert.isDefined(letter)
+        assert.deepStrictEqual(
+          [letter.key, letter.value, ...letter.headers.slice(0, -2).map(({ value }) => value)].map(String),
+          ["orders-0@1", "", "orders", "0", "1", "flow", "0", "TRANSFORMATION", "mask", "InvalidJson"]
+        )
+        assert.notInclude(world.lines.join(), "secret")
+        const { equal, partition } = yield* verify(world)
+        assert.isTrue(equal)
+        assert.deepInclude(partition?.explained, { deadLettered: 1, skipped: 0 })
 
-      const index = new DeadLetterIndex()
-      index.add(letter, "flow", true, new Map([["orders", "the id of a recreated topic"]]))
-      assert.isFalse(
-        index.has({ topic: "orders", partition: 0, offset: 1 }, digestParts({ ...letter, key: null }, true))
-      )
+        const index = new DeadLetterIndex()
+        index.add(letter, "flow", true, new Map([["orders", "the id of a recreated topic"]]))
+        assert.isFalse(
+          index.has({ topic: "orders", partition: 0, offset: 1 }, digestParts({ ...letter, key: null }, true))
+        )
+      })
+  )
+
+  itVirtual("may have records from before the flow stored only positions", () =>
+    Effect.gen(function*() {
+      const world = yield* makeOrdersWorld(MASKING)
+      world.append("orders", 0, `{"card":"4111","rate":NaN}`)
+      yield* mirror(world, RECORD)
+      world.append("orders", 0, `{"card":"5500","rate":NaN}`, "{}")
+      yield* mirror(world)
+      assert.deepStrictEqual(readTarget(world, "dead").map(({ value }) => value?.length), [26, 0])
+      const { equal, partition } = yield* verify(world)
+      assert.isTrue(equal)
+      assert.deepInclude(partition?.explained, { deadLettered: 2, skipped: 0 })
     }))
 
   itVirtual(
@@ -66,7 +83,7 @@ describe("the dead-letter topic", () => {
     "takes a record that fits only compressed, and blocks one that cannot fit until the advice is followed",
     () =>
       Effect.gen(function*() {
-        const world = yield* makeOrdersWorld(MASKING)
+        const world = yield* makeOrdersWorld({ ...MASKING, ...RECORD })
         world.west.createTopic("dead", { settings: { "max.message.bytes": "5000" } })
         world.append("orders", 0, "x".repeat(200_000))
         yield* mirror(world)

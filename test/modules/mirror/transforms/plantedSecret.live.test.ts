@@ -38,7 +38,6 @@ describe.concurrent("a secret in a field that keep does not list", () => {
         Effect.gen(function*() {
           const world = yield* makeOrdersWorld({
             ...DEAD_LETTERS,
-            "errors.deadletterqueue.content": "position",
             "errors.deadletterqueue.context.headers.enable": true,
             transforms: "mask",
             "transforms.mask.type": "MaskJson",

@@ -80,7 +80,7 @@ const assertEqual = (world: FlowWorld) =>
   Effect.map(verify(world), ({ equal, partition }) => assert.isTrue(equal, JSON.stringify(partition)))
 
 describe("replay --dead-letters", () => {
-  for (const flow of [{ "group.protocol": "share", "errors.deadletterqueue.content": "position" }, {}]) {
+  for (const flow of [{ "group.protocol": "share" }, { "errors.deadletterqueue.content": "record" }]) {
     itVirtual(
       `appends only those records, once, and no group skips one: ${JSON.stringify(flow)}`,
       () =>

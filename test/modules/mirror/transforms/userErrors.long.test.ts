@@ -9,7 +9,7 @@ import { runCli } from "../../../kit/cli.ts"
 import { DEAD_LETTERS, makeOrdersWorld, readTarget, serveFlow, withLookup, writeModule } from "./world.ts"
 
 const CARD = "card-4111"
-const POSITION = { ...DEAD_LETTERS, "errors.deadletterqueue.content": "position" }
+const QUOTING = { "errors.deadletterqueue.content": "record" }
 const PARSING = `export const transform = (record) => {
   return { value: JSON.stringify(JSON.parse(record.value.toString())) }
 }`
@@ -27,9 +27,15 @@ describe.concurrent("the message of a module's error", () => {
   for (
     const [outcome, code, flow, shown] of [
       ["stops the flow", PARSING, {}, /offset 0: SyntaxError at own.mjs:2/],
-      ["is retried", UNAVAILABLE, DEAD_LETTERS, /offset 0: Error at own.mjs:3, caused by Error ECONNREFUSED/],
-      ["is retried, with content: position", UNAVAILABLE, POSITION, /ECONNREFUSED \(its message is not shown/],
-      ["is dead-lettered by position", PARSING, POSITION, /"deadLetters":1/]
+      ["stops the flow, with content: record", PARSING, QUOTING, /offset 0: SyntaxError at own.mjs:2/],
+      [
+        "is retried, with content: record",
+        UNAVAILABLE,
+        QUOTING,
+        /offset 0: Error at own.mjs:3, caused by Error ECONNREFUSED/
+      ],
+      ["is retried", UNAVAILABLE, DEAD_LETTERS, /ECONNREFUSED \(its message is not shown/],
+      ["is dead-lettered by position", PARSING, DEAD_LETTERS, /"deadLetters":1/]
     ] as const
   ) {
     it.live(
@@ -44,7 +50,7 @@ describe.concurrent("the message of a module's error", () => {
           const service = yield* serveFlow(world, {}, [other])
           yield* service.awaitBody("/status", shown)
           assert.notInclude(yield* service.readRoutes, CARD)
-          assert.strictEqual(service.lines.join().includes(CARD), flow !== POSITION, service.lines.join("\n"))
+          assert.strictEqual(service.lines.join().includes(CARD), flow === QUOTING, service.lines.join("\n"))
         })
     )
   }
@@ -54,6 +60,7 @@ describe.concurrent("the message of a module's error", () => {
       const world = yield* makeOrdersWorld({
         ...yield* writeModule(UNAVAILABLE),
         ...DEAD_LETTERS,
+        ...QUOTING,
         "transforms.own.max.retries": 0,
         "errors.deadletterqueue.context.headers.enable": true
       })
@@ -77,7 +84,7 @@ describe.concurrent("the message of a module's error", () => {
       })
   )
 
-  for (const flow of [{}, POSITION]) {
+  for (const flow of [{}, QUOTING]) {
     it.live(`names the module after a forgotten await: ${JSON.stringify(flow)}`, () =>
       Effect.gen(function*() {
         const module = yield* writeModule(`const notify = async (value) => { throw new TypeError("failed: " + value) }
@@ -97,7 +104,7 @@ describe.concurrent("the message of a module's error", () => {
         const { code, err, out } = yield* Effect.promise(() => runCli(["run", path]))
         assert.strictEqual(code, 1)
         assert.match(err, /an error was not caught: TypeError.*Check \S+own.mjs for a missing await/)
-        assert.strictEqual((out + err).includes(CARD), flow !== POSITION)
+        assert.strictEqual((out + err).includes(CARD), flow === QUOTING)
       }))
   }
 
@@ -105,7 +112,7 @@ describe.concurrent("the message of a module's error", () => {
     Effect.gen(function*() {
       const lines: Array<unknown> = []
       const logger = Logger.make(({ message }) => void lines.push(message))
-      const chain = (yield* Effect.provide(openLaneChains([SPEC]), Logger.layer([logger])))()
+      const chain = (yield* Effect.provide(openLaneChains([SPEC], { mayLogRecords: true }), Logger.layer([logger])))()
       for (const expected of [1, 1, 2]) {
         for (let n = 0; n < 5; n++) yield* Effect.promise(async () => await chain?.apply(RECORD))
         assert.lengthOf(lines, expected)

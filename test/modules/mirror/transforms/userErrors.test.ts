@@ -102,4 +102,23 @@ describe("what a user's code throws", () => {
       assert.deepStrictEqual(logged, times)
     }
   )
+
+  it("is logged ten times a minute when every record fails, and no stack is formatted", () => {
+    const lines: Array<string> = []
+    let nowMs = 0
+    const wrap = concealThrown("mask", {
+      log: (_, line) => void lines.push(line),
+      mayQuoteRecords: true,
+      nowMs: () => nowMs
+    })
+    const thrown = {
+      message: "no",
+      get stack() {
+        return assert.fail("the stack was read")
+      }
+    }
+    for (; nowMs <= 60_000; nowMs += 10) wrap(thrown, RECORD)
+    assert.lengthOf(lines, 11)
+    assert.match(lines.at(-1) ?? "", /no \(after 5,?990 such lines/)
+  })
 })
