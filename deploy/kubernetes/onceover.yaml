@@ -9,6 +9,34 @@
 apiVersion: v1
 kind: List
 items:
+- # The HTTP routes have no authentication. The kubelet's probes and kubectl port-forward need no rule.
+  apiVersion: networking.k8s.io/v1
+  kind: NetworkPolicy
+  metadata:
+    name: onceover
+    labels:
+      app.kubernetes.io/name: onceover
+      app.kubernetes.io/instance: onceover
+      app.kubernetes.io/version: "0.11.0"
+  spec:
+    podSelector:
+      matchLabels:
+        app.kubernetes.io/name: onceover
+        app.kubernetes.io/instance: onceover
+    policyTypes: [Ingress]
+    ingress:
+      - from:
+          # The pods of this namespace, such as the Jobs of commands.
+          - podSelector: {}
+          - namespaceSelector: {}
+            podSelector:
+              matchExpressions:
+              - key: app.kubernetes.io/name
+                operator: In
+                values:
+                - prometheus
+                - prometheus-agent
+
 - apiVersion: policy/v1
   kind: PodDisruptionBudget
   metadata:

@@ -8,6 +8,7 @@ import { Cause, Duration, Effect, Exit, Schema } from "effect"
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http"
 import type { AddressInfo } from "node:net"
 import type { HistoryDocument } from "./history.ts"
+import { isHostAllowed } from "./hostHeader.ts"
 import { PAGE_FILES, PAGE_POLICY, type PageFile } from "./page.ts"
 import { readiness, type StatusInput } from "./status.ts"
 import { PROMETHEUS_CONTENT_TYPE, prometheusText } from "./text.ts"
@@ -45,6 +46,11 @@ const json = (code: number, value: unknown): HttpResponse => ({
   code,
   type: JSON_TYPE,
   body: `${JSON.stringify(value)}\n`
+})
+
+const FOREIGN_HOST = json(403, {
+  error:
+    "the request has arrived on loopback, but its Host header names another host; use localhost or an IP address, or make your proxy send Host: localhost"
 })
 
 const pageResponse = (file: PageFile): HttpResponse => ({
@@ -111,7 +117,7 @@ const nextTurn = Effect.callback<void>((resume) => void setImmediate(() => resum
  * Equal requests that wait at the same time share one response, which is made after the last of them has arrived. A route that was
  * slow to render then rests for as long. So a flood of requests for /metrics delays neither the other routes nor the flows for long.
  */
-const makeHandler = (table: ReturnType<typeof routes>) => {
+const makeHandler = (table: ReturnType<typeof routes>, listenHost: string) => {
   const waiting = new Map<string, Array<ServerResponse>>()
   const serve = Effect.fnUntraced(function*(key: string, request: RouteRequest, responses: Array<ServerResponse>) {
     yield* nextTurn
@@ -123,8 +129,14 @@ const makeHandler = (table: ReturnType<typeof routes>) => {
     }
     waiting.delete(key)
   })
-  return ({ method = "", url = "/" }: IncomingMessage, response: ServerResponse): Effect.Effect<void> =>
+  return (
+    { headers, method = "", socket, url = "/" }: IncomingMessage,
+    response: ServerResponse
+  ): Effect.Effect<void> =>
     Effect.suspend(() => {
+      if (!isHostAllowed({ host: headers.host, localAddress: socket.localAddress ?? "127.0.0.1" }, listenHost)) {
+        return Effect.sync(() => send([response], FOREIGN_HOST))
+      }
       const [path = "/"] = url.split("?")
       const key = `${method} ${path}`
       const responses = waiting.get(key) ?? []
@@ -165,7 +177,7 @@ const close = (server: Server): Effect.Effect<void> =>
 
 /** Serves until the scope closes. Returns the address with the port actually bound. */
 export const serveHttp = Effect.fnUntraced(function*(options: HttpOptions) {
-  const handle = makeHandler(routes(options))
+  const handle = makeHandler(routes(options), options.host)
   const run = Effect.runForkWith(yield* Effect.context<never>())
   const server = yield* Effect.acquireRelease(
     Effect.sync(() => createServer((request, response) => run(handle(request, response)))),

@@ -234,6 +234,17 @@ describe("the deployments", () => {
     assert.notInclude(read("kubernetes/onceover.yaml"), "subPath")
   })
 
+  it("let only their namespace and Prometheus reach the pods", () => {
+    const prometheus = { key: "app.kubernetes.io/name", operator: "In", values: ["prometheus", "prometheus-agent"] }
+    assert.deepStrictEqual<unknown>(manifest("NetworkPolicy").spec, {
+      podSelector: { matchLabels: { "app.kubernetes.io/name": "onceover", "app.kubernetes.io/instance": "onceover" } },
+      policyTypes: ["Ingress"],
+      ingress: [{
+        from: [{ podSelector: {} }, { namespaceSelector: {}, podSelector: { matchExpressions: [prometheus] } }]
+      }]
+    })
+  })
+
   it("give the service under systemd the file that a shell has, because the remedies name that file", () => {
     const unit = read("systemd/onceover.service")
     assert.match(unit, /^ExecStart=\S+ run \/etc\/onceover\/onceover.yaml /m)

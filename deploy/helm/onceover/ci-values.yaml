@@ -56,3 +56,4 @@ prometheusRule: { enabled: true, labels: { release: monitoring } }
 instanceIdPrefix: dublin
 livenessProbe: { initialDelaySeconds: 3, failureThreshold: 12 }
 priorityClassName: high
+networkPolicy: { from: [{ ipBlock: { cidr: 192.0.2.0/24 } }] }

@@ -78,6 +78,18 @@ securityContext:
 service:
   annotations: {}
 
+# Limits who can reach the pods, whose HTTP routes have no authentication. The pods of the release's namespace always can.
+networkPolicy:
+  enabled: true
+  # Who scrapes /metrics, as peers of a NetworkPolicy. The Prometheus operator and the Prometheus chart give their pods this label.
+  scrapers:
+    - namespaceSelector: {}
+      podSelector:
+        matchExpressions:
+          - { key: app.kubernetes.io/name, operator: In, values: [prometheus, prometheus-agent] }
+  # More peers, such as an ingress controller: [{ namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: ingress } } }]
+  from: []
+
 # A suspended CronJob, from which deploy/kubernetes/job.sh creates a Job for each command.
 commandJob:
   enabled: true

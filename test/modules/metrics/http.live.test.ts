@@ -1,10 +1,11 @@
 /** The HTTP server on a real port. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Metric, Ref, Scope } from "effect"
-import { createServer } from "node:http"
+import { createServer, get as httpGet } from "node:http"
 import type { AddressInfo } from "node:net"
-import { networkInterfaces } from "node:os"
+import { hostname, networkInterfaces } from "node:os"
 import { makeFlowMetrics } from "../../../src/metrics/flowMetrics.ts"
+import { isHostAllowed } from "../../../src/metrics/hostHeader.ts"
 import { serveHttp } from "../../../src/metrics/http.ts"
 import type { StatusInput } from "../../../src/metrics/status.ts"
 import { flow as flowOf, NO_HISTORY, status, TROUBLED_HISTORY } from "../../kit/statusDocuments.ts"
@@ -52,6 +53,38 @@ describe("the HTTP server", () => {
         assert.strictEqual((yield* get(`http://${host}:${port}/health/live`)).code, 200)
       }
     })))
+
+  it.live("refuses every route on loopback to a name that a web page could have, whatever it listens on", () =>
+    Effect.scoped(Effect.gen(function*() {
+      for (const listened of ["127.0.0.1", "::"]) {
+        const { port } = yield* serveHttp({
+          host: listened,
+          port: 0,
+          status: Effect.succeed(status()),
+          history: () => NO_HISTORY
+        })
+        const request = (path: string, host: string) =>
+          Effect.callback<number | undefined>((resume) => {
+            httpGet({ host: "127.0.0.1", port, path, headers: { host } }, (response) =>
+              resume(Effect.succeed(response.resume().statusCode)))
+          })
+        for (const host of ["shop.example:8080", "localhost.shop.example", "127.0.0.1.shop.example.", "a b"]) {
+          for (const path of ["/", "/status", "/history", "/metrics", "/health/ready"]) {
+            assert.strictEqual(yield* request(path, host), 403, `${host}${path}`)
+          }
+        }
+        const services = ["onceover:8080", "onceover.kafka.svc", "onceover-0.onceover.kafka.svc.cluster.local.:8080"]
+        for (const host of ["LOCALHOST:9", "[::1]:8080", "192.0.2.7:8080", hostname(), ...services]) {
+          assert.strictEqual(yield* request("/status", host), 200, host)
+        }
+      }
+    })))
+
+  it("takes any name on another interface, and on loopback the one that it listens on", () => {
+    assert.isTrue(isHostAllowed({ host: "onceover.kafka:8080", localAddress: "::ffff:192.0.2.7" }, "::"))
+    assert.isTrue(isHostAllowed({ host: "mirror.example.org:8080", localAddress: "127.0.1.1" }, "mirror.example.org"))
+    assert.isFalse(isHostAllowed({ host: "mirror.example.org:8080", localAddress: "::1" }, "::"))
+  })
 
   it.live("is live regardless of the flows' states", () =>
     Effect.scoped(Effect.gen(function*() {

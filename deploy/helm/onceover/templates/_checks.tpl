@@ -1,7 +1,7 @@
 {{- /* What values.schema.json cannot check, or would reject without a name and a remedy. */ -}}
 {{- define "onceover.checkValues" -}}
 {{- /* --reuse-values leaves out the defaults that are new in this chart, such as the probes' timings. */ -}}
-{{- if not (and .Values.serviceAccount .Values.prometheusRule) }}
+{{- if not (and .Values.serviceAccount .Values.prometheusRule .Values.networkPolicy) }}
 {{- fail "the values lack this chart's defaults; upgrade with --reset-then-reuse-values instead of --reuse-values" }}
 {{- end }}
 {{- if .Values.configFile }}
