@@ -25,7 +25,7 @@ import {
 } from "./digest.ts"
 import { isOptional, isUnprocessed, readActual, readExpected } from "./expected.ts"
 import { explain, type Explanation } from "./explain.ts"
-import { compareInOrder } from "./inOrder.ts"
+import { compareInOrder, type EqualInOrder } from "./inOrder.ts"
 import { findStaleKeys } from "./lastValues.ts"
 import { alignRanges } from "./locate.ts"
 import { applyEarlierConfigs, findCleanedOriginals } from "./logHistory.ts"
@@ -271,6 +271,9 @@ interface TargetTask extends TopicPartition {
   readonly reported: ReadonlySet<string>
 }
 
+/** Aligned ranges that were already found equal. */
+type EqualPair = Effect.Success<ReturnType<typeof alignRanges>> & { readonly inOrder: EqualInOrder }
+
 export interface Compared {
   readonly report: VerifiedPartition
   readonly pair: RangePair
@@ -365,11 +368,12 @@ const compareRanges = (
   comparison: Comparison,
   task: TargetTask,
   ranges: ReadonlyArray<ComparedRange>,
-  whole: TargetRange
+  whole: TargetRange,
+  equal?: EqualPair
 ) =>
   Effect.gen(function*() {
     const { partition, topic } = task
-    const { beforeTargetStart, pair } = yield* alignRanges(comparison, ...trimToReplay(ranges, whole))
+    const { beforeTargetStart, pair } = equal ?? (yield* alignRanges(comparison, ...trimToReplay(ranges, whole)))
     const { sources, target } = pair
     const empty = emptyReport(sources, topic, partition)
     const pending = sumOf(sources, ({ optionalTo, to, unprocessed }) => optionalTo - to + size(unprocessed))
@@ -385,7 +389,9 @@ const compareRanges = (
       problem: ranges.map(findReplayProblem).find((found) => found !== null) ?? findUncomparedDamage(ranges, whole) ??
         (yield* findCleanedOriginals(comparison, ranges, whole))
     }
-    const reached = report.problem === null ? yield* compareInOrder(comparison, pair) : null
+    const reached = report.problem === null && task.known === null
+      ? equal?.inOrder ?? (yield* compareInOrder(comparison, pair))
+      : null
     const compared = reached === null ? yield* compareSums(comparison, task, pair, report) : {
       pair,
       reached,
@@ -393,6 +399,7 @@ const compareRanges = (
         ...report,
         source: { ...report.source, records: reached.required },
         target: { ...report.target, records: reached.records },
+        explained: { ...report.explained, filtered: reached.filtered },
         equal: true
       }
     }
@@ -421,7 +428,11 @@ const addClientKeys = Effect.fnUntraced(
   }
 )
 
-const compareTarget = (comparison: Comparison, task: TargetTask): Effect.Effect<Compared, WireError> =>
+const compareTarget = (
+  comparison: Comparison,
+  task: TargetTask,
+  equal?: EqualPair
+): Effect.Effect<Compared, WireError> =>
   Effect.gen(function*() {
     const { known, partition, topic } = task
     const existing = yield* comparison.findTarget(topic, partition)
@@ -432,7 +443,7 @@ const compareTarget = (comparison: Comparison, task: TargetTask): Effect.Effect<
       (source) => Effect.map(comparison.sourceEnd(source), (end) => ({ ...source, optionalTo: end }))
     )
     const planned = existing ?? emptyTarget(topic, partition)
-    const compared = yield* compareRanges(comparison, task, ranges, planned)
+    const compared = yield* compareRanges(comparison, task, ranges, planned, equal)
     const differs = !compared.report.equal && compared.report.problem === null
     if (!differs) return yield* addClientKeys(comparison, ranges, { ...compared, planned })
     const { isCleanedAlone, ranges: earlier } = yield* applyEarlierConfigs(comparison, ranges, planned)
@@ -448,18 +459,57 @@ const compareTarget = (comparison: Comparison, task: TargetTask): Effect.Effect<
     return yield* addClientKeys(comparison, ranges, { ...rest, planned, report: named })
   })
 
+/** The task of a target partition that has only this source. */
+const toOwnTask = (source: ComparedRange, topic: string): TargetTask => ({
+  sources: [source],
+  topic,
+  partition: source.partition,
+  known: null,
+  reported: new Set()
+})
+
+/** The target topic of all of a source's records, or null if that depends on the record. */
+const findFixedTopic = (source: ComparedRange): string | null =>
+  source.resumedIn ?? predictTargetTopic(source.chain, source.targetTopic)
+
+const findLikelyTopic = (source: ComparedRange): string =>
+  findFixedTopic(source) ?? source.usualTopic ?? source.targetTopic
+
+/** The user's code seldom changes a record's topic. Returns null unless each source equals a target topic of its own. */
+const compareLikelyTargets = Effect.fnUntraced(
+  function*(comparison: Comparison, { partition, sources }: MergedSources) {
+    if (new Set(sources.map(findLikelyTopic)).size < sources.length) return null
+    const found: Array<{ readonly task: TargetTask; readonly equal: EqualPair }> = []
+    for (const source of sources) {
+      const topic = findLikelyTopic(source)
+      const target = yield* comparison.findTarget(topic, partition)
+      if (target === null || source.backlog.length > 0) return null
+      const aligned = yield* alignRanges(comparison, ...trimToReplay([source], target))
+      // Records that the alignment leaves out may have gone to another topic.
+      const inOrder = aligned.pair.sources[0]?.from === source.from
+        ? yield* compareInOrder(comparison, aligned.pair)
+        : null
+      if (inOrder === null) return null
+      found.push({ task: toOwnTask(source, topic), equal: { ...aligned, inOrder } })
+    }
+    return yield* Effect.forEach(found, ({ equal, task }) => compareTarget(comparison, task, equal))
+  }
+)
+
 /** Transforms choose the target topics, so the source is read first to find them. */
 const compareRouted = Effect.fnUntraced(function*(
   comparison: Comparison,
-  { partition, sources }: MergedSources
+  group: MergedSources
 ): Effect.fn.Return<ReadonlyArray<Compared>, WireError> {
+  const { partition, sources } = group
+  const likely = yield* compareLikelyTargets(comparison, group)
+  if (likely !== null) return likely
   const known = yield* sumSources(comparison, sources, { timestamps: true })
   for (const source of sources) {
     yield* readBacklog(comparison, source, { keep: (topic) => void addTarget(known, topic, source.topic) })
     // A partition without records to mirror is compared too: its target may still hold older or foreign records.
-    const fixed = source.resumedIn ?? predictTargetTopic(source.chain, source.targetTopic)
     const isRouted = known.targets.values().some(({ sourceTopics }) => sourceTopics.has(source.topic))
-    if (fixed !== null || !isRouted) addTarget(known, fixed ?? source.usualTopic ?? source.targetTopic, source.topic)
+    if (findFixedTopic(source) !== null || !isRouted) addTarget(known, findLikelyTopic(source), source.topic)
   }
   const reports: Array<Compared> = []
   let reported = new Set<string>()
@@ -478,11 +528,4 @@ export const compareGroup = (
 ): Effect.Effect<ReadonlyArray<Compared>, WireError> =>
   group.routed ?
     compareRouted(comparison, group) :
-    Effect.forEach(group.sources, (source) =>
-      compareTarget(comparison, {
-        sources: [source],
-        topic: source.targetTopic,
-        partition: source.partition,
-        known: null,
-        reported: new Set()
-      }))
+    Effect.forEach(group.sources, (source) => compareTarget(comparison, toOwnTask(source, source.targetTopic)))

@@ -21,7 +21,7 @@ export interface ExpectedVisitor {
 }
 
 /** Each record is transformed and hashed. */
-const CHUNK_RECORDS = 1_000
+export const CHUNK_RECORDS = 1_000
 
 /** True if the flow had not processed this offset when the comparison started, or it is past `--to`. */
 export const isUnprocessed = (range: ComparedRange, offset: number): boolean =>

@@ -1,7 +1,7 @@
 /**
  * The fast comparison: reads a source partition and its target side by side, and tests whether they hold the same records in
- * the same order. Batches that passed through are compared as bytes, without decompression. Nothing is hashed. At the first
- * record that differs it stops, and compare.ts finds out why.
+ * the same order. Batches that passed through are compared as bytes, without decompression, and transformed records one by one.
+ * Nothing is hashed. At the first record that differs it stops, and compare.ts finds out why.
  */
 import { Effect } from "effect"
 import { fetchPartition } from "../../kafka/group/fetch/fetchPartition.ts"
@@ -14,14 +14,18 @@ import { type BatchView, crcsAreValid } from "../../kafka/wire/batch/recordBatch
 import { Scratch } from "../../kafka/wire/batch/scratch.ts"
 import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSize.ts"
 import { ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
-import { isUnprocessed } from "./expected.ts"
-import type { Comparison, RangePair, Reach, ComparedRange } from "./ranges.ts"
+import { type Rec, toRecord } from "../../kafka/wire/batch/records.ts"
+import { yieldAfterSlice } from "../../util/timeSlices.ts"
+import { CHUNK_RECORDS, isUnprocessed, visitExpected } from "./expected.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import type { HashOptions } from "./digest.ts"
+import type { Comparison, RangePair, Reach, ComparedRange, TargetRange } from "./ranges.ts"
 import { type ComparedCluster, fetchSmallRange, SMALL_RANGE } from "./smallFetches.ts"
 
 /** A position in one partition. */
 class Cursor {
   readonly #range: PartitionRange
-  readonly #scratch = new Scratch()
+  readonly #scratch: Scratch | undefined
   readonly #line = new FetchSizeOnTimeout()
   #batches: ReadonlyArray<BatchView> = []
   #index = 0
@@ -33,8 +37,10 @@ class Cursor {
   fetched: number
   isIntact = true
 
-  constructor(range: PartitionRange) {
+  /** Without `scratch`, each batch is decompressed into memory of its own, as `take` needs. */
+  constructor(range: PartitionRange, scratch?: Scratch) {
     this.#range = range
+    this.#scratch = scratch
     this.fetched = range.from
   }
 
@@ -49,6 +55,11 @@ class Cursor {
     const { batch } = this
     return this.#records === null && batch !== undefined && batch.baseOffset >= this.#range.from &&
       batch.lastOffset < this.#range.to
+  }
+
+  /** Every record of the range was passed. */
+  get hasEnded(): boolean {
+    return this.batch === undefined && this.fetched >= this.#range.to
   }
 
   get last(): Reach["last"] {
@@ -79,6 +90,20 @@ class Cursor {
     else this.#step(this.#records)
   }
 
+  /** Passes and returns the next fetched records, from several batches if they are small. The caller may keep them. */
+  take(): Array<Rec> {
+    const taken: Array<Rec> = []
+    for (let batch = this.batch, bytes = 0; batch !== undefined; batch = this.batch) {
+      if (taken.length >= CHUNK_RECORDS || bytes >= LARGE_BATCH_BYTES) break
+      const records = this.peek(batch)
+      if (records === null) continue
+      if (batch !== this.#lastBatch) bytes += records.bytes.length
+      taken.push(toRecord(records))
+      this.pass(batch)
+    }
+    return taken
+  }
+
   /** Fetches if no batch is left. Offsets from `announced` on are not reported as progress. */
   fill(reading: ComparedCluster, announced: number) {
     const [range, offset] = [this.#range, this.fetched]
@@ -104,15 +129,16 @@ const isSameBatch = (a: BatchView, b: BatchView, timestamps: boolean): boolean =
       a.maxTimestamp === b.maxTimestamp)) &&
   a.recordBytes.equals(b.recordBytes)
 
-const hasSameHeaders = ({ headers: a }: RawRecords, { headers: b }: RawRecords): boolean => {
+const isSameBytes = (a: Buffer | null, b: Buffer | null): boolean => a === null || b === null ? a === b : a.equals(b)
+
+const hasSameHeaders = ({ headers: a }: Pick<Rec, "headers">, { headers: b }: Pick<Rec, "headers">): boolean => {
   let at = 0
   for (const header of a) {
     if (isProvenance(header)) continue
     let other = b[at++]
     while (other !== undefined && isProvenance(other)) other = b[at++]
     if (other === undefined || !header.key.equals(other.key)) return false
-    const { value } = header
-    if (value === null || other.value === null ? value !== other.value : !value.equals(other.value)) return false
+    if (!isSameBytes(header.value, other.value)) return false
   }
   return b.every((header, n) => n < at || isProvenance(header))
 }
@@ -124,65 +150,176 @@ const isSameRecord = (a: RawRecords, b: RawRecords, timestamps: boolean): boolea
 const isRequired = ({ to, unprocessed }: ComparedRange, { baseOffset, lastOffset }: BatchView): boolean =>
   lastOffset < to && !overlaps(unprocessed, { first: baseOffset, last: lastOffset })
 
-/**
- * Returns null unless the target's records are exactly the source's first ones, and include every required one. `required`
- * counts those.
- */
-export const compareInOrder = Effect.fnUntraced(
-  function*(comparison: Comparison, { otherWriters, sources, target }: RangePair) {
-    const [source] = sources
-    if (source?.isVerbatim !== true || sources.length > 1 || typeof otherWriters === "function") return null
-    if (overlaps(source.skipped ?? [], { first: source.from, last: source.optionalTo - 1 })) return null
-    const [from, to] = [new Cursor({ ...source, to: source.optionalTo }), new Cursor(target)]
-    const { offsets, timestamps } = target.hashing
-    if (offsets === true && source.from !== target.from) return null
-    let [required, records] = [0, 0]
+/** Two ranges that are being read side by side, and what was found equal so far. */
+interface Reading {
+  readonly comparison: Comparison
+  readonly source: ComparedRange
+  readonly target: TargetRange
+  readonly from: Cursor
+  readonly to: Cursor
+  readonly counts: Counts
+}
 
-    /** Compares what is fetched. Returns the verdict, or null if that needs another fetch. */
-    const advance = (): boolean | null => {
-      while (from.isIntact && to.isIntact) {
-        const [a, b] = [from.batch, to.batch]
-        if (b === undefined) {
-          if (to.fetched < target.to) return null
-          if (a === undefined) return from.fetched < source.to ? null : true
-          const next = from.peek(a)
-          if (next !== null) return next.offset >= source.to
-        } else if (a === undefined) {
-          if (from.fetched < source.optionalTo) return null
-          if (to.peek(b) !== null) return false
-        } else if (from.hasWholeBatch && to.hasWholeBatch && isRequired(source, a) && isSameBatch(a, b, timestamps)) {
-          required += a.recordCount
-          records += a.recordCount
-          from.pass(a)
-          to.pass(b)
-        } else {
-          const [original, copy] = [from.peek(a), to.peek(b)]
-          if (original === null || copy === null) continue
-          if (!isSameRecord(original, copy, timestamps)) return false
-          if (!isUnprocessed(source, original.offset)) required++
-          records++
-          from.pass(a)
-          to.pass(b)
-        }
-      }
-      return false
-    }
+interface Counts {
+  /** The equal records. */
+  records: number
+  /** Those of them that the target must have. */
+  required: number
+  /** The processed records that a transform drops. */
+  filtered: number
+}
 
-    comparison.onMore(lengthOf([source, target]))
-    let isEqual: boolean | null = null
-    while (true) {
-      try {
-        isEqual = advance()
-      } catch (error) {
-        if (!(error instanceof ProtocolError)) throw error
-        isEqual = false
-      }
-      if (isEqual !== null) break
-      const fills = [from.fill(comparison.source, source.to), to.fill(comparison.target, target.to)]
-      yield* Effect.all(fills, { concurrency: 2 })
-    }
-    comparison.onMore(-lengthOf([{ ...source, from: from.fetched }, { ...target, from: to.fetched }]))
-    const onSource = { end: Math.max(source.to, (from.last?.offset ?? -1) + 1), last: from.last }
-    return isEqual ? { required, records, source: onSource, target: { end: target.to, last: to.last } } : null
+const fillBoth = ({ comparison, from, source, target, to }: Reading) =>
+  Effect.all([from.fill(comparison.source, source.to), to.fill(comparison.target, target.to)], { concurrency: 2 })
+
+/** Returns undefined if a batch is corrupt or too large, which the comparison by sums reports or handles. */
+const tryDecoding = <A>(decode: () => A): A | undefined => {
+  try {
+    return decode()
+  } catch (error) {
+    if (error instanceof ProtocolError) return undefined
+    throw error
   }
-)
+}
+
+/** Compares what is fetched. Returns the verdict, or null if that needs another fetch. */
+const advanceVerbatim = ({ counts, from, source, target, to }: Reading): boolean | null => {
+  const { timestamps } = target.hashing
+  while (from.isIntact && to.isIntact) {
+    const [a, b] = [from.batch, to.batch]
+    if (b === undefined) {
+      if (to.fetched < target.to) return null
+      if (a === undefined) return from.fetched < source.to ? null : true
+      const next = from.peek(a)
+      if (next !== null) return next.offset >= source.to
+    } else if (a === undefined) {
+      if (from.fetched < source.optionalTo) return null
+      if (to.peek(b) !== null) return false
+    } else if (from.hasWholeBatch && to.hasWholeBatch && isRequired(source, a) && isSameBatch(a, b, timestamps)) {
+      counts.required += a.recordCount
+      counts.records += a.recordCount
+      from.pass(a)
+      to.pass(b)
+    } else {
+      const [original, copy] = [from.peek(a), to.peek(b)]
+      if (original === null || copy === null) continue
+      if (!isSameRecord(original, copy, timestamps)) return false
+      if (!isUnprocessed(source, original.offset)) counts.required++
+      counts.records++
+      from.pass(a)
+      to.pass(b)
+    }
+  }
+  return false
+}
+
+/** Returns what the last equal record was on the source, or undefined if the ranges differ. */
+const compareVerbatim = Effect.fnUntraced(function*(reading: Reading) {
+  while (true) {
+    const isEqual = tryDecoding(() => advanceVerbatim(reading))
+    if (isEqual !== null) return isEqual === true ? reading.from.last : undefined
+    yield* fillBoth(reading)
+  }
+})
+
+/** Returns the copies that the target should have of these records, or null if one fails, loops back or goes to another topic. */
+const transform = Effect.fnUntraced(function*({ counts, source, target }: Reading, originals: ReadonlyArray<Rec>) {
+  const expected: Array<Rec> = []
+  let isPlain = true
+  const done = visitExpected(source, originals, {
+    keep: (topic, record, loopedBack) => {
+      isPlain &&= topic === target.topic && !loopedBack
+      expected.push(record)
+    },
+    skip: ({ offset }, { kind }) => {
+      isPlain &&= kind === "drop"
+      if (!isUnprocessed(source, offset)) counts.filtered++
+    }
+  })
+  if (done instanceof Promise) yield* Effect.promise(() => done)
+  return isPlain ? expected : null
+})
+
+const isCopyOf = (expected: Rec, copy: RawRecords, { offsets, timestamps }: HashOptions): boolean => {
+  const { key, value } = copy.keyAndValue
+  return (!timestamps || expected.timestamp === BigInt(copy.time)) &&
+    (offsets !== true || expected.offset === copy.offset) &&
+    isSameBytes(expected.key, key) && isSameBytes(expected.value, value) && hasSameHeaders(expected, copy)
+}
+
+/** As `compareVerbatim`, for a flow that changes its records. */
+const compareTransformed = Effect.fnUntraced(function*(reading: Reading) {
+  const { counts, from, source, target, to } = reading
+  let expected: ReadonlyArray<Rec> = []
+  let [next, last] = [0, -1]
+  /** Returns false at a record that differs. */
+  const advance = (): boolean => {
+    for (let batch = to.batch; batch !== undefined; batch = to.batch) {
+      const [record, copy] = [expected[next], to.peek(batch)]
+      if (copy === null) continue
+      if (record === undefined) break
+      if (!isCopyOf(record, copy, target.hashing)) return false
+      if (!isUnprocessed(source, record.offset)) counts.required++
+      counts.records++
+      last = Math.max(last, record.offset)
+      next++
+      to.pass(batch)
+    }
+    return true
+  }
+  while (true) {
+    if (from.batch === undefined || to.batch === undefined) yield* fillBoth(reading)
+    if (!from.isIntact || !to.isIntact || tryDecoding(advance) !== true) return undefined
+    const waiting = expected[next]
+    if (to.hasEnded && (waiting !== undefined || from.hasEnded)) {
+      if (waiting !== undefined && waiting.offset < source.to) return undefined
+      return last < 0 ? null : { offset: last }
+    }
+    if (waiting !== undefined) continue
+    if (from.hasEnded && to.batch !== undefined) return undefined
+    const originals = tryDecoding(() => from.take())
+    if (originals === undefined) return undefined
+    const transformed = yield* transform(reading, originals)
+    if (transformed === null) return undefined
+    // A dropped record shows a later truncation as well as any other.
+    last = originals.findLast(({ offset }) => offset < source.to)?.offset ?? last
+    expected = transformed
+    next = 0
+    yield* yieldAfterSlice
+  }
+})
+
+export interface EqualInOrder extends Readonly<Counts> {
+  readonly source: Reach
+  readonly target: Reach
+}
+
+/** Returns null unless the target's records are exactly the copies of the source's first ones, and include every required one. */
+export const compareInOrder = Effect.fnUntraced(function*(
+  comparison: Comparison,
+  { otherWriters, sources, target }: RangePair
+): Effect.fn.Return<EqualInOrder | null, WireError> {
+  const [source] = sources
+  if (source === undefined || sources.length > 1 || typeof otherWriters === "function") return null
+  if (overlaps(source.skipped ?? [], { first: source.from, last: source.optionalTo - 1 })) return null
+  const { ignoresContents, offsets, undoesConverters } = target.hashing
+  if (ignoresContents === true || undoesConverters === true || (offsets === true && source.from !== target.from)) {
+    return null
+  }
+  const isVerbatim = source.isVerbatim === true
+  const from = new Cursor({ ...source, to: source.optionalTo }, isVerbatim ? new Scratch() : undefined)
+  const [to, counts] = [new Cursor(target, new Scratch()), { records: 0, required: 0, filtered: 0 }]
+  comparison.onMore(lengthOf([source, target]))
+  const last = yield* (isVerbatim ? compareVerbatim : compareTransformed)({
+    comparison,
+    source,
+    target,
+    from,
+    to,
+    counts
+  })
+  comparison.onMore(-lengthOf([{ ...source, from: from.fetched }, { ...target, from: to.fetched }]))
+  if (last === undefined) return null
+  const onSource = { end: Math.max(source.to, (last?.offset ?? -1) + 1), last }
+  return { ...counts, source: onSource, target: { end: target.to, last: to.last } }
+})

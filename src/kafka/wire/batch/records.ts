@@ -24,7 +24,7 @@ export interface Rec extends RecordContent {
   readonly hasAppendTime?: boolean
 }
 
-const toRecord = ({ hasAppendTime, headers, keyAndValue: { key, value }, offset, time }: RawRecords): Rec => {
+export const toRecord = ({ hasAppendTime, headers, keyAndValue: { key, value }, offset, time }: RawRecords): Rec => {
   const record = { offset, timestamp: BigInt(time), key, value, headers }
   return hasAppendTime ? { ...record, hasAppendTime } : record
 }

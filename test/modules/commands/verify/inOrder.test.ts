@@ -1,11 +1,13 @@
-/** The comparison of bytes is a shortcut: it never changes a report. */
+/** The comparison side by side is a shortcut: it never changes a report. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import fc from "fast-check"
 import { PROVENANCE_HEADER } from "../../../../src/topics/provenanceHeader.ts"
 import { compareGroup } from "../../../../src/commands/verify/compare.ts"
 import { DeadLetterIndex } from "../../../../src/commands/verify/deadLetterIndex.ts"
+import { compareInOrder } from "../../../../src/commands/verify/inOrder.ts"
 import type { Comparison, ComparedRange } from "../../../../src/commands/verify/ranges.ts"
+import { makeChain } from "../../../../src/mirror/transforms/chain.ts"
 import { makeEmbedded } from "../../../kit/embedded/embedded.ts"
 
 const text = fc.constantFrom(null, "", "a", "b")
@@ -30,10 +32,24 @@ const cases = fc.record({
   /** Records at the end that the flow has not processed, and that the target lacks. */
   unprocessed: fc.nat(2),
   missing: fc.constantFrom(0, 0, 1),
+  isTransformed: fc.boolean(),
   batchings: fc.tuple(batching, batching)
 })
 
-it.live("the comparison of bytes reports what the comparison of hashes reports", () =>
+/** Drops the key "a", and replaces the value "a". */
+const chain = makeChain([{
+  name: "edit",
+  apply: (found) =>
+    String(found.key) === "a" ? null : { ...found, value: String(found.value) === "a" ? null : found.value }
+}])
+
+const transform = <R extends { key: string | null; value: string | null }>(records: ReadonlyArray<R>) =>
+  records.filter(({ key }) => key !== "a").map((found) => ({
+    ...found,
+    value: found.value === "a" ? null : found.value
+  }))
+
+it.live("the comparison side by side reports what the comparison of hashes reports", () =>
   Effect.gen(function*() {
     const [east, west] = [yield* makeEmbedded(), yield* makeEmbedded()]
     const reading = { committed: true, purpose: "verify", maxBytes: 200, onProgress: () => {} }
@@ -41,10 +57,11 @@ it.live("the comparison of bytes reports what the comparison of hashes reports",
       source: { ...reading, cluster: yield* east.cluster("verify") },
       target: { ...reading, cluster: yield* west.cluster("verify") }
     }
-    const seen = { bytes: 0, different: 0 }
-    for (const [n, one] of fc.sample(cases, { seed: 1, numRuns: 200 }).entries()) {
+    const seen = { bytes: 0, transformed: 0, different: 0 }
+    for (const [n, one] of fc.sample(cases, { seed: 1, numRuns: 300 }).entries()) {
       const [topic, { at, change, copies, records }] = [`t${n}`, one]
-      const copied = records.flatMap((found, i) => i === at ? Array(copies).fill({ ...found, ...change }) : [found])
+      const expected = one.isTransformed ? transform(records) : records
+      const copied = expected.flatMap((found, i) => i === at ? Array(copies).fill({ ...found, ...change }) : [found])
       const logs = [records, copied.slice(0, Math.max(0, copied.length - one.missing))]
       const [source, target] = [east, west].map((cluster, side) => {
         const [log, { codec, size }] = [logs[side]!, one.batchings[side]!]
@@ -84,16 +101,21 @@ it.live("the comparison of bytes reports what the comparison of hashes reports",
         logStart: 0,
         flowStart: 0,
         targetTopic: topic,
-        chain: null,
+        chain: one.isTransformed ? chain : null,
+        isVerbatim: !one.isTransformed,
         targetClusterId: null,
         notes: []
       }
-      const compare = (isVerbatim: boolean) =>
-        compareGroup(comparison, { sources: [{ ...range, isVerbatim }], partition: 0, routed: false })
-      const [[fast], [slow]] = [yield* compare(true), yield* compare(false)]
-      assert.deepStrictEqual(fast!.report, slow!.report, JSON.stringify(one))
-      if (fast!.reached?.source.last?.crc !== undefined) seen.bytes++
+      const compare = (routed: boolean, findTarget = comparison.findTarget) =>
+        compareGroup({ ...comparison, findTarget }, { sources: [range], partition: 0, routed })
+      const [[fast], [routed]] = [yield* compare(false), yield* compare(true)]
+      // This option rules the shortcut out, and changes none of these records.
+      const hashing = { timestamps: true, undoesConverters: true as const }
+      const [slow] = yield* compare(false, () => Effect.succeed({ ...target!, hashing }))
+      assert.deepStrictEqual([fast!.report, routed!.report], [slow!.report, slow!.report], JSON.stringify(one))
+      const inOrder = yield* compareInOrder(comparison, fast!.pair)
+      if (inOrder !== null) seen[one.isTransformed ? "transformed" : "bytes"]++
       if (!slow!.report.equal) seen.different++
     }
-    assert.isAbove(Math.min(seen.bytes, seen.different), 30)
+    assert.isAbove(Math.min(seen.bytes, seen.transformed, seen.different), 30)
   }))
