@@ -258,7 +258,7 @@ const checkEqualOffsets = ({ consumer, keys, partial: v, protocol }: FlowFacts):
       "would give a partition several writers"
     ],
     ["delivery.guarantee", v["delivery.guarantee"] === "at-least-once", DUPLICATES],
-    ["exactly.once.fallback", v["exactly.once.fallback"] === "at-least-once", DUPLICATES],
+    ["exactly.once.fallback", (v["exactly.once.fallback"] ?? "fail") !== "fail", DUPLICATES],
     ["exactly.once.bindings", "exactly.once.bindings" in keys.raw, "would add transaction markers"],
     ["transforms", (keys.textOf("transforms") ?? "") !== "", CHANGES],
     ["schemas.mode", v["schemas.mode"] === "translate-ids", CHANGES],

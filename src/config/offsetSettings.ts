@@ -12,7 +12,7 @@ const DEFAULT_GROUP_EXCLUDES = ["console-consumer-.*", "__.*", "onceover-.*"]
 
 export const offsetSettings = {
   "offset.map.enabled": flag.default(true).about(
-    "Whether to keep the offset map, which records the target offset of every source record. The map is the topic `__onceover_offsets_FLOW` on the target, and grows by a few bytes per transaction. Without the map, onceover cannot translate offsets, sync group offsets, or write checkpoints and offset syncs, and a flow that was killed can miss [a restore of the source](guarantees.md#a-restored-source). In share mode without the ledger, the map also shows [what the group has archived](guarantees.md#share-mode-without-the-ledger): without it, at-least-once duplicates more after a crash, and KIP-1289 is not available."
+    "Whether to keep the offset map, which records the target offset of every source record. The map is the topic `__onceover_offsets_FLOW` on the target, and grows by a few bytes per transaction. Without the map, onceover cannot translate offsets, sync group offsets, or write checkpoints and offset syncs, and a flow that was killed can miss [a restore of the source](guarantees.md#a-restored-source). [Share mode without the ledger](guarantees.md#share-mode-without-the-ledger) does not run without the map, which shows what the group has archived."
   ).field("map", { processes: "agree", reverse: "same" }),
   groups: patterns.default([".*"]).about(
     "The groups whose offsets are synced to the target, as regular expressions that match the whole group id."

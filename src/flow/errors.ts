@@ -7,8 +7,11 @@ import { isRetriable } from "../kafka/wire/retry.ts"
 import type { PackageUnavailable } from "../util/lazyRequire.ts"
 import type { SettingsError } from "../kafka/wire/settings.ts"
 
-/** The flow needs an operator and is not restarted, for example after a source gap with on.source.gap: fail. */
+/** The flow needs an operator and is not restarted, for example after its ledger was deleted. */
 export class FlowStopped extends plainError("FlowStopped") {}
+
+/** The flow could be wrong with the ACLs and settings that it has. One that has run keeps trying, because a grant may follow. */
+export class StartRefused extends FlowStopped {}
 
 /** Where a record is on the source. */
 export interface RecordPosition {

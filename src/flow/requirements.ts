@@ -53,6 +53,12 @@ import { makeAdvisedError } from "./findings/remedy.ts"
 /** A part of a flow that a setting can turn off. */
 type Feature = "share-mode" | "transactions"
 
+/** A group keeps its type, so the share group's id cannot be used again. */
+export const USE_CONSUMER_MODE: Remedy = {
+  text:
+    "To read through a consumer group, set group.protocol: consumer, and a new group.id if the flow has run in share mode"
+}
+
 const WITHOUT_FEATURE: Readonly<Record<Feature, Remedy>> = {
   "share-mode": { text: "To mirror without share groups, set group.protocol: consumer" },
   transactions: {

@@ -10,7 +10,7 @@ import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { EMPTY, type RangeSet, union } from "../util/offsetRanges.ts"
 import { applyReplays } from "../offsets/generations.ts"
 import { type OffsetMapReader, offsetsTopicName, openOffsetsTopic } from "../offsets/offsetsTopic.ts"
-import { readStoredAsDone } from "../repair/controlTopicEvidence.ts"
+import { readStoredAsDone } from "../repair/storedAsDone.ts"
 import type { GapMonitor } from "./sourceMonitor.ts"
 
 export type ListDone = (at: SourcePartition) => RangeSet

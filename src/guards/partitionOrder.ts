@@ -1,17 +1,44 @@
 /**
- * Warns when the flow can reorder the records of a partition, and names the compacted topics: compaction keeps the last
- * record of each key, so reordering can leave an old value on the target permanently.
+ * Handles a flow that can reorder the records of a partition. Compaction keeps the last record of each key, so reordering can leave
+ * an old value on the target permanently. A compacted topic is therefore left out, unless the file accepts that with `ordering: none`.
  */
 import { Effect } from "effect"
-import type { TopicConfigResult } from "../kafka/admin/describeConfigs.ts"
+import { describeTopicConfigs, type TopicConfigResult } from "../kafka/admin/describeConfigs.ts"
+import type { WireError } from "../kafka/wire/errors.ts"
 import { listTopics } from "../util/plural.ts"
 import { whyUnordered } from "../mirror/ordering.ts"
+import type { ConnectedFlow } from "../topics/connectedFlow.ts"
+import type { MirroredTopic } from "../topics/selectTopics.ts"
+import type { BindingName } from "../txn/binding.ts"
 import { ADVISORY, type Guard, NO_FINDINGS } from "./guard.ts"
-import { aboutFlow, makeFindings } from "../flow/findings/finding.ts"
+import { aboutFlow, aboutTopic, type Finding, makeFinding, makeFindings } from "../flow/findings/finding.ts"
+import { USE_CONSUMER_MODE } from "../flow/requirements.ts"
+
+const CLEANUP_POLICY = "cleanup.policy"
 
 const isCompacted = (config: TopicConfigResult | undefined): boolean =>
   config?.ok === true &&
-  config.settings.some(({ name, value }) => name === "cleanup.policy" && value?.includes("compact") === true)
+  config.settings.some(({ name, value }) => name === CLEANUP_POLICY && value?.includes("compact") === true)
+
+/** One finding for each topic that must be left out, because it or its copy is compacted. */
+export const findUnorderable = Effect.fnUntraced(function*(
+  { binding, clusters, flow }: Pick<ConnectedFlow, "clusters" | "flow"> & { readonly binding: BindingName },
+  topics: ReadonlyArray<MirroredTopic>
+): Effect.fn.Return<ReadonlyArray<Finding>, WireError> {
+  const reason = flow.ordering === "none" ? null : whyUnordered(flow, binding)
+  if (reason === null) return []
+  const onSource = yield* describeTopicConfigs(clusters.source, topics.map(({ source }) => source), [CLEANUP_POLICY])
+  const onTarget = yield* describeTopicConfigs(clusters.targetAdmin, topics.map(({ target }) => target), [
+    CLEANUP_POLICY
+  ])
+  const remedies = [USE_CONSUMER_MODE, { text: "To accept that risk, set ordering: none" }]
+  return topics.flatMap(({ source, target }) => {
+    const compacted = isCompacted(onSource.get(source)) ? source : isCompacted(onTarget.get(target)) ? target : null
+    if (compacted === null) return []
+    const message = `${compacted} is compacted, and a key could end with an old value on "${flow.target}": ${reason}`
+    return [makeFinding("order-required", aboutTopic(source), message, { remedies })]
+  })
+})
 
 export const partitionOrder: Guard = {
   ...ADVISORY,
@@ -33,7 +60,7 @@ export const partitionOrder: Guard = {
       : "exactly-once with the ledger and ordering: partition, or group.protocol: consumer with a new group.id, which mirrors every record again"
     const messages = [
       `partition order is not kept: ${reason}. To keep it, use ${remedy}`,
-      ...atRisk.length === 0 ? [] : [
+      ...atRisk.length === 0 || flow.ordering !== "none" ? [] : [
         `without partition order, a key of these compacted topics can end with an old value on "${flow.target}": ${
           atRisk.toSorted().join(", ")
         }`

@@ -3,8 +3,9 @@
  * acquires the record, even if the response never reaches a lane, and so can archive a record that no process has seen. An offset
  * that the group has passed therefore counts as done only if it is checked (checkedOffsets.ts), or some evidence lists it.
  *
- * The evidence is the offset map, and what processes without the map store in the control topic (controlTopicEvidence.ts). If evidence
- * is lost, for example with a deleted map, repair duplicates the records after the checked offsets.
+ * The evidence is the offset map, which a lane writes before it acknowledges, or with KIP-1289 in the same transaction. What earlier
+ * releases have stored in its place counts too (storedAsDone.ts). If the map is deleted, repair duplicates the records after the
+ * checked offsets.
  *
  * "The check" is this comparison. A partition's checked offset is stored in the control topic, and advances over what the evidence
  * lists. A RedeliveredRecord lists offsets that the group may have archived, also below it. So the backlog is the offsets from the
@@ -18,7 +19,6 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { type PartitionById, partitionNameOf, type SourcePartition } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { readRedelivered } from "./redeliveries.ts"
-import type { RepairPartitionState } from "./repairs.ts"
 import type { Delivery } from "../mirror/sources/delivery.ts"
 import { isRepair } from "../mirror/sources/fetchHole.ts"
 import { SkipToStartRecord } from "../topics/controlRecords.ts"
@@ -37,30 +37,41 @@ import { countPartitions, type FlowGroup, readPassedPartitions } from "./groupSt
 import { readPeriods } from "../offsets/periods.ts"
 import { findGeneration, isChecking, planStartOfCheck } from "./checkedOffsets.ts"
 import { RedeliveredRecord, UnreadOffsetsRecord, CheckedOffsetsRecord } from "./controlRecords.ts"
-import { readGenerations } from "../offsets/generations.ts"
-import { END_OF_LOG, EVERY_OFFSET, type RepairEvidence } from "./evidence.ts"
+import { applyReplays, readGenerations } from "../offsets/generations.ts"
+import type { OffsetMapReader } from "../offsets/offsetsTopic.ts"
+import { readProcessed } from "./storedAsDone.ts"
+
+/** Past every offset. */
+const END_OF_LOG = Number.MAX_SAFE_INTEGER
+export const EVERY_OFFSET = between(-1, END_OF_LOG)
 
 const REREAD_MS = 500
+/**
+ * How often the checked offsets advance, which bounds the duplicates after the map is lost. Every start of a process reads all that
+ * was stored in a day, so it is not shorter.
+ */
+const MIN_STORE_INTERVAL_MS = 300_000
+const STORE_INTERVAL_MS_PER_PARTITION = 200
 
 export interface BacklogView {
   /** Includes the offsets that the group has yet to deliver. */
   readonly of: (at: SourcePartition) => RangeSet
-  /** The offsets that repair must leave for a later check, because evidence for them may still appear. */
-  readonly undecidedIn: (at: SourcePartition) => RangeSet
   /** False if an open transaction hides map records, which may list more. */
   readonly isComplete: boolean
 }
 
 export class RepairBacklog {
   readonly #group: FlowGroup
-  readonly #evidence: ReadonlyArray<RepairEvidence>
+  readonly #map: OffsetMapReader | null
   readonly #generationAtStart: ReturnType<typeof readGenerations>
+  #listProcessed: (at: PartitionById) => RangeSet = () => EMPTY
   #hasRead = false
   #storedAtMs = -Infinity
 
-  constructor(group: FlowGroup, evidence: ReadonlyArray<RepairEvidence>) {
+  /** `map` is null only in a flow that is about to adopt its progress into the ledger. */
+  constructor(group: FlowGroup, map: OffsetMapReader | null) {
     this.#group = group
-    this.#evidence = evidence
+    this.#map = map
     this.#generationAtStart = readGenerations(group.controlLog.cached())
   }
 
@@ -81,26 +92,23 @@ export class RepairBacklog {
     if (!isChecking(records, groupId)) yield* controlLog.write(planStartOfCheck(records, groupId, starts))
   })
 
-  /** Call with the group's progress, before `read`. */
-  readonly observe = (states: ReadonlyArray<RepairPartitionState>): Effect.Effect<void, WireError> =>
-    Effect.forEach(this.#evidence, (one) => one.observe(states), { discard: true })
-
   /** Reads the evidence to its end. Read the group's progress first. */
   readonly read = Effect.fnUntraced(
     { self: this },
     function*(this: RepairBacklog): Effect.fn.Return<BacklogView, WireError> {
-      const isComplete = (yield* Effect.forEach(this.#evidence, (one) => one.read)).every(Boolean)
+      const { controlLog } = this.#group
+      this.#listProcessed = readProcessed(yield* controlLog.read, this.#generationAtStart)
+      const isComplete = this.#map === null || (yield* this.#map.read)
+      if (this.#map !== null) applyReplays(this.#map.map, controlLog.cached())
       this.#hasRead = true
-      const listRedelivered = readRedelivered(this.#group.controlLog.cached())
+      const listRedelivered = readRedelivered(controlLog.cached())
       const of = (at: SourcePartition): RangeSet => {
         if (this.#awaitsRestart(at)) return []
         const done = this.#doneIn(at)
         const unchecked = between(this.#findChecked(at, done), END_OF_LOG)
         return subtract(union(unchecked, rangeSet(listRedelivered(at))), done)
       }
-      const undecidedIn = (at: SourcePartition): RangeSet =>
-        isComplete ? this.#evidence.map((one) => one.undecidedIn(at)).reduce(union, EMPTY) : EVERY_OFFSET
-      return { of, undecidedIn, isComplete }
+      return { of, isComplete }
     }
   )
 
@@ -126,8 +134,8 @@ export class RepairBacklog {
   readonly store = Effect.fnUntraced({ self: this }, function*(this: RepairBacklog) {
     const { controlLog } = this.#group
     const now = yield* nowMs
-    const partitions = countPartitions(this.#group)
-    const isDue = this.#evidence.some((one) => now - this.#storedAtMs >= one.chooseIntervalMs(partitions))
+    const intervalMs = Math.max(MIN_STORE_INTERVAL_MS, countPartitions(this.#group) * STORE_INTERVAL_MS_PER_PARTITION)
+    const isDue = now - this.#storedAtMs >= intervalMs
     const mirrored = RedeliveredRecord.list(controlLog.cached()).filter(([[topicId, partition, first, last]]) =>
       firstUncovered(this.#doneIn({ topicId, partition: Number(partition) }), Number(first)) > Number(last)
     )
@@ -151,10 +159,9 @@ export class RepairBacklog {
     const { controlLog, groupId, source, topics } = this.#group
     const reported = (yield* shareStartOffsets(source, groupId)).filter(({ startOffset }) => startOffset >= 0)
     // The reported start offset is stale. Beginning there is safe, but duplicates the last records if no evidence can list them.
-    const hasHistory = this.#evidence.some((one) => one.hasHistory)
     const periods = new Map(topics().map((topic) => [topic.source, readPeriods(controlLog.cached(), topic)]))
     const lacksEvidence = ({ partition, startOffset, topic }: ShareStartOffset): boolean =>
-      !hasHistory || startOffset < (periods.get(topic)?.(partition).unmappedInShareMode ?? 0)
+      startOffset < (periods.get(topic)?.(partition).unmappedInShareMode ?? 0)
     const passed = reported.some(lacksEvidence)
       ? yield* Effect.orElseSucceed(readPassedPartitions(this.#group), () => [])
       : []
@@ -212,6 +219,6 @@ export class RepairBacklog {
   }
 
   #doneIn(at: PartitionById): RangeSet {
-    return this.#evidence.map((one) => one.doneIn(at)).reduce(union, EMPTY)
+    return union(this.#listProcessed(at), this.#map?.map.sourcePartition(at.topicId, at.partition)?.done ?? EMPTY)
   }
 }

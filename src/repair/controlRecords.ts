@@ -23,7 +23,7 @@ export const CheckedOffsetsRecord = defineKind(
   withTopic("source topic id", 1)
 )
 
-/** [source topic id, writer id]: the done offsets of a process without the offset map, as far as repair has yet to check them. */
+/** [source topic id, writer id]: the unchecked done offsets of a process without the offset map, which releases up to 0.11.0 wrote. */
 export const ProcessedRecord = defineKind(
   "processed",
   TwoParts,

@@ -8,8 +8,7 @@ import { readLedgerView } from "../txn/ledger/positions.ts"
 import type { SharedLedger } from "../txn/ledger/sharedLedger.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { subtract } from "../util/offsetRanges.ts"
-import { EVERY_OFFSET } from "./evidence.ts"
-import type { RepairBacklog } from "./backlog.ts"
+import { EVERY_OFFSET, type RepairBacklog } from "./backlog.ts"
 import { readPartitionStates } from "./passedOffsets.ts"
 import { ledgerOrdering } from "./ledgerOrdering.ts"
 import { makeRepairs, type Repairs } from "./repairs.ts"
@@ -73,14 +72,13 @@ export const makeRepairsWithoutLedger = Effect.fnUntraced(function*(
   const common = toRepairOptions({ ...options, mayOvertakeGroup: binding === "at-least-once" })
   return yield* makeRepairs({
     ...common,
-    partitionStates: Effect.tap(common.partitionStates, backlog.observe),
     isResponsible: isLeader,
     // A gone hole may have held no record, because the group also passes aborted and compacted offsets.
     reportGone: reportDeleted && ((at, offsets) => reportDeleted(at, { ...offsets, mayBeEmpty: true })),
     // Every offset outside the backlog is done. Each read also lets the backlog store its checked offsets.
-    readEvidence: Effect.map(Effect.tap(backlog.read(), () => backlog.store()), ({ of, undecidedIn }) => ({
+    readEvidence: Effect.map(Effect.tap(backlog.read(), () => backlog.store()), ({ isComplete, of }) => ({
       isBypassed: () => false,
-      of: (at) => ({ done: subtract(EVERY_OFFSET, of(at)), undecided: [undecidedIn(at)] })
+      of: (at) => ({ done: subtract(EVERY_OFFSET, of(at)), undecided: isComplete ? [] : [EVERY_OFFSET] })
     }))
   })
 })

@@ -100,7 +100,3 @@ export const chooseGuarantee = (
 /** Why each rejected binding is unavailable. */
 export const reasonsOf = (choice: BindingChoice): ReadonlyArray<string> =>
   choice.reasons.map(({ binding, reason }) => `${binding}: ${reason}`)
-
-/** The error of a flow that may not fall back to at-least-once. */
-export const refusalOf = (choice: BindingChoice): string =>
-  `${choice.wanted} is not available and exactly.once.fallback is fail: ${reasonsOf(choice).join("; ")}`

@@ -23,6 +23,7 @@ import {
   isOutage,
   RequirementsUnmet,
   RestartRequested,
+  StartRefused,
   StoppedAtRecord
 } from "../flow/errors.ts"
 import type { FlowHandle } from "./flowHandle.ts"
@@ -124,8 +125,10 @@ export type FailureReaction = "await-operator" | "change-guarantee" | "restart-a
 
 export const decideOnFailure = (
   error: unknown,
-  { waitsForClusters = false }: Pick<Supervision, "waitsForClusters">
+  { waitsForClusters = false }: Pick<Supervision, "waitsForClusters">,
+  hasRun = false
 ): FailureReaction => {
+  if (error instanceof StartRefused && hasRun) return "back-off"
   if (error instanceof FlowStopped || error instanceof PackageUnavailable) return "await-operator"
   if (error instanceof GuaranteeChanged) return "change-guarantee"
   if (error instanceof RestartRequested) return "restart-at-once"
@@ -151,7 +154,7 @@ const runOnce = Effect.fnUntraced(function*(handle: FlowHandle, supervision: Sup
   if (Exit.isSuccess(exit) || handle.stopping()) return null
   const { cause } = exit
   const error = Cause.squash(cause)
-  const reaction = decideOnFailure(error, supervision)
+  const reaction = decideOnFailure(error, supervision, Deferred.isDoneUnsafe(handle.started))
   return { error, cause, reason: describeCause(cause), reaction, startedAtMs, endedAtMs } satisfies FailedRun
 })
 

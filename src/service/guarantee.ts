@@ -10,10 +10,11 @@ import { brokerError, type WireError } from "../kafka/wire/errors.ts"
 import { apiVersions } from "../kafka/wire/messages/apiVersions.ts"
 import { SOFTWARE } from "../kafka/wire/client/apiVersions.ts"
 import type { SettingsError } from "../kafka/wire/settings.ts"
-import { FlowStopped, GuaranteeChanged } from "../flow/errors.ts"
+import { type FlowStopped, GuaranteeChanged } from "../flow/errors.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import type { FlowHandle } from "./flowHandle.ts"
-import { chooseGuarantee, reasonsOf, refusalOf, noopHooks } from "./bindings.ts"
+import { chooseGuarantee, noopHooks, reasonsOf } from "./bindings.ts"
+import { describeNoBinding, findShareRefusals, refuseWithoutBinding, toStartRefused } from "./refusals.ts"
 import { connectFlow, type FlowClusters } from "../flow/connect.ts"
 import { claimInstance } from "./instanceId.ts"
 import type { Log } from "../util/log.ts"
@@ -79,7 +80,7 @@ const COORDINATORS: ProblemOwner = {
   describeEnd: () => "the target's transaction coordinators are responding again"
 }
 
-/** Fails if none of the allowed bindings is available. */
+/** Fails if none of the allowed bindings is available, or if share mode would be unsafe with the chosen one. */
 export const openGuarantee = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   handle: FlowHandle,
@@ -107,7 +108,9 @@ export const openGuarantee = Effect.fnUntraced(function*(
     }
   })
   const { candidate } = choice
-  if (candidate === null) return yield* new FlowStopped({ what: refusalOf(choice) })
+  if (candidate === null) return yield* toStartRefused(refuseWithoutBinding(flow, clusters, choice))
+  const [refusal] = yield* findShareRefusals(flow, clusters, candidate.name)
+  if (refusal !== undefined) return yield* toStartRefused(refusal)
   yield* reportGuarantee(handle, choice, candidate)
   return { candidate, instance, improvable: choice.improvable, features }
 })
@@ -136,9 +139,9 @@ const RECHECK_MS = 30_000
 const formatReasons = (choice: BindingChoice): string =>
   choice.reasons.length === 0 ? "" : `: ${reasonsOf(choice).join("; ")}`
 
-const detectChange = (chosen: ChosenBinding, now: BindingChoice): GuaranteeChanged | null => {
+const detectChange = (flow: ResolvedFlow, chosen: ChosenBinding, now: BindingChoice): GuaranteeChanged | null => {
   const { candidate } = now
-  if (candidate === null) return new GuaranteeChanged({ what: refusalOf(now) })
+  if (candidate === null) return new GuaranteeChanged({ what: describeNoBinding(flow, now) })
   if (candidate.name === chosen.candidate.name) return null
   return new GuaranteeChanged({
     what: `${describeBinding(candidate.name)} replaces ${describeBinding(chosen.candidate.name)}${formatReasons(now)}`
@@ -164,7 +167,9 @@ export const watchGuarantee = (options: GuaranteeWatchOptions): Effect.Effect<Gu
       sinceMs = 0
       const choice = yield* chooseAgain(config, flow, log)
       // "No binding is available" counts only after a feature change. Otherwise a cluster may just be unreachable.
-      const change = choice === null || (choice.candidate === null && !differs) ? null : detectChange(chosen, choice)
+      const change = choice === null || (choice.candidate === null && !differs)
+        ? null
+        : detectChange(flow, chosen, choice)
       if (change !== null) return change
       if (differs) {
         const reasons = choice === null ? "" : formatReasons(choice)

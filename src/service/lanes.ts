@@ -235,11 +235,10 @@ const wrapConsumer = Effect.fnUntraced(function*({ equal, limits, name, turns }:
 /** Lets the source deliver archived records too, unless the repair lane mirrors them. */
 const addRepairs = Effect.fnUntraced(function*(inner: LaneInput) {
   const { candidate } = yield* FlowBinding
-  const { backlog, evidenceWriter, repairs } = yield* Ledger
+  const { backlog, repairs } = yield* Ledger
   if (repairs === null || candidate.makeForRepair !== undefined) return inner
-  let source: LaneInput = withRepairs(inner, repairs)
-  if (backlog !== null) source = { ...source, doneElsewhere: backlog.findDoneElsewhere }
-  return evidenceWriter?.track(source) ?? source
+  const source: LaneInput = withRepairs(inner, repairs)
+  return backlog === null ? source : { ...source, doneElsewhere: backlog.findDoneElsewhere }
 })
 
 /** Hands the lane to mirror/lane.ts, which repeats `mirrorRound` until the lane stops. */

@@ -24,6 +24,8 @@ import { assertRequirements } from "../flow/requirements.ts"
 import { makeFirstAnnouncement, StepAside } from "./stepAside.ts"
 import { TakeOvers } from "./takeOver.ts"
 import { assertInternalTopics, correctInternalTopics } from "../guards/internalTopics.ts"
+import { describeFinding } from "../flow/findings/finding.ts"
+import { findUnorderable } from "../guards/partitionOrder.ts"
 import { FlowGuards } from "../guards/runner.ts"
 import { watchSourceGaps } from "../guards/sourceGap.ts"
 import { beginWithoutLedger, type LedgerLifecycleOptions, openLedgerLifecycle } from "../start/lifecycle.ts"
@@ -276,6 +278,11 @@ const makeGuardedTopics = Effect.gen(function*() {
     beforeCreating: (created, routes) =>
       Effect.andThen(blockNewTopics(connected, created), protectNewTopics(connected, routes)),
     planRecords: makeTopicPreparation(connected, candidate.name === "ledger"),
+    findUnsafe: (selected) =>
+      Effect.map(
+        findUnorderable({ flow, clusters, binding: candidate.name }, selected),
+        (findings) => findings.map((finding) => ({ topic: finding.subject.name, reason: describeFinding(finding) }))
+      ),
     onSelected: (selection) => guards.refresh(selection),
     onForget: (topic) => forgetTopic(run, monitor, topic)
   })

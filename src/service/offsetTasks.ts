@@ -2,8 +2,8 @@
  * Wires up a flow's offset translation. Every lane writes map records. The leader also compacts the map, syncs group
  * offsets to the target, and emits the records that MirrorMaker 2's clients read.
  *
- * If the target rejects the offset-map topic at the start, the flow runs without a map until the target accepts it, except under
- * KIP-1289. Lanes wait while the topic is only unavailable. If it starts to reject records, the flow restarts (binding.ts) and checks
+ * If the target rejects the offset-map topic at the start, the flow runs without a map until the target accepts it, except in
+ * share mode without the ledger. Lanes wait while the topic is only unavailable. If it starts to reject records, the flow restarts (binding.ts) and checks
  * it here again.
  */
 import { Effect, type Scope } from "effect"
@@ -17,6 +17,7 @@ import { SyncedOffsets } from "../sync/syncedOffsets.ts"
 import { UncheckedLogs } from "../sync/uncheckedLogs.ts"
 import { type GroupTaskOptions, makeGroupTask } from "./groupTask.ts"
 import { makeFlowTranslator, type TranslatedFlow } from "./flowTranslator.ts"
+import { repairsFromMap } from "./refusals.ts"
 import { RestartRequested, Unavailable } from "../flow/errors.ts"
 import type { Leadership } from "../flow/control/leader.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
@@ -94,7 +95,7 @@ export const openFlowOffsets = Effect.fnUntraced(function*(
   const open = openMap(options, endUnmapped)
   const map = yield* open
   if (map.kind === "open") return yield* startWithMap(options, { topic: map.topic, stored: map.topic }, endUnmapped)
-  if (binding === "kip-1289") return yield* refuseKip1289(map.reason)
+  if (repairsFromMap(flow, binding)) return yield* refuseWithoutMap(binding, map.reason)
   return { ...yield* startWithoutMap(options, map.reason), awaitRestart: awaitUsableMap(open) }
 })
 
@@ -185,12 +186,12 @@ const describeRestoreRisk = ({ flow: { source } }: FlowOffsetsOptions): string =
   `without an offset map, a flow that was killed can miss that "${source}" is restored from a backup, and then skips new records. ` +
   `After a restore, let the flow reach "${source}" before the producers do, or run verify`
 
-/** Under KIP-1289, only the map shows which archived records are mirrored. The flow keeps trying to start. */
-const refuseKip1289 = (reason: string): BindingStopped =>
+/** The flow keeps trying to start. */
+const refuseWithoutMap = (binding: BindingName, reason: string): BindingStopped =>
   new BindingStopped({
-    binding: "kip-1289",
+    binding,
     what:
-      `the flow could lose the records that its share group archives, because it cannot use its offset map: ${reason}. Correct that, or set exactly.once.bindings: [ledger]`
+      `the flow could lose the records that its share group archives, because it cannot use its offset map: ${reason}. Correct that, and the flow continues by itself`
   })
 
 const awaitUsableMap = (open: ReturnType<typeof openMap>): Effect.Effect<RestartRequested> =>

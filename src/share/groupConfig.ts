@@ -2,7 +2,7 @@
  * Sets the share group's configs on the brokers before the first fetch. Kafka's defaults do not suit a mirror: they skip
  * existing records (share.auto.offset.reset=latest), deliver aborted ones (share.isolation.level=read_uncommitted) and
  * archive a record after five deliveries. Values in consumer.override.share.* take precedence. A config that cannot be
- * changed produces a warning that names the risk, never a failure.
+ * changed produces a warning that names the risk, and the caller decides whether the flow may run with it.
  *
  * Every broker must report the changes first: each leader reads its own copy, and one that initializes a share partition
  * with the old share.auto.offset.reset skips records permanently. A broker reports a change slightly before it applies it
@@ -18,7 +18,7 @@ import {
 } from "../kafka/admin/describeConfigs.ts"
 import type { Cluster, Destination } from "../kafka/wire/cluster.ts"
 import { brokerError, type WireError } from "../kafka/wire/errors.ts"
-import { explainDenial } from "../kafka/wire/denied.ts"
+import { explainDenial, isDenied } from "../kafka/wire/denied.ts"
 import { incrementalAlterConfigs } from "../kafka/wire/messages/incrementalAlterConfigs.ts"
 import { isRetriable } from "../kafka/wire/retry.ts"
 import { poll } from "../kafka/wire/poll.ts"
@@ -27,6 +27,7 @@ import * as Code from "../kafka/wire/protocol/errorCodes.ts"
 const OPERATION_SET = 0
 /** Kafka reads this config once, when it initializes a share partition. */
 export const SHARE_OFFSET_RESET_KEY = "share.auto.offset.reset"
+export const SHARE_ISOLATION_KEY = "share.isolation.level"
 export const RECORD_LOCKS_KEY = "share.partition.max.record.locks"
 export const BROKER_RECORD_LOCKS_KEY = "group.share.partition.max.record.locks"
 /** The lowest limit that a broker accepts. */
@@ -85,7 +86,7 @@ const REQUIRED_CONFIGS: ReadonlyArray<RequiredConfig> = [
     wanted: "earliest",
     danger: "records that were on the source before the group started may never be mirrored"
   },
-  { key: "share.isolation.level", wanted: "read_committed", danger: "records of aborted transactions are mirrored" },
+  { key: SHARE_ISOLATION_KEY, wanted: "read_committed", danger: "records of aborted transactions are mirrored" },
   {
     key: "share.delivery.count.limit",
     wanted: { highestOf: "group.share.max.delivery.count.limit" },
@@ -150,7 +151,9 @@ export const prepareGroup = Effect.fnUntraced(
       const warn = (why: string) => warnings.push({ key, wanted: formatWanted(value), current, why, danger })
       if (current === value) {
         // The value is already correct, but another process may have just set it. Wait until every broker has it.
-        if (isReset) warnings.push(...yield* awaitPropagation(options, [{ key, from: null, to: current }], danger))
+        if (isReset || key === SHARE_ISOLATION_KEY) {
+          warnings.push(...yield* awaitPropagation(options, [{ key, from: null, to: current }], danger))
+        }
         continue
       }
       if (current === null) {
@@ -178,6 +181,22 @@ export const prepareGroup = Effect.fnUntraced(
       warnings,
       values: new Map([...described.values, ...changes.map(({ key, to }) => [key, to] as const)])
     }
+  }
+)
+
+/** Whether the group may deliver the records of aborted transactions, although it should not. */
+export const allowsAborted = ({ key, wanted }: GroupConfigWarning): boolean =>
+  key === SHARE_ISOLATION_KEY && wanted === "read_committed"
+
+/** Why `prepareGroup` could not confirm read_committed, or null if it could. Changes nothing. */
+export const whyNotReadCommitted = Effect.fnUntraced(
+  function*(cluster: Cluster, groupId: string) {
+    const described = yield* describe(cluster, { kind: "any" }, groupId)
+    if (!described.ok) return { message: described.why, isDenied: described.isDenied === true }
+    const wanted = { key: SHARE_ISOLATION_KEY, value: "read_committed" }
+    if (described.values.get(wanted.key) === wanted.value) return null
+    const { code, why } = yield* set({ cluster, groupId, mode: "validate" }, [wanted])
+    return code === Code.NONE ? null : { message: why, isDenied: code === Code.GROUP_AUTHORIZATION_FAILED }
   }
 )
 
@@ -238,7 +257,11 @@ const readBrokerConfigs = (cluster: Cluster): Effect.Effect<ConfigValues | null>
   return Effect.orElseSucceed(describeBrokerConfigs(cluster, keys), () => null)
 }
 
-type Outcome<A> = ({ readonly ok: true } & A) | { readonly ok: false; readonly why: string }
+type Outcome<A> = ({ readonly ok: true } & A) | {
+  readonly ok: false
+  readonly why: string
+  readonly isDenied?: boolean
+}
 type DescribeResult = Outcome<{ readonly values: ConfigValues }>
 
 const describe = (cluster: Cluster, to: Destination, groupId: string): Effect.Effect<DescribeResult, WireError> =>
@@ -247,7 +270,7 @@ const describe = (cluster: Cluster, to: Destination, groupId: string): Effect.Ef
     if (Result.isSuccess(configs)) return { ok: true, values: valuesOf(configs.success) } as const
     const error = explainDenial(cluster, configs.failure)
     if (isRetriable(error)) return yield* error
-    return { ok: false, why: error.message } as const
+    return { ok: false, why: error.message, isDenied: isDenied(error) } as const
   }))
 
 /** The group's limit of record locks in a partition, or the lowest possible one if the brokers do not report it. */

@@ -4,17 +4,17 @@
  *
  * | mode     | with the ledger                                 | without it                                     |
  * | -------- | ----------------------------------------------- | ---------------------------------------------- |
- * | share    | repair compares the group with the ledger       | repair compares it with other evidence         |
+ * | share    | repair compares the group with the ledger       | repair compares it with the offset map         |
  * | consumer | each partition starts where the ledger shows it | each partition starts at its committed offset  |
  *
- * That other evidence is the offset map or the control topic (repair/backlog.ts). "The check" is repair from it. A control record
+ * "The check" is repair from the offset map (repair/backlog.ts). A control record
  * marks the check as active, from the first start without the ledger until the ledger has adopted what was mirrored meanwhile.
  */
 import { Effect, type Scope } from "effect"
 import { groupOffsetReset, startOf } from "../config/flowStart.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { StartAt } from "../kafka/group/consumerState.ts"
-import type { BindingCandidate, BindingStopped } from "../txn/binding.ts"
+import { type BindingCandidate, BindingStopped } from "../txn/binding.ts"
 import { readLedgerView, startPosition } from "../txn/ledger/positions.ts"
 import type { SharedLedger } from "../txn/ledger/sharedLedger.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
@@ -39,14 +39,8 @@ import { partitionNameOf, type SourcePartition } from "../kafka/wire/partitionNa
 import type { LedgerGroup } from "../repair/groupState.ts"
 import type { OffsetsTopic } from "../offsets/offsetsTopic.ts"
 import { isChecking, planEndOfCheck, planStartOfCheck } from "../repair/checkedOffsets.ts"
-import {
-  CLOSE_TIMEOUT_MS,
-  makeControlTopicEvidence,
-  planEvidenceRemovals,
-  EvidenceWriter
-} from "../repair/controlTopicEvidence.ts"
+import { planEvidenceRemovals } from "../repair/storedAsDone.ts"
 import { RepairBacklog } from "../repair/backlog.ts"
-import { toMapEvidence } from "../repair/evidence.ts"
 import { watchLedger } from "./ledgerWatch.ts"
 
 export interface LedgerLifecycleOptions {
@@ -75,8 +69,6 @@ export interface LedgerLifecycle {
   readonly repairs: Repairs | null
   /** What `repairs` has yet to mirror, unless the ledger shows that. */
   readonly backlog: RepairBacklog | null
-  /** Present if the lanes have to keep repair's evidence themselves, because there is no offset map. */
-  readonly evidenceWriter?: EvidenceWriter | null
   /**
    * Corrects the group's progress (`found`). For partitions that the group reports as caught up (`claimed`), it uses
    * the ledger's offset, because a committed offset can have been reset to anything (R10).
@@ -96,6 +88,8 @@ export interface LedgerLifecycle {
 
 /** How often to check whether the last process that runs without the ledger has stopped. */
 const BYPASS_POLL_MS = 5_000
+/** How long a stopping process waits for its last write. */
+const CLOSE_TIMEOUT_MS = 2_000
 
 const toFlowGroup = ({ candidate, clusters, flow, ...options }: LedgerLifecycleOptions) => ({
   ...options,
@@ -143,17 +137,6 @@ const makeLedgerProgress = ({ firstOffset, ledger, source }: LedgerGroup): Ledge
 export const beginWithoutLedger = (options: LedgerLifecycleOptions): Effect.Effect<void, WireError> =>
   options.candidate.ledger === undefined ? pinNewGroupToEnd(toFlowGroup(options)) : Effect.void
 
-const WITHOUT_CONTROL_TOPIC =
-  "without the ledger, the offset map and the control topic, the flow can lose the records that its share group archives at a restart, or while several processes run. Grant the ACLs that `onceover check` lists, or set group.protocol: consumer"
-
-/** The control topic comes first, because the map's evidence applies the replays that it lists. */
-const makeBacklog = (options: OpenLifecycleOptions, writer: EvidenceWriter | null): RepairBacklog => {
-  const { controlLog, offsetsTopic } = options
-  const group = toFlowGroup(options)
-  const ofMap = offsetsTopic === null ? [] : [toMapEvidence(offsetsTopic, controlLog)]
-  return new RepairBacklog(group, [makeControlTopicEvidence(group, writer), ...ofMap])
-}
-
 /** Runs the step now, and then periodically until the scope closes. A step that fails is left to the next round. */
 const repeatInBackground = (step: Effect.Effect<void, WireError | BindingStopped>) =>
   Effect.andThen(
@@ -165,7 +148,7 @@ const repeatInBackground = (step: Effect.Effect<void, WireError | BindingStopped
 const openLedgerRepairs = Effect.fnUntraced(function*(options: OpenLifecycleOptions, ledger: SharedLedger) {
   const { candidate, controlLog, flow } = options
   const group = toFlowGroup(options)
-  const backlog = makeBacklog(options, null)
+  const backlog = new RepairBacklog(group, options.offsetsTopic)
   // This process may still be ending a bypass period when another has ended it, and the check with it.
   let wasChecking = false
   const hasChecked = (): boolean => wasChecking ||= isChecking(controlLog.cached(), flow.groupId)
@@ -183,27 +166,29 @@ const openLedgerRepairs = Effect.fnUntraced(function*(options: OpenLifecycleOpti
 })
 
 const openRepairsWithoutLedger = Effect.fnUntraced(function*(options: OpenLifecycleOptions) {
-  const { controlLog, flow, isLeader, log, offsetsTopic, ownMembers } = options
+  const { candidate, controlLog, flow, isLeader, offsetsTopic } = options
   const group = toFlowGroup(options)
   yield* pinShareGroupToStarts({ ...group, flow })
   yield* controlLog.write(planEvidenceRemovals(controlLog.cached(), flow.groupId))
-  const evidenceWriter = offsetsTopic === null ? new EvidenceWriter(group, ownMembers) : null
-  const backlog = makeBacklog(options, evidenceWriter)
-  if (evidenceWriter !== null) {
-    yield* evidenceWriter.start()
-    if (controlLog.problem() !== null) log("warn", WITHOUT_CONTROL_TOPIC)
-  }
+  const backlog = new RepairBacklog(group, offsetsTopic)
   const repairs = yield* makeRepairsWithoutLedger({ ...group, backlog, isLeader })
+  const problem = controlLog.problem()
+  if (problem !== null) {
+    return yield* new BindingStopped({
+      binding: candidate.name,
+      what: `the flow could lose the records that its share group archives, because ${problem}`
+    })
+  }
   // A process with the ledger ends the check if it has not noticed this one.
   yield* repeatInBackground(Effect.suspend(() => {
     const records = controlLog.cached()
     return controlLog.write(isChecking(records, flow.groupId) ? [] : planStartOfCheck(records, flow.groupId, []))
   }))
-  // The next run may lack the map. Only a process that checks has the map in memory.
-  const isStoreDue = (): boolean => offsetsTopic !== null && (isLeader() || backlog.hasRead)
+  // The map may be deleted before the next run. Only a process that checks has the map in memory.
+  const isStoreDue = (): boolean => isLeader() || backlog.hasRead
   const store = Effect.timeoutOption(Effect.interruptible(backlog.storeAtStop()), CLOSE_TIMEOUT_MS)
   yield* Effect.addFinalizer(() => isStoreDue() ? Effect.ignore(store) : Effect.void)
-  return { repairs, backlog, evidenceWriter }
+  return { repairs, backlog }
 })
 
 const openForMode = Effect.fnUntraced(function*(

@@ -48,7 +48,7 @@ class TopicIndex {
   }
 }
 
-export interface FlowTopicsOptions extends ConnectedFlow, Pick<RefreshTopicsOptions, "planRecords"> {
+export interface FlowTopicsOptions extends ConnectedFlow, Pick<RefreshTopicsOptions, "findUnsafe" | "planRecords"> {
   /** Runs in each refresh, after the target topics are created and before the flow subscribes to new ones. */
   readonly onSelected: (selection: TopicSelection) => Effect.Effect<void, WireError>
   /**

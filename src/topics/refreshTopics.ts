@@ -86,6 +86,8 @@ export interface RefreshTopicsOptions extends ConnectedFlow {
     onTarget: ReadonlyMap<string, TopicMetadata>,
     isFirst: boolean
   ) => Effect.Effect<ReadonlyArray<ControlRecord>, WireError>
+  /** Returns those of the topics that the flow must not mirror with its binding. */
+  readonly findUnsafe: (topics: ReadonlyArray<MirroredTopic>) => Effect.Effect<ReadonlyArray<TopicProblem>, WireError>
   /** Called with the topic mapping before any topic is created. */
   readonly onMapping: (topics: ReadonlyArray<MirroredTopic>) => void
 }
@@ -394,11 +396,13 @@ export const refreshTopics = Effect.fn("topicPass")(function*(
   const isSetAside = makeStoppedHeartbeatFilter(options.flow, options.controlLog.cached())
   const found = resolved.found.filter(({ topic }) => !isSetAside(topic.source))
   const looping = yield* listLooping(options, onSource, listUnpaused(found))
-  const claims = withdrawClaims(resolved.claims, looping)
+  const unsafe = yield* options.findUnsafe(listUnpaused(found))
+  const claims = withdrawClaims(resolved.claims, [...looping, ...unsafe])
   // Decided once: this process may become the leader during the refresh.
   const waiting = [
     ...lookup.undecided,
     ...looping,
+    ...unsafe,
     ...found.filter((one) => awaitsLeader(options, one)).map(({ topic }) => ({ topic: topic.source, reason: UNNAMED }))
   ]
   const ready = omitTopics(found, waiting)

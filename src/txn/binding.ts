@@ -17,6 +17,7 @@
  */
 import { Effect, type Scope } from "effect"
 import type { TopicMetadata } from "../kafka/wire/cluster.ts"
+import { isDenied } from "../kafka/wire/denied.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import type { SourcePartition, TopicPartition } from "../kafka/wire/partitionName.ts"
 import { isRetriable } from "../kafka/wire/retry.ts"
@@ -132,12 +133,15 @@ export type Support =
     readonly reason: string
     /** True if only a change of configuration or of a cluster's features can make the binding usable. */
     readonly isPermanent: boolean
+    /** True if the mirror lacks an ACL, so that nothing shows that the clusters cannot offer the binding. */
+    readonly isDenied: boolean
   }
 
-export const unsupported = (reason: string, { isPermanent } = { isPermanent: false }): Support => ({
+export const unsupported = (reason: string, { isDenied = false, isPermanent = false } = {}): Support => ({
   supported: false,
   reason,
-  isPermanent
+  isPermanent,
+  isDenied
 })
 
 /**
@@ -145,7 +149,7 @@ export const unsupported = (reason: string, { isPermanent } = { isPermanent: fal
  * is retried.
  */
 export const unsupportedAfter = (error: WireError): Effect.Effect<Support, WireError> =>
-  isRetriable(error) ? Effect.fail(error) : Effect.succeed(unsupported(error.message))
+  isRetriable(error) ? Effect.fail(error) : Effect.succeed(unsupported(error.message, { isDenied: isDenied(error) }))
 
 export interface BoundLane {
   readonly name: string
@@ -187,6 +191,8 @@ export interface BindingChoice {
   readonly effective: Guarantee | null
   /** The unsupported bindings, in the order in which they were tried. */
   readonly reasons: ReadonlyArray<{ readonly binding: BindingName; readonly reason: string }>
+  /** Those of them for which the mirror lacks an ACL. */
+  readonly denied: ReadonlyArray<BindingName>
   /**
    * True if an unsupported binding may become usable without a change of cluster features, so that it is worth checking
    * again.
@@ -195,7 +201,7 @@ export interface BindingChoice {
 }
 
 /**
- * Returns the first supported binding of `order`. With `fallback: "at-least-once"`, that binding is tried last. If
+ * Returns the first supported binding of `order`. At-least-once is tried last, if `fallback` allows it. If
  * at-least-once is wanted, it is chosen at once, without reasons.
  */
 export const chooseBinding = Effect.fnUntraced(function*(options: {
@@ -204,11 +210,11 @@ export const chooseBinding = Effect.fnUntraced(function*(options: {
   /** exactly.once.bindings */
   readonly order: ReadonlyArray<BindingName>
   /** exactly.once.fallback */
-  readonly fallback: "at-least-once" | "fail"
+  readonly fallback: "if-unsupported" | "at-least-once" | "fail"
   readonly candidates: ReadonlyArray<BindingCandidate>
 }): Effect.fn.Return<BindingChoice, WireError> {
   const { candidates, fallback, wanted } = options
-  const atLeastOnce: ReadonlyArray<BindingName> = wanted === "at-least-once" || fallback === "at-least-once"
+  const atLeastOnce: ReadonlyArray<BindingName> = wanted === "at-least-once" || fallback !== "fail"
     ? ["at-least-once"]
     : []
   const names = [
@@ -220,17 +226,20 @@ export const chooseBinding = Effect.fnUntraced(function*(options: {
     ])
   ]
   const reasons: Array<{ binding: BindingName; reason: string }> = []
+  const denied: Array<BindingName> = []
   let improvable = false
   for (const name of names) {
+    if (name === "at-least-once" && fallback === "if-unsupported" && denied.length > 0) break
     const candidate = candidates.find((known) => known.name === name)
     if (candidate === undefined) {
       reasons.push({ binding: name, reason: "this version of onceover does not implement it" })
       continue
     }
     const support = yield* candidate.support
-    if (support.supported) return { candidate, wanted, effective: candidate.guarantee, reasons, improvable }
+    if (support.supported) return { candidate, wanted, effective: candidate.guarantee, reasons, denied, improvable }
+    if (support.isDenied) denied.push(name)
     improvable ||= !support.isPermanent
     reasons.push({ binding: name, reason: support.reason })
   }
-  return { candidate: null, wanted, effective: null, reasons, improvable }
+  return { candidate: null, wanted, effective: null, reasons, denied, improvable }
 })

@@ -118,7 +118,8 @@ const checkSupport = (
     // The probe accepts a denial, because no ACL covers its ids.
     if (!probed.supported || (yield* maySourceWrite)) return probed
     return unsupported(
-      `${source.principal} sends the acknowledgements to "${source.name}", and needs WRITE on the transactional ids with the prefix onceover. there`
+      `${source.principal} sends the acknowledgements to "${source.name}", and needs WRITE on the transactional ids with the prefix onceover. there`,
+      { isDenied: true }
     )
   }).pipe(Effect.catch(unsupportedAfter))
 

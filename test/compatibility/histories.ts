@@ -287,7 +287,8 @@ export const HISTORIES = {
   besideOthers: { flow: { "group.protocol": "share", ...WRITTEN_BY_INIT }, play: promoteBesideOthers },
   refilled: { flow: { "group.protocol": "share", ...WRITTEN_BY_INIT }, play: refill },
   atLeastOnce: { flow: AT_LEAST_ONCE, play: mirror },
-  atLeastOnceWithoutMap: { flow: { ...AT_LEAST_ONCE, ...WITHOUT_MAP }, play: mirror },
+  // Up to 0.10.0, this was captured without the offset map, which such a flow must now enable.
+  atLeastOnceWithoutMap: { flow: { ...AT_LEAST_ONCE, "sync.group.offsets.enabled": false }, play: mirror },
   restored: { flow: { "group.protocol": "consumer", "on.source.gap": "continue" }, play: replayRestored },
   doubted: { flow: { "group.protocol": "consumer", ...WITHOUT_MAP }, play: holdRestored },
   sourceRecreated: { flow: { "group.protocol": "consumer" }, play: recreateSource },

@@ -30,7 +30,6 @@ import { makeControlLog } from "../../src/flow/control/controlLog.ts"
 import { makeMapRecordBuilder } from "../../src/offsets/laneRecords.ts"
 import { ensureOffsetsTopic, offsetsTopicName, openOffsetsTopic } from "../../src/offsets/offsetsTopic.ts"
 import { RepairBacklog } from "../../src/repair/backlog.ts"
-import { toMapEvidence } from "../../src/repair/evidence.ts"
 import { EqualLane } from "../../src/equal/binding.ts"
 import { ensureProducerId, equalOffsets } from "../../src/equal/equalFlow.ts"
 import { readExpirationMs } from "../../src/equal/append.ts"
@@ -310,7 +309,7 @@ export class Worker {
         log
       } as const
       const map = yield* openOffsetsTopic(target, FLOW, this.#sourceClusterId)
-      const backlog = new RepairBacklog(group, [toMapEvidence(map, group.controlLog)])
+      const backlog = new RepairBacklog(group, map)
       const repairs = yield* makeRepairsWithoutLedger({
         ...group,
         backlog,

@@ -2,9 +2,7 @@
 import { assert, describe, it } from "vitest"
 import { FEW_CONFIGS } from "../modules/kafka/admin/targetPolicy.ts"
 import { alterTopic, topicConfigs } from "../kit/admin.ts"
-import { load, makeRecords } from "../kit/loader.ts"
-import { assertExact, judge, mirrorUntilCaughtUp } from "../kit/mirror.ts"
-import { mirrorConfig, startOnceover } from "../kit/onceover.ts"
+import { mirrorConfig, runOnceover, startOnceover } from "../kit/onceover.ts"
 import { startPolicyCluster } from "../kit/policyCluster.ts"
 import { sharedClusters, unique } from "../kit/shared.ts"
 import { until } from "../kit/until.ts"
@@ -17,13 +15,13 @@ describe("a broker whose policies allow six topic configs and no group configs",
   it("as target", () => migrate(source, hosted))
   it("as source in consumer mode", () => migrate(hosted, target, CONSUMER_MODE))
 
-  it("as source in share mode, mirrors the backlog and warns about aborted records", async () => {
+  it("as source in share mode, is refused, because the group would deliver aborted records", async () => {
     const topic = unique("orders")
     await createTopic(hosted, topic)
-    await load(hosted, makeRecords({ topic, count: 10 }))
-    const output = await mirrorUntilCaughtUp(hosted, target, { topics: [topic], "group.id": unique("mirror") })
-    assert.match(output, /share\.isolation\.level.*records of aborted transactions are mirrored/)
-    assertExact((await judge(hosted, target, [topic])).comparison, 10)
+    const config = mirrorConfig(hosted, target, { topics: [topic], "group.id": unique("mirror") })
+    const { code, output } = await runOnceover({ config, args: ["run", "--until-caught-up"] })
+    assert.strictEqual(code, 1, output)
+    assert.match(output, /cannot confirm share\.isolation\.level=read_committed.*group\.protocol: consumer/)
   })
 
   it("as target, gets the allowed configs at creation and on change; the others are reported", async () => {

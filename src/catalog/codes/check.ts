@@ -32,6 +32,12 @@ export const CHECK_FINDINGS = {
     about:
       "The flow would run, but something about its ledger could cause duplicates or a stall. The message says what to change."
   },
+  "share-mode-unsafe": {
+    ...RUN,
+    severity: "problem",
+    about:
+      "In share mode, the flow could mirror aborted records because it cannot confirm `read_committed` for its group, or could lose records because it has no ledger and lacks its offset map or control topic."
+  },
   "group-config-not-set": {
     ...RUN,
     severity: "risk",

@@ -129,6 +129,12 @@ export const GUARD_FINDINGS = {
     about:
       "The setting `offsets` has changed in a way that would duplicate records or leave padding, so the flow refuses to start."
   },
+  "order-required": {
+    ...RUN,
+    severity: "problem",
+    about:
+      "The flow leaves out a compacted topic, because share mode keeps partition order only with the ledger. Use consumer mode, or accept the risk with `ordering: none`."
+  },
   "order-not-kept": {
     ...RUN,
     severity: "risk",

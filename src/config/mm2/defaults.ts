@@ -37,12 +37,18 @@ const WITHOUT_SEPARATOR: Defaults = [
   ["heartbeats.replication.enabled", "false", "With an empty separator it does not recognise heartbeat topics."]
 ]
 
+const FALLBACK = "exactly.once.fallback"
+
 export const applyDefaults = (section: Section, style: Mm2File["style"]): void => {
   const defaults = [
     ...(section.is("replication.policy.separator", "") ? WITHOUT_SEPARATOR : []),
     ...SOURCE_CONNECTOR,
     ...(style === "dedicated" ? OTHER_CONNECTORS : [])
   ]
+  // MirrorMaker's principal has no ACLs for onceover's own topics. Equal offsets allow no fallback.
+  if (!section.has(FALLBACK) && !section.is("offsets", "equal") && !section.is("delivery.guarantee", "at-least-once")) {
+    section.set(FALLBACK, "at-least-once", null, "Without the ACLs for exactly-once, the flow runs at-least-once.")
+  }
   for (const [key, value, comment] of defaults) {
     if (!section.has(key)) section.set(key, value, null, `${MM2_DEFAULT}. ${comment}`)
   }

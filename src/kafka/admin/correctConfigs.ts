@@ -1,6 +1,7 @@
 /** Compares an internal topic's configs with those that it needs (requiredConfigs.ts), and corrects them. */
 import { Effect } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
+import { isDenied } from "../wire/denied.ts"
 import type { WireError } from "../wire/errors.ts"
 import { alterTopicConfigs } from "./alterConfigs.ts"
 import { TOPIC_OVERRIDE, type TopicConfigResult, valuesOf } from "./describeConfigs.ts"
@@ -41,11 +42,10 @@ const setConfigs = (admin: Cluster, configs: ReadonlyArray<UnmetConfig>, validat
     changes: ofTopic.map(({ name, value }) => ({ name, to: value }))
   }))
   return alterTopicConfigs(admin, updates, validateOnly).pipe(
-    Effect.map((errors) => new Map([...errors].map(([topic, { message }]) => [topic, message]))),
     // Brokers before Kafka 2.3 have no IncrementalAlterConfigs.
     Effect.catchTag(
       "UnsupportedError",
-      ({ message }) => Effect.succeed(new Map(updates.map(({ topic }) => [topic, message])))
+      (error) => Effect.succeed(new Map<string, WireError>(updates.map(({ topic }) => [topic, error])))
     )
   )
 }
@@ -53,7 +53,7 @@ const setConfigs = (admin: Cluster, configs: ReadonlyArray<UnmetConfig>, validat
 export interface ConfigCorrection {
   readonly corrected: ReadonlyArray<UnmetConfig>
   /** The risks that remain, each with the broker's reason. */
-  readonly unsafe: ReadonlyArray<UnmetConfig & { readonly rejection: string }>
+  readonly unsafe: ReadonlyArray<UnmetConfig & { readonly rejection: string; readonly isDenied: boolean }>
 }
 
 /**
@@ -72,7 +72,7 @@ export const correctConfigs = Effect.fnUntraced(function*(
     for (const config of configs) {
       const rejection = rejections.get(config.topic)
       if (rejection === undefined) corrected.push(config)
-      else if (isRisk(config)) unsafe.push({ ...config, rejection })
+      else if (isRisk(config)) unsafe.push({ ...config, rejection: rejection.message, isDenied: isDenied(rejection) })
     }
   }
   return { corrected, unsafe }

@@ -2,7 +2,7 @@
 import { Effect, Result } from "effect"
 import type { Cluster, Destination, RequestOptions } from "../wire/cluster.ts"
 import { BrokerError, brokerError, type WireError } from "../wire/errors.ts"
-import { explainDenial } from "../wire/denied.ts"
+import { explainDenial, isDenied } from "../wire/denied.ts"
 import { describeConfigs } from "../wire/messages/describeConfigs.ts"
 import { NONE, UNKNOWN_SERVER_ERROR, UNKNOWN_TOPIC_OR_PARTITION } from "../wire/protocol/errorCodes.ts"
 import { matchByName, requestInParts, splitIntoChunks } from "./chunkRequests.ts"
@@ -24,7 +24,7 @@ export interface DescribedConfig extends TopicConfig {
 export type TopicConfigResult =
   | { readonly ok: true; readonly settings: ReadonlyArray<DescribedConfig> }
   /** `gone`: the topic does not exist. */
-  | { readonly ok: false; readonly gone: boolean; readonly reason: string }
+  | { readonly ok: false; readonly gone: boolean; readonly reason: string; readonly isDenied?: true }
 
 export type ConfigValues = ReadonlyMap<string, string>
 
@@ -68,7 +68,7 @@ export const describeTopicConfigs = Effect.fnUntraced(function*(
         )
         const gone = code === UNKNOWN_TOPIC_OR_PARTITION
         if (!gone && (error.class === "retriable" || error.class === "refresh")) return yield* error
-        found.set(resourceName, { ok: false, gone, reason: error.message })
+        found.set(resourceName, { ok: false, gone, reason: error.message, ...isDenied(error) && { isDenied: true } })
       }
     })).pipe(
       Effect.catchTag(

@@ -5,10 +5,10 @@ import { listHighWatermarks, listStartOffsets } from "../../kafka/admin/listOffs
 import { shareStartOffsets } from "../../kafka/admin/groupOffsets.ts"
 import { groupOffsetReset, startOf } from "../../config/flowStart.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
-import { prepareGroup, SHARE_OFFSET_RESET_KEY } from "../../share/groupConfig.ts"
+import { allowsAborted, prepareGroup, SHARE_ISOLATION_KEY, SHARE_OFFSET_RESET_KEY } from "../../share/groupConfig.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import { FlowStopped } from "../../flow/errors.ts"
+import { FlowStopped, RequirementsUnmet } from "../../flow/errors.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { resolveStartOffsets } from "../../topics/startOffsets.ts"
 import { planPositions } from "./groupStart.ts"
@@ -46,7 +46,7 @@ const pinStartOffsets = Effect.fnUntraced(
 export const shareGroupConfigs = (flow: ResolvedFlow) => ({
   groupId: flow.groupId,
   overrides: {
-    "share.isolation.level": flow.isolationLevel,
+    [SHARE_ISOLATION_KEY]: flow.isolationLevel,
     ...flow.consumerOverrides,
     [SHARE_OFFSET_RESET_KEY]: "earliest"
   }
@@ -58,7 +58,7 @@ export const prepareShareGroup = Effect.fnUntraced(function*(
   flow: ResolvedFlow,
   topics: ReadonlyArray<MirroredTopic>,
   hasLedger: boolean
-): Effect.fn.Return<number, WireError | FlowStopped> {
+): Effect.fn.Return<number, WireError | FlowStopped | RequirementsUnmet> {
   if (flow.groupProtocol.value === "consumer") return Infinity
   const { groupId } = flow
   const configs = shareGroupConfigs(flow)
@@ -68,6 +68,14 @@ export const prepareShareGroup = Effect.fnUntraced(function*(
     yield* Effect.logInfo(
       `Set configs of share group ${groupId}: ${changes.map(({ key, to }) => `${key}=${to}`).join(", ")}`
     )
+  }
+  // The start was refused already if the config cannot be set, so a broker is probably late.
+  const unconfirmed = warnings.find(allowsAborted)
+  if (unconfirmed !== undefined) {
+    return yield* new RequirementsUnmet({
+      what:
+        `share group ${groupId} could deliver aborted records, because its ${SHARE_ISOLATION_KEY} is not confirmed: ${unconfirmed.why}`
+    })
   }
   for (const { current, danger, key, wanted, why } of warnings) {
     yield* Effect.logWarning(

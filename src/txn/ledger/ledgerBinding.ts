@@ -336,7 +336,7 @@ const support = (options: LedgerOptions): Effect.Effect<Support, WireError> =>
       mode: "validate",
       ...(replicationFactor === undefined ? {} : { replicationFactor })
     })
-    return topic.ok ? { supported: true } as const : unsupported(topic.reason)
+    return topic.ok ? { supported: true } as const : unsupported(topic.reason, { isDenied: topic.isDenied === true })
   }).pipe(Effect.catch(unsupportedAfter))
 
 export type LedgerCandidate = BindingCandidate & Required<Pick<BindingCandidate, "ledger">>

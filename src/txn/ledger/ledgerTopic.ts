@@ -22,6 +22,7 @@ import {
 } from "../../kafka/admin/requiredConfigs.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { Cluster, TopicMetadata } from "../../kafka/wire/cluster.ts"
+import { isDenied } from "../../kafka/wire/denied.ts"
 import { brokerError, type WireError } from "../../kafka/wire/errors.ts"
 import { describeConfigs } from "../../kafka/wire/messages/describeConfigs.ts"
 import { UNKNOWN_TOPIC_OR_PARTITION } from "../../kafka/wire/protocol/errorCodes.ts"
@@ -71,8 +72,14 @@ export interface LedgerTopic {
 
 export type LedgerTopicResult =
   | { readonly ok: true; readonly topic: LedgerTopic }
-  /** `isPermanent`: the ledger topic that this process used earlier was deleted or recreated, so the flow must not restart. */
-  | { readonly ok: false; readonly reason: string; readonly isPermanent?: boolean }
+  | {
+    readonly ok: false
+    readonly reason: string
+    /** The ledger topic that this process used earlier was deleted or recreated, so the flow must not restart. */
+    readonly isPermanent?: boolean
+    /** The reason is a missing ACL. */
+    readonly isDenied?: boolean
+  }
 
 export interface LedgerTopicOptions {
   readonly cluster: Cluster
@@ -113,18 +120,20 @@ export const listLedgerConfigs = ({ partitions }: Pick<TopicMetadata, "partition
     ? [REQUIRED_MIN_ISR, ...LEDGER_CONFIGS]
     : LEDGER_CONFIGS
 
-const refusal = (reason: string): LedgerTopicResult => ({ ok: false, reason })
+const refusal = (reason: string, isDenied = false): LedgerTopicResult => ({ ok: false, reason, isDenied })
 
 const unsafe = (
   name: string,
   required: RequiredConfig,
   current: string | null | undefined,
-  problem: string
+  problem: string,
+  isDenied = false
 ): LedgerTopicResult =>
   refusal(
     `${required.name} of ${name} is ${
       current ?? "unknown"
-    }, must be ${required.value} (otherwise ${required.risk}), and cannot be set: ${problem}`
+    }, must be ${required.value} (otherwise ${required.risk}), and cannot be set: ${problem}`,
+    isDenied
   )
 
 /** Retries while the broker does not know the new topic yet. */
@@ -149,11 +158,14 @@ const verify = Effect.fnUntraced(function*(
   const replicas = partitions[LEDGER_PARTITION]?.replicas.length ?? 0
   const described = yield* describe(options.cluster, name)
   if (!described.ok) {
-    return refusal(`the configs of ${name} cannot be read, so it may not retain its entries: ${described.reason}`)
+    return refusal(
+      `the configs of ${name} cannot be read, so it may not retain its entries: ${described.reason}`,
+      described.isDenied
+    )
   }
   const unmet = listUnmetConfigs(name, listLedgerConfigs({ partitions }), described)
   const { corrected, unsafe: [risk] } = yield* correctConfigs(options.cluster, unmet, options.mode === "validate")
-  if (risk !== undefined) return unsafe(name, risk, risk.current, risk.rejection)
+  if (risk !== undefined) return unsafe(name, risk, risk.current, risk.rejection, risk.isDenied)
   const changes = [
     ...created ? [`${name} created with ${pluralize(replicas, "replica")}`] : [],
     ...corrected.map((config) => `${config.name} of ${name} set from ${config.current ?? "unknown"} to ${config.value}`)
@@ -176,7 +188,8 @@ const create = Effect.fnUntraced(function*(options: LedgerTopicOptions, name: st
   })
   if (error !== null) {
     return refusal(
-      `the ledger topic ${name} cannot be created on the target (onceover check prints a command that creates it): ${error.message}`
+      `the ledger topic ${name} cannot be created on the target (onceover check prints a command that creates it): ${error.message}`,
+      isDenied(error)
     )
   }
   // After a real creation, `verify` checks the configs that the brokers report.

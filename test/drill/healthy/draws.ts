@@ -34,7 +34,7 @@ const MODES: ReadonlyArray<Settings> = [
   EQUAL,
   EQUAL,
   NO_MAP,
-  { ...AT_LEAST_ONCE, ...NO_MAP },
+  { ...AT_LEAST_ONCE, ...NO_MAP, "group.protocol": "consumer" },
   { ordering: "none", "group.protocol": "share" }
 ]
 

@@ -244,18 +244,4 @@ describe("a principal that may not", () => {
     assert.strictEqual(await arrived(`east.${one}`), 10)
     await succeed("retire", "--flow", one, "--yes")
   })
-
-  it("alter the share group's configs: check warns with the config's name and the risk", async () => {
-    const [one] = await twoTopics()
-    const groupId = unique("pinned")
-    await deny(kafka, "nogroup", [["ALTER_CONFIGS", "GROUP", groupId]])
-    const { code, output } = await endOfCheck(
-      config(login("nogroup"), login("mirror"), { topics: [one], "group.id": groupId })
-    )
-    assert.strictEqual(code, 0, output)
-    assert.match(
-      output,
-      new RegExp(`warning: \\S+ group ${groupId}: share\\.auto\\.offset\\.reset cannot be set .*may never be mirrored`)
-    )
-  })
 })

@@ -14,7 +14,7 @@ describe("the smallest configuration", () => {
         deliveryGuarantee: "exactly-once",
         ordering: "partition",
         exactlyOnceBindings: ["kip-1289", "ledger"],
-        exactlyOnceFallback: "at-least-once",
+        exactlyOnceFallback: "if-unsupported",
         autoOffsetReset: "earliest",
         isolationLevel: "read_committed",
         onSourceGap: "fail",

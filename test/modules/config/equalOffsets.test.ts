@@ -24,6 +24,7 @@ describe("offsets: equal", () => {
     { "consumer.override.group.protocol": "share" },
     { "delivery.guarantee": "at-least-once" },
     { "exactly.once.fallback": "at-least-once" },
+    { "exactly.once.fallback": "if-unsupported" },
     { "exactly.once.bindings": ["ledger"] },
     { transforms: "drop", "transforms.drop.type": "Filter" },
     { "provenance.header.enabled": true },

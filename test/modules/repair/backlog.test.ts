@@ -12,7 +12,6 @@ import {
 } from "../../../src/repair/controlRecords.ts"
 import { ensureOffsetsTopic, openOffsetsTopic } from "../../../src/offsets/offsetsTopic.ts"
 import { RepairBacklog } from "../../../src/repair/backlog.ts"
-import { toMapEvidence } from "../../../src/repair/evidence.ts"
 import { between, format, intersect } from "../../../src/util/offsetRanges.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
@@ -45,7 +44,7 @@ const setUp = Effect.gen(function*() {
         controlLog,
         log: () => {}
       },
-      [toMapEvidence(topic, controlLog)]
+      topic
     )
     yield* unprocessed.begin()
     /** The unprocessed offsets below 100. */

@@ -11,7 +11,7 @@ import { showHostPort } from "../../../src/kafka/wire/settings.ts"
 import { Repairs } from "../../../src/repair/repairs.ts"
 import { listStoredGaps } from "../../../src/flow/storedGaps.ts"
 import { UnmappedModeRecord } from "../../../src/offsets/controlRecords.ts"
-import { CheckedOffsetsRecord, CheckingRecord, ProcessedRecord } from "../../../src/repair/controlRecords.ts"
+import { CheckedOffsetsRecord, CheckingRecord } from "../../../src/repair/controlRecords.ts"
 import { offsetsTopicName } from "../../../src/offsets/offsetsTopic.ts"
 import { ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
 import { type Embedded, makeEmbedded } from "../../kit/embedded/embedded.ts"
@@ -24,7 +24,6 @@ import { type FlowWorld, makeFlowWorld } from "../service/flowWorld.ts"
 import { removeTopic } from "../service/removeTopic.ts"
 
 const AT_LEAST_ONCE = { "delivery.guarantee": "at-least-once" }
-const WITHOUT_MAP = { ...AT_LEAST_ONCE, "offset.map.enabled": false }
 const KIP_1289 = { "exactly.once.bindings": ["kip-1289"], "exactly.once.fallback": "fail" }
 const LEDGER = { "delivery.guarantee": "exactly-once", "exactly.once.bindings": ["ledger"] }
 const COMMON = { "group.protocol": "share", topics: ["orders"], "refresh.topics.interval.seconds": 600 }
@@ -100,7 +99,7 @@ const passUnseen = Effect.fnUntraced(function*(world: FlowWorld) {
   yield* alterGroupOffsets(yield* world.east.cluster("admin"), "flow", "share", [at])
 })
 
-describe.each([["at-least-once", AT_LEAST_ONCE], ["no offset map", WITHOUT_MAP], ["KIP-1289", KIP_1289]])(
+describe.each([["at-least-once", AT_LEAST_ONCE], ["KIP-1289", KIP_1289]])(
   "with %s",
   (_, binding) => {
     itVirtual.each(
@@ -153,13 +152,11 @@ describe.each([["at-least-once", AT_LEAST_ONCE], ["no offset map", WITHOUT_MAP],
   }
 )
 
-const EVIDENCE = [["with", AT_LEAST_ONCE], ["without", WITHOUT_MAP]] as const
-
-itVirtual.each(EVIDENCE)(
-  "%s the map, archived records that the source has deleted are a gap",
-  ([, settings]) =>
+itVirtual(
+  "archived records that the source has deleted are a gap",
+  () =>
     Effect.gen(function*() {
-      const world = yield* makeWorld(settings)
+      const world = yield* makeWorld(AT_LEAST_ONCE)
       yield* world.runAs({}, CAUGHT_UP)
       yield* archiveByKills(world)
       yield* Effect.scoped(Effect.gen(function*() {
@@ -180,11 +177,11 @@ itVirtual.each(EVIDENCE)(
     })
 )
 
-itVirtual.each(EVIDENCE)(
-  "%s the map, skip leaves out an archived record that the target rejects",
-  ([, settings]) =>
+itVirtual(
+  "skip leaves out an archived record that the target rejects",
+  () =>
     Effect.gen(function*() {
-      const world = yield* makeWorld({ ...settings, "sync.topic.configs.enabled": false })
+      const world = yield* makeWorld({ ...AT_LEAST_ONCE, "sync.topic.configs.enabled": false })
       world.west.createTopic("east.orders", { settings: { "max.message.bytes": "1000" } })
       yield* world.runAs({}, CAUGHT_UP)
       yield* archiveByKills(world, ["x".repeat(2_000), "r1003"])
@@ -203,12 +200,12 @@ itVirtual.each(EVIDENCE)(
     })
 )
 
-itVirtual.each(EVIDENCE)(
-  "%s the map, a healthy flow pays one check of its group every 30 seconds, and no fetch, duplicate or warning",
-  ([, settings]) =>
+itVirtual(
+  "a healthy flow pays one check of its group every 30 seconds, and no fetch, duplicate or warning",
+  () =>
     Effect.gen(function*() {
       const countRequests = Effect.scoped(Effect.gen(function*() {
-        const world = yield* makeWorld({ ...settings, "sync.group.offsets.enabled": false })
+        const world = yield* makeWorld({ ...AT_LEAST_ONCE, "sync.group.offsets.enabled": false })
         yield* world.run
         yield* Effect.sleep("40 seconds")
         const requests: Array<string> = []
@@ -235,22 +232,17 @@ itVirtual.each(EVIDENCE)(
     })
 )
 
-describe("without the offset map", () => {
-  itVirtual(
-    "archived records arrive once the map is enabled, and none twice when it is disabled again",
-    () =>
-      Effect.gen(function*() {
-        const world = yield* makeWorld(WITHOUT_MAP)
-        yield* world.runAs({}, CAUGHT_UP)
-        yield* archiveByKills(world)
-        for (const [n, hasMap] of [true, true, false].entries()) {
-          append(world)
-          yield* world.runAs({ "offset.map.enabled": hasMap }, CAUGHT_UP)
-          assertCopies(world, 9 + 3 * n)
-        }
-      })
-  )
+itVirtual("what the ledger has mirrored in between is not mirrored again", () =>
+  Effect.gen(function*() {
+    const world = yield* makeWorld(AT_LEAST_ONCE)
+    for (const settings of [{}, { ...LEDGER, "offset.map.enabled": false }, {}]) {
+      append(world)
+      yield* world.runAs(settings, CAUGHT_UP)
+    }
+    assertCopies(world, 12)
+  }))
 
+describe("without the offset map", () => {
   itVirtual("a flow takes the ledger in place of KIP-1289, and is refused if it may not", () =>
     Effect.gen(function*() {
       const world = yield* makeWorld({ ...KIP_1289, "offset.map.enabled": false, ordering: "none" })
@@ -262,50 +254,19 @@ describe("without the offset map", () => {
       assertCopies(world, 3)
     }))
 
-  itVirtual("KIP-1289 mirrors nothing until the target accepts the map", () =>
-    Effect.gen(function*() {
-      const world = yield* makeWorld(KIP_1289)
-      world.west.createTopic(MAP, { settings: { "max.message.bytes": "10" } })
-      yield* world.run
-      yield* Effect.sleep("10 seconds")
-      assertCopies(world, 0)
-      assert.match(world.lines.join("\n"), /kip-1289: .* because it cannot use its offset map: .*MESSAGE_TOO_LARGE/)
-      world.west.configure("topic", MAP, { "max.message.bytes": "1048588" })
-      yield* awaitCopies(world, 3)
-      assertCopies(world, 3)
-    }))
-
-  itVirtual("what the ledger has mirrored in between is not mirrored again", () =>
-    Effect.gen(function*() {
-      const world = yield* makeWorld(WITHOUT_MAP)
-      for (const settings of [{}, LEDGER, {}]) {
-        append(world)
-        yield* world.runAs(settings, CAUGHT_UP)
-      }
-      assertCopies(world, 12)
-    }))
-
-  itVirtual(
-    "two healthy processes duplicate nothing, and leave no offsets in the control topic",
-    () =>
+  itVirtual.each([["at-least-once", AT_LEAST_ONCE], ["KIP-1289", KIP_1289]] as const)(
+    "%s mirrors nothing until the target accepts the map",
+    ([, binding]) =>
       Effect.gen(function*() {
-        const world = yield* makeOneCluster({ ...COMMON, ...WITHOUT_MAP })
-        world.east.createTopic("orders")
+        const world = yield* makeWorld(binding)
+        world.west.createTopic(MAP, { settings: { "max.message.bytes": "10" } })
         yield* world.run
-        const other = yield* makeOneCluster({ ...COMMON, ...WITHOUT_MAP }, world.east)
-        yield* other.run
-        const writers = new Set<string>()
-        for (let round = 0; round < 40; round++) {
-          append(world)
-          yield* Effect.sleep("1700 millis")
-          if (round % 10 < 9) continue
-          for (const [[, writer]] of ProcessedRecord.list(yield* readControlRecords(world))) writers.add(writer)
-        }
-        yield* Effect.sleep("45 seconds")
-        assertCopies(world, 120)
-        assert.strictEqual(writers.size, 2)
-        assert.isEmpty(ProcessedRecord.list(yield* readControlRecords(world)))
-        assert.notMatch([...world.lines, ...other.lines].join("\n"), /fetched by offset|can lose/)
+        yield* Effect.sleep("10 seconds")
+        assertCopies(world, 0)
+        assert.match(world.lines.join("\n"), / because it cannot use its offset map: .*MESSAGE_TOO_LARGE/)
+        world.west.configure("topic", MAP, { "max.message.bytes": "1048588" })
+        yield* awaitCopies(world, 3)
+        assertCopies(world, 3)
       })
   )
 })
@@ -316,10 +277,7 @@ describe("around a change of the offset map", () => {
 
   itVirtual.each(
     [
-      ["is disabled", AT_LEAST_ONCE, WITHOUT_MAP],
-      ["is enabled", WITHOUT_MAP, WITH_MAP],
       ["is disabled, and the ledger takes over", AT_LEAST_ONCE, LEDGER_WITHOUT_MAP],
-      ["is enabled, and the ledger takes over", WITHOUT_MAP, { ...LEDGER, ...WITH_MAP }],
       ["is enabled, and the flow leaves the ledger", LEDGER_WITHOUT_MAP, { ...AT_LEAST_ONCE, ...WITH_MAP }]
     ] as const
   )("the records that the group has passed arrive once if the map %s", ([, before, after]) =>
@@ -388,28 +346,6 @@ describe("around a change of the offset map", () => {
         append(world)
         yield* awaitCopies(world, 9)
         assert.deepStrictEqual(readCopies(world.west).slice(0, 4), numbers(0, 4))
-      })
-  )
-
-  itVirtual(
-    "a leader with the map repairs beside a process without it, and duplicates none of its records",
-    () =>
-      Effect.gen(function*() {
-        const world = yield* makeOneCluster({ ...COMMON, ...AT_LEAST_ONCE })
-        world.east.createTopic("orders")
-        yield* world.run
-        yield* Effect.sleep("5 seconds")
-        yield* (yield* makeOneCluster({ ...COMMON, ...WITHOUT_MAP }, world.east)).run
-        const writers = new Set<string>()
-        for (let round = 0; round < 20; round++) {
-          append(world)
-          yield* Effect.sleep("1700 millis")
-          for (const [[, writer]] of ProcessedRecord.list(yield* readControlRecords(world))) writers.add(writer)
-        }
-        assert.strictEqual(writers.size, 1)
-        yield* archiveByFault(world, THROTTLED)
-        yield* Effect.sleep("100 seconds")
-        assertCopies(world, 63)
       })
   )
 

@@ -60,6 +60,9 @@ describe("a new group's configs with a lagging broker", () => {
         "broker 1 asked",
         "broker 2 shows the old",
         "broker 2 shows the old",
+        "broker 2 asked",
+        // For the isolation level.
+        "broker 1 asked",
         "broker 2 asked"
       ])
     })))

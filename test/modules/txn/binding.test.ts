@@ -17,13 +17,13 @@ const candidate = (name: BindingName, reason: string | null, isPermanent = true)
 })
 const choose = (
   wanted: "exactly-once" | "at-least-once",
-  fallback: "at-least-once" | "fail",
+  fallback: "if-unsupported" | "at-least-once" | "fail",
   candidates: ReadonlyArray<BindingCandidate>,
   order: ReadonlyArray<BindingName> = ["kip-1289", "ledger"]
 ) =>
   Effect.map(
     chooseBinding({ wanted, order, fallback, candidates }),
-    ({ candidate: chosen, ...rest }) => ({ ...rest, name: chosen?.name ?? null })
+    ({ candidate: chosen, denied: _, ...rest }) => ({ ...rest, name: chosen?.name ?? null })
   )
 
 describe("the choice of a binding", () => {
@@ -42,6 +42,16 @@ describe("the choice of a binding", () => {
         improvable: false
       })
       assert.strictEqual((yield* choose("exactly-once", "fail", candidates, ["ledger"])).reasons.length, 0)
+    }))
+
+  it.effect("falls back by default where the clusters cannot give exactly-once, but not where the mirror may not", () =>
+    Effect.gen(function*() {
+      const cannot = candidate("ledger", "the target has no transactions")
+      const mayNot = { ...cannot, support: Effect.succeed(unsupported("an ACL is missing", { isDenied: true })) }
+      const last = candidate("at-least-once", null)
+      assert.strictEqual((yield* choose("exactly-once", "if-unsupported", [cannot, last])).name, "at-least-once")
+      assert.isNull((yield* choose("exactly-once", "if-unsupported", [mayNot, last])).name)
+      assert.strictEqual((yield* choose("exactly-once", "at-least-once", [mayNot, last])).name, "at-least-once")
     }))
 
   it.effect("falls back to at-least-once, and reports the wanted and the effective guarantee, with the reason", () =>

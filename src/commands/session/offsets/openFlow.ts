@@ -10,7 +10,8 @@ import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { listTargetNames } from "../../../mirror/transforms/routed.ts"
 import { openIdentityMap } from "../../../equal/equalFlow.ts"
 import { FlowStopped, type OpenError } from "../../../flow/errors.ts"
-import { chooseGuarantee, noopHooks, refusalOf } from "../../../service/bindings.ts"
+import { chooseGuarantee, noopHooks } from "../../../service/bindings.ts"
+import { refuseWithoutBinding, toStartRefused } from "../../../service/refusals.ts"
 import { makeFlowTranslator, type TranslatedFlow } from "../../../service/flowTranslator.ts"
 import { listOppositeFlows, type PositionedGroup, translateOrigins } from "../../../sync/originOffsets.ts"
 import { SyncedOffsets } from "../../../sync/syncedOffsets.ts"
@@ -26,7 +27,7 @@ const readFlowState = Effect.fnUntraced(
   function*(config: ResolvedConfig, flow: ResolvedFlow, connected?: FlowClusters) {
     const clusters = connected ?? (yield* connectFlow(config, flow))
     const choice = yield* chooseGuarantee(config, flow, clusters, { ...noopHooks, instance: "offsets" })
-    if (choice.effective === null) return yield* new FlowStopped({ what: refusalOf(choice) })
+    if (choice.effective === null) return yield* toStartRefused(refuseWithoutBinding(flow, clusters, choice))
     const { controlLog, topics } = yield* readTopicMapping(config, flow, clusters)
     const own = ownGroups(config, flow, controlLog.cached()).union(yield* groupsOfMirrors(clusters.target, topics))
     return { clusters, controlLog, guarantee: choice.effective, own, topics }

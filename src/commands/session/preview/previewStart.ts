@@ -8,10 +8,11 @@ import { assertGroupType } from "../../../kafka/group/groupType.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { MaskCounts } from "../../../metrics/maskCounts.ts"
 import { NO_SHARE_GROUPS } from "../../../share/errors.ts"
-import { prepareGroup } from "../../../share/groupConfig.ts"
+import { allowsAborted, prepareGroup } from "../../../share/groupConfig.ts"
 import { pluralize } from "../../../util/plural.ts"
 import { assertMembership, describeSameCluster } from "../../../flow/connect.ts"
-import { chooseGuarantee, noopHooks, reasonsOf, refusalOf } from "../../../service/bindings.ts"
+import { chooseGuarantee, noopHooks, reasonsOf } from "../../../service/bindings.ts"
+import { findShareRefusals, refuseWithoutBinding } from "../../../service/refusals.ts"
 import { checkLedger } from "../../../start/checkLedger.ts"
 import { shareGroupConfigs } from "../../../start/group/prepareShareGroup.ts"
 import { openCommandChain } from "../../../mirror/transforms/build.ts"
@@ -25,6 +26,7 @@ import { findUnmetRequirements } from "../../../flow/requirements.ts"
 import { readTopicMapping } from "../../../topics/readMapping.ts"
 import type { FlowReader } from "../../../failover/reader.ts"
 import { previewInternalTopics } from "../../../guards/internalTopics.ts"
+import { findUnorderable } from "../../../guards/partitionOrder.ts"
 import { checkGuards } from "../../../guards/runner.ts"
 import { planImport } from "../../../mirrormaker/importOffsets.ts"
 import { describeMissingAcl } from "../../../acls/missingAcls.ts"
@@ -52,7 +54,8 @@ const previewGroupConfigs = Effect.fnUntraced(function*(source: Cluster, flow: R
     changes: prepared.changes.map((change) =>
       `group ${flow.groupId}: ${change.key} would be set from ${change.from ?? "the default"} to ${change.to}`
     ),
-    warnings: prepared.warnings.map((warning) =>
+    // findShareRefusals reports the isolation level.
+    warnings: prepared.warnings.filter((warning) => !allowsAborted(warning)).map((warning) =>
       `group ${flow.groupId}: ${warning.key} cannot be set (${warning.why}): ${warning.danger}`
     )
   }
@@ -89,7 +92,7 @@ export const previewStart = Effect.fnUntraced(function*(
   const chain = yield* openCommandChain(flow.transforms, masks)
   const choice = yield* chooseGuarantee(config, flow, clusters, { ...noopHooks, instance: "check" })
   const reasons = reasonsOf(choice)
-  if (choice.effective === null) report("flow-unsupported", refusalOf(choice))
+  if (choice.effective === null) add([refuseWithoutBinding(flow, clusters, choice)])
   else if (choice.effective !== choice.wanted) {
     report(
       "guarantee-lowered",
@@ -97,6 +100,7 @@ export const previewStart = Effect.fnUntraced(function*(
     )
   }
   const binding = choice.candidate?.name ?? null
+  add(yield* findShareRefusals(flow, clusters, binding))
   const ledger = yield* checkLedger({ flow, source, target, binding })
   report("ledger-unusable", ...ledger.problems)
   report("ledger-at-risk", ...ledger.warnings)
@@ -143,6 +147,7 @@ export const previewStart = Effect.fnUntraced(function*(
   for (const { reason, topic } of [...plan.selected.leftOut, ...plan.lookup.undecided]) {
     report("topic-left-out", `topic ${topic} is not mirrored: ${reason}`)
   }
+  add(binding === null ? [] : yield* findUnorderable({ flow, clusters, binding }, topics))
   add([...claims.undecided, ...yield* findUndecidedLoops({ clusters, controlLog, flow }, plan)].map(describeUndecided))
   const onTarget = yield* findTopics(target, topics.map((t) => t.target))
   add(yield* checkTopics({ flow, clusters, topics, onSource, onTarget }))

@@ -13,7 +13,6 @@ const WITH_MAP = {
   "at-least-once": AT_LEAST_ONCE,
   "in consumer mode": { "group.protocol": "consumer" }
 }
-const WITHOUT_MAP = { ...AT_LEAST_ONCE, "offset.map.enabled": false, "sync.group.offsets.enabled": false }
 
 /** Flow "old" has mirrored abc of "orders", and flow "other" has mirrored "logs". Group "slow" has read a. */
 const makeWorld = Effect.fnUntraced(function*(settings: Plain) {
@@ -101,7 +100,7 @@ describe("a topic that is moved to a flow which has run before", () => {
     )
   }
 
-  for (const [name, settings] of Object.entries({ "with the ledger": SHARE, "without the offset map": WITHOUT_MAP })) {
+  for (const [name, settings] of Object.entries({ "with the ledger": SHARE, "without it": AT_LEAST_ONCE })) {
     itVirtual(`still gets the records that the group passes later, ${name}`, () =>
       Effect.gen(function*() {
         const { catchUp, east, setOffset, west } = yield* makeWorld(settings)

@@ -384,6 +384,7 @@ describe("the generated YAML", () => {
         "group.protocol": "consumer",
         "tasks.max": 8,
         "on.source.gap": "continue",
+        "exactly.once.fallback": "at-least-once",
         "emit.checkpoints.enabled": true,
         "emit.heartbeats.enabled": true,
         "emit.offset-syncs.enabled": true,

@@ -33,7 +33,7 @@ const RELEASED_DEFAULTS = {
   "offsets": "translated",
   "delivery.guarantee": "exactly-once",
   "exactly.once.bindings": "kip-1289, ledger",
-  "exactly.once.fallback": "at-least-once",
+  "exactly.once.fallback": "if-unsupported",
   "transforms": "",
   "provenance.header.enabled": "true",
   "on.topic.recreated": "restart",
