@@ -3,6 +3,7 @@ import { pluralize } from "../util/plural.ts"
 import { sum } from "../util/sum.ts"
 import { listFirst } from "../util/text.ts"
 import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
+import type { GroupKind } from "../kafka/admin/groupOffsets.ts"
 import type { ClusterAddress } from "../kafka/wire/clusterAddress.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import { makeGroupCommand } from "../flow/findings/adminCommand.ts"
@@ -40,6 +41,24 @@ export const adviseOnUnannouncedMove = (file: string, { name, target }: Resolved
   command: makeCommand("promote", file, { flow: name, group, to: target, allow: ["group-ahead", "group-not-movable"] })
 })
 
+export const EXCLUDE_SECOND_INSTANCE: Remedy = {
+  text: "If it is an application that runs on both clusters, add the group to groups.exclude"
+}
+
+/** For a group that has a life of its own on the target. */
+export const adviseOnLocalGroup = (
+  { file, flow, targetAddress }: Omit<OffsetContext, "records">,
+  group: string,
+  kind: GroupKind
+): ReadonlyArray<Remedy> => [
+  EXCLUDE_SECOND_INSTANCE,
+  {
+    text: `If it was a test, stop its consumers on "${flow.target}", and delete the group there`,
+    command: makeGroupCommand(kind, targetAddress, { delete: true, group })
+  },
+  adviseOnUnannouncedMove(file, flow, group)
+]
+
 const adviseOnStuck = (
   { file, flow, targetAddress }: OffsetContext,
   group: string,
@@ -53,6 +72,8 @@ const adviseOnStuck = (
       { text: "Otherwise, give one of the two applications another group id" }
     ]
   }
+  const local = stuck.find(({ obstacle }) => obstacle === "local")
+  if (local !== undefined) return adviseOnLocalGroup({ file, flow, targetAddress }, group, local.kind)
   if (stuck.some(({ obstacle }) => obstacle === "acl")) return [{ text: "Grant that ACL, which a commit needs" }]
   if (stuck.some(({ state }) => state === "active")) {
     return [{ text: "Stop its consumers there" }, adviseOnUnannouncedMove(file, flow, group)]
@@ -183,8 +204,12 @@ const findAhead: OffsetRule = ({ file, flow, records: stored }, group, offsets) 
   if (skipping.length === 0) return []
   const records = sum(skipping.map(({ ahead }) => ahead?.records ?? 0))
   const skipped = `${pluralize(records, "record")} of ${listPartitions(skipping)}`
+  const ifLocal = skipping.some(({ obstacle }) => obstacle === "local") ? [EXCLUDE_SECOND_INSTANCE] : []
   const report = (message: string, ...remedies: ReadonlyArray<Remedy>) => [
-    makeFinding("group-ahead", aboutGroup(group), `group ${group} ${message}`, { records, remedies })
+    makeFinding("group-ahead", aboutGroup(group), `group ${group} ${message}`, {
+      records,
+      remedies: [...remedies, ...ifLocal]
+    })
   ]
   const recordMove = adviseOnUnannouncedMove(file, flow, group)
   if (skipping.some(({ state }) => state === "active")) {

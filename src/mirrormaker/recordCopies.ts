@@ -12,6 +12,7 @@ import { EarlierRunsRecord } from "../offsets/controlRecords.ts"
 import { topicIdOf } from "../offsets/laneRecords.ts"
 import { offsetsTopicName, openOffsetsTopic } from "../offsets/offsetsTopic.ts"
 import { splitRecord } from "../offsets/splitRecords.ts"
+import { EarlierCopiesRecord } from "../sync/controlRecords.ts"
 import { slotsOf, writeEntries } from "../txn/ledger/bypassPeriods.ts"
 import { ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
 import { makeProducer } from "../txn/producer/producer.ts"
@@ -31,11 +32,25 @@ const openBegunMap = Effect.fnUntraced(function*({ name }: ResolvedFlow, { sourc
   return (yield* map.isNew) ? null : map
 })
 
+/** Group sync must not take the offsets that MirrorMaker has synced for those of a local group (sync/localGroups.ts). */
+const recordEnds = Effect.fnUntraced(
+  function*({ clusters, flow }: TakingOver, resumed: ReadonlyArray<ResumedPartition>) {
+    const records = resumed.filter(({ targetEnd }) => targetEnd > 0).map(({ partition, target, targetEnd, targetId }) =>
+      EarlierCopiesRecord.make([target, String(partition)], { targetId, end: targetEnd })
+    )
+    if (records.length === 0) return
+    const controlLog = yield* makeControlLog({ ...clusters, flow: flow.name, log: () => {} })
+    yield* controlLog.write(records)
+  }
+)
+
 /** Only the flow begins its map, because a map shows that it has run. The control topic keeps the runs until then. */
 export const recordInMap = Effect.fnUntraced(
   function*(takingOver: TakingOver, resumed: ReadonlyArray<ResumedPartition>) {
     const { clusters, flow } = takingOver
-    if (!flow.offsets.map || !offsetModeOf(flow).storesMap) return
+    if (!flow.offsets.map) return
+    yield* recordEnds(takingOver, resumed)
+    if (!offsetModeOf(flow).storesMap) return
     const anchors = yield* findAnchors(takingOver, resumed.filter(({ targetEnd }) => targetEnd > 0))
     const toRuns = (one: ResumedPartition) =>
       toAnchoredRuns(anchors.get(partitionNameOf(one)) ?? [], one.offset, one.targetEnd)

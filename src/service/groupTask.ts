@@ -6,12 +6,12 @@ import { Effect } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
 import { skipAvoidedBrokers } from "../kafka/wire/avoidedBrokers.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
-import { groupFilter, type GroupSnapshot, makeGroupRefresh, mayRunOnBoth } from "../sync/selectGroups.ts"
+import { groupFilter, type GroupSnapshot, makeGroupRefresh } from "../sync/selectGroups.ts"
 import { reportGroups } from "../sync/groupMessages.ts"
 import type { GroupOffset } from "../sync/groupOffset.ts"
 import { makeGroupPass, type RunGroupPass } from "../sync/groupPass.ts"
 import { makeOffsetRenewal, type RenewalScope } from "../sync/offsetRenewal.ts"
-import { isOriginalOnTarget } from "../sync/originOffsets.ts"
+import { LocalGroupRecord } from "../sync/controlRecords.ts"
 import { UnchangedOffsets } from "../sync/unchangedOffsets.ts"
 import type { TranslatedFlow } from "./flowTranslator.ts"
 import { type GroupSyncOptions, syncGroups } from "../sync/groupSync.ts"
@@ -119,7 +119,8 @@ const watchSourceGroups = (options: GroupTaskOptions) => {
   /** A group that the source has deleted may expire. A leader that has never reached the source renews all selected groups. */
   const makeRenewalFilter = (): RenewalScope["isSynced"] => {
     const onSource = last && new Set(last.snapshot.groups.map(({ id }) => id))
-    return ({ id }) => onSource?.has(id) ?? matches(id)
+    const records = options.controlLog.cached()
+    return ({ id }) => (onSource?.has(id) ?? matches(id)) && LocalGroupRecord.get(records, [id]) === undefined
   }
   return { listOfMirrors, makeRenewalFilter, matches, refreshIfDue }
 }
@@ -141,9 +142,6 @@ const toSyncOptions = (options: GroupTaskOptions, matches: GroupSyncOptions["mat
     commit: settings.syncGroups,
     topics: () => listPermittedTopics(options),
     withCommands: follower.withCommands,
-    // After a `reverse`, the members on the target were this application's own.
-    isIndependent: (group) => follower.commands.turns === "" && mayRunOnBoth(settings, group),
-    isSiteLocal: ({ id }, topic) => !settings.groups.includes(id) && isOriginalOnTarget(options.config, flow, topic),
     matches
   }
 }

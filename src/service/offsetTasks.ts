@@ -271,7 +271,7 @@ const startWithMap = Effect.fnUntraced(function*(
   const { clusters, flow, topics } = options
   const translator = yield* makeFlowTranslator(options, topic)
   const synced = new SyncedOffsets(options.controlLog)
-  yield* Effect.addFinalizer(() => synced.store(() => true))
+  yield* Effect.addFinalizer(() => synced.close())
   let rows: ReadonlyArray<GroupOffset> = []
   const unchecked = new UncheckedLogs()
   const { findIntact } = unchecked

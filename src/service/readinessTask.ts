@@ -11,6 +11,7 @@ import { toKnown } from "../flow/findings/observed.ts"
 import { foreignTargets } from "../guards/foreignTargets.ts"
 import { correctInternalTopics } from "../guards/internalTopics.ts"
 import { unknownTopics } from "../guards/unknownTopics.ts"
+import { toClusterAddress } from "../flow/findings/adminCommand.ts"
 import { runReadinessWatch } from "../failover/readiness/readinessWatch.ts"
 import { Clusters, Control, Flow, Ledger, OffsetMapping, Topics } from "./services.ts"
 import { type ReadingProcess, STALLED_PARTITION_MS } from "../failover/readiness/serviceFindings.ts"
@@ -117,6 +118,7 @@ export const watchReadiness = Effect.gen(function*() {
     ...yield* Control,
     file: config.path,
     flow,
+    targetAddress: toClusterAddress(config, flow.target),
     state,
     groups: metrics.groupStates,
     findReaders: yield* watchReaders,

@@ -1,7 +1,7 @@
 /** The control records that the sync tasks keep between passes. Each comment begins with the parts of the record's key. */
 import { Schema } from "effect"
 import { json, OnePart, TwoParts, Offsets, Text } from "../flow/control/fields.ts"
-import { defineKind, withFlow, withTopic } from "../flow/control/recordKind.ts"
+import { defineKind, untilDeleted, withFlow, withTopic } from "../flow/control/recordKind.ts"
 
 /** [group id, source topic]: the target partitions in which the group would skip records, each with an offset that skips none. */
 export const AheadGroupRecord = defineKind(
@@ -9,6 +9,44 @@ export const AheadGroupRecord = defineKind(
   TwoParts,
   json(Schema.Array(Schema.Tuple([Schema.String, Schema.Number]))),
   withTopic("source topic", 1)
+)
+
+/**
+ * []: the `name` of the process or command that commits the groups' offsets on the target. Or it has stopped, and has stored all
+ * that it has committed, except for the `incomplete` groups (sync/commitWatch.ts).
+ */
+export const GroupCommitterRecord = defineKind(
+  "group-committer",
+  Schema.Tuple([]),
+  json(Schema.Union([Schema.Struct({ name: Text }), Schema.Struct({ incomplete: Schema.Array(Text) })])),
+  withFlow("flow")
+)
+
+/**
+ * [group id]: the group has a life of its own on the target, as its offset in this target partition has shown. `cut` is the version
+ * of the topic's last cut at that time, or 0 (sync/localGroups.ts).
+ */
+export const LocalGroupRecord = defineKind(
+  "local-group",
+  OnePart,
+  json(Schema.Struct({ topic: Text, partition: Schema.Number, cut: Schema.Number })),
+  untilDeleted("group")
+)
+
+/** [group id]: by target partition name, the offsets from which an operator has handed the group to group sync. */
+export const AcceptedOffsetsRecord = defineKind(
+  "accepted-offsets",
+  OnePart,
+  json(Schema.Record(Text, Schema.Number)),
+  untilDeleted("group")
+)
+
+/** [target topic, partition]: the end of the copies of the mirror that the flow has taken over from. */
+export const EarlierCopiesRecord = defineKind(
+  "earlier-copies",
+  TwoParts,
+  json(Schema.Struct({ targetId: Text, end: Schema.Number })),
+  withTopic("target topic", 0)
 )
 
 /** [group id, topic of the target]: by partition, the offset in that original which `promote` has committed (failover/originMoves.ts). */

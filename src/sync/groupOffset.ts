@@ -12,7 +12,7 @@ export type SyncState =
   | "behind"
   /** The offset on the target is past records that the group has not read on the source. */
   | "ahead"
-  /** The group has members on the target, and its offset there is earlier or later than the translated one. */
+  /** The group has members on the target, and its offset there differs from the translated one. Or it is a local group. */
   | "active"
   /** The records' target offsets are unknown. */
   | "unmapped"
@@ -29,8 +29,11 @@ export interface GroupAhead {
   readonly hasRunThere: boolean
 }
 
-/** Why the target rejects a commit until an operator acts: its group of that id has another type, or the mirror lacks an ACL. */
-export type CommitObstacle = "type" | "acl"
+/**
+ * Why an offset is not committed until an operator acts: the target's group of that id has another type or a life of its own
+ * (localGroups.ts), or the mirror lacks an ACL.
+ */
+export type CommitObstacle = "type" | "local" | "acl"
 
 export interface GroupOffset {
   readonly group: string
@@ -127,5 +130,6 @@ export const summarizeGroups = (rows: ReadonlyArray<GroupOffset>): ReadonlyArray
     partitions: new Map([...Map.groupBy(of, ({ state }) => state)].map(([state, list]) => [state, list.length])),
     behind: sum(of.map((row) => countUncommitted(row) + (row.rereads ?? 0) + (row.finishedAgain ?? 0))),
     ...of.some(hasUnknownStart) && { isBehindUnknown: true },
-    ...of.some(isHeldByUnmirrored) && { isHeld: true }
+    ...of.some(isHeldByUnmirrored) && { isHeld: true },
+    ...of.some(({ obstacle }) => obstacle === "local") && { localKind: of[0]?.kind }
   }))

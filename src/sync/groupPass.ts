@@ -63,6 +63,8 @@ export interface GroupPassRequest {
   readonly policy?: Exclude<CommitPolicy, "background">
   /** With a single group: the group id that receives its offsets. */
   readonly as?: string | undefined
+  /** Also moves the groups that have a life of their own on the target. */
+  readonly movesLocal?: boolean
 }
 
 export interface GroupPassResult {
@@ -136,7 +138,7 @@ const assessOffset = Effect.fnUntraced(function*(
 })
 
 export const makeGroupPass = (opened: OpenFlow): RunGroupPass =>
-  Effect.fnUntraced(function*({ as, commit, groups, policy = "hand-over", topics }) {
+  Effect.fnUntraced(function*({ as, commit, groups, movesLocal, policy = "hand-over", topics }) {
     const { clusters, findIntact, flow, own, synced, translator } = opened
     const selected = opened.topics.filter(({ source }) => topics.has(source))
     const isSelected = groupFilter(flow.offsets.groups, flow.offsets.groupsExclude, () => own)
@@ -157,6 +159,7 @@ export const makeGroupPass = (opened: OpenFlow): RunGroupPass =>
       includesMoved: groups !== null,
       policy,
       commit,
+      movesLocal,
       as
     }, listing)
     const byName = new Map(selected.map((topic) => [topic.source, topic]))

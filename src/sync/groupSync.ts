@@ -9,7 +9,7 @@
  * 2. A group that has members on the target is never changed: the coordinator rejects the request (admin/groups.ts).
  * 3. Only a command rewinds a group (groupCommit.ts). Until then, a group that would skip records is "ahead", not "synced".
  * 4. An offset that cannot be committed is reported per partition, with the reason.
- * 5. The service does not move a group that may be another application on the target (`hasOwnOffsets`).
+ * 5. A group that has a life of its own on the target is moved only if an operator names it (localGroups.ts).
  *
  * A share group that gets an offset in one partition of a topic gets one in all of them. Otherwise it would start the
  * partitions that it has not consumed yet at their first record (sharePositions.ts). In an unconsumed partition, the offset
@@ -17,11 +17,10 @@
  * so records that arrive while the group is empty are not skipped.
  */
 import { Effect, Result } from "effect"
-import { NOT_STARTED, type Positions } from "../kafka/admin/groupOffsets.ts"
+import { type GroupPosition, NOT_STARTED, type Positions } from "../kafka/admin/groupOffsets.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
-import { listCuts } from "../flow/commands/cuts.ts"
 import { type FlowCommands, readCommands } from "../flow/commands/flowCommands.ts"
 import type { WithCommands } from "../flow/commands/follower.ts"
 import type { ResumeRequest } from "../offsets/bounds.ts"
@@ -40,6 +39,7 @@ import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { makePermission } from "../topics/permission.ts"
 import { compareOffset, type PassContext } from "./compareOffsets.ts"
 import type { TargetGroup } from "./laterOffsets.ts"
+import { type ComparedGroup, makeLocalGroupCheck, markLocal, planAcceptance } from "./localGroups.ts"
 import { type PlannedOffset, translateGroup } from "./translateGroup.ts"
 import {
   type CommitFailure,
@@ -84,10 +84,8 @@ export interface GroupSyncOptions extends GroupSelection {
   readonly as?: string | undefined
   /** Limits the commits to the topics whose state permits them. Null if an operator has requested the commits. */
   readonly withCommands: WithCommands | null
-  /** Whether a group that has had members on the target keeps its offsets there. */
-  readonly isIndependent?: (group: SourceGroup) => boolean
-  /** Whether an offset in this topic of the target shows that the target may have its own group of that id. */
-  readonly isSiteLocal?: (group: SourceGroup, topic: string) => boolean
+  /** An operator has named the groups, so they are moved even if they are local. */
+  readonly movesLocal?: boolean | undefined
   /** For repeated passes over topics whose records each go to one target topic. */
   readonly unchanged?: UnchangedOffsets | undefined
   readonly findIntact: FindIntactLogs
@@ -103,16 +101,13 @@ interface PassOptions extends GroupSyncOptions {
   readonly commitOffsets: CommitOffsets
 }
 
-interface PlannedGroup extends PendingGroup {
-  /** The group's offsets on the target, in all topics. */
-  readonly targetPositions: Positions
+interface PlannedGroup extends ComparedGroup {
+  readonly isLocal: boolean
 }
 
 /** The longest tail of a log that is checked for holding only markers and aborted records. */
 const MAX_TAIL = 1_000
 const PARTITION_CONCURRENCY = 4
-
-const INDEPENDENT = "the group has had members on the target; to sync it all the same, add its id to groups"
 
 /** Whether the flow's own group has processed every record before the request's position. */
 const hasMirrored = (source: Cluster, snapshot: ProgressSnapshot, request: ResumeRequest) => {
@@ -211,24 +206,36 @@ const rememberSynced = (context: PassContext, request: ResumeRequest, row: Group
   synced.add(group, request.target, [position, targetCommitted])
 }
 
-/**
- * Whether a group that has had members on the target may be another application there, which would skip records if it were synced
- * while it is stopped. In a two-way mirror, such a group reads the target's own topics, and commits in the copies itself.
- */
-const hasOwnOffsets = (
-  { isIndependent, isSiteLocal, synced }: GroupSyncOptions,
-  { snapshot }: PassContext,
-  { group, offsets, targetId, targetPositions }: PlannedGroup
-): boolean => {
-  if (isIndependent?.(group) === true) return true
-  if (!targetPositions.values().some(({ topic }) => isSiteLocal?.(group, topic))) return false
-  // After a failover, the members on the target were this application's own.
-  const promoted = new Set(listCuts(snapshot.records).map(({ topic }) => topic))
-  return offsets.some(({ request, row: { targetCurrent, topic } }) =>
-    targetCurrent !== null && !promoted.has(topic) &&
-    synced.findSource(targetId, request.target, targetCurrent) === null
-  )
+/** A later pass compares the group's offsets with those that it has now, and with the `commits` that are about to be sent. */
+const acceptOffsets = (
+  { synced }: PassOptions,
+  { group, offsets, targetPositions }: PlannedGroup,
+  commits: ReadonlyArray<GroupPosition>
+): void => {
+  const next = new Map(commits.map((at) => [partitionNameOf(at), at.offset]))
+  for (const { request: { target } } of offsets) {
+    const name = partitionNameOf(target)
+    synced.commits.accept(group.id, target, targetPositions.get(name)?.offset ?? null, next.get(name) ?? null)
+  }
 }
+
+/** Commits the offsets, and keeps track of where that leaves the group. */
+const commitWatched = Effect.fnUntraced(function*(
+  options: PassOptions,
+  one: PlannedGroup,
+  offsets: ReadonlyArray<GroupPosition>
+) {
+  const { commitOffsets, synced } = options
+  const { group, isLocal, targetPositions } = one
+  acceptOffsets(options, one, offsets)
+  const outcomes = yield* commitOffsets(group, offsets)
+  const committed = offsets.filter((at) => outcomes.get(partitionNameOf(at)) === null)
+  for (const at of committed) synced.commits.confirm(group.id, at, at.offset)
+  if (isLocal && committed.length === offsets.length) {
+    yield* synced.controlLog.write(planAcceptance(group.id, [...targetPositions.values(), ...committed]))
+  }
+  return outcomes
+})
 
 type CommitFilter = (group: string, request: ResumeRequest) => boolean
 
@@ -248,25 +255,31 @@ const commitPlanned = Effect.fnUntraced(function*(
   isPermitted: CommitFilter
 ): Effect.fn.Return<ReadonlyArray<GroupOffset>, WireError> {
   const { target } = options
-  const { group, offsets: planned, targetId, listed } = one
+  const { group, isLocal, listed, offsets: planned, targetId } = one
+  const keepsLocal = isLocal && options.movesLocal !== true
+  const isSyncing = options.commit === true && targetId === group.id
   if (listed?.empty === false) {
-    const active = toActiveFailure(target)
+    if (isSyncing && !isLocal) acceptOffsets(options, one, [])
+    const active = { ...toActiveFailure(target), ...keepsLocal && { obstacle: "local" as const } }
     // The members have read the records that a stopped group would skip.
-    return planned.map(({ row }) => row.state === "behind" || row.state === "ahead" ? { ...row, ...active } : row)
+    const mark = (offset: PlannedOffset): Effect.Effect<GroupOffset, WireError> => {
+      const { row } = offset
+      if (row.state === "behind" || row.state === "ahead") return Effect.succeed({ ...row, ...active })
+      return keepsLocal ? markLocal(context, target, offset) : Effect.succeed(row)
+    }
+    return yield* Effect.forEach(planned, mark)
   }
-  // A group that has only had offsets committed for it has no protocol type.
-  const hasHadMembers = listed !== undefined && listed.protocolType !== ""
-  if (hasHadMembers && hasOwnOffsets(options, context, one)) {
-    return markPending(planned, { state: "active", reason: INDEPENDENT })
-  }
+  if (keepsLocal) return yield* Effect.forEach(planned, (offset) => markLocal(context, target, offset))
   if (options.commit === false) return planned.map(({ row }) => row)
   const offsets = planned.flatMap(({ commit, request }) =>
     commit !== null && isPermitted(group.id, request) ? [{ ...request.target, ...commit }] : []
   )
-  const outcomes = yield* options.commitOffsets({ id: targetId, kind: group.kind }, offsets)
+  const outcomes = yield* isSyncing
+    ? commitWatched(options, one, offsets)
+    : options.commitOffsets({ id: targetId, kind: group.kind }, offsets)
   return planned.map((offset) => {
     const row = applyOutcome(context, offset, outcomes.get(partitionNameOf(offset.request.target)))
-    if (options.commit === true && targetId === group.id) rememberSynced(context, offset.request, row)
+    if (isSyncing) rememberSynced(context, offset.request, row)
     return row
   })
 })
@@ -299,9 +312,13 @@ const syncPending = Effect.fnUntraced(function*(
   listing: GroupSnapshot,
   pending: ReadonlyArray<PendingGroup>
 ) {
-  const fetched = yield* readTargetOffsets(options.target, pending, { willCommit: options.commit === true })
+  const { synced } = options
+  const isCommitting = options.commit === true
+  if (isCommitting && options.as === undefined && pending.length > 0) yield* synced.commits.beginPass()
+  const findLocal = makeLocalGroupCheck({ synced, snapshot: context.snapshot, isCommitting })
+  const fetched = yield* readTargetOffsets(options.target, pending, { willCommit: isCommitting })
   const ends = yield* readTargetEnds(options.target, pending)
-  const plan = (one: PendingGroup): Effect.Effect<PlannedGroup, ReadonlyArray<GroupOffset>> => {
+  const plan = (one: PendingGroup): Effect.Effect<ComparedGroup, ReadonlyArray<GroupOffset>> => {
     const result = fetched.get(one.targetId)
     if (result === undefined) return Effect.fail(markFailed(one, "the target returned no offsets for the group"))
     if (Result.isFailure(result)) return Effect.fail(markFailed(one, result.failure.message))
@@ -325,7 +342,9 @@ const syncPending = Effect.fnUntraced(function*(
     yield* yieldAfterSlice
     const plans = yield* Effect.forEach(batch, (one) => Effect.result(plan(one)), { concurrency: GROUP_CONCURRENCY })
     const failed = plans.filter(Result.isFailure).flatMap(({ failure }) => failure)
-    const planned = plans.filter(Result.isSuccess).map(({ success }) => success)
+    const compared = plans.filter(Result.isSuccess).map(({ success }) => success)
+    const local = yield* findLocal(options.as === undefined ? compared : [])
+    const planned = compared.map((one) => ({ ...one, isLocal: local.has(one.group.id) }))
     return [...failed, ...yield* commitBatch(options, context, planned)]
   })
   return (yield* forEachBatch(pending, syncBatch)).flat()

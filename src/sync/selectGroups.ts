@@ -1,6 +1,5 @@
 /** Selects the source groups whose offsets are synced, and lists the end offsets that must be known before reading them. */
 import { Effect } from "effect"
-import type { OffsetSettings } from "../config/offsetSettings.ts"
 import { compilePatterns } from "../config/pattern.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
@@ -27,13 +26,6 @@ export const groupFilter = (
   const excluded = compilePatterns(exclude)
   return (groupId) => !own().has(groupId) && wanted?.test(groupId) === true && excluded?.test(groupId) !== true
 }
-
-/**
- * Earlier releases synced neither Streams groups nor, by default, Connect's sinks. Such an application may therefore run on
- * both clusters under one id, and would skip records if it were synced during a restart.
- */
-export const mayRunOnBoth = ({ groups, isGroupsExcludeSet }: OffsetSettings, { id, protocolType }: Group): boolean =>
-  (protocolType === "streams" || (!isGroupsExcludeSet && id.startsWith("connect-"))) && !groups.includes(id)
 
 /** Begins the ids of the groups that hold other groups' translated offsets (originOffsets.ts). */
 export const KEPT_GROUP_PREFIX = "onceover-kept:"

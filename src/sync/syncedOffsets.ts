@@ -10,8 +10,9 @@ import { Effect } from "effect"
 import type { TopicPartition } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
-import { AheadGroupRecord } from "./controlRecords.ts"
-import type { ControlRecord } from "../flow/control/recordKind.ts"
+import { CommitWatch } from "./commitWatch.ts"
+import { AcceptedOffsetsRecord, AheadGroupRecord, LocalGroupRecord } from "./controlRecords.ts"
+import type { ControlRecord, RecordKind } from "../flow/control/recordKind.ts"
 import { SyncedOffsetsRecord } from "../offsets/controlRecords.ts"
 import { planAheadRecords } from "./aheadGroups.ts"
 import type { GroupOffset } from "./groupOffset.ts"
@@ -30,18 +31,20 @@ interface SyncedTopic {
 }
 
 export class SyncedOffsets {
-  readonly #controlLog: ControlLog
+  readonly controlLog: ControlLog
+  readonly commits: CommitWatch
   readonly #topics = new Map<string, SyncedTopic>()
   readonly #unstored = new Set<SyncedTopic>()
   #budget = BURST_BYTES
   #refilledAtMs = -Infinity
 
   constructor(controlLog: ControlLog) {
-    this.#controlLog = controlLog
+    this.controlLog = controlLog
+    this.commits = new CommitWatch({ cached: () => controlLog.cached(), write: (records) => this.write(records) })
   }
 
   #readStored(key: SyncedTopic["key"]): Map<number, OffsetPair> {
-    const stored = SyncedOffsetsRecord.get(this.#controlLog.cached(), key) ?? []
+    const stored = SyncedOffsetsRecord.get(this.controlLog.cached(), key) ?? []
     return new Map(stored.map(([partition, source, target]) => [partition, [source, target]]))
   }
 
@@ -71,9 +74,9 @@ export class SyncedOffsets {
   }
 
   /** Returns whether it succeeded. */
-  #write(records: ReadonlyArray<ControlRecord>): Effect.Effect<boolean> {
+  write(records: ReadonlyArray<ControlRecord>): Effect.Effect<boolean> {
     if (records.length === 0) return Effect.succeed(true)
-    return Effect.isSuccess(Effect.timeout(Effect.interruptible(this.#controlLog.write(records)), WRITE_TIMEOUT_MS))
+    return Effect.isSuccess(Effect.timeout(Effect.interruptible(this.controlLog.write(records)), WRITE_TIMEOUT_MS))
   }
 
   /** Stores the changes of the urgent groups, and as many others as the budget allows. */
@@ -90,14 +93,19 @@ export class SyncedOffsets {
         this.#budget -= record[0].length + record[1].length
         due.set(synced, record)
       }
-      if (!(yield* this.#write([...due.values()]))) return
+      if (!(yield* this.write([...due.values()]))) return
       for (const synced of due.keys()) this.#unstored.delete(synced)
     })
   }
 
+  /** Call when the process stops. */
+  close(): Effect.Effect<void> {
+    return Effect.andThen(this.store(() => true), this.commits.close())
+  }
+
   /** Stores which of these offsets would skip records. */
   storeAhead(rows: ReadonlyArray<GroupOffset>): Effect.Effect<void> {
-    return Effect.suspend(() => Effect.asVoid(this.#write(planAheadRecords(this.#controlLog.cached(), rows))))
+    return Effect.suspend(() => Effect.asVoid(this.write(planAheadRecords(this.controlLog.cached(), rows))))
   }
 
   /** Forgets all other groups. */
@@ -108,10 +116,16 @@ export class SyncedOffsets {
         this.#topics.delete(name)
         this.#unstored.delete(synced)
       }
-      const gone = [SyncedOffsetsRecord, AheadGroupRecord].flatMap((kind) =>
-        kind.list(this.#controlLog.cached()).flatMap(([key]) => groups.has(key[0]) ? [] : [kind.tombstone(key)])
-      )
-      return Effect.asVoid(this.#write(gone))
+      this.commits.retain(groups)
+      const listGone = <Key extends readonly [string, ...ReadonlyArray<string>], Value>(kind: RecordKind<Key, Value>) =>
+        kind.list(this.controlLog.cached()).flatMap(([key]) => groups.has(key[0]) ? [] : [kind.tombstone(key)])
+      const gone = [
+        ...listGone(SyncedOffsetsRecord),
+        ...listGone(AheadGroupRecord),
+        ...listGone(LocalGroupRecord),
+        ...listGone(AcceptedOffsetsRecord)
+      ]
+      return Effect.asVoid(this.write(gone))
     })
   }
 }

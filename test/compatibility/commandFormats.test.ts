@@ -91,6 +91,22 @@ describe("the control records of commands", () => {
     ])
   })
 
+  it("keep the bytes of the evidence for local groups", () => {
+    assert.deepStrictEqual([
+      Kinds.GroupCommitterRecord.make([], { name: "k3" }),
+      Kinds.GroupCommitterRecord.make([], { incomplete: ["app"] }),
+      Kinds.LocalGroupRecord.make(["app"], { topic: "copy", partition: 1, cut: 2 }),
+      Kinds.AcceptedOffsetsRecord.make(["app"], { "copy-1": 7 }),
+      Kinds.EarlierCopiesRecord.make(["copy", "1"], { targetId: "id", end: 9 })
+    ], [
+      [`["group-committer"]`, `{"name":"k3"}`],
+      [`["group-committer"]`, `{"incomplete":["app"]}`],
+      [`["local-group","app"]`, `{"topic":"copy","partition":1,"cut":2}`],
+      [`["accepted-offsets","app"]`, `{"copy-1":7}`],
+      [`["earlier-copies","copy","1"]`, `{"targetId":"id","end":9}`]
+    ])
+  })
+
   it("keep the bytes of a target topic's ownership", () => {
     const found = {
       id: "id",

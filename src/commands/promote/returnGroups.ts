@@ -14,6 +14,7 @@ import { aboutGroup, type Finding, makeFinding } from "../../flow/findings/findi
 import { listTopics, pluralize } from "../../util/plural.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { CommitMode } from "../../sync/groupCommit.ts"
+import { planAcceptance } from "../../sync/localGroups.ts"
 import type { OffsetRow } from "../offsets.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 import { makeAdvisedError } from "../../flow/findings/remedy.ts"
@@ -115,7 +116,11 @@ export const forgetMoves: Stage = Effect.fnUntraced(function*(promotion) {
   const { sender } = promotion
   const groups = new Set(listReturning(promotion))
   const moves = MovedGroupRecord.list(sender.records).filter(([[group]]) => groups.has(group))
-  if (moves.length > 0) yield* sender.send(moves.map(([key]) => MovedGroupRecord.tombstone(key)))
+  if (moves.length > 0) {
+    const returned = yield* listOnTarget(promotion, [...groups])
+    yield* sender.write(returned.flatMap(({ id, positions }) => planAcceptance(id, positions ?? [])))
+    yield* sender.send(moves.map(([key]) => MovedGroupRecord.tombstone(key)))
+  }
   const findings = MoveFindingsRecord.list(sender.records).filter(([[group]]) => groups.has(group))
   yield* sender.write(findings.map(([key]) => MoveFindingsRecord.tombstone(key)))
   return {}

@@ -2,6 +2,7 @@
 import { whyIrreversible } from "../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { formatTime, listFirst } from "../../util/text.ts"
+import type { ClusterAddress } from "../../kafka/wire/clusterAddress.ts"
 import { partitionNameOf, topicIn } from "../../kafka/wire/partitionName.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { toTaskOwner } from "../../flow/control/tasks.ts"
@@ -12,14 +13,15 @@ import {
   aboutTopic,
   type Finding,
   IF_INTENDED,
-  makeFinding
+  makeFinding,
+  type Remedy
 } from "../../flow/findings/finding.ts"
 import type { GroupSyncState } from "../../metrics/flowMetrics.ts"
 import { END_TRANSACTION, OPEN_TRANSACTIONS, reportLastOpen } from "../../progress/openTransactions.ts"
 import { TRUNCATIONS } from "../../truncation/reports.ts"
 import type { FlowState, PartitionState } from "../../flow/status/flowState.ts"
 import { GROUPS_TASK } from "../../flow/status/taskAges.ts"
-import { adviseOnUnannouncedMove } from "../offsetFindings.ts"
+import { adviseOnLocalGroup, adviseOnUnannouncedMove, EXCLUDE_SECOND_INSTANCE } from "../offsetFindings.ts"
 import { identifyFinding, type ReadinessVerdict } from "./verdict.ts"
 import type { VerdictFinding } from "./verdictRecords.ts"
 import { LAG_POLL } from "../../progress/lagWatch.ts"
@@ -39,6 +41,7 @@ export interface ReadingProcess {
 export interface ServiceView {
   readonly file: string
   readonly flow: ResolvedFlow
+  readonly targetAddress: ClusterAddress
   readonly state: FlowState
   readonly groups: () => ReadonlyArray<GroupSyncState>
   /** The processes that are assigned a stalled partition. Null if that is unknown. */
@@ -164,32 +167,35 @@ const findStalledPartitions = (view: ServiceView): ReadonlyArray<Finding> => {
   })
 }
 
-/** A forced failover leaves a group's offsets as they are, and the sync neither rewinds a group nor moves one that has members. */
-const findUnreadyGroups = ({ file, flow, groups }: ServiceView): ReadonlyArray<Finding> =>
-  groups().filter(({ partitions }) => partitions.has("ahead") || partitions.has("active")).map(
-    ({ group, partitions }) => {
-      const isActive = partitions.has("active")
-      const message = isActive
-        ? `group ${group} runs on "${flow.target}", or has offsets of its own there, so its offsets are not synced`
-        : `group ${group} has later offsets on "${flow.target}" than on "${flow.source}", so it would skip records after promote --force`
-      const command = makeCommand("offsets translate", file, { flow: flow.name, group, commit: true, rewind: true })
-      const remedies = isActive
-        ? [
-          adviseOnUnannouncedMove(file, flow, group),
-          { text: "If it is an application that runs on both clusters, add the group to groups.exclude" },
-          { text: "Otherwise, stop its consumers there. If it has none, add its id to groups to replace its offsets" }
-        ]
-        : [
-          {
-            text: `${IF_INTENDED}, such as a reset on "${flow.source}" or a test on "${flow.target}", to rewind it`,
-            command
-          },
-          adviseOnUnannouncedMove(file, flow, group)
-        ]
-      const cause = { groupState: isActive ? "active" : "ahead" }
-      return makeFinding("group-not-ready", aboutGroup(group), message, { remedies, cause })
-    }
-  )
+const reportUnreadyGroup = (view: ServiceView, { group, localKind, partitions }: GroupSyncState): Finding => {
+  const { file, flow } = view
+  const report = (groupState: "active" | "ahead", what: string, remedies: ReadonlyArray<Remedy>) =>
+    makeFinding("group-not-ready", aboutGroup(group), `group ${group} ${what}`, { remedies, cause: { groupState } })
+  const recordMove = adviseOnUnannouncedMove(file, flow, group)
+  if (localKind !== undefined) {
+    const what = `runs on "${flow.target}" or has run there, and has offsets of its own, so it is not synced`
+    return report("active", what, adviseOnLocalGroup(view, group, localKind))
+  }
+  if (partitions.has("active")) {
+    return report("active", `runs on "${flow.target}", so its offsets are not synced`, [
+      recordMove,
+      EXCLUDE_SECOND_INSTANCE,
+      { text: "Otherwise, stop its consumers there" }
+    ])
+  }
+  const rewind = {
+    text: `${IF_INTENDED}, such as a reset on "${flow.source}" or a test on "${flow.target}", to rewind it`,
+    command: makeCommand("offsets translate", file, { flow: flow.name, group, commit: true, rewind: true })
+  }
+  const what =
+    `has later offsets on "${flow.target}" than on "${flow.source}", so it would skip records after promote --force`
+  return report("ahead", what, [rewind, recordMove])
+}
+
+/** A forced failover leaves a group's offsets as they are, and the sync neither rewinds a group nor moves one that is in use. */
+const findUnreadyGroups = (view: ServiceView): ReadonlyArray<Finding> =>
+  view.groups().filter(({ partitions }) => partitions.has("ahead") || partitions.has("active"))
+    .map((group) => reportUnreadyGroup(view, group))
 
 const findStalledTasks = ({ name, target, taskAges }: FlowState, wallMs: number): ReadonlyArray<Finding> =>
   [...SYNCED_BY_TASK].flatMap(([task, what]) => {

@@ -5,7 +5,7 @@
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
 import { Effect } from "effect"
 import { fetchStartedOffsets } from "../../../src/kafka/admin/groupOffsets.ts"
-import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
+import { alterGroupOffsets, deleteGroup } from "../../../src/kafka/admin/groups.ts"
 import { offsetsOf, type ResolvedConfig } from "../../../src/index.ts"
 import { makeCluster } from "../../../src/kafka/wire/client/clusterClient.ts"
 import { createTopic } from "../../kit/admin.ts"
@@ -153,7 +153,7 @@ describe("the offsets of groups on the target", () => {
     }
   })
 
-  it("are not synced while the group has members on the target, and are synced once they leave", async () => {
+  it("are not synced while the group has members on the target, and are synced once it is deleted there", async () => {
     await until(() => (mirror?.output() ?? "").includes(`group ${active} is left unchanged on the target`), {
       what: "a word about it"
     })
@@ -163,7 +163,8 @@ describe("the offsets of groups on the target", () => {
     assert.strictEqual((await told("onceover_group_partitions"))?.labels["state"], "active")
     assert.strictEqual((await told("onceover_group_behind_records"))?.value, 50)
     await leave()
-    await until(async () => (await offsetOf(active)) === 70, { what: "the group to be moved when it has no members" })
+    await withCluster(target, (cluster) => deleteGroup(cluster, active))
+    await until(async () => (await offsetOf(active)) === 70, { what: "the group to be synced" })
   })
 
   it("are never rewound", async () => {

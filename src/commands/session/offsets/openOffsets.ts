@@ -68,6 +68,7 @@ const translateGroups = Effect.fnUntraced(
       groups: only === null ? null : new Set([only]),
       policy: rewind ? "rewind" : "forward",
       commit,
+      movesLocal: only !== null && commit !== false,
       as
     })
     if (only !== null && groups.length === 0) {

@@ -76,7 +76,7 @@ describe("promote", () => {
 
 describe("group sync", () => {
   itVirtual(
-    "leaves alone a sink or Streams application that also runs on the target, unless groups names it",
+    "leaves alone a sink or Streams application that also runs on the target, even if groups names it",
     () =>
       Effect.gen(function*() {
         const world = yield* makeLifecycleWorld({ ...FAST, groups: [".*", "connect-named"] })
@@ -92,7 +92,7 @@ describe("group sync", () => {
           1,
           1
         ])
-        assert.deepStrictEqual(world.unread("connect-named"), [])
+        assert.deepStrictEqual(world.unread("connect-named"), ["b", "c"])
       })
   )
 })

@@ -37,9 +37,9 @@ describe("group sync in a two-way mirror", () => {
     return { ...world, advanceOnEast }
   })
 
-  it("does not move west's own group while it is stopped, until groups names it", () =>
+  it("does not move west's own group while it is stopped, until it is deleted there", () =>
     inVirtualTime(Effect.gen(function*() {
-      const { advanceOnEast, catchUp, configure, east, start, west } = yield* makeBusyWorld()
+      const { advanceOnEast, catchUp, east, start, west } = yield* makeBusyWorld()
       // Both instances are at the same record, which must not make west's offset pass for a synced one.
       yield* west.consumeThrough("app", "east.orders", "d")
       yield* east.consumeThrough("app", "orders", "d")
@@ -51,7 +51,7 @@ describe("group sync in a two-way mirror", () => {
         assert.include(listCodes((yield* status).flows[0]!.failover!), "group-not-ready")
       }))
       assert.strictEqual(west.unread("app", "east.orders"), "ef")
-      yield* configure({ groups: [".*", "app"] })
+      west.state.groups.delete("app")
       yield* catchUp
       assert.strictEqual(west.unread("app", "east.orders"), "")
     })))
