@@ -1,6 +1,7 @@
 /** Carries out the steps of a history. */
 import { Effect } from "effect"
 import * as apps from "./applications.ts"
+import { deleteInstances, runOnPrimary, runOnStandby } from "./bothSites.ts"
 import { translateCheckpoint } from "./checkpoints.ts"
 import type { Group } from "./client.ts"
 import { listBrokers } from "./clusters.ts"
@@ -203,6 +204,9 @@ const ACTIONS: { readonly [Kind in Step["do"]]: Action<Kind> } = {
   endTransactions: (world, { commits = false }) => apps.endTransactions(world, commits),
   stopClients: (world) => Effect.andThen(apps.stopConsumers(world), apps.endTransactions(world, true)),
   checkpoint: (world, step) => translateCheckpoint(world, findTopic(world, step), step.fraction ?? 0),
+  runOnStandby,
+  runOnPrimary,
+  deleteInstances,
 
   launch,
   onceover: runCommandStep,

@@ -25,6 +25,13 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     replace: "false &&",
     script: "produce-after-its-abort"
   },
+  "forgets-local-groups": {
+    invariant: 28,
+    file: "sync/localGroups.ts",
+    find: /stored === undefined \|\|/,
+    replace: "true ||",
+    script: "application-at-both-sites"
+  },
   "passes-the-cut": {
     invariant: 1,
     file: "offsets/searches.ts",

@@ -330,12 +330,19 @@ export class Client {
     return Effect.map(all, (offsets) => offsets.filter(({ offset }) => offset >= 0))
   }
 
-  commit({ kind, name }: Group, member: Member | undefined, { partition, topic }: TopicPartition, offset: number) {
+  commit(
+    { kind, name }: Group,
+    member: Member | undefined,
+    { partition, topic }: TopicPartition,
+    offset: number,
+    leaderEpoch = -1
+  ) {
     const to: Destination = { kind: "group", key: name }
     const partitions = [{
       partitionIndex: partition,
       startOffset: offset,
       committedOffset: offset,
+      committedLeaderEpoch: leaderEpoch,
       committedMetadata: ""
     }]
     return kind === "share"

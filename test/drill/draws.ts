@@ -1,6 +1,7 @@
 /** Draws random steps. A theme (themes.ts) names the entries that its histories use. */
 import type { Dice } from "../simulation/dice.ts"
 import type { Batch } from "./applications.ts"
+import { INSTANCE_KINDS } from "./bothSites.ts"
 import type { Side } from "./clusters.ts"
 import { drawLate, drawLateAdmin, drawWholeDelay } from "./lateRequests.ts"
 import { LIVE_TOPICS } from "./life/life.ts"
@@ -274,6 +275,13 @@ const THEMED_DRAWS: Readonly<Record<string, Draw>> = {
     repeats: dice.chance(0.15)
   }),
   rehearse: (dice) => ({ do: "rehearse", ...drawGroup(dice) }),
+  /** The standby's instance of an application stops for a deployment. `primaryReads` lets the other instances go on. */
+  deploy: (dice) => ({ do: "runOnStandby", kind: dice.pick(INSTANCE_KINDS), isFirst: dice.chance(0.5) }),
+  primaryReads: () => [
+    ...INSTANCE_KINDS.map((kind): Step => ({ do: "runOnPrimary", kind })),
+    { do: "watch", ms: 12_000 }
+  ],
+  deleteInstances: () => ({ do: "deleteInstances" }),
   plan: () => ({ do: "onceover", line: "plan" }),
   emptyTarget: (dice) => ({ do: "retention", end: "target", fraction: 1, ...drawLog(dice) }),
   verify: () => ({ do: "verify" }),

@@ -14,10 +14,10 @@ import { drawNeighbors, simplifyScene } from "./neighbors/draws.ts"
 import { type NeighborHistory, runNeighbors } from "./neighbors/run.ts"
 import type { Violation } from "./oracle/violation.ts"
 import { recover } from "./recovery.ts"
-import { drawOldClusters, drawSetup, type Setup, simplifySetup } from "./setup.ts"
+import { drawMinimalFile, drawOldClusters, drawSetup, type Setup, simplifySetup } from "./setup.ts"
 import { ACCEPTED } from "./standby/acceptance.ts"
 import { simplifyStep, type Step } from "./steps.ts"
-import { HEALTHY, INJURED, NEIGHBORS, THEMES } from "./themes.ts"
+import { BOTH_SITES, HEALTHY, INJURED, NEIGHBORS, THEMES } from "./themes.ts"
 import type { Line } from "./transcript.ts"
 import { World } from "./world.ts"
 
@@ -69,25 +69,31 @@ export const drawHistory = (seed: number, chosenTheme?: string): History => {
   if (chosenTheme === INJURED) return drawInjured(seed)
   const dice = new Dice(seed, "history")
   const themes = Object.entries(THEMES)
-  const theme = chosenTheme ?? dice.pick(themes.flatMap(([name, { weight }]) => Array<string>(weight).fill(name)))
+  const drawTheme = () =>
+    new Dice(seed, "both sites").chance(0.08)
+      ? BOTH_SITES
+      : dice.pick(themes.flatMap(([name, { weight }]) => Array<string>(weight).fill(name)))
+  const theme = chosenTheme ?? drawTheme()
   const setup = drawSetup(dice, THEMES[theme]!)
   const own = THEMES[theme]!.steps?.split(" ") ??
     [...Object.keys(DRAWS).filter(() => dice.chance(1 / 3)), "wake", "start"]
   const drawFrom = (entries: ReadonlyArray<string>) =>
     dice.pick(entries).split("+").flatMap((kind) => drawSteps(dice, kind))
   const drawStep = () => drawFrom(dice.chance(0.62) ? own : COMMON)
-  const { endings } = THEMES[theme]!
+  const { endings, openings } = THEMES[theme]!
+  // With dice of their own, the flag, the clusters' age and the minimal file change no other draw.
+  const varied = drawOldClusters(new Dice(seed, "old clusters"), {
+    ...setup,
+    settings: drawLaterSettings(seed, setup),
+    waitsForClusters: new Dice(seed, "waits").chance(0.4)
+  })
   return {
     about: theme,
     seed,
-    // With dice of their own, the flag and the clusters' age change no other draw.
-    setup: drawOldClusters(new Dice(seed, "old clusters"), {
-      ...setup,
-      settings: drawLaterSettings(seed, setup),
-      waitsForClusters: new Dice(seed, "waits").chance(0.4)
-    }),
+    setup: drawMinimalFile(new Dice(seed, "minimal"), varied, THEMES[theme]!),
     steps: [
       ...drawPrologue(dice, setup),
+      ...openings === undefined ? [] : drawFrom(openings.split(" ")),
       ...Array.from({ length: dice.int(...THEMES[theme]!.length ?? [14, 30]) }, drawStep).flat(),
       ...endings === undefined ? [] : drawFrom(endings.split(" "))
     ]

@@ -31,6 +31,8 @@ export interface Setup extends Omit<StageOptions, "seed"> {
   readonly settings: Settings
   /** The file also has the settings that `onceover init` writes. */
   readonly usesInit?: boolean
+  /** The file names no group.id until an edit needs one. A drawn one has no `settings` but the policy for topic names. */
+  readonly isMinimal?: boolean
   /** Before the first launch, the flow has dead-lettered records, was retired, and its copies were deleted. */
   readonly hasPilot?: boolean
   /** The processes run with `--wait-for-clusters`. */
@@ -75,6 +77,16 @@ export const drawOldClusters = (dice: Dice, setup: Setup): Setup => {
   if (!dice.chance(0.15)) return setup
   const old: Setup = { ...setup, oldClusters: dice.chance(0.5) ? ["east"] : ["east", "west"] }
   return { ...old, settings: fitToClusters(old, old.settings) }
+}
+
+/** A file of one's own, with only the clusters, the flows and their topics. A theme that needs the topics' names keeps them. */
+export const drawMinimalFile = (dice: Dice, setup: Setup, { chances = {}, hasLookup, settings }: Theme): Setup => {
+  const needsSettings = hasLookup === true || settings !== undefined || setup.hasPilot === true ||
+    setup.oldClusters !== undefined
+  if (needsSettings || !dice.chance(chances["minimal"] ?? 0.25)) return setup
+  const hasPrefix = chances["replication.policy"] !== 0 && dice.chance(0.6)
+  const { topSettings: _, ...others } = setup
+  return { ...others, settings: hasPrefix ? { "replication.policy": "default" } : {}, usesInit: false, isMinimal: true }
 }
 
 export const without = (settings: Settings, key: string): Settings =>
@@ -186,7 +198,9 @@ export const renderFile = (setup: Setup, settings: Settings, { acls, bootstrap, 
         ...setup.layout === "one-flow" ? [`${prefix}(${LIVE_TOPICS.join("|")})`] : []
       ],
       // A group has one protocol, so changing the protocol takes a new group.
-      "group.id": `onceover-${name}-${String(settings["group.protocol"] ?? "share")}`,
+      ...setup.isMinimal === true && (settings["group.protocol"] ?? "share") === "share"
+        ? {}
+        : { "group.id": `onceover-${name}-${String(settings["group.protocol"] ?? "share")}` },
       ...keepsNames(setup) ? { "replication.policy": "identity" } : {},
       ...acls === undefined ? without(without(settings, "sync.acls"), "standby.read.only") : settings
     }))

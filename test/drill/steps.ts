@@ -4,6 +4,7 @@
  */
 import type { Quota } from "../kit/embedded/quotas.ts"
 import type { Batch } from "./applications.ts"
+import type { InstanceKind } from "./bothSites.ts"
 import type { Side } from "./clusters.ts"
 import type { LiveTopicName } from "./life/life.ts"
 import type { ChangeName } from "./life/users.ts"
@@ -77,6 +78,10 @@ export type Step =
   | { readonly do: "endTransactions"; readonly commits?: boolean }
   | { readonly do: "stopClients" }
   | { readonly do: "checkpoint"; readonly fraction?: number } & TopicChoice
+  // An application at both sites (bothSites.ts). With `isFirst`, the standby's instance gets ahead of the primary's.
+  | { readonly do: "runOnStandby"; readonly kind: InstanceKind; readonly isFirst?: boolean }
+  | { readonly do: "runOnPrimary"; readonly kind: InstanceKind }
+  | { readonly do: "deleteInstances" }
   // onceover
   | { readonly do: "launch"; readonly awaitsStart?: boolean }
   | CommandStep

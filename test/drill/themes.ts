@@ -6,11 +6,13 @@ export interface Theme {
   readonly weight: number
   /** Keys of draws.ts; a repeated one is more likely, and `a+b` is one after the other. Absent: a random third of all kinds. */
   readonly steps?: string
+  /** The steps that precede those, joined by `+`. With several entries, one is drawn. */
+  readonly openings?: string
   /** The steps that follow those, joined by `+`. With several entries, one is drawn. */
   readonly endings?: string
   /** The least and the most draws from `steps`. */
   readonly length?: readonly [number, number]
-  /** Chances that replace those in setup.ts, by the name of a setting or a layout, `init`, `before-3.6`, `brokers`, `budgets`, `distance`, `pilot` or `processes`. */
+  /** Chances that replace those in setup.ts, by the name of a setting or a layout, `init`, `before-3.6`, `brokers`, `budgets`, `distance`, `minimal`, `pilot` or `processes`. */
   readonly chances?: Readonly<Record<string, number>>
   /** Settings that every seed of the theme has. */
   readonly settings?: Readonly<Record<string, unknown>>
@@ -23,6 +25,8 @@ export const NEIGHBORS = "neighbors"
 export const HEALTHY = "healthy"
 export const INJURED = "injured"
 export const SITE_THEMES: ReadonlyArray<string> = [NEIGHBORS, HEALTHY, INJURED]
+
+export const BOTH_SITES = "bothSites"
 
 export const THEMES: Readonly<Record<string, Theme>> = {
   anything: { weight: 3 },
@@ -214,6 +218,16 @@ export const THEMES: Readonly<Record<string, Theme>> = {
       "topic.start": 0,
       "auto.offset.reset": 0
     }
+  },
+  // history.ts draws it with dice of its own, so that the other seeds keep their histories.
+  [BOTH_SITES]: {
+    weight: 0,
+    length: [3, 6],
+    openings: "deploy deploy restart+deploy reverse+heal+deploy reverse+reverse+heal+deploy promote+resume+deploy",
+    steps:
+      "deploy primaryReads primaryReads restart+primaryReads kill+primaryReads+start down+primaryReads+wake toggle",
+    endings: "primaryReads+heal+linger primaryReads+heal+deleteInstances+promote",
+    chances: { processes: 0.5, "replication.policy": 0.2, "two-way": 0, minimal: 0.5 }
   },
   startAgain: {
     weight: 1,

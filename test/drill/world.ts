@@ -1,6 +1,7 @@
 /** The state of one run: the clusters, onceover's processes, the applications, the oracles and the transcript. */
 import { Clock, Effect } from "effect"
 import type { Quota } from "../kit/embedded/quotas.ts"
+import { type InstanceKind, judgeInstances, type StandbyInstance } from "./bothSites.ts"
 import { type Client, type Group, type Member, openClient, type Transaction } from "./client.ts"
 import { type Clusters, listBrokers, type Side } from "./clusters.ts"
 import type { Invocation } from "./invocation.ts"
@@ -67,6 +68,7 @@ export class World extends Transcript implements Machine {
   /** The cluster that each topic's applications use. */
   readonly sides = new Map<Oracle, Side>()
   readonly members = new Map<Group, Member & { readonly side: Side }>()
+  readonly standbyInstances = new Map<InstanceKind, StandbyInstance>()
   readonly transactions = new Map<Transaction, Side>()
   settings: Settings = {}
   #faultsChangedAtMs = 0
@@ -261,6 +263,7 @@ export class World extends Transcript implements Machine {
     for (const oracle of this.oracles) judgeChanges(oracle, changes)
     judgeAcls(this)
     yield* judgeStatements(this, statements)
+    yield* judgeInstances(this, statements)
   })
 
   /** Returns false if the condition does not hold within the time. */

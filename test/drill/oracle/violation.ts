@@ -24,6 +24,7 @@ export interface Violation {
     | 24
     | 26
     | 27
+    | 28
   /** The kind of failure, which shrinking keeps. */
   readonly rule: string
   readonly detail: string
