@@ -81,7 +81,8 @@ export const runOnStandby = Effect.fnUntraced(function*(world: World, { isFirst,
   yield* world.observe
   const log = oracle.targets[0]!
   const offset = yield* runInstance(world, kind, log)
-  world.standbyInstances.set(kind, { group, log, offset, sinceMs: earlier?.sinceMs ?? world.elapsedMs() })
+  const sinceMs = earlier?.sinceMs ?? (yield* Clock.currentTimeMillis)
+  world.standbyInstances.set(kind, { group, log, offset, sinceMs })
   if (isFirst !== true) yield* runOnPrimary(world, { kind })
   yield* awaitPass(world, group)
 })
@@ -125,7 +126,7 @@ export const judgeInstances = Effect.fnUntraced(function*(world: World, statemen
       world.fail({ invariant: 28, rule: "the standby's own instance was moved", detail })
     }
     const ready = statements.find((one) => one.oracles.includes(world.oracles[0]!) && saysReady(one))
-    if (ready !== undefined && world.elapsedMs() - sinceMs > REPORT_MS) {
+    if (ready !== undefined && (yield* Clock.currentTimeMillis) - sinceMs > REPORT_MS) {
       const detail = `${describeVerdict(ready)}: ${group.name}`
       world.fail({ invariant: 28, rule: "ready although a group runs at both sites", detail })
     }

@@ -7,6 +7,7 @@ import { checkpointRecord } from "../../../src/mirrormaker/formats.ts"
 import { importMm2Offsets } from "../../../src/mirrormaker/importOffsets.ts"
 import { listCodes, makeRecoveryWorld, watchVerdict } from "../commands/lifecycle/recoveryWorld.ts"
 import type { Plain } from "../../kit/configFile.ts"
+import { commitOffset } from "../../kit/embedded/model/groupOffsets.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 
 const STORE = { source: "east", target: "west", offsetsTopic: "mm2-offsets.east.internal", workerGroup: "east-mm2" }
@@ -104,6 +105,28 @@ describe("a group that lags among MirrorMaker's copies", () => {
       assert.isEmpty(listGroupCodes(yield* world.run("promote --allow differences")))
       assert.strictEqual(world.west.unread("slow", "trips"), "defghij")
     }))
+
+  itVirtual(
+    "is synced although it has once run on the target, unless its consumer has made the last commit there",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld()
+        const { east, west } = world
+        for (const group of ["failed-back", "second-site"]) {
+          yield* world.sync(group, 5, 3)
+          west.state.groups.get(group)!.protocolType = "consumer"
+        }
+        const own = { topic: "trips", partition: 0, offset: 3, metadata: "", leaderEpoch: 0 }
+        commitOffset(west.state.groups.get("second-site")!, own)
+        yield* world.takeOver
+        for (const group of ["failed-back", "second-site"]) yield* world.commit(east, group, 9)
+        yield* world.catchUp
+        assert.deepStrictEqual([west.unread("failed-back", "trips"), west.unread("second-site", "trips")], [
+          "j",
+          "defghij"
+        ])
+      })
+  )
 
   itVirtual("is not moved back, and is not ahead, when it reads on", () =>
     Effect.gen(function*() {
