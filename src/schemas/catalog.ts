@@ -1,9 +1,9 @@
-/** Reads the versions of source subjects, and caches their schemas. */
+/** Reads the versions of subjects, and caches their schemas. */
 import { Effect } from "effect"
 import { MAX_CONCURRENT_REQUESTS } from "./http.ts"
 import type { Registry, RegistryCall, SchemaVersion } from "./registry.ts"
 
-export class SourceCatalog {
+export class SubjectCatalog {
   readonly #registry: Registry
   readonly #subjects = new Map<string, ReadonlyArray<SchemaVersion>>()
 
@@ -16,7 +16,10 @@ export class SourceCatalog {
     return this.#subjects.get(subject)
   }
 
-  /** The subject's current versions, in ascending order. */
+  /**
+   * The subject's current versions, in ascending order. A deleted version whose schema was registered again is left out, as
+   * Confluent's registry erases it.
+   */
   read(subject: string): RegistryCall<ReadonlyArray<SchemaVersion>> {
     return Effect.gen({ self: this }, function*() {
       const numbers = yield* this.#registry.versions(subject)
@@ -32,7 +35,9 @@ export class SourceCatalog {
         (version) => known.has(version) ? Effect.succeed(known.get(version)) : this.#registry.version(subject, version),
         { concurrency: MAX_CONCURRENT_REQUESTS }
       )
-      const versions = read.flatMap((one) => one ? [{ ...one, subject, isDeleted: !live.has(one.version) }] : [])
+      const all = read.flatMap((one) => one ? [{ ...one, subject, isDeleted: !live.has(one.version) }] : [])
+      const lastById = new Map(all.map((one) => [one.id, one]))
+      const versions = all.filter((one) => !one.isDeleted || lastById.get(one.id) === one)
       this.#subjects.set(subject, versions)
       return versions
     })

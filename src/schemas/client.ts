@@ -7,7 +7,8 @@ import {
   type RegistryCall,
   RegistryError,
   type SchemaDefinition,
-  type SchemaVersion
+  type SchemaVersion,
+  type SubjectConfig
 } from "./registry.ts"
 
 const absent = <S extends Schema.Top>(schema: S) => Schema.optionalKey(Schema.NullOr(schema))
@@ -23,6 +24,22 @@ const definitionFields = {
 const DefinitionBody = Schema.Struct(definitionFields)
 const VersionBody = Schema.Struct({ ...definitionFields, ...nameFields, id: Schema.Int, guid: absent(Schema.String) })
 
+const ConfigBody = Schema.Struct({
+  compatibilityLevel: absent(Schema.String),
+  compatibility: absent(Schema.String),
+  compatibilityPolicy: absent(Schema.Unknown),
+  compatibilityGroup: absent(Schema.Unknown),
+  alias: absent(Schema.String),
+  normalize: absent(Schema.Boolean),
+  validateFields: absent(Schema.Unknown),
+  validateNewSchemas: absent(Schema.Unknown),
+  validateRules: absent(Schema.Unknown),
+  defaultMetadata: absent(Schema.Unknown),
+  overrideMetadata: absent(Schema.Unknown),
+  defaultRuleSet: absent(Schema.Unknown),
+  overrideRuleSet: absent(Schema.Unknown)
+})
+
 const decode = {
   subjects: Schema.decodeUnknownOption(Schema.Array(Schema.String)),
   versions: Schema.decodeUnknownOption(Schema.Array(Schema.Int)),
@@ -33,9 +50,10 @@ const decode = {
   version: Schema.decodeUnknownOption(VersionBody),
   id: Schema.decodeUnknownOption(Schema.Struct({ id: Schema.Int })),
   maxId: Schema.decodeUnknownOption(Schema.Struct({ maxId: absent(Schema.Int) })),
-  config: Schema.decodeUnknownOption(
-    Schema.Struct({ compatibilityLevel: absent(Schema.String), compatibility: absent(Schema.String) })
+  aliases: Schema.decodeUnknownOption(
+    Schema.Array(Schema.Struct({ ...nameFields, aliases: absent(Schema.Array(Schema.String)) }))
   ),
+  config: Schema.decodeUnknownOption(ConfigBody),
   mode: Schema.decodeUnknownOption(Schema.Struct({ mode: absent(Schema.String) })),
   error: Schema.decodeUnknownOption(Schema.Struct({ error_code: Schema.Number }))
 }
@@ -62,6 +80,13 @@ const toVersionOf = (requested: string) => (body: typeof VersionBody.Type | null
     ...(body.guid ? { guid: body.guid.toLowerCase() } : {})
   }
 
+/** The level has one name in a response and another in a request. */
+const toConfig = ({ compatibilityLevel, ...rest }: typeof ConfigBody.Type): SubjectConfig =>
+  Object.fromEntries(
+    Object.entries({ ...rest, compatibility: compatibilityLevel ?? rest.compatibility })
+      .filter(([, value]) => value !== undefined && value !== null && value !== "")
+  )
+
 /** Leaves out defaults, because older registries reject fields that they do not know. */
 const toBody = ({ metadata, references, ruleSet, schema, schemaType }: SchemaDefinition) => ({
   schema,
@@ -79,6 +104,8 @@ const scoped = (resource: string, subject: string | null): string =>
 const isNotFound = ({ body, status }: HttpResponse): boolean => status === 404 && Option.isSome(decode.error(body))
 /** For resources that not every registry has. */
 const isUnsupported = ({ status }: HttpResponse): boolean => [404, 405, 501].includes(status)
+/** Listing schemas needs a permission of its own. */
+const isUnlistable = (response: HttpResponse): boolean => isUnsupported(response) || response.status === 403
 const never = (): boolean => false
 
 const PAGE_LIMIT = 10_000
@@ -134,10 +161,45 @@ export const makeRegistry = (name: string, send: SendRequest, loginFlaw: string)
   const listSubjects = makeLister(decode.subjects, never)
   const listVersions = makeLister(decode.versions)
   const listNames = makeLister(decode.names)
-  const listSchemas = makeLister(decode.listing, (response) => isUnsupported(response) || response.status === 403)
+  const listSchemas = makeLister(decode.listing, isUnlistable)
+  const listAliased = makeLister(decode.aliases, isUnlistable)
 
   const versionsOfId: Registry["versionsOfId"] = (id) =>
     Effect.map(listNames(`/schemas/ids/${id}/versions?deleted=true`), (names) => names ?? [])
+
+  const subjectsOfId: Registry["subjectsOfId"] = Effect.fnUntraced(function*(id) {
+    const names = yield* versionsOfId(id)
+    if (names.length > 0) return [...new Set(names.map(({ subject }) => subject))]
+    return (yield* get(`/schemas/ids/${id}/subjects?deleted=true`, decode.subjects, isUnsupported)) ?? []
+  })
+
+  const version: Registry["version"] = (subject, number) =>
+    Effect.map(
+      get(`/subjects/${escape(subject)}/versions/${number}?deleted=${number !== "latest"}`, decode.version),
+      toVersionOf(subject)
+    )
+
+  const schemaById: Registry["schemaById"] = Effect.fnUntraced(function*(id) {
+    const body = yield* get(`/schemas/ids/${id}`, decode.definition)
+    if (body !== null) return toDefinition(body)
+    // With ACLs, Karapace does not find an id whose versions are all soft-deleted, but it still lists them.
+    const [use] = yield* versionsOfId(id)
+    const found = use === undefined ? null : yield* version(use.subject, use.version)
+    return found?.id === id ? toDefinition(found) : null
+  })
+
+  const lookUp: Registry["lookUp"] = Effect.fnUntraced(function*(subject, definition) {
+    const find = (deleted: boolean) =>
+      Effect.map(
+        call(
+          { method: "POST", path: `/subjects/${escape(subject)}?deleted=${deleted}`, body: toBody(definition) },
+          decode.version
+        ),
+        toVersionOf(subject)
+      )
+    // Redpanda returns the oldest match, although the schema may have been deleted and registered again.
+    return (yield* find(false)) ?? (yield* find(true))
+  })
 
   return {
     name,
@@ -149,26 +211,22 @@ export const makeRegistry = (name: string, send: SendRequest, loginFlaw: string)
       listVersions(`/subjects/${escape(subject)}/versions?deleted=${only !== "live"}`).pipe(
         Effect.map((versions) => (versions ?? []).toSorted((a, b) => a - b))
       ),
-    version: (subject, version) =>
-      Effect.map(
-        get(`/subjects/${escape(subject)}/versions/${version}?deleted=${version !== "latest"}`, decode.version),
-        toVersionOf(subject)
-      ),
+    version,
     latestVersions: (prefix, count) => listSchemas(`/schemas?latestOnly=true&subjectPrefix=${escape(prefix)}`, count),
+    aliases: () =>
+      listAliased("/schemas?latestOnly=true&aliases=true").pipe(
+        Effect.map((all) => (all ?? []).flatMap(({ aliases }) => aliases ?? []))
+      ),
     maxId: (id) => Effect.map(get(`/schemas/ids/${id}?fetchMaxId=true`, decode.maxId), (body) => body?.maxId ?? null),
-    schemaById: (id) => Effect.map(get(`/schemas/ids/${id}`, decode.definition), (body) => body && toDefinition(body)),
+    schemaById,
     idOfGuid: (guid) =>
       Effect.map(
         get(`/schemas/guids/${guid}/ids`, decode.contextIds, isUnsupported),
         (ids) => ids?.find(({ context }) => context === ".")?.id ?? null
       ),
     versionsOfId,
-    lookUp: (subject, definition) =>
-      call(
-        { method: "POST", path: `/subjects/${escape(subject)}?deleted=true`, body: toBody(definition) },
-        decode.version
-      )
-        .pipe(Effect.map(toVersionOf(subject))),
+    subjectsOfId,
+    lookUp,
     register: (subject, definition, wanted) => {
       const body = { ...toBody(definition), id: wanted?.id, version: wanted?.version }
       return call({ method: "POST", path: `/subjects/${escape(subject)}/versions`, body }, decode.id, never).pipe(
@@ -177,11 +235,11 @@ export const makeRegistry = (name: string, send: SendRequest, loginFlaw: string)
     },
     softDelete: (subject, version) =>
       call({ method: "DELETE", path: `/subjects/${escape(subject)}/versions/${version}` }, Option.some),
-    compatibility: (subject) =>
-      get(scoped("/config", subject), decode.config, isUnsupported).pipe(
-        Effect.map((config) => config?.compatibilityLevel ?? config?.compatibility ?? null)
+    config: (subject, scope) =>
+      get(scoped("/config", subject) + (scope ? "?defaultToGlobal=true" : ""), decode.config, isUnsupported).pipe(
+        Effect.map((body) => body && toConfig(body))
       ),
-    setCompatibility: (subject, compatibility) => put(scoped("/config", subject), { compatibility }),
+    setConfig: (subject, config) => put(scoped("/config", subject), config),
     mode: (subject) =>
       Effect.map(get(scoped("/mode", subject), decode.mode, isUnsupported), (body) => body?.mode ?? null),
     // Without force, entering IMPORT mode fails for a subject with versions, and erases its soft-deleted ones.

@@ -1,6 +1,7 @@
 /** What the record path and the tools need from the code that copies schemas. */
 import type { Effect } from "effect"
-import type { Registry, SchemaDefinition } from "./registry.ts"
+import type { IdRange } from "./hiddenIds.ts"
+import type { Registry, RegistryCall, SchemaDefinition } from "./registry.ts"
 import { plainError } from "../util/plainError.ts"
 
 export interface TopicSubject {
@@ -34,6 +35,8 @@ export interface SchemaCopier {
   readonly readContextSubjects: (topic: string) => Effect.Effect<ReadonlyArray<TopicSubject>, SchemasUnavailable>
   /** Null if the source does not know the id. */
   readonly describeId: (id: number, topic: string) => Effect.Effect<SourceSchema | null, SchemasUnavailable>
+  /** The ids that the source may have issued so far, including those that it hides. */
+  readonly readIssuedIds: RegistryCall<IdRange>
   /** What `schemas.ids.*` says about `TOPIC-key` or `TOPIC-value`. */
   readonly findRule: (name: string) => "always" | "never" | undefined
   /**

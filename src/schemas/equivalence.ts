@@ -1,5 +1,6 @@
 /** Determines whether two registries hold the same schema. Each registry formats a schema's text in its own way. */
 import { Effect } from "effect"
+import { isDeepStrictEqual } from "node:util"
 import { isObject } from "../util/json.ts"
 import {
   type Registry,
@@ -86,8 +87,10 @@ export const areEquivalent = (
     }
     if (canonicalForm(ours) === canonicalForm(theirs)) return true
     // The target has a parser for the format, so it decides.
-    const [use] = yield* target.versionsOfId(theirs.id)
-    if (use === undefined) return false
-    const found = yield* orIfRejected(target.lookUp(use.subject, { ...ours, references }), null)
-    return found?.id === theirs.id
+    const [subject] = yield* target.subjectsOfId(theirs.id)
+    if (subject === undefined) return false
+    const found = yield* orIfRejected(target.lookUp(subject, { ...ours, references }), null)
+    if (found === null || found.id === theirs.id) return found !== null
+    // One schema can have two ids.
+    return found.schema === theirs.schema && isDeepStrictEqual(found.references, theirs.references)
   })

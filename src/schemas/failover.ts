@@ -51,7 +51,14 @@ export const makeSubjectsWritable = (config: ResolvedConfig, flow: ResolvedFlow,
       if (split !== null && topics.has(split.topic)) return true
       return split?.suffix !== "key" && split?.suffix !== "value" && listed?.test(subject) === true
     }
-    yield* catchPatternTimeout(Effect.flatMap(registry.subjects(), (all) => release(registry, all.filter(isPromoted))))
+    yield* catchPatternTimeout(Effect.gen(function*() {
+      const configs = yield* Effect.forEach(
+        (yield* registry.aliases()).filter(isPromoted),
+        (name) => registry.config(name)
+      )
+      const aliased = configs.flatMap((config) => config?.alias ?? [])
+      yield* release(registry, [...(yield* registry.subjects()).filter(isPromoted), ...aliased])
+    }))
     return []
   }).pipe(
     Effect.catch(({ message }) =>

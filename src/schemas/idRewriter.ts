@@ -25,7 +25,9 @@ export class UnknownSchemaId extends Error {
   readonly isMissingOnTarget: boolean
 
   constructor(candidate: SchemaIdCandidate, isMissingOnTarget: boolean) {
-    super(`the ${candidate.part} has schema id ${candidate.id}, which the source's schema registry does not know`)
+    super(
+      `the ${candidate.part} has schema id ${candidate.id}, which the source's schema registry does not know, or hides from the mirror`
+    )
     this.candidate = candidate
     this.isMissingOnTarget = isMissingOnTarget
   }

@@ -10,12 +10,13 @@ import { namingOf } from "../topics/naming.ts"
 import type { FlowClusters } from "../flow/connect.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listTargetNames } from "../mirror/transforms/routed.ts"
-import { SourceCatalog } from "./catalog.ts"
+import { SubjectCatalog } from "./catalog.ts"
 import { makeRegistry } from "./client.ts"
 import { type SchemaCopier, SchemasUnavailable } from "./copier.ts"
 import { areEquivalent, type RegistryPair } from "./equivalence.ts"
-import { openTransport } from "./http.ts"
-import { hasContext, type RegistryCall, type RegistryError } from "./registry.ts"
+import { readIssuedIds } from "./hiddenIds.ts"
+import { MAX_CONCURRENT_REQUESTS, openTransport } from "./http.ts"
+import { hasContext, type RegistryCall, type RegistryError, type SchemaVersion } from "./registry.ts"
 import { makeSubjectRouter, type RouteSubject, type SubjectRoute, type TopicTargets } from "./subjects.ts"
 import { type VersionCopier, makeVersionCopier } from "./versionCopier.ts"
 import { makeImporter, makeRegistrar, reject, type VersionWriter } from "./writers.ts"
@@ -35,7 +36,7 @@ export interface SchemaContext extends RegistryPair {
   readonly isReverseFlow: boolean
   readonly mirrored: () => TopicTargets
   readonly route: RouteSubject
-  readonly catalog: SourceCatalog
+  readonly catalog: SubjectCatalog
   readonly writer: VersionWriter
   readonly versions: VersionCopier
 }
@@ -74,7 +75,7 @@ export const openContext = Effect.fnUntraced(
     const parts = {
       ...registries,
       isReverseFlow: flow.reverses !== undefined,
-      catalog: new SourceCatalog(registries.source),
+      catalog: new SubjectCatalog(registries.source),
       route: makeSubjectRouter(settings, naming, mirrored),
       writer: settings.mode === "preserve-ids" ? makeImporter(registries) : makeRegistrar(registries)
     }
@@ -126,12 +127,30 @@ export const makeCopier = (context: SchemaContext): SchemaCopier => {
   const [excluded, always, never] = [settings.subjectsExclude, settings.ids?.always, settings.ids?.never]
     .map((patterns = []) => compilePatterns(patterns))
 
-  /** The source subjects that have the id: the topic's own first, then selected ones. */
-  const listRoutes = (id: number, topic: string) =>
-    Effect.map(source.versionsOfId(id), (names) => {
-      const rank = ({ isSelected, topic: owner }: ReturnType<RouteSubject>) => owner === topic ? 0 : isSelected ? 1 : 2
-      return [...new Set(names.map(({ subject }) => subject))].map(route).sort((a, b) => rank(a) - rank(b))
-    })
+  const readSubject = coalesce((subject) => catalog.read(subject))
+  const readVersion = Effect.fnUntraced(function*(subject: string, id: number) {
+    const hasId = (one: SchemaVersion) => one.id === id
+    return catalog.cached(subject)?.findLast(hasId) ?? (yield* readSubject(subject)).findLast(hasId)
+  })
+
+  /**
+   * The source subjects that have the id: the topic's own first, then selected ones. A registry's list for an id can omit a
+   * subject, so the topic's own are judged by their versions.
+   */
+  const listRoutes = Effect.fnUntraced(function*(id: number, topic: string) {
+    const listOwn = (subjects: ReadonlyArray<string>) =>
+      Effect.filter(
+        subjects.map(route).filter((one) => one.topic === topic),
+        ({ subject }) => Effect.map(readVersion(subject, id), (found) => found !== undefined),
+        { concurrency: MAX_CONCURRENT_REQUESTS }
+      )
+    const listed = yield* source.subjectsOfId(id)
+    const confirmed = yield* listOwn(listed)
+    const own = confirmed.length > 0 ? confirmed : yield* listOwn(yield* listSubjects(`${topic}-`))
+    // Of the topic's own, only one that has the same schema under another id is left.
+    const others = listed.filter((name) => !own.some(({ subject }) => subject === name)).map(route)
+    return [...own, ...others.sort((a, b) => Number(b.isSelected) - Number(a.isSelected))]
+  })
 
   const describeId = Effect.fnUntraced(function*(id: number, topic: string) {
     const definition = yield* source.schemaById(id)
@@ -141,15 +160,18 @@ export const makeCopier = (context: SchemaContext): SchemaCopier => {
     return { definition, isExcluded, subjects: routes.filter(isUsableBy(topic)) }
   }, toUnavailable)
 
-  const readVersion = (subject: string, id: number) =>
-    Effect.suspend(() => {
-      const cached = catalog.cached(subject)?.find((one) => one.id === id)
-      return cached ? Effect.succeed(cached) : Effect.map(catalog.read(subject), (all) => all.find((v) => v.id === id))
-    })
+  /** The subject's version with this id, or else with the same schema under another id. */
+  const readOriginal = Effect.fnUntraced(function*(subject: string, id: number) {
+    const exact = yield* readVersion(subject, id)
+    if (exact !== undefined) return exact
+    const definition = yield* source.schemaById(id)
+    const twin = definition && (yield* source.lookUp(subject, definition))
+    return twin === null ? undefined : yield* readVersion(subject, twin.id)
+  })
 
   const copyId = Effect.fnUntraced(function*(id: number, topic: string) {
     for (const { isSelected, subject, targets } of yield* listRoutes(id, topic)) {
-      const original = yield* readVersion(subject, id)
+      const original = yield* readOriginal(subject, id)
       if (original === undefined) continue
       const copy = yield* versions.copy(original, targets[0])
       // No pass reads a subject that is not selected.
@@ -166,7 +188,7 @@ export const makeCopier = (context: SchemaContext): SchemaCopier => {
 
   const findId = Effect.fnUntraced(function*(id: number, topic: string) {
     for (const { subject, targets } of yield* listRoutes(id, topic)) {
-      const original = yield* readVersion(subject, id)
+      const original = yield* readOriginal(subject, id)
       const found = original === undefined ? null : yield* finder.copy(original, targets[0])
       if (found !== null) return found
     }
@@ -179,7 +201,21 @@ export const makeCopier = (context: SchemaContext): SchemaCopier => {
   }, toUnavailable)
 
   const findRule = (name: string) => never?.test(name) ? "never" : always?.test(name) ? "always" : undefined
-  return { source, target, readTopicSubjects, readContextSubjects, describeId, findRule, copyId, findId, isEquivalent }
+  return {
+    source,
+    target,
+    readTopicSubjects,
+    readContextSubjects,
+    readIssuedIds: Effect.flatMap(
+      listSubjects(""),
+      (all) => readIssuedIds(source, all.filter((one) => !hasContext(one)))
+    ),
+    describeId,
+    findRule,
+    copyId,
+    findId,
+    isEquivalent
+  }
 }
 
 export const openCopier = (config: ResolvedConfig, flow: ResolvedFlow, options: CopierOptions) =>

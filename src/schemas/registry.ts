@@ -27,8 +27,25 @@ export interface SchemaVersion extends SchemaDefinition, VersionName {
   readonly id: number
   /** What newer serializers write into a header, in lowercase with hyphens. */
   readonly guid?: string
-  /** Soft-deleted. Only `SourceCatalog` sets it. */
+  /** Soft-deleted. Only `SubjectCatalog` sets it. */
   readonly isDeleted?: boolean
+}
+
+/** The settings of a subject, or the global ones. Only Confluent's registry has more than `compatibility`. */
+export interface SubjectConfig {
+  readonly compatibility?: string
+  readonly compatibilityPolicy?: unknown
+  readonly compatibilityGroup?: unknown
+  /** The subject that requests for this one go to. */
+  readonly alias?: string
+  readonly normalize?: boolean
+  readonly validateFields?: unknown
+  readonly validateNewSchemas?: unknown
+  readonly validateRules?: unknown
+  readonly defaultMetadata?: unknown
+  readonly overrideMetadata?: unknown
+  readonly defaultRuleSet?: unknown
+  readonly overrideRuleSet?: unknown
 }
 
 /** A request failed. The message names the registry and the request, and contains no secret. */
@@ -63,14 +80,21 @@ export interface Registry {
     prefix: string,
     count: number
   ) => RegistryCall<ReadonlyArray<VersionName & { readonly id: number }> | null>
+  /** The subjects that are aliases. Empty if the registry does not list them. */
+  readonly aliases: () => RegistryCall<ReadonlyArray<string>>
   /** The highest id, which a registry reports together with a known one. Null if it does not. */
   readonly maxId: (knownId: number) => RegistryCall<number | null>
   readonly schemaById: (id: number) => RegistryCall<SchemaDefinition | null>
   /** The id, in the default context, of the schema with this GUID. Null also if the registry has no GUIDs. */
   readonly idOfGuid: (guid: string) => RegistryCall<number | null>
-  /** The versions that have this id. */
+  /**
+   * The versions that have this id. Redpanda leaves out the soft-deleted ones. If a schema has two ids, Confluent's registry
+   * returns the versions of the later one for both.
+   */
   readonly versionsOfId: (id: number) => RegistryCall<ReadonlyArray<VersionName>>
-  /** The subject's version that the registry considers equal to the definition. Changes nothing. */
+  /** The subjects of those versions. If there are none, also those that Redpanda has left out. */
+  readonly subjectsOfId: (id: number) => RegistryCall<ReadonlyArray<string>>
+  /** The subject's version that the registry considers equal to the definition, if possible a live one. Changes nothing. */
   readonly lookUp: (subject: string, definition: SchemaDefinition) => RegistryCall<SchemaVersion | null>
   /** Returns the id in the response. A registry may ignore `wanted`, which needs IMPORT mode. */
   readonly register: (
@@ -79,9 +103,10 @@ export interface Registry {
     wanted?: { readonly id: number; readonly version: number }
   ) => RegistryCall<number>
   readonly softDelete: (subject: string, version: number) => RegistryCall<unknown>
-  /** The subject's own level, or the registry's default if `subject` is null. */
-  readonly compatibility: (subject: string | null) => RegistryCall<string | null>
-  readonly setCompatibility: (subject: string, level: string) => RegistryCall<void>
+  /** The subject's own config, or the global one if `subject` is null. `effective` includes what the subject inherits. */
+  readonly config: (subject: string | null, scope?: "effective") => RegistryCall<SubjectConfig | null>
+  /** The fields that are left out keep their values, but a subject's first config may hide all global settings. */
+  readonly setConfig: (subject: string, config: SubjectConfig) => RegistryCall<void>
   /** The subject's own mode, or the registry's if `subject` is null. */
   readonly mode: (subject: string | null) => RegistryCall<string | null>
   readonly setMode: (subject: string, mode: "IMPORT" | "READWRITE") => RegistryCall<void>

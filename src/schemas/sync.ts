@@ -1,5 +1,5 @@
 /**
- * One pass of the periodic copy: finds new versions of the selected subjects, copies them and their compatibility levels,
+ * One pass of the periodic copy: finds new versions of the selected subjects, copies them, their configs and their aliases,
  * and records which topics have all their schemas on the target.
  */
 import { Clock, Effect, Semaphore } from "effect"
@@ -7,8 +7,10 @@ import { pluralize } from "../util/plural.ts"
 import { MAX_CONCURRENT_REQUESTS, RequestDelay } from "./http.ts"
 import { catchPatternTimeout, type SchemaContext } from "./open.ts"
 import { type Registry, type RegistryCall, RegistryError, type SchemaVersion } from "./registry.ts"
+import { makeAliasReader, type SubjectAlias } from "./aliases.ts"
+import { type DefaultConfigs, makeConfigCopier } from "./subjectConfigs.ts"
 import type { SubjectRoute } from "./subjects.ts"
-import type { SourceCatalog } from "./catalog.ts"
+import type { SubjectCatalog } from "./catalog.ts"
 
 // Finds the selected subjects whose latest version has changed, with a bounded number of small requests.
 
@@ -35,7 +37,7 @@ const groupByPrefix = (subjects: ReadonlyArray<string>, all: ReadonlyArray<strin
   return [...branches.values()].flatMap((some) => groupByPrefix(some, matching, length + 1))
 }
 
-const makeWatcher = (source: Registry, catalog: SourceCatalog) => {
+const makeWatcher = (source: Registry, catalog: SubjectCatalog) => {
   /** The last difference that each subject showed, so that a wrong listing causes only one read. */
   const differences = new Map<string, string>()
   let canList = true
@@ -82,7 +84,7 @@ const makeWatcher = (source: Registry, catalog: SourceCatalog) => {
 
 /** Between the requests that poll, to both registries together. Requests that copy do not wait. */
 export const POLL_GAP_MS = 550
-/** How often the target's subjects and the default levels are read while polling. */
+/** How often the target's subjects, the global configs and the aliases are read while polling. */
 const SLOW_INTERVAL_MS = 60_000
 const PROGRESS_INTERVAL = "5 seconds"
 const CONCURRENT = { concurrency: MAX_CONCURRENT_REQUESTS, discard: true } as const
@@ -97,8 +99,6 @@ export interface SyncResult {
 interface SubjectState {
   /** Undefined before the first copy. */
   failure: RegistryError | null | undefined
-  /** The source's level when it was last copied. A level that is changed on the target stays until this one changes. */
-  level: string | null
   /** The source's versions when they were last copied, and when their deletions were. */
   copied: string
   deletionsCopied: string
@@ -123,10 +123,13 @@ export class SchemaSync {
   readonly #subjects = new Map<string, SubjectState>()
   readonly #topics = new Map<string, { readonly hasSubjects: boolean; readonly failure: RegistryError | null }>()
   readonly #findChanged: ReturnType<typeof makeWatcher>
+  readonly #readAliases: ReturnType<typeof makeAliasReader>
+  readonly #configs: ReturnType<typeof makeConfigCopier>
   readonly #gapMs: number
   #turn = 0
   #slowAtMs = -Infinity
-  #defaultLevels: readonly [string | null, string | null] | null = null
+  #defaults: DefaultConfigs | null = null
+  #aliases: ReadonlyArray<SubjectAlias> = []
   #hasRecovered = false
   #isFinalWaiting = false
 
@@ -136,6 +139,8 @@ export class SchemaSync {
     this.#isActive = isActive
     this.#gapMs = gapMs
     this.#findChanged = makeWatcher(context.source, context.catalog)
+    this.#readAliases = makeAliasReader(context)
+    this.#configs = makeConfigCopier(context)
   }
 
   get topics(): ReadonlyArray<string> {
@@ -178,19 +183,25 @@ export class SchemaSync {
 
   #pass(topics: ReadonlyArray<string>, isFinal: boolean): RegistryCall<SyncResult> {
     return Effect.scoped(Effect.gen({ self: this }, function*() {
-      const { route, source, target, versions } = this.#context
+      const { source, target, versions } = this.#context
       const all = yield* this.#spread(source.subjects())
-      const routes = all.map(route)
-        .filter(({ isSelected, topic }) => isSelected && this.#mayWrite(topic))
-      const names = routes.map(({ subject }) => subject)
-      const known = names.filter((subject) => this.#stateOf(subject).failure === null)
-      const due = new Set(isFinal ? names : yield* this.#spread(this.#findChanged(known, all)))
       const warnings = new Set<string>()
       const warn = ({ message }: RegistryError) => Effect.sync(() => void warnings.add(message))
       const wallMs = yield* Clock.currentTimeMillis
-      if (routes.length > 0 && (isFinal || this.#gapMs === 0 || wallMs - this.#slowAtMs >= SLOW_INTERVAL_MS)) {
+      const isThorough = isFinal || this.#gapMs === 0 || wallMs - this.#slowAtMs >= SLOW_INTERVAL_MS
+      if (isThorough && all.length > 0) {
         this.#slowAtMs = wallMs
-        this.#defaultLevels = null
+        this.#defaults = null
+        yield* Effect.catch(
+          Effect.map(this.#spread(this.#readAliases(isFinal)), (found) => this.#aliases = found),
+          warn
+        )
+      }
+      const routes = this.#selectRoutes(all)
+      const names = routes.map(({ subject }) => subject)
+      const known = names.filter((subject) => this.#stateOf(subject).failure === null)
+      const due = new Set(isFinal ? names : yield* this.#spread(this.#findChanged(known, all)))
+      if (isThorough && routes.length > 0) {
         yield* Effect.catch(
           Effect.map(this.#spread(target.subjects()), (found) => versions.retain(new Set(found))),
           warn
@@ -206,9 +217,21 @@ export class SchemaSync {
       if (next !== undefined && isIdle) work.push(next)
       const spreadIfIdle = <A, E>(call: Effect.Effect<A, E>) => isIdle ? this.#spread(call) : call
       const defaults = yield* Effect.cached(Effect.gen({ self: this }, function*() {
-        return this.#defaultLevels ??= [yield* source.compatibility(null), yield* target.compatibility(null)]
+        return this.#defaults ??= {
+          source: (yield* source.config(null)) ?? {},
+          target: (yield* target.config(null)) ?? {}
+        }
       }))
-      const syncLevel = (one: SubjectRoute) => Effect.catch(this.#syncLevel(one, defaults), warn)
+      const copyConfig = (route: SubjectRoute, alias?: string) =>
+        Effect.flatMap(
+          defaults,
+          (found) => this.#configs.copy({ route, defaults: found, alias, isAllowed: () => this.#mayWrite(route.topic) })
+        ).pipe(Effect.catch(warn))
+      const syncConfig = (one: SubjectRoute) => this.#hasVersions(one) ? copyConfig(one) : Effect.void
+      // A former alias loses its config first, or its new versions would go to the other subject.
+      for (const { route, to } of isThorough ? this.#aliases : []) {
+        if (to === null) yield* this.#spread(copyConfig(route))
+      }
 
       let done = 0
       const logProgress = () => Effect.logInfo(`copying schemas: ${done} of ${pluralize(work.length, "subject")}`)
@@ -222,7 +245,7 @@ export class SchemaSync {
             const failure = yield* failureOf(this.#copyVersions(one))
             if (state.failure && failure === null) this.#hasRecovered = true
             state.failure = failure
-            if (failure === null) yield* syncLevel(one)
+            if (failure === null) yield* syncConfig(one)
             done++
           })), CONCURRENT)
 
@@ -242,7 +265,13 @@ export class SchemaSync {
         ([topic, some]) => topic === null ? Effect.void : Effect.map(syncAll(some), () => release(topic)),
         CONCURRENT
       )
-      yield* spreadIfIdle(Effect.forEach(this.#listReferenced(work), syncLevel, isIdle ? undefined : CONCURRENT))
+      yield* spreadIfIdle(
+        Effect.forEach(this.#listReferenced(work), (one) => syncConfig(one), isIdle ? undefined : CONCURRENT)
+      )
+      for (const { route, to } of isThorough ? this.#aliases : []) {
+        if (to === null || this.#stateOf(to.subject).failure !== null) continue
+        yield* spreadIfIdle(copyConfig(route, to.targets[0]))
+      }
       // Last, because a registry may reject a reference to a deleted version.
       yield* Effect.forEach(work, (one) => spreadIfIdle(this.#copyDeletions(one)), CONCURRENT)
       for (const { subject } of routes) {
@@ -255,6 +284,22 @@ export class SchemaSync {
     }))
   }
 
+  /** The selected subjects. An alias is replaced by the subject that it points to. */
+  #selectRoutes(all: ReadonlyArray<string>): ReadonlyArray<SubjectRoute> {
+    const isWanted = ({ isSelected, topic }: SubjectRoute) => isSelected && this.#mayWrite(topic)
+    const routes = new Map(all.map(this.#context.route).filter(isWanted).map((one) => [one.subject, one]))
+    for (const { route, to } of this.#aliases) {
+      if (to === null) continue
+      routes.delete(route.subject)
+      if (isWanted(to) && !routes.has(to.subject)) routes.set(to.subject, to)
+    }
+    return [...routes.values()]
+  }
+
+  #hasVersions({ subject }: SubjectRoute): boolean {
+    return Boolean(this.#context.catalog.cached(subject)?.length)
+  }
+
   /** A pass takes seconds, so this is asked again before each write. */
   #mayWrite(topic: string | null): boolean {
     return topic === null || this.#isActive(topic)
@@ -262,7 +307,7 @@ export class SchemaSync {
 
   #stateOf(subject: string): SubjectState {
     const state = this.#subjects.get(subject) ??
-      { failure: undefined, level: null, copied: "", deletionsCopied: "", warning: null }
+      { failure: undefined, copied: "", deletionsCopied: "", warning: null }
     this.#subjects.set(subject, state)
     return state
   }
@@ -316,12 +361,13 @@ export class SchemaSync {
       const state = this.#stateOf(subject)
       const originals = yield* catalog.read(subject)
       // Writing a version may override the level. A lane may have written a new one already.
-      if (summarize(originals) !== state.copied) state.level = null
+      if (summarize(originals) !== state.copied) this.#configs.invalidate(subject)
       state.copied = summarize(originals)
       for (const original of originals) {
         for (const name of targets) {
           if (versions.isCopied(original, name) || !this.#mayWrite(topic)) continue
-          Object.assign(state, { level: null, deletionsCopied: "" })
+          this.#configs.invalidate(subject)
+          state.deletionsCopied = ""
           const copy = failureOf(versions.copyOne(original, name))
           // Only a repeated attempt waits like a poll.
           const failure = yield* state.failure ? copy : Effect.provideService(copy, RequestDelay, Effect.void)
@@ -331,27 +377,6 @@ export class SchemaSync {
         }
       }
       if (rejection !== null) return yield* rejection
-    })
-  }
-
-  /** Gives the target's subjects the level that is effective on the source; to a referenced one, only its own. */
-  #syncLevel(
-    { isSelected, subject, targets, topic }: SubjectRoute,
-    defaults: RegistryCall<readonly [string | null, string | null]>
-  ): RegistryCall<void> {
-    return Effect.gen({ self: this }, function*() {
-      const { catalog, isReverseFlow, source, target } = this.#context
-      const state = this.#stateOf(subject)
-      if (!catalog.cached(subject)?.length) return
-      const [sourceDefault, targetDefault] = yield* defaults
-      const own = yield* source.compatibility(subject)
-      const level = own ?? (isSelected ? sourceDefault : null)
-      for (const name of level === null || level === state.level ? [] : targets.slice(0, isSelected ? undefined : 1)) {
-        const current = (yield* target.compatibility(name)) ?? (own === null || isReverseFlow ? targetDefault : null)
-        if (!this.#mayWrite(topic)) return
-        if (current !== level) yield* target.setCompatibility(name, level as string)
-      }
-      state.level = level
     })
   }
 }

@@ -8,6 +8,7 @@ import { Effect } from "effect"
 import { type SchemaCopier, SchemasUnavailable, type TargetId, type TopicSubject } from "./copier.ts"
 import type { RegistryError } from "./registry.ts"
 import { type BodyCheck, makeBodyCheck } from "./bodyChecks.ts"
+import { describeHiddenId, findHiddenId } from "./hiddenIds.ts"
 import { encodePrefix, hasBytesAt, type Part, readGuid, type SchemaId } from "./wireFormat.ts"
 
 export type LookupError = SchemasUnavailable | RegistryError
@@ -166,16 +167,31 @@ export class TopicIds {
             .find(({ role }) => role === part || (role === "either" && part === "value"))
           if (other) return yield* new SchemasUnavailable({ what: describeContext(topic, part, other.subject) })
         }
-        yield* Effect.forEach(all, (candidate) =>
-          Effect.gen({ self: this }, function*() {
-            const isRandom = large.size > MAX_LARGE_IDS && large.has(candidate)
-            const found = isRandom ? "unknown" : yield* this.#map(candidate, certain)
-            const verdict = found === "unknown" && !certain[candidate.form] ? "not-an-id" : found
-            if (verdict !== null) verdicts.set(candidateKey(candidate), verdict)
-            if (verdict === "not-an-id" && candidate.form === "long") ids.plainLongs.add(Number(candidate.id))
-          }), { concurrency: CONCURRENCY, discard: true })
+        const results = yield* Effect.forEach(all, (candidate) => {
+          const isRandom = large.size > MAX_LARGE_IDS && large.has(candidate)
+          return isRandom ? Effect.succeed("unknown" as const) : this.#map(candidate, certain)
+        }, { concurrency: CONCURRENCY })
+        const unexpected = new Set(all.filter(({ form }, n) => results[n] === "unknown" && !certain[form]))
+        yield* this.#assertNotHidden(part, [...unexpected])
+        for (const [n, candidate] of all.entries()) {
+          const verdict = unexpected.has(candidate) ? "not-an-id" : results[n] ?? null
+          if (verdict !== null) verdicts.set(candidateKey(candidate), verdict)
+          if (verdict === "not-an-id" && candidate.form === "long") ids.plainLongs.add(Number(candidate.id))
+        }
       }
       return verdicts as Verdicts
+    }
+  )
+
+  /** Fails if these unknown ids may be genuine. One in a header always is, and a payload of 8 bytes is taken for a long. */
+  readonly #assertNotHidden = Effect.fnUntraced(
+    { self: this },
+    function*(this: TopicIds, part: Part, unknown: ReadonlyArray<SchemaIdCandidate>) {
+      const inPayloads = unknown.filter(({ form }) => form === "payload").map(({ id }) => Number(id))
+      const hidden = unknown.find(({ form }) => form === "header")?.id ??
+        (yield* findHiddenId(inPayloads, this.#copier.readIssuedIds))
+      if (hidden === undefined) return
+      return yield* new SchemasUnavailable({ what: describeHiddenId(this.#copier.source, this.#topic, part, hidden) })
     }
   )
 

@@ -1,13 +1,13 @@
 /** Copies versions in the order that a registry needs: references first, and a subject's versions in ascending order. */
 import { Effect, Semaphore } from "effect"
-import type { SourceCatalog } from "./catalog.ts"
+import type { SubjectCatalog } from "./catalog.ts"
 import type { RegistryPair } from "./equivalence.ts"
 import { orIfRejected, type RegistryCall, type SchemaReference, type SchemaVersion } from "./registry.ts"
 import type { RouteSubject } from "./subjects.ts"
 import { reject, toTargetVersion, type TargetVersion, type VersionCopy, type VersionWriter } from "./writers.ts"
 
 export interface VersionCopierOptions extends RegistryPair {
-  readonly catalog: SourceCatalog
+  readonly catalog: SubjectCatalog
   readonly route: RouteSubject
   readonly writer: VersionWriter
   readonly isReverseFlow: boolean
@@ -24,6 +24,8 @@ interface TargetSubject {
   readonly copies: Map<string, TargetVersion & { readonly copy: VersionCopy }>
   /** The target's versions that this process wrote although the source had deleted them. */
   readonly revived: Set<number>
+  /** The target's versions that this process has deleted in order to register them again. */
+  readonly moving: Set<number>
 }
 
 const keyOf = ({ id, subject, version }: SchemaVersion): string => `${id} ${version} ${subject}`
@@ -41,7 +43,8 @@ export const makeVersionCopier = (
   const subjects = new Map<string, TargetSubject>()
 
   const stateOf = (subject: string): TargetSubject => {
-    const state = subjects.get(subject) ?? { lock: Semaphore.makeUnsafe(1), copies: new Map(), revived: new Set() }
+    const state = subjects.get(subject) ??
+      { lock: Semaphore.makeUnsafe(1), copies: new Map(), revived: new Set(), moving: new Set() }
     subjects.set(subject, state)
     return state
   }
@@ -89,35 +92,62 @@ export const makeVersionCopier = (
     }))
   })
 
+  /** Whether these versions of a target subject are all copies. One may be of a version that the source has since erased. */
+  const areCopies = Effect.fnUntraced(
+    function*(subject: string, versions: ReadonlyArray<number>, of: ReadonlyArray<TargetVersion>) {
+      for (const version of versions.filter((n) => !of.some((one) => one.version === n))) {
+        const stored = yield* target.version(subject, version)
+        if (!of.some(({ id }) => id === stored?.id)) return false
+      }
+      return true
+    }
+  )
+
   /**
-   * Soft-deletes the copies of deleted versions that this process wrote, or that hide the source's latest version in a
-   * subject without versions of its own. Other versions may be in use on the target. Their ids stay readable.
+   * Makes the copy of the source's latest version the latest, in a subject without versions of its own. It soft-deletes the
+   * copies of deleted versions that hide it, or that this process wrote. Other versions may be in use on the target. Their
+   * ids stay readable.
    */
   const copyDeletions = (sourceSubject: string, subject: string, isAllowed = () => true): RegistryCall<void> => {
-    const { copies, lock, revived } = stateOf(subject)
+    const { copies, lock, moving, revived } = stateOf(subject)
+    const registerAgain = Effect.fnUntraced(
+      function*({ copy, version }: TargetVersion & { readonly copy: VersionCopy }) {
+        const written = yield* writer.write(copy)
+        for (const [key, old] of copies) if (old.version === version) copies.set(key, { ...written, copy: old.copy })
+        moving.delete(version)
+      }
+    )
     return lock.withPermit(Effect.gen(function*() {
       const originals = catalog.cached(sourceSubject) ?? []
-      const numberOf = (original: SchemaVersion): number => copies.get(keyOf(original))?.version ?? NaN
+      const listCopies = (some: ReadonlyArray<SchemaVersion>) => some.flatMap((one) => copies.get(keyOf(one)) ?? [])
       const kept = originals.filter(({ isDeleted }) => !isDeleted)
       const live = yield* target.versions(subject, "live")
-      const isOnlyCopies = live.every((version) => originals.some((one) => numberOf(one) === version))
+      const isOnlyCopies = yield* areCopies(subject, live, listCopies(originals))
       // The source can register a deleted schema again, and its copy is then a deleted version. In a reverse flow,
       // such a version is rather one whose deletion was never copied.
-      for (const key of isReverseFlow ? [] : kept.map(keyOf)) {
-        const { copy, version = NaN } = copies.get(key) ?? {}
-        if (copy === undefined || live.includes(version) || !isAllowed()) continue
-        copies.set(key, { ...yield* writer.write(copy), copy })
+      for (const one of listCopies(kept).filter(({ version }) => !live.includes(version))) {
+        if ((!isReverseFlow || moving.has(one.version)) && isAllowed()) yield* registerAgain(one)
       }
-      const latest = kept.length > 0 && isOnlyCopies ? Math.max(...kept.map(numberOf)) : Infinity
-      const unwanted = live.filter((n) => (n > latest || revived.has(n)) && !kept.some((one) => numberOf(one) === n))
+      const keptCopies = listCopies(kept)
+      const numbers = keptCopies.map(({ version }) => version)
+      const last = isOnlyCopies && keptCopies.length === kept.length ? keptCopies.at(-1) : undefined
+      const highest = last === undefined ? Infinity : Math.max(...numbers)
+      const unwanted = live.filter((n) => (n > highest || revived.has(n)) && !numbers.includes(n))
+      // A registry gives a schema a new version only if its old one is deleted.
+      const overtaken = last !== undefined && last.version < highest && live.includes(last.version) ? [last] : []
+      const deletions = [...unwanted, ...overtaken.map(({ version }) => version)]
       // Apicurio 2, which has no modes, would delete the schema permanently.
-      if (unwanted.length > 0 && (yield* target.mode(null)) === null) {
+      if (deletions.length > 0 && (yield* target.mode(null)) === null) {
         return yield* reject(
-          `${subject} in ${target.name} keeps version ${unwanted.join(", ")}, which the source has deleted, because ` +
+          `${subject} in ${target.name} keeps version ${deletions.join(", ")}, which the source has deleted, because ` +
             "that registry may have no soft deletes; do not use use.latest.version with that subject"
         )
       }
       for (const version of unwanted) if (isAllowed()) yield* target.softDelete(subject, version)
+      for (const one of isAllowed() ? overtaken : []) {
+        moving.add(one.version)
+        yield* Effect.andThen(target.softDelete(subject, one.version), registerAgain(one))
+      }
       if (isAllowed()) revived.clear()
     }))
   }

@@ -1,5 +1,7 @@
 /** Writes one version to the target, in either mode. Several processes may write the same version at the same time. */
 import { Effect } from "effect"
+import { isDeepStrictEqual } from "node:util"
+import { SubjectCatalog } from "./catalog.ts"
 import type { TargetId } from "./copier.ts"
 import { areEquivalent, type RegistryPair } from "./equivalence.ts"
 import {
@@ -112,11 +114,34 @@ const omitVersionProperty = (definition: SchemaDefinition): SchemaDefinition => 
   return version === undefined ? definition : { ...definition, metadata: { ...metadata, properties } }
 }
 
+const isIdentical = (a: SchemaDefinition, b: SchemaDefinition): boolean =>
+  (["schema", "schemaType", "references", "metadata", "ruleSet"] as const)
+    .every((field) => isDeepStrictEqual(a[field], b[field]))
+
+/** Undefined if the config does not say, or may not be read. Records must not wait for that permission. */
+const readNormalize = (registry: Registry, subject: string): RegistryCall<boolean | undefined> =>
+  registry.config(subject, "effective").pipe(
+    Effect.map((config) => config?.normalize),
+    Effect.catchIf(({ kind }) => kind !== "unavailable", () => Effect.succeed(undefined))
+  )
+
 export const makeRegistrar = ({ source, target }: RegistryPair): VersionWriter => {
-  const find = ({ definition, original, subject }: VersionCopy) =>
-    definition.references.length < original.references.length
-      ? Effect.succeed(null)
-      : Effect.map(target.lookUp(subject, omitVersionProperty(definition)), (found) => found && toTargetVersion(found))
+  const copies = new SubjectCatalog(target)
+
+  const find = Effect.fnUntraced(function*({ definition, original, subject }: VersionCopy) {
+    if (definition.references.length < original.references.length) return null
+    const wanted = omitVersionProperty(definition)
+    // A subject that normalizes each request does not find a version that was registered before it did so.
+    const stored = (yield* readNormalize(target, subject)) ? yield* copies.read(subject) : []
+    const found = stored.findLast((one) => isIdentical(one, wanted)) ?? (yield* target.lookUp(subject, wanted))
+    return found && toTargetVersion(found)
+  })
+
+  /** A subject that stops normalizing no longer finds what it has normalized, so it must stop before its first version. */
+  const keepUnnormalized = Effect.fnUntraced(function*({ original, subject }: VersionCopy) {
+    if (!(yield* readNormalize(target, subject)) || (yield* readNormalize(source, original.subject)) !== false) return
+    yield* target.setConfig(subject, { ...yield* target.config(subject, "effective"), normalize: false })
+  })
 
   const assertWritable = (subject: string) =>
     Effect.tap(readWritableMode(target, subject), ({ isOwn, mode }) =>
@@ -127,11 +152,15 @@ export const makeRegistrar = ({ source, target }: RegistryPair): VersionWriter =
   /** A subject's history may predate its compatibility level. Records use those versions all the same. */
   const registerUnchecked = Effect.fnUntraced(function*({ definition, original, subject }: VersionCopy) {
     // The source's level, because the target's may be another process's override.
-    const level = (yield* source.compatibility(original.subject)) ?? (yield* source.compatibility(null)) ?? "BACKWARD"
-    return yield* Effect.andThen(target.setCompatibility(subject, "NONE"), target.register(subject, definition)).pipe(
+    const own = yield* source.config(original.subject)
+    const level = (own ?? (yield* source.config(null)))?.compatibility ?? "BACKWARD"
+    // A level alone would hide the target's global settings.
+    const effective = yield* target.config(subject, "effective")
+    const setLevel = (compatibility: string) => target.setConfig(subject, { ...effective, compatibility })
+    return yield* Effect.andThen(setLevel("NONE"), target.register(subject, definition)).pipe(
       Effect.retry({ while: ({ status }) => status === INCOMPATIBLE, times: OVERRIDE_ATTEMPTS - 1 }),
-      // If this fails, the next copy of the level repairs it.
-      Effect.ensuring(Effect.ignore(target.setCompatibility(subject, level)))
+      // If this fails, the next copy of the config repairs it.
+      Effect.ensuring(Effect.ignore(setLevel(level)))
     )
   })
 
@@ -145,6 +174,7 @@ export const makeRegistrar = ({ source, target }: RegistryPair): VersionWriter =
   const write = Effect.fnUntraced(function*(given: VersionCopy) {
     const copy = { ...given, definition: omitVersionProperty(given.definition) }
     const { subject } = copy
+    yield* keepUnnormalized(copy)
     const id = yield* Effect.catchIf(register(copy), ({ status }) => status === 422, (error) =>
       // An earlier run with preserve-ids has left the subject in IMPORT mode.
       Effect.flatMap(assertWritable(subject), ({ mode }) =>
@@ -152,9 +182,8 @@ export const makeRegistrar = ({ source, target }: RegistryPair): VersionWriter =
     const found = yield* find(copy)
     if (found?.id === id) return found
     // The registry has added its default metadata or rules, so the definition no longer matches.
-    const name = (yield* target.versionsOfId(id)).find((one) => one.subject === subject)
-    const stored = name === undefined ? null : yield* target.version(subject, name.version)
-    if (stored !== null) return toTargetVersion(stored)
+    const stored = (yield* copies.read(subject)).findLast((one) => one.id === id)
+    if (stored !== undefined) return toTargetVersion(stored)
     const what = `${target.name} registered id ${id}, but does not list it under ${subject} yet`
     return yield* new RegistryError({ kind: "unavailable", status: 200, what })
   })

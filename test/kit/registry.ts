@@ -1,12 +1,14 @@
 /**
  * A schema registry double on loopback, following Confluent's REST API: modes, chosen ids, soft deletes, references and
  * paging. It does not parse schemas: equal JSON or equal text is one schema, and `incompatible` decides compatibility.
+ * A profile (registryProfiles.ts) makes it behave as one of the real registries.
  */
 import { createHash } from "node:crypto"
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, type ServerResponse } from "node:http"
 import { createServer as createTlsServer, type ServerOptions } from "node:https"
 import type { AddressInfo } from "node:net"
 import { text } from "node:stream/consumers"
+import { PROFILES, type RegistryKind, type RegistryProfile } from "./registryProfiles.ts"
 
 export interface Definition {
   readonly schema: string
@@ -54,6 +56,15 @@ const compact = (schema: string): string => {
   }
 }
 
+/** Stands for normalization, which the double applies to JSON by sorting the keys of the outermost object. */
+const normalize = (definition: Definition): Definition => {
+  if (!definition.schema.startsWith("{")) return definition
+  const sorted = Object.entries(JSON.parse(definition.schema) as object).sort(([a], [b]) => a < b ? -1 : 1)
+  return { ...definition, schema: JSON.stringify(Object.fromEntries(sorted)) }
+}
+
+type Config = Readonly<Record<string, unknown>>
+
 type Metadata = { readonly properties?: Readonly<Record<string, string>> } | undefined
 
 /** Outside IMPORT mode, Confluent's registry replaces this property with the number that it gives the version. */
@@ -76,6 +87,11 @@ export class RegistryDouble {
   /** By subject. The empty name holds the registry's default. */
   readonly modes = new Map([[GLOBAL, "READWRITE"]])
   readonly levels = new Map([[GLOBAL, "BACKWARD"]])
+  /** The other fields of a config. */
+  readonly configs = new Map<string, Config>()
+  /** The subjects that ACLs let the client read. Null if it may read all. Only a profile that hides subjects uses it. */
+  readable: RegExp | null = null
+  readonly profile: RegistryProfile
   readonly requests: Array<SeenRequest> = []
   /** Replaces the response if it returns one. "hang" sends none, and "reset" closes the connection. */
   intercept: (request: SeenRequest) => Reply | "hang" | "reset" | undefined = () => undefined
@@ -83,7 +99,7 @@ export class RegistryDouble {
   incompatible: (definition: Definition) => boolean = () => false
   /** The most entries in one response. */
   pageSize = 1_000
-  /** As Apicurio and Karapace do, responds with 200 and an id of its own. */
+  /** As Apicurio does, responds with 200 and an id of its own. */
   ignoresChosenIds = false
   nextId = 1
   /** How many connections were accepted. A client needs one for each concurrent request. */
@@ -94,6 +110,10 @@ export class RegistryDouble {
   readonly #byId = new Map<number, Array<StoredVersion>>()
   readonly #idByGuid = new Map<string, number>()
   readonly #contexts = new Set<string>()
+
+  constructor(kind: RegistryKind = "confluent") {
+    this.profile = PROFILES[kind]
+  }
 
   /** Stores a version directly, whatever the mode. */
   add(subject: string, definition: Definition, wanted: { id?: number; version?: number } = {}): StoredVersion {
@@ -111,7 +131,8 @@ export class RegistryDouble {
       this.#byId.set(id, [...this.#byId.get(id) ?? [], stored])
     }
     // An import replaces a version that has the same number.
-    const others = versions.filter((one) => one.version !== version)
+    const isErased = (one: StoredVersion) => this.profile.erasesRegisteredAgain && one.deleted && one.id === id
+    const others = versions.filter((one) => one.version !== version && !isErased(one))
     this.subjects.set(subject, [...others, stored].sort((a, b) => a.version - b.version))
     return stored
   }
@@ -132,7 +153,31 @@ export class RegistryDouble {
       .map(({ method, path }) => `${method} ${path}`)
   }
 
-  #register(subject: string, { id, version, ...definition }: Definition & { id?: number; version?: number }): Reply {
+  #ownConfig(subject: string): Config | undefined {
+    if (!this.levels.has(subject) && !this.configs.has(subject)) return undefined
+    return { ...this.configs.get(subject), compatibilityLevel: this.levels.get(subject) ?? "BACKWARD" }
+  }
+
+  /** A subject's own config replaces the global one as a whole. */
+  effectiveConfig(subject: string): Config {
+    return this.#ownConfig(subject) ?? this.#ownConfig(GLOBAL) ?? {}
+  }
+
+  /** The definition that a request for this subject means. */
+  #parse(subject: string, { metadata, ruleSet, ...rest }: Definition): Definition {
+    const definition = this.profile.metadata === "stored" && (metadata || ruleSet)
+      ? { ...rest, metadata, ruleSet }
+      : rest
+    return this.effectiveConfig(subject)["normalize"] === true ? normalize(definition) : definition
+  }
+
+  #isReadable(subject: string): boolean {
+    return !this.profile.hidesSubjects || this.readable?.test(subject) !== false
+  }
+
+  #register(subject: string, { id, version, ...given }: Definition & { id?: number; version?: number }): Reply {
+    if (this.profile.metadata === "rejected" && (given.metadata || given.ruleSet)) return errorReply(422, "parse error")
+    const definition = this.#parse(subject, given)
     const mode = this.modes.get(subject) ?? this.modes.get(GLOBAL)
     const live = (this.subjects.get(subject) ?? []).filter(({ deleted }) => !deleted)
     const guid = guidOf(definition)
@@ -164,52 +209,114 @@ export class RegistryDouble {
     return ok(version)
   }
 
-  #setting(kind: string, method: string, subject: string, query: URLSearchParams, body: Record<string, string>): Reply {
-    const [values, written, read] = kind === "mode"
-      ? [this.modes, "mode", "mode"]
-      : [this.levels, "compatibility", "compatibilityLevel"]
+  #mode(method: string, subject: string, query: URLSearchParams, { mode }: { readonly mode: string }): Reply {
     if (method === "GET") {
-      return values.has(subject)
-        ? ok({ [read]: values.get(subject) })
-        : errorReply(40408, "The subject has no such setting")
+      return this.modes.has(subject) ? ok({ mode: this.modes.get(subject) }) : errorReply(40409, "No mode")
     }
-    if (body["mode"] === "IMPORT" && query.get("force") !== "true" && this.subjects.has(subject)) {
+    if (this.profile.importMode !== "accepted") return errorReply(this.profile.importMode, "The mode cannot be set")
+    if (mode === "IMPORT" && query.get("force") !== "true" && this.subjects.has(subject)) {
       return errorReply(42205, "The subject is not empty")
     }
-    values.set(subject, body[written] ?? "")
+    this.modes.set(subject, mode)
+    return ok({ mode })
+  }
+
+  #config(method: string, subject: string, query: URLSearchParams, body: Config): Reply {
+    if (method === "GET") {
+      const config = query.get("defaultToGlobal") === "true" ? this.effectiveConfig(subject) : this.#ownConfig(subject)
+      return config === undefined ? errorReply(40408, "The subject has no config") : ok(config)
+    }
+    const { compatibility, ...others } = body
+    const { otherConfigs } = this.profile
+    const hasOthers = Object.keys(others).length > 0
+    if (otherConfigs === "rejected" && hasOthers) return errorReply(422, "parse error")
+    if (otherConfigs !== "stored" && compatibility === undefined) return errorReply(422, "No compatibility level")
+    if (typeof compatibility === "string") this.levels.set(subject, compatibility)
+    if (otherConfigs === "stored" && hasOthers) {
+      const merged = Object.entries({ ...this.configs.get(subject), ...others })
+      this.configs.set(subject, Object.fromEntries(merged.filter(([, value]) => value !== null)))
+    }
     return ok(body)
+  }
+
+  #listAliases(subject: string): ReadonlyArray<string> {
+    return [...this.configs].filter(([, { alias }]) => alias === subject).map(([name]) => name)
+  }
+
+  #describeId(
+    id: number,
+    route: string | undefined,
+    query: URLSearchParams,
+    page: (items: ReadonlyArray<unknown>) => Reply
+  ): Reply {
+    const { profile } = this
+    const listUses = (one: number) =>
+      (this.#byId.get(one) ?? []).filter((use) =>
+        this.subjects.get(use.subject)?.includes(use) && this.#isReadable(use.subject)
+      )
+    const [first] = this.#byId.get(id) ?? []
+    if (route === "subjects" && !profile.listsSubjectsOfId) return errorReply(404, "Not found")
+    if (first === undefined) return errorReply(40403, "Schema not found")
+    if (route === "ids") return ok([{ context: ".", id }])
+    if (route !== undefined) {
+      const hasDeleted = query.get("deleted") === "true" && (route === "subjects" || profile.listsDeletedVersionsOfId)
+      const uses = listUses(profile.listsLastIdOfSchema ? this.#idByGuid.get(first.guid) ?? id : id)
+        .filter(({ deleted }) => !deleted || hasDeleted)
+      return page(uses.map(({ subject, version }) => route === "subjects" ? subject : { subject, version }))
+    }
+    if (profile.hidesSubjects && this.readable !== null && listUses(id).every(({ deleted }) => deleted)) {
+      return errorReply(40403, "Schema not found")
+    }
+    const maxId = profile.reportsMaxId && query.get("fetchMaxId") === "true" ? this.nextId - 1 : undefined
+    return ok({ ...this.#toBody(first), subject: undefined, version: undefined, id: undefined, maxId })
+  }
+
+  #toBody({ guid, ...rest }: StoredVersion) {
+    return this.profile.hasGuids ? { ...rest, guid } : rest
   }
 
   respond(method: string, path: string, body: unknown): Reply {
     const [route = "", search] = path.split("?")
     const query = new URLSearchParams(search)
-    const [resource = "", name = GLOBAL, third, fourth] = route.slice(1).split("/").map(decodeURIComponent)
+    const { profile } = this
+    const [resource = "", given = GLOBAL, third, fourth] = route.slice(1).split("/").map(decodeURIComponent)
     const visible = (all: ReadonlyArray<StoredVersion> = []) =>
       all.filter(({ deleted }) => !deleted || query.get("deleted") === "true")
     const page = (items: ReadonlyArray<unknown>): Reply => {
+      if (!profile.hasPaging) return ok(items)
       const offset = Number(query.get("offset"))
       return ok(items.slice(offset, offset + Math.min(this.pageSize, Number(query.get("limit") ?? Infinity))))
     }
+    const prefix = profile.hasSubjectPrefix ? query.get("subjectPrefix") ?? "" : ""
     const listed = () =>
       [...this.subjects].filter(([subject, all]) =>
-        subject.startsWith(query.get("subjectPrefix") ?? "") && visible(all).length > 0
+        subject.startsWith(prefix) && visible(all).length > 0 && this.#isReadable(subject)
       )
-    if (resource === "mode" || resource === "config") {
-      return this.#setting(resource, method, name, query, body as Record<string, string>)
-    }
     if (route === "/subjects") return page(listed().map(([subject]) => subject))
-    if (route === "/schemas") {
-      return page(listed().flatMap(([, all]) => visible(all).slice(query.get("latestOnly") === "true" ? -1 : 0)))
+    if (route === "/schemas" && profile.listsSchemas) {
+      const versions = listed().flatMap(([, all]) => visible(all).slice(query.get("latestOnly") === "true" ? -1 : 0))
+      const hasAliases = query.get("aliases") === "true" && profile.otherConfigs === "stored"
+      return page(
+        versions.map((one) => ({
+          ...this.#toBody(one),
+          aliases: hasAliases ? this.#listAliases(one.subject) : undefined
+        }))
+      )
     }
-    if (resource === "schemas") {
-      const uses = this.#byId.get((name === "guids" ? this.#idByGuid.get(third ?? "") : Number(third)) ?? NaN)
-      if (uses === undefined) return errorReply(40403, "Schema not found")
-      if (fourth === "ids") return ok([{ context: ".", id: uses[0]?.id }])
-      if (fourth === "versions") return page(visible(uses).map(({ subject, version }) => ({ subject, version })))
-      const maxId = query.get("fetchMaxId") === "true" ? this.nextId - 1 : undefined
-      return ok({ ...uses[0], subject: undefined, version: undefined, id: undefined, maxId })
+    if (resource === "schemas" && (given === "ids" || (given === "guids" && profile.hasGuids))) {
+      return this.#describeId(
+        (given === "guids" ? this.#idByGuid.get(third ?? "") : Number(third)) ?? NaN,
+        fourth,
+        query,
+        page
+      )
     }
-    if (resource !== "subjects") return errorReply(404, "Not found")
+    if (!["mode", "config", "subjects"].includes(resource)) return errorReply(404, "Not found")
+    if (given !== GLOBAL && !this.#isReadable(given)) return errorReply(40401, "Subject not found")
+    if (resource === "mode") return this.#mode(method, given, query, (body ?? {}) as { mode: string })
+    if (resource === "config") return this.#config(method, given, query, body as Config)
+
+    const name = String(this.configs.get(given)?.["alias"] || given)
     if (method === "DELETE") return this.#softDelete(name, Number(fourth))
     if (method === "POST" && third === "versions") return this.#register(name, body as Definition)
     const versions = visible(this.subjects.get(name))
@@ -217,19 +324,22 @@ export class RegistryDouble {
     if (method === "GET" && fourth === undefined) return noSubject ?? page(versions.map(({ version }) => version))
     const findIn = (all: ReadonlyArray<StoredVersion>) =>
       method === "POST"
-        ? all.findLast(({ guid }) => guid === guidOf(body as Definition))
+        ? all.filter(({ guid }) => guid === guidOf(this.#parse(name, body as Definition))).at(
+          profile.findsOldestMatch ? 0 : -1
+        )
         : fourth === "latest" || fourth === "-1"
         ? all.at(-1)
         : all.find(({ version }) => version === Number(fourth))
     // Confluent's registry falls back to the subject of that name in any other context.
     const found = findIn(versions) ??
       [...this.#contexts].flatMap((context) => findIn(visible(this.subjects.get(context + name))) ?? [])[0]
-    return found === undefined ? noSubject ?? errorReply(method === "POST" ? 40403 : 40402, "Not found") : ok(found)
+    if (found !== undefined) return ok(this.#toBody(found))
+    return noSubject ?? errorReply(method === "POST" ? 40403 : 40402, "Not found")
   }
 }
 
-export const startRegistry = async (tls?: ServerOptions): Promise<RegistryDouble> => {
-  const registry = new RegistryDouble()
+export const startRegistry = async (tls?: ServerOptions, kind?: RegistryKind): Promise<RegistryDouble> => {
+  const registry = new RegistryDouble(kind)
   const handle = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const seen = {
       method: request.method ?? "",

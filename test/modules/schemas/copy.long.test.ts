@@ -3,18 +3,19 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { canonicalForm } from "../../../src/schemas/equivalence.ts"
 import { errorReply } from "../../kit/registry.ts"
-import { avro, openProcess, referTo, twoRegistries } from "./registries.ts"
+import { REGISTRY_KINDS } from "../../kit/registryProfiles.ts"
+import { avro, openPair, openProcess, referTo, SETUPS, twoRegistries } from "./registries.ts"
 
 const PRESERVE = { "schemas.mode": "preserve-ids" }
 const TRANSLATE = { "schemas.mode": "translate-ids" }
 const MODES = ["preserve-ids", "translate-ids"]
 
 describe.concurrent("in both modes", () => {
-  it.live.each(MODES)(
-    "%s names subjects after the target topic, for all three strategies",
-    (mode) =>
+  it.live.each(SETUPS)(
+    "$mode from $source names subjects after the target topic, for all three strategies",
+    ({ mode, source, target }) =>
       Effect.gen(function*() {
-        const both = yield* twoRegistries
+        const both = yield* openPair(source, target)
         const names = ["orders-key", "orders-eu-value", "orders-com.acme.A", "orders-eu-com.acme.A", "com.acme.A"]
         for (const name of [...names, "orders-us-value", "orders-us-com.acme.A", "orders-value"]) {
           both.east.add(name, avro(name))
@@ -38,12 +39,14 @@ describe.concurrent("in both modes", () => {
       })
   )
 
-  it.live.each(MODES)(
-    "%s copies references, history, deleted versions and levels, from three processes",
-    (mode) =>
+  it.live.each(SETUPS)(
+    "$mode from $source copies references, history, deleted versions and levels, from three processes",
+    ({ mode, source, target }) =>
       Effect.gen(function*() {
-        const { east, west } = yield* twoRegistries
-        const extras = { metadata: { properties: { owner: "a" } }, ruleSet: { domainRules: [{ name: "r" }] } }
+        const { east, west } = yield* openPair(source, target)
+        const extras = source === "confluent"
+          ? { metadata: { properties: { owner: "a" } }, ruleSet: { domainRules: [{ name: "r" }] } }
+          : {}
         east.add("common-types.proto", { schema: "message T {}", schemaType: "PROTOBUF" })
         east.add("users-value", avro("User1"))
         east.add("users-value", avro("User2", referTo("common-types.proto")))
@@ -126,10 +129,10 @@ describe.concurrent("in both modes", () => {
   )
 })
 
-describe.concurrent.each(MODES)("soft-deleted versions with %s", (mode) => {
+describe.concurrent.each(SETUPS)("soft-deleted versions with $mode from $source", ({ mode, source, target }) => {
   const texts = (...names: ReadonlyArray<string>) => names.map((name) => avro(name).schema)
   const setUp = Effect.gen(function*() {
-    const both = yield* twoRegistries
+    const both = yield* openPair(source, target)
     const add = (name: string) => both.east.add("orders-value", avro(name))
     const start = openProcess(both, { "schemas.mode": mode })
     return { ...both, add, start, live: () => both.west.live("east.orders-value") }
@@ -154,6 +157,29 @@ describe.concurrent.each(MODES)("soft-deleted versions with %s", (mode) => {
       assert.isEmpty(yield* pass())
       assert.deepStrictEqual(live(), texts("B", "D"))
     }))
+
+  it.live.each(["before", "after"])(
+    "become the latest if they are registered again %s the first copy",
+    (when) =>
+      Effect.gen(function*() {
+        const { add, live, start, west } = yield* setUp
+        const [a] = [add("A"), add("B")]
+        const { copier, pass } = yield* start
+        const early = when === "after" ? yield* Effect.andThen(pass(), copier.copyId(a.id, "orders")) : null
+        a.deleted = true
+        const again = add("A")
+        assert.isEmpty(yield* pass())
+        assert.deepStrictEqual(live().slice(-2), texts("B", "A"))
+        const { length } = west.writes
+        const restarted = yield* start
+        assert.isEmpty(yield* restarted.pass(true))
+        assert.lengthOf(west.writes, length)
+        if (early !== null) assert.strictEqual((yield* restarted.copier.findId(a.id, "orders"))?.id, early.id)
+        again.deleted = true
+        assert.isEmpty(yield* restarted.pass(true))
+        assert.strictEqual(live().at(-1), avro("B").schema)
+      })
+  )
 
   it.live("are not deleted in a subject that the source has dropped, or that has versions of its own", () =>
     Effect.gen(function*() {
@@ -287,6 +313,20 @@ describe.concurrent("preserve-ids", () => {
       assert.match((yield* pass()).join(), /has id 1 .*translate-ids/)
     }))
 
+  it.live.each(["karapace", "redpanda"] as const)(
+    "names translate-ids if the target is %s",
+    (kind) =>
+      Effect.gen(function*() {
+        const both = yield* openPair("confluent", kind)
+        both.east.add("orders-value", avro("Order"))
+        assert.match(
+          (yield* (yield* openProcess(both, PRESERVE)).pass()).join(),
+          /not allow IMPORT mode.*translate-ids/
+        )
+        assert.isEmpty(both.west.ids)
+      })
+  )
+
   it.live("detects a source subject that was recreated with other schemas", () =>
     Effect.gen(function*() {
       const both = yield* twoRegistries
@@ -312,23 +352,26 @@ describe.concurrent("preserve-ids", () => {
 })
 
 describe.concurrent("translate-ids", () => {
-  it.live("copies an id on demand, and rewrites the version of its reference", () =>
-    Effect.gen(function*() {
-      const { east, west } = yield* twoRegistries
-      west.add("com.acme.Part", avro("LocalPart"))
-      west.modes.set("east.orders-value", "IMPORT")
-      east.add("com.acme.Part", avro("Part"))
-      const { id } = east.add("orders-value", avro("Order", referTo("com.acme.Part")))
-      const { copier } = yield* openProcess({ east, west }, TRANSLATE)
-      assert.isNull(yield* copier.findId(id, "orders"))
-      assert.isEmpty(west.writes)
-      const copy = yield* copier.copyId(id, "orders")
-      const stored = west.subjects.get("east.orders-value")?.[0]
-      assert.deepInclude(stored, { id: 3, ...copy, ...referTo("com.acme.Part", 2) })
-      assert.deepStrictEqual(yield* copier.findId(id, "orders"), copy)
-      assert.deepStrictEqual([yield* copier.isEquivalent(id, 3), yield* copier.isEquivalent(id, 2)], [true, false])
-      assert.isNull(yield* copier.copyId(99, "orders"))
-    }))
+  it.live.each(REGISTRY_KINDS)(
+    "copies an id on demand, and rewrites the version of its reference: %s",
+    (kind) =>
+      Effect.gen(function*() {
+        const { east, west } = yield* openPair(kind)
+        west.add("com.acme.Part", avro("LocalPart"))
+        if (kind === "confluent") west.modes.set("east.orders-value", "IMPORT")
+        east.add("com.acme.Part", avro("Part"))
+        const { id } = east.add("orders-value", avro("Order", referTo("com.acme.Part")))
+        const { copier } = yield* openProcess({ east, west }, TRANSLATE)
+        assert.isNull(yield* copier.findId(id, "orders"))
+        assert.isEmpty(west.writes)
+        const copy = yield* copier.copyId(id, "orders")
+        const stored = west.subjects.get("east.orders-value")?.[0]
+        assert.deepInclude(stored, { id: 3, ...copy, ...referTo("com.acme.Part", 2) })
+        assert.deepStrictEqual(yield* copier.findId(id, "orders"), copy)
+        assert.deepStrictEqual([yield* copier.isEquivalent(id, 3), yield* copier.isEquivalent(id, 2)], [true, false])
+        assert.isNull(yield* copier.copyId(99, "orders"))
+      })
+  )
 
   it.live("registers a schema with confluent:version once, although its version differs on the target", () =>
     Effect.gen(function*() {
@@ -358,6 +401,20 @@ describe.concurrent("translate-ids", () => {
       west.intercept = () => undefined
       assert.isEmpty(yield* pass())
       assert.strictEqual(west.levels.get("east.orders-value"), "BACKWARD")
+    }))
+
+  it.live("registers the latest version again after a failure has left it deleted", () =>
+    Effect.gen(function*() {
+      const { east, west } = yield* twoRegistries
+      const [a, b] = [east.add("orders-value", avro("A")), east.add("orders-value", avro("B"))]
+      yield* (yield* openProcess({ east, west }, TRANSLATE)).pass()
+      a.deleted = true
+      east.add("orders-value", avro("A"))
+      west.intercept = ({ path }) => path.endsWith("/versions") ? errorReply(40301, "no") : undefined
+      assert.include((yield* (yield* openProcess({ east, west }, TRANSLATE)).pass()).join(), "denied POST")
+      west.intercept = () => undefined
+      assert.isEmpty(yield* (yield* openProcess({ east, west }, TRANSLATE)).pass())
+      assert.deepStrictEqual(west.live("east.orders-value"), [b.schema, a.schema])
     }))
 
   it.live("distinguishes equal texts whose references differ", () =>

@@ -6,9 +6,10 @@ import { makeCopier, openContext } from "../../../src/schemas/open.ts"
 import { SchemaSync } from "../../../src/schemas/sync.ts"
 import { CLUSTERS, flowOf, loadFlow, type Plain } from "../../kit/configFile.ts"
 import { type Definition, type RegistryDouble, startRegistry } from "../../kit/registry.ts"
+import { REGISTRY_KINDS, type RegistryKind } from "../../kit/registryProfiles.ts"
 
-export const scopedRegistry = (tls?: ServerOptions) =>
-  Effect.acquireRelease(Effect.promise(() => startRegistry(tls)), (registry) => Effect.promise(registry.stop))
+export const scopedRegistry = (tls?: ServerOptions, kind?: RegistryKind) =>
+  Effect.acquireRelease(Effect.promise(() => startRegistry(tls, kind)), (registry) => Effect.promise(registry.stop))
 
 export const avro = (name: string, more: Omit<Definition, "schema"> = {}): Definition => ({
   schema: JSON.stringify({ type: "record", name, fields: [] }),
@@ -39,4 +40,17 @@ export const openProcess = (
     return { sync, pass, copier: makeCopier(context) }
   })
 
-export const twoRegistries = Effect.all({ east: scopedRegistry(), west: scopedRegistry() })
+/** Karapace applies ACLs, which here allow every subject. */
+export const openRegistry = (kind?: RegistryKind) =>
+  Effect.map(scopedRegistry(undefined, kind), (registry) => Object.assign(registry, { readable: /./ }))
+
+export const openPair = (source?: RegistryKind, target = source) =>
+  Effect.all({ east: openRegistry(source), west: openRegistry(target) })
+
+export const twoRegistries = openPair()
+
+/** Each registry as the source in each mode. Only Confluent's can be the target of preserve-ids. */
+export const SETUPS = REGISTRY_KINDS.flatMap((source) => [
+  { mode: "preserve-ids", source, target: "confluent" as const },
+  { mode: "translate-ids", source, target: source }
+])

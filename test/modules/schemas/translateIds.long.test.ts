@@ -67,14 +67,16 @@ describe.concurrent("translate-ids", () => {
   it.live("passes batches of a topic without a subject through, until a subject appears", () =>
     Effect.gen(function*() {
       const world = yield* makeWorld({ "schemas.sync.interval.seconds": 3_600 })
-      const written = world.write("a", [{ key: long(2 ** 24 + 5), value: framed(1) }], "gzip")
+      world.from.add("other-value", schema("Other"), { id: 1 })
+      const written = world.write("a", [{ key: long(2 ** 24 + 5), value: framed(2) }], "gzip")
       yield* world.run
       yield* world.untilCount("east.a", 1)
       assert.deepStrictEqual(world.batches("east.a")[0]?.recordBytes, written.subarray(at.records))
-      assert.strictEqual(world.from.add("a-value", schema("Late")).id, 1)
-      world.write("a", [{ key: long(2 ** 24 + 5), value: framed(1) }])
+      assert.strictEqual(world.from.add("a-value", schema("Late")).id, 2)
+      world.to.nextId = 9
+      world.write("a", [{ key: long(2 ** 24 + 5), value: framed(2) }])
       yield* world.untilCount("east.a", 2)
-      assert.deepStrictEqual(world.decoded("east.a"), ["Local:body", "Late:body"])
+      assert.deepStrictEqual(world.decoded("east.a"), ["undefined:body", "Late:body"])
       assert.deepStrictEqual(world.records("east.a")[1]?.key, long(2 ** 24 + 5))
     }))
 

@@ -6,8 +6,10 @@ import type { Codec } from "../../../src/kafka/wire/batch/recordBatch.ts"
 import { decodeRecords, encodeBatch, type Rec } from "../../../src/kafka/wire/batch/records.ts"
 import type { Plain } from "../../kit/configFile.ts"
 import { appendBatch } from "../../kit/embedded/model/partitionLog.ts"
-import { type RegistryDouble, startRegistry } from "../../kit/registry.ts"
+import type { RegistryDouble } from "../../kit/registry.ts"
+import type { RegistryKind } from "../../kit/registryProfiles.ts"
 import { makeFlowWorld } from "../service/flowWorld.ts"
+import { openPair } from "./registries.ts"
 
 type Content = Partial<Pick<Rec, "key" | "value" | "headers">>
 
@@ -20,10 +22,12 @@ export const framed = (id: number | string, body = "body"): Buffer =>
 
 export const long = (value: number): Buffer => Buffer.from(value.toString(16).padStart(16, "0"), "hex")
 
-const openRegistry = Effect.acquireRelease(Effect.promise(() => startRegistry()), (one) => Effect.promise(one.stop))
-
-export const makeWorld = Effect.fnUntraced(function*(flow: Plain = {}, brokers: { readonly kip848?: boolean } = {}) {
-  const [from, to] = [yield* openRegistry, yield* openRegistry]
+export const makeWorld = Effect.fnUntraced(function*(
+  flow: Plain = {},
+  brokers: { readonly kip848?: boolean } = {},
+  kind?: RegistryKind
+) {
+  const { east: from, west: to } = yield* openPair(kind)
   // The target's ids run one ahead of the source's, so an id that is translated twice or never means another schema.
   to.add("local", schema("Local"))
   const settings = (registry: RegistryDouble) => ({
