@@ -8,14 +8,16 @@
  * - OTEL_EXPORTER_OTLP_PROTOCOL (or _METRICS_PROTOCOL): http/protobuf (default) or http/json.
  * - OTEL_SERVICE_NAME ("onceover" by default), OTEL_RESOURCE_ATTRIBUTES, OTEL_METRIC_EXPORT_INTERVAL (10 s here), and
  *   OTEL_EXPORTER_OTLP_HEADERS, _TIMEOUT, _COMPRESSION and _METRICS_TEMPORALITY_PREFERENCE follow the specification.
+ * - Prometheus makes the resource attribute service.instance.id its label `instance`, so each process has its own by default.
  *
  * /metrics is served regardless. An unresponsive collector does not affect mirroring; the export is retried after a minute.
  */
 import { Config, ConfigProvider, Effect, Layer, type Scope } from "effect"
-import { FetchHttpClient } from "effect/http"
+import { FetchHttpClient, HttpClient, type HttpClientError } from "effect/http"
 import { OtlpMetrics, OtlpSerialization } from "effect/observability"
+import { hostname } from "node:os"
 import { hasStrayUserInfo, HIDDEN, holdsSecret } from "../kafka/wire/settings.ts"
-import { applyNoProxyToFetch } from "../util/httpProxy.ts"
+import { isObject } from "../util/json.ts"
 import { plainError } from "../util/plainError.ts"
 
 export class OtlpSettingsError extends plainError("OtlpSettingsError") {}
@@ -75,11 +77,63 @@ const defaults = (endpoint: EnvVariable | null): Effect.Effect<Readonly<Record<s
     ...(attributes?.includes("service.name=") === true ? {} : { OTEL_SERVICE_NAME: "onceover" })
   }))
 
+interface ProcessNames {
+  readonly instanceId: string | null
+  readonly http: { readonly host: string; readonly port: number } | null
+}
+
+/** Like a scrape target's address, it survives a restart if the process listens on a fixed port. */
+export const nameInstance = ({ http, instanceId }: ProcessNames): string =>
+  `${instanceId ?? hostname()}/${http?.port ? `${http.host}:${http.port}` : process.pid}`
+
+/** Effect gives every metric the unit "1", for which Prometheus appends `_ratio` to a gauge's name. Our names have their units. */
+const withoutUnits = Layer.effect(
+  OtlpSerialization.OtlpSerialization,
+  OtlpSerialization.OtlpSerialization.useSync((serialization) => ({
+    ...serialization,
+    metrics: (data: OtlpMetrics.MetricsData) => {
+      const all = data.resourceMetrics.flatMap(({ scopeMetrics }) => scopeMetrics).flatMap(({ metrics }) => metrics)
+      for (const metric of all) metric.unit = ""
+      return serialization.metrics(data)
+    }
+  }))
+)
+
+/** The error's message may quote the URL with its credentials, so only the code of its cause is used. */
+const describeFailure = ({ reason }: HttpClientError.HttpClientError): string => {
+  let cause: unknown = reason
+  while (isObject(cause) && typeof cause["code"] !== "string") cause = cause["cause"]
+  return isObject(cause) ? String(cause["code"]) : "the request could not be sent"
+}
+
+/** Logs when exports start to fail, and when they work again. Effect's exporter logs neither. */
+const withFailureLog = (address: string) =>
+  Layer.effect(
+    HttpClient.HttpClient,
+    HttpClient.HttpClient.useSync((client) => {
+      let lastFailure: string | null = null
+      const report = (failure: string | null): Effect.Effect<void> => {
+        if (failure === lastFailure) return Effect.void
+        lastFailure = failure
+        return failure === null ? Effect.logInfo(`exporting metrics to ${address} again`) : Effect.logWarning(
+          `could not export metrics to ${address}: ${failure}; check the collector and the OTEL_EXPORTER_OTLP_ variables`
+        )
+      }
+      return client.pipe(
+        HttpClient.tap(({ status }) => report(status >= 200 && status < 300 ? null : `HTTP ${status}`)),
+        HttpClient.tapError((error) => report(describeFailure(error)))
+      )
+    })
+  )
+
 /**
  * Exports the current registry until the scope closes, and flushes then for up to 3 seconds. Returns the endpoint without credentials
  * or query, or null if the export is disabled.
  */
-export const exportMetrics = (version: string): Effect.Effect<string | null, OtlpSettingsError, Scope.Scope> =>
+export const exportMetrics = (
+  version: string,
+  instance: string
+): Effect.Effect<string | null, OtlpSettingsError, Scope.Scope> =>
   Effect.gen(function*() {
     const endpoint = yield* firstOf(ENDPOINTS)
     if (!(yield* isEnabled(endpoint))) return null
@@ -87,14 +141,17 @@ export const exportMetrics = (version: string): Effect.Effect<string | null, Otl
     if (url === null || !/^https?:$/.test(url.protocol) || hasStrayUserInfo(url)) {
       return yield* invalid(endpoint as EnvVariable, "http://HOST:PORT or https://HOST:PORT")
     }
-    applyNoProxyToFetch(url)
     const serialization = (yield* protocol) === "http/json"
       ? OtlpSerialization.layerJson
       : OtlpSerialization.layerProtobuf
     const environment = yield* ConfigProvider.ConfigProvider
     const provider = ConfigProvider.fromEnv({ env: yield* defaults(endpoint) })
-    const layer = OtlpMetrics.layerFromConfig({ resource: { serviceVersion: version } }).pipe(
-      Layer.provide(Layer.mergeAll(FetchHttpClient.layer, serialization)),
+    const address = `${url.origin}${url.pathname}`
+    const isNamed = (yield* variable("OTEL_RESOURCE_ATTRIBUTES"))?.includes("service.instance.id=") === true
+    const resource = { serviceVersion: version, attributes: isNamed ? {} : { "service.instance.id": instance } }
+    const layer = OtlpMetrics.layerFromConfig({ resource }).pipe(
+      Layer.provide(Layer.provide(withFailureLog(address), FetchHttpClient.layer)),
+      Layer.provide(Layer.provide(withoutUnits, serialization)),
       Layer.provide(ConfigProvider.layer(ConfigProvider.orElse(environment, provider)))
     )
     // The exporter's layer dies on an invalid variable, with a message that names the variable.
@@ -104,5 +161,5 @@ export const exportMetrics = (version: string): Effect.Effect<string | null, Otl
           what: `an OTEL_ environment variable is invalid: ${defect instanceof Error ? defect.message : String(defect)}`
         })
       ))
-    return `${url.origin}${url.pathname}`
+    return address
   })

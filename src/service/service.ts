@@ -14,7 +14,7 @@ import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { makeFlowMetrics } from "../metrics/flowMetrics.ts"
 import { History, recordHistory } from "../metrics/history.ts"
 import { serveHttp } from "../metrics/http.ts"
-import { exportMetrics } from "../metrics/otlp.ts"
+import { exportMetrics, nameInstance } from "../metrics/otlp.ts"
 import { registerProcessMetrics } from "../metrics/processMetrics.ts"
 import type { StatusInput } from "../metrics/status.ts"
 import { VERSION } from "../version.ts"
@@ -104,7 +104,7 @@ export const startService = Effect.fnUntraced(function*(
   const handles = () => all().map(({ handle }) => handle)
   const { launch, noFlowStarted, prepare, start } = yield* makeLauncher(running, all, options, run)
   yield* registerProcessMetrics(VERSION)
-  const collector = yield* toServiceError(exportMetrics(VERSION))
+  const collector = yield* toServiceError(exportMetrics(VERSION, nameInstance(config)))
   if (collector !== null) yield* Effect.logInfo(`exporting metrics to ${collector}`)
   prepared = yield* Effect.forEach(enabled, prepare)
   const status = yield* serveStatus(running, handles, startedAtMs)

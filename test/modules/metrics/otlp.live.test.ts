@@ -1,11 +1,13 @@
 /** OTLP export, configured by the standard environment variables and received by a small local collector. */
 import { assert, describe, it } from "@effect/vitest"
-import { ConfigProvider, Effect, Exit, Metric, Scope } from "effect"
+import { ConfigProvider, Effect, Exit, Logger, Metric, Scope } from "effect"
 import { createServer, type IncomingHttpHeaders } from "node:http"
 import type { AddressInfo } from "node:net"
 import { gunzipSync } from "node:zlib"
 import { makeFlowMetrics } from "../../../src/metrics/flowMetrics.ts"
-import { exportMetrics } from "../../../src/metrics/otlp.ts"
+import { type Instrument, INSTRUMENTS } from "../../../src/metrics/instruments.ts"
+import { exportMetrics, nameInstance } from "../../../src/metrics/otlp.ts"
+import { until } from "../../kit/until.ts"
 
 interface Request {
   readonly path: string
@@ -13,7 +15,7 @@ interface Request {
   readonly body: Buffer
 }
 
-const collector = (code = 200) =>
+const collector = (respond = (_count: number) => 200) =>
   Effect.acquireRelease(
     Effect.callback<{ readonly url: string; readonly requests: Array<Request>; readonly close: () => void }>(
       (resume) => {
@@ -23,7 +25,7 @@ const collector = (code = 200) =>
           request.on("data", (part: Buffer) => parts.push(part))
           request.on("end", () => {
             requests.push({ path: request.url ?? "", headers: request.headers, body: Buffer.concat(parts) })
-            response.writeHead(code).end()
+            response.writeHead(respond(requests.length)).end()
           })
         })
         server.listen(0, "127.0.0.1", () =>
@@ -38,13 +40,14 @@ const collector = (code = 200) =>
   )
 
 /** Starts the export with this environment and closes it, which flushes the metrics to the collector. */
-const exported = (env: Readonly<Record<string, string>>) =>
+const exported = (env: Readonly<Record<string, string>>, meanwhile: Effect.Effect<unknown> = Effect.void) =>
   Effect.gen(function*() {
     const scope = yield* Scope.make()
     const metrics = yield* Effect.provideService(makeFlowMetrics("f", "share"), Scope.Scope, scope)
     metrics.recordsMirrored("east.orders", 3, 41, 1_000)
     metrics.replicationLatency("east.orders", 2, 1, 10)
-    const address = yield* Effect.provideService(exportMetrics("1.2.3"), Scope.Scope, scope)
+    const address = yield* Effect.provideService(exportMetrics("1.2.3", "mirror-0"), Scope.Scope, scope)
+    yield* meanwhile
     yield* Scope.close(scope, Exit.void)
     return address
   }).pipe(
@@ -62,6 +65,7 @@ interface Sent {
     readonly scopeMetrics: ReadonlyArray<{
       readonly metrics: ReadonlyArray<{
         readonly name: string
+        readonly unit: string
         readonly sum?: {
           readonly dataPoints: ReadonlyArray<
             { readonly asDouble: number; readonly attributes: ReadonlyArray<Attribute> }
@@ -95,9 +99,11 @@ describe("OpenTelemetry export", () => {
       assert.deepInclude(pairs(sent?.resource.attributes ?? []), {
         "service.name": "onceover",
         "service.version": "1.2.3",
+        "service.instance.id": "mirror-0",
         "deployment.environment": "test"
       })
       const metrics = sent?.scopeMetrics[0]?.metrics ?? []
+      assert.deepStrictEqual(new Set(metrics.map(({ unit }) => unit)), new Set([""]))
       const mirrored = metrics.find(({ name }) => name === "onceover_records_mirrored_total")?.sum?.dataPoints[0]
       if (mirrored === undefined) return assert.fail("no such metric")
       assert.strictEqual(mirrored.asDouble, 41)
@@ -113,13 +119,30 @@ describe("OpenTelemetry export", () => {
         OTEL_EXPORTER_OTLP_METRICS_ENDPOINT: `${url}/here`,
         OTEL_EXPORTER_OTLP_ENDPOINT: "http://127.0.0.1:1",
         OTEL_EXPORTER_OTLP_COMPRESSION: "gzip",
-        OTEL_RESOURCE_ATTRIBUTES: "service.name=mirror-7"
+        OTEL_RESOURCE_ATTRIBUTES: "service.name=mirror-7,service.instance.id=chosen"
       })
       const [request] = requests
       assert.deepStrictEqual([request?.path, request?.headers["content-type"]], ["/here", "application/x-protobuf"])
       const body = gunzipSync(request?.body ?? Buffer.alloc(0)).toString("latin1")
-      for (const part of ["mirror-7", "onceover_records_mirrored_total", "east.orders"]) assert.include(body, part)
+      for (const part of ["mirror-7", "chosen", "onceover_records_mirrored_total", "east.orders"]) {
+        assert.include(body, part)
+      }
     })))
+
+  it("has only names that Prometheus' translator keeps, if they come without a unit", () => {
+    for (const [name, { kind }] of Object.entries<Instrument>(INSTRUMENTS)) {
+      // It joins the words with single underscores, and moves a counter's `total` to the end.
+      const words = name.split(/[^a-z0-9]+/)
+      const translated = kind === "counter" ? [...words.filter((word) => word !== "total"), "total"] : words
+      assert.strictEqual(translated.join("_"), name)
+    }
+  })
+
+  it("names the processes of one host differently", () => {
+    const listeners = [{ host: "0.0.0.0", port: 8080 }, { host: "0.0.0.0", port: 8081 }, null]
+    assert.strictEqual(new Set(listeners.map((http) => nameInstance({ instanceId: null, http }))).size, 3)
+    assert.strictEqual(nameInstance({ instanceId: "a", http: { host: "0.0.0.0", port: 0 } }), `a/${process.pid}`)
+  })
 
   it.live("sends nothing if it is not configured or is disabled", () =>
     Effect.scoped(Effect.gen(function*() {
@@ -163,11 +186,33 @@ describe("OpenTelemetry export", () => {
       for (const [env, words] of cases) assert.include((yield* Effect.flip(exported(env))).message, words)
     }))
 
-  it.live("does not fail or hang if the collector rejects the export or does not respond", () =>
+  const captureLog = () => {
+    const lines: Array<string> = []
+    return { lines, logger: Logger.layer([Logger.make(({ message }) => void lines.push(String(message)))]) }
+  }
+
+  it.live("logs once that exports fail, and once that they work again", () =>
     Effect.scoped(Effect.gen(function*() {
-      const { requests, url } = yield* collector(400)
-      assert.isNotNull(yield* exported({ OTEL_EXPORTER_OTLP_ENDPOINT: url }))
-      assert.isNotEmpty(requests)
-      assert.isNotNull(yield* exported({ OTEL_EXPORTER_OTLP_ENDPOINT: "http://127.0.0.1:1" }))
+      const { requests, url } = yield* collector((count) => count <= 2 ? 503 : 200)
+      const { lines, logger } = captureLog()
+      const env = { OTEL_EXPORTER_OTLP_ENDPOINT: url, OTEL_METRIC_EXPORT_INTERVAL: "10" }
+      const recovery = Effect.promise(() => until(() => requests.length > 4, { what: "further exports" }))
+      yield* Effect.provide(exported(env, recovery), logger)
+      assert.deepStrictEqual(lines.map((line) => line.split(";")[0]), [
+        `could not export metrics to ${url}/: HTTP 503`,
+        `exporting metrics to ${url}/ again`
+      ])
+    })))
+
+  it.live("logs the cause, and neither fails nor hangs, if the collector rejects the export or is gone", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const gone = yield* Effect.scoped(collector())
+      for (const [{ url }, cause] of [[gone, "ECONNREFUSED"], [yield* collector(() => 400), "HTTP 400"]] as const) {
+        const { lines, logger } = captureLog()
+        assert.isNotNull(yield* Effect.provide(exported({ OTEL_EXPORTER_OTLP_ENDPOINT: url }), logger))
+        assert.deepStrictEqual(lines.map((line) => line.split(";")[0]), [
+          `could not export metrics to ${url}/: ${cause}`
+        ])
+      }
     })))
 })
