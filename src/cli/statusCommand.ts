@@ -30,7 +30,6 @@ import { type Audience, type Detail, fitReport, listNames, renderTable, shortenL
 import { describeMoved } from "./failoverLines.ts"
 import { pointToReference, renderAdviceStatus, renderFindings } from "./findingLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
-import { applyNoProxyToFetch } from "../util/httpProxy.ts"
 import { announceFlow, renderSummary, renderSymptoms, renderWarnings } from "./summaryLines.ts"
 import { indent } from "./table.ts"
 
@@ -97,7 +96,6 @@ export const fetchStatus = Effect.fnUntraced(function*(
   const login = toAuthHeader(url)
   url.username = ""
   url.password = ""
-  applyNoProxyToFetch(url)
   const text = yield* Effect.tryPromise({
     try: async () => {
       const response = await fetch(url, {

@@ -1,17 +1,11 @@
-/**
- * Sends requests to one schema registry, with retries, failover between its URLs and bounded concurrency.
- *
- * This uses node:http, because Node's `fetch` takes a trust store or client certificate only through the undici package.
- * Redirects are not followed, so credentials reach only the configured URLs.
- */
+/** Sends requests to one schema registry, with retries, failover between its URLs and bounded concurrency. */
 import { Clock, Context, Effect, Semaphore } from "effect"
-import { Agent as HttpAgent, request as httpRequest } from "node:http"
-import { Agent as HttpsAgent, request as httpsRequest } from "node:https"
+import type { Agent } from "node:http"
 import type { RegistryConnection, RegistryEndpoint } from "../config/registrySettings.ts"
-import { describeTunnelError, findProxyOptions } from "../util/httpProxy.ts"
-import { isObject, parseJson } from "../util/json.ts"
+import { describeTunnelError } from "../util/httpProxy.ts"
+import { isObject } from "../util/json.ts"
 import { RegistryError } from "./registry.ts"
-import { CONNECT_OPTIONS, toServerName } from "../kafka/wire/network/dial.ts"
+import { exchange, makeAgent } from "../kafka/wire/network/httpExchange.ts"
 
 export interface HttpRequest {
   readonly method: "GET" | "POST" | "PUT" | "DELETE"
@@ -46,46 +40,28 @@ const MAX_RETRY_AFTER_MS = 300_000
 const DOWN_MS = 1_000
 const MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"
 
-const exchange = async (
+const sendTo = async (
   endpoint: RegistryEndpoint,
-  agent: HttpAgent,
+  agent: Agent,
   { body, method, path }: HttpRequest,
   signal: AbortSignal
 ): Promise<HttpResponse> => {
   const url = new URL(endpoint.url)
-  const payload = body === undefined ? undefined : Buffer.from(JSON.stringify(body))
-  const headers = {
-    ...await endpoint.headers(),
-    accept: `${MEDIA_TYPE}, application/json`,
-    ...(payload === undefined ? {} : { "content-type": MEDIA_TYPE, "content-length": payload.length })
-  }
-  const options = {
-    ...CONNECT_OPTIONS,
-    agent,
+  const response = await exchange({
+    url,
+    path: url.pathname.replace(/\/$/, "") + path,
     method,
-    headers,
+    headers: {
+      ...await endpoint.headers(),
+      accept: `${MEDIA_TYPE}, application/json`,
+      ...(body === undefined ? {} : { "content-type": MEDIA_TYPE })
+    },
+    body: body === undefined ? undefined : JSON.stringify(body),
+    agent,
     signal,
-    servername: toServerName(url.hostname),
-    path: url.pathname.replace(/\/$/, "") + path
-  }
-  return new Promise((resolve, reject) => {
-    const request = (url.protocol === "https:" ? httpsRequest : httpRequest)(url, options, (response) => {
-      const chunks: Array<Buffer> = []
-      let size = 0
-      response.on("data", (chunk: Buffer) => {
-        size += chunk.length
-        if (size <= MAX_RESPONSE_BYTES) chunks.push(chunk)
-        else response.destroy(new Error(`the response is larger than ${MAX_RESPONSE_BYTES} bytes`))
-      })
-      response.on("error", reject)
-      response.on("end", () => {
-        const retryAfter = response.headers["retry-after"]
-        resolve({ status: response.statusCode ?? 0, body: parseJson(Buffer.concat(chunks).toString()), retryAfter })
-      })
-    })
-    request.on("error", reject)
-    request.end(payload)
+    maxResponseBytes: MAX_RESPONSE_BYTES
   })
+  return { status: response.status, body: response.body, retryAfter: response.headers["retry-after"] }
 }
 
 const describeFailure = (thrown: unknown): string => {
@@ -113,24 +89,23 @@ const isTransient = (status: number): boolean => status === 408 || (status >= 50
 export const openTransport = Effect.fnUntraced(function*(name: string, connection: RegistryConnection) {
   const { endpoints, timeoutMs } = connection
   const permits = Semaphore.makeUnsafe(MAX_CONCURRENT_REQUESTS)
-  const agentOptions = { ...findProxyOptions(timeoutMs, endpoints.map(({ url }) => new URL(url))), keepAlive: true }
-  const plain = new HttpAgent(agentOptions)
-  let secure: { readonly agent: HttpsAgent; readonly stamp: string } | null = null
+  /** By URL. `stamp` changes with the TLS files. */
+  const agents = new Map<string, { readonly agent: Agent; readonly stamp: string }>()
   /** The index of the URL that is in use. */
   let current = 0
   let throttledUntilMs = 0
   let down: { readonly error: RegistryError; readonly untilMs: number } | null = null
-  yield* Effect.addFinalizer(() => Effect.sync(() => [plain, secure?.agent].forEach((agent) => agent?.destroy())))
+  yield* Effect.addFinalizer(() => Effect.sync(() => agents.forEach(({ agent }) => agent.destroy())))
 
-  const agentFor = ({ url }: RegistryEndpoint): HttpAgent => {
-    if (url.startsWith("http:")) return plain
-    const stamp = connection.stampTls()
-    if (secure?.stamp !== stamp) {
-      const agent = new HttpsAgent({ ...connection.loadTls(), ...agentOptions })
-      secure?.agent.destroy()
-      secure = { agent, stamp }
-    }
-    return secure.agent
+  const agentFor = ({ url }: RegistryEndpoint): Agent => {
+    const isSecure = url.startsWith("https:")
+    const stamp = isSecure ? connection.stampTls() : ""
+    const known = agents.get(url)
+    if (known?.stamp === stamp) return known.agent
+    const agent = makeAgent(new URL(url), timeoutMs, { ...isSecure ? connection.loadTls() : {}, keepAlive: true })
+    known?.agent.destroy()
+    agents.set(url, { agent, stamp })
+    return agent
   }
 
   const unavailable = (status: number, what: string) =>
@@ -140,7 +115,7 @@ export const openTransport = Effect.fnUntraced(function*(name: string, connectio
   const sendOnce = (endpoint: RegistryEndpoint, request: HttpRequest): Effect.Effect<HttpResponse | string> =>
     Effect.promise(async (signal) => {
       try {
-        return await exchange(endpoint, agentFor(endpoint), request, signal)
+        return await sendTo(endpoint, agentFor(endpoint), request, signal)
       } catch (thrown) {
         return describeFailure(thrown)
       }

@@ -5,7 +5,6 @@ import { createServer, request as forward, type RequestListener, type Server } f
 import { createServer as createTlsServer } from "node:https"
 import { type AddressInfo, connect, type Socket } from "node:net"
 import { afterAll, assert, describe, it, onTestFinished } from "vitest"
-import { expandNoProxy } from "../../../src/util/httpProxy.ts"
 import { makeAuthority } from "../../kit/certificates.ts"
 import { runCli } from "../../kit/cli.ts"
 import { makeWorkFolder } from "../../kit/paths.ts"
@@ -89,46 +88,16 @@ const runClients = async ({ clients = CLIENTS, env, scheme = "https", tunnel = "
   return { routes, lines: out.trimEnd().split("\n") }
 }
 
-it.each([
-  ["example.org", "https://registry.example.org", "example.org,.example.org,example.org.,.example.org."],
-  ["example.org.", "https://example.org", "example.org.,example.org,.example.org,.example.org."],
-  [".example.org", "https://example.org.", ".example.org,example.org,example.org.,.example.org."],
-  ["*.example.com,host:8081", "https://example.org", "*.example.com,host:8081"],
-  [" 10.1.2.4 \t10.0.0.0/8 ,, ", "http://10.1.2.3", "10.1.2.4,10.0.0.0/8,10.1.2.3"],
-  ["fd00:0::1", "http://[fd00::1]", "fd00:0::1,fd00::1,[fd00::1]"],
-  [".,..,10.1.2.3.,fe80::1%eth0", "http://[fe80::1]", ".,..,10.1.2.3.,fe80::1%eth0"],
-  ["10.0.0.0/8", "http://10.1.2.3:8081", "10.0.0.0/8,10.1.2.3"],
-  ["10.0.0.0/16,10.1.2.4", "http://10.1.2.3", "10.0.0.0/16,10.1.2.4"],
-  ["fd00::/8", "http://[fd00::1]", "fd00::/8,fd00::1,[fd00::1]"],
-  ["10.0.0.0/33,fd00::/8,/8", "http://10.1.2.3", "10.0.0.0/33,fd00::/8,/8"],
-  ["*", "http://10.1.2.3", "*"]
-])("NO_PROXY=%s and a request to %s give Node %s", (list, url, expanded) => {
-  assert.strictEqual(expandNoProxy(list, [new URL(url)]), expanded)
-  // `fetch` gets the list through the environment, where each request expands it again.
-  assert.strictEqual(expandNoProxy(expanded, [new URL(url)]), expanded)
-})
-
 describe("every HTTP client", () => {
   it.each<[string, Setup, string]>([
     ["uses HTTPS_PROXY", { env: ENABLED }, "proxy"],
     ["uses HTTP_PROXY", { scheme: "http", env: ENABLED }, "proxy"],
-    ["honours NO_PROXY", { env: { ...ENABLED, NO_PROXY: "127.0.0.1" } }, "direct"],
-    [
-      "honours a NO_PROXY with spaces, beside an empty no_proxy",
-      { env: { ...ENABLED, no_proxy: "", NO_PROXY: "example.org. 127.0.0.1" } },
-      "direct"
-    ],
+    ["honours the manual's NO_PROXY", { env: { ...ENABLED, NO_PROXY: "127.0.0.1,localhost,.internal" } }, "direct"],
     ["ignores the proxy without NODE_USE_ENV_PROXY", { env: {} }, "direct"]
   ])("%s", async (_, setup, route) => {
     const { lines, routes } = await runClients(setup)
     assert.deepStrictEqual(lines, CLIENTS.map((client) => `${client}: ok`))
     assert.deepStrictEqual(routes, Object.fromEntries(CLIENTS.map((client) => [client, route])))
-  })
-
-  it("honours a CIDR range in NO_PROXY", async () => {
-    const clients = CLIENTS.filter((client) => client !== "sts")
-    const { routes } = await runClients({ env: { ...ENABLED, NO_PROXY: "example.org, 127.0.0.0/8" }, clients })
-    assert.deepStrictEqual(routes, Object.fromEntries(clients.map((client) => [client, "direct"])))
   })
 
   it("names a proxy that denies the tunnel", async () => {

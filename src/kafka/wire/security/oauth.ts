@@ -7,11 +7,11 @@
  * client secret or the token.
  */
 import { readFile } from "node:fs/promises"
-import { Agent as HttpAgent, request as httpRequest } from "node:http"
-import { Agent as HttpsAgent, request as httpsRequest } from "node:https"
 import type { ConnectionOptions as TlsOptions } from "node:tls"
-import { describeTunnelError, findProxyOptions } from "../../../util/httpProxy.ts"
-import { CONNECT_OPTIONS, toServerName } from "../network/dial.ts"
+import { escapeControls } from "../../../util/escapeControls.ts"
+import { describeTunnelError } from "../../../util/httpProxy.ts"
+import { isObject } from "../../../util/json.ts"
+import { exchange, type ExchangeResponse, makeAgent } from "../network/httpExchange.ts"
 import { ConnectionError } from "../errors.ts"
 import { describeFlaw, hasStrayUserInfo, SettingsError } from "../settings.ts"
 import { formatSpan } from "../../../util/text.ts"
@@ -104,73 +104,64 @@ export interface TokenEndpoint {
   readonly buildRequest: () => TokenRequest
 }
 
-interface HttpResponse {
-  readonly status: number
-  readonly body: string
-}
-
-const post = (options: TokenEndpoint, { basicAuth, form, tls }: TokenRequest): Promise<HttpResponse> =>
-  new Promise((resolve, reject) => {
-    const [send, Agent] = options.url.protocol === "https:" ? [httpsRequest, HttpsAgent] : [httpRequest, HttpAgent]
-    const fields = Object.entries(form).filter((field): field is [string, string] => field[1] !== undefined)
-    const body = new URLSearchParams(fields).toString()
-    const request = send(options.url, {
-      ...tls,
-      ...CONNECT_OPTIONS,
-      servername: toServerName(options.url.hostname),
-      // The shared agent would reuse a connection that was verified with another cluster's trust store.
-      agent: new Agent(findProxyOptions(options.timeoutMs, [options.url]) ?? {}),
-      method: "POST",
-      signal: AbortSignal.timeout(options.timeoutMs),
-      headers: {
-        ...(basicAuth === null ? {} : { authorization: `Basic ${Buffer.from(basicAuth).toString("base64")}` }),
-        "accept": "application/json",
-        "content-type": "application/x-www-form-urlencoded",
-        "content-length": Buffer.byteLength(body)
-      }
-    }, (response) => {
-      const chunks: Array<Buffer> = []
-      let size = 0
-      response.on("data", (chunk: Buffer) => {
-        size += chunk.length
-        if (size > MAX_RESPONSE_BYTES) response.destroy(new Error("the response is too large"))
-        else chunks.push(chunk)
-      })
-      response.on(
-        "end",
-        () => resolve({ status: response.statusCode ?? 0, body: Buffer.concat(chunks).toString("utf8") })
-      )
-      response.on("error", reject)
-    })
-    request.on("error", reject)
-    request.end(body)
+const post = ({ timeoutMs, url }: TokenEndpoint, { basicAuth, form, tls }: TokenRequest): Promise<ExchangeResponse> => {
+  const fields = Object.entries(form).filter((field): field is [string, string] => field[1] !== undefined)
+  return exchange({
+    url,
+    method: "POST",
+    headers: {
+      ...(basicAuth === null ? {} : { authorization: `Basic ${Buffer.from(basicAuth).toString("base64")}` }),
+      "accept": "application/json",
+      "content-type": "application/x-www-form-urlencoded"
+    },
+    body: new URLSearchParams(fields).toString(),
+    agent: makeAgent(url, timeoutMs, tls),
+    signal: AbortSignal.timeout(timeoutMs),
+    maxResponseBytes: MAX_RESPONSE_BYTES
   })
+}
 
 /** Proxy Authentication Required, Request Timeout and Too Many Requests do not mean that the credentials are wrong. */
 const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([407, 408, 429])
 
-const parseToken = (address: string, { advice }: TokenRequest, response: HttpResponse): Token => {
-  // Other 4xx statuses mean bad credentials. Every other failure is retriable.
-  if (response.status >= 400 && response.status < 500 && !TRANSIENT_STATUSES.has(response.status)) {
-    throw tokenError(
-      address,
-      "authentication",
-      `the endpoint returned HTTP ${response.status}; ${advice}`
-    )
+const MAX_REASON_LENGTH = 300
+
+/** The endpoint's reason for an error (RFC 6749, section 5.2). A text that repeats a credential is left out. */
+const describeReason = ({ basicAuth, form }: TokenRequest, fields: Readonly<Record<string, unknown>>): string => {
+  const password = basicAuth?.slice(basicAuth.indexOf(":") + 1)
+  const credentials = [
+    password,
+    password && new URLSearchParams(`password=${password}`).get("password"),
+    basicAuth && Buffer.from(basicAuth).toString("base64"),
+    form["assertion"],
+    form["client_assertion"]
+  ]
+  const texts = [fields["error"], fields["error_description"]].filter((text) =>
+    typeof text === "string" && !credentials.some((secret) => secret && text.includes(secret))
+  )
+  return texts.length === 0 ? "" : ` (${escapeControls(texts.join(": ").slice(0, MAX_REASON_LENGTH))})`
+}
+
+const parseToken = (address: string, request: TokenRequest, { body, status }: ExchangeResponse): Token => {
+  const fields = isObject(body) ? body : {}
+  if (status !== 200) {
+    const what = `the endpoint returned HTTP ${status}${describeReason(request, fields)}`
+    // Other 4xx statuses mean bad credentials. Every other failure is retriable.
+    if (status < 400 || status >= 500 || TRANSIENT_STATUSES.has(status)) throw tokenError(address, "refused", what)
+    const advice = fields["error"] === "invalid_scope"
+      ? "check sasl.oauthbearer.scope, or the option scope in sasl.jaas.config"
+      : request.advice
+    throw tokenError(address, "authentication", `${what}; ${advice}`)
   }
-  if (response.status !== 200) throw tokenError(address, "refused", `the endpoint returned HTTP ${response.status}`)
-  let parsed: { access_token?: unknown; expires_in?: unknown } = {}
-  try {
-    parsed = JSON.parse(response.body) as typeof parsed
-  } catch {
-    // Reported below as a missing access_token.
+  // Kafka's Java client accepts either.
+  const text = fields["access_token"] || fields["id_token"]
+  if (typeof text !== "string" || text === "") {
+    const what = `the response has no access_token or id_token${describeReason(request, fields)}`
+    throw tokenError(address, "authentication", what)
   }
-  if (typeof parsed?.access_token !== "string" || parsed.access_token === "") {
-    throw tokenError(address, "authentication", "the response has no access_token")
-  }
-  const lifeMs = statedLifetimeMs(parsed.access_token) ??
-    (typeof parsed.expires_in === "number" ? parsed.expires_in * 1000 : ASSUMED_LIFETIME_MS)
-  return { text: parsed.access_token, freshMs: lifeMs * REFRESH_FACTOR }
+  const seconds = fields["expires_in"]
+  const lifeMs = statedLifetimeMs(text) ?? (typeof seconds === "number" ? seconds * 1000 : ASSUMED_LIFETIME_MS)
+  return { text, freshMs: lifeMs * REFRESH_FACTOR }
 }
 
 /** Requests tokens from an OAuth 2 token endpoint (RFC 6749, section 3.2). */

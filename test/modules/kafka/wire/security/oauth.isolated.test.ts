@@ -85,6 +85,26 @@ describe("OAuth tokens", () => {
       }
     })))
 
+  it.live("fail with the endpoint's reason, unless that repeats the secret", () =>
+    Effect.scoped(Effect.gen(function*() {
+      let reason = { error: "invalid_scope", error_description: "No such scope:\nwrite" }
+      const options = yield* endpoint((_, response) => response.writeHead(400).end(JSON.stringify(reason)))
+      assert.match(
+        (yield* failure(tokenEndpoint(options))).message,
+        /HTTP 400 \(invalid_scope: No such scope:.+write\); check sasl\.oauthbearer\.scope/
+      )
+      reason = { error: "invalid_client", error_description: "hunter2 is wrong" }
+      assert.include((yield* failure(tokenEndpoint(options))).message, "HTTP 400 (invalid_client);")
+    })))
+
+  it.live("are the id_token if the response has no access_token", () =>
+    Effect.scoped(Effect.gen(function*() {
+      for (const [body, expected] of [[{}, "identity"], [{ access_token: "access" }, "access"]] as const) {
+        const options = yield* endpoint((_, response) => json(response, { ...body, id_token: "identity" }))
+        assert.strictEqual((yield* Effect.promise(tokenEndpoint(options))).text, expected)
+      }
+    })))
+
   it.live("fail if the response is not JSON, has no access_token, is null or is endless", () =>
     Effect.scoped(Effect.gen(function*() {
       for (const body of ["<html>", "{}", "null", `{"access_token":7}`, "x".repeat(2_000_000)]) {
