@@ -195,6 +195,32 @@ describe("translate-ids", () => {
       assert.strictEqual(verified.code, 0, verified.output)
     }
   )
+
+  it("makes a schema the latest that the source has deleted and registered again", async () => {
+    const topic = unique("reverted")
+    await createTopic(source, topic, { partitions: 1 })
+    const [first, second] = ["first", "second"].map((name) => avro("Reverted", { name, type: "int", default: 0 }))
+    const id = await register(east, `${topic}-value`, first!)
+    await register(east, `${topic}-value`, second!)
+    const value = await new SchemaRegistry({ host: east.url }).encode(id, { first: 7 })
+    await load(source, [{ topic, partition: 0, key: null, value }])
+    const config = configOf({ topics: [topic], "schemas.mode": "translate-ids", "group.protocol": "consumer" })
+    const runJob = async () => {
+      const { code, output } = await runOnceover({ config, args: ["run", "--until-caught-up"] })
+      assert.strictEqual(code, 0, output)
+    }
+    const readLatest = async ({ url }: Apicurio, name: string) =>
+      (await (await fetch(`${url}/subjects/${name}-value/versions/latest`)).json() as { schema: string }).schema
+    await runJob()
+    await fetch(`${east.url}/subjects/${topic}-value/versions/1`, { method: "DELETE" })
+    await register(east, `${topic}-value`, first!)
+    assert.include(await readLatest(east, topic), "first")
+    await runJob()
+    assert.include(await readLatest(west, `east.${topic}`), "first")
+    assert.include((await decodeAll(west, await readTopics(target, [`east.${topic}`]))).join(), `{"first":7}`)
+    const verified = await runOnceover({ config, args: ["verify"] })
+    assert.strictEqual(verified.code, 0, verified.output)
+  })
 })
 
 describe("examples/avro.yaml", () => {
