@@ -49,5 +49,5 @@ export const findHiddenId = (
 
 export const describeHiddenId = (source: Registry, topic: string, part: Part, id: SchemaId): string =>
   `the ${part}s of ${topic} seem to have schema id ${id}, which ${source.name} does not know or hides from the mirror, ` +
-  `and which may mean another schema on the target; grant the mirror read access to its subject, usually ${topic}-${part}, ` +
+  `and which may mean another schema on the target; grant the mirror read access to the topic's subjects, such as ${topic}-${part}, ` +
   `or, if these bytes are no id of that registry, add ${topic}-${part} to schemas.ids.never`
