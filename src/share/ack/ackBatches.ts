@@ -16,17 +16,18 @@ export interface AckBatch {
   readonly firstOffset: number
   lastOffset: number
   /** One entry for the whole range, or one for each offset. */
-  acknowledgeTypes: ReadonlyArray<number>
+  acknowledgeTypes: Array<number>
 }
 
 /** Encoded size of a batch without its types: two offsets, the array length and the tagged field count. */
 const BATCH_OVERHEAD = 18
 
-const expandTypes = (batch: AckBatch): ReadonlyArray<number> => {
-  const count = batch.lastOffset - batch.firstOffset + 1
-  return batch.acknowledgeTypes.length === count
-    ? batch.acknowledgeTypes
-    : new Array<number>(count).fill(batch.acknowledgeTypes[0] as number)
+/** Extends a batch to `last` with a type for each offset. It appends, because a compacted topic has thousands of short ranges. */
+const appendTypes = (batch: AckBatch, type: number, last: number): void => {
+  const { acknowledgeTypes: types, firstOffset } = batch
+  while (types.length <= batch.lastOffset - firstOffset) types.push(types[0] as number)
+  while (types.length <= last - firstOffset) types.push(type)
+  batch.lastOffset = last
 }
 
 /**
@@ -44,8 +45,7 @@ export const ackBatches = (ranges: Iterable<OffsetRange & { readonly type: WireA
     } else if (end.acknowledgeTypes.length === 1 && end.acknowledgeTypes[0] === type) {
       end.lastOffset = range.last
     } else if (expansionCost(end) + (range.last - range.first + 1) <= BATCH_OVERHEAD + 1) {
-      end.acknowledgeTypes = [...expandTypes(end), ...expandTypes(next)]
-      end.lastOffset = range.last
+      appendTypes(end, type, range.last)
     } else out.push(next)
   }
   return out
