@@ -44,6 +44,11 @@ export class TopicMatches {
     if (path.current === "missed") path.current = "excused"
   }
 
+  /** The record has turned out to be invalid, so it counts for nothing. */
+  discardRecord(): void {
+    for (const path of this.paths) path.current = "missed"
+  }
+
   endRecord(): void {
     this.records++
     for (const path of this.paths) {

@@ -8,7 +8,7 @@ import * as limits from "../../../src/config/limits.ts"
 import { parseConfig, resolveConfig } from "../../../src/config/load.ts"
 import { makePatternFinder } from "../../../src/config/pattern.ts"
 import { type ConfigError, MAX_PROBLEMS } from "../../../src/config/problems.ts"
-import { MAX_MASK_DEPTH } from "../../../src/mirror/transforms/maskJson.ts"
+import { MAX_MASK_DEPTH } from "../../../src/mirror/transforms/maskWriter.ts"
 import { CLUSTERS, minimal, type Plain } from "../../kit/configFile.ts"
 
 const times = <A>(count: number, make: (n: number) => A): Array<A> => Array.from({ length: count }, (_, n) => make(n))

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { JsonScanner } from "../../../../src/mirror/transforms/jsonScanner.ts"
+import { isPlainOrList, skipSpace, skipValue } from "../../../../src/mirror/transforms/jsonScanner.ts"
 
 describe("the JSON scanner", () => {
   it.each([
@@ -12,11 +12,10 @@ describe("the JSON scanner", () => {
     [`{"a": {"b": "}"}}`, false]
   ])("takes %s as one value (plain or a flat list: %s)", (value, isPlain) => {
     for (const after of [",", " ", "]", "}"]) {
-      const scanner = new JsonScanner(` \n${value}${after}`)
-      assert.strictEqual(scanner.takeSpace(), " \n")
-      assert.strictEqual(scanner.isAtPlainOrList, isPlain)
-      assert.strictEqual(scanner.takeValue(), value)
-      assert.strictEqual(scanner.next, after)
+      const bytes = Buffer.from(` \n${value}${after}`)
+      assert.strictEqual(skipSpace(bytes, 0), 2)
+      assert.strictEqual(isPlainOrList(bytes, 2), isPlain)
+      assert.strictEqual(skipValue(bytes, 2), bytes.length - 1)
     }
   })
 })
