@@ -3,99 +3,12 @@ import { Effect, Latch, Predicate } from "effect"
 import type { CallSettings } from "../../config/transforms.ts"
 import { monotonicMs } from "../../kafka/wire/retry.ts"
 import type { Transform, TransformRecord } from "./api.ts"
-import type { ApplyStep, Header, MirrorRecord, TransformStep } from "./transform.ts"
+import { CallContext } from "./callContext.ts"
+import type { ApplyStep, MirrorRecord, TransformStep } from "./transform.ts"
 import type { WrapThrown } from "./userErrors.ts"
+import { fromUser, toUser } from "./userRecord.ts"
 
-// Converts a record for a user's transform, and checks and converts the result. No error quotes the result.
-
-/** A hidden property of each header, which preserves a key that is not UTF-8. */
-const raw = Symbol("raw header key")
-
-/** The user may keep or modify the copy. The original buffer is reused for retries, and later for other fetch responses. */
-const copyBytes = (bytes: Buffer | null): Buffer | null => bytes === null ? null : Buffer.from(bytes)
-
-export const toUser = (record: MirrorRecord): TransformRecord => ({
-  topic: record.topic,
-  partition: record.partition,
-  offset: record.offset,
-  timestamp: Number(record.timestamp),
-  key: copyBytes(record.key),
-  value: copyBytes(record.value),
-  headers: record.headers.map((h) => ({ key: h.key.toString("utf8"), value: copyBytes(h.value), [raw]: h.key }))
-})
-
-const describeType = (value: unknown): string => {
-  if (Predicate.isPromiseLike(value)) return "a promise without await"
-  return typeof value === "object" ? "an object" : value === undefined ? "nothing" : `a ${typeof value}`
-}
-
-/** Copies any buffer but the `given` one, because the user may reuse it before the lane has encoded the record. */
-const asBytes = (value: unknown, field: string, given?: Uint8Array | null): Buffer | null => {
-  if (value === null) return null
-  if (value === given && Buffer.isBuffer(value)) return value
-  if (value instanceof Uint8Array) return Buffer.from(value)
-  if (typeof value === "string") return Buffer.from(value, "utf8")
-  throw new TypeError(`returned ${describeType(value)} as ${field}; expected a Buffer, a string or null`)
-}
-
-const asHeader = (header: unknown): Header => {
-  if (typeof header !== "object" || header === null || !("key" in header) || typeof header.key !== "string") {
-    throw new TypeError("returned a header that is not { key: string, value: Buffer | null }")
-  }
-  const original = raw in header ? header[raw] : undefined
-  const key = Buffer.isBuffer(original) && original.toString("utf8") === header.key
-    ? original
-    : Buffer.from(header.key, "utf8")
-  const value = "value" in header ? header.value : null
-  return { key, value: asBytes(value ?? null, "a header's value") }
-}
-
-/** A timestamp beyond 64 bits would fail the whole batch. It is rejected here, where the error can name the transform. */
-const asTimestamp = (value: unknown): bigint => {
-  if (typeof value === "number" && Math.abs(value) < 2 ** 63) return BigInt(Math.trunc(value))
-  throw new TypeError(
-    `returned ${describeType(value)} as the timestamp; expected milliseconds since 1970, within 64 bits`
-  )
-}
-
-/**
- * Describes a result that is not a record, or returns null if it is one. An unrelated object, such as a bare new value, must be
- * rejected: it would leave every field unchanged, so data that the transform should mask would be mirrored unmasked.
- */
-const describeNonRecord = (result: unknown, given: TransformRecord): string | null => {
-  if (typeof result !== "object" || result === null) return describeType(result)
-  if (Array.isArray(result)) return "a list"
-  if (ArrayBuffer.isView(result)) return "bytes"
-  const fields = Object.keys(result)
-  const known = fields.filter((field) => Object.hasOwn(given, field))
-  if (known.length === 0) return "an object with no record field"
-  // A payload can have a field such as `timestamp` by chance. Its field names are data, so the message omits them.
-  return known.length < fields.length && !known.includes("value") ? "an object with unknown fields and no value" : null
-}
-
-export const fromUser = (result: unknown, record: MirrorRecord, given: TransformRecord): MirrorRecord | null => {
-  if (result === null) return null
-  const what = describeNonRecord(result, given)
-  if (what !== null) throw new TypeError(`returned ${what}; expected a record or null`)
-  const next = { ...given, ...(result as Partial<TransformRecord>) }
-  if (typeof next.topic !== "string" || next.topic === "") {
-    throw new TypeError("returned a record whose topic is empty or not a string")
-  }
-  if (!Array.isArray(next.headers)) throw new TypeError("returned headers that are not a list")
-  // An unchanged timestamp keeps its full 64-bit precision.
-  const timestamp = next.timestamp === given.timestamp && given.timestamp === Number(record.timestamp)
-    ? record.timestamp
-    : asTimestamp(next.timestamp)
-  return {
-    topic: next.topic,
-    partition: record.partition,
-    offset: record.offset,
-    timestamp,
-    key: asBytes(next.key ?? null, "the key", given.key),
-    value: asBytes(next.value ?? null, "the value", given.value),
-    headers: next.headers.map(asHeader)
-  }
-}
+export type CalledTransform = (record: TransformRecord, context: CallContext) => ReturnType<Transform>
 
 class CallAborted extends Error {
   override readonly name = "CallAborted"
@@ -106,13 +19,13 @@ const FLOW_ENDED = "the flow has ended"
 
 interface PendingCall {
   readonly deadlineMs: number
-  readonly controller: AbortController
+  readonly context: CallContext
   readonly reject: (error: Error) => void
 }
 
 /** Closing the scope aborts the calls in progress and fails later ones, so that none uses the resources of a closed module. */
 export const openCaller = Effect.fnUntraced(function*(
-  transform: Transform,
+  transform: CalledTransform,
   { params, timeoutMs }: CallSettings,
   wrapThrown: WrapThrown
 ) {
@@ -127,7 +40,7 @@ export const openCaller = Effect.fnUntraced(function*(
     inProgress.delete(call)
     // This comes first, because the error with which the transform reacts to the signal is not retriable.
     call.reject(error)
-    call.controller.abort(error)
+    CallContext.abort(call.context, error)
   }
 
   const abortOverdue = Effect.suspend(() => {
@@ -140,43 +53,36 @@ export const openCaller = Effect.fnUntraced(function*(
     return hasCalls.await
   })
 
-  const awaitResult = (
-    result: PromiseLike<unknown>,
-    controller: AbortController,
-    record: MirrorRecord
-  ): Promise<unknown> => {
-    const { promise, reject, resolve } = Promise.withResolvers<unknown>()
-    const call = { deadlineMs: monotonicMs(clock) + timeoutMs, controller, reject }
-    inProgress.add(call)
-    hasCalls.openUnsafe()
-    const fail = (thrown: unknown): void => {
-      if (inProgress.has(call)) reject(wrapThrown(thrown, record))
-    }
-    void Promise.resolve(result).then(resolve, fail).then(() => inProgress.delete(call))
-    return promise
-  }
+  const awaitResult = (result: PromiseLike<unknown>, context: CallContext, record: MirrorRecord, given: TransformRecord) =>
+    new Promise<MirrorRecord | null>((resolve, reject) => {
+      const call = { deadlineMs: monotonicMs(clock) + timeoutMs, context, reject }
+      inProgress.add(call)
+      hasCalls.openUnsafe()
+      const succeed = (settled: unknown): void => {
+        try {
+          if (inProgress.delete(call)) resolve(fromUser(settled, record, given))
+        } catch (invalid) {
+          reject(invalid)
+        }
+      }
+      Promise.resolve(result).then(succeed, (thrown: unknown) => {
+        if (inProgress.delete(call)) reject(wrapThrown(thrown, record))
+      })
+    })
 
   const apply: ApplyStep = (record) => {
     if (isClosed) throw new CallAborted(FLOW_ENDED)
     const view = toUser(record)
     // The user may mutate the record, so a copy is kept for comparison.
-    const before = { ...view }
-    const controller = new AbortController()
+    const given = { ...view }
+    const context = new CallContext(params)
     let result: ReturnType<Transform>
     try {
-      result = transform(view, {
-        params,
-        // Node creates a controller's signal on first use, which costs more than a simple transform.
-        get signal() {
-          return controller.signal
-        }
-      })
+      result = transform(view, context)
     } catch (thrown) {
       throw wrapThrown(thrown, record)
     }
-    return Predicate.isPromiseLike(result)
-      ? awaitResult(result, controller, record).then((settled) => fromUser(settled, record, before))
-      : fromUser(result, record, before)
+    return Predicate.isPromiseLike(result) ? awaitResult(result, context, record, given) : fromUser(result, record, given)
   }
 
   yield* Effect.forkScoped(Effect.forever(abortOverdue))

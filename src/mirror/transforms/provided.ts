@@ -1,6 +1,8 @@
 /** The transforms that a program which embeds onceover passes in code. */
-import { Context, Effect, Layer, Option } from "effect"
+import { Cause, Context, Effect, type Exit, Layer, Option } from "effect"
 import type { Transform, TransformContext, TransformRecord, TransformResult } from "./api.ts"
+import { CallContext } from "./callContext.ts"
+import type { CalledTransform } from "./calls.ts"
 import { TransformError } from "./parameters.ts"
 
 /** A transform that may also return an Effect. The Effect is interrupted when the context's signal is aborted. */
@@ -10,17 +12,28 @@ export type ProvidedTransform<R = never> = (
 ) => ReturnType<Transform> | Effect.Effect<TransformResult, unknown, R>
 
 /** Each transform is a service of its own, so that layers which provide different ones can be merged. */
-const keyOf = (name: string) => Context.Service<Transform>(`onceover/ProvidedTransform/${name}`)
+const keyOf = (name: string) => Context.Service<CalledTransform>(`onceover/ProvidedTransform/${name}`)
+
+const unwrapExit = (exit: Exit.Exit<TransformResult, unknown>): TransformResult => {
+  if (exit._tag === "Failure") throw Cause.squash(exit.cause)
+  return exit.value
+}
 
 /** Supplies, by name, transforms that the file declares with `transforms.NAME.type: provided`. */
 export const provideTransforms = <R = never>(
   transforms: Readonly<Record<string, ProvidedTransform<R>>>
 ): Layer.Layer<never, never, R> =>
   Layer.effectContext(Effect.map(Effect.context<R>(), (services) => {
-    const run = Effect.runPromiseWith(services)
-    const adapt = (transform: ProvidedTransform<R>): Transform => (record, context) => {
+    const run = Effect.runForkWith(services)
+    const adapt = (transform: ProvidedTransform<R>): CalledTransform => (record, context) => {
       const result = transform(record, context)
-      return Effect.isEffect(result) ? run(result, { signal: context.signal }) : result
+      if (!Effect.isEffect(result)) return result
+      // `runPromise` would cost a signal and a promise, also for an Effect that never waits.
+      const fiber = run(result)
+      const exit = fiber.pollUnsafe()
+      if (exit !== undefined) return unwrapExit(exit)
+      CallContext.onAbort(context, () => fiber.interruptUnsafe())
+      return new Promise<Exit.Exit<TransformResult, unknown>>((resolve) => fiber.addObserver(resolve)).then(unwrapExit)
     }
     return Context.mergeAll(
       ...Object.entries(transforms).map(([name, transform]) => Context.make(keyOf(name), adapt(transform)))

@@ -57,7 +57,7 @@ describe("a user's transform", () => {
         assert.match(world.lines.join(), /failed: .*offset 1: did not complete .* after 1 retry/)
         assert.strictEqual(interrupted, 2)
 
-        yield* mirror(world, DEAD_LETTERS).pipe(hangingAt(1))
+        yield* mirror(world, { ...DEAD_LETTERS, "errors.deadletterqueue.content": "record" }).pipe(hangingAt(1))
         assert.deepStrictEqual([readValues(world), world.values("dead")], [["a!", "c!"], ["b"]])
         for (const at of [1, -1]) {
           const { equal, partition } = yield* verify(world, DEAD_LETTERS).pipe(hangingAt(at))

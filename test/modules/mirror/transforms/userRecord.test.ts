@@ -1,5 +1,5 @@
 import { assert, it } from "vitest"
-import { fromUser, toUser } from "../../../../src/mirror/transforms/calls.ts"
+import { fromUser, toUser } from "../../../../src/mirror/transforms/userRecord.ts"
 
 const RECORD = { topic: "t", partition: 0, offset: 0, timestamp: 1n, key: null, value: Buffer.from("v"), headers: [] }
 
@@ -12,6 +12,12 @@ it.each([Buffer.of(1), Uint8Array.of(1)])("a transform may reuse the buffer that
 it("the value that a transform was given is not copied again", () => {
   const given = toUser(RECORD)
   assert.strictEqual(fromUser(given, RECORD, given)?.value, given.value)
+})
+
+it("the memory of a record's buffers holds nothing else", () => {
+  const headers = [{ key: Buffer.from("h"), value: Buffer.from("x") }]
+  const { headers: [header], key, value } = toUser({ ...RECORD, key: Buffer.from("k"), headers })
+  for (const part of [key, value, header?.value]) assert.strictEqual(String(Buffer.from(part!.buffer)), "kvx")
 })
 
 it.each<[unknown, RegExp]>([

@@ -1,0 +1,133 @@
+/** Converts a record for a user's transform, and checks and converts the result. No error quotes the result. */
+import { Predicate } from "effect"
+import type { TransformHeader, TransformRecord } from "./api.ts"
+import type { Header, MirrorRecord } from "./transform.ts"
+
+interface HeaderKey {
+  readonly text: string
+  readonly bytes: Buffer
+}
+
+/** A hidden property of each header, which preserves a key that is not UTF-8. */
+const raw = Symbol("raw header key")
+
+type GivenHeader = TransformHeader & { readonly [raw]?: HeaderKey }
+
+/** By position in the list of headers. Consecutive records mostly have the same keys, which are then decoded once. */
+const lastKeys: Array<HeaderKey> = []
+const MAX_LAST_KEYS = 32
+
+const hasBytes = ({ bytes }: HeaderKey, key: Buffer): boolean => {
+  if (bytes.length !== key.length) return false
+  for (let n = 0; n < key.length; n++) if (bytes[n] !== key[n]) return false
+  return true
+}
+
+const decodeKey = (key: Buffer, position: number): HeaderKey => {
+  const last = lastKeys[position]
+  if (last !== undefined && hasBytes(last, key)) return last
+  const decoded = { text: key.toString("utf8"), bytes: Buffer.from(key) }
+  if (position < MAX_LAST_KEYS) lastKeys[position] = decoded
+  return decoded
+}
+
+/**
+ * The user may keep or modify the copy. The original bytes are reused for retries, and later for other records. All parts share
+ * one allocation, which holds nothing else, so no other record can be reached through a part's `buffer`.
+ */
+export const toUser = ({ headers, key, offset, partition, timestamp, topic, value }: MirrorRecord): TransformRecord => {
+  let size = (key?.length ?? 0) + (value?.length ?? 0)
+  for (const header of headers) size += header.value?.length ?? 0
+  const memory = Buffer.allocUnsafeSlow(size)
+  let used = 0
+  const copy = (bytes: Buffer | null): Buffer | null => {
+    if (bytes === null) return null
+    memory.set(bytes, used)
+    return memory.subarray(used, used += bytes.length)
+  }
+  const toHeader = (header: Header, position: number): GivenHeader => {
+    const decoded = decodeKey(header.key, position)
+    return { key: decoded.text, value: copy(header.value), [raw]: decoded }
+  }
+  return {
+    topic,
+    partition,
+    offset,
+    timestamp: Number(timestamp),
+    key: copy(key),
+    value: copy(value),
+    headers: headers.map(toHeader)
+  }
+}
+
+const describeType = (value: unknown): string => {
+  if (Predicate.isPromiseLike(value)) return "a promise without await"
+  return typeof value === "object" ? "an object" : value === undefined ? "nothing" : `a ${typeof value}`
+}
+
+/** Copies any buffer but the `given` one, because the user may reuse it before the lane has encoded the record. */
+const asBytes = (value: unknown, field: string, given?: Uint8Array | null): Buffer | null => {
+  if (value === null) return null
+  if (value === given && Buffer.isBuffer(value)) return value
+  if (value instanceof Uint8Array) return Buffer.from(value)
+  if (typeof value === "string") return Buffer.from(value, "utf8")
+  throw new TypeError(`returned ${describeType(value)} as ${field}; expected a Buffer, a string or null`)
+}
+
+const asHeader = (header: unknown): Header => {
+  if (typeof header !== "object" || header === null || !("key" in header) || typeof header.key !== "string") {
+    throw new TypeError("returned a header that is not { key: string, value: Buffer | null }")
+  }
+  const original = (header as GivenHeader)[raw]
+  const key = original?.text === header.key ? original.bytes : Buffer.from(header.key, "utf8")
+  const value = "value" in header ? header.value : null
+  return { key, value: asBytes(value ?? null, "a header's value") }
+}
+
+/** A timestamp beyond 64 bits would fail the whole batch. It is rejected here, where the error can name the transform. */
+const asTimestamp = (value: unknown): bigint => {
+  if (typeof value === "number" && Math.abs(value) < 2 ** 63) return BigInt(Math.trunc(value))
+  throw new TypeError(
+    `returned ${describeType(value)} as the timestamp; expected milliseconds since 1970, within 64 bits`
+  )
+}
+
+/**
+ * Describes a result that is not a record, or returns null if it is one. An unrelated object, such as a bare new value, must be
+ * rejected: it would leave every field unchanged, so data that the transform should mask would be mirrored unmasked.
+ */
+const describeNonRecord = (result: unknown, given: TransformRecord): string | null => {
+  if (typeof result !== "object" || result === null) return describeType(result)
+  if (Array.isArray(result)) return "a list"
+  if (ArrayBuffer.isView(result)) return "bytes"
+  const fields = Object.keys(result)
+  if (fields.includes("value")) return null
+  const known = fields.filter((field) => Object.hasOwn(given, field))
+  if (known.length === 0) return "an object with no record field"
+  // A payload can have a field such as `timestamp` by chance. Its field names are data, so the message omits them.
+  return known.length < fields.length ? "an object with unknown fields and no value" : null
+}
+
+export const fromUser = (result: unknown, record: MirrorRecord, given: TransformRecord): MirrorRecord | null => {
+  if (result === null) return null
+  const what = describeNonRecord(result, given)
+  if (what !== null) throw new TypeError(`returned ${what}; expected a record or null`)
+  const next = { ...given, ...(result as Partial<TransformRecord>) }
+  if (typeof next.topic !== "string" || next.topic === "") {
+    throw new TypeError("returned a record whose topic is empty or not a string")
+  }
+  if (!Array.isArray(next.headers)) throw new TypeError("returned headers that are not a list")
+  // An unchanged timestamp keeps its full 64-bit precision.
+  const timestamp = next.timestamp === given.timestamp && given.timestamp === Number(record.timestamp)
+    ? record.timestamp
+    : asTimestamp(next.timestamp)
+  return {
+    topic: next.topic,
+    partition: record.partition,
+    offset: record.offset,
+    timestamp,
+    key: asBytes(next.key ?? null, "the key", given.key),
+    value: asBytes(next.value ?? null, "the value", given.value),
+    headers: next.headers.map(asHeader)
+  }
+}
