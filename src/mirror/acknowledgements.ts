@@ -10,6 +10,7 @@ import type { ProducerError } from "../txn/producer/produceErrors.ts"
 import { bufferPool } from "../util/bufferPool.ts"
 import { fromOffsets, intersect, type OffsetRange, rangeSet, size, subtract } from "../util/offsetRanges.ts"
 import { type Delivery, deliveryWithin, type OffsetAck, type OffsetAckType } from "./sources/delivery.ts"
+import { UserCodeError } from "./transforms/userErrors.ts"
 import type { LaneContext } from "./laneContext.ts"
 import { type CompletedUnit, groupByDelivery, type LaneTransaction, mergeAsAccepted } from "./laneTransaction.ts"
 
@@ -119,7 +120,9 @@ export const chooseAcknowledger = <E>(lane: LaneContext<E>): Acknowledger =>
 
 const reportDiverted = <E>({ options }: LaneContext<E>, { delivery, diverted }: CompletedUnit): void => {
   const report = options.deadLetter === null ? options.events.skipped : options.events.deadLettered
-  for (const same of Map.groupBy(diverted, ({ error }) => error.message).values()) {
+  // The message of a user's error takes a formatted stack, so one of each class is read.
+  const byCause = Map.groupBy(diverted, ({ error }) => error instanceof UserCodeError ? error.name : error.message)
+  for (const same of byCause.values()) {
     if (same[0] !== undefined) report(delivery, fromOffsets(same.map(({ offset }) => offset)), same[0].error)
   }
 }
