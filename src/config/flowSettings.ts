@@ -129,7 +129,7 @@ export const readSettings = {
     "The number of lanes that this process runs for the flow. Each lane is one member of the flow's group, with its own producers. One lane is often enough, because a lane keeps fetching and producing while it commits, and because all lanes of a process share one CPU core. More lanes help when the network latency to a cluster is high."
   ).field("tasksMax", { processes: "may-differ", reverse: "same" }),
   "max.in.flight.bytes": integer(1_048_576, 1_099_511_627_776, "bytes").default(33_554_432).about(
-    "The maximum size of the records that one process has fetched for the flow but not yet acknowledged on the source, summed over the process's lanes. At this limit, the lanes stop fetching until they have acknowledged some records. In share mode, they keep renewing the locks on the records that they hold."
+    "The maximum size of the records that one process has fetched for the flow but not yet acknowledged on the source, summed over the process's lanes. At this limit, the lanes stop fetching until they have acknowledged some records. In share mode, they keep renewing the locks on the records that they hold. Several flows of a process may each get less, because they share one [memory budget](performance.md#memory)."
   ).field("maxInFlightBytes", { processes: "may-differ", reverse: "same" }),
   "max.bytes.per.second": integer(1_024, 1_099_511_627_776, "bytes").optional("no limit").about(
     "Limits the compressed bytes per second that one process writes to the flow's target topics. If several topics have a backlog, each of them gets an equal share of this rate. See [tuning](../guides/troubleshooting.md#rates-and-quotas)."

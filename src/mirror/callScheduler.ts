@@ -2,6 +2,8 @@
  * Calls a user's transforms in the background. The lane never waits for a call: it copies the records that have an outcome,
  * and returns to the others later. So a slow call keeps no transaction open, and holds up only its own partition.
  *
+ * Calls that are quick and wait for nothing need none of this, so the lane makes them while it copies (inlineCalls.ts).
+ *
  * Partitions share the lane's `concurrency`, and take turns. If every call in progress is slow, a partition without a call
  * may start one above that limit, or a single hanging call would stop a lane that has the default of 1.
  *
@@ -13,90 +15,28 @@ import { isUserCode, readCallSettings } from "../config/transforms.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
 import { monotonicMs } from "../kafka/wire/retry.ts"
+import { bufferBytesOf, type MemoryShare, WHOLE_BUDGET } from "../util/memoryBudget.ts"
 import { contains, type RangeSet, rangeSet, size, subtract } from "../util/offsetRanges.ts"
 import { copyDelivery } from "./copy/copy.ts"
 import type { CopiedDelivery, CopyRules } from "./copy/copyUnit.ts"
-import { type Delivery, deliveryBelow, firstOffsetOf } from "./sources/delivery.ts"
-import type { TransformOutcome } from "./transforms/transform.ts"
+import { type Delivery, deliveryBelow, deliveryFrom, firstOffsetOf } from "./sources/delivery.ts"
+import type { MirrorRecord, TransformOutcome } from "./transforms/transform.ts"
+import { CallRate, ROUND_MS, SLICE_MS } from "./callRate.ts"
 import { type CallRetry, type CallRules, DeliveryCalls, isTemporaryFailure } from "./deliveryCalls.ts"
-
-// Measures a lane's transform calls, so that a share group member acquires one round of work and leaves the rest to others,
-// and so that the lane spares a service that is down.
-
-/** The work between two commits. A shorter round would spend more of its time on the commit. */
-export const ROUND_MS = 400
-/** The records to acquire for each concurrent call while the rate is unknown. */
-const INITIAL_RECORDS = 16
-/** Lets several members have a round within the 4,000 record locks that brokers allow a partition by default. */
-const MAX_ROUND_RECORDS = 1_000
-/** The most rounds that a member acquires at once. */
-const MAX_ROUNDS = 5
-/** No broker lets a partition have more records in flight, so a transform that does this many in a round needs no limit. */
-const UNLIMITED_RECORDS = 10_000
-/** The mean follows about this many calls. */
-const AVERAGED_CALLS = 64
-/** The share of failures follows about this many calls. */
-const FAILURE_CALLS = 8
-/** The time between calls while all of them fail. */
-const MAX_INTERVAL_MS = 1_000
-
-export class CallRate {
-  readonly #concurrency: number
-  #calls = 0
-  #meanMs = 0
-  #failedShare = 0
-
-  constructor(concurrency: number) {
-    this.#concurrency = concurrency
-  }
-
-  /** A call counts as at most one round, so that one that hung does not distort the mean for long. */
-  add(tookMs: number, hasFailed: boolean): void {
-    this.#failedShare += (Number(hasFailed) - this.#failedShare) / FAILURE_CALLS
-    if (hasFailed) return
-    this.#calls = Math.min(this.#calls + 1, AVERAGED_CALLS)
-    this.#meanMs += (Math.min(tookMs, ROUND_MS) - this.#meanMs) / this.#calls
-  }
-
-  /** The least time between two calls that follow failures. It is 0 unless most calls fail, and a few successes bring it back there. */
-  get intervalMs(): number {
-    return MAX_INTERVAL_MS * Math.max(0, 2 * this.#failedShare - 1) ** 3
-  }
-
-  get #roundRecords(): number {
-    return this.#concurrency * (this.#calls === 0 ? INITIAL_RECORDS : ROUND_MS / this.#meanMs)
-  }
-
-  /** True if one round takes a member's share of the record locks. A second delivery would get only the few that are left. */
-  get isLockBound(): boolean {
-    return this.#roundRecords >= MAX_ROUND_RECORDS
-  }
-
-  /**
-   * How many records the lane should acquire at once; null if it need not limit them. Members commit a partition one after
-   * another. If finished records wait for that, the commits are the bottleneck, so each has to cover more records.
-   */
-  computeLimit(finishedRecords: number): number | null {
-    const round = this.#roundRecords
-    if (round >= UNLIMITED_RECORDS) return null
-    const limit = Math.min(round + finishedRecords, MAX_ROUNDS * round, MAX_ROUND_RECORDS)
-    return Math.max(this.#concurrency, Math.floor(limit))
-  }
-}
+import { InlineCalls, type StartedCall } from "./inlineCalls.ts"
 
 /** A call that has taken this long no longer keeps other partitions waiting. */
 export const SLOW_CALL_MS = 1_000
 /** How long one partition comes first. A turn of one call would slow every partition down to the slowest one. */
 const TURN_MS = 200
-/** How long calls that never wait for I/O may keep the event loop. */
-const SLICE_MS = 10
 /** How often the lane checks whether unfinished records have been skipped, or mirrored by another lane. */
 const RECHECK_MS = 2_000
 /** For each surplus delivery of a partition, the lane waits this long before it fetches another. */
 const FETCH_BACKOFF_MS = 1_000
-/** The deliveries of a lane share this much memory for their outcomes, but each may use `MIN_OUTCOME_BYTES`. */
+/** The deliveries of a lane share at most this much memory for their outcomes. */
 const MAX_OUTCOME_BYTES = 8 * 1024 * 1024
-const MIN_OUTCOME_BYTES = 64 * 1024
+/** Each delivery may use this much for its outcomes, and again for the records that it has decompressed. */
+const MIN_DELIVERY_BYTES = 64 * 1024
 
 interface PartitionCalls extends TopicPartition {
   /** In offset order. */
@@ -114,12 +54,13 @@ const countRetries = ({ deliveries }: PartitionCalls): number =>
 /** How a lane runs its transforms. The methods are documented in `CallScheduler`. */
 export type TransformRunner = Pick<
   CallScheduler,
-  "copy" | "findLastingRetry" | "forget" | "has" | "isBusy" | "mayTakeLong"
+  "copy" | "findLastingRetry" | "forget" | "has" | "isBusy" | "isRoundOver" | "mayTakeLong"
 >
 
 /** Built-in transforms run while a delivery is copied, so no call is ever left in progress. */
 export const INLINE_RUNNER: TransformRunner = {
   mayTakeLong: false,
+  isRoundOver: false,
   copy: copyDelivery,
   findLastingRetry: () => undefined,
   forget: () => {},
@@ -137,6 +78,8 @@ export class CallScheduler {
   /** True if records may stay in the queue for long while they are transformed. */
   readonly mayTakeLong: boolean = true
   readonly #rate: CallRate
+  readonly #inline: InlineCalls
+  readonly #memory: MemoryShare
   readonly #clock: Clock.Clock
   readonly #concurrency: number
   readonly #partitions = new Map<string, PartitionCalls>()
@@ -153,10 +96,22 @@ export class CallScheduler {
   #sliceEndMs: number | null = null
   #isStopped = false
 
-  constructor(clock: Clock.Clock, concurrency: number) {
+  constructor(clock: Clock.Clock, concurrency: number, memory = WHOLE_BUDGET) {
+    this.#memory = memory
     this.#clock = clock
     this.#concurrency = concurrency
     this.#rate = new CallRate(concurrency)
+    this.#inline = new InlineCalls(clock, this.#rate)
+  }
+
+  /** True if the next copy would make its own calls. */
+  get callsInline(): boolean {
+    return !this.#isStopped && this.#rate.isQuick && this.isIdle
+  }
+
+  /** True if the lane has spent so long in inline calls that it should commit before it copies more. */
+  get isRoundOver(): boolean {
+    return !this.#isStopped && this.#inline.isRoundOver
   }
 
   /** True if no call is in progress or waits to start. */
@@ -213,12 +168,29 @@ export class CallScheduler {
   readonly copy = async (delivery: Delivery, rules: CopyRules): Promise<CopiedDelivery> => {
     const { chain } = rules
     if (chain === null || delivery.ranges.length === 0) return copyDelivery(delivery, rules)
+    if (this.callsInline && !this.has(delivery)) return this.#copyInline(delivery, { ...rules, chain })
     const { outcomeAt } = this.request(delivery, { ...rules, chain })
     if (!this.isDue(delivery)) return copyNothing(delivery)
     const copied = await copyDelivery(delivery, { ...rules, outcomeAt })
     const { failures, stoppedAt } = copied
     const isUnfinished = stoppedAt !== null && failures.at(-1)?.original.offset !== stoppedAt
     this.forget(delivery, rangeSet((isUnfinished ? deliveryBelow(delivery, stoppedAt) : delivery).ranges))
+    return copied
+  }
+
+  async #copyInline(delivery: Delivery, rules: CopyRules & CallRules): Promise<CopiedDelivery> {
+    this.forget(delivery, rangeSet(delivery.ranges))
+    const { copied, handover } = await this.#inline.copy(delivery, rules)
+    if (handover === null || copied.stoppedAt === null || this.#isStopped) return copied
+    const rest = deliveryFrom(delivery, copied.stoppedAt)
+    if (handover !== "slow") {
+      const calls = this.#add(rest, rules)
+      const partition = this.#partitions.get(partitionNameOf(rest)) as PartitionCalls
+      const record = calls.start(this.#windowBytes)
+      if (record !== undefined) this.#watch(partition, calls, record, handover)
+      this.#setDeliveries(partition, partition.deliveries)
+    }
+    this.request(rest, rules)
     return copied
   }
 
@@ -261,6 +233,7 @@ export class CallScheduler {
 
   /** Drops the deliveries that the lane has lost, and starts the calls that time has made possible. Call it in every round. */
   refresh(owns: (delivery: Delivery) => boolean): void {
+    this.#inline.beginRound()
     for (const [key, partition] of this.#partitions) {
       this.#setDeliveries(partition, partition.deliveries.filter(({ remaining }) => owns(remaining)))
       if (partition.deliveries.length === 0 && partition.running === 0) this.#partitions.delete(key)
@@ -280,10 +253,19 @@ export class CallScheduler {
   stop(): void {
     this.#isStopped = true
     this.#queue.clear()
+    this.#inline.endRound()
   }
 
   get #maxBytes(): number {
-    return Math.max(MIN_OUTCOME_BYTES, MAX_OUTCOME_BYTES / this.#deliveryCount)
+    return this.#divide(Math.min(MAX_OUTCOME_BYTES, bufferBytesOf(this.#memory)))
+  }
+
+  get #windowBytes(): number {
+    return Math.min(MAX_OUTCOME_BYTES, this.#divide(bufferBytesOf(this.#memory)))
+  }
+
+  #divide(bytes: number): number {
+    return Math.max(MIN_DELIVERY_BYTES, bytes / this.#deliveryCount)
   }
 
   /** A lane splits and narrows its deliveries, so their calls are found by the first offset. */
@@ -377,9 +359,14 @@ export class CallScheduler {
   #call(partition: PartitionCalls, calls: DeliveryCalls, startMs: number): void {
     const retry = calls.findDueRetry(startMs)
     if (retry !== undefined) retry.isRunning = true
-    const record = retry?.record ?? calls.start(this.#maxBytes)
+    const record = retry?.record ?? calls.start(this.#windowBytes)
     if (record === undefined) return this.#notify()
     if (partition.failures > 0) this.#lastProbeMs = startMs
+    this.#watch(partition, calls, record, { result: calls.rules.chain.apply(record), startMs }, retry !== undefined)
+  }
+
+  #watch(partition: PartitionCalls, calls: DeliveryCalls, record: MirrorRecord, call: StartedCall, isRetry = false): void {
+    const { result, startMs } = call
     const finish = (outcome: TransformOutcome, slots: number): void => {
       const nowMs = monotonicMs(this.#clock)
       const hasFailed = isTemporaryFailure(outcome)
@@ -387,10 +374,9 @@ export class CallScheduler {
       partition.failures = hasFailed ? partition.failures + 1 : 0
       calls.finish(record, outcome, nowMs)
       // The end of a retry lets the partition continue.
-      if (retry !== undefined) this.#setDeliveries(partition, partition.deliveries)
+      if (isRetry) this.#setDeliveries(partition, partition.deliveries)
       if (calls.isComplete(this.#maxBytes)) this.#notify()
     }
-    const result = calls.rules.chain.apply(record)
     // No other call can progress during a synchronous one.
     if (!(result instanceof Promise)) return finish(result, this.#concurrency)
     partition.running++
@@ -411,12 +397,13 @@ export class CallScheduler {
 
 /** Returns undefined if the flow has only built-in transforms, or none. */
 export const makeCallScheduler = (
-  { transforms }: ResolvedFlow
+  { transforms }: ResolvedFlow,
+  memory: MemoryShare
 ): Effect.Effect<CallScheduler | undefined, never, Scope.Scope> => {
   const limits = transforms.filter(isUserCode).map((spec) => readCallSettings(spec).concurrency)
   if (limits.length === 0) return Effect.undefined
   return Effect.acquireRelease(
-    Effect.clockWith((clock) => Effect.succeed(new CallScheduler(clock, Math.max(...limits)))),
+    Effect.clockWith((clock) => Effect.succeed(new CallScheduler(clock, Math.max(...limits), memory))),
     (calls) => Effect.sync(() => calls.stop())
   )
 }

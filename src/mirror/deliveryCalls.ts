@@ -2,15 +2,16 @@
  * The transform calls for one delivery: the records that still need a call or a retry, and the outcomes that the lane has not
  * copied yet.
  */
-import { BatchTooLarge } from "../kafka/wire/batch/compression.ts"
-import { iterateRecords } from "../kafka/wire/batch/records.ts"
+import { RawRecords } from "../kafka/wire/batch/rawRecords.ts"
+import { Scratch } from "../kafka/wire/batch/scratch.ts"
 import { contains, overlaps, type RangeSet, rangeSet, subtract } from "../util/offsetRanges.ts"
-import { copyRecord } from "./copy/reencode.ts"
+import { readRecord } from "./copy/reencode.ts"
 import {
   type DeliveredBatch,
   type Delivery,
   deliveryWithin,
   detachBatch,
+  firstOffsetOf,
   lastOffsetOf,
   spanOf
 } from "./sources/delivery.ts"
@@ -27,10 +28,10 @@ export interface CallRules {
 /** The approximate memory of an outcome's objects. */
 const OUTCOME_BYTES = 500
 
-/** A batch stays decompressed during its calls only up to this size. */
-const OPEN_BYTES = 1024 * 1024
+/** A window is decompressed and copied synchronously, so all deliveries share this. */
+const scratch = new Scratch()
 
-/** Stands for the next records of a larger batch, which are not read until a call can start. */
+/** Takes the place of the next window's records, which are not decompressed until a call can start. */
 const UNREAD = "unread"
 type NextRecord = MirrorRecord | typeof UNREAD
 
@@ -73,7 +74,7 @@ export class DeliveryCalls {
   readonly #retries = new Map<number, CallRetry>()
   #ranges: RangeSet
   #next: NextRecord | undefined
-  #windowBytes = OPEN_BYTES
+  #windowBytes = 0
   #running = 0
   #bytes = 0
   #readyAtMs = Infinity
@@ -130,9 +131,12 @@ export class DeliveryCalls {
     return this.#readyAtMs
   }
 
-  /** Returns the record for the next call, or undefined if a large batch turns out to have none. Requires `canStart`. */
-  start(maxBytes: number): MirrorRecord | undefined {
-    this.#windowBytes = Math.max(OPEN_BYTES, maxBytes)
+  /**
+   * Returns the record for the next call, or undefined if the batches turn out to have none. Requires `canStart`.
+   * `windowBytes` limits the records that stay decompressed.
+   */
+  start(windowBytes: number): MirrorRecord | undefined {
+    this.#windowBytes = windowBytes
     while (this.#next === UNREAD) this.#next = this.#records.next().value
     const record = this.#next
     if (record === undefined) return undefined
@@ -202,44 +206,24 @@ export class DeliveryCalls {
   }
 
   /**
-   * A large batch is decompressed again for each window of its records. That is synchronous, so the process has one such batch
-   * open at a time. A turn (`BatchDecoder`) would last for all the calls, and let a slow one hold up other partitions.
+   * A large batch is decompressed again for each window of its records. A turn (`BatchDecoder`) would last for all the calls, and
+   * let a slow one hold up other partitions.
    */
   *#readBatch(batch: DeliveredBatch): Generator<NextRecord, undefined> {
-    try {
-      return yield* this.#decode(batch, batch.baseOffset, Math.max(OPEN_BYTES, batch.view.sizeInBytes))
-    } catch (error) {
-      if (!(error instanceof BatchTooLarge)) throw error
-    }
     const last = lastOffsetOf(batch)
-    let first = batch.baseOffset
-    while (first <= last && overlaps(this.#ranges, { first, last })) {
+    let first: number | null = batch.baseOffset
+    while (first !== null && overlaps(this.#ranges, { first, last })) {
       yield UNREAD
-      const window = this.#copyWindow(batch, first)
-      first = (window.at(-1)?.offset ?? last) + 1
-      for (const record of window) if (contains(this.#ranges, record.offset)) yield record
-    }
-  }
-
-  #copyWindow(batch: DeliveredBatch, from: number): ReadonlyArray<MirrorRecord> {
-    const window: Array<MirrorRecord> = []
-    let bytes = 0
-    for (const record of this.#decode(batch, from)) {
-      window.push(copyRecord(record))
-      bytes += sizeOf({ kind: "keep", record })
-      if (bytes >= this.#windowBytes) break
-    }
-    return window
-  }
-
-  *#decode({ baseOffset, view }: DeliveredBatch, from: number, limit?: number): Generator<MirrorRecord, undefined> {
-    const { partition } = this.#delivery
-    const topic = this.rules.targetTopic
-    // The producer may have rewritten the view's base offset.
-    const shift = baseOffset - view.baseOffset
-    for (const record of iterateRecords(view, limit, from - shift)) {
-      const offset = record.offset + shift
-      if (contains(this.#ranges, offset)) yield { ...record, topic, partition, offset }
+      let records: RawRecords
+      try {
+        records = new RawRecords(batch.view, batch.baseOffset, scratch)
+        first = records.keepWindow(Math.max(first, firstOffsetOf(this)), this.#windowBytes)
+      } finally {
+        scratch.done()
+      }
+      while (records.next()) {
+        if (contains(this.#ranges, records.offset)) yield readRecord(records, this.rules.targetTopic, this.#delivery.partition)
+      }
     }
   }
 }

@@ -2,6 +2,7 @@
 import { Effect, type Fiber, FiberSet, type Result, type Scope } from "effect"
 import type { Binding, BindingStopped, Outcome } from "../txn/binding.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
+import type { MemoryShare } from "../util/memoryBudget.ts"
 import type { CopiedDelivery, CopyRules, Output } from "./copy/copyUnit.ts"
 import type { DeadLetters } from "./copy/deadLetters.ts"
 import type { Delivery, Source } from "./sources/delivery.ts"
@@ -44,6 +45,8 @@ export interface LaneOptions<E> {
   readonly binding: Binding
   /** The size limits of a transaction. Without them, each poll is one transaction. */
   readonly limits?: TransactionLimits
+  /** The lane's part of the process's memory. Default: all of it. */
+  readonly memory?: MemoryShare
   /** Which records get small batches and transactions. Default: none. */
   readonly shareLimits?: ShareLimits | undefined
   /** Present if the flow has a user's transform. */
@@ -100,7 +103,7 @@ export const makeContext = <E>(options: LaneOptions<E>): Effect.Effect<LaneConte
     options,
     transforms,
     queue: new LaneQueue({ ...options, transforms, budget: options.limits?.budget, scope }),
-    sizer: new TransactionSizer(options.limits ?? null),
+    sizer: new TransactionSizer(options.limits ?? null, options.memory),
     mergeLimits: new Map(),
     acknowledging,
     scope,

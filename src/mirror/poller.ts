@@ -11,9 +11,11 @@ import { nowMs } from "../kafka/wire/retry.ts"
 import type { Output } from "./copy/copyUnit.ts"
 import type { Delivery } from "./sources/delivery.ts"
 import { acknowledgeRanges } from "./acknowledgements.ts"
-import { type CallScheduler, ROUND_MS } from "./callScheduler.ts"
+import { ROUND_MS } from "./callRate.ts"
+import type { CallScheduler } from "./callScheduler.ts"
 import type { LaneContext } from "./laneContext.ts"
 import { callAhead, copyAhead } from "./prepare.ts"
+import { deliveredBytes } from "./transactionBudget.ts"
 import { LONGEST_WAIT_MS } from "./transactionSizer.ts"
 
 /** The source's own poll timeout is at most this long. */
@@ -137,8 +139,9 @@ class CallPoller<E> implements Poller<E> {
     this.#fetcher.refreshQueue()
     // The calls need not wait for earlier offsets.
     if (queue.sequencer !== null) {
-      {
-        for (const item of queue.listUnstarted()) yield* callAhead(this.#lane, this.#calls, item)
+      const { callsInline } = this.#calls
+      for (const item of queue.listUnstarted()) {
+        if (item.isEarly || !callsInline) yield* callAhead(this.#lane, this.#calls, item)
       }
     }
     const now = yield* nowMs
@@ -257,9 +260,11 @@ class Fetcher<E> {
   readonly #add = Effect.fnUntraced(
     { self: this },
     function*(this: Fetcher<E>, poll: Effect.Effect<ReadonlyArray<Delivery>, E>) {
-      const { options: { events, source }, queue } = this.#lane
+      const { options: { events, memory, source }, queue } = this.#lane
       const polled = yield* poll
-      if (polled.length > 0) this.fetchedAtMs = yield* nowMs
+      const now = yield* nowMs
+      if (polled.length > 0) this.fetchedAtMs = now
+      memory?.fetched(polled.reduce((sum, delivery) => sum + deliveredBytes(delivery), 0), !queue.isEmpty, now)
       for (const delivery of polled) {
         const { ranges, unreadable } = delivery
         events.acquired(delivery)

@@ -12,6 +12,7 @@
 import { Effect, type Fiber, type Scope } from "effect"
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
+import { type MemoryShare, WHOLE_BUDGET } from "../util/memoryBudget.ts"
 import { between, endOf, intersect, rangeSet, size } from "../util/offsetRanges.ts"
 import {
   type Delivery,
@@ -48,12 +49,12 @@ import { splitAtLimit, type TransactionBudget } from "./transactionBudget.ts"
  */
 export const MAX_PARTITIONS = 500
 
-/** While the queues keep more than this many bytes in memory, the partitions that have items are paused. */
+/** While the queues keep more than this in memory, or more than half of the lane's share, the partitions that have items are paused. */
 const HELD_BYTES = 32 * 1024 * 1024
-/** Above this size, the items of blocked partitions are evicted. */
-const BLOCKED_BYTES = HELD_BYTES / 2
-/** Above this size, so are all others that wait, usually for another member's records. */
-const WAITING_BYTES = 2 * HELD_BYTES
+/** Above this multiple of that limit, the items of blocked partitions are evicted. */
+const BLOCKED_FACTOR = 1 / 2
+/** Above this one, so are all others that wait, usually for another member's records. */
+const WAITING_FACTOR = 2
 
 /** The most partitions whose evicted records are being fetched, or are fetched and not yet tried. */
 const MAX_REFETCHES = 8
@@ -90,6 +91,7 @@ export interface QueueOptions {
   readonly transforms: TransformRunner
   readonly budget: TransactionBudget | undefined
   readonly shareLimits?: ShareLimits | undefined
+  readonly memory?: MemoryShare
   readonly scope: Scope.Scope
 }
 
@@ -222,6 +224,14 @@ export class LaneQueue {
     }
   }
 
+  /** Lets all other partitions come before this one. */
+  endTurn(delivery: Delivery): void {
+    const key = this.#keyOf(delivery)
+    const partition = this.#open(delivery)
+    this.#partitions.delete(key)
+    this.#partitions.set(key, partition)
+  }
+
   /** Puts back the records of a transaction that was not committed. */
   rollBack(deliveries: ReadonlyArray<Delivery>): void {
     this.putBack(deliveries.map((delivery) => this.#rejoin(delivery)))
@@ -280,8 +290,8 @@ export class LaneQueue {
       if (mayWaitLong) partition.items = partition.items.map((item) => this.#detach(item))
     }
     if (this.#options.source.log === undefined) return
-    this.#evictAbove(BLOCKED_BYTES, ({ isBlocked }) => isBlocked)
-    this.#evictAbove(WAITING_BYTES, (partition) => this.#isHalted(partition) || partition.items[0]?.isEarly === true)
+    this.#evictAbove(BLOCKED_FACTOR * this.#maxHeldBytes, ({ isBlocked }) => isBlocked)
+    this.#evictAbove(WAITING_FACTOR * this.#maxHeldBytes, (partition) => this.#isHalted(partition) || partition.items[0]?.isEarly === true)
   }
 
   survey(now: number): Outlook {
@@ -327,7 +337,7 @@ export class LaneQueue {
    * the group may redeliver the missing range to this member.
    */
   listFull(): ReadonlyArray<TopicPartition> {
-    const isOver = heldBytes(this.#items()) > HELD_BYTES
+    const isOver = heldBytes(this.#items()) > this.#maxHeldBytes
     const isFull = (partition: Partition): boolean =>
       partition.items.length > 0 &&
       (isOver || (this.isOrdered && this.#hasFailed(partition)) || partition.items.some(isEvicted) ||
@@ -337,7 +347,11 @@ export class LaneQueue {
 
   /** True if the items that the lane is about to write take so much memory that it must not poll at all. */
   get isFull(): boolean {
-    return heldBytes(this.listActive()) >= HELD_BYTES
+    return heldBytes(this.listActive()) >= this.#maxHeldBytes
+  }
+
+  get #maxHeldBytes(): number {
+    return Math.min(HELD_BYTES, (this.#options.memory ?? WHOLE_BUDGET).bytes() / 2)
   }
 
   #items(): Iterable<QueueItem> {
@@ -405,13 +419,11 @@ export class LaneQueue {
 
   /** Removes the first part of an item, or all of it. Its partition has had a turn, so it goes last. */
   #remove(item: QueueItem, part: Delivery): QueueItem {
-    const key = this.#keyOf(part)
     const partition = this.#open(part)
     const isWhole = endOf(part.ranges) === endOf(item.delivery.ranges)
     const rest = isWhole ? [] : [makeItem(deliveryFrom(item.delivery, endOf(part.ranges)))]
     partition.items = partition.items.toSpliced(partition.items.indexOf(item), 1, ...rest)
-    this.#partitions.delete(key)
-    this.#partitions.set(key, partition)
+    this.endTurn(part)
     this.sequencer?.startWriting(part)
     this.#allowance.add(part)
     return isWhole ? item : narrowItem(item, part)

@@ -6,18 +6,19 @@
  * - Under a steady trickle, that time counts from the previous transaction's last poll. The lane then waits before its first
  *   poll, so that one poll returns all of a partition's records and they become one batch.
  * - A large transaction takes what has already been fetched and does not wait for more.
- * - The first limit reached ends it: records, bytes, time, acquisition locks, or the budget (transactionBudget.ts).
+ * - The first limit reached ends it: records, bytes, time, acquisition locks, the lane's memory, or the budget (transactionBudget.ts).
  *
  * Other limits gain little. A transaction with half of the record locks lets the other half be fetched during its commit, but the
  * further commits cost more than that saves. A broker is also several times slower to acknowledge a part of what one fetch has
  * acquired, because it then tracks each offset. Collecting for 500 ms saves 30% of the CPU time under a steady load, but delays
  * every record.
  */
-import { Effect } from "effect"
+import { Effect, type Scope } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import { parseProducerSettings } from "../txn/producer/producerSettings.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { ClientSettings, SettingsError } from "../kafka/wire/settings.ts"
+import { bufferBytesOf, type MemoryShare, openMemoryShare, WHOLE_BUDGET } from "../util/memoryBudget.ts"
 import type { RateLimit } from "./rateLimit.ts"
 import { TransactionBudget } from "./transactionBudget.ts"
 
@@ -45,6 +46,10 @@ const MAX_POLL_FRACTION = 1 / 4
  */
 export const laneBufferBytes = ({ maxInFlightBytes, tasksMax }: ResolvedFlow): number =>
   Math.ceil(maxInFlightBytes / tasksMax / 2)
+
+/** A lane's share of the process's memory. A flow that is alone in its process can use all of `max.in.flight.bytes`. */
+export const openLaneMemory = ({ maxInFlightBytes }: ResolvedFlow): Effect.Effect<MemoryShare, never, Scope.Scope> =>
+  openMemoryShare(2 * maxInFlightBytes)
 
 /** The limits for each lane of a flow. Fails if the target's producer settings are invalid. */
 export const makeTransactionLimits = (
@@ -75,6 +80,7 @@ export interface TransactionPart {
 /** Tracks the size of a lane's current transaction. Times are monotonic. */
 export class TransactionSizer {
   readonly #limits: TransactionLimits | null
+  readonly #memory: MemoryShare
   #endingAtMs = Number.NEGATIVE_INFINITY
   #startedAtMs = 0
   #records = 0
@@ -86,7 +92,8 @@ export class TransactionSizer {
   #isTrickle = false
 
   /** Without limits, each poll is one transaction. */
-  constructor(limits: TransactionLimits | null) {
+  constructor(limits: TransactionLimits | null, memory = WHOLE_BUDGET) {
+    this.#memory = memory
     this.#limits = limits
   }
 
@@ -122,6 +129,7 @@ export class TransactionSizer {
   get #isFull(): boolean {
     const limits = this.#limits
     if (limits === null || this.#records >= limits.maxRecords || this.#bytes >= limits.maxBytes) return true
+    if (this.#bytes >= bufferBytesOf(this.#memory)) return true
     // Commit at half of the byte limit (transactionBudget.ts), because the next poll alone may add up to the whole limit.
     return 2 * this.#bytes > (limits.budget?.limit().bytes ?? Infinity)
   }

@@ -27,6 +27,7 @@ import type { Assignments } from "../mirror/sources/assignments.ts"
 import { makeGroupSource } from "../mirror/sources/groupSource.ts"
 import { makeShareSource } from "../mirror/sources/shareSource.ts"
 import type { MemberPreferences, RebalanceProtocol } from "../kafka/group/membership/protocol.ts"
+import { bufferBytesOf, fetchBytesOf, type MemoryShare } from "../util/memoryBudget.ts"
 import type { OnFetchError } from "../mirror/laneReporter.ts"
 
 export type LaneSourceError = ShareError | GroupError | WireError | SettingsError
@@ -45,6 +46,7 @@ export interface LaneSourceOptions {
   readonly topics: ReadonlyArray<string>
   readonly deliveryLimit: number
   readonly metrics: FlowMetrics
+  readonly memory: MemoryShare
   /** Share mode: limits what the lane acquires while the target is slow. */
   readonly budget?: TransactionBudget | undefined
   /** Share mode: limits what the lane acquires while its transforms are slow. */
@@ -144,7 +146,7 @@ const openShareSource = (options: LaneSourceOptions, client: ClientConfig, maxBy
       requestTimeoutMs: client.requestTimeoutMs,
       retryBackoffMs: client.retryBackoffMs,
       retryBackoffMaxMs: client.retryBackoffMaxMs,
-      maxFetchBytes: () => options.budget?.maxFetchBytes() ?? Infinity,
+      maxFetchBytes: () => Math.min(options.budget?.maxFetchBytes() ?? Infinity, fetchBytesOf(options.memory)),
       mode: options.flow.shareAcknowledgementMode,
       closeTimeoutMs: Math.max(1_000, Math.min(10_000, options.flow.shutdownTimeoutMs))
     },
@@ -176,7 +178,7 @@ const openGroupSource = Effect.fnUntraced(
         withoutLedger: options.withoutLedger,
         name: member.name,
         commitIntervalMs: flow.offsetCommitIntervalMs,
-        maxBufferedBytes: bufferBytes(flow),
+        maxBufferedBytes: () => Math.min(bufferBytes(flow), bufferBytesOf(options.memory)),
         // Records are produced just before the commit, so a small fetch may wait a fifth of transaction.max.latency.ms
         // (at most 20 ms).
         gatherMs: Math.min(20, flow.transactionMaxLatencyMs / 5),

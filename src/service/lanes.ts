@@ -19,7 +19,8 @@ import { type Assignments, makeAssignments } from "../mirror/sources/assignments
 import type { Source } from "../mirror/sources/delivery.ts"
 import { openSourceLog } from "../mirror/sources/fetchHole.ts"
 import { TopicTurns, withTurns } from "../mirror/topicTurns.ts"
-import { laneBufferBytes, makeTransactionLimits, type TransactionLimits } from "../mirror/transactionSizer.ts"
+import type { MemoryShare } from "../util/memoryBudget.ts"
+import { laneBufferBytes, makeTransactionLimits, openLaneMemory, type TransactionLimits } from "../mirror/transactionSizer.ts"
 import type { EqualLane } from "../equal/binding.ts"
 import { resolveConsumerGap } from "../gaps/sourceMonitor.ts"
 import { withStartFilter } from "../start/group/stored.ts"
@@ -107,6 +108,7 @@ interface LaneParts extends SharedParts {
   readonly calls: CallScheduler | undefined
   /** Only with `offsets: equal`. */
   readonly equal: EqualLane | undefined
+  readonly memory: MemoryShare
 }
 
 type LaneInput = Source<LaneSourceError>
@@ -118,8 +120,9 @@ type LaneInput = Source<LaneSourceError>
 const runMemberLane = Effect.fnUntraced(function*(shared: SharedParts, member: LaneMember, index: number) {
   const { flow } = yield* Flow
   const equal = yield* openEqualLane(member.name, index)
-  const calls = yield* makeCallScheduler(flow)
-  const lane: LaneParts = { ...shared, name: member.name, index, calls, equal }
+  const memory = yield* openLaneMemory(flow)
+  const calls = yield* makeCallScheduler(flow, memory)
+  const lane: LaneParts = { ...shared, name: member.name, index, calls, equal, memory }
   const consumer = yield* joinGroup(lane, member)
   const binding = yield* openBinding(lane, consumer)
   const source = yield* wrapConsumer(lane, consumer)
@@ -134,8 +137,9 @@ const runRepairLane = Effect.fnUntraced(function*(shared: SharedParts) {
   if (repairs === null || backlog === null || candidate.makeForRepair === undefined) return
   const name = `${flow.name}-repair`
   const binding = yield* candidate.makeForRepair({ ...yield* makeWriteChecks, name }, backlog.awaitWhole)
-  const calls = yield* makeCallScheduler(flow)
-  yield* runPipeline({ ...shared, name, index: 0, calls, equal: undefined }, toRepairSource(repairs), binding)
+  const memory = yield* openLaneMemory(flow)
+  const calls = yield* makeCallScheduler(flow, memory)
+  yield* runPipeline({ ...shared, name, index: 0, calls, equal: undefined, memory }, toRepairSource(repairs), binding)
 }, Effect.scoped)
 
 /** Opens the lane's consumer, and lists it among the flow's members, whose subscriptions follow the topics. */
@@ -155,6 +159,7 @@ const joinGroup = Effect.fnUntraced(function*(lane: LaneParts, member: LaneMembe
     deliveryLimit,
     metrics,
     budget: lane.limits.budget,
+    memory: lane.memory,
     recordLimit: lane.calls?.recordLimit,
     assignments: lane.assignments,
     log,
@@ -258,6 +263,7 @@ const runPipeline = Effect.fnUntraced(function*(lane: LaneParts, source: LaneInp
     source,
     binding: yield* addTriageChecks(binding),
     limits: lane.limits,
+    memory: lane.memory,
     shareLimits: readers.toLimits(lane.isTransactional),
     calls: lane.calls,
     resolveTarget: yield* makeTargetResolver(lane),

@@ -77,7 +77,7 @@ export interface GroupConsumerOptions {
   /** offset.flush.interval.ms: the maximum delay between confirming an offset and committing it. Default 1000. */
   readonly commitIntervalMs?: number
   /** Limit on bytes fetched but not yet polled, with at most 8 MiB per broker. Doubled for high-latency brokers (fetchSize.ts). Default 64 MiB. */
-  readonly maxBufferedBytes?: number
+  readonly maxBufferedBytes?: () => number
   /** How long to delay a small fetch while earlier records are still waiting to be polled. Default 0. */
   readonly gatherMs?: number
   /** Timeout for closing. The final commit and leaving the group each get half. Default 10000. */
@@ -302,7 +302,7 @@ const makeShared = (
   purpose: `fetch:${options.name}`,
   requestTimeoutMs: client.requestTimeoutMs,
   replicaMaxAgeMs: Math.max(MIN_REPLICA_AGE_MS, client.metadataMaxAgeMs),
-  maxBufferedBytes: options.maxBufferedBytes ?? 64 * 1024 * 1024,
+  maxBufferedBytes: options.maxBufferedBytes ?? (() => 64 * 1024 * 1024),
   gatherMs: options.gatherMs ?? 0,
   partitions: new Map(),
   ready: [],

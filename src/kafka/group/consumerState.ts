@@ -55,7 +55,7 @@ export interface GroupConsumerState {
   /** A label for the broker connections. Requests with different labels use different connections. */
   readonly purpose: string
   readonly requestTimeoutMs: number
-  readonly maxBufferedBytes: number
+  readonly maxBufferedBytes: () => number
   /** @see GroupConsumerOptions.gatherMs */
   readonly gatherMs: number
   /** How long a preferred read replica is used (KIP-392): metadata.max.age.ms, but at least a second. */

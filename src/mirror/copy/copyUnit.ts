@@ -123,6 +123,8 @@ export interface CopyRules {
   readonly ordered: boolean
   /** Present if the chain is called in the background. The copy stops at the first record that has no outcome yet. */
   readonly outcomeAt?: (offset: number) => TransformOutcome | null
+  /** Takes the place of the chain's `apply`. The copy stops at the first record for which it returns null. */
+  readonly call?: (record: MirrorRecord) => TransformOutcome | null | Promise<TransformOutcome | null>
   /** The copy stops after this many failed records, because each takes much more memory than in its batch. */
   readonly maxFailures?: number
   /** The maximum size of a merged batch, in bytes. 0 disables merging. Default: `MAX_MERGED_BYTES`. */

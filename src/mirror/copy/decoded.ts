@@ -8,6 +8,7 @@ import type { DeliveredBatch, Delivery } from "../sources/delivery.ts"
 import { type CopyUnit, type Output, toOutputOffsets } from "./copyUnit.ts"
 import type { BatchGroup } from "./planBatches.ts"
 import { BatchTooLarge, LARGE_BATCH_BYTES } from "../../kafka/wire/batch/compression.ts"
+import { largeBatchTurns, reencodingTurns } from "../../util/memoryBudget.ts"
 import { pinHiddenClass } from "../../util/pinHiddenClass.ts"
 
 /** Adds offsets to ascending ranges. */
@@ -120,18 +121,14 @@ export const sizeOf = ({ batches }: DecodedGroup): number => {
   return size
 }
 
-let lastTurn = Promise.resolve()
-
-/**
- * Opens the batches of one group for re-encoding. A batch at the decompression limit needs about 400 MB until it is compressed
- * again, so the lanes of a process take turns at large batches.
- */
+/** Opens the batches of one group for re-encoding. Its creator passes it one of the `reencodingTurns`. */
 export class BatchDecoder {
   readonly scratch = takeScratch()
-  #endTurn: (() => void) | null = null
+  #hasTurn = false
 
+  /** True once it has exchanged its turn for the one at large batches. */
   get hasTurn(): boolean {
-    return this.#endTurn !== null
+    return this.#hasTurn
   }
 
   /** Returns null if the batch needs `openLarge`. */
@@ -147,15 +144,16 @@ export class BatchDecoder {
   /** Waits for the turn, and keeps it until `close`. */
   async openLarge({ baseOffset, view }: DeliveredBatch): Promise<RawRecords> {
     this.scratch.done()
-    const earlier = lastTurn
-    lastTurn = new Promise((resolve) => this.#endTurn = resolve)
-    await earlier
+    this.#hasTurn = true
+    reencodingTurns.end()
+    await largeBatchTurns.take()
     return new RawRecords(view, baseOffset, this.scratch)
   }
 
-  close(): void {
+  /** The turn lasts until the output is `compressed`. */
+  close(compressed: Promise<unknown>): void {
     releaseScratch(this.scratch)
-    this.#endTurn?.()
+    void compressed.then((this.#hasTurn ? largeBatchTurns : reencodingTurns).end)
   }
 }
 pinHiddenClass(new BatchDecoder())

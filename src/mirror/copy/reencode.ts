@@ -2,6 +2,7 @@
 import { ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
 import { RawRecords } from "../../kafka/wire/batch/rawRecords.ts"
 import type { Scratch } from "../../kafka/wire/batch/scratch.ts"
+import { reencodingTurns } from "../../util/memoryBudget.ts"
 import { type OffsetRange, rangeSet } from "../../util/offsetRanges.ts"
 import {
   BatchDecoder,
@@ -79,6 +80,12 @@ const keep = (decoded: DecodedGroup, offset: number, outcome: TransformOutcome):
   const { offsets, writer } = getBatch(decoded, outcome.record.topic)
   push(offsets, offset)
   writer.add(outcome.record)
+}
+
+/** The cursor's record. Its parts are slices of the cursor's bytes. */
+export const readRecord = (records: RawRecords, topic: string, partition: number): MirrorRecord => {
+  const { hasAppendTime, headers, keyAndValue: { key, value }, offset, time } = records
+  return { topic, partition, offset, timestamp: BigInt(time), hasAppendTime, key, value, headers }
 }
 
 const copyBytes = (bytes: Buffer): Buffer => Buffer.from(bytes)
@@ -168,19 +175,13 @@ const decodePart = async (
       keep(decoded, offset, known)
       continue
     }
-    const { hasAppendTime, headers, keyAndValue: { key, value }, time } = records
-    const original = {
-      topic: targetTopic,
-      partition,
-      offset,
-      timestamp: BigInt(time),
-      hasAppendTime,
-      key,
-      value,
-      headers
-    }
-    const applied = known ?? (chain as TransformChain).apply(original)
+    const original = readRecord(records, targetTopic, partition)
+    const applied = known ?? (rules.call ?? (chain as TransformChain).apply)(original)
     const outcome = applied instanceof Promise ? await applied : applied
+    if (outcome === null) {
+      decoded.stoppedAt = offset
+      return
+    }
     if (outcome === LOOPING) decoded.looping++
     if (outcome.kind === "failed") {
       failures.push({
@@ -263,15 +264,22 @@ const reencodeWith = async (
  * records are large. Returns `stoppedAt` as defined in `CopiedDelivery`. Rejects with ProtocolError if a batch is
  * corrupt or too large.
  */
-export const reencodeGroup = (
+export const reencodeGroup = async (
   group: BatchGroup,
   delivery: Delivery,
   rules: CopyRules,
   failures: Array<CopyFailure>,
   units: Array<CopyUnit | Promise<CopyUnit>>
 ): Promise<number | null> => {
+  const turn = reencodingTurns.take()
+  if (turn !== undefined) await turn
   const decoder = new BatchDecoder()
-  return reencodeWith(decoder, group, delivery, rules, failures, units).finally(() => decoder.close())
+  const before = units.length
+  try {
+    return await reencodeWith(decoder, group, delivery, rules, failures, units)
+  } finally {
+    decoder.close(Promise.allSettled(units.slice(before)))
+  }
 }
 
 /**

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { CallRate } from "../../../src/mirror/callScheduler.ts"
+import { CallRate } from "../../../src/mirror/callRate.ts"
 
 describe("the rate of two concurrent calls", () => {
   it.each([

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from "node:timers/promises"
 import { assert, describe, it } from "vitest"
 import { splitBatches } from "../../../src/kafka/wire/batch/recordBatch.ts"
 import { encodeBatch } from "../../../src/kafka/wire/batch/records.ts"
@@ -5,6 +6,7 @@ import { CallScheduler, SLOW_CALL_MS } from "../../../src/mirror/callScheduler.t
 import { deliveredBatches, type Delivery } from "../../../src/mirror/sources/delivery.ts"
 import { makeChain } from "../../../src/mirror/transforms/chain.ts"
 import type { ApplyStep } from "../../../src/mirror/transforms/transform.ts"
+import { WHOLE_BUDGET } from "../../../src/util/memoryBudget.ts"
 import { Gate, Loop } from "../../simulation/loop.ts"
 
 const COUNT = 100
@@ -77,15 +79,39 @@ describe("a lane's calls", () => {
     const batch = encodeBatch(RECORDS.map((record) => ({ ...record, value })), { codec: "gzip" })
     const delivery = { ...makeDelivery(0), batches: deliveredBatches(splitBatches(batch)) }
     const seen: Array<unknown> = []
+    let largest = 0
     const apply: ApplyStep = async (record) => {
-      seen.push([record.offset, record.value?.buffer.byteLength])
+      seen.push(record.offset)
+      largest = Math.max(largest, record.value?.buffer.byteLength ?? 0)
       return null
     }
     calls.request(delivery, { ...rules, chain: makeChain([{ name: "drop", apply }]) })
     calls.forget(delivery, [{ first: 1, last: 9 }])
     await advance(100)
-    assert.deepStrictEqual(seen, RECORDS.toSpliced(1, 9).map(({ offset }) => [offset, value.length]))
+    assert.deepStrictEqual(seen, RECORDS.toSpliced(1, 9).map(({ offset }) => offset))
+    assert.isBelow(largest, COUNT * value.length / 2)
     assert.isTrue(calls.isDue(delivery))
+  })
+
+  it("keep no more decompressed than the lane's memory, however many partitions have a large batch", async () => {
+    const partitions = 40
+    const memory = { ...WHOLE_BUDGET, bytes: () => 16 * 1024 * 1024 }
+    const calls = new CallScheduler(new Loop().clock(new Gate()), partitions, memory)
+    const batch = encodeBatch(RECORDS.map((record) => ({ ...record, value: Buffer.alloc(9_000) })), { codec: "zstd" })
+    const held = new Set<ArrayBufferLike | undefined>()
+    const { promise: response, resolve: respond } = Promise.withResolvers<null>()
+    const apply: ApplyStep = (record) => {
+      if (record.partition > 0) held.add(record.value?.buffer)
+      return response
+    }
+    const rules = { chain: makeChain([{ name: "lookup", apply }]), targetTopic: "copy", ordered: true }
+    for (let partition = 0; partition < partitions; partition++) {
+      calls.request({ ...makeDelivery(partition), batches: deliveredBatches(splitBatches(batch)) }, rules)
+    }
+    respond(null)
+    while (!calls.isIdle) await nextTurn()
+    assert.isAbove(held.size, partitions)
+    for (const buffer of held) assert.isAtMost(buffer?.byteLength ?? 0, memory.bytes() / partitions)
   })
 
   it("let a member acquire one round of work, and more while finished records wait for their commit", async () => {

@@ -304,7 +304,7 @@ export const runFetcher = (shared: GroupConsumerState, broker: number): Effect.E
       const found = collectCandidates(shared, broker, now, before)
       const { requested, brokers, buffered } = found
       before = requested
-      const share = Math.min(MAX_BUFFER_PER_BROKER, Math.floor(shared.maxBufferedBytes / brokers))
+      const share = Math.min(MAX_BUFFER_PER_BROKER, Math.floor(shared.maxBufferedBytes() / brokers))
       const { fetchMaxBytes } = shared.settings
       // Request half of this broker's buffer, so that one response can be queued while the next is in flight.
       const nearBytes = Math.max(1, Math.min(fetchMaxBytes, Math.floor(share / 2)))

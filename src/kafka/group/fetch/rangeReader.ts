@@ -2,14 +2,16 @@
  * Reads offsets [from, to) of a partition as a consumer would: without control records and, with read_committed, without aborted
  * records. It fetches sequentially and passes records to a callback instead of keeping them.
  */
-import { Effect, Semaphore } from "effect"
+import { Effect, type Scope, Semaphore } from "effect"
 import { tryDecode } from "../../admin/internalTopic.ts"
 import { fetchPartition, type IdentifiedPartition } from "./fetchPartition.ts"
 import { iterateRecords, type Rec } from "../../wire/batch/records.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
 import { FetchSizeOnTimeout } from "../../wire/client/fetchSize.ts"
+import { nowMs } from "../../wire/retry.ts"
 import { BatchTooLarge, LARGE_BATCH_BYTES } from "../../wire/batch/compression.ts"
+import { bufferBytesOf, fetchBytesOf, type MemoryShare, openMemoryShare } from "../../../util/memoryBudget.ts"
 import { yieldAfterSlice } from "../../../util/timeSlices.ts"
 import type { BatchView } from "../../wire/batch/recordBatch.ts"
 
@@ -47,8 +49,9 @@ const sizeOf = ({ headers, key, value }: Rec): number =>
   )
 
 /** Yields chunks of the range's records. A batch above `largeBytes` is yielded as it is. */
-function* decodeChunks(batches: ReadonlyArray<BatchView>, range: PartitionRange, largeBytes?: number) {
+function* decodeChunks(batches: ReadonlyArray<BatchView>, range: PartitionRange, memory: MemoryShare, largeBytes?: number) {
   const { chunkRecords = CHUNK_RECORDS, from, to } = range
+  const chunkBytes = Math.min(LARGE_BATCH_BYTES, bufferBytesOf(memory))
   let chunk: Array<Rec> = []
   let bytes = 0
   const takeChunk = (): Array<Array<Rec>> => {
@@ -63,7 +66,7 @@ function* decodeChunks(batches: ReadonlyArray<BatchView>, range: PartitionRange,
       for (const record of iterateRecords(batch, largeBytes)) {
         if (record.offset < from || record.offset >= to) continue
         bytes += sizeOf(record)
-        if (chunk.push(record) >= chunkRecords || bytes >= LARGE_BATCH_BYTES) yield* takeChunk()
+        if (chunk.push(record) >= chunkRecords || bytes >= chunkBytes) yield* takeChunk()
       }
     } catch (error) {
       if (largeBytes === undefined || !(error instanceof BatchTooLarge)) throw error
@@ -82,15 +85,16 @@ const visitBatches: (
   batches: ReadonlyArray<BatchView>,
   range: PartitionRange,
   onRecords: OnRecords,
+  memory: MemoryShare,
   largeBytes?: number
-) => Effect.Effect<boolean, WireError> = Effect.fnUntraced(function*(batches, range, onRecords, largeBytes) {
-  const chunks = decodeChunks(batches, range, largeBytes)
+) => Effect.Effect<boolean, WireError> = Effect.fnUntraced(function*(batches, range, onRecords, memory, largeBytes) {
+  const chunks = decodeChunks(batches, range, memory, largeBytes)
   while (true) {
     const { done, value } = yield* tryDecode(() => chunks.next())
     if (done === true) return true
     const wanted = Array.isArray(value)
       ? onRecords(value)
-      : yield* largeBatchTurn.withPermit(visitBatches([value], range, onRecords))
+      : yield* largeBatchTurn.withPermit(visitBatches([value], range, onRecords, memory))
     if (!(wanted instanceof Promise ? yield* Effect.promise(() => wanted) : wanted)) return false
     yield* yieldAfterSlice
   }
@@ -101,16 +105,20 @@ export const readRange = Effect.fnUntraced(function*(
   reading: RangeReadOptions,
   range: PartitionRange,
   onRecords: OnRecords
-): Effect.fn.Return<void, WireError> {
-  const options = { ...reading, readCommitted: reading.committed, line: new FetchSizeOnTimeout() }
+): Effect.fn.Return<void, WireError, Scope.Scope> {
+  const memory = yield* openMemoryShare()
+  const line = new FetchSizeOnTimeout()
   let offset = range.from
   while (offset < range.to) {
+    const maxBytes = Math.min(reading.maxBytes, fetchBytesOf(memory))
+    const options = { ...reading, readCommitted: reading.committed, line, maxBytes }
     const fetched = yield* reading.cluster.retrying(fetchPartition(options, range, offset), { topic: range.topic })
     const next = fetched.next > offset ? fetched.next : fetched.end
     // The range extends past the last stable offset. Fetch again until that advances.
     if (next <= offset) continue
+    memory.fetched(fetched.batches.reduce((bytes, batch) => bytes + batch.sizeInBytes, 0), false, yield* nowMs)
     reading.onProgress(Math.min(next, range.to) - offset)
-    if (!(yield* visitBatches(fetched.batches, { ...range, from: offset }, onRecords, LARGE_BATCH_BYTES))) return
+    if (!(yield* visitBatches(fetched.batches, { ...range, from: offset }, onRecords, memory, LARGE_BATCH_BYTES))) return
     offset = next
   }
-})
+}, Effect.scoped)

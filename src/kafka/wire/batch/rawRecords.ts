@@ -144,6 +144,29 @@ export class RawRecords {
     return true
   }
 
+  /**
+   * Reduces the cursor to about `maxBytes` of the records from `offset` on, and at least one. It copies them, so the scratch buffer
+   * is free again. Call it before `next`. Returns the offset at which the next window begins, or null if there is none.
+   */
+  keepWindow(offset: number, maxBytes: number): number | null {
+    if (this.#view.codec === "none") return null
+    let [start, end] = [0, this.bytes.length]
+    let following: number | null = null
+    if (end > maxBytes) {
+      let count = 0
+      while (this.#reader.position - start < maxBytes && this.next()) {
+        if (this.offset < offset) start = this.#reader.position
+        else count++
+      }
+      if (this.#left > 0) following = this.offset + 1
+      end = this.#reader.position
+      this.#left = count
+    }
+    this.bytes = Buffer.from(this.bytes.subarray(start, end))
+    this.#reader = new RecordReader(this.bytes)
+    return following
+  }
+
   /** Advances to the next record. Returns false at the end of the batch. */
   next(): boolean {
     try {

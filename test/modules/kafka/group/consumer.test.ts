@@ -281,7 +281,7 @@ describe("start offsets", () => {
 
   it.effect("reading continues when a topic is recreated repeatedly with records queued", () =>
     Effect.gen(function*() {
-      const options = { onTopicRecreated: "continue", maxBufferedBytes: 2_000 } as const
+      const options = { onTopicRecreated: "continue", maxBufferedBytes: () => 2_000 } as const
       const w = yield* world({ topics: { t: 1, u: 3 }, brokers: 3 }, options)
       yield* w.group.assign(at(0))
       for (let round = 0; round < 20; round++) {
@@ -346,7 +346,7 @@ describe("bounds and fairness", () => {
   it.effect("buffered bytes are bounded, with one request in flight per broker", () =>
     Effect.gen(function*() {
       const w = yield* world({ topics: { t: 4 } }, {
-        maxBufferedBytes: 2_000,
+        maxBufferedBytes: () => 2_000,
         settings: { "bootstrap.servers": "fake:1", "max.partition.fetch.bytes": 500 }
       })
       for (let p = 0; p < 4; p++) for (let i = 0; i < 100; i++) w.cluster.append("t", p, ["x".repeat(100)])
@@ -362,7 +362,7 @@ describe("bounds and fairness", () => {
   it.effect("a partition that always has more does not starve the others", () =>
     Effect.gen(function*() {
       const w = yield* world({ topics: { t: 3 } }, {
-        maxBufferedBytes: 4_000,
+        maxBufferedBytes: () => 4_000,
         settings: { "bootstrap.servers": "fake:1", "fetch.max.bytes": 600, "max.partition.fetch.bytes": 600 }
       })
       for (let i = 0; i < 200; i++) w.cluster.append("t", 0, ["x".repeat(400)])

@@ -112,7 +112,7 @@ describe("rebalances and commits", () => {
   for (const how of ["revoked", "lost"] as const) {
     it.effect(`a partition that filled the buffer frees it for the others when it is ${how}`, () =>
       Effect.gen(function*() {
-        const w = yield* world({ topics: { t: 2 } }, { maxBufferedBytes: 100 })
+        const w = yield* world({ topics: { t: 2 } }, { maxBufferedBytes: () => 100 })
         w.cluster.append("t", 0, numbers(0, 50))
         yield* w.group.assign(at(0), at(1))
         yield* passUntil(() => w.cluster.fetched.some(({ key }) => key === "t-0"))

@@ -240,7 +240,7 @@ const simulate = (steps: ReadonlyArray<Step>): Effect.Effect<void, unknown, Scop
       groupId: "g",
       protocol: "classic",
       name: "lane",
-      maxBufferedBytes: 1_500,
+      maxBufferedBytes: () => 1_500,
       membership: group.make
     })
     for (const one of steps) {

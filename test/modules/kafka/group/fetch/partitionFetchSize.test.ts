@@ -9,7 +9,7 @@ const MIB = 1024 * 1024
 /** Reads partitions with batches of these sizes. Returns partition 0's bytes in each response after its first. */
 const piecesOf = (partitions: number, sizes: ReadonlyArray<number>) =>
   Effect.gen(function*() {
-    const w = yield* world({ topics: { t: partitions }, brokers: 1 }, { maxBufferedBytes: 16 * MIB })
+    const w = yield* world({ topics: { t: partitions }, brokers: 1 }, { maxBufferedBytes: () => 16 * MIB })
     const all = Array.from({ length: partitions }, (_, n) => n)
     for (const n of all) sizes.forEach((size, offset) => w.cluster.append("t", n, [`${offset}`.padEnd(size)]))
     yield* w.group.assign(...all.map((n) => at(n)))
@@ -60,7 +60,7 @@ describe("a fetch response's byte limit", () => {
 
   it.effect("leaves room for a second response while one is queued, even if the broker's share is an odd number", () =>
     Effect.gen(function*() {
-      const w = yield* world({ topics: { t: 1 } }, { maxBufferedBytes: 2_001 })
+      const w = yield* world({ topics: { t: 1 } }, { maxBufferedBytes: () => 2_001 })
       for (let n = 0; n < 100; n++) w.cluster.append("t", 0, ["x".repeat(100)])
       yield* w.group.assign(at(0))
       yield* passUntil(() => w.cluster.fetched.length >= 2)
