@@ -365,7 +365,13 @@ export class CallScheduler {
     this.#watch(partition, calls, record, { result: calls.rules.chain.apply(record), startMs }, retry !== undefined)
   }
 
-  #watch(partition: PartitionCalls, calls: DeliveryCalls, record: MirrorRecord, call: StartedCall, isRetry = false): void {
+  #watch(
+    partition: PartitionCalls,
+    calls: DeliveryCalls,
+    record: MirrorRecord,
+    call: StartedCall,
+    isRetry = false
+  ): void {
     const { result, startMs } = call
     const finish = (outcome: TransformOutcome, slots: number): void => {
       const nowMs = monotonicMs(this.#clock)

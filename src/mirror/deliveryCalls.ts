@@ -222,7 +222,9 @@ export class DeliveryCalls {
         scratch.done()
       }
       while (records.next()) {
-        if (contains(this.#ranges, records.offset)) yield readRecord(records, this.rules.targetTopic, this.#delivery.partition)
+        if (contains(this.#ranges, records.offset)) {
+          yield readRecord(records, this.rules.targetTopic, this.#delivery.partition)
+        }
       }
     }
   }

@@ -296,7 +296,10 @@ export const prepareWork = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, 
   const maxFailures = chooseMaxFailures(lane)
   let failures = 0
   for (const taken of items) {
-    if (failures >= maxFailures || lane.transforms.isRoundOver || (stopped.size > 0 && stopped.has(partitionNameOf(taken.delivery)))) {
+    if (
+      failures >= maxFailures || lane.transforms.isRoundOver ||
+      (stopped.size > 0 && stopped.has(partitionNameOf(taken.delivery)))
+    ) {
       waiting.push(taken)
       continue
     }
@@ -321,6 +324,6 @@ export const prepareWork = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, 
     if (lane.queue.isOrdered && waiting.length > before) stopped.add(partitionNameOf(taken.delivery))
   }
   lane.queue.putBack(waiting)
-  if (lane.transforms.isRoundOver) for (const { delivery } of work) lane.queue.endTurn(delivery)
+  if (lane.transforms.isRoundOver) { for (const { delivery } of work) lane.queue.endTurn(delivery) }
   return work
 })

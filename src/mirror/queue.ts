@@ -291,7 +291,10 @@ export class LaneQueue {
     }
     if (this.#options.source.log === undefined) return
     this.#evictAbove(BLOCKED_FACTOR * this.#maxHeldBytes, ({ isBlocked }) => isBlocked)
-    this.#evictAbove(WAITING_FACTOR * this.#maxHeldBytes, (partition) => this.#isHalted(partition) || partition.items[0]?.isEarly === true)
+    this.#evictAbove(
+      WAITING_FACTOR * this.#maxHeldBytes,
+      (partition) => this.#isHalted(partition) || partition.items[0]?.isEarly === true
+    )
   }
 
   survey(now: number): Outlook {

@@ -20,7 +20,12 @@ import type { Source } from "../mirror/sources/delivery.ts"
 import { openSourceLog } from "../mirror/sources/fetchHole.ts"
 import { TopicTurns, withTurns } from "../mirror/topicTurns.ts"
 import type { MemoryShare } from "../util/memoryBudget.ts"
-import { laneBufferBytes, makeTransactionLimits, openLaneMemory, type TransactionLimits } from "../mirror/transactionSizer.ts"
+import {
+  laneBufferBytes,
+  makeTransactionLimits,
+  openLaneMemory,
+  type TransactionLimits
+} from "../mirror/transactionSizer.ts"
 import type { EqualLane } from "../equal/binding.ts"
 import { resolveConsumerGap } from "../gaps/sourceMonitor.ts"
 import { withStartFilter } from "../start/group/stored.ts"

@@ -50,6 +50,7 @@ const runScenario = async ({ keep, minutes, name, print, scenario, seed, targetK
     topic: unique("chaos"),
     partitions: dice.int(2, 6),
     mode: scenario.mode,
+    settings: scenario.settings,
     dice,
     until: performance.now() + minutes * 60_000,
     say

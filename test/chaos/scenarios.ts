@@ -1,6 +1,8 @@
 /** What can go wrong, each at full size, at moments that the dice choose. Ends when it has had its faults or its time. */
+import { join } from "node:path"
 import { setTimeout as delay } from "node:timers/promises"
 import type { KafkaCluster } from "../kit/kafka.ts"
+import type { Config } from "../kit/onceover.ts"
 import { LINK_FAULTS } from "../kit/processLinks.ts"
 import { LOCK_MS, type Mode, TRANSACTION_TIMEOUT_MS, type Worker, type World } from "./world.ts"
 
@@ -11,6 +13,8 @@ export interface Scenario {
   readonly brokers?: 1 | 3
   /** Each of the first two workers has its own links to the brokers. */
   readonly hasLinks?: boolean
+  /** Further settings of the flow. */
+  readonly settings?: Config
   readonly run: (world: World) => Promise<void>
 }
 
@@ -227,11 +231,18 @@ const links = async (world: World): Promise<void> => {
   }
 }
 
+const WITH_MODULE: Config = {
+  transforms: "uneven",
+  "transforms.uneven.type": "module",
+  "transforms.uneven.path": join(import.meta.dirname, "unevenTransform.ts")
+}
+
 const both = (name: string, scenario: Omit<Scenario, "mode">): ReadonlyArray<readonly [string, Scenario]> =>
   (["share", "consumer"] as const).map((mode) => [`${name}-${mode}`, { ...scenario, mode }])
 
 export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map([
   ...both("kills", { what: "20 SIGKILLs of 3 workers during 200,000 records", run: kills }),
+  ...both("transforms", { what: "those SIGKILLs, with a module in the flow", settings: WITH_MODULE, run: kills }),
   ...both("freezes", { what: "workers frozen for longer than lock and transaction, then thawed", run: freezes }),
   ...both("brokers", { what: "SIGKILL and restart of source broker, target broker, both", run: brokers }),
   ...both("scale", { what: "2 to 6 to 1 workers", run: scale }),

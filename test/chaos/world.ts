@@ -46,6 +46,8 @@ export interface WorldSpec {
   readonly topic: string
   readonly partitions: number
   readonly mode: Mode
+  /** Further settings of the flow. */
+  readonly settings?: Config | undefined
   readonly dice: Dice
   /** Told after which no new fault begins. Milliseconds of performance.now(). */
   readonly until: number
@@ -104,6 +106,7 @@ export class World {
       ...(mode === "share"
         ? { "consumer.override.share.record.lock.duration.ms": String(LOCK_MS) }
         : { "consumer.override.session.timeout.ms": "6000", "consumer.override.heartbeat.interval.ms": "500" }),
+      ...this.spec.settings,
       ...more
     }
   }

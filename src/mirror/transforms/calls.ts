@@ -53,7 +53,12 @@ export const openCaller = Effect.fnUntraced(function*(
     return hasCalls.await
   })
 
-  const awaitResult = (result: PromiseLike<unknown>, context: CallContext, record: MirrorRecord, given: TransformRecord) =>
+  const awaitResult = (
+    result: PromiseLike<unknown>,
+    context: CallContext,
+    record: MirrorRecord,
+    given: TransformRecord
+  ) =>
     new Promise<MirrorRecord | null>((resolve, reject) => {
       const call = { deadlineMs: monotonicMs(clock) + timeoutMs, context, reject }
       inProgress.add(call)
@@ -82,7 +87,9 @@ export const openCaller = Effect.fnUntraced(function*(
     } catch (thrown) {
       throw wrapThrown(thrown, record)
     }
-    return Predicate.isPromiseLike(result) ? awaitResult(result, context, record, given) : fromUser(result, record, given)
+    return Predicate.isPromiseLike(result)
+      ? awaitResult(result, context, record, given)
+      : fromUser(result, record, given)
   }
 
   yield* Effect.forkScoped(Effect.forever(abortOverdue))

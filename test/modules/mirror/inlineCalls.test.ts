@@ -41,7 +41,10 @@ const setUp = (count: number, apply: ApplyStep, callMs = 0) => {
 }
 
 describe("a lane calls a transform while it copies", () => {
-  it.each<[string, ApplyStep]>([["is synchronous", (record) => record], ["waits for nothing", async (record) => record]])(
+  it.each<[string, ApplyStep]>([["is synchronous", (record) => record], [
+    "waits for nothing",
+    async (record) => record
+  ]])(
     "if that %s",
     async (_, apply) => {
       const { called, copyFrom } = setUp(10, apply)
@@ -57,7 +60,12 @@ describe("a lane calls a transform while it copies", () => {
       return record
     })
     const first = await copyFrom(0)
-    assert.deepStrictEqual([formatCopied(first), first.stoppedAt, called, calls.isIdle], ["0-3", 4, listOffsets(5), false])
+    assert.deepStrictEqual([formatCopied(first), first.stoppedAt, called, calls.isIdle], [
+      "0-3",
+      4,
+      listOffsets(5),
+      false
+    ])
     response.resolve()
     await untilIdle()
     assert.strictEqual(formatCopied(await copyFrom(4)), "4-9")

@@ -49,7 +49,12 @@ const sizeOf = ({ headers, key, value }: Rec): number =>
   )
 
 /** Yields chunks of the range's records. A batch above `largeBytes` is yielded as it is. */
-function* decodeChunks(batches: ReadonlyArray<BatchView>, range: PartitionRange, memory: MemoryShare, largeBytes?: number) {
+function* decodeChunks(
+  batches: ReadonlyArray<BatchView>,
+  range: PartitionRange,
+  memory: MemoryShare,
+  largeBytes?: number
+) {
   const { chunkRecords = CHUNK_RECORDS, from, to } = range
   const chunkBytes = Math.min(LARGE_BATCH_BYTES, bufferBytesOf(memory))
   let chunk: Array<Rec> = []
@@ -118,7 +123,9 @@ export const readRange = Effect.fnUntraced(function*(
     if (next <= offset) continue
     memory.fetched(fetched.batches.reduce((bytes, batch) => bytes + batch.sizeInBytes, 0), false, yield* nowMs)
     reading.onProgress(Math.min(next, range.to) - offset)
-    if (!(yield* visitBatches(fetched.batches, { ...range, from: offset }, onRecords, memory, LARGE_BATCH_BYTES))) return
+    if (!(yield* visitBatches(fetched.batches, { ...range, from: offset }, onRecords, memory, LARGE_BATCH_BYTES))) {
+      return
+    }
     offset = next
   }
 }, Effect.scoped)

@@ -7,18 +7,21 @@ import { DEAD_LETTERS, makeOrdersWorld, mirror, numbers, PROVIDED, withLookup } 
 const COUNT = 500
 
 for (const [fate, settings] of [["skipped", { "errors.tolerance": "all" }], ["dead-lettered", DEAD_LETTERS]] as const) {
-  itVirtual(`a flood of records that are ${fate} has a stack formatted only for the lines that are logged`, () =>
-    Effect.gen(function*() {
-      const world = yield* makeOrdersWorld({ ...PROVIDED, ...settings })
-      world.append("orders", 0, ...numbers(COUNT))
-      let calls = 0
-      let stacks = 0
-      const fail = () => {
-        throw Object.defineProperty(new Error(`invalid ${calls++}`), "stack", { get: () => `stack ${stacks++}` })
-      }
-      yield* mirror(world).pipe(withLookup(fail))
-      assert.strictEqual(calls, COUNT)
-      assert.isAtMost(stacks, FAILURE_LINES.lines)
-      assert.isAbove(stacks, 0)
-    }))
+  itVirtual(
+    `a flood of records that are ${fate} has a stack formatted only for the lines that are logged`,
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeOrdersWorld({ ...PROVIDED, ...settings })
+        world.append("orders", 0, ...numbers(COUNT))
+        let calls = 0
+        let stacks = 0
+        const fail = () => {
+          throw Object.defineProperty(new Error(`invalid ${calls++}`), "stack", { get: () => `stack ${stacks++}` })
+        }
+        yield* mirror(world).pipe(withLookup(fail))
+        assert.strictEqual(calls, COUNT)
+        assert.isAtMost(stacks, FAILURE_LINES.lines)
+        assert.isAbove(stacks, 0)
+      })
+  )
 }
